@@ -17,14 +17,14 @@ import {
 import { toBinary, toHex } from './core/dots/bytes.ts'
 import { hasDeparted } from './core/members/member-list.ts'
 import type { EngineOptions } from './core/settings.ts'
-import { adoptStore, assertStoreFits } from './daemon/engine/adoption.ts'
+import { adoptStore, assertStoreCanJoin } from './daemon/engine/adoption.ts'
 import { AllowList } from './daemon/members/allow-list.ts'
 import { loadEngine } from './daemon/engine/load-engine.ts'
 import { leafOptions, memberOptions } from './daemon/engine/options.ts'
 import type { EngineEnvironment } from './daemon/engine/options.ts'
-import { clusterOf, peerHash, serviceName } from './daemon/engine/cluster.ts'
+import { deriveCluster, peerHash, mdnsServiceName } from './daemon/engine/cluster.ts'
 import type { Cluster } from './daemon/engine/cluster.ts'
-import { isFounding } from './daemon/members/formation.ts'
+import { isNewFleet } from './daemon/members/formation.ts'
 import { Members } from './daemon/members/members.ts'
 import { FleetAdmin } from './daemon/members/fleet-admin.ts'
 import { MemberFleet } from './daemon/members/member-fleet.ts'
@@ -37,13 +37,13 @@ import { DEFAULT_MAP } from './api/maps.ts'
 import { networkTuning } from './daemon/network-tuning.ts'
 import type { Daemon } from './api/daemon.ts'
 import { HearsayError } from './errors.ts'
-import { webSocketTlsOf } from './listeners/websocket-tls.ts'
+import { loadWebSocketTls } from './listeners/websocket-tls.ts'
 import { AddressBook } from './net/address/address-book.ts'
-import { readAddress } from './net/address/address-text.ts'
+import { parseToMultiaddr } from './net/address/address-text.ts'
 import type { FleetTransport } from './net/fleet-transport.ts'
 import { createLeafNetwork } from './net/leaves/leaf-network.ts'
 import { createLibp2pTransport } from './net/libp2p-transport.ts'
-import { startNonce } from './net/admission/start-nonce.ts'
+import { createStartNonce } from './net/admission/start-nonce.ts'
 import type { WebSocketTls } from './net/websocket/settings.ts'
 import { FleetRoster } from './roster/fleet-roster.ts'
 import { openRoster } from './roster/opening.ts'
@@ -79,17 +79,17 @@ export async function createDaemon(
     givenConfig.listen,
     givenConfig.announce,
     givenConfig.bootstrap,
-  ].map((addresses) => addresses.map(readAddress)) as [string[], string[], string[]]
+  ].map((addresses) => addresses.map(parseToMultiaddr)) as [string[], string[], string[]]
   const settings = withoutAbsentKeyFile({ ...givenConfig, listen, announce, bootstrap })
-  refuseContradictions(settings)
-  const tls = webSocketTlsOf(settings, log)
+  validateConfig(settings)
+  const tls = loadWebSocketTls(settings, log)
   await releaseReserveIfFull(settings.data)
   const data = await openDataDirectory(settings.data)
   try {
     const opened = await openRoster(settings, {
       data,
       assertStoreFits: (clusterId, isLeaf) =>
-        assertStoreFits(data, clusterId, { adopts: settings.adopt, isLeaf }),
+        assertStoreCanJoin(data, clusterId, { adopts: settings.adopt, isLeaf }),
       tls,
       signal: options.signal,
       log,
@@ -103,7 +103,7 @@ export async function createDaemon(
 }
 
 /** Refuses settings that contradict each other, before the data directory is touched. */
-function refuseContradictions(config: DaemonConfig): void {
+function validateConfig(config: DaemonConfig): void {
   if (config.networkKey !== undefined) readKeyFile(config.networkKey)
   const isKeyless = config.networkKey === undefined && !usesRoster(config)
   if (config.adopt && isKeyless) {
@@ -132,7 +132,7 @@ async function assembleMember(
 ): Promise<Daemon> {
   const { config, inviter } = opened
   const key = config.networkKey === undefined ? undefined : readKeyFile(config.networkKey)
-  const cluster = clusterOf(key)
+  const cluster = deriveCluster(key)
   const expectsFleet = config.bootstrapExpect !== undefined
   const roster = new FleetRoster(opened, { ...options, data })
   const allow = await AllowList.open(path.join(data.path, ALLOW_FILE), config.allow)
@@ -145,7 +145,7 @@ async function assembleMember(
   await book.close()
   const peerId = peerIdFromPrivateKey(data.identity).toString()
   // If there are two copies of a process, the core and the transport must tell the same one to stop.
-  const nonce = startNonce()
+  const nonce = createStartNonce()
   const self = { peer: peerId, name: config.name, release: VERSION }
   const forgetAfter = config.members?.forgetAfter
   const listOptions = {
@@ -182,7 +182,7 @@ async function assembleMember(
     announce: config.announce,
     bootstrap: config.bootstrap,
     tls,
-    ...(config.discovery.mdns ? { discovery: serviceName(cluster.id) } : {}),
+    ...(config.discovery.mdns ? { discovery: mdnsServiceName(cluster.id) } : {}),
     topic: `/hearsay/1/${toHex(toBinary(cluster.map))}`,
     admission: key?.secrets ?? [],
     allows: (peer) => allow.allows(peer),
@@ -194,7 +194,7 @@ async function assembleMember(
         grants: roster.grants,
         sizeOf: (map) => maps.sizeOf(map),
         impairments: () => {
-          const partition = members.isCutOff() ? 'cut-off' : undefined
+          const partition = members.isPartitioned() ? 'cut-off' : undefined
           return (leaf) => fleet.impairmentOf(leaf) ?? partition
         },
         observer: tracker,
@@ -202,7 +202,7 @@ async function assembleMember(
       },
     }),
     members,
-    needsAllBootstrap: () => expectsFleet && isFounding([...members.list.entries()]),
+    needsAllBootstrap: () => expectsFleet && isNewFleet([...members.list.entries()]),
     log: options.log,
     addressBookFile: path.join(data.path, ADDRESS_BOOK_FILE),
     tuning: networkTuning(config),
@@ -245,7 +245,7 @@ async function assembleLeaf(
 ): Promise<Daemon> {
   const { config, leafKey } = opened
   const { log } = options
-  const cluster = clusterOf(leafKey)
+  const cluster = deriveCluster(leafKey)
   const roster = new FleetRoster(opened, { ...options, data })
   const network = createLeafNetwork({
     privateKey: data.identity,
@@ -259,11 +259,11 @@ async function assembleLeaf(
   })
   const engineOptions: EngineOptions = {
     ...leafOptions(config, createEngineEnvironment(cluster, network.self)),
-    nonce: startNonce(),
+    nonce: createStartNonce(),
   }
   const parts = { config, roster, network, log }
   const maps = new RosterMaps({ ...parts, cluster, data: data.path, options: engineOptions })
-  await maps.takeRole(data, DEFAULT_MAP, 'reader')
+  await maps.applyRole(data, DEFAULT_MAP, 'reader')
   const loaded = await loadEngine(data, engineOptions, log)
   const fleet = new LeafFleet({ ...parts, maps })
   const daemon = new RunningDaemon({ config, options, cluster, fleet, servers: SERVERS, tls })

@@ -96,7 +96,7 @@ export function throwProgramReplaced(cause: unknown): never {
 }
 
 /** A mistake of the calling program. */
-export function wrongType(what: string, wanted: string, value: unknown): TypeError {
+export function wrongTypeError(what: string, wanted: string, value: unknown): TypeError {
   return new TypeError(`${what} must be ${wanted}, not ${describeValue(value)}`)
 }
 

@@ -1,6 +1,6 @@
 /** Starts the servers in front of a daemon: the Redis protocol, the metrics port and HTTP. */
 import { DEFAULT_MAP } from './api/maps.ts'
-import { exportedLines } from './control/format/export-lines.ts'
+import { formatExportLines } from './control/format/export-lines.ts'
 import type { HttpPort } from './control/port/port.ts'
 import { startControlServer } from './control/server/server.ts'
 import { memoryLimit } from './daemon/memory/memory-monitor.ts'
@@ -10,7 +10,12 @@ import { startMetricsPort } from './listeners/metrics-port.ts'
 import { startRedisServer } from './redis/server.ts'
 import { VERSION } from './version.ts'
 
-export const SERVERS: Servers = { exportedLines, startRedis, startMetrics, startHttp }
+export const SERVERS: Servers = {
+  exportedLines: formatExportLines,
+  startRedis,
+  startMetrics,
+  startHttp,
+}
 
 async function startRedis(host: ServerHost): Promise<RedisPort> {
   const { daemon, maps, config, log } = host

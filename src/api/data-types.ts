@@ -134,7 +134,7 @@ export function isPartTag(tag: string | undefined): tag is PartTag {
   return PART_TAGS.includes(tag as PartTag)
 }
 
-export function isOrdered(tag: string): tag is PartTag {
+export function isOrderedPartTag(tag: string): tag is PartTag {
   return isPartTag(tag) && BY_TAG[tag].order !== undefined
 }
 
@@ -295,7 +295,7 @@ export function isOperationName(op: unknown): op is OperationName {
 }
 
 /** The value of an argument, in a write or in a part. */
-export function argumentOf(write: object, { name }: Pick<Argument, 'name'>): unknown {
+export function getArgumentValue(write: object, { name }: Pick<Argument, 'name'>): unknown {
   return (write as Record<string, unknown>)[name]
 }
 

@@ -52,7 +52,7 @@ export interface MapRule {
   isNote?: true
 }
 
-const counted =
+const counterDetector =
   (counter: string) =>
   ({ counters }: MapHealth): boolean =>
     (counters[counter] ?? 0) > 0
@@ -63,7 +63,7 @@ export const MAP_RULES: Record<MapProblemKind, MapRule> = {
   'store-damaged': {
     detect: ({ store }) => store.loss !== undefined || (store.check?.damage.length ?? 0) > 0,
   },
-  'dot-conflict': { detect: counted('dotConflicts') },
+  'dot-conflict': { detect: counterDetector('dotConflicts') },
   'rolled-back': { detect: ({ store }) => store.rolledBack !== undefined },
   'removals-held': { detect: ({ doubts }) => doubts.removalsHeld > 0 },
   'not-held': {},
@@ -82,12 +82,12 @@ export const MAP_RULES: Record<MapProblemKind, MapRule> = {
   // A leaf on a slow link may need long to hand its writes over.
   behind: { detect: ({ peers }) => lagBehindMembers(peers) >= LASTING_MS },
   'clock-in-doubt': { forMs: CLOCK_TRUSTED_AFTER_MS, detect: ({ clock }) => clock.doubt },
-  'extensions-lost': { isNote: true, detect: counted('extensionsLost') },
+  'extensions-lost': { isNote: true, detect: counterDetector('extensionsLost') },
   'arrived-expired': {
     isNote: true,
     detect: (health, now) => leavesWithExpiredArrivals(health, now).length > 0,
   },
-  overloaded: { isNote: true, detect: counted('writesRefused') },
+  overloaded: { isNote: true, detect: counterDetector('writesRefused') },
   'out-of-order': {
     isNote: true,
     detect: ({ order, counters }) =>

@@ -20,10 +20,10 @@ export function isMapName(name: string): boolean {
 }
 
 /** A pattern is a name, or a prefix with one `*` at its end. */
-export function isPattern(text: string): boolean {
+export function isMapPattern(text: string): boolean {
   return text === '*' || NAME.test(text.replace(/\*$/, ''))
 }
 
-export function matches(pattern: string, name: string): boolean {
+export function matchesMapPattern(pattern: string, name: string): boolean {
   return pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern
 }

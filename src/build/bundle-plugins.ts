@@ -6,7 +6,7 @@ import type { Plugin } from 'esbuild'
  * Loads modules of Node with `require`. An `import` evaluates all their lazy exports: for
  * `node:http` that loads undici, which takes longer than the start of Node 24.
  */
-export function requiredBuiltins(filter: RegExp): Plugin {
+export function requireBuiltinsPlugin(filter: RegExp): Plugin {
   return {
     name: 'required-builtins',
     setup(build) {
@@ -25,7 +25,7 @@ export function requiredBuiltins(filter: RegExp): Plugin {
  * them entry points. They then have their own copy of each module, so `instanceof` and module state
  * do not work across such an import.
  */
-export function externalDynamicImports(found: Set<string>): Plugin {
+export function externalImportsPlugin(found: Set<string>): Plugin {
   return {
     name: 'external-dynamic-imports',
     setup(build) {
@@ -39,7 +39,7 @@ export function externalDynamicImports(found: Set<string>): Plugin {
 }
 
 /** Lets esbuild drop a module of this directory, with all its imports, if no export of it is used. */
-export function withoutSideEffects(directory: string): Plugin {
+export function noSideEffectsPlugin(directory: string): Plugin {
   return {
     name: 'without-side-effects',
     setup(build) {

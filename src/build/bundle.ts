@@ -22,10 +22,14 @@ import path from 'node:path'
 import { build } from 'esbuild'
 import type { BuildOptions } from 'esbuild'
 import { HELP_DIR } from '../cli/topics/index.ts'
-import { externalDynamicImports, requiredBuiltins, withoutSideEffects } from './bundle-plugins.ts'
+import {
+  externalImportsPlugin,
+  requireBuiltinsPlugin,
+  noSideEffectsPlugin,
+} from './bundle-plugins.ts'
 import { writeHelpTopics } from './help-topics.ts'
 import { bundlePage } from './page.ts'
-import { removeStale } from './stale.ts'
+import { removeStaleOutputs } from './stale.ts'
 import { UNBUNDLED } from './unbundled.ts'
 
 /** This file runs in dist/src/build. */
@@ -67,21 +71,21 @@ async function bundle(
   return Object.keys(metafile.outputs).map((file) => path.resolve(file))
 }
 
-const compiled = (name: string): string => path.join(DIST, 'src', `${name}.js`)
+const compiledPath = (name: string): string => path.join(DIST, 'src', `${name}.js`)
 
-removeStale(path.dirname(DIST), DIST)
+removeStaleOutputs(path.dirname(DIST), DIST)
 const lazy = new Set<string>()
-const ofCommand = await bundle([compiled('cli/hearsay')], {
+const ofCommand = await bundle([compiledPath('cli/hearsay')], {
   plugins: [
-    requiredBuiltins(/^node:/),
-    externalDynamicImports(lazy),
-    withoutSideEffects(path.join(DIST, 'src', 'core')),
+    requireBuiltinsPlugin(/^node:/),
+    externalImportsPlugin(lazy),
+    noSideEffectsPlugin(path.join(DIST, 'src', 'core')),
   ],
 })
-const shared = await bundle([...PROGRAMS.map(compiled), ...[...lazy].sort()], {
+const shared = await bundle([...PROGRAMS.map(compiledPath), ...[...lazy].sort()], {
   splitting: true,
   // Each module that is loaded like this is a chunk.
-  plugins: [requiredBuiltins(/^node:http$/)],
+  plugins: [requireBuiltinsPlugin(/^node:http$/)],
 })
 
 // The name of a file depends on its content, so files of an earlier build must be removed. They are removed last, and

@@ -23,7 +23,7 @@ interface Section {
 export function writeHelpTopics(manual: string, out: string): void {
   const sections = readdirSync(manual, { encoding: 'utf8', recursive: true })
     .filter((page) => page.endsWith('.md'))
-    .flatMap((page) => markedSections(page, readFileSync(path.join(manual, page), 'utf8')))
+    .flatMap((page) => extractTopicSections(page, readFileSync(path.join(manual, page), 'utf8')))
   for (const { page, topics } of sections) {
     const stray = topics.find((topic) => !sourcePagesOfTopic(topic).includes(page))
     if (stray !== undefined) throw new Error(`${page} is not a page of the help topic ${stray}`)
@@ -54,7 +54,7 @@ function buildTopic(topic: string, all: readonly Section[]): string {
 }
 
 /** The sections of a page that belong to a topic, as text for a terminal. */
-export function markedSections(page: string, markdown: string): Section[] {
+export function extractTopicSections(page: string, markdown: string): Section[] {
   const groups: Token[][] = [[]]
   for (const token of lexer(markdown)) {
     if (token.type === 'heading') groups.push([])

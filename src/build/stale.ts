@@ -8,7 +8,7 @@ import path from 'node:path'
 const OUTPUT = /\.(js|js\.map|d\.ts)$/
 
 /** Removes from `dist` every file that has no source file any more. */
-export function removeStale(project: string, dist: string): void {
+export function removeStaleOutputs(project: string, dist: string): void {
   // The image of a container is built without tests and examples.
   const folders = ['src', 'test', 'docs'].filter((folder) => existsSync(path.join(dist, folder)))
   for (const folder of folders) {

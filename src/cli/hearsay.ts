@@ -2,10 +2,10 @@
 import '../util/with-resolvers.ts'
 import { once } from 'node:events'
 
-import { endQuietlyWhenNobodyReads } from './output/output.ts'
+import { exitOnBrokenPipe } from './output/output.ts'
 import { run } from './run.ts'
 
-endQuietlyWhenNobodyReads()
+exitOnBrokenPipe()
 const code = await run(process.argv.slice(2))
 if (process.stdout.writableNeedDrain) await once(process.stdout, 'drain')
 // Does not wait for the end of the input, because nothing reads it any more.

@@ -5,14 +5,14 @@ import { VALUE_BYTES_MAX } from '../api/limits.ts'
 import { HearsayError } from '../errors.ts'
 import { readAtMost } from './input.ts'
 import { parseBytes } from './options/bytes.ts'
-import type { Form } from './options/bytes.ts'
+import type { Encoding } from './options/bytes.ts'
 import { printToStderr } from './output/output.ts'
 
 /** Twice the size of the largest value, because it may be hexadecimal. The daemon refuses a value that is too large. */
 const INPUT_BYTES_MAX = 2 * VALUE_BYTES_MAX + 2
 
 /** All of standard input, as one value. */
-export async function readValue(form: Form): Promise<Uint8Array> {
+export async function readValue(form: Encoding): Promise<Uint8Array> {
   if (process.stdin.isTTY) printToStderr('type the value, and end it with Ctrl-D')
   const input = await readAtMost(process.stdin, INPUT_BYTES_MAX)
   if (input === undefined) {
@@ -28,9 +28,9 @@ export async function readValue(form: Form): Promise<Uint8Array> {
  * The value of the dash among `args`, if `--stdin` is given. Without the flag a dash stands for itself, because released
  * scripts may store one.
  */
-export async function readDash(
+export async function readStdinArgument(
   args: readonly string[],
-  form: Form,
+  form: Encoding,
   hasFlag: boolean,
 ): Promise<Uint8Array | undefined> {
   const dashes = args.filter((text) => text === '-').length

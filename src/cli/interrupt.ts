@@ -10,7 +10,7 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 const actions = new Set<() => void>()
 
 /** Returns a function that removes the action. Actions run at once, the latest first; they cannot wait for anything. */
-export function whenInterrupted(action: () => void): () => void {
+export function onInterrupt(action: () => void): () => void {
   if (actions.size === 0) for (const signal of SIGNALS) process.on(signal, runActionsAndRaise)
   actions.add(action)
   return () => {

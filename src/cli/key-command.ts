@@ -6,14 +6,23 @@ import type { Collection } from '../api/data-types.ts'
 import { HearsayError } from '../errors.ts'
 import { withClient, withExamples } from './command.ts'
 import type { GlobalOptions } from './command.ts'
-import { readDash } from './input-value.ts'
-import { formatKey, formOf, parseKey, withFormOptions } from './options/bytes.ts'
-import type { Form, FormOptions } from './options/bytes.ts'
+import { readStdinArgument } from './input-value.ts'
+import { formatKey, encodingOf, parseKey, withEncodingOptions } from './options/bytes.ts'
+import type { Encoding, EncodingOptions } from './options/bytes.ts'
 import { parseIndex, parseScore } from './options/numbers.ts'
 import { parseCursor } from './options/score-cursor.ts'
-import { describeAwaitedCondition, confirmOptions, withWaitOptions } from './options/waiting.ts'
+import {
+  describeAwaitedCondition,
+  parseConfirmOptions,
+  withWaitOptions,
+} from './options/waiting.ts'
 import type { WaitOptions } from './options/waiting.ts'
-import { printJson, printIfTerminal, warnIfIncomplete, warnOfClock } from './output/output.ts'
+import {
+  printJson,
+  printIfTerminal,
+  warnIfIncomplete,
+  warnIfClockSuspect,
+} from './output/output.ts'
 import { printParts } from './output/printed-parts.ts'
 
 /** An argument or an option, as commander takes it. */
@@ -39,10 +48,10 @@ export interface Input<Flags = unknown> {
   shownKey: string
   /** The arguments after the key, with their defaults. */
   args: string[]
-  form: Form
+  form: Encoding
   /** Standard input, if this argument stands for it. */
   piped: (argument: string) => Uint8Array | undefined
-  options: GlobalOptions & FormOptions & WaitOptions & Flags
+  options: GlobalOptions & EncodingOptions & WaitOptions & Flags
 }
 
 export interface ReadRow<Flags> extends Row {
@@ -60,18 +69,18 @@ export interface WriteRow<Flags> extends Row {
   summary?(all: Written[], input: Input<Flags>): string
 }
 
-export function readCommand<Flags>(row: ReadRow<Flags>): () => Command {
-  return () => withFormOptions(buildCommand<Flags>(row, (input) => row.print(input)))
+export function defineReadCommand<Flags>(row: ReadRow<Flags>): () => Command {
+  return () => withEncodingOptions(buildCommand<Flags>(row, (input) => row.print(input)))
 }
 
-export function writeCommand<Flags>(row: WriteRow<Flags>): () => Command {
+export function defineWriteCommand<Flags>(row: WriteRow<Flags>): () => Command {
   return () =>
-    withWaitOptions(withFormOptions(buildCommand<Flags>(row, (input) => write(row, input))))
+    withWaitOptions(withEncodingOptions(buildCommand<Flags>(row, (input) => write(row, input))))
 }
 
 /** A command that prints a sorted set or a list by rank. */
-export function rangeCommand(kind: Collection, row: Row): () => Command {
-  return readCommand<{ reverse?: boolean; from?: string; before?: string; cursor?: string }>({
+export function defineRangeCommand(kind: Collection, row: Row): () => Command {
+  return defineReadCommand<{ reverse?: boolean; from?: string; before?: string; cursor?: string }>({
     ...row,
     arguments: [
       ['[start]', 'the first index, from 0; negative from the end', '0'],
@@ -101,9 +110,9 @@ function buildCommand<Flags>(row: Row, run: (input: Input<Flags>) => Promise<voi
   return withExamples(command, row.examples).action(async () => {
     const [keyText, ...args] = command.processedArgs.flat() as string[]
     const options = command.optsWithGlobals() as Input<Flags>['options'] & { stdin?: boolean }
-    const form = formOf(options)
+    const form = encodingOf(options)
     const key = parseKey(keyText!, form, 'KEY')
-    const input = row.takesStdin && (await readDash(args, form, options.stdin === true))
+    const input = row.takesStdin && (await readStdinArgument(args, form, options.stdin === true))
     const piped = (argument: string) => (argument === '-' ? input : undefined)
     return run({ key, shownKey: formatKey(key, form), args, form, piped, options })
   })
@@ -114,7 +123,7 @@ async function write<Flags>(row: WriteRow<Flags>, input: Input<Flags>): Promise<
   const operations = row.operations(input)
   const all = await writeBatch(options, [operations].flat())
   const first = all[0]!
-  warnOfClock(first.clockDoubt)
+  warnIfClockSuspect(first.clockDoubt)
   const notFound = countChanged(all) === 0 ? row.notFound?.(input) : undefined
   // A command that returns a value prints nothing if there is none, not even JSON.
   const isSilent = notFound !== undefined && row.printValue !== undefined
@@ -132,7 +141,7 @@ export function writeBatch(
 ): Promise<Written[]> {
   return withClient(
     options,
-    (client) => client.batch(operations, confirmOptions(options)),
+    (client) => client.batch(operations, parseConfirmOptions(options)),
     describeAwaitedCondition(options),
   )
 }
@@ -154,7 +163,7 @@ export function countAdded(all: readonly Written[]): number {
 }
 
 /** Arguments that come in pairs. Throws BAD_ARGUMENT with `ifOdd`. */
-export function pairsOf(args: readonly string[], ifOdd: string): [string, string][] {
+export function parsePairs(args: readonly string[], ifOdd: string): [string, string][] {
   if (args.length % 2 !== 0) throw new HearsayError('BAD_ARGUMENT', ifOdd)
   return Array.from({ length: args.length / 2 }, (_, at) => [args[2 * at]!, args[2 * at + 1]!])
 }

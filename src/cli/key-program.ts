@@ -15,7 +15,7 @@ import { putCommand } from './commands/put.ts'
 import { SET_COMMANDS } from './commands/sets.ts'
 import { SORTED_SET_COMMANDS } from './commands/sorted-sets.ts'
 import { addCommand, rootCommand } from './root-command.ts'
-import { explainWrongUsage } from './usage.ts'
+import { installUsageErrorHandler } from './usage.ts'
 
 /** They are built until one has the name, so the most common come first. */
 const COMMANDS = [
@@ -32,14 +32,14 @@ const COMMANDS = [
 ]
 
 /** Undefined if `args` need the whole program. */
-export function keyProgram(args: readonly string[]): Command | undefined {
+export function buildKeyCommandProgram(args: readonly string[]): Command | undefined {
   const hearsay = rootCommand()
   const name = firstArgumentAfterGlobalOptions(hearsay, args) ?? ''
   for (const make of COMMANDS) {
     const command = make()
     if (command.name() !== name && !command.aliases().includes(name)) continue
     addCommand(hearsay, command)
-    explainWrongUsage(hearsay)
+    installUsageErrorHandler(hearsay)
     return hearsay
   }
   return undefined

@@ -47,7 +47,7 @@ import { webCommand } from './commands/web.ts'
 import { execute } from './execute.ts'
 import { addCommand, rootCommand } from './root-command.ts'
 import { topicText } from './topics/index.ts'
-import { explainWrongUsage } from './usage.ts'
+import { installUsageErrorHandler } from './usage.ts'
 
 const COMMANDS: Record<string, (() => Command)[]> = {
   'Commands:': [
@@ -124,6 +124,6 @@ Examples:
     hearsay.commandsGroup(heading)
     for (const make of makes) addCommand(hearsay, make(), { hidden: make === legacyForgetCommand })
   }
-  explainWrongUsage(hearsay, (name) => topicText(name) !== undefined)
+  installUsageErrorHandler(hearsay, (name) => topicText(name) !== undefined)
   return hearsay
 }

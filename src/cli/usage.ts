@@ -55,14 +55,14 @@ const HINTS: Record<string, Hint> = {
 }
 
 /** Makes `command` and its subcommands explain every wrong command line. */
-export function explainWrongUsage(command: Command, isTopic?: IsTopic): void {
+export function installUsageErrorHandler(command: Command, isTopic?: IsTopic): void {
   command.configureOutput({ outputError: () => undefined }).exitOverride((error) => {
     // Exit code 0 is for --help. A command without its subcommand prints its help too.
     if (error.exitCode !== 0 && error.code !== 'commander.help')
       explainUsageError(command, error, isTopic)
     throw error
   })
-  for (const part of command.commands) explainWrongUsage(part, isTopic)
+  for (const part of command.commands) installUsageErrorHandler(part, isTopic)
 }
 
 /** Warns of an option that is given twice, because only the last value counts. It is no error: a script may override on purpose. */

@@ -3,7 +3,7 @@
  * because released programs may give one.
  */
 import { WHEN_FULL } from '../control/client/producer.ts'
-import { HearsayError, wrongType } from '../errors.ts'
+import { HearsayError, wrongTypeError } from '../errors.ts'
 import { findClosestName } from '../util/nearest.ts'
 
 /** Returns the value as the client needs it. Throws if it cannot be obeyed. */
@@ -22,23 +22,23 @@ export interface Signature {
 }
 
 /** Also takes digits as text, because settings often come from the environment. */
-const number: Reader = (value, name) => {
+const parseNumberOption: Reader = (value, name) => {
   const isDigits = typeof value === 'string' && /^-?\d+$/.test(value)
   if (isDigits || typeof value === 'bigint') return Number(value)
   if (typeof value === 'number') return value
-  throw wrongType(name, 'a number', value)
+  throw wrongTypeError(name, 'a number', value)
 }
 
-const flag: Reader = (value, name) => {
+const parseBooleanOption: Reader = (value, name) => {
   if (([true, 'true', 1] as unknown[]).includes(value)) return true
   if (([false, 'false', 0] as unknown[]).includes(value)) return false
-  throw wrongType(name, 'a boolean', value)
+  throw wrongTypeError(name, 'a boolean', value)
 }
 
 function createTypeChecker(wanted: string, test: (value: unknown) => boolean): Reader {
   return (value, name) => {
     if (test(value)) return value
-    throw wrongType(name, wanted, value)
+    throw wrongTypeError(name, wanted, value)
   }
 }
 
@@ -48,7 +48,7 @@ const signal = createTypeChecker(
   (value) => value instanceof Object && 'aborted' in value,
 )
 const listener = createTypeChecker('a function', (value) => typeof value === 'function')
-const as: Reader = (value) => {
+const parseAsOption: Reader = (value) => {
   if (value === 'text' || value === 'bytes') return value
   throw new TypeError("as must be 'text' or 'bytes'")
 }
@@ -61,28 +61,38 @@ const cursor = createTypeChecker('a { member, score } of the previous page', (va
   return typeof score === 'number' && !Number.isNaN(score)
 })
 
-const whenFull: Reader = (value) => {
+const parseWhenFullOption: Reader = (value) => {
   if ((WHEN_FULL as readonly unknown[]).includes(value)) return value
   throw new TypeError("whenFull must be 'wait', 'drop-oldest' or 'fail'")
 }
 
-const CONFIRM = { wait: number, timeoutMs: number }
+const CONFIRM = { wait: parseNumberOption, timeoutMs: parseNumberOption }
 const GET: Signature = {
   before: 1,
-  options: { as, after: text, staleMs: number, timeoutMs: number },
+  options: {
+    as: parseAsOption,
+    after: text,
+    staleMs: parseNumberOption,
+    timeoutMs: parseNumberOption,
+  },
 }
-const WHOLE: Signature = { before: 1, options: { as } }
+const WHOLE: Signature = { before: 1, options: { as: parseAsOption } }
 const RANGE: Signature = {
   before: 1,
-  options: { as, start: number, stop: number, reverse: flag },
+  options: {
+    as: parseAsOption,
+    start: parseNumberOption,
+    stop: parseNumberOption,
+    reverse: parseBooleanOption,
+  },
   isStrict: true,
 }
 const QUERY = {
   from: text,
   before: text,
-  reverse: flag,
+  reverse: parseBooleanOption,
   after: text,
-  limit: number,
+  limit: parseNumberOption,
   delimiter: text,
   where: conditions,
   whereJson: conditions,
@@ -98,43 +108,61 @@ export const CONNECT: Signature = {
     url: text,
     tokenFile: text,
     caFile: text,
-    plainHttp: flag,
-    retryTimeoutMs: number,
-    patienceMs: number,
-    waitForReady: flag,
-    readyTimeoutMs: number,
+    plainHttp: parseBooleanOption,
+    retryTimeoutMs: parseNumberOption,
+    patienceMs: parseNumberOption,
+    waitForReady: parseBooleanOption,
+    readyTimeoutMs: parseNumberOption,
   },
 }
 
 /** Keys of several maps could not be told apart in the results of this client. Throws BAD_ARGUMENT. */
-export function refusePattern(map: string | undefined): void {
+export function rejectMapPattern(map: string | undefined): void {
   if (map?.endsWith('*') !== true) return
   const message = `${map} is a pattern: name one map, or use ControlClient to list or watch several`
   throw new HearsayError('BAD_ARGUMENT', message)
 }
 
 export const METHODS = {
-  ready: { before: 0, options: { waitMs: number, signal } },
+  ready: { before: 0, options: { waitMs: parseNumberOption, signal } },
   get: GET,
   getAll: GET,
-  put: { before: 2, options: { ...CONFIRM, ttlMs: number, fixed: flag }, isStrict: true },
-  append: {
+  put: {
     before: 2,
-    options: { ttlMs: number, fixed: flag, whenFull, onWait: listener, signal },
+    options: { ...CONFIRM, ttlMs: parseNumberOption, fixed: parseBooleanOption },
     isStrict: true,
   },
-  lease: { before: 2, options: { ttlMs: number, onStatus: listener }, isStrict: true },
+  append: {
+    before: 2,
+    options: {
+      ttlMs: parseNumberOption,
+      fixed: parseBooleanOption,
+      whenFull: parseWhenFullOption,
+      onWait: listener,
+      signal,
+    },
+    isStrict: true,
+  },
+  lease: { before: 2, options: { ttlMs: parseNumberOption, onStatus: listener }, isStrict: true },
   delete: { before: 1, options: { ...CONFIRM, token: text } },
-  list: { before: 1, options: { as, ...QUERY, fields: flag }, streams: true },
+  list: {
+    before: 1,
+    options: { as: parseAsOption, ...QUERY, fields: parseBooleanOption },
+    streams: true,
+  },
   count: { before: 1, options: QUERY },
-  watch: { before: 1, options: { as, changesOnly: flag, signal }, streams: true },
-  watchBatches: { before: 1, options: { as, signal }, streams: true },
+  watch: {
+    before: 1,
+    options: { as: parseAsOption, changesOnly: parseBooleanOption, signal },
+    streams: true,
+  },
+  watchBatches: { before: 1, options: { as: parseAsOption, signal }, streams: true },
   batch: { before: 1, options: CONFIRM },
   incr: { before: 2 },
   expire: { before: 2 },
   persist: { before: 1 },
   hset: { before: 2, record: 'the fields' },
-  hget: { before: 2, options: { as } },
+  hget: { before: 2, options: { as: parseAsOption } },
   hgetall: WHOLE,
   hdel: { before: 2 },
   hincr: { before: 3 },
@@ -144,11 +172,19 @@ export const METHODS = {
   sismember: { before: 2 },
   incrFloat: { before: 2 },
   hincrFloat: { before: 3 },
-  zadd: { before: 2, record: 'the scores', options: { greater: flag, less: flag }, isStrict: true },
+  zadd: {
+    before: 2,
+    record: 'the scores',
+    options: { greater: parseBooleanOption, less: parseBooleanOption },
+    isStrict: true,
+  },
   zincr: { before: 3 },
   zrem: VARIADIC,
   zscore: { before: 2 },
-  zrange: { ...RANGE, options: { ...RANGE.options, from: number, before: number, cursor } },
+  zrange: {
+    ...RANGE,
+    options: { ...RANGE.options, from: parseNumberOption, before: parseNumberOption, cursor },
+  },
   lpush: VARIADIC,
   rpush: VARIADIC,
   lrange: RANGE,
@@ -161,7 +197,7 @@ export const METHODS = {
 type Method = (this: unknown, ...args: unknown[]) => unknown
 
 /** Puts the check before each method. It compiles only if each has a signature. */
-export function checkArgumentsOf<T>(
+export function installArgumentChecks<T>(
   prototype: T,
   signatures: Record<Exclude<keyof T, 'socket' | 'map'>, Signature>,
 ): void {
@@ -170,7 +206,7 @@ export function checkArgumentsOf<T>(
     const method = methods[name]!
     methods[name] = function (...args) {
       try {
-        return method.apply(this, checked(name, signature, args))
+        return method.apply(this, validateArguments(name, signature, args))
       } catch (error) {
         return signature.streams === true ? throwingGenerator(error) : Promise.reject(error)
       }
@@ -183,7 +219,11 @@ async function* throwingGenerator(error: unknown): AsyncGenerator<never> {
 }
 
 /** The arguments as the method needs them. Throws a TypeError. */
-export function checked(method: string, signature: Signature, args: unknown[]): unknown[] {
+export function validateArguments(
+  method: string,
+  signature: Signature,
+  args: unknown[],
+): unknown[] {
   const { before, options: known = {}, record } = signature
   // As in keys.map(map.get, map), which adds an index and the array.
   if (Array.isArray(args[2]) && typeof args[1] === 'number' && args[2][args[1]] === args[0])
@@ -197,7 +237,7 @@ export function checked(method: string, signature: Signature, args: unknown[]): 
   const [options, ...surplus] = args.slice(before)
   const isGiven = options !== undefined && options !== null
   if (isGiven && !isRecord(options) && signature.options !== undefined) {
-    throw wrongType(
+    throw wrongTypeError(
       `the options of ${method}`,
       `an object such as { ${Object.keys(known).join(', ')} }`,
       options,
@@ -208,11 +248,11 @@ export function checked(method: string, signature: Signature, args: unknown[]): 
   }
   return [
     ...args.slice(0, before),
-    isGiven ? checkedOptions(method, signature, options as Record<string, unknown>) : undefined,
+    isGiven ? validateOptions(method, signature, options as Record<string, unknown>) : undefined,
   ]
 }
 
-function checkedOptions(
+function validateOptions(
   method: string,
   signature: Signature,
   given: Record<string, unknown>,
@@ -224,7 +264,8 @@ function checkedOptions(
     if (value !== undefined && value !== null) options[name] = read(value, name)
   }
   for (const [name, value] of isStrict ? [] : Object.entries(given)) {
-    if (value !== undefined && !Object.hasOwn(known, name)) warnOf(method, name, Object.keys(known))
+    if (value !== undefined && !Object.hasOwn(known, name))
+      warnOfUnknownOption(method, name, Object.keys(known))
   }
   return options
 }
@@ -237,7 +278,7 @@ function isRecord(value: unknown): boolean {
 const WARNINGS_MAX = 100
 const warned = new Set<string>()
 
-function warnOf(method: string, name: string, known: readonly string[]): void {
+function warnOfUnknownOption(method: string, name: string, known: readonly string[]): void {
   const meant = findClosestName(name, known)
   const message = `${method} ignores the option ${name}${meant === undefined ? '' : `; did you mean ${meant}?`}`
   if (warned.has(message) || warned.size >= WARNINGS_MAX) return

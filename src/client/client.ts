@@ -1,5 +1,5 @@
 /** The map, as a program beside its daemon uses it. */
-import { partOfJson } from '../control/format/parts.ts'
+import { parsePartJson } from '../control/format/parts.ts'
 import { COLLECTIONS, isCollection, parseScoreText } from '../api/data-types.ts'
 import type { Collection, Part } from '../api/data-types.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
@@ -9,16 +9,16 @@ import type { WhenFull } from '../control/client/producer.ts'
 import type { Appended } from '../control/format/append.ts'
 import { refuseUnknownFields } from '../control/format/json.ts'
 import type { RangeOptions as PartRange, SiblingView, Written } from '../api/daemon.ts'
-import { HearsayError, wrongType } from '../errors.ts'
-import { checkArgumentsOf, METHODS, refusePattern } from './arguments.ts'
+import { HearsayError, wrongTypeError } from '../errors.ts'
+import { installArgumentChecks, METHODS, rejectMapPattern } from './arguments.ts'
 import type { Lease, LeaseOptions } from './lease.ts'
-import { operationOf } from './operations.ts'
+import { toOperation } from './operations.ts'
 import type { Write } from './operations.ts'
 import { isIdempotent } from '../control/client/retries.ts'
 import { retryWrite, retryRead } from './restarts.ts'
-import { bytesOfKey, bytesOfValue, textOf, textOfKey } from './text.ts'
+import { encodeKey, encodeValue, decodeUtf8, decodeKey } from './text.ts'
 import type { Value } from './text.ts'
-import { keyChanges } from './watch.ts'
+import { watchKeyChanges } from './watch.ts'
 import type { KeyChange } from './watch.ts'
 import type { OrderState } from '../api/status.ts'
 
@@ -172,7 +172,7 @@ const LEASE_FIELDS = new Set(['ttlMs', 'check', 'toleratedFailures', 'onStatus']
  */
 export class Client {
   static {
-    checkArgumentsOf(Client.prototype, METHODS)
+    installArgumentChecks(Client.prototype, METHODS)
   }
 
   /** Path of the daemon's socket, or its URL. */
@@ -189,8 +189,8 @@ export class Client {
 
   /** A client for another map of the same daemon. If the daemon does not hold it, each call throws NO_SUCH_MAP. */
   map(name: string): Client {
-    if (typeof name !== 'string') throw wrongType('the name of a map', 'a string', name)
-    refusePattern(name)
+    if (typeof name !== 'string') throw wrongTypeError('the name of a map', 'a string', name)
+    rejectMapPattern(name)
     const options = { socket: this.socket, retryTimeoutMs: this.#retryTimeoutMs }
     return new Client(this.#control.map(name), options)
   }
@@ -209,11 +209,11 @@ export class Client {
   get(key: string, options: GetOptions & AsBytes): Promise<Uint8Array | undefined>
   get(key: string, options?: GetOptions & { as?: 'text' }): Promise<string | undefined>
   async get(key: string, { as, ...options }: GetOptions = {}): Promise<Value | undefined> {
-    const name = bytesOfKey(key)
+    const name = encodeKey(key)
     const found = await this.#retryRead(() => this.#control.get(name, options))
     if (!found.found) return undefined
-    refuseCollection(key, found.kind)
-    return valueAs(found.value, as)
+    throwIfCollection(key, found.kind)
+    return decodeValue(found.value, as)
   }
 
   /**
@@ -223,17 +223,17 @@ export class Client {
   getAll(key: string, options: GetOptions & AsBytes): Promise<Uint8Array[]>
   getAll(key: string, options?: GetOptions & { as?: 'text' }): Promise<string[]>
   async getAll(key: string, { as, ...options }: GetOptions = {}): Promise<Value[]> {
-    const name = bytesOfKey(key)
+    const name = encodeKey(key)
     const { entry } = await this.#retryRead(() => this.#control.getAll(name, options))
     const siblings = entry?.siblings ?? []
-    refuseCollection(key, siblings[0]?.kind)
-    return siblings.map(({ value }) => valueAs(value, as))
+    throwIfCollection(key, siblings[0]?.kind)
+    return siblings.map(({ value }) => decodeValue(value, as))
   }
 
   /** Resolves when the value is on the disk of this machine. No other machine has to be reachable. */
   async put(key: string, value: Value, options: PutOptions = {}): Promise<Written> {
     refuseUnknownFields({ ...options }, PUT_FIELDS)
-    const [name, bytes] = [bytesOfKey(key), bytesOfValue(value)]
+    const [name, bytes] = [encodeKey(key), encodeValue(value)]
     return this.#retryWrite(() => this.#control.put(name, bytes, options), true)
   }
 
@@ -247,8 +247,8 @@ export class Client {
     options: AppendOptions = {},
   ): Promise<Appended> {
     refuseUnknownFields({ ...options }, APPEND_FIELDS)
-    const all = [values].flat().map((value) => bytesOfValue(value))
-    const producer = new Producer(this.#control, bytesOfKey(prefix, 'the prefix'), {
+    const all = [values].flat().map((value) => encodeValue(value))
+    const producer = new Producer(this.#control, encodeKey(prefix, 'the prefix'), {
       ...options,
       whenFull: options.whenFull ?? 'wait',
       onWait: options.onWait ?? warnOnceIfFull(),
@@ -273,14 +273,14 @@ export class Client {
     refuseUnknownFields({ ...options }, LEASE_FIELDS)
     // Loaded only here, because most programs hold no lease.
     const { LeaseKeeper } = await import('./lease.ts')
-    const lease = new LeaseKeeper(this.#control, bytesOfKey(key), bytesOfValue(value), options)
+    const lease = new LeaseKeeper(this.#control, encodeKey(key), encodeValue(value), options)
     await lease.start()
     return lease
   }
 
   /** Deletes a key of any type. Returns whether it was there. */
   async delete(key: string, options: ConfirmOptions = {}): Promise<boolean> {
-    const name = bytesOfKey(key)
+    const name = encodeKey(key)
     const { dot } = await this.#retryWrite(() => this.#control.delete(name, options), true)
     return dot !== undefined
   }
@@ -290,16 +290,20 @@ export class Client {
   list(prefix?: string, options?: ListOptions & { as?: 'text' }): AsyncGenerator<Entry, void>
   async *list(prefix = '', options: ListOptions = {}): AsyncGenerator<Entry<Value>, void> {
     const { as } = options
-    const query = { ...listingOf(prefix, options), values: true, fields: options.fields ?? false }
+    const query = {
+      ...toFolderOptions(prefix, options),
+      values: true,
+      fields: options.fields ?? false,
+    }
     const listing = await this.#retryRead(() => this.#control.list(query))
     for await (const listed of listing) {
-      const key = textOfKey('folder' in listed ? listed.folder : listed.key)
+      const key = decodeKey('folder' in listed ? listed.folder : listed.key)
       if (key === undefined) continue
       if ('folder' in listed) {
-        yield { key, value: valueAs(new Uint8Array(), as), folder: true }
+        yield { key, value: decodeValue(new Uint8Array(), as), folder: true }
       } else if (listed.value !== undefined) {
-        const fields = listed.fields && { fields: recordOf(listed.fields, as) }
-        yield { key, value: valueAs(listed.value, as), ...kindOf(listed.kind), ...fields }
+        const fields = listed.fields && { fields: decodeHashFields(listed.fields, as) }
+        yield { key, value: decodeValue(listed.value, as), ...kindOf(listed.kind), ...fields }
       }
     }
     if (listing.summary !== undefined) options.onScanned?.(listing.summary.scanned)
@@ -307,7 +311,7 @@ export class Client {
 
   /** How many keys and folders a listing has, with those that are not UTF-8. The daemon reads each of them. */
   async count(prefix = '', options: QueryOptions = {}): Promise<number> {
-    const query = listingOf(prefix, options)
+    const query = toFolderOptions(prefix, options)
     const { count, scanned } = await this.#retryRead(() => this.#control.count(query))
     options.onScanned?.(scanned)
     return count
@@ -324,11 +328,11 @@ export class Client {
     prefix = '',
     { as, changesOnly = false, signal }: WatchOptions = {},
   ): AsyncGenerator<Change<Value>, void> {
-    const begin = bytesOfKey(prefix, 'the prefix')
+    const begin = encodeKey(prefix, 'the prefix')
     const options = { retryTimeoutMs: this.#retryTimeoutMs, signal }
-    for await (const event of keyChanges(this.#control, begin, options)) {
+    for await (const event of watchKeyChanges(this.#control, begin, options)) {
       if ('order' in event || (event.isFirst && changesOnly)) continue
-      const change = changeOf(event, as)
+      const change = decodeChange(event, as)
       if (change !== undefined) yield change
     }
   }
@@ -349,16 +353,16 @@ export class Client {
     prefix = '',
     { as, signal }: BatchOptions = {},
   ): AsyncGenerator<ChangeBatch<Value>, void> {
-    const begin = bytesOfKey(prefix, 'the prefix')
+    const begin = encodeKey(prefix, 'the prefix')
     const options = { retryTimeoutMs: this.#retryTimeoutMs, signal, checkpoints: true }
     const changes = new Map<string, Change<Value>>()
-    for await (const event of keyChanges(this.#control, begin, options)) {
+    for await (const event of watchKeyChanges(this.#control, begin, options)) {
       if ('order' in event) {
         yield { changes: [...changes.values()], order: event.order }
         changes.clear()
         continue
       }
-      const change = changeOf(event, as)
+      const change = decodeChange(event, as)
       if (change === undefined) continue
       changes.delete(change.key)
       changes.set(change.key, change)
@@ -370,7 +374,7 @@ export class Client {
    * much.
    */
   async batch(writes: readonly Write[], options: ConfirmOptions = {}): Promise<Written[]> {
-    const operations = writes.map(operationOf)
+    const operations = writes.map(toOperation)
     if (operations.length === 0) return []
     return this.#retryWrite(
       () => this.#control.batch(operations, options),
@@ -408,18 +412,18 @@ export class Client {
   hget(key: string, field: string, options: AsBytes): Promise<Uint8Array | undefined>
   hget(key: string, field: string, options?: { as?: 'text' }): Promise<string | undefined>
   async hget(key: string, field: string, { as }: As = {}): Promise<Value | undefined> {
-    const [name, part] = [bytesOfKey(key), bytesOfKey(field, 'the field')]
+    const [name, part] = [encodeKey(key), encodeKey(field, 'the field')]
     const found = await this.#retryRead(() => this.#control.kinds.field(name, part))
-    return found.found ? valueAs(found.value, as) : undefined
+    return found.found ? decodeValue(found.value, as) : undefined
   }
 
   /** Every field of a hash; empty if there is none. */
   hgetall(key: string, options: AsBytes): Promise<Record<string, Uint8Array>>
   hgetall(key: string, options?: { as?: 'text' }): Promise<Record<string, string>>
   async hgetall(key: string, { as }: As = {}): Promise<Record<string, Value>> {
-    const name = bytesOfKey(key)
+    const name = encodeKey(key)
     const fields = await this.#readAllElements(() => this.#control.kinds.fields(name))
-    return recordOf(fields, as)
+    return decodeHashFields(fields, as)
   }
 
   /** Deletes a field of a hash. Returns whether it was there. */
@@ -448,13 +452,13 @@ export class Client {
   smembers(key: string, options: AsBytes): Promise<Uint8Array[]>
   smembers(key: string, options?: { as?: 'text' }): Promise<string[]>
   async smembers(key: string, { as }: As = {}): Promise<Value[]> {
-    const name = bytesOfKey(key)
+    const name = encodeKey(key)
     const members = await this.#readAllElements(() => this.#control.kinds.members(name))
-    return members.map((member) => valueAs(member, as))
+    return members.map((member) => decodeValue(member, as))
   }
 
   async sismember(key: string, member: Value): Promise<boolean> {
-    const [name, part] = [bytesOfKey(key), bytesOfValue(member, 'the member')]
+    const [name, part] = [encodeKey(key), encodeValue(member, 'the member')]
     return (await this.#retryRead(() => this.#control.kinds.has(name, part))).isMember
   }
 
@@ -496,7 +500,7 @@ export class Client {
 
   /** Undefined if the sorted set does not have the member. Rank 0 has the least score. */
   async zscore(key: string, member: Value): Promise<{ score: number; rank: number } | undefined> {
-    const [name, part] = [bytesOfKey(key), bytesOfValue(member, 'the member')]
+    const [name, part] = [encodeKey(key), encodeValue(member, 'the member')]
     const found = await this.#retryRead(() => this.#control.kinds.score(name, part))
     return found.found ? { score: found.score, rank: found.rank } : undefined
   }
@@ -506,9 +510,9 @@ export class Client {
   zrange(key: string, options?: ScoreRangeOptions & { as?: 'text' }): Promise<Scored[]>
   async zrange(key: string, options: ScoreRangeOptions = {}): Promise<Scored<Value>[]> {
     const { as, cursor: last, ...range } = options
-    const cursor = last && { score: last.score, member: bytesOfValue(last.member, 'cursor.member') }
+    const cursor = last && { score: last.score, member: encodeValue(last.member, 'cursor.member') }
     const parts = await this.#readRange(key, 'zset', { ...range, ...(cursor && { cursor }) })
-    return parts.map(({ member, score }) => ({ member: valueAs(member!, as), score: score! }))
+    return parts.map(({ member, score }) => ({ member: decodeValue(member!, as), score: score! }))
   }
 
   /** Adds each value at the head of a list. Returns its length. Concurrent pushes all stay, in the same order everywhere. */
@@ -525,7 +529,7 @@ export class Client {
   lrange(key: string, options: RangeOptions & AsBytes): Promise<Uint8Array[]>
   lrange(key: string, options?: RangeOptions & { as?: 'text' }): Promise<string[]>
   async lrange(key: string, { as, ...range }: RangeOptions = {}): Promise<Value[]> {
-    return (await this.#readRange(key, 'list', range)).map(({ value }) => valueAs(value!, as))
+    return (await this.#readRange(key, 'list', range)).map(({ value }) => decodeValue(value!, as))
   }
 
   /** Keeps the elements from `start` to `stop`. Returns how many it has removed. */
@@ -557,9 +561,9 @@ export class Client {
   }
 
   async #readRange(key: string, kind: Collection, range: PartRange): Promise<Part[]> {
-    const [name, type] = [bytesOfKey(key), COLLECTIONS[kind]]
+    const [name, type] = [encodeKey(key), COLLECTIONS[kind]]
     const lines = await this.#readAllElements(() => this.#control.kinds.lines(name, type, range))
-    return lines.map((line) => partOfJson(type, line))
+    return lines.map((line) => parsePartJson(type, line))
   }
 
   async #write(write: Write): Promise<Written> {
@@ -598,40 +602,42 @@ function warnOnceIfFull(): (cause: HearsayError) => void {
   }
 }
 
-function valueAs(bytes: Uint8Array, as: 'text' | 'bytes' | undefined): Value {
-  return as === 'bytes' ? bytes : textOf(bytes)
+function decodeValue(bytes: Uint8Array, as: 'text' | 'bytes' | undefined): Value {
+  return as === 'bytes' ? bytes : decodeUtf8(bytes)
 }
 
-function recordOf(
+function decodeHashFields(
   fields: readonly { field: Uint8Array; value: Uint8Array }[],
   as: As['as'],
 ): Record<string, Value> {
-  return Object.fromEntries(fields.map(({ field, value }) => [textOf(field), valueAs(value, as)]))
+  return Object.fromEntries(
+    fields.map(({ field, value }) => [decodeUtf8(field), decodeValue(value, as)]),
+  )
 }
 
-function listingOf(prefix: string, options: QueryOptions): FolderOptions {
+function toFolderOptions(prefix: string, options: QueryOptions): FolderOptions {
   const bytes = (name: 'from' | 'before' | 'after' | 'delimiter'): Uint8Array | undefined =>
-    options[name] === undefined ? undefined : bytesOfKey(options[name], name)
+    options[name] === undefined ? undefined : encodeKey(options[name], name)
   return {
-    prefix: bytesOfKey(prefix, 'the prefix'),
+    prefix: encodeKey(prefix, 'the prefix'),
     from: bytes('from'),
     before: bytes('before'),
     after: bytes('after'),
     delimiter: bytes('delimiter'),
     reverse: options.reverse ?? false,
     limit: options.limit,
-    where: [options.where ?? []].flat().map((condition) => bytesOfKey(condition, 'where')),
-    whereJson: [options.whereJson ?? []].flat().map((one) => bytesOfKey(one, 'whereJson')),
+    where: [options.where ?? []].flat().map((condition) => encodeKey(condition, 'where')),
+    whereJson: [options.whereJson ?? []].flat().map((one) => encodeKey(one, 'whereJson')),
   }
 }
 
 function decodePoppedValue({ value, valueBase64 }: Written, as: As['as']): Value | undefined {
-  if (value !== undefined) return valueAs(Buffer.from(value), as)
-  return valueBase64 === undefined ? undefined : valueAs(Buffer.from(valueBase64, 'base64'), as)
+  if (value !== undefined) return decodeValue(Buffer.from(value), as)
+  return valueBase64 === undefined ? undefined : decodeValue(Buffer.from(valueBase64, 'base64'), as)
 }
 
 /** Throws WRONG_KIND for a collection, which has no value of its own. */
-function refuseCollection(key: string, kind: SiblingView['kind'] | undefined): void {
+function throwIfCollection(key: string, kind: SiblingView['kind'] | undefined): void {
   if (!isCollection(kind)) return
   const { label, reader } = COLLECTIONS[kind]
   throw new HearsayError('WRONG_KIND', `${key} is a ${label}: read it with ${reader}`)
@@ -642,8 +648,12 @@ function kindOf(kind: SiblingView['kind'] | undefined): { kind?: Kind } {
 }
 
 /** Undefined if the key is not UTF-8. */
-function changeOf({ key, value, kind }: KeyChange, as: As['as']): Change<Value> | undefined {
-  const name = textOfKey(key)
+function decodeChange({ key, value, kind }: KeyChange, as: As['as']): Change<Value> | undefined {
+  const name = decodeKey(key)
   if (name === undefined) return undefined
-  return { key: name, value: value === undefined ? undefined : valueAs(value, as), ...kindOf(kind) }
+  return {
+    key: name,
+    value: value === undefined ? undefined : decodeValue(value, as),
+    ...kindOf(kind),
+  }
 }

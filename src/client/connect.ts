@@ -2,10 +2,10 @@ import { processEnvironment } from '../config/config.ts'
 import { findDaemon } from '../config/find-daemon.ts'
 import type { MapOptions, UrlOptions } from '../config/find-daemon.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
-import { notReady } from '../control/client/http.ts'
+import { notReadyError } from '../control/client/http.ts'
 import { ControlClient } from '../control/client/client.ts'
 import { HearsayError } from '../errors.ts'
-import { checked, CONNECT, refusePattern } from './arguments.ts'
+import { validateArguments, CONNECT, rejectMapPattern } from './arguments.ts'
 import { Client } from './client.ts'
 import { retryWrite } from './restarts.ts'
 
@@ -34,30 +34,30 @@ export interface ConnectOptions extends UrlOptions, MapOptions {
 /** The map of the daemon on this machine, or of the one at a URL. Throws NO_DAEMON if none runs. */
 export function connect(options?: ConnectOptions): Promise<Client>
 export async function connect(...args: unknown[]): Promise<Client> {
-  const [options = {}] = checked('connect', CONNECT, args) as [ConnectOptions?]
+  const [options = {}] = validateArguments('connect', CONNECT, args) as [ConnectOptions?]
   const { socket: named, waitForReady = false, readyTimeoutMs = Infinity } = options
   const retryTimeoutMs = options.retryTimeoutMs ?? options.patienceMs
   if (named === '') {
     throw new HearsayError('BAD_ARGUMENT', 'socket: the path is empty; is a variable not set?')
   }
   const address = findDaemon(processEnvironment(), options)
-  refusePattern(address.map)
+  rejectMapPattern(address.map)
   const control = new ControlClient({ ...address, refusesSyncing: waitForReady })
   try {
     await retryWrite(retryTimeoutMs ?? 0, () => control.id(), true)
     // A map that is not held fails here, not at the first use.
     if (address.map !== undefined) await control.ready()
-    if (waitForReady && !(await awaitReady(control, readyTimeoutMs)).ready) throw notReady()
+    if (waitForReady && !(await awaitReady(control, readyTimeoutMs)).ready) throw notReadyError()
   } catch (error) {
     throw error instanceof HearsayError && error.code === 'NO_DAEMON' && 'socketPath' in address
-      ? withHint(error, address.others)
+      ? withStartHint(error, address.others)
       : error
   }
   const socket = 'url' in address ? address.url : address.socketPath
   return new Client(control, { socket, retryTimeoutMs: retryTimeoutMs ?? RETRY_TIMEOUT_MS })
 }
 
-function withHint(error: HearsayError, others: string[] = []): HearsayError {
+function withStartHint(error: HearsayError, others: string[] = []): HearsayError {
   const tried = others.length === 0 ? '' : `, and there is none at ${others.join(', ')}`
   return new HearsayError(
     'NO_DAEMON',

@@ -10,7 +10,7 @@ import { HearsayError } from '../errors.ts'
 export type HealthCheck = (signal: AbortSignal) => boolean | void | Promise<boolean | void>
 
 /** `what` names the option. `ca` has the certificates that an `https:` URL trusts. Throws BAD_ARGUMENT. */
-export function checkOfUrl(text: string | URL, what: string, ca?: Buffer): HealthCheck {
+export function createUrlHealthCheck(text: string | URL, what: string, ca?: Buffer): HealthCheck {
   const url = URL.canParse(String(text)) ? new URL(text) : undefined
   if (url?.protocol === 'http:' || url?.protocol === 'https:')
     return (signal) => get(url, signal, ca)

@@ -10,7 +10,7 @@ import type { ControlClient } from '../control/client/client.ts'
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../api/limits.ts'
 import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
-import { checkOfUrl } from './health-check.ts'
+import { createUrlHealthCheck } from './health-check.ts'
 import type { HealthCheck } from './health-check.ts'
 
 const DAY_MS = 86_400_000
@@ -73,7 +73,7 @@ export class LeaseKeeper implements Lease {
   /** Writes nothing yet. Throws for a key, a value or an option that can never work. */
   constructor(control: ControlClient, key: Uint8Array, value: Uint8Array, options: LeaseOptions) {
     const { ttlMs = LEASE_TTL_MS.usual, check, toleratedFailures = 0, onStatus } = options
-    refuseImpossible(key, value, ttlMs)
+    validateLeaseArguments(key, value, ttlMs)
     if (!Number.isSafeInteger(toleratedFailures) || toleratedFailures < 0) {
       const message = `toleratedFailures: expected an integer from 0, found ${toleratedFailures}`
       throw new HearsayError('BAD_ARGUMENT', message)
@@ -86,7 +86,9 @@ export class LeaseKeeper implements Lease {
     const most = check === undefined ? Infinity : CHECK_INTERVAL_MS_MAX
     this.#intervalMs = Math.min(Math.floor(ttlMs / RENEWALS_PER_TTL), most)
     this.#check =
-      check === undefined || typeof check === 'function' ? check : checkOfUrl(check, 'check')
+      check === undefined || typeof check === 'function'
+        ? check
+        : createUrlHealthCheck(check, 'check')
     this.#onStatus = onStatus
   }
 
@@ -129,7 +131,8 @@ export class LeaseKeeper implements Lease {
 
   async #renew(): Promise<LeaseStatus> {
     const status = await this.#checkAndWrite()
-    const hasChanged = this.#status === undefined || summaryOf(this.#status) !== summaryOf(status)
+    const hasChanged =
+      this.#status === undefined || failureSummary(this.#status) !== failureSummary(status)
     this.#status = status
     // Outside of the loop, so that an exception of the listener is the program's own and does not end the renewals.
     if (hasChanged && !this.#released.signal.aborted) queueMicrotask(() => this.#onStatus?.(status))
@@ -143,13 +146,13 @@ export class LeaseKeeper implements Lease {
     } catch (cause) {
       if (++this.#failures > this.#toleratedFailures) {
         await this.#deleteOwnValue()
-        const error = new Error(`the health check failed: ${reasonOf(cause)}`, { cause })
+        const error = new Error(`the health check failed: ${errorMessageOf(cause)}`, { cause })
         return { held: false, error }
       }
     }
     try {
       const ttlMs = this.#ttlMs
-      const { token, clockDoubt } = await throttled(this.#control, () => {
+      const { token, clockDoubt } = await limitConcurrency(this.#control, () => {
         this.#released.signal.throwIfAborted()
         return this.#control.put(this.#key, this.#value, { ttlMs })
       })
@@ -182,7 +185,7 @@ export class LeaseKeeper implements Lease {
     const token = this.#token
     if (token === undefined) return
     try {
-      await throttled(this.#control, () => this.#control.delete(this.#key, { token }))
+      await limitConcurrency(this.#control, () => this.#control.delete(this.#key, { token }))
       this.#token = undefined
     } catch {
       // The next failed check tries again, and the TTL removes the value in any case.
@@ -194,7 +197,7 @@ export class LeaseKeeper implements Lease {
 const latestRequests = new WeakMap<ControlClient, Promise<unknown>[]>()
 
 /** Each request waits for the one that came CONCURRENT_REQUESTS_MAX before it. */
-function throttled<T>(control: ControlClient, request: () => Promise<T>): Promise<T> {
+function limitConcurrency<T>(control: ControlClient, request: () => Promise<T>): Promise<T> {
   const latest = latestRequests.get(control) ?? []
   latestRequests.set(control, latest)
   const before = latest.length < CONCURRENT_REQUESTS_MAX ? undefined : latest.shift()
@@ -203,7 +206,7 @@ function throttled<T>(control: ControlClient, request: () => Promise<T>): Promis
   return answer
 }
 
-function refuseImpossible(key: Uint8Array, value: Uint8Array, ttlMs: number): void {
+function validateLeaseArguments(key: Uint8Array, value: Uint8Array, ttlMs: number): void {
   const { least, most } = LEASE_TTL_MS
   if (!Number.isInteger(ttlMs) || ttlMs < least || ttlMs > most) {
     const message = `ttlMs: expected whole milliseconds from ${least} to ${most}, found ${ttlMs}`
@@ -222,13 +225,13 @@ function refuseImpossible(key: Uint8Array, value: Uint8Array, ttlMs: number): vo
   }
 }
 
-function summaryOf(status: LeaseStatus): string {
+function failureSummary(status: LeaseStatus): string {
   if (status.held) return ''
   return status.error instanceof HearsayError ? status.error.code : status.error.message
 }
 
 /** A failed connection to a name with several addresses has a code, but no message. */
-function reasonOf(error: unknown): string {
+function errorMessageOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
   return error.message || ((error as NodeJS.ErrnoException).code ?? error.name)
 }

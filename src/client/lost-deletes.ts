@@ -24,7 +24,7 @@ export type SeenEvent = FollowEvent & { wasSeen: boolean }
 
 type MapKey = Pick<FollowEvent, 'map' | 'key'>
 
-export async function followWithLostDeletes(
+export async function followWithMissedDeletes(
   control: ControlClient,
   prefix: Uint8Array,
   options: FollowOptions,
@@ -36,7 +36,7 @@ export async function followWithLostDeletes(
     completeness: stream.completeness,
     async *[Symbol.asyncIterator]() {
       try {
-        yield* withLostDeletes(control, stream[Symbol.asyncIterator](), signal)
+        yield* synthesizeMissedDeletes(control, stream[Symbol.asyncIterator](), signal)
       } finally {
         ended.abort()
       }
@@ -44,7 +44,7 @@ export async function followWithLostDeletes(
   }
 }
 
-async function* withLostDeletes(
+async function* synthesizeMissedDeletes(
   control: ControlClient,
   events: AsyncIterator<FollowEvent>,
   signal: AbortSignal,
@@ -66,15 +66,15 @@ async function* withLostDeletes(
       if (event.notice !== 'checkpoint') yield event
     }
     for (const name of pause === undefined ? keys.missing : []) {
-      const key = keyOf(name)
+      const key = decodeMapKey(name)
       const exists = await existsIfKnown(control, key)
       if (exists === undefined) {
         pause = setTimeout(POLL_MS, undefined, { signal }).catch(() => undefined)
         break
       }
       // If the key has arrived in the meantime, the watch reports it.
-      if (exists) keys.expect(name)
-      else yield keys.noteKey({ ...key, ...(cursor !== undefined && { cursor }) })
+      if (exists) keys.markExpected(name)
+      else yield keys.recordKeyEvent({ ...key, ...(cursor !== undefined && { cursor }) })
     }
     yield* keys.takeCheckpoints()
   }
@@ -97,11 +97,11 @@ async function existsIfKnown(
 }
 
 /** The name of a map has no slash. */
-function nameOf({ map = '', key }: MapKey): string {
+function encodeMapKey({ map = '', key }: MapKey): string {
   return `${map}/${latin1Of(key)}`
 }
 
-function keyOf(name: string): MapKey {
+function decodeMapKey(name: string): MapKey {
   const slash = name.indexOf('/')
   const key = bytesOfLatin1(name.slice(slash + 1))
   return slash === 0 ? { key } : { map: name.slice(0, slash), key }
@@ -118,7 +118,7 @@ class SeenKeys {
   /** By map, the checkpoint that no change has followed, until the reader gets it. */
   readonly #checkpoints = new Map<string | undefined, FollowEvent>()
 
-  expect(name: string): void {
+  markExpected(name: string): void {
     this.missing.delete(name)
     this.#expected.add(name)
   }
@@ -143,11 +143,11 @@ class SeenKeys {
     }
     if (event.notice !== undefined) return { ...event, wasSeen: false }
     this.#checkpoints.delete(event.map)
-    return this.noteKey(event)
+    return this.recordKeyEvent(event)
   }
 
-  noteKey(event: FollowEvent): SeenEvent {
-    const name = nameOf(event)
+  recordKeyEvent(event: FollowEvent): SeenEvent {
+    const name = encodeMapKey(event)
     this.#expected.delete(name)
     const wasSeen = this.#seen.has(name)
     if (event.entry === undefined) this.#seen.delete(name)

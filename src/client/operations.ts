@@ -1,5 +1,5 @@
 /** What `batch` takes, and how it is sent to the daemon. */
-import { argumentOf, isOperationName, OPERATIONS } from '../api/data-types.ts'
+import { getArgumentValue, isOperationName, OPERATIONS } from '../api/data-types.ts'
 import type {
   Argument,
   ArgumentsOf,
@@ -9,8 +9,8 @@ import type {
 } from '../api/data-types.ts'
 import { refuseUnknownFields } from '../control/format/json.ts'
 import type { Operation } from '../api/daemon.ts'
-import { HearsayError, wrongType } from '../errors.ts'
-import { bytesOfKey, bytesOfValue } from './text.ts'
+import { HearsayError, wrongTypeError } from '../errors.ts'
+import { encodeKey, encodeValue } from './text.ts'
 import type { Value } from './text.ts'
 
 /** The client also takes text for bytes, and a number for any number. */
@@ -52,7 +52,7 @@ const FIELDS = new Set([
  * Converts a write to the form of the daemon. Throws BAD_REQUEST for a misspelt or misplaced field: a value that should
  * expire would be kept forever.
  */
-export function operationOf(write: Write): Operation {
+export function toOperation(write: Write): Operation {
   refuseUnknownFields(write, FIELDS)
   const operation = convertWrite(write)
   for (const [name, value] of Object.entries<unknown>(write)) {
@@ -66,21 +66,24 @@ export function operationOf(write: Write): Operation {
 
 function convertWrite(write: Write): Operation {
   const { op } = write
-  const key = bytesOfKey(write.key)
+  const key = encodeKey(write.key)
   if (op === 'put')
     return {
       op,
       key,
-      value: bytesOfValue(write.value),
+      value: encodeValue(write.value),
       ...expiryOf(write.ttlMs),
-      ...fixedOf(write.fixed),
+      ...parseFixedOption(write.fixed),
     }
   if (op === 'delete') return { op, key }
   if (op === 'expire') return { op, key, expiresAt: Date.now() + checkTtl(write.ttlMs) }
   if (!isOperationName(op)) {
     throw new TypeError(`op must be put, delete, incr and so on, not ${String(op)}`)
   }
-  const all = OPERATIONS[op].map((one) => [one.name, convertArgument(one, argumentOf(write, one))])
+  const all = OPERATIONS[op].map((one) => [
+    one.name,
+    convertArgument(one, getArgumentValue(write, one)),
+  ])
   return {
     op,
     key,
@@ -93,21 +96,21 @@ function convertArgument({ name, type }: Argument, value: unknown): unknown {
   if (type === 'decimal' && typeof value === 'number') return String(value)
   const isNumber = type === 'score' || type === 'index'
   if (isNumber && value !== undefined && (typeof value !== 'number' || Number.isNaN(value))) {
-    throw wrongType(name, 'a number', value)
+    throw wrongTypeError(name, 'a number', value)
   }
   if (type === 'index' && value !== undefined) return Number(checkInteger(value as number, name))
   if (type !== 'bytes') return value
-  if (name === 'field') return bytesOfKey(value as string, 'the field')
-  return bytesOfValue(value as Value, `the ${name}`)
+  if (name === 'field') return encodeKey(value as string, 'the field')
+  return encodeValue(value as Value, `the ${name}`)
 }
 
 function expiryOf(ttlMs: number | undefined): { expiresAt?: number } {
   return ttlMs === undefined ? {} : { expiresAt: Date.now() + checkTtl(ttlMs) }
 }
 
-function fixedOf(fixed: unknown): { fixed?: boolean } {
+function parseFixedOption(fixed: unknown): { fixed?: boolean } {
   if (fixed === undefined) return {}
-  if (typeof fixed !== 'boolean') throw wrongType('fixed', 'a boolean', fixed)
+  if (typeof fixed !== 'boolean') throw wrongTypeError('fixed', 'a boolean', fixed)
   return { fixed }
 }
 

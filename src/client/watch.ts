@@ -4,7 +4,7 @@
  */
 import type { OrderState, SiblingView } from '../api/daemon.ts'
 import type { ControlClient } from '../control/client/client.ts'
-import { followWithLostDeletes } from './lost-deletes.ts'
+import { followWithMissedDeletes } from './lost-deletes.ts'
 import { retryRead } from './restarts.ts'
 
 export interface KeyChange {
@@ -23,7 +23,7 @@ interface Options {
 }
 
 /** A checkpoint has only its order. */
-export async function* keyChanges(
+export async function* watchKeyChanges(
   control: ControlClient,
   prefix: Uint8Array,
   { retryTimeoutMs, signal, checkpoints }: Options,
@@ -31,7 +31,11 @@ export async function* keyChanges(
   let isCaughtUp = false
   try {
     const events = await retryRead(retryTimeoutMs, () =>
-      followWithLostDeletes(control, prefix, { after: '', checkpoints, ...(signal && { signal }) }),
+      followWithMissedDeletes(control, prefix, {
+        after: '',
+        checkpoints,
+        ...(signal && { signal }),
+      }),
     )
     for await (const { notice, key, entry, cursor, order, wasSeen } of events) {
       if (order !== undefined) yield { order }

@@ -214,7 +214,8 @@ function homeDirectory(): string {
 export function defaultDataDir(at: Surroundings): string {
   if (at.root) return '/var/lib/hearsay'
   // The XDG convention says that a relative path is invalid here and must be ignored.
-  const state = ifAbsolutePath(at.env['XDG_STATE_HOME']) ?? path.join(at.home, '.local', 'state')
+  const state =
+    absolutePathOrUndefined(at.env['XDG_STATE_HOME']) ?? path.join(at.home, '.local', 'state')
   return path.join(state, 'hearsay')
 }
 
@@ -230,7 +231,7 @@ export function systemSocket(at: Surroundings): string {
 export function defaultSocket(at: Surroundings, data: string): string {
   if (data === defaultDataDir(at)) {
     if (at.root) return systemSocket(at)
-    const runtime = ifAbsolutePath(at.env['XDG_RUNTIME_DIR'])
+    const runtime = absolutePathOrUndefined(at.env['XDG_RUNTIME_DIR'])
     if (runtime !== undefined) return path.join(runtime, 'hearsay.sock')
   }
   return path.join(data, 'hearsay.sock')
@@ -243,7 +244,7 @@ export function redisSocketOf({ redis, socket }: Pick<DaemonConfig, 'redis' | 's
   return path.join(dir, `${name}-redis.sock`)
 }
 
-function ifAbsolutePath(text: string | undefined): string | undefined {
+function absolutePathOrUndefined(text: string | undefined): string | undefined {
   return text !== undefined && path.isAbsolute(text) ? text : undefined
 }
 

@@ -11,7 +11,7 @@ import { HearsayError } from '../errors.ts'
 export type Environment = Record<string, string | undefined>
 
 /** A path from a variable; undefined if it is unset or empty. Throws BAD_CONFIG. */
-export function pathOfVariable(env: Environment, name: string): string | undefined {
+export function readPathVariable(env: Environment, name: string): string | undefined {
   const value = env[name]
   // Empty means unset, as usual in shells and unit files.
   if (value === undefined || value === '') return undefined

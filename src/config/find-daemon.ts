@@ -1,7 +1,7 @@
 /** Which daemon a client talks to: one at a URL, or one at a unix socket. Options win over the environment. */
 import { HearsayError } from '../errors.ts'
 import type { Surroundings } from './config.ts'
-import { pathOfVariable } from './environment.ts'
+import { readPathVariable } from './environment.ts'
 import { findSocket } from './find-socket.ts'
 
 /** How a client reaches the HTTP port of a daemon. */
@@ -38,7 +38,7 @@ type Named = UrlOptions & MapOptions & { socket?: string | undefined; data?: str
 
 /** Throws BAD_ARGUMENT, BAD_CONFIG. */
 export function findDaemon(at: Surroundings, named: Named): DaemonAddress {
-  const map = chosenMap(at, named)
+  const map = resolveMapName(at, named)
   return { ...findServer(at, named), ...(map === undefined ? {} : { map }) }
 }
 
@@ -47,7 +47,7 @@ function findServer(at: Surroundings, named: Named): AtSocket | AtUrl {
   const { socket, data } = named
   if (named.url !== undefined && socket !== undefined)
     throw new HearsayError('BAD_ARGUMENT', 'a URL and a socket are both given; give one')
-  const tokenFile = named.tokenFile ?? pathOfVariable(env, 'HEARSAY_TOKEN_FILE')
+  const tokenFile = named.tokenFile ?? readPathVariable(env, 'HEARSAY_TOKEN_FILE')
   // An application may have `HEARSAY_URL` for its own use, so the variable counts only beside a token file.
   const mayUseVariable = (socket ?? data) === undefined && tokenFile !== undefined
   const url = named.url ?? ((mayUseVariable && env['HEARSAY_URL']) || undefined)
@@ -63,12 +63,12 @@ function findServer(at: Surroundings, named: Named): AtSocket | AtUrl {
     const message = 'a URL needs a file with a token (--token-file, tokenFile, HEARSAY_TOKEN_FILE)'
     throw new HearsayError('BAD_ARGUMENT', message)
   }
-  const caFile = named.caFile ?? pathOfVariable(env, 'HEARSAY_CA_FILE')
+  const caFile = named.caFile ?? readPathVariable(env, 'HEARSAY_CA_FILE')
   const plainHttp = named.plainHttp ?? /^(?:true|1)$/i.test(env['HEARSAY_PLAIN_HTTP'] ?? '')
   return { url, tokenFile, plainHttp, ...(caFile === undefined ? {} : { caFile }) }
 }
 
 /** The map that the options or the environment name. */
-export function chosenMap({ env }: Surroundings, { map }: MapOptions): string | undefined {
+export function resolveMapName({ env }: Surroundings, { map }: MapOptions): string | undefined {
   return map ?? (env['HEARSAY_MAP'] || undefined)
 }

@@ -7,7 +7,7 @@ import path from 'node:path'
 
 import { defaultDataDir, defaultSocket, systemSocket } from './config.ts'
 import type { Surroundings } from './config.ts'
-import { pathOfVariable } from './environment.ts'
+import { readPathVariable } from './environment.ts'
 import { HearsayError } from '../errors.ts'
 
 export interface FoundSocket {
@@ -24,9 +24,9 @@ export function findSocket(at: Surroundings, named?: string, dataDir?: string): 
   }
   if (named !== undefined) return { path: path.resolve(named), others: [] }
   if (dataDir !== undefined) return { path: defaultSocket(at, path.resolve(dataDir)), others: [] }
-  const configured = pathOfVariable(at.env, 'HEARSAY_SOCKET')
+  const configured = readPathVariable(at.env, 'HEARSAY_SOCKET')
   if (configured !== undefined) return { path: path.resolve(configured), others: [] }
-  const data = pathOfVariable(at.env, 'HEARSAY_DATA')
+  const data = readPathVariable(at.env, 'HEARSAY_DATA')
   if (data !== undefined) return { path: defaultSocket(at, path.resolve(data)), others: [] }
   const own = defaultSocket(at, defaultDataDir(at))
   const system = systemSocket(at)

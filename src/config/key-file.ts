@@ -22,8 +22,8 @@ import { HearsayError } from '../errors.ts'
 import { findClosestName } from '../util/nearest.ts'
 import { isPrivate, privacyAdvice, processCredentials } from './secret-file.ts'
 import type { Permissions } from './secret-file.ts'
-import { holdsSecret, withoutSecrets } from './secrets.ts'
-import { readYamlFile, reasonOf } from './yaml-file.ts'
+import { containsSecret, withMaskedErrors } from './secrets.ts'
+import { readYamlFile, describeFileError } from './yaml-file.ts'
 
 const VERSION = '1'
 const CLUSTER_ID_BYTES = 16
@@ -96,7 +96,7 @@ export function toHex(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex')
 }
 
-const digits = (bytes: number) =>
+const hexBytesSchema = (bytes: number) =>
   z
     .string({ error: `expected ${bytes * 2} hexadecimal digits, found none` })
     .transform((text, context) => {
@@ -119,10 +119,10 @@ const keySchema = z.strictObject(
     version: z.literal(VERSION, {
       error: `expected ${VERSION}; a file of a later version needs a later hearsay`,
     }),
-    cluster: digits(CLUSTER_ID_BYTES),
-    fingerprint: digits(FINGERPRINT_KEY_BYTES),
+    cluster: hexBytesSchema(CLUSTER_ID_BYTES),
+    fingerprint: hexBytesSchema(FINGERPRINT_KEY_BYTES),
     secrets: z
-      .array(digits(SECRET_BYTES), { error: SECRETS_EXPECTED })
+      .array(hexBytesSchema(SECRET_BYTES), { error: SECRETS_EXPECTED })
       .min(1, SECRETS_EXPECTED)
       .max(SECRETS_MAX, SECRETS_EXPECTED),
     rotation: z
@@ -141,14 +141,14 @@ const keySchema = z.strictObject(
 
 /** Throws BAD_KEY_FILE. */
 export function readKeyFile(file: string): NetworkKey {
-  return withoutSecrets(() => read(file, (stat) => isPrivate(stat, processCredentials())))
+  return withMaskedErrors(() => read(file, (stat) => isPrivate(stat, processCredentials())))
 }
 
 /** As `readKeyFile`, for the user who manages the file, and need not be in the group of the daemon. */
 export function readKeyFileToChange(file: string): NetworkKey {
   const isSafe = (stat: Permissions): boolean =>
     isPrivate(stat, { uid: undefined, groups: [stat.gid] })
-  return withoutSecrets(() => read(file, isSafe))
+  return withMaskedErrors(() => read(file, isSafe))
 }
 
 type IsSafe = (stat: Permissions) => boolean
@@ -191,7 +191,7 @@ function checkPrivate(resolved: string, file: string, isSafe: IsSafe): void {
     stat = statSync(resolved)
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
-    if (code !== 'EACCES' && holdsSecret(path.basename(file))) {
+    if (code !== 'EACCES' && containsSecret(path.basename(file))) {
       const message = `${file}: this seems to be the key itself: save it in a file, and give the path of that file`
       throw new HearsayError('BAD_KEY_FILE', message, { cause: error })
     }
@@ -199,7 +199,9 @@ function checkPrivate(resolved: string, file: string, isSafe: IsSafe): void {
     const hint = missing
       ? '; "hearsay network-key > FILE" makes one for a new fleet; for an existing fleet, copy its file'
       : ''
-    throw new HearsayError('BAD_KEY_FILE', `${file}: ${reasonOf(error)}${hint}`, { cause: error })
+    throw new HearsayError('BAD_KEY_FILE', `${file}: ${describeFileError(error)}${hint}`, {
+      cause: error,
+    })
   }
   if (!stat.isFile()) throw new HearsayError('BAD_KEY_FILE', `${file}: not a regular file`)
   if (!isSafe(stat)) {

@@ -18,7 +18,7 @@ import { isSeq, parseDocument } from 'yaml'
 import type { Document } from 'yaml'
 
 import { HearsayError } from '../errors.ts'
-import { labelOf } from '../net/admission/admission.ts'
+import { secretLabelOf } from '../net/admission/admission.ts'
 import { writeFileAtomic } from '../store/durable-files.ts'
 import { toHex, readKeyFileToChange, SECRET_BYTES } from './key-file.ts'
 import type { NetworkKey } from './key-file.ts'
@@ -84,9 +84,9 @@ function describeRotationStep(
 ): RotationStep {
   return {
     step: number,
-    labels: secrets.map(labelOf),
-    fresh: labelOf(fresh),
-    old: labelOf(old),
+    labels: secrets.map(secretLabelOf),
+    fresh: secretLabelOf(fresh),
+    old: secretLabelOf(old),
   }
 }
 

@@ -13,11 +13,11 @@ import type { ErrorCode } from '../errors.ts'
 import { findClosestName } from '../util/nearest.ts'
 import { defaultConfig, defaultDataDir, redisSocketOf, processEnvironment } from './config.ts'
 import type { DaemonConfig, Surroundings } from './config.ts'
-import { pathOfVariable } from './environment.ts'
+import { readPathVariable } from './environment.ts'
 import { ROSTER_LISTEN, usesRoster } from './roster-settings.ts'
-import { knobPaths, settingsSchema } from './schema.ts'
+import { settingPaths, settingsSchema } from './schema.ts'
 import type { Settings } from './schema.ts'
-import { withoutSecrets } from './secrets.ts'
+import { withMaskedErrors } from './secrets.ts'
 import { formatSize } from './units.ts'
 import { readEnvAssignments } from './variables.ts'
 import type { Assignment } from './variables.ts'
@@ -48,21 +48,21 @@ export interface Resolved {
 
 /** Like `resolveConfig`, but it also says which settings of the file lose to the environment. */
 export function resolveSources(sources: Sources = {}): Resolved {
-  return withoutSecrets(() => resolve(sources))
+  return withMaskedErrors(() => resolve(sources))
 }
 
 function resolve(sources: Sources): Resolved {
   const at = sources.at ?? processEnvironment()
   const cwd = sources.cwd ?? process.cwd()
-  const shown = sources.file ?? pathOfVariable(at.env, 'HEARSAY_CONFIG') ?? ''
+  const shown = sources.file ?? readPathVariable(at.env, 'HEARSAY_CONFIG') ?? ''
   const file = shown === '' ? undefined : path.resolve(cwd, shown)
   const layers = [
-    file === undefined ? {} : fromFile(file, shown, at.home),
-    fromAssignments(readEnvAssignments(at.env), 'BAD_CONFIG', cwd, at.home),
-    fromAssignments(sources.flags ?? [], 'BAD_ARGUMENT', cwd, at.home),
+    file === undefined ? {} : loadSettingsFile(file, shown, at.home),
+    parseAssignments(readEnvAssignments(at.env), 'BAD_CONFIG', cwd, at.home),
+    parseAssignments(sources.flags ?? [], 'BAD_ARGUMENT', cwd, at.home),
   ]
-  const combined = layers.reduce<Settings>((below, above) => overlay(below, above), {})
-  const config = overlay<DaemonConfig>(
+  const combined = layers.reduce<Settings>((below, above) => mergeSettings(below, above), {})
+  const config = mergeSettings<DaemonConfig>(
     defaultConfig(combined.data ?? defaultDataDir(at), at),
     combined,
   )
@@ -84,7 +84,7 @@ function valueAt(settings: Settings, keys: readonly string[]): unknown {
   )
 }
 
-function fromAssignments(
+function parseAssignments(
   assignments: readonly Assignment[],
   code: ErrorCode,
   dir: string,
@@ -108,7 +108,7 @@ function fromAssignments(
   })
 }
 
-function fromFile(file: string, shown: string, home: string): Settings {
+function loadSettingsFile(file: string, shown: string, home: string): Settings {
   const yaml = readYamlFile(file, 'BAD_CONFIG', { shown })
   const schema = settingsSchema({ dir: path.dirname(file), home })
   const result = schema.safeParse(withoutNulls(yaml.content))
@@ -147,7 +147,7 @@ function invalidConfigError(
   return new HearsayError(code, (first === undefined ? '' : describe(first)) + more)
 }
 
-const plain = (text: string) => text.toLowerCase().replace(/[_-]/g, '')
+const normalizeName = (text: string) => text.toLowerCase().replace(/[_-]/g, '')
 
 /**
  * The setting that was probably meant by `key` in section `at`: one with a similar name there, or with the same name
@@ -156,14 +156,14 @@ const plain = (text: string) => text.toLowerCase().replace(/[_-]/g, '')
 function suggestSetting(at: readonly string[], key: string): string {
   if (at[0] === 'extraSockets') return '; known here: path, protocol, access, mode, group'
   if (at[0] === 'http' && at[1] === 'tokens') return '; known here: file, access'
-  const settings = knobPaths()
+  const settings = settingPaths()
   const siblings = new Set(
     settings
       .filter((keys) => at.every((part, i) => keys[i] === part))
       .map((keys) => keys[at.length] ?? ''),
   )
   const near = findClosestName(key, siblings)
-  const elsewhere = settings.find((keys) => plain(keys.at(-1) ?? '') === plain(key))
+  const elsewhere = settings.find((keys) => normalizeName(keys.at(-1) ?? '') === normalizeName(key))
   const meant = near === undefined ? elsewhere?.join('.') : [...at, near].join('.')
   return meant === undefined
     ? `; known here: ${[...siblings].join(', ')}`
@@ -171,12 +171,12 @@ function suggestSetting(at: readonly string[], key: string): string {
 }
 
 /** Puts the settings of `above` over those of `below`; lists are replaced as a whole. */
-function overlay<T extends object>(below: T, above: object): T {
+function mergeSettings<T extends object>(below: T, above: object): T {
   const merged = { ...below } as Record<string, unknown>
   for (const [key, value] of Object.entries(above)) {
     if (value === undefined) continue
     const under = merged[key]
-    merged[key] = isSection(value) && isSection(under) ? overlay(under, value) : value
+    merged[key] = isSection(value) && isSection(under) ? mergeSettings(under, value) : value
   }
   return merged as T
 }

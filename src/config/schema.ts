@@ -9,7 +9,7 @@ import { existsSync } from 'node:fs'
 import path from 'node:path'
 import * as z from 'zod'
 
-import { suggestedAddress, readAddress, ZONE } from '../net/address/address-text.ts'
+import { suggestedAddress, parseToMultiaddr, ZONE } from '../net/address/address-text.ts'
 import { isPeerId } from '../net/address/addresses.ts'
 import { LOG_LEVELS } from './config.ts'
 import { describePathProblem } from './environment.ts'
@@ -78,19 +78,20 @@ function escapeInvisible(json: string): string {
   )
 }
 
-const within = (value: number | undefined, min: number, max: number) =>
+const keepIfInRange = (value: number | undefined, min: number, max: number) =>
   value !== undefined && value >= min && value <= max ? value : undefined
 
-const duration = (example: string, min: number, max: number) =>
+const durationSetting = (example: string, min: number, max: number) =>
   defineSetting(
     `a duration such as ${example}, from ${formatDuration(min)} to ${formatDuration(max)}`,
-    (found) => (typeof found === 'string' ? within(parseDuration(found), min, max) : undefined),
+    (found) =>
+      typeof found === 'string' ? keepIfInRange(parseDuration(found), min, max) : undefined,
   )
 
-const size = (example: string, min: number, max: number) =>
+const sizeSetting = (example: string, min: number, max: number) =>
   defineSetting(
     `a size such as ${example}, from ${formatSize(min)} to ${formatSize(max)}`,
-    (found) => (typeof found === 'string' ? within(parseSize(found), min, max) : undefined),
+    (found) => (typeof found === 'string' ? keepIfInRange(parseSize(found), min, max) : undefined),
   )
 
 function toNumber(found: unknown): number | undefined {
@@ -98,14 +99,14 @@ function toNumber(found: unknown): number | undefined {
   return typeof found === 'string' && /^\d+(\.\d+)?$/.test(found) ? Number(found) : undefined
 }
 
-const count = (min: number, max: number) =>
+const integerSetting = (min: number, max: number) =>
   defineSetting(`an integer from ${min} to ${max}`, (found) => {
-    const value = within(toNumber(found), min, max)
+    const value = keepIfInRange(toNumber(found), min, max)
     return Number.isInteger(value) ? value : undefined
   })
 
-const fraction = (max: number) =>
-  defineSetting(`a number from 0 to ${max}`, (found) => within(toNumber(found), 0, max))
+const decimalSetting = (max: number) =>
+  defineSetting(`a number from 0 to ${max}`, (found) => keepIfInRange(toNumber(found), 0, max))
 
 const TRUTH = new Map([
   ['true', true],
@@ -115,15 +116,15 @@ const TRUTH = new Map([
 ])
 
 /** Upper and lower case are accepted, because many programs write these words in capitals. */
-const truthOf = (found: unknown): boolean | undefined =>
+const toBoolean = (found: unknown): boolean | undefined =>
   typeof found === 'string' || typeof found === 'boolean'
     ? TRUTH.get(String(found).toLowerCase())
     : undefined
 
-const flag = () => defineSetting('true or false', truthOf)
+const booleanSetting = () => defineSetting('true or false', toBoolean)
 
 /** `made`: the daemon creates the file at each start, so it does not matter whether it exists. */
-const file = (base: PathBase, { made = false } = {}) =>
+const pathSetting = (base: PathBase, { made = false } = {}) =>
   defineSetting(
     'a path',
     (found) => {
@@ -135,12 +136,14 @@ const file = (base: PathBase, { made = false } = {}) =>
     describePathProblem,
   )
 
-const fileOrOff = (base: PathBase) =>
+const pathOrOffSetting = (base: PathBase) =>
   defineSetting('a path, or off', (found) =>
-    found === 'off' || found === false ? 'off' : file(base, { made: true }).safeParse(found).data,
+    found === 'off' || found === false
+      ? 'off'
+      : pathSetting(base, { made: true }).safeParse(found).data,
   )
 
-function list(what: string, one: ReturnType<typeof defineSetting<string>>) {
+function listSetting(what: string, one: ReturnType<typeof defineSetting<string>>) {
   return z
     .preprocess(
       (found) =>
@@ -160,14 +163,14 @@ function list(what: string, one: ReturnType<typeof defineSetting<string>>) {
 function toMultiaddr(found: unknown): string | undefined {
   if (typeof found !== 'string') return undefined
   try {
-    return readAddress(found)
+    return parseToMultiaddr(found)
   } catch {
     return undefined
   }
 }
 
 /** Without a port, an address would get the one for peers. */
-function addressWithPort(example: string) {
+function addressWithPortSetting(example: string) {
   const hasPort = (text: string): boolean => /:\d+\s*$|\/tcp\//.test(text)
   return defineSetting(
     `an address such as ${example}`,
@@ -176,8 +179,8 @@ function addressWithPort(example: string) {
   )
 }
 
-const addresses = (example: string) =>
-  list(
+const addressListSetting = (example: string) =>
+  listSetting(
     'addresses',
     defineSetting(`an address such as ${example}`, toMultiaddr, (found) => {
       if (ZONE.test(found)) return 'zones are not supported: use an address that is not link-local'
@@ -186,8 +189,8 @@ const addresses = (example: string) =>
     }),
   )
 
-const peerIds = () =>
-  list(
+const peerIdListSetting = () =>
+  listSetting(
     'peer ids',
     defineSetting('a peer id such as "hearsay id" prints', (found) =>
       typeof found === 'string' && isPeerId(found) ? found : undefined,
@@ -196,7 +199,7 @@ const peerIds = () =>
 
 const OWNER_MODE = 0o600
 
-const permissions = () =>
+const fileModeSetting = () =>
   defineSetting(
     'permission bits such as 0600 or 0660, with which the owner can read and write',
     (found) => {
@@ -217,12 +220,12 @@ function suggestedMode(found: string): string | undefined {
     : undefined
 }
 
-const word = (expected: string, pattern: RegExp) =>
+const patternSetting = (expected: string, pattern: RegExp) =>
   defineSetting(expected, (found) =>
     typeof found === 'string' && pattern.test(found) ? found : undefined,
   )
 
-const group = () =>
+const groupSetting = () =>
   defineSetting('the name or number of a group', (found) => {
     if (typeof found === 'number') return /^\d+$/.exec(String(found))?.[0]
     return typeof found === 'string' && /^[\w.-]{1,64}$/.test(found) ? found : undefined
@@ -243,24 +246,25 @@ const oneOf = <W extends string>(...words: W[]) =>
 
 const EXTRA_SOCKETS_MAX = 16
 
-const mapName = () => word('the name of a map, or "own" for the own map of a leaf', NAME)
+const mapNameSetting = () =>
+  patternSetting('the name of a map, or "own" for the own map of a leaf', NAME)
 
 /** The setting `extraSocketsSetting`. In a variable the list is JSON. */
 function extraSocketsSetting(base: PathBase) {
   const socket = section({
-    path: file(base, { made: true }).unwrap(),
+    path: pathSetting(base, { made: true }).unwrap(),
     protocol: oneOf('http', 'redis'),
     access: oneOf('read', 'full').unwrap(),
-    mode: permissions(),
-    group: group(),
-    map: mapName(),
+    mode: fileModeSetting(),
+    group: groupSetting(),
+    map: mapNameSetting(),
   })
   const sockets = z.array(socket.unwrap(), {
     error: ({ input }) =>
       `expected a list of sockets such as [{"path": "read.sock", "access": "read"}], found ${formatFoundValue(input)}`,
   })
   const most = sockets.max(EXTRA_SOCKETS_MAX, `expected at most ${EXTRA_SOCKETS_MAX} sockets`)
-  return z.preprocess(fromJson, most).optional()
+  return z.preprocess(parseIfJson, most).optional()
 }
 
 const TOKEN_FILES_MAX = 16
@@ -269,13 +273,13 @@ const TOKEN_FILES_MAX = 16
 function tokenFilesSetting(base: PathBase) {
   const error = 'expected a list of files such as [{"file": "write.token", "access": "write"}]'
   const shape = {
-    file: file(base).unwrap(),
+    file: pathSetting(base).unwrap(),
     access: oneOf('read', 'write').unwrap(),
-    map: mapName(),
+    map: mapNameSetting(),
   }
   const files = z.array(z.strictObject(shape, { error }), { error })
   const most = files.max(TOKEN_FILES_MAX, `expected at most ${TOKEN_FILES_MAX} files`)
-  return z.preprocess(fromJson, most).optional()
+  return z.preprocess(parseIfJson, most).optional()
 }
 
 /** An origin as a browser sends it. */
@@ -285,7 +289,7 @@ function toOrigin(found: unknown): string | undefined {
   return href === `${origin}/` ? origin : undefined
 }
 
-function fromJson(found: unknown): unknown {
+function parseIfJson(found: unknown): unknown {
   try {
     return typeof found === 'string' ? JSON.parse(found) : found
   } catch {
@@ -297,21 +301,21 @@ const ADDRESS_EXAMPLE = '10.0.0.5:4001 or /ip4/10.0.0.5/tcp/4001'
 
 export function settingsSchema(base: PathBase) {
   return section({
-    data: file(base),
+    data: pathSetting(base),
     socket: section({
-      path: file(base, { made: true }),
-      mode: permissions(),
-      group: group(),
-      map: mapName(),
+      path: pathSetting(base, { made: true }),
+      mode: fileModeSetting(),
+      group: groupSetting(),
+      map: mapNameSetting(),
     }),
     extraSockets: extraSocketsSetting(base),
     http: section({
-      listen: addressWithPort('0.0.0.0:7480'),
+      listen: addressWithPortSetting('0.0.0.0:7480'),
       tokens: tokenFilesSetting(base),
-      tlsCertFile: file(base),
-      tlsKeyFile: file(base),
-      behindTlsProxy: flag(),
-      allowOrigins: list(
+      tlsCertFile: pathSetting(base),
+      tlsKeyFile: pathSetting(base),
+      behindTlsProxy: booleanSetting(),
+      allowOrigins: listSetting(
         'origins',
         defineSetting(
           'an origin such as https://app.example, without a path or a wildcard',
@@ -320,37 +324,41 @@ export function settingsSchema(base: PathBase) {
       ),
     }),
     redis: section({
-      socket: fileOrOff(base),
+      socket: pathOrOffSetting(base),
       listen: defineSetting('an address such as 127.0.0.1:6379', toMultiaddr),
-      allowRemote: flag(),
-      passwordFile: file(base),
-      tlsCertFile: file(base),
-      tlsKeyFile: file(base),
-      loadingUntilReady: flag(),
-      allowFlush: flag(),
+      allowRemote: booleanSetting(),
+      passwordFile: pathSetting(base),
+      tlsCertFile: pathSetting(base),
+      tlsKeyFile: pathSetting(base),
+      loadingUntilReady: booleanSetting(),
+      allowFlush: booleanSetting(),
     }),
-    metrics: section({ listen: addressWithPort('0.0.0.0:9464') }),
-    listen: addresses('0.0.0.0:4001 or /ip4/0.0.0.0/tcp/4001'),
-    announce: addresses(ADDRESS_EXAMPLE),
-    bootstrap: addresses(`${ADDRESS_EXAMPLE}/p2p/12D3KooW…`),
-    websocket: section({ tlsCertFile: file(base), tlsKeyFile: file(base), tlsCaFile: file(base) }),
-    discovery: section({ mdns: flag() }),
-    networkKey: file(base),
-    join: word('a ticket of "hearsay fleet invite"', /\S/),
-    joinFile: file(base),
-    joinWait: flag(),
-    adopt: flag(),
-    allow: peerIds(),
-    name: word(
+    metrics: section({ listen: addressWithPortSetting('0.0.0.0:9464') }),
+    listen: addressListSetting('0.0.0.0:4001 or /ip4/0.0.0.0/tcp/4001'),
+    announce: addressListSetting(ADDRESS_EXAMPLE),
+    bootstrap: addressListSetting(`${ADDRESS_EXAMPLE}/p2p/12D3KooW…`),
+    websocket: section({
+      tlsCertFile: pathSetting(base),
+      tlsKeyFile: pathSetting(base),
+      tlsCaFile: pathSetting(base),
+    }),
+    discovery: section({ mdns: booleanSetting() }),
+    networkKey: pathSetting(base),
+    join: patternSetting('a ticket of "hearsay fleet invite"', /\S/),
+    joinFile: pathSetting(base),
+    joinWait: booleanSetting(),
+    adopt: booleanSetting(),
+    allow: peerIdListSetting(),
+    name: patternSetting(
       `a name of 1 to ${NAME_CHARACTERS_MAX} letters, digits, dots, dashes and underscores (in quotes if it is a number)`,
       new RegExp(`^[\\p{L}\\p{N}._-]{1,${NAME_CHARACTERS_MAX}}$`, 'u'),
     ),
-    first: flag(),
-    bootstrapExpect: count(1, 1_000),
-    drainTimeout: duration('20s', 0, HOUR),
+    first: booleanSetting(),
+    bootstrapExpect: integerSetting(1, 1_000),
+    drainTimeout: durationSetting('20s', 0, HOUR),
     members: section({
-      leaveOnStop: flag(),
-      forgetAfter: duration('14d', 10 * SECOND, 3650 * DAY),
+      leaveOnStop: booleanSetting(),
+      forgetAfter: durationSetting('14d', 10 * SECOND, 3650 * DAY),
     }),
     upgrade: section({
       format: defineSetting('auto or 1', (found) =>
@@ -362,58 +370,58 @@ export function settingsSchema(base: PathBase) {
         LOG_LEVELS.find((level) => level === String(found).toLowerCase()),
       ),
       pretty: defineSetting('true, false or auto', (found) =>
-        found === 'auto' ? 'auto' : truthOf(found),
+        found === 'auto' ? 'auto' : toBoolean(found),
       ),
     }),
     repair: section({
-      interval: duration('5s', 100 * MS, HOUR),
-      jitter: fraction(0.5),
-      pullDelay: duration('1s', 0, MINUTE),
-      gapDelay: duration('300ms', 10 * MS, MINUTE),
-      sessionTimeout: duration('30s', SECOND, HOUR),
-      windowBytes: size('1MiB', 64 * KiB, 16 * MiB),
-      sessionsMax: count(1, 64),
-      bytesPerSecond: size('64MiB', 64 * KiB, 1024 * MiB),
-      removalsMax: count(0, 1_000_000_000),
-      removalHold: duration('6h', MINUTE, 30 * DAY),
+      interval: durationSetting('5s', 100 * MS, HOUR),
+      jitter: decimalSetting(0.5),
+      pullDelay: durationSetting('1s', 0, MINUTE),
+      gapDelay: durationSetting('300ms', 10 * MS, MINUTE),
+      sessionTimeout: durationSetting('30s', SECOND, HOUR),
+      windowBytes: sizeSetting('1MiB', 64 * KiB, 16 * MiB),
+      sessionsMax: integerSetting(1, 64),
+      bytesPerSecond: sizeSetting('64MiB', 64 * KiB, 1024 * MiB),
+      removalsMax: integerSetting(0, 1_000_000_000),
+      removalHold: durationSetting('6h', MINUTE, 30 * DAY),
     }),
-    order: section({ wait: duration('10s', 0, DAY) }),
+    order: section({ wait: durationSetting('10s', 0, DAY) }),
     gossip: section({
-      enabled: flag(),
-      inlineBytes: size('16KiB', 0, 48 * KiB),
-      heartbeat: duration('1s', 100 * MS, MINUTE),
+      enabled: booleanSetting(),
+      inlineBytes: sizeSetting('16KiB', 0, 48 * KiB),
+      heartbeat: durationSetting('1s', 100 * MS, MINUTE),
     }),
     limits: section({
-      valueBytes: size('1MiB', 1, 16 * MiB),
-      siblings: count(1, 64),
-      writeQueueBytes: size('64MiB', KiB, GiB),
-      inboxBytes: size('64MiB', 17 * MiB, GiB),
-      memory: size('2GiB', 64 * MiB, 16_384 * GiB),
-      watchKeys: count(1, 1_000_000),
-      watchersMax: count(1, 10_000),
+      valueBytes: sizeSetting('1MiB', 1, 16 * MiB),
+      siblings: integerSetting(1, 64),
+      writeQueueBytes: sizeSetting('64MiB', KiB, GiB),
+      inboxBytes: sizeSetting('64MiB', 17 * MiB, GiB),
+      memory: sizeSetting('2GiB', 64 * MiB, 16_384 * GiB),
+      watchKeys: integerSetting(1, 1_000_000),
+      watchersMax: integerSetting(1, 10_000),
     }),
     expiry: section({
-      skew: duration('1m', SECOND, DAY),
-      hold: duration('24h', SECOND, 3650 * DAY),
-      grace: duration('10m', MINUTE, 30 * DAY),
+      skew: durationSetting('1m', SECOND, DAY),
+      hold: durationSetting('24h', SECOND, 3650 * DAY),
+      grace: durationSetting('10m', MINUTE, 30 * DAY),
       evict: oneOf('own', 'all'),
-      fixedPrefixes: list(
+      fixedPrefixes: listSetting(
         'prefixes of keys',
-        word('a prefix of keys, such as cache:', /^.{1,1024}$/su),
+        patternSetting('a prefix of keys, such as cache:', /^.{1,1024}$/su),
       ),
-      purgeInterval: duration('10s', 100 * MS, DAY),
+      purgeInterval: durationSetting('10s', 100 * MS, DAY),
     }),
     connections: section({
-      wanted: count(6, 1_000),
-      max: count(2, 10_000),
-      leaves: count(0, 10_000),
-      dialBackoffMax: duration('1m', SECOND, HOUR),
-      pingAfter: duration('15s', SECOND, HOUR),
-      metered: flag(),
-      compression: flag(),
+      wanted: integerSetting(6, 1_000),
+      max: integerSetting(2, 10_000),
+      leaves: integerSetting(0, 10_000),
+      dialBackoffMax: durationSetting('1m', SECOND, HOUR),
+      pingAfter: durationSetting('15s', SECOND, HOUR),
+      metered: booleanSetting(),
+      compression: booleanSetting(),
     }),
     store: section({
-      scrubInterval: duration('24h', 0, 30 * DAY),
+      scrubInterval: durationSetting('24h', 0, 30 * DAY),
     }),
   })
 }
@@ -425,7 +433,7 @@ interface SchemaNode {
 }
 
 /** Every setting, as the path of its keys. */
-export function knobPaths(): string[][] {
+export function settingPaths(): string[][] {
   const walk = (node: SchemaNode, at: string[]): string[][] => {
     const shape = node.unwrap().shape
     if (shape === undefined) return [at]

@@ -9,7 +9,7 @@ const SECRET = /[0-9a-f]{16,}/gi
 const TICKET = /hearsay\d+-[\w-]{40,}/g
 
 /** Runs `task`; what it throws shows no secret. */
-export function withoutSecrets<T>(task: () => T): T {
+export function withMaskedErrors<T>(task: () => T): T {
   try {
     return task()
   } catch (error) {
@@ -19,13 +19,13 @@ export function withoutSecrets<T>(task: () => T): T {
 }
 
 export function maskSecrets(text: string): string {
-  return withoutTickets(text).replaceAll(SECRET, '…')
+  return maskTickets(text).replaceAll(SECRET, '…')
 }
 
-export function withoutTickets(text: string): string {
+export function maskTickets(text: string): string {
   return text.replaceAll(TICKET, '…')
 }
 
-export function holdsSecret(text: string): boolean {
+export function containsSecret(text: string): boolean {
   return text.search(SECRET) !== -1
 }

@@ -8,7 +8,7 @@
 import { findClosestName } from '../util/nearest.ts'
 import { describePathProblem } from './environment.ts'
 import type { Environment } from './environment.ts'
-import { knobPaths } from './schema.ts'
+import { settingPaths } from './schema.ts'
 import { maskSecrets } from './secrets.ts'
 
 /** A setting from a flag or variable: its path in the settings, its value, and the name of the flag or variable. */
@@ -29,7 +29,7 @@ export function envVariableName(keys: readonly string[]): string {
 }
 
 export function readEnvAssignments(env: Environment): Assignment[] {
-  return knobPaths().flatMap((keys) => {
+  return settingPaths().flatMap((keys) => {
     const by = envVariableName(keys)
     const value = readVariable(env, by)
     // Empty means unset, as everywhere in shells and unit files.
@@ -50,7 +50,7 @@ const OF_PLATFORMS =
 
 /** Warnings about probable mistakes that do not stop the daemon. */
 export function environmentWarnings(env: Environment): string[] {
-  const known = [...knobPaths().map(envVariableName), CONFIG]
+  const known = [...settingPaths().map(envVariableName), CONFIG]
   return Object.entries(env).flatMap(([name, value = '']) => {
     if (value === '' || !/^hearsayd?_/i.test(name) || OF_PLATFORMS.test(name)) return []
     if (known.includes(name)) {

@@ -54,7 +54,7 @@ export function readYamlFile(path: string, code: ErrorCode, options: YamlFileOpt
   const file = options.shown
   const lines = new LineCounter()
   const text = readBounded(path, file, code)
-  refuseLookalikeSpaces(text, options, code)
+  rejectLookalikeSpaces(text, options, code)
   const doc = parseDocument(text, {
     lineCounter: lines,
     prettyErrors: false,
@@ -72,7 +72,7 @@ export function readYamlFile(path: string, code: ErrorCode, options: YamlFileOpt
   }
   const line = (offset: number | undefined) => `${file}:${lines.linePos(offset ?? 0).line}`
   return {
-    content: toPlain(doc, options, code),
+    content: toPlainValue(doc, options, code),
     where: (path) => line(nearestNodeOffset(doc, path)),
     whereKey(path, key) {
       const section = path.length === 0 ? doc.contents : doc.getIn(path, true)
@@ -85,7 +85,7 @@ export function readYamlFile(path: string, code: ErrorCode, options: YamlFileOpt
 
 function readBounded(path: string, file: string, code: ErrorCode): string {
   try {
-    const bytes = readStart(path, FILE_BYTES_MAX + 1)
+    const bytes = readFirstBytes(path, FILE_BYTES_MAX + 1)
     if (bytes.length > FILE_BYTES_MAX) {
       throw new HearsayError(
         code,
@@ -95,13 +95,14 @@ function readBounded(path: string, file: string, code: ErrorCode): string {
     return decodeYamlBytes(bytes)
   } catch (error) {
     if (error instanceof HearsayError) throw error
-    const reason = error instanceof TypeError ? 'not UTF-8 text; save it as UTF-8' : reasonOf(error)
+    const reason =
+      error instanceof TypeError ? 'not UTF-8 text; save it as UTF-8' : describeFileError(error)
     throw new HearsayError(code, `${file}: ${reason}`, { cause: error })
   }
 }
 
 /** A device may have no end, and a pipe gives its bytes in several parts. */
-function readStart(path: string, bytesMax: number): Buffer {
+function readFirstBytes(path: string, bytesMax: number): Buffer {
   const bytes = Buffer.alloc(bytesMax)
   const descriptor = openSync(path, 'r')
   try {
@@ -126,7 +127,7 @@ export function decodeYamlBytes(bytes: Uint8Array): string {
   return text.replaceAll(/\r(?!\n)/g, '\n')
 }
 
-function refuseLookalikeSpaces(text: string, options: YamlFileOptions, code: ErrorCode): void {
+function rejectLookalikeSpaces(text: string, options: YamlFileOptions, code: ErrorCode): void {
   const wrong = options.secret === true ? LOOKALIKE_SPACE : LOOKALIKE_SEPARATOR
   for (const [index, line] of text.split('\n').entries()) {
     const at = line.replace(/(^|\s)#.*$/, '').search(wrong)
@@ -140,17 +141,17 @@ function refuseLookalikeSpaces(text: string, options: YamlFileOptions, code: Err
 }
 
 /** The text between `ENOENT: ` and the call that failed: "no such file or directory". */
-export function reasonOf(error: unknown): string {
+export function describeFileError(error: unknown): string {
   const message = error instanceof Error ? error.message : String(error)
   return message.replace(/^E[A-Z0-9]+: /, '').replace(/, [a-z]+( '.*')?$/, '')
 }
 
-function toPlain(doc: Document, { shown, secret }: YamlFileOptions, code: ErrorCode): unknown {
+function toPlainValue(doc: Document, { shown, secret }: YamlFileOptions, code: ErrorCode): unknown {
   try {
     return doc.toJS()
   } catch (error) {
     // Aliases that would expand to very much text.
-    const what = secret === true ? 'an alias in it leads nowhere' : reasonOf(error)
+    const what = secret === true ? 'an alias in it leads nowhere' : describeFileError(error)
     throw new HearsayError(code, `${shown}: ${what}`, { cause: error })
   }
 }

@@ -16,12 +16,12 @@ const COMPARE = { factor: 12, msMax: 60_000 }
 const COLLECT = { factor: 20, msMax: 10 * 60_000 }
 
 /** The interval between digest comparisons with the same peer. */
-export function compareEveryMs(options: Paced): number {
+export function comparisonIntervalMs(options: Paced): number {
   return scaleInterval(options, options.settings.repair.interval, COMPARE)
 }
 
 /** The interval between periodic rounds of garbage collection. */
-export function collectEveryMs(options: Paced): number {
+export function gcIntervalMs(options: Paced): number {
   return scaleInterval(options, options.settings.expiry.purgeInterval, COLLECT)
 }
 

@@ -41,7 +41,7 @@ import { Staging } from './order/staging.ts'
 import { Divergence } from './readers/divergence.ts'
 import { EarlyRemovals } from './readers/early-removals.ts'
 import { Resync } from './readers/resync.ts'
-import { collectEveryMs } from './pace.ts'
+import { gcIntervalMs } from './pace.ts'
 import { ReportLimit } from './report-limit.ts'
 
 export interface EngineParts {
@@ -76,7 +76,7 @@ export interface EngineParts {
   reader: { divergence: Divergence; earlyRemovals: EarlyRemovals; resync: Resync } | undefined
 }
 
-export function connectParts(
+export function assembleEngineParts(
   given: EngineOptions,
   replica: Replica,
   meta: Meta,
@@ -150,7 +150,7 @@ export function connectParts(
     replica,
     random,
     peer: toBinary(options.peerHash),
-    submit: (command: Command<unknown>) => writes.internalWrite(command),
+    submit: (command: Command<unknown>) => writes.submitInternal(command),
   }
   const compactor = new Compactor(compactorHost, now())
 
@@ -162,11 +162,11 @@ export function connectParts(
     ...shared,
     self: { peer: options.peerId, name: options.name },
     randomBytes: (length) => random.bytes(length),
-    hasLoss: () => loss.since > 0,
-    standingOfReader: () => readerState?.divergence.standing,
+    hasLoss: () => loss.detectedAt > 0,
+    standingOfReader: () => readerState?.divergence.syncState,
     isNew: () => !wasComplete() && !writes.mayHaveWritten,
     compare: (peer) => {
-      if (peer.hello !== undefined && peer.session === undefined) sessions.compare(peer)
+      if (peer.hello !== undefined && peer.session === undefined) sessions.startComparison(peer)
     },
   })
   const { proofs } = questions
@@ -182,7 +182,7 @@ export function connectParts(
     completeness,
     writer: () => writes.writer,
     complete: wasComplete,
-    lossAt: () => loss.since,
+    lossAt: () => loss.detectedAt,
     storeFailed: () => commits.failure !== undefined,
     retireActor: (reason: string) => writes.retireActor(reason),
   }
@@ -226,7 +226,7 @@ export function connectParts(
       store,
       isComplete: wasComplete,
       lastDot: () => writes.writer && { actor: writes.writer.actor, counter: writes.writer.head },
-      write: (command, done) => writes.internalWrite(command, done),
+      write: (command, done) => writes.submitInternal(command, done),
       release: () => writes.resume(),
       queuedBytes: () => writes.queuedBytes,
     },
@@ -238,7 +238,7 @@ export function connectParts(
     clockInDoubt,
     changed: notifyWatchers,
     mono: () => now().mono,
-    everyMs: () => collectEveryMs(options),
+    everyMs: () => gcIntervalMs(options),
     keeps: (item) => compactor.keeps(item, now()),
     purgeTime: (at) => clock.purgeTime(at),
     isTentative: () => collector.isTentative,

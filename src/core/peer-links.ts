@@ -16,7 +16,7 @@ import type { Change } from './map/change.ts'
 import type { Delta } from './map/delta.ts'
 import { isEarlierDotOfActor } from './map/item.ts'
 import type { Now } from './now.ts'
-import { compareEveryMs } from './pace.ts'
+import { comparisonIntervalMs } from './pace.ts'
 import { CatchUp } from './peers/catch-up.ts'
 import { countLostDots } from './peers/gaps.ts'
 import { Greeting, HELLO_TIMEOUT_MS, REFUSED_RETRY_MS } from './peers/greeting.ts'
@@ -80,8 +80,8 @@ export class PeerLinks implements Part {
     this.greeting = new Greeting(options, host.identity, {
       emit: (effect) => host.emit(effect),
       count: (name, by) => host.count(name, by),
-      offer: () => host.format.offer(),
-      met: (theirs) => host.format.met(theirs),
+      buildOffer: () => host.format.buildOffer(),
+      negotiateFormat: (theirs) => host.format.negotiateFormat(theirs),
       greeted: () => this.#greetedPeers().length,
       send,
       disconnect: (peer, reason, retryMs) => this.#disconnect(peer, reason, retryMs),
@@ -99,8 +99,8 @@ export class PeerLinks implements Part {
       map: options.map,
       send,
       answering: this.#responderDependencies(),
-      hello: () => this.greeting.hello(),
-      digest: (clock) => host.sessions.digest(clock),
+      buildHello: () => this.greeting.hello(),
+      buildDigest: (clock) => host.sessions.buildDigest(clock),
       isProvisional: () => host.format.isProvisional,
     })
   }
@@ -113,7 +113,7 @@ export class PeerLinks implements Part {
     if (this.peers.size + this.readers.size === 0) return false
     if (this.#host.replica.tentative.entries.size === 0) return true
     return ![...this.peers.values()].some((peer) =>
-      this.#host.sessions.tentative.withholdsFrom(peer),
+      this.#host.sessions.tentative.mustWithholdRemovals(peer),
     )
   }
 
@@ -157,7 +157,7 @@ export class PeerLinks implements Part {
     peer.session?.fail('the link was lost', this.#host.now())
     this.#host.lifeCycle.linkLost(peer, silentMs)
     this.#updateIdleMs()
-    this.#host.clock.peerGone(id)
+    this.#host.clock.removePeer(id)
   }
 
   /** Restarts a peer's timeouts. They are idle timeouts, so a large message may take longer. */
@@ -177,7 +177,7 @@ export class PeerLinks implements Part {
     const peer = this.peers.get(id)
     if (peer === undefined) return
     peer.isSuspect = isSuspect
-    this.#host.neighbours.changed()
+    this.#host.neighbours.scheduleAnnouncement()
   }
 
   receive(id: string, bytes: Uint8Array): void {
@@ -207,7 +207,7 @@ export class PeerLinks implements Part {
     if (outcome === 'malformed') return this.#closeForViolation(peer, `a malformed ${message.type}`)
     if (outcome === 'done') return
     if (message.type === 'digestAsk') {
-      if (this.#host.sessions.answer(peer, message.body)) return
+      if (this.#host.sessions.handleDigestRequest(peer, message.body)) return
       return this.#closeForViolation(peer, 'a malformed digest')
     }
     if (isForInitiator(message)) {
@@ -245,7 +245,7 @@ export class PeerLinks implements Part {
         const isStuck = now.mono - peer.session.progressAt >= sessionTimeout
         if (isStuck) peer.session.fail('no progress', now)
       } else if (now.mono >= peer.nextDigestAt) {
-        this.#host.sessions.compare(peer)
+        this.#host.sessions.startComparison(peer)
       }
     }
   }
@@ -265,7 +265,7 @@ export class PeerLinks implements Part {
       peer.restartTimeouts(mono)
     }
     this.readers.restartTimeouts()
-    this.#host.sessions.noteStall()
+    this.#host.sessions.recordStall()
   }
 
   deadline(): number {
@@ -289,7 +289,7 @@ export class PeerLinks implements Part {
     if (asOf > 0 && replica.memory.isSkippingItems) return { state: 'complete-as-of', asOf }
     // A metered member compares digests less often, so if all linked members are metered, a
     // confirmation stays valid for longer.
-    const confirmedMs = CONFIRMED_INTERVALS * Math.max(compareEveryMs(options), this.#idleMs)
+    const confirmedMs = CONFIRMED_INTERVALS * Math.max(comparisonIntervalMs(options), this.#idleMs)
     // A writing leaf compares digests rarely, so report it as stale as soon as it loses its only
     // link, instead of waiting for its last confirmation to expire.
     const isCutOff = policy.isWritingLeaf && this.peers.size === 0
@@ -331,12 +331,12 @@ export class PeerLinks implements Part {
 
   #onHello(peer: Peer, hello: LinkBodies['hello']): void {
     if (!this.greeting.onHello(peer, hello)) return
-    this.#host.completeness.peerSeen()
+    this.#host.completeness.onPeerSeen()
     this.#host.lifeCycle.linked(peer)
     this.#updateIdleMs()
     const now = this.#host.now()
     const isDue = now.mono >= peer.nextDigestAt || peer.proofs.length > 0
-    if (isDue && peer.session === undefined) this.#host.sessions.compare(peer)
+    if (isDue && peer.session === undefined) this.#host.sessions.startComparison(peer)
   }
 
   #greetedPeers(): Peer[] {
@@ -369,7 +369,7 @@ export class PeerLinks implements Part {
       mayPull: () => this.pulls.mayBegin(this.#host.now().mono),
       withholdsRemovals: () => {
         const peer = peerOf()
-        return peer !== undefined && this.#host.sessions.tentative.withholdsFrom(peer)
+        return peer !== undefined && this.#host.sessions.tentative.mustWithholdRemovals(peer)
       },
       isSentToNeighbour: (transfer) => {
         const peer = peerOf()

@@ -76,7 +76,7 @@ export interface CoreSettings {
   }
 }
 
-export function orderWaitOf({ order }: CoreSettings): number {
+export function orderTimeoutMs({ order }: CoreSettings): number {
   return order?.wait ?? ORDER_WAIT_MS
 }
 

@@ -28,7 +28,7 @@ export class Unsynced {
   }
 
   /** Whether memory is ahead of the disk. */
-  get any(): boolean {
+  get hasAny(): boolean {
     return this.#any
   }
 
@@ -44,7 +44,7 @@ export class Unsynced {
    * Returns whether a commit must be fsynced. A synced commit makes all earlier ones durable, so it
    * is written even if its own change is empty.
    */
-  begin(change: Change, needsSync: boolean, mono: number): boolean {
+  beginCommit(change: Change, needsSync: boolean, mono: number): boolean {
     const bytes = needsSync ? Infinity : this.#bytes + estimateChangeBytes(change)
     // Always fsync a change of the data format, because peers rely on it once it is announced.
     const sync = bytes > UNSYNCED_BYTES_MAX || change.format !== change.replica.format

@@ -51,7 +51,7 @@ export class EngineView {
       },
       order: {
         ...this.order(now),
-        waitingWrites: holdBack.waitingWrites,
+        waitingWrites: holdBack.waitingWriteCount,
         waitingBytes: staging.bytes,
       },
       lossAt: this.lossAt,
@@ -93,7 +93,7 @@ export class EngineView {
   }
 
   get rolledBack(): CoreStatus['rolledBack'] {
-    return this.#parts.sessions.rollback.found
+    return this.#parts.sessions.rollback.detectedRollback
   }
 
   expiredArrivals(): ExpiredArrival[] {
@@ -127,7 +127,7 @@ export class EngineView {
 
   /** Why the clock may be wrong, for a client that has just set an expiry. */
   clockObjection(now: Now): string | undefined {
-    return this.#parts.clock.objection(now)
+    return this.#parts.clock.skewWarning(now)
   }
 
   counters(): Record<string, number> {
@@ -136,12 +136,12 @@ export class EngineView {
 
   /** Claims of peers that were rejected as implausible, or that await confirmation. */
   doubts(): Doubts {
-    return this.#parts.trust.doubts()
+    return this.#parts.trust.suspectClaimCounts()
   }
 
   /** Up to `most` keys whose removal is held back, oldest first. */
   removalsHeld(most: number): HeldBackKey[] {
-    return this.#parts.trust.heldBack(most).map((one) => ({ ...one, items: [...one.items] }))
+    return this.#parts.trust.heldBackKeys(most).map((one) => ({ ...one, items: [...one.items] }))
   }
 
   /** Counts the stored items that have expired, and the obsolete expiry records. */
@@ -158,7 +158,7 @@ export class EngineView {
 
   /** Wall-clock time when a loss of records was detected; 0 if there is none, or it is repaired. */
   get lossAt(): number {
-    return this.#parts.loss.since
+    return this.#parts.loss.detectedAt
   }
 
   /** The metadata record, as the latest commit wrote it or the next one will. */
@@ -192,7 +192,7 @@ export class EngineView {
   get watchPosition(): WatchPosition {
     const { purge, keyDeadlines, replica } = this.#parts
     const { wall } = this.#host.now()
-    const items = purge.notifiedBefore
+    const items = purge.expiryCursor
     const keys = boundAt(1, keyDeadlines.notifiedUntil + 1)
     // The two expiry cursors (items and keys) advance in batches. Use the one that lags more: a
     // change may then be delivered twice, but none is skipped.

@@ -6,7 +6,7 @@ const tasks = new Set<() => void>()
 let timer: NodeJS.Timeout | undefined
 
 /** Returns a function that ends it. The timer alone does not keep the process running. */
-export function everySecond(task: () => void): () => void {
+export function runEverySecond(task: () => void): () => void {
   tasks.add(task)
   timer ??= setInterval(() => {
     for (const each of tasks) each()

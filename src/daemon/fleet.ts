@@ -20,9 +20,9 @@ export interface Fleet {
   /** Called when `default` runs. From then on the maps follow the roster. */
   start(host: FleetHost): Promise<void>
   /** Called when the servers run. Begins to search for the other members, if the daemon may be the first. */
-  search(): void
+  startPeerSearch(): void
   /** The daemon begins to stop. */
-  stopping(): void
+  onStopping(): void
   /** Called when only `default` still runs. */
   stop(): Promise<void>
   /** Dials a peer, and remembers its address. Throws BAD_ADDRESS, CONNECT_FAILED. */

@@ -5,7 +5,7 @@
 import { isUtf8 } from 'node:buffer'
 
 import type { JsonObject } from '../control/format/json.ts'
-import { badFile } from './file-key.ts'
+import { badFileError } from './file-key.ts'
 import type { JsonForm } from './file-key.ts'
 import { base64Field, requireKnownFields, textField } from './json-fields.ts'
 
@@ -35,8 +35,8 @@ export const consul: JsonForm = {
     requireKnownFields(object, known)
     const bits = object[flags]
     if (bits === undefined)
-      throw badFile(`"${flags}" is missing; if all values are base64, add --format consul`)
-    if (typeof bits !== 'number') throw badFile(`"${flags}" of Consul must be a number`)
+      throw badFileError(`"${flags}" is missing; if all values are base64, add --format consul`)
+    if (typeof bits !== 'number') throw badFileError(`"${flags}" of Consul must be a number`)
     if ((object['Session'] ?? '') !== '' || LOCK_FLAGS.includes(bits)) {
       leftOut.add('key', ' of a Consul lock or session, which would never be released here')
       return { key: textField(object, key), siblings: [] }

@@ -7,9 +7,9 @@
 import { CsvError, parse } from 'csv-parse/sync'
 
 import { formatCount } from '../text/quantities.ts'
-import { BadLine, badFile, onLine, textKey } from './file-key.ts'
+import { BadLine, badFileError, withLineInError, keyFromTextPair } from './file-key.ts'
 import type { FileKey, LeftOut } from './file-key.ts'
-import { hashOfRow, indexOf, keyColumns, columnsText } from './rows.ts'
+import { rowToHashKey, findColumnIndex, keyColumns, formatColumnNames } from './rows.ts'
 
 const SEPARATORS = [',', ';', '\t', '|']
 
@@ -50,7 +50,7 @@ export function isSeparatorLine(line: string): boolean {
 
 /** Whether one of the first lines is a header with key and value columns. */
 export function hasCsvHeader(text: string): boolean {
-  return candidateHeaders(text).some(({ names }) => pairColumns(names) !== undefined)
+  return candidateHeaders(text).some(({ names }) => findKeyValueColumns(names) !== undefined)
 }
 
 /** With `keyColumn` each row becomes a hash. */
@@ -62,7 +62,7 @@ export function readCsv(
   const candidates = candidateHeaders(text)
   const header =
     keyColumn === undefined
-      ? candidates.find(({ names }) => pairColumns(names) !== undefined)
+      ? candidates.find(({ names }) => findKeyValueColumns(names) !== undefined)
       : findHeaderWithColumn(keyColumn, candidates, text)
   if (header === undefined) throw noHeaderError(text, candidates, keyColumn)
   if (header.titles > 0) leftOut.add('line', ' above the header', header.titles)
@@ -126,12 +126,12 @@ function findHeaderWithColumn(
 ): Header | undefined {
   const naming = candidates.filter(({ names }) => keyColumns(names, column) !== undefined)
   if (naming.length > 0) return naming.find((one) => fitsNextRow(one, text)) ?? naming[0]
-  const likely = likelyHeader(candidates, text)
+  const likely = guessHeader(candidates, text)
   return keyColumns(columnNames(likely?.names ?? []), column) === undefined ? undefined : likely
 }
 
 /** The most likely header, if no line has the names that are looked for. */
-function likelyHeader(candidates: readonly Header[], text: string): Header | undefined {
+function guessHeader(candidates: readonly Header[], text: string): Header | undefined {
   const tables = candidates.filter(
     (one) => countNamedColumns(one) > 1 || (one.names.length === 2 && one.names[0] === ''),
   )
@@ -140,7 +140,7 @@ function likelyHeader(candidates: readonly Header[], text: string): Header | und
 
 /** Whether the next row has the columns of this header. If not, the line is a title, or that row has a mistake. */
 function fitsNextRow({ at, separator, names }: Header, text: string): boolean {
-  const [, cells] = firstRows(text, at, { delimiter: separator, to: 2, relax_quotes: true })
+  const [, cells] = parseFirstRows(text, at, { delimiter: separator, to: 2, relax_quotes: true })
   return cells !== undefined && rowFitsHeader(cells, names)
 }
 
@@ -167,11 +167,11 @@ function parseHeaderRow(
   delimiter: string,
   hasBareMarks: boolean,
 ): string[] {
-  const [names = []] = firstRows(text, at, { delimiter, to: 1, relax_quotes: hasBareMarks })
+  const [names = []] = parseFirstRows(text, at, { delimiter, to: 1, relax_quotes: hasBareMarks })
   return names.map((name) => name.trim())
 }
 
-function firstRows(
+function parseFirstRows(
   text: string,
   at: number,
   options: { delimiter: string; to: number; relax_quotes: boolean },
@@ -190,39 +190,44 @@ function firstRows(
   }
 }
 
-function pairColumns(names: readonly string[]): { key: number; value: number } | undefined {
-  const key = indexOf(names, 'key') === -1 ? indexOf(names, 'name') : indexOf(names, 'key')
-  const value = indexOf(names, 'value')
+function findKeyValueColumns(names: readonly string[]): { key: number; value: number } | undefined {
+  const key =
+    findColumnIndex(names, 'key') === -1
+      ? findColumnIndex(names, 'name')
+      : findColumnIndex(names, 'key')
+  const value = findColumnIndex(names, 'value')
   return key === -1 || value === -1 ? undefined : { key, value }
 }
 
 const AS_HASHES = 'name the key column with --key COLUMN, and each row becomes a hash'
 
-function columnList(names: readonly string[]): string {
-  return columnsText(columnNames(names.slice(0, cellsNeeded(names))))
+function formatHeaderColumns(names: readonly string[]): string {
+  return formatColumnNames(columnNames(names.slice(0, cellsNeeded(names))))
 }
 
 function noHeaderError(text: string, candidates: readonly Header[], keyColumn?: string): Error {
-  const likely = likelyHeader(candidates, text)
+  const likely = guessHeader(candidates, text)
   const names = likely?.names ?? []
   if (keyColumn !== undefined) {
     if (/^- +[^\s:]+:(?:\s|$)/.test(names[0] ?? '') || names[0] === '---') {
-      return badFile('--key is for CSV and JSON, and this file looks like YAML: convert it to JSON')
+      return badFileError(
+        '--key is for CSV and JSON, and this file looks like YAML: convert it to JSON',
+      )
     }
     if (names.length === 0 || /^(?:\/[/*]|```)/.test(names[0]!)) {
-      return badFile(
+      return badFileError(
         '--key is for CSV with a header and for JSON objects, and this file is neither',
       )
     }
-    return badFile(
-      `it has no column ${JSON.stringify(keyColumn)}; its columns are ${columnList(names)}`,
+    return badFileError(
+      `it has no column ${JSON.stringify(keyColumn)}; its columns are ${formatHeaderColumns(names)}`,
     )
   }
   if (cellsNeeded(names) > 2) {
-    return badFile(`it is CSV with the columns ${columnList(names)}: ${AS_HASHES}`)
+    return badFileError(`it is CSV with the columns ${formatHeaderColumns(names)}: ${AS_HASHES}`)
   }
   // Not shown: two cells may as well be a key and its secret value.
-  return badFile(
+  return badFileError(
     `it looks like CSV, but its first line does not name the columns key and value: write "key,value" there, with the separator of the file, or ${AS_HASHES}`,
   )
 }
@@ -244,7 +249,7 @@ function parseDataRows(
   let from = 0
   const take = (cells: string[], { bytes: to }: { bytes: number }): undefined => {
     const written = bytes.toString('utf8', from, to)
-    if (written.includes('"') && !isUnambiguous(written, cells, delimiter))
+    if (written.includes('"') && !hasUnambiguousQuoting(written, cells, delimiter))
       throw badQuotesError(line)
     const isBlank = cells.length === 1 ? cells[0]!.trim() === '' : cells.every((one) => one === '')
     const lines = written.split(/\r\n?|\n/)
@@ -277,7 +282,7 @@ function areTsvRows(lines: readonly string[], names: readonly string[]): boolean
  * Whether each cell is either quoted as a whole or written as it is. Otherwise a mark that is not closed could take the rows up
  * to the next mark for one cell.
  */
-function isUnambiguous(
+function hasUnambiguousQuoting(
   written: string,
   cells: readonly string[],
   delimiters: readonly string[],
@@ -303,18 +308,21 @@ function badQuotesError(line: number): BadLine {
 }
 
 function rowsToKeyValues(rows: readonly Row[], { names }: Header): FileKey[] {
-  const { key: keyAt, value: valueAt } = pairColumns(names)!
+  const { key: keyAt, value: valueAt } = findKeyValueColumns(names)!
   const other = names.find((name, at) => name !== '' && at !== keyAt && at !== valueAt)
   if (other !== undefined) {
-    throw badFile(
-      `the CSV column ${JSON.stringify(other)} is neither key nor value. The columns are ${columnList(names)}: remove the others, or ${AS_HASHES}`,
+    throw badFileError(
+      `the CSV column ${JSON.stringify(other)} is neither key nor value. The columns are ${formatHeaderColumns(names)}: remove the others, or ${AS_HASHES}`,
     )
   }
   return rows.map(({ line, cells }) => {
     if (cells.length < 2 || cells.some((cell, at) => cell !== '' && !(names[at] ?? ''))) {
       throw new BadLine(line, `${cells.length} columns, but there must be two, key and value`)
     }
-    return { line, key: onLine(line, () => textKey(cells[keyAt] ?? '', cells[valueAt] ?? '')) }
+    return {
+      line,
+      key: withLineInError(line, () => keyFromTextPair(cells[keyAt] ?? '', cells[valueAt] ?? '')),
+    }
   })
 }
 
@@ -345,7 +353,7 @@ function rowsToHashes(rows: readonly Row[], header: Header, keyColumn: string): 
       }))
     return {
       line,
-      key: hashOfRow(
+      key: rowToHashKey(
         keyAt.map((at) => cells[at] ?? ''),
         fields,
       ),

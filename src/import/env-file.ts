@@ -5,7 +5,7 @@
  * without a space before it) it refuses the line, or with `literal` takes the text literally. Messages never show a value,
  * because it may be a password.
  */
-import { BadLine, onLine, textKey } from './file-key.ts'
+import { BadLine, withLineInError, keyFromTextPair } from './file-key.ts'
 import type { FileKey, LeftOut } from './file-key.ts'
 
 const ASSIGNMENT = /[ \t]*(?:export[ \t]+)?([\w.-]+)(?:[ \t]*=|:(?=\s|$))([ \t]*)/y
@@ -44,7 +44,7 @@ export function readEnvFile(content: string, leftOut: LeftOut, literal: boolean)
         )
       }
       if (keys.delete(name)) leftOut.add('earlier value', ' of a name that is set again')
-      keys.set(name, { line, key: onLine(line, () => textKey(name, value.text)) })
+      keys.set(name, { line, key: withLineInError(line, () => keyFromTextPair(name, value.text)) })
       at = value.end
     } else at += blank[0].length
     line += text.slice(start, at).split('\n').length - 1

@@ -3,7 +3,7 @@
  * one. Keys and values are base64; empty values are absent. In an answer of the HTTP gateway, numbers are strings.
  */
 import type { JsonObject } from '../control/format/json.ts'
-import { BadLine, badFile } from './file-key.ts'
+import { BadLine, badFileError } from './file-key.ts'
 import type { FileKey, FileKeys, JsonForm, LeftOut } from './file-key.ts'
 import { base64Field, requireKnownFields } from './json-fields.ts'
 
@@ -18,7 +18,7 @@ export const etcd: JsonForm = {
     const key = base64Field(object, 'key')
     if (Number(object['lease'] ?? 0) !== 0) {
       const name = JSON.stringify(Buffer.from(key).toString('utf8'))
-      throw badFile(
+      throw badFileError(
         `the key ${name} has a lease, and the file does not say when it ends: after an import the key would never expire. ` +
           "Remove keys with a lease: jq 'del(.kvs[] | select(.lease))'",
       )
@@ -29,7 +29,7 @@ export const etcd: JsonForm = {
 }
 
 /** Whether the object is a whole response of etcd, and not a single key. */
-export function isEtcdAnswer(object: JsonObject): boolean {
+export function isEtcdResponse(object: JsonObject): boolean {
   const { header } = object
   if (typeof header !== 'object' || header === null) return false
   if ('kvs' in object) return true
@@ -44,7 +44,7 @@ export function isEtcdAnswer(object: JsonObject): boolean {
  * An export that was made with --keys-only looks like one of empty values, and would overwrite every value. So keys are held
  * back until one has a value.
  */
-export async function* withValues(keys: FileKeys['keys']): AsyncGenerator<FileKey> {
+export async function* rejectKeysOnlyExport(keys: FileKeys['keys']): AsyncGenerator<FileKey> {
   let held: FileKey[] | undefined = []
   try {
     for await (const one of keys) {
@@ -58,17 +58,17 @@ export async function* withValues(keys: FileKeys['keys']): AsyncGenerator<FileKe
   } catch (error) {
     // The import cannot continue at that line: the keys before it are not written.
     if (!(error instanceof BadLine) || (held?.length ?? 0) === 0) throw error
-    throw badFile(`line ${error.line}: ${error.message}`)
+    throw badFileError(`line ${error.line}: ${error.message}`)
   }
   if (held === undefined || held.length === 0) return
-  throw badFile(
+  throw badFileError(
     'no key of this etcd export has a value: export again without --keys-only, or add --empty-values if all values are empty',
   )
 }
 
 export function parseEtcdResponse(object: JsonObject, leftOut: LeftOut): unknown[] {
   const { kvs = [], count } = object
-  if (!Array.isArray(kvs)) throw badFile('"kvs" of etcd must be a list')
+  if (!Array.isArray(kvs)) throw badFileError('"kvs" of etcd must be a list')
   const missing = Number(count ?? 0) - kvs.length
   if (missing > 0)
     leftOut.add('key', ' that etcd counted, but that the file does not have', missing)

@@ -1,5 +1,5 @@
 /** What every reader of a file returns: keys, each with its line, and a list of what the file has and hearsay cannot import. */
-import { bytesOfText } from '../control/format/json.ts'
+import { parseUtf8Bytes } from '../control/format/json.ts'
 import type { ImportedKey } from '../control/format/import-json.ts'
 import type { JsonObject } from '../control/format/json.ts'
 import { HearsayError } from '../errors.ts'
@@ -70,7 +70,7 @@ export interface JsonForm {
   read(object: JsonObject, leftOut: LeftOut): ImportedKey
 }
 
-export function badFile(reason: string): HearsayError {
+export function badFileError(reason: string): HearsayError {
   return new HearsayError('BAD_IMPORT_LINE', reason)
 }
 
@@ -85,7 +85,7 @@ export class BadLine extends HearsayError {
 }
 
 /** Calls `read`, and adds the line to its error. */
-export function onLine<T>(line: number, read: () => T): T {
+export function withLineInError<T>(line: number, read: () => T): T {
   try {
     return read()
   } catch (error) {
@@ -110,6 +110,6 @@ export class LeftOut {
   }
 }
 
-export function textKey(key: string, value: string): ImportedKey {
-  return { key: bytesOfText(key, 'key'), siblings: [{ value: bytesOfText(value, 'value') }] }
+export function keyFromTextPair(key: string, value: string): ImportedKey {
+  return { key: parseUtf8Bytes(key, 'key'), siblings: [{ value: parseUtf8Bytes(value, 'value') }] }
 }

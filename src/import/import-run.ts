@@ -100,7 +100,7 @@ export class Import {
   }
 
   /** How far the import has come, for the message after an error or an interrupt. */
-  get soFar(): string {
+  get progressMessage(): string {
     const [oldest] = this.#inFlight.values()
     const advice =
       oldest === undefined || !this.#hasLines
@@ -128,7 +128,7 @@ export class Import {
     if (this.#failure !== undefined) throw this.#rejectionError(this.#failure)
     if (this.#readError === undefined) return this.#keys
     const { code, message } = this.#readError
-    throw new HearsayError(code, `${this.#source}: ${message}; ${this.soFar}`, {
+    throw new HearsayError(code, `${this.#source}: ${message}; ${this.progressMessage}`, {
       cause: this.#readError,
     })
   }
@@ -139,7 +139,7 @@ export class Import {
     this.#clockDoubt ??= answer.clockDoubt
     for (let number = answer.line - answer.writes + 1; number <= answer.line; number++) {
       const { line, lastOfKey } = this.#takeInFlight(number)
-      if (lastOfKey) this.#count(line)
+      if (lastOfKey) this.#countImportedKey(line)
     }
   }
 
@@ -151,7 +151,7 @@ export class Import {
     return sent
   }
 
-  #count(line: number): void {
+  #countImportedKey(line: number): void {
     const failed = this.#failure?.line ?? Number.POSITIVE_INFINITY
     if (line < failed) this.#keys++
     else if (line > failed) this.#keysAfterFailure++
@@ -166,19 +166,21 @@ export class Import {
     keys: AsyncIterable<FileKey> | Iterable<FileKey>,
   ): AsyncGenerator<Operation> {
     let firstLine = 0
-    for await (const { line, key } of this.#untilError(keys)) {
+    for await (const { line, key } of this.#readUntilError(keys)) {
       if (this.#failure !== undefined) return
       if (key.continued !== true || firstLine === 0) firstLine = line
       // A push that is repeated adds its element twice. So a list resumes at its first line, which empties it.
       const isPush = key.operations?.some(({ op }) => op === 'rpush') === true
       const hasSiblings = key.operations === undefined && key.siblings.length > 1
-      const token = hasSiblings ? await this.#tokenBefore(key.key) : undefined
+      const token = hasSiblings ? await this.#fetchVersionToken(key.key) : undefined
       // `yield*` would add promises for each mutation.
       for (const one of this.#keyMutations(isPush ? firstLine : line, key, token)) yield one
     }
   }
 
-  async *#untilError(keys: AsyncIterable<FileKey> | Iterable<FileKey>): AsyncGenerator<FileKey> {
+  async *#readUntilError(
+    keys: AsyncIterable<FileKey> | Iterable<FileKey>,
+  ): AsyncGenerator<FileKey> {
     try {
       yield* keys
     } catch (error) {
@@ -219,7 +221,7 @@ export class Import {
   }
 
   /** A token for all values of the key. If the key is not there, a delete that removes nothing gives one. */
-  async #tokenBefore(key: Uint8Array): Promise<string> {
+  async #fetchVersionToken(key: Uint8Array): Promise<string> {
     while (this.#inFlight.size > 0 && this.#failure === undefined) {
       await new Promise<void>((resolve) => (this.#whenIdle = resolve))
     }
@@ -247,12 +249,12 @@ export class Import {
   #withProgressInError(error: unknown): unknown {
     if (error instanceof HearsayError) {
       if (error.code === 'NO_DAEMON' && this.#sent === 0) return error
-      const message = `${error.message}; ${this.soFar}`
+      const message = `${error.message}; ${this.progressMessage}`
       return new HearsayError(error.code, message, { cause: error })
     }
     const { code, message } = error as NodeJS.ErrnoException
     if (code === undefined) return error
-    return new HearsayError('BAD_REQUEST', `${this.#source}: ${message}; ${this.soFar}`, {
+    return new HearsayError('BAD_REQUEST', `${this.#source}: ${message}; ${this.progressMessage}`, {
       cause: error,
     })
   }

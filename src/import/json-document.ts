@@ -1,16 +1,16 @@
 /** A JSON document in any layout: a list, a series of objects, an answer of etcd, or one object of settings. */
-import { bytesOfText, parseJson } from '../control/format/json.ts'
+import { parseUtf8Bytes, parseJson } from '../control/format/json.ts'
 import type { ImportedKey } from '../control/format/import-json.ts'
 import type { JsonObject } from '../control/format/json.ts'
 import { HearsayError } from '../errors.ts'
 import { findClosestName } from '../util/nearest.ts'
 import { consul, mayBeConsul } from './consul.ts'
-import { etcd, isEtcdAnswer, parseEtcdResponse } from './etcd.ts'
-import { badFile, onLine, textKey } from './file-key.ts'
+import { etcd, isEtcdResponse, parseEtcdResponse } from './etcd.ts'
+import { badFileError, withLineInError, keyFromTextPair } from './file-key.ts'
 import type { FileKey, JsonForm, LeftOut } from './file-key.ts'
 import { hearsay } from './hearsay.ts'
 import { JSON_SETTINGS, readJsonSettings } from './json-settings.ts'
-import { jsonValues } from './json-values.ts'
+import { splitJsonValues } from './json-values.ts'
 import { namedValues } from './named-values.ts'
 
 /** The most specific kinds first, because all of them have a key. */
@@ -21,8 +21,8 @@ export function detectJsonFormat(value: unknown): JsonForm | undefined {
 }
 
 /** Reads one key in the given form. If that fails, the error says how to import settings or records instead. */
-export function readWith(form: JsonForm, value: unknown, leftOut: LeftOut): ImportedKey {
-  if (!isObject(value)) throw badFile(`not a JSON object, but ${describeJsonType(value)}`)
+export function readKeyInFormat(form: JsonForm, value: unknown, leftOut: LeftOut): ImportedKey {
+  if (!isObject(value)) throw badFileError(`not a JSON object, but ${describeJsonType(value)}`)
   try {
     return form.read(value, leftOut)
   } catch (error) {
@@ -31,7 +31,7 @@ export function readWith(form: JsonForm, value: unknown, leftOut: LeftOut): Impo
       error instanceof HearsayError &&
       /^(?:unknown field|"(?:key|value)" must be a string)/.test(error.message)
     throw mayBeSettings
-      ? badFile(
+      ? badFileError(
           `${error.message}${error.message.endsWith('?') ? ' For' : '; for'} one object of settings, add --format json; for a list of records, --key FIELD, and --as-json to store each as it is`,
         )
       : error
@@ -44,35 +44,40 @@ export function readDocument(
   leftOut: LeftOut,
   named?: JsonForm,
 ): { form: string; keys: FileKey[]; warning?: string } {
-  const values = Array.from(jsonValues(text), ({ line, column, text: one }) => ({
+  const values = Array.from(splitJsonValues(text), ({ line, column, text: one }) => ({
     line,
-    value: onLine(line, () => parseJson(one, { line, column })),
+    value: withLineInError(line, () => parseJson(one, { line, column })),
   }))
   const [first] = values
   if (first === undefined) return { form: 'an empty list', keys: [] }
   const { line, value } = first
   const each = (read: (value: unknown) => ImportedKey): FileKey[] =>
-    values.map((one) => ({ line: one.line, key: onLine(one.line, () => read(one.value)) }))
+    values.map((one) => ({ line: one.line, key: withLineInError(one.line, () => read(one.value)) }))
   const mayBe = (form: JsonForm): boolean => (named ?? form) === form
   const isList = /^\s*\[/.test(text)
   const alone = values.length === 1 && !isList
-  if (alone && isObject(value) && detectJsonFormat(value) === undefined && !isMisspelt(value)) {
-    if (mayBe(etcd) && isEtcdAnswer(value)) {
-      const keys = onLine(line, () =>
+  if (
+    alone &&
+    isObject(value) &&
+    detectJsonFormat(value) === undefined &&
+    !isMisspeltKeyValue(value)
+  ) {
+    if (mayBe(etcd) && isEtcdResponse(value)) {
+      const keys = withLineInError(line, () =>
         parseEtcdResponse(value, leftOut).map((one) => ({
           line,
-          key: readWith(etcd, one, leftOut),
+          key: readKeyInFormat(etcd, one, leftOut),
         })),
       )
       return { form: etcd.name, keys }
     }
-    if (named === undefined) return readObject(value, { text, line }, leftOut)
+    if (named === undefined) return readObjectAsKeys(value, { text, line }, leftOut)
   }
   if (Array.isArray(value) && mayBe(namedValues))
     return { form: 'a JSON list of pairs', keys: each(parseKeyValuePair) }
   const objects = values.map((one) => one.value).filter(isObject)
   const form = named ?? detectObjectFormat(objects, alone)
-  const read = { form: form.name, keys: each((one) => readWith(form, one, leftOut)) }
+  const read = { form: form.name, keys: each((one) => readKeyInFormat(form, one, leftOut)) }
   if (named !== undefined || !isList || !mayBeConsul(objects)) return read
   const warning =
     'all values look like base64, as in a file for Consul, and are taken as they are. ' +
@@ -89,12 +94,12 @@ function detectObjectFormat(objects: readonly JsonObject[], alone: boolean): Jso
 }
 
 /** Whether the field names resemble `key` and `value`. {"Key":"a","Val":"b"} is one key with a value, not two keys. */
-function isMisspelt(object: JsonObject): boolean {
+function isMisspeltKeyValue(object: JsonObject): boolean {
   const meant = Object.keys(object).map((name) => findClosestName(name, ['key', 'value']))
   return meant.includes('key') && meant.includes('value')
 }
 
-function readObject(
+function readObjectAsKeys(
   object: JsonObject,
   { text, line }: { text: string; line: number },
   leftOut: LeftOut,
@@ -105,15 +110,15 @@ function readObject(
   }
   const keys = pairs.map(([name, value]) => ({
     line,
-    key: onLine(line, () => textKey(name, value)),
+    key: withLineInError(line, () => keyFromTextPair(name, value)),
   }))
   return { form: 'a JSON object of texts', keys }
 }
 
 function parseKeyValuePair(value: unknown): ImportedKey {
-  if (!Array.isArray(value) || value.length !== 2) throw badFile('not a pair ["key", "value"]')
+  if (!Array.isArray(value) || value.length !== 2) throw badFileError('not a pair ["key", "value"]')
   const [key, text] = value as unknown[]
-  return { key: bytesOfText(key, 'key'), siblings: [{ value: bytesOfText(text, 'value') }] }
+  return { key: parseUtf8Bytes(key, 'key'), siblings: [{ value: parseUtf8Bytes(text, 'value') }] }
 }
 
 function isObject(value: unknown): value is JsonObject {

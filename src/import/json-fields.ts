@@ -1,5 +1,5 @@
 /** Fields in the JSON of other programs. Error messages name the field, but never show its value. */
-import { bytesOfBase64, bytesOfText, refuseUnknownFields } from '../control/format/json.ts'
+import { parseBase64Bytes, parseUtf8Bytes, refuseUnknownFields } from '../control/format/json.ts'
 import type { JsonObject } from '../control/format/json.ts'
 
 export function requireKnownFields(object: JsonObject, known: readonly string[]): void {
@@ -7,9 +7,9 @@ export function requireKnownFields(object: JsonObject, known: readonly string[])
 }
 
 export function textField(object: JsonObject, name: string): Uint8Array {
-  return bytesOfText(object[name], name)
+  return parseUtf8Bytes(object[name], name)
 }
 
 export function base64Field(object: JsonObject, name: string): Uint8Array {
-  return bytesOfBase64(object[name], name)
+  return parseBase64Bytes(object[name], name)
 }

@@ -1,47 +1,49 @@
 /** JSON objects with `--key` and `--as-json`. Each becomes a string with the bytes that it has in the file. */
 import type { ImportedKey } from '../control/format/import-json.ts'
-import { parseExactJson, parseJsonPath, scalarOf, valuesAt } from '../control/format/json-path.ts'
+import { parseExactJson, parseJsonPath, toScalar, valuesAt } from '../control/format/json-path.ts'
 import type { TextPlace } from '../control/format/json-fault.ts'
 import { parseJson } from '../control/format/json.ts'
-import { badFile, textKey } from './file-key.ts'
-import { columnsText } from './rows.ts'
+import { badFileError, keyFromTextPair } from './file-key.ts'
+import { formatColumnNames } from './rows.ts'
 
 /** The keys that are remembered to find a repeated one. It bounds the memory of a file that is streamed. */
 const REMEMBERED_KEYS_MAX = 2_000_000
 
 /** Returns a reader for the objects of one file, in their order. It throws BAD_REQUEST or BAD_IMPORT_LINE. */
-export function objectReader(option: string): (text: string, start: TextPlace) => ImportedKey {
+export function createObjectReader(
+  option: string,
+): (text: string, start: TextPlace) => ImportedKey {
   const lines = new Map<string, number>()
   return (text, start) => {
     // The second parser only runs to explain the error.
     const object = parseExactJson(text) ?? parseJson(text, start)
-    if (!text.startsWith('{')) throw badFile('--key needs JSON objects, and this is none')
-    const cells = cellsAt(object, option)
+    if (!text.startsWith('{')) throw badFileError('--key needs JSON objects, and this is none')
+    const cells = keyCellsAtPaths(object, option)
     if (cells === undefined) {
-      const names = columnsText(Object.keys(object as object))
-      throw badFile(
+      const names = formatColumnNames(Object.keys(object as object))
+      throw badFileError(
         `this object has no text or number at ${JSON.stringify(option)}; its fields are ${names || 'none'}`,
       )
     }
-    if (cells.every((cell) => cell.trim() === '')) throw badFile('the key is empty')
+    if (cells.every((cell) => cell.trim() === '')) throw badFileError('the key is empty')
     const key = cells.join('/')
     if (lines.has(key)) {
-      throw badFile(
+      throw badFileError(
         `the key ${JSON.stringify(key)} is already on line ${lines.get(key)}; keep one of them, or make the key of several fields: --key A,B`,
       )
     }
     if (lines.size < REMEMBERED_KEYS_MAX) lines.set(key, start.line)
-    return textKey(key, text)
+    return keyFromTextPair(key, text)
   }
 }
 
 /** The texts at the dotted paths of `--key`. Undefined unless each path has exactly one value, which is not null. */
-export function cellsAt(object: unknown, option: string): string[] | undefined {
+export function keyCellsAtPaths(object: unknown, option: string): string[] | undefined {
   const cells: string[] = []
   for (const name of option.split(',')) {
     const path = parseJsonPath(name.trim())
     const values = path === undefined ? [] : valuesAt(object, path)
-    const scalar = values.length === 1 && values[0] !== null ? scalarOf(values[0]) : undefined
+    const scalar = values.length === 1 && values[0] !== null ? toScalar(values[0]) : undefined
     if (scalar === undefined) return undefined
     cells.push(scalar.text)
   }

@@ -2,9 +2,9 @@
 import { visit } from 'jsonc-parser'
 
 import { parseJson } from '../control/format/json.ts'
-import { badFile, onLine } from './file-key.ts'
+import { badFileError, withLineInError } from './file-key.ts'
 import type { FileKey, LeftOut } from './file-key.ts'
-import { DEPTH_MAX, keysOfSettings, stringSetting, nestingTooDeepError } from './settings.ts'
+import { DEPTH_MAX, flattenSettings, stringSetting, nestingTooDeepError } from './settings.ts'
 import type { Setting } from './settings.ts'
 
 export const JSON_SETTINGS = 'JSON settings'
@@ -12,7 +12,7 @@ export const JSON_SETTINGS = 'JSON settings'
 /** If an object has a name twice, the later value counts, as in every common parser. */
 export function readJsonSettings(content: string, leftOut: LeftOut): FileKey[] {
   // The library continues after errors, and takes comments.
-  onLine(1, () => parseJson(content))
+  withLineInError(1, () => parseJson(content))
   let root: Setting | undefined
   /** For each open object or array: takes its next value. */
   const open: ((value: Setting) => void)[] = [(value) => (root = value)]
@@ -44,6 +44,6 @@ export function readJsonSettings(content: string, leftOut: LeftOut): FileKey[] {
         add(typeof value === 'string' ? stringSetting(value) : { type: 'scalar', text: json, json })
     },
   })
-  if (root?.type !== 'object') throw badFile('settings must be one JSON object')
-  return keysOfSettings(root.members, leftOut)
+  if (root?.type !== 'object') throw badFileError('settings must be one JSON object')
+  return flattenSettings(root.members, leftOut)
 }

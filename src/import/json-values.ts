@@ -13,7 +13,7 @@ export interface JsonValue {
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
 
-export function* jsonValues(text: string): Generator<JsonValue> {
+export function* splitJsonValues(text: string): Generator<JsonValue> {
   const lines = new Lines(text)
   let at = skipWhitespace(text, 0)
   const listAt = text[at] === '[' ? at : undefined
@@ -31,7 +31,7 @@ export function* jsonValues(text: string): Generator<JsonValue> {
     }
     const line = lines.lineNumberAt(at)
     if (!separated) throw new BadLine(line, 'a comma is missing before this element of the list')
-    const end = valueEnd(text, at)
+    const end = findValueEnd(text, at)
     if (end === undefined)
       throw new BadLine(line, 'the value that begins here does not end: is the file incomplete?')
     yield { line, column: at - text.lastIndexOf('\n', at), text: text.slice(at, end) }
@@ -75,13 +75,13 @@ function skipWhitespace(text: string, from: number): number {
  * The position after the value that begins at `from`; undefined if the value does not end. The JSON parser checks the value
  * itself.
  */
-function valueEnd(text: string, from: number): number | undefined {
+function findValueEnd(text: string, from: number): number | undefined {
   let depth = 0
   let at = from
   while (at < text.length) {
     const code = text.charCodeAt(at)
     if (code === QUOTE) {
-      const end = stringEnd(text, at)
+      const end = findStringEnd(text, at)
       if (end === undefined) return undefined
       at = end
       if (depth === 0) return at
@@ -97,7 +97,7 @@ function valueEnd(text: string, from: number): number | undefined {
   return depth === 0 ? at : undefined
 }
 
-function stringEnd(text: string, from: number): number | undefined {
+function findStringEnd(text: string, from: number): number | undefined {
   let end = text.indexOf('"', from + 1)
   while (end !== -1) {
     let before = end

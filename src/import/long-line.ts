@@ -6,9 +6,9 @@ import { isUtf8 } from 'node:buffer'
 
 import { parseJson } from '../control/format/json.ts'
 import type { ImportedKey, ImportedValue } from '../control/format/import-json.ts'
-import { badFile } from './file-key.ts'
+import { badFileError } from './file-key.ts'
 import type { JsonForm, LeftOut } from './file-key.ts'
-import { readWith } from './json-document.ts'
+import { readKeyInFormat } from './json-document.ts'
 
 /** The first long value begins after it. Inside a key, its quotation marks would have backslashes. */
 const VALUES = '"siblings":['
@@ -25,21 +25,26 @@ const CLOSE = 0x7d
 
 export function readLongLine(line: Buffer, form: JsonForm, leftOut: LeftOut): ImportedKey {
   const found = line.subarray(0, HEAD_BYTES_MAX).indexOf(VALUES)
-  if (found === -1) throw badFile(`the line has ${line.length} bytes: no value can be that long`)
+  if (found === -1)
+    throw badFileError(`the line has ${line.length} bytes: no value can be that long`)
   const siblings: ImportedValue[] = []
   let key: Uint8Array = new Uint8Array(0)
   let at = found + VALUES.length
   const head = decodeUtf8Slice(line, 0, at)
   while (line[at] !== END_OF_LIST) {
-    const end = objectEnd(line, at)
-    if (end === undefined) throw badFile('the line is truncated')
+    const end = findObjectEnd(line, at)
+    if (end === undefined) throw badFileError('the line is truncated')
     // Each value is read like a separate key, so that the same code checks all of them.
-    const one = readWith(form, parseJson(`${head}${decodeUtf8Slice(line, at, end)}]}`), leftOut)
+    const one = readKeyInFormat(
+      form,
+      parseJson(`${head}${decodeUtf8Slice(line, at, end)}]}`),
+      leftOut,
+    )
     key = one.key
     siblings.push(...one.siblings)
     if (line[end] === COMMA && line[end + 1] === OPEN) at = end + 1
     else if (line[end] === END_OF_LIST) at = end
-    else throw badFile('not JSON: two values need one comma between them')
+    else throw badFileError('not JSON: two values need one comma between them')
   }
   parseJson(head + decodeUtf8Slice(line, at, line.length))
   return { key, siblings }
@@ -48,16 +53,16 @@ export function readLongLine(line: Buffer, form: JsonForm, leftOut: LeftOut): Im
 function decodeUtf8Slice(line: Buffer, from: number, to: number): string {
   const part = line.subarray(from, to)
   if (isUtf8(part)) return part.toString('utf8')
-  throw badFile('not UTF-8 text')
+  throw badFileError('not UTF-8 text')
 }
 
 /** The position after the object that begins at `from`; undefined if the object does not end. */
-function objectEnd(line: Buffer, from: number): number | undefined {
+function findObjectEnd(line: Buffer, from: number): number | undefined {
   let depth = 0
   for (let at = from; at < line.length; at++) {
     const byte = line[at]
     if (byte === QUOTE) {
-      at = stringEnd(line, at)
+      at = findClosingQuote(line, at)
       if (at === -1) return undefined
     } else if (byte === OPEN) depth++
     else if (byte === CLOSE && --depth <= 0) return at + 1
@@ -66,7 +71,7 @@ function objectEnd(line: Buffer, from: number): number | undefined {
 }
 
 /** The position of the closing quotation mark; -1 if there is none. */
-function stringEnd(line: Buffer, from: number): number {
+function findClosingQuote(line: Buffer, from: number): number {
   let end = line.indexOf(QUOTE, from + 1)
   while (end !== -1) {
     let before = end

@@ -1,5 +1,5 @@
 /** Java properties, as `Properties.load` reads them. Messages never show a value, because it may be a password. */
-import { badFile, onLine, textKey } from './file-key.ts'
+import { badFileError, withLineInError, keyFromTextPair } from './file-key.ts'
 import type { FileKey, LeftOut } from './file-key.ts'
 
 /** A name ends at the first white space, `=` or `:` that is not escaped. */
@@ -15,11 +15,14 @@ export function hasJavaEscapes(text: string): boolean {
 export function readProperties(text: string, leftOut: LeftOut): FileKey[] {
   const keys = new Map<string, FileKey>()
   for (const { line, content } of logicalLines(text)) {
-    onLine(line, () => {
+    withLineInError(line, () => {
       const [before, written = ''] = NAME.exec(content)!
       const name = unescapeProperty(written)
       if (keys.delete(name)) leftOut.add('earlier value', ' of a name that is set again')
-      keys.set(name, { line, key: textKey(name, unescapeProperty(content.slice(before.length))) })
+      keys.set(name, {
+        line,
+        key: keyFromTextPair(name, unescapeProperty(content.slice(before.length))),
+      })
     })
   }
   return [...keys.values()]
@@ -47,7 +50,7 @@ function* logicalLines(text: string): Generator<{ line: number; content: string 
 function unescapeProperty(text: string): string {
   return text.replaceAll(/\\(u[\da-fA-F]{4}|[^])/g, (_, escape: string) => {
     if (escape === 'u')
-      throw badFile('\\u needs four hexadecimal digits; write a backslash as \\\\')
+      throw badFileError('\\u needs four hexadecimal digits; write a backslash as \\\\')
     if (escape.length > 1) return String.fromCharCode(Number.parseInt(escape.slice(1), 16))
     return ESCAPES[escape] ?? escape
   })

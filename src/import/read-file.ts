@@ -18,15 +18,15 @@ import type { HearsayError } from '../errors.ts'
 import { consul, namedConsul } from './consul.ts'
 import { hasCsvHeader, isSeparatorLine, looksLikeCsv, readCsv } from './csv.ts'
 import { looksLikeEnvFile, readEnvFile } from './env-file.ts'
-import { etcd, withValues } from './etcd.ts'
-import { BadLine, badFile, LeftOut, onLine } from './file-key.ts'
+import { etcd, rejectKeysOnlyExport } from './etcd.ts'
+import { BadLine, badFileError, LeftOut, withLineInError } from './file-key.ts'
 import type { FileKey, FileKeys, Format, JsonForm, ReadOptions } from './file-key.ts'
 import { hearsay } from './hearsay.ts'
-import { detectJsonFormat, readDocument, readWith } from './json-document.ts'
-import { objectReader } from './json-objects.ts'
+import { detectJsonFormat, readDocument, readKeyInFormat } from './json-document.ts'
+import { createObjectReader } from './json-objects.ts'
 import { readJsonRows } from './json-rows.ts'
 import { JSON_SETTINGS, readJsonSettings } from './json-settings.ts'
-import { jsonValues } from './json-values.ts'
+import { splitJsonValues } from './json-values.ts'
 import { readLongLine } from './long-line.ts'
 import { namedValues } from './named-values.ts'
 import { hasJavaEscapes, readProperties } from './properties.ts'
@@ -34,7 +34,7 @@ import { detectCommandFormat, TYPED } from './redis/command-file.ts'
 import { readPipedSnapshot } from './redis/files.ts'
 import { loadCommands } from './redis/load.ts'
 import { isRdb } from './redis/rdb.ts'
-import { peek, utf8Of } from './text.ts'
+import { peek, decodeToUtf8 } from './text.ts'
 import type { Chunks } from './text.ts'
 import { looksLikeYaml, readYamlSettings } from './yaml-settings.ts'
 
@@ -60,7 +60,7 @@ export async function readKeys(
   options: ReadOptions = {},
 ): Promise<FileKeys> {
   const { head, all } = await peek(
-    utf8Of(input, options.encoding),
+    decodeToUtf8(input, options.encoding),
     (bytes) =>
       bytes.length >= HEAD_BYTES_MAX ||
       FIRST_CONTENT.exec(bytes.toString('latin1'))?.[2] !== undefined,
@@ -69,35 +69,37 @@ export async function readKeys(
   const [, line = '', end] = FIRST_CONTENT.exec(head.toString('utf8')) ?? []
   const asText = async (format: TextFormat) =>
     readText(await readAllText(all), format, leftOut, options)
-  const chosen = chosenFormat(options, head)
+  const chosen = formatFromOptions(options, head)
   const isBlank = line === '' || (line.startsWith('#') && end === undefined)
   if (isBlank && head.length < HEAD_BYTES_MAX) return { form: 'an empty file', keys: [] }
   const whole = end !== undefined || head.length < HEAD_BYTES_MAX
   // Old programs of the Mac end lines with a single carriage return. JSON has none inside its strings.
   const jsonText = (): Chunks =>
-    head.includes(0x0a) || !/\r[^]/.test(head.toString('latin1')) ? all : withLineFeeds(all)
+    head.includes(0x0a) || !/\r[^]/.test(head.toString('latin1')) ? all : replaceCrWithLf(all)
   if (options.asJson === true && options.key !== undefined) {
     const isLines = line.startsWith('{') && (!whole || parseExactJson(line.trim()) !== undefined)
     return readObjects(jsonText(), options.key, isLines)
   }
   const asJson = async (named?: JsonForm): Promise<FileKeys> => {
-    const ofLines = whole ? formOfLine(line) : detectFormatByFields(line)
+    const ofLines = whole ? detectLineFormat(line) : detectFormatByFields(line)
     const read = await readJson(jsonText(), leftOut, { ofLines, named })
     if (read.form !== etcd.name || options.emptyValues === true) return read
-    return { ...read, keys: withValues(read.keys) }
+    return { ...read, keys: rejectKeysOnlyExport(read.keys) }
   }
   if (chosen === 'redis')
     return loadCommands(all, detectCommandFormat(line) ?? TYPED, leftOut, options)
   if (chosen !== undefined)
     return isJsonFormat(chosen) ? asJson(JSON_FORMATS[chosen]) : asText(chosen)
   if (isBlank) {
-    throw badFile(`its first ${HEAD_BYTES_MAX} bytes are blank or comments: give --format`)
+    throw badFileError(`its first ${HEAD_BYTES_MAX} bytes are blank or comments: give --format`)
   }
   if (/^(?:\{|\[(?![\w .-]+\]\s*$))/.test(line)) return asJson()
   const commands = detectCommandFormat(line)
   if (commands !== undefined) return loadCommands(all, commands, leftOut, options)
   if (/^file \S+ seq \d+ type \w/.test(line)) {
-    throw badFile('it is only the list of the files that have the data: import their directory')
+    throw badFileError(
+      'it is only the list of the files that have the data: import their directory',
+    )
   }
   if (line.includes('\0')) throw unknownFormatError(line)
   if (looksLikeEnvFile(line) && !isSeparatorLine(line)) return asText('env')
@@ -112,7 +114,7 @@ export async function readKeys(
  * A file that is called `*.properties`. Shells and other programs read such files, too, and earlier releases took them for `.env`
  * or YAML. So where that works and the file has no escape of Java, it still counts, with a warning if Java would disagree.
  */
-export async function readNamedProperties(
+export async function readPropertiesFile(
   input: Chunks,
   leftOut: LeftOut,
   options: ReadOptions,
@@ -120,7 +122,7 @@ export async function readNamedProperties(
   if ((options.format ?? options.key ?? options.document ?? options.literal) !== undefined) {
     return readKeys(input, leftOut, options)
   }
-  const text = await readAllText(utf8Of(input, options.encoding))
+  const text = await readAllText(decodeToUtf8(input, options.encoding))
   const recognised = (counts: LeftOut) => readKeys(Readable.from([Buffer.from(text)]), counts)
   const agreement = async (): Promise<boolean> => {
     const plain = ({ key }: FileKey) => key
@@ -147,7 +149,10 @@ function isJsonFormat(format: Format): format is JsonFormat {
 }
 
 /** The format that the options name or imply. */
-function chosenFormat({ format, key, document }: ReadOptions, head: Buffer): Format | undefined {
+function formatFromOptions(
+  { format, key, document }: ReadOptions,
+  head: Buffer,
+): Format | undefined {
   if (format !== undefined) return format
   if (document !== undefined) return 'yaml'
   if (key === undefined) return undefined
@@ -164,30 +169,30 @@ async function readJson(
 ): Promise<FileKeys> {
   if (ofLines !== undefined) {
     const form = named ?? ofLines
-    const keys = keysOfLines(
+    const keys = readKeysByLine(
       text,
-      (line) => readWith(form, parseJson(line), leftOut),
+      (line) => readKeyInFormat(form, parseJson(line), leftOut),
       (bytes) => readLongLine(bytes, form, leftOut),
     )
     return { form: form.name, keys }
   }
   const read = readDocument(await readAllText(text), leftOut, named)
-  return { ...read, keys: refuseDuplicates(read.keys) }
+  return { ...read, keys: rejectDuplicateKeys(read.keys) }
 }
 
 /** `isLines`: the file has one object on each line. Otherwise it is a list, or its objects span lines. */
 async function readObjects(text: Chunks, option: string, isLines: boolean): Promise<FileKeys> {
-  const read = objectReader(option)
+  const read = createObjectReader(option)
   if (isLines) {
     const tooLong = (bytes: Buffer): never => {
-      throw badFile(`the line has ${bytes.length} bytes: no value can be that long`)
+      throw badFileError(`the line has ${bytes.length} bytes: no value can be that long`)
     }
-    const keys = keysOfLines(text, (one, line) => read(one, { line, column: 1 }), tooLong)
+    const keys = readKeysByLine(text, (one, line) => read(one, { line, column: 1 }), tooLong)
     return { form: 'JSON lines', keys }
   }
-  const keys = Array.from(jsonValues(await readAllText(text)), ({ text: one, ...start }) => ({
+  const keys = Array.from(splitJsonValues(await readAllText(text)), ({ text: one, ...start }) => ({
     line: start.line,
-    key: onLine(start.line, () => read(one, start)),
+    key: withLineInError(start.line, () => read(one, start)),
   }))
   return { form: 'JSON objects', keys }
 }
@@ -204,19 +209,19 @@ function readText(
   if (format === 'json' && key !== undefined) {
     return {
       form: 'JSON objects',
-      keys: refuseDuplicates(readJsonRows(text, leftOut, key), ofRows),
+      keys: rejectDuplicateKeys(readJsonRows(text, leftOut, key), ofRows),
     }
   }
   if (format === 'json')
-    return { form: JSON_SETTINGS, keys: refuseDuplicates(readJsonSettings(text, leftOut)) }
+    return { form: JSON_SETTINGS, keys: rejectDuplicateKeys(readJsonSettings(text, leftOut)) }
   if (format === 'yaml')
-    return { form: 'YAML', keys: refuseDuplicates(readYamlSettings(text, leftOut, document)) }
+    return { form: 'YAML', keys: rejectDuplicateKeys(readYamlSettings(text, leftOut, document)) }
   if (format === 'csv') {
     const table = readCsv(text, leftOut, key)
-    return { ...table, form: 'CSV', keys: refuseDuplicates(table.keys, ofRows) }
+    return { ...table, form: 'CSV', keys: rejectDuplicateKeys(table.keys, ofRows) }
   }
   if (format === 'properties')
-    return { form: 'Java properties', keys: refuseDuplicates(readProperties(text, leftOut)) }
+    return { form: 'Java properties', keys: rejectDuplicateKeys(readProperties(text, leftOut)) }
   const read = { form: 'a .env file', keys: readEnvFile(text, leftOut, literal) }
   if (options.format !== undefined || !hasJavaEscapes(text)) return read
   const warning =
@@ -226,7 +231,7 @@ function readText(
 }
 
 function unknownFormatError(line: string): HearsayError {
-  return badFile(
+  return badFileError(
     `${describeUnknownFormat(line)}, which import cannot read. It reads what "hearsay export" writes, JSON, YAML, .env files, Java properties, CSV, ` +
       'exports of Consul and etcd, and snapshots and commands of Redis. --format names the format',
   )
@@ -237,7 +242,7 @@ const SHOWN_LINES_MAX = 10
 const KEEP_ONE = 'keep one of them'
 
 /** Refuses an empty key, and one that occurs twice: nobody can tell which of its values is right. */
-function refuseDuplicates(keys: FileKey[], remedy = KEEP_ONE): FileKey[] {
+function rejectDuplicateKeys(keys: FileKey[], remedy = KEEP_ONE): FileKey[] {
   const lines = new Map<string, number>()
   const faults: { line: number; name: string }[] = []
   for (const { line, key } of keys) {
@@ -276,7 +281,7 @@ function describeUnknownFormat(line: string): string {
 }
 
 /** Undefined if the first line is not a key: then the file is one document. */
-function formOfLine(line: string): JsonForm | undefined {
+function detectLineFormat(line: string): JsonForm | undefined {
   try {
     return detectJsonFormat(parseJson(line))
   } catch {
@@ -291,7 +296,7 @@ function detectFormatByFields(line: string): JsonForm | undefined {
   return /^\{\s*"(?:op|key|keyBase64|value|valueBase64)"/.test(line) ? hearsay : undefined
 }
 
-async function* keysOfLines(
+async function* readKeysByLine(
   text: Chunks,
   readLine: (text: string, line: number) => ImportedKey,
   readLong: (bytes: Buffer) => ImportedKey,
@@ -300,14 +305,14 @@ async function* keysOfLines(
   const read = (line: Line): FileKey[] => {
     const { number, fault, bytes } = line
     if (bytes !== undefined) {
-      return [{ line: number, key: onLine(number, () => readLong(bytes)) }]
+      return [{ line: number, key: withLineInError(number, () => readLong(bytes)) }]
     }
     if (fault === 'too-long') throw new BadLine(number, `longer than ${LONG_LINE_BYTES_MAX} bytes`)
     if (fault !== undefined) throw new BadLine(number, NOT_UTF8)
     // Also characters that JSON does not count as space: a byte-order mark between two joined files, a no-break space.
     const trimmed = line.text.trim()
     if (trimmed === '') return []
-    const key = onLine(number, () => readLine(trimmed, number))
+    const key = withLineInError(number, () => readLine(trimmed, number))
     return [{ line: number, key }]
   }
   for await (const chunk of text) for (const line of splitter.push(chunk)) yield* read(line)
@@ -324,7 +329,7 @@ async function readAllText(chunks: Chunks): Promise<string> {
     parts.push(chunk)
     length += chunk.length
     if (length > DOCUMENT_BYTES_MAX) {
-      throw badFile(
+      throw badFileError(
         `larger than ${DOCUMENT_BYTES_MAX} bytes, and not one JSON object per line. To convert a list: jq -c '.[]'`,
       )
     }
@@ -339,7 +344,7 @@ async function readAllText(chunks: Chunks): Promise<string> {
   }
 }
 
-async function* withLineFeeds(chunks: Chunks): Chunks {
+async function* replaceCrWithLf(chunks: Chunks): Chunks {
   for await (const chunk of chunks)
     yield chunk.map((byte) => (byte === 0x0d ? 0x0a : byte)) as Buffer
 }

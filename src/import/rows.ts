@@ -1,6 +1,6 @@
 /** What `--key` does for CSV and JSON alike: each row becomes a hash, under a key that is made of some of its cells. */
 import type { ImportedKey } from '../control/format/import-json.ts'
-import { restoreOperations } from '../control/format/restore-operations.ts'
+import { buildRestoreOperations } from '../control/format/restore-operations.ts'
 
 /** How many columns one message names. */
 const SHOWN_MAX = 20
@@ -12,33 +12,38 @@ export interface Field {
 
 /** The positions of the columns that `--key` names; undefined if one is missing. A name may have a comma itself. */
 export function keyColumns(names: readonly string[], option: string): number[] | undefined {
-  const whole = indexOf(names, option)
+  const whole = findColumnIndex(names, option)
   if (whole !== -1) return [whole]
-  const positions = option.split(',').map((name) => indexOf(names, name.trim()))
+  const positions = option.split(',').map((name) => findColumnIndex(names, name.trim()))
   return positions.includes(-1) ? undefined : positions
 }
 
 /** The index of a column, or -1. Case is ignored, unless a name matches exactly. */
-export function indexOf(names: readonly string[], wanted: string): number {
+export function findColumnIndex(names: readonly string[], wanted: string): number {
   if (names.includes(wanted)) return names.indexOf(wanted)
   return names.findIndex((name) => name.toLowerCase() === wanted.toLowerCase())
 }
 
-export function columnsText(names: readonly string[]): string {
+export function formatColumnNames(names: readonly string[]): string {
   const shown = names.slice(0, SHOWN_MAX).map((name) => JSON.stringify(name))
   const more = names.length > SHOWN_MAX ? ` and ${names.length - SHOWN_MAX} more` : ''
   return shown.join(', ') + more
 }
 
 /** `fields` is called when the row is written: for all rows at once they would take many times the memory of the file. */
-export function hashOfRow(keyCells: readonly string[], fields: () => Field[]): ImportedKey {
+export function rowToHashKey(keyCells: readonly string[], fields: () => Field[]): ImportedKey {
   const key = Buffer.from(keyCells.every((cell) => cell.trim() === '') ? '' : keyCells.join('/'))
   const value = new Uint8Array(0)
   return {
     key,
     siblings: [{ value }],
     get operations() {
-      return restoreOperations(key, { kind: 'hash', value, parts: fields(), continued: false })!
+      return buildRestoreOperations(key, {
+        kind: 'hash',
+        value,
+        parts: fields(),
+        continued: false,
+      })!
     },
   }
 }

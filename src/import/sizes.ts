@@ -13,7 +13,7 @@ import type { FileKey } from './file-key.ts'
 const ELEMENT_NAME_BYTES = 32
 
 /** What a part takes of `KEY_BYTES_MAX` besides its field or member. */
-export function cellBytes(key: string, { tag, name }: CollectionType): number {
+export function partKeyOverheadBytes(key: string, { tag, name }: CollectionType): number {
   return lengthForKeyLimit(cellName(key, tag)) + (name === undefined ? ELEMENT_NAME_BYTES : 0)
 }
 
@@ -33,7 +33,7 @@ function describeExceededLimit({ key, siblings, operations }: ImportedKey): stri
     if (type === undefined) continue
     const part = one as Part
     const name = type.name === undefined ? 0 : part[type.name]!.length
-    cell = Math.max(cell, cellBytes(latin1Of(key), type) + name)
+    cell = Math.max(cell, partKeyOverheadBytes(latin1Of(key), type) + name)
     value = Math.max(value, part.value?.length ?? 0)
   }
   return (

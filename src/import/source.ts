@@ -4,18 +4,18 @@ import type { Stats } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import path from 'node:path'
 
-import { reasonOf } from '../config/yaml-file.ts'
+import { describeFileError } from '../config/yaml-file.ts'
 import { databaseOf, databasePrefix } from '../core/data-types/cells/databases.ts'
 import { HearsayError } from '../errors.ts'
 import { latin1Of } from '../util/latin1.ts'
-import { codeOf } from '../store/durable-files.ts'
+import { errorCodeOf } from '../store/durable-files.ts'
 import { withDefaultExpiry } from './default-ttl.ts'
 import { BadLine, LeftOut } from './file-key.ts'
 import type { FileKey, FileKeys, ReadOptions } from './file-key.ts'
-import { readKeys, readNamedProperties } from './read-file.ts'
+import { readKeys, readPropertiesFile } from './read-file.ts'
 import { isAppendOnlyPart, findAofManifest } from './redis/files.ts'
 import { readAppendOnlyDirectory, readSnapshot } from './redis/files.ts'
-import { isServerUrl, serverAddress } from './redis/server-address.ts'
+import { isServerUrl, parseServerAddress } from './redis/server-address.ts'
 import type { ServerFlags } from './redis/server-address.ts'
 import { checkSizes } from './sizes.ts'
 import type { Chunks } from './text.ts'
@@ -54,14 +54,14 @@ export class Source {
       this.#read = await read()
       this.#checkSizes()
     } catch (error) {
-      throw this.withLocation(error, 'nothing was imported')
+      throw this.withLocationInError(error, 'nothing was imported')
     }
     if (this.#read.warning !== undefined)
       this.#options.onWarning?.(`${this.name}: ${this.#read.warning}`)
     if (this.hasLines || this.#options.fromLine === 1) return
     throw new HearsayError(
       'BAD_ARGUMENT',
-      `--from-line: ${this.form} has no lines; import all of it again`,
+      `--from-line: ${this.formatName} has no lines; import all of it again`,
     )
   }
 
@@ -80,7 +80,7 @@ export class Source {
     this.#read.close?.()
   }
 
-  get form(): string {
+  get formatName(): string {
     return this.#read.form
   }
 
@@ -116,10 +116,10 @@ export class Source {
   }
 
   /** Adds the place to an error, and `rest` after it. */
-  withLocation(error: unknown, rest: string): unknown {
+  withLocationInError(error: unknown, rest: string): unknown {
     if (!(error instanceof HearsayError)) {
-      if (codeOf(error) === undefined) return error
-      return new HearsayError('BAD_REQUEST', `${this.name}: ${reasonOf(error)}; ${rest}`, {
+      if (errorCodeOf(error) === undefined) return error
+      return new HearsayError('BAD_REQUEST', `${this.name}: ${describeFileError(error)}; ${rest}`, {
         cause: error,
       })
     }
@@ -133,12 +133,12 @@ export class Source {
     const [argument, leftOut] = [this.#argument, this.leftOut]
     const isNamed = /\.properties(?:\.gz)?$/i.test(argument)
     const text = () =>
-      (isNamed ? readNamedProperties : readKeys)(this.#readChunks(), leftOut, options)
+      (isNamed ? readPropertiesFile : readKeys)(this.#readChunks(), leftOut, options)
     if (argument === '-') return text
     const found = isServerUrl(argument) ? undefined : await this.#stat()
     // Standard input can be a socket, too, but no server listens there.
     if (found === undefined || (found.isSocket() && !/^\/dev\/(?:stdin|fd\/)/.test(argument))) {
-      const address = serverAddress(argument, options)
+      const address = parseServerAddress(argument, options)
       // Loaded only here, because the client library would slow down the start of every command.
       return async () => (await import('./redis/server.ts')).readServer(address, leftOut, options)
     }
@@ -160,7 +160,9 @@ export class Source {
     try {
       return await stat(this.#argument)
     } catch (error) {
-      throw new HearsayError('BAD_REQUEST', `${this.name}: ${reasonOf(error)}`, { cause: error })
+      throw new HearsayError('BAD_REQUEST', `${this.name}: ${describeFileError(error)}`, {
+        cause: error,
+      })
     }
   }
 
@@ -169,7 +171,7 @@ export class Source {
     try {
       manifest = findAofManifest(this.#argument)
     } catch (error) {
-      throw this.withLocation(error, 'nothing was imported')
+      throw this.withLocationInError(error, 'nothing was imported')
     }
     if (manifest !== undefined) return manifest
     throw new HearsayError('BAD_REQUEST', `${this.name}: is a directory`)

@@ -7,7 +7,7 @@
 import { Readable, pipeline } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 
-import { badFile } from './file-key.ts'
+import { badFileError } from './file-key.ts'
 
 export type Chunks = AsyncIterable<Buffer>
 
@@ -21,10 +21,10 @@ const ARCHIVES: [name: string, mark: number[]][] = [
   ['compressed with bzip2', [0x42, 0x5a, 0x68]],
 ]
 
-export async function* utf8Of(input: Chunks, encoding?: string): Chunks {
+export async function* decodeToUtf8(input: Chunks, encoding?: string): Chunks {
   const { head, all } = await peek(input, (bytes) => bytes.length >= MARK_BYTES)
   const begins = (...mark: number[]): boolean => mark.every((byte, i) => head[i] === byte)
-  if (begins(0x1f, 0x8b)) yield* utf8Of(gunzipChunks(all), encoding)
+  if (begins(0x1f, 0x8b)) yield* decodeToUtf8(gunzipChunks(all), encoding)
   else if (begins(0xef, 0xbb, 0xbf)) yield* skipBytes(3, all)
   else if (begins(0xff, 0xfe) || (head[0] !== 0 && head[1] === 0 && head[3] === 0)) {
     yield* transcodeToUtf8(all, 'utf-16le')
@@ -33,7 +33,7 @@ export async function* utf8Of(input: Chunks, encoding?: string): Chunks {
   } else {
     const archive = ARCHIVES.find(([, mark]) => begins(...mark))
     if (archive !== undefined) {
-      throw badFile(
+      throw badFileError(
         `it is ${archive[0]}: unpack it first, or save it as text; gzip is read as it is`,
       )
     }
@@ -78,7 +78,7 @@ async function* gunzipChunks(packed: Chunks): Chunks {
     for await (const chunk of gunzip) yield chunk as Buffer
   } catch (cause) {
     if (!String((cause as NodeJS.ErrnoException).code).startsWith('Z_')) throw cause
-    throw badFile('the gzip file is incomplete or damaged')
+    throw badFileError('the gzip file is incomplete or damaged')
   }
 }
 
@@ -98,6 +98,6 @@ async function* transcodeToUtf8(chunks: Chunks, encoding: string): Chunks {
   } catch (cause) {
     if (!(cause instanceof TypeError)) throw cause
     const name = encoding.startsWith('utf-16') ? 'UTF-16' : encoding
-    throw badFile(`the ${name} text is incomplete or damaged: save it as UTF-8`)
+    throw badFileError(`the ${name} text is incomplete or damaged: save it as UTF-8`)
   }
 }

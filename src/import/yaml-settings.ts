@@ -3,9 +3,9 @@ import { isAlias, isMap, isScalar, LineCounter, parseAllDocuments } from 'yaml'
 import type { Document, ParsedNode, Scalar, YAMLMap } from 'yaml'
 
 import { formatCount } from '../text/quantities.ts'
-import { BadLine, badFile } from './file-key.ts'
+import { BadLine, badFileError } from './file-key.ts'
 import type { FileKey, LeftOut } from './file-key.ts'
-import { DEPTH_MAX, keysOfSettings, stringSetting, nestingTooDeepError } from './settings.ts'
+import { DEPTH_MAX, flattenSettings, stringSetting, nestingTooDeepError } from './settings.ts'
 import type { Members, Setting } from './settings.ts'
 
 /** The parser needs about a hundred times as much memory. */
@@ -25,7 +25,7 @@ export function looksLikeYaml(line: string): boolean {
 /** `chosen` counts the documents that are not empty, from 1. Without it there must be only one. */
 export function readYamlSettings(content: string, leftOut: LeftOut, chosen?: number): FileKey[] {
   if (content.length > CHARACTERS_MAX) {
-    throw badFile(`YAML of more than ${CHARACTERS_MAX} characters: convert it to JSON`)
+    throw badFileError(`YAML of more than ${CHARACTERS_MAX} characters: convert it to JSON`)
   }
   const lineCounter = new LineCounter()
   // The library's own check for duplicate keys takes quadratic time.
@@ -39,7 +39,7 @@ export function readYamlSettings(content: string, leftOut: LeftOut, chosen?: num
   const document = documents[(chosen ?? 1) - 1]
   if (document === undefined) {
     if (chosen === undefined) return []
-    throw badFile(`--document ${chosen}: it has only ${all}`)
+    throw badFileError(`--document ${chosen}: it has only ${all}`)
   }
   const [error] = document.errors
   if (error !== undefined) {
@@ -55,7 +55,7 @@ export function readYamlSettings(content: string, leftOut: LeftOut, chosen?: num
   if (root.type !== 'object')
     throw new BadLine(lineOf(document), 'YAML settings must be "name: value"')
   if (documents.length > 1) leftOut.add('other YAML document', '', documents.length - 1)
-  return keysOfSettings(root.members, leftOut)
+  return flattenSettings(root.members, leftOut)
 }
 
 class NodeReader {

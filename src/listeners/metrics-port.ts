@@ -6,7 +6,7 @@ import { createServer } from 'node:http'
 import type { IncomingMessage } from 'node:http'
 import type { Completeness, Daemon } from '../api/daemon.ts'
 import type { Log } from '../log.ts'
-import { listenOnPort, tcpAddressOf } from './tcp.ts'
+import { listenOnPort, parseTcpAddress } from './tcp.ts'
 
 const CONNECTIONS_MAX = 256
 /** A connection that is silent for this long, or whose request takes this long, is closed. */
@@ -48,7 +48,7 @@ export async function startMetricsPort(options: MetricsPortOptions): Promise<Met
   })
   server.maxConnections = CONNECTIONS_MAX
   server.timeout = TIMEOUT_MS
-  const port = await listenOnPort(server, tcpAddressOf('metrics.listen', address))
+  const port = await listenOnPort(server, parseTcpAddress('metrics.listen', address))
   log.info({ metricsPort: port }, 'open for metrics and probes')
   return {
     close: () =>

@@ -50,7 +50,7 @@ function socketSettingHint(isExtra = false): string {
 /** Listens on a file with the given group and mode. Throws SOCKET_PATH_TOO_LONG, SOCKET_IN_USE, SOCKET_UNUSABLE. */
 export async function listenOnSocket(server: Server, file: SocketFile): Promise<void> {
   checkSocketPath(file.socketPath, file.isExtra)
-  await removeLeftOver(file)
+  await removeStaleSocket(file)
   await listen(server, file)
   try {
     if (file.group !== undefined) await setGroup(file, file.group)
@@ -84,7 +84,7 @@ function listen(server: Server, { socketPath: path, isExtra }: SocketFile): Prom
 }
 
 /** Removes the socket of a dead daemon: one on which nothing listens. */
-async function removeLeftOver({ socketPath: path, isExtra }: SocketFile): Promise<void> {
+async function removeStaleSocket({ socketPath: path, isExtra }: SocketFile): Promise<void> {
   const found = statOf(path)
   if (found === undefined) return
   if (!found.isSocket()) {

@@ -2,7 +2,7 @@
 import type { AddressInfo, Server } from 'node:net'
 import { multiaddr } from '@multiformats/multiaddr'
 import { HearsayError } from '../errors.ts'
-import { readAddress } from '../net/address/address-text.ts'
+import { parseToMultiaddr } from '../net/address/address-text.ts'
 import { isWebSocket } from '../text/addresses.ts'
 
 export interface TcpAddress {
@@ -14,8 +14,10 @@ export interface TcpAddress {
 }
 
 /** Throws BAD_CONFIG. */
-export function tcpAddressOf(setting: string, address: string): TcpAddress {
-  const parts = multiaddr(address.startsWith('/') ? address : readAddress(address)).getComponents()
+export function parseTcpAddress(setting: string, address: string): TcpAddress {
+  const parts = multiaddr(
+    address.startsWith('/') ? address : parseToMultiaddr(address),
+  ).getComponents()
   const [{ name, value: host = '' } = { name: '' }, tcp] = parts
   if (
     (name !== 'ip4' && name !== 'ip6') ||

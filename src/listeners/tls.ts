@@ -21,7 +21,7 @@ interface TlsFiles {
 }
 
 /** Undefined without TLS. Throws BAD_CONFIG. */
-export function certificateOf(
+export function loadCertificate(
   section: Section,
   { tlsCertFile, tlsKeyFile, listen }: Partial<TlsFiles> & { listen?: string },
   log: Pick<Log, 'info' | 'warn'>,
@@ -49,7 +49,7 @@ class Certificate {
     this.#log = log
     this.#warnings = new ThrottledLog(log)
     this.#version = certificateFileVersion(files)
-    this.#pair = readPair(section, files)
+    this.#pair = readCertAndKey(section, files)
   }
 
   /** The options with which the server is created. */
@@ -58,7 +58,7 @@ class Certificate {
   }
 
   /** Gives the server each renewed certificate, and logs its failed handshakes. */
-  serve(server: Server): void {
+  attachTo(server: Server): void {
     this.#servers.push(server)
     server.prependListener('connection', () => this.#reload())
     server.on('tlsClientError', (error: Error & { reason?: string }, socket) => {
@@ -83,7 +83,7 @@ class Certificate {
     this.#version = latest
     const protocol = PROTOCOLS[this.#section]
     try {
-      this.#pair = readPair(this.#section, this.#files)
+      this.#pair = readCertAndKey(this.#section, this.#files)
       for (const server of this.#servers) server.setSecureContext(this.#pair)
       this.#log.info({}, `${protocol} certificate reloaded`)
     } catch (error) {
@@ -97,7 +97,7 @@ function certificateFileVersion({ tlsCertFile, tlsKeyFile }: TlsFiles): string {
   return `${fileVersion(tlsCertFile)}, ${fileVersion(tlsKeyFile)}`
 }
 
-function readPair(
+function readCertAndKey(
   section: Section,
   { tlsCertFile, tlsKeyFile }: TlsFiles,
 ): { cert: Buffer; key: Buffer } {

@@ -7,10 +7,10 @@ import { HearsayError } from '../errors.ts'
 import type { Log } from '../log.ts'
 import { parseAddress } from '../net/address/addresses.ts'
 import type { WebSocketTls } from '../net/websocket/settings.ts'
-import { certificateOf } from './tls.ts'
+import { loadCertificate } from './tls.ts'
 
 /** Throws BAD_CONFIG. Each file is read once here, so that a fault ends the start before a ticket is used up. */
-export function webSocketTlsOf({ listen, websocket = {} }: DaemonConfig, log: Log): WebSocketTls {
+export function loadWebSocketTls({ listen, websocket = {} }: DaemonConfig, log: Log): WebSocketTls {
   const { tlsCertFile, tlsKeyFile, tlsCaFile } = websocket
   const tls: WebSocketTls = {}
   if (tlsCaFile !== undefined) {
@@ -28,11 +28,11 @@ export function webSocketTlsOf({ listen, websocket = {} }: DaemonConfig, log: Lo
     const message = `listen: ${secure} needs websocket.tlsCertFile and websocket.tlsKeyFile. Behind nginx, listen on ws:// instead`
     throw new HearsayError('BAD_CONFIG', message)
   }
-  const certificate = certificateOf('websocket', { ...websocket, listen: secure }, log)!
+  const certificate = loadCertificate('websocket', { ...websocket, listen: secure }, log)!
   tls.certificateExpiresAt = () => certificate.expiresAt()
   tls.createServer = (accept) => {
     const server = createServer(certificate.options, accept)
-    certificate.serve(server)
+    certificate.attachTo(server)
     return server
   }
   return tls

@@ -39,7 +39,7 @@ export async function assembleTransport(
   const admission = { encrypters, gate, leafSocketsMax }
   const node = await createNode({ ...addresses, ...admission, privateKey, topic, tuning })
   const gossip = new Gossip(node.services.pubsub, topic, counters, (peer, payload) =>
-    links.admitsGossip(peer, payload),
+    links.admitOrQueueGossip(peer, payload),
   )
   const payloads = new Payloads({
     gossip,
@@ -90,9 +90,9 @@ export async function assembleTransport(
     neighbours: linkedPeers,
     connectionTo: (peer) => links.connectionTo(peer),
     book,
-    accepts: () => gate.labels(),
+    accepts: () => gate.secretLabels(),
     allows: (peer) => gate.allows(peer),
-    about: (peer) => members?.about(peer) ?? {},
+    nameAndRelease: (peer) => members?.nameAndRelease(peer) ?? {},
     members,
     learned: (peers) => dialler.onAddressesLearned(peers),
     leaving: (peer) => {
@@ -110,7 +110,7 @@ export async function assembleTransport(
   const keepAlive = new KeepAlive(silent, tuning.pingAfterMs, (stepMs) => {
     links.checkLiveness(stepMs)
     host.leaves?.check(stepMs)
-    host.channels.sweep()
+    host.channels.pruneSeenCache()
   })
   const overLinks = {
     links,
@@ -119,7 +119,7 @@ export async function assembleTransport(
     exchangeSchedule,
     keepAlive,
   }
-  const lan = lanDiscoveryOf(host, node, dialler)
+  const lan = createLanDiscovery(host, node, dialler)
   return {
     node,
     book,
@@ -155,7 +155,11 @@ function createDialFallback(
 }
 
 /** The search of the local network, if there is one. */
-function lanDiscoveryOf(host: TransportHost, node: Node, dialler: Dialler): Discovery | undefined {
+function createLanDiscovery(
+  host: TransportHost,
+  node: Node,
+  dialler: Dialler,
+): Discovery | undefined {
   const { self, options, tuning, gate, log } = host
   if (options.discovery === undefined) return undefined
   const found = (peer: PeerId, addresses: string[]): void => {

@@ -13,7 +13,7 @@ const SLICE_MS_MAX = 1_000
 const LATE_MS = 500
 
 /** Calls `expired` after `ms` awake milliseconds, unless the returned function is called before. */
-export function awakeTimeout(ms: number, expired: () => void): () => void {
+export function setPauseAwareTimeout(ms: number, expired: () => void): () => void {
   let leftMs = ms
   let timer: NodeJS.Timeout
   const wait = (): void => {
@@ -38,7 +38,7 @@ export function timeoutSignal(
   until?: AbortSignal,
 ): { signal: AbortSignal; clear: () => void } {
   const controller = new AbortController()
-  const cancel = awakeTimeout(ms, () =>
+  const cancel = setPauseAwareTimeout(ms, () =>
     controller.abort(new DOMException('no answer in time', 'TimeoutError')),
   )
   const end = (): void => controller.abort(until?.reason)

@@ -28,7 +28,7 @@ export interface LegacyReports {
 
 /** What the member list says of a peer. */
 export interface MemberView {
-  about(peer: PeerId): About
+  nameAndRelease(peer: PeerId): About
   /** Whether some path leads to the peer. */
   isReachable(peer: PeerId): boolean
   /** Whether the peer has left or was replaced. Then it is not dialled. */
@@ -95,11 +95,11 @@ export interface FleetTransport extends Transport, MapNetwork {
   /** Broadcasts pub/sub messages to all daemons. As `publish`: without a guarantee, and never above GOSSIP_BYTES_MAX. */
   publishPubsub(bytes: Uint8Array): void
   /** Accepts exactly these secrets from now on. Closes connections that were made with another one, and returns their peers. */
-  admit(secrets: AdmissionSecret[]): PeerId[]
+  replaceSecrets(secrets: AdmissionSecret[]): PeerId[]
   /** The labels of the secrets in their order. */
-  labels(): string[]
+  secretLabels(): string[]
   /** The labels that a linked peer accepts, by its latest report; absent without a report. */
-  labelsOf(peer: PeerId): string[] | undefined
+  secretLabelsOf(peer: PeerId): string[] | undefined
   /** Asks `allows` and the roster again about all connected peers. Returns those whose connections were closed. */
   recheckAllowed(): PeerId[]
   /** The address book. */
@@ -108,7 +108,7 @@ export interface FleetTransport extends Transport, MapNetwork {
   forget(peer: PeerId): boolean
   legacyReports(): LegacyReports
   /** Why peers and configured addresses are not linked: the last failure of each. */
-  failures(): Failure[]
+  dialFailures(): Failure[]
   /** What the configured addresses stand for now, and who has answered there. */
   bootstrapEndpoints(): Endpoint[]
   /** Whether the address, or the peer that it names, was dialled since the start, with any result, or connected by itself. */

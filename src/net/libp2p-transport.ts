@@ -40,7 +40,7 @@ import { callCatchingErrors } from './guard.ts'
 import { Leaves } from './leaves/leaves.ts'
 import { OwnHandshakes } from './admission/own-handshakes.ts'
 import type { Running, TransportHost } from './running.ts'
-import { startNonce } from './admission/start-nonce.ts'
+import { createStartNonce } from './admission/start-nonce.ts'
 import { assertSendable, zeroCounters } from './transport.ts'
 import { TUNING_DEFAULTS } from './tuning.ts'
 import { Upkeep } from './upkeep.ts'
@@ -58,7 +58,7 @@ export function createLibp2pTransport(options: Libp2pTransportOptions): FleetTra
   return new Libp2pTransport(options)
 }
 
-const stopping = (): Error => new Error('this daemon is stopping')
+const stoppingError = (): Error => new Error('this daemon is stopping')
 
 class Libp2pTransport implements FleetTransport {
   readonly self: PeerId
@@ -76,7 +76,7 @@ class Libp2pTransport implements FleetTransport {
       parseAddress(address)
     }
     this.self = peerIdFromPrivateKey(options.privateKey).toString()
-    const nonce = Buffer.from(options.nonce ?? startNonce())
+    const nonce = Buffer.from(options.nonce ?? createStartNonce())
     const counters = zeroCounters()
     const { log, leaves } = options
     const tuning = { ...TUNING_DEFAULTS, ...options.tuning }
@@ -177,7 +177,7 @@ class Libp2pTransport implements FleetTransport {
   async connect(text: string): Promise<PeerId> {
     const { peer } = parseAddress(text)
     const running = this.#running
-    if (running === undefined) throw connectFailedError(text, stopping())
+    if (running === undefined) throw connectFailedError(text, stoppingError())
     if (peer !== undefined) {
       running.dialler.resume(peer)
       if (running.links.isUp(peer)) return peer
@@ -193,7 +193,7 @@ class Libp2pTransport implements FleetTransport {
     if (this.#isLeaf(peer)) return this.#readers.disconnect(peer, reason, retryAfterMs)
     this.#host.dialFailures.recordRefusal(peer, reason)
     this.#running?.dialler.pause(peer, retryAfterMs)
-    this.#running?.links.hangUp(peer, reason)
+    this.#running?.links.disconnect(peer, reason)
   }
 
   neighbours(): Neighbour[] {
@@ -233,19 +233,19 @@ class Libp2pTransport implements FleetTransport {
     this.#recheckLeaves()
   }
 
-  admit(secrets: AdmissionSecret[]): PeerId[] {
+  replaceSecrets(secrets: AdmissionSecret[]): PeerId[] {
     const ended = this.#host.gate.replaceSecrets(secrets)
     this.#running?.exchangeSchedule.sendToAll()
     this.#running?.dialler.resetBackoff()
     return ended
   }
 
-  labels(): string[] {
-    return this.#host.gate.labels()
+  secretLabels(): string[] {
+    return this.#host.gate.secretLabels()
   }
 
-  labelsOf(peer: PeerId): string[] | undefined {
-    return this.#running?.exchange.acceptedBy(peer)
+  secretLabelsOf(peer: PeerId): string[] | undefined {
+    return this.#running?.exchange.secretLabelsOf(peer)
   }
 
   recheckAllowed(): PeerId[] {
@@ -264,7 +264,7 @@ class Libp2pTransport implements FleetTransport {
     const linked = running.links.isUp(peer)
     const known = running.book.forget(peer)
     this.#host.dialFailures.forget(peer)
-    if (linked) running.links.hangUp(peer, 'an operator forgot it')
+    if (linked) running.links.disconnect(peer, 'an operator forgot it')
     return linked || known
   }
 
@@ -276,10 +276,10 @@ class Libp2pTransport implements FleetTransport {
     return this.#running?.bootstrap.endpoints() ?? []
   }
 
-  failures(): Failure[] {
+  dialFailures(): Failure[] {
     const { dialFailures, own } = this.#host
     const ofAddresses = dialFailures.failures().filter(({ address = '' }) => !own.isOwn(address))
-    return [...ofAddresses, ...(this.#running?.bootstrap.failedNames() ?? [])]
+    return [...ofAddresses, ...(this.#running?.bootstrap.dnsNameFailures() ?? [])]
   }
 
   wasTried(address: string): boolean {
@@ -308,7 +308,7 @@ class Libp2pTransport implements FleetTransport {
     running.keepAlive.stop()
     running.bootstrap.stop()
     running.dialler.stop()
-    this.#closing.abort(stopping())
+    this.#closing.abort(stoppingError())
     await running.discovery?.stop()
     running.links.close()
     await running.node.stop()

@@ -4,7 +4,7 @@ import type { ConnectionEncrypter, Libp2p, MessageStream } from '@libp2p/interfa
 import type { PeerId } from './transport.ts'
 
 export interface RosterPort {
-  readonly isInForce: boolean
+  readonly hasRoster: boolean
   admits(peer: PeerId): boolean
   isRemoved(peer: PeerId): boolean
   /** The addresses in the tickets that this daemon was given. They name no peer. */
@@ -34,7 +34,7 @@ export interface LeafRosterPort extends Pick<RosterPort, 'ticketAddresses' | 'me
   /** On a member: keeps the roster of a leaf up to date. */
   openSessionWithLeaf(leaf: PeerId, line: RosterLine): RosterSession
   /** On a leaf: answers its member. */
-  follow(member: PeerId, line: RosterLine): RosterSession
+  openSessionWithMember(member: PeerId, line: RosterLine): RosterSession
 }
 
 /** A link, as far as it carries the roster. */

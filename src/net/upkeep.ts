@@ -14,8 +14,8 @@ export class Upkeep {
     this.#host = host
     this.#running = running
     this.#timers = [
-      setInterval(() => this.#watchGossip(), tuning.watchdogIntervalMs),
-      setInterval(() => void this.#sweep(), tuning.sweepIntervalMs),
+      setInterval(() => this.#repairGossipStreams(), tuning.watchdogIntervalMs),
+      setInterval(() => void this.#expireStalePeers(), tuning.sweepIntervalMs),
       setInterval(() => running.exchangeSchedule.sendToAll(), tuning.exchangeIntervalMs),
       setInterval(() => this.#pruneSurplus(), tuning.surplusIntervalMs),
     ]
@@ -25,7 +25,7 @@ export class Upkeep {
     for (const timer of this.#timers) clearInterval(timer)
   }
 
-  #watchGossip(): void {
+  #repairGossipStreams(): void {
     const { tuning, counters, log } = this.#host
     const { node, links, gossip } = this.#running
     // gossipsub opens its streams a moment after the link.
@@ -40,11 +40,11 @@ export class Upkeep {
     for (const peer of peersToReconnect) {
       counters.gossipStreamsReopened++
       log.warn({ peer }, 'gossip stream stays closed; connecting again')
-      links.hangUp(peer, 'its gossip stream stayed closed')
+      links.disconnect(peer, 'its gossip stream stayed closed')
     }
   }
 
-  async #sweep(): Promise<void> {
+  async #expireStalePeers(): Promise<void> {
     const { node, book, links } = this.#running
     const { members } = this.#host.options
     book.expire(

@@ -43,8 +43,8 @@ export class ServedMaps {
     const own = { map: name, driver, fleet, publishPubsub, isSyncing, isLoading }
     const state = new ServerState({ ...this.#shared, ...own })
     const stop = map.onChange((names) => {
-      state.events.changed(names, () => committedView(driver.map, Date.now()))
-      state.claims.changed(names)
+      state.events.publishChanges(names, () => committedView(driver.map, Date.now()))
+      state.claims.detectConflicts(names)
     })
     this.#served.set(driver, { name, state, stop })
     return state
@@ -72,15 +72,15 @@ export class ServedMaps {
   /** Ends the states of the maps that are no longer held, and returns them. */
   closeDroppedMaps(): ServerState[] {
     const lost = [...this.#served.values()].filter(({ name, state }) => this.find(name) !== state)
-    return lost.map((one) => this.#end(one))
+    return lost.map((one) => this.#stopServing(one))
   }
 
   stop(): void {
     this.#isStopped = true
-    for (const one of this.#served.values()) this.#end(one)
+    for (const one of this.#served.values()) this.#stopServing(one)
   }
 
-  #end({ state, stop }: { state: ServerState; stop: () => void }): ServerState {
+  #stopServing({ state, stop }: { state: ServerState; stop: () => void }): ServerState {
     this.#served.delete(state.driver)
     stop()
     state.messages.stop()

@@ -130,7 +130,7 @@ export class ServerState implements Shared {
         lastDot: () => this.driver.map.watermarks.lastDot,
         isApplied: (dot) => this.driver.map.watermarks.covers(dot),
         follow: async (author, dot) =>
-          (await this.driver.ask({ type: 'follow', author, dot })).missing === 0,
+          (await this.driver.submitQuery({ type: 'follow', author, dot })).missing === 0,
       },
       channels: () => this.subscriptions.channels,
       patterns: () => this.subscriptions.patterns,

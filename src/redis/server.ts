@@ -13,9 +13,9 @@ import type { PubsubPort } from '../daemon/network-events.ts'
 import { listenOnSocket } from '../listeners/socket-file.ts'
 import { HearsayError } from '../errors.ts'
 import { extraSocketsOf } from '../listeners/extra-sockets.ts'
-import { listenOnPort, tcpAddressOf } from '../listeners/tcp.ts'
+import { listenOnPort, parseTcpAddress } from '../listeners/tcp.ts'
 import type { TcpAddress } from '../listeners/tcp.ts'
-import { certificateOf } from '../listeners/tls.ts'
+import { loadCertificate } from '../listeners/tls.ts'
 import type { Log } from '../log.ts'
 import { idleRedisStatus } from '../api/status.ts'
 import type { RedisStatus } from '../api/status.ts'
@@ -73,7 +73,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
   const { map: mainMap = DEFAULT_MAP } = config.socket
   const { redis = {}, limits } = config
   const tcp = parseListenAddress(redis)
-  const tls = certificateOf('redis', redis, log)
+  const tls = loadCertificate('redis', redis, log)
   const password =
     redis.passwordFile === undefined ? undefined : new PasswordFile(redis.passwordFile, log)
   let tcpPort = 0
@@ -133,7 +133,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
       { ...tls.options, allowHalfOpen: true },
       accepting({ needsPassword: true }),
     )
-    tls.serve(server)
+    tls.attachTo(server)
     server.maxConnections = 2 * clientsMax
     return server.on('connection', (wire) => {
       wires.add(wire.once('close', () => wires.delete(wire)))
@@ -226,7 +226,7 @@ async function openSocket(
 /** Throws BAD_CONFIG. */
 function parseListenAddress(redis: NonNullable<DaemonConfig['redis']>): TcpAddress | undefined {
   if (redis.listen === undefined) return undefined
-  const tcp = tcpAddressOf('redis.listen', redis.listen)
+  const tcp = parseTcpAddress('redis.listen', redis.listen)
   if (!tcp.isLoopback && redis.allowRemote !== true) {
     throw new HearsayError(
       'BAD_CONFIG',

@@ -2,7 +2,7 @@
 import type { DaemonConfig } from '../config/config.ts'
 import { USUAL_PORT } from '../config/roster-settings.ts'
 import { HearsayError } from '../errors.ts'
-import { readAddress } from '../net/address/address-text.ts'
+import { parseToMultiaddr } from '../net/address/address-text.ts'
 import { endpointOf, isLoopback } from '../net/address/addresses.ts'
 import { ADDRESS_LENGTH_MAX, ADDRESSES_MAX } from './limits.ts'
 
@@ -18,8 +18,8 @@ export function isLoopbackOnly({ listen, announce }: DaemonConfig): boolean {
 }
 
 /** The given addresses, or else the daemon's own. Throws BAD_ARGUMENT, BAD_ADDRESS. */
-export function ticketAddresses(given: readonly string[], own: string[]): string[] {
-  const addresses = given.length > 0 ? given.map(readAddress).map(endpointOf) : own
+export function chooseTicketAddresses(given: readonly string[], own: string[]): string[] {
+  const addresses = given.length > 0 ? given.map(parseToMultiaddr).map(endpointOf) : own
   if (addresses.length === 0) {
     const message =
       'this daemon does not listen, so nobody could redeem its ticket: invite on a machine that others can reach'

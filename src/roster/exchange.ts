@@ -61,7 +61,7 @@ export async function exchangeRoster(
   let isProven = false
   let offersOfLeaf = 0
   for (let round = 0; round < ROUNDS_MAX; round++) {
-    const you = roster.standingOf(peer)
+    const you = roster.membershipOf(peer)
     let offer: Offer = { records: [], receipts: [] }
     if (last !== undefined && you !== 'removed' && (you !== 'unlisted' || isProven)) {
       offer = buildOffer(
@@ -126,7 +126,7 @@ async function merge(
   passed: Set<string>,
 ): Promise<void> {
   for (const signed of records) await roster.mergeRecord(signed)
-  if (roster.standingOf(peer) !== 'member') return
+  if (roster.membershipOf(peer) !== 'member') return
   for (const signed of receipts) await roster.mergeReceipt(signed)
   for (const { signature } of [...records, ...receipts]) passed.add(signature)
 }

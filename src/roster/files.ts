@@ -20,7 +20,7 @@ import { LEAF_KEY_FILE, NETWORK_KEY_FILE, ROSTER_FILE } from '../config/roster-s
 import { isPrivate, privacyAdvice, processCredentials } from '../config/secret-file.ts'
 import { HearsayError } from '../errors.ts'
 import { writeRosterFormat } from '../store/data-dir.ts'
-import { codeOf, writeFileAtomic } from '../store/durable-files.ts'
+import { errorCodeOf, writeFileAtomic } from '../store/durable-files.ts'
 import { StateFile } from '../store/state-file.ts'
 import { TICKET_ADDRESSES_MAX } from './limits.ts'
 import { TicketId } from './records.ts'
@@ -75,7 +75,7 @@ export class RosterFiles {
   read(): Promise<RosterState | undefined> {
     return this.#roster.read((cause) => {
       // The messages of the parsers quote the file, which has secrets.
-      throw this.unusableRosterError(`cannot be read (${codeOf(cause) ?? 'it is damaged'})`)
+      throw this.unusableRosterError(`cannot be read (${errorCodeOf(cause) ?? 'it is damaged'})`)
     })
   }
 
@@ -146,7 +146,8 @@ export class RosterFiles {
     const refuse = (what: string): HearsayError => new HearsayError('NO_ADMIN_KEY', say(what))
     const [found, text] = await Promise.all([stat(file), readFile(file, 'utf8')]).catch(
       (error: unknown) => {
-        if (codeOf(error) !== 'ENOENT') throw refuse(`${file} cannot be read (${codeOf(error)})`)
+        if (errorCodeOf(error) !== 'ENOENT')
+          throw refuse(`${file} cannot be read (${errorCodeOf(error)})`)
         throw refuse(
           `this machine does not have it: use the machine of "fleet init", or copy its admin.key to ${file}`,
         )

@@ -39,14 +39,14 @@ import {
   dialableAddresses,
   isLoopbackOnly,
   restartArguments,
-  ticketAddresses,
+  chooseTicketAddresses,
 } from './addresses.ts'
 import type { RosterState } from './files.ts'
 import type { Welcome } from './join-protocol.ts'
 import { Keeper } from './keeper.ts'
 import {
   mapsMatching,
-  outcomeOf,
+  grantOutcome,
   planCreateMap,
   planDropMap,
   planGrant,
@@ -57,10 +57,16 @@ import { CONFIRM_MS } from '../api/limits.ts'
 import { RosterNetwork } from './network.ts'
 import type { OpenedRoster } from './opening.ts'
 import type { MapStatement } from './records.ts'
-import { signRemoval, targetOf } from './removal.ts'
+import { signRemoval, resolveRemovalTarget } from './removal.ts'
 import { Roster } from './roster.ts'
 import { formatTicket } from './ticket.ts'
-import { issueTicket, openTickets, redeemTicket, takeOver, withIdEnd } from './tickets.ts'
+import {
+  issueTicket,
+  redeemableTickets,
+  redeemTicket,
+  takeOverTickets,
+  withPeerIdSuffix,
+} from './tickets.ts'
 import { confirmationsOf, invitationOf, mapsViewOf, summaryOf } from './views.ts'
 import type { Confirmations, MembersView } from './views.ts'
 
@@ -109,9 +115,9 @@ export class FleetRoster implements RosterAdmin {
   readonly network: RosterNetwork
   readonly isLeaf: boolean
   readonly grants: Grants = {
-    isLeaf: (peer) => this.#rosterInForce()?.standingOf(peer) === 'leaf',
-    accessOf: (leaf, map) => this.#rosterInForce()?.maps.accessOf(leaf).get(map),
-    mapsOf: (leaf) => this.#rosterInForce()?.maps.accessOf(leaf).keys() ?? [],
+    isLeaf: (peer) => this.#activeRoster()?.membershipOf(peer) === 'leaf',
+    accessOf: (leaf, map) => this.#activeRoster()?.maps.accessOf(leaf).get(map),
+    mapsOf: (leaf) => this.#activeRoster()?.maps.accessOf(leaf).keys() ?? [],
   }
   readonly #listeners: (() => void)[] = []
   readonly #config: DaemonConfig
@@ -129,7 +135,7 @@ export class FleetRoster implements RosterAdmin {
     this.#keeper = new Keeper(files, host.data.identity, state, host.log)
     this.network = new RosterNetwork({
       self: this.#keeper.self,
-      roster: () => this.#rosterInForce(),
+      roster: () => this.#activeRoster(),
       ticketAddresses: () => this.#keeper.state?.ticketAddresses ?? [],
       inviter: {
         secretOf: (ticket) => this.#secretOf(ticket),
@@ -179,7 +185,7 @@ export class FleetRoster implements RosterAdmin {
       ...(this.network.wasRemoved && { wasRemoved: true }),
       ...(this.isLeaf && { isLeaf: true }),
       members,
-      invited: openTickets(roster, Date.now()).map(invitationOf),
+      invited: redeemableTickets(roster, Date.now()).map(invitationOf),
       removed,
     }
   }
@@ -190,12 +196,12 @@ export class FleetRoster implements RosterAdmin {
   }
 
   get hasMapsOrLeaves(): boolean {
-    return this.#rosterInForce()?.maps.isUsed === true
+    return this.#activeRoster()?.maps.isUsed === true
   }
 
   /** The same array until a record arrives. A leaf has `default` only by a grant. */
   maps(): readonly WantedMap[] {
-    const roster = this.#rosterInForce()
+    const roster = this.#activeRoster()
     if (
       this.#held === undefined ||
       this.#held.roster !== roster ||
@@ -208,7 +214,12 @@ export class FleetRoster implements RosterAdmin {
   #heldMaps(roster: Roster | undefined): WantedMap[] {
     const table = roster?.maps
     const held = (name: string, role: MapRole): WantedMap => {
-      return { name, bytesMax: table?.sizes.get(name), role, resyncs: table?.resyncsOf(name) ?? 0 }
+      return {
+        name,
+        bytesMax: table?.sizes.get(name),
+        role,
+        resyncs: table?.resyncCount(name) ?? 0,
+      }
     }
     if (!this.isLeaf)
       return [DEFAULT_MAP, ...(table?.sizes.keys() ?? [])].map((name) => held(name, 'member'))
@@ -218,27 +229,27 @@ export class FleetRoster implements RosterAdmin {
   }
 
   droppedMaps(): ReadonlySet<string> {
-    return this.#rosterInForce()?.maps.dropped ?? new Set()
+    return this.#activeRoster()?.maps.dropped ?? new Set()
   }
 
   /** The name of this leaf's own map. */
   ownMap(): string | undefined {
-    const leaf = this.#rosterInForce()?.maps.leaf(this.#keeper.self)
+    const leaf = this.#activeRoster()?.maps.leaf(this.#keeper.self)
     return leaf?.ownMap === true ? leaf.name : undefined
   }
 
   /** The peers of a map: the members, and the leaves that may write it. */
   holders(map: string): NamedPeer[] {
-    return [...this.listed(), ...(this.#rosterInForce()?.maps.writersOf(map) ?? [])]
+    return [...this.listedMembers(), ...(this.#activeRoster()?.maps.writersOf(map) ?? [])]
   }
 
   leaves(): RosterLeaf[] {
-    return this.#rosterInForce()?.maps.leaves() ?? []
+    return this.#activeRoster()?.maps.leaves() ?? []
   }
 
   /** The leaves that may read or write a map. */
   leavesOf(map: string): NamedPeer[] {
-    const table = this.#rosterInForce()?.maps
+    const table = this.#activeRoster()?.maps
     return (table?.leaves() ?? [])
       .filter(({ peer }) => table?.accessOf(peer).has(map))
       .map(({ peer, name }) => ({ peer, name }))
@@ -246,20 +257,20 @@ export class FleetRoster implements RosterAdmin {
 
   /** Throws NOT_A_MEMBER on a leaf. */
   assertMember(): void {
-    if (this.isLeaf) throw this.notAMember()
+    if (this.isLeaf) throw this.notAMemberError()
   }
 
-  notAMember(): HearsayError {
+  notAMemberError(): HearsayError {
     const message = 'this daemon is a leaf, and cannot administer the fleet: run this on a member'
     return new HearsayError('NOT_A_MEMBER', message)
   }
 
-  listed(): NamedPeer[] {
-    return this.#rosterInForce()?.members() ?? []
+  listedMembers(): NamedPeer[] {
+    return this.#activeRoster()?.members() ?? []
   }
 
-  lists(peer: PeerId): boolean {
-    return this.#rosterInForce()?.standingOf(peer) === 'member'
+  isListedMember(peer: PeerId): boolean {
+    return this.#activeRoster()?.membershipOf(peer) === 'member'
   }
 
   summary(): RosterSummary | undefined {
@@ -276,7 +287,7 @@ export class FleetRoster implements RosterAdmin {
         await this.#createRoster(before, kept)
         keptAdminKey = kept !== undefined
       } else if (
-        before.roster.standingOf(self) === 'unlisted' &&
+        before.roster.membershipOf(self) === 'unlisted' &&
         files.hasAdminKey(before.roster)
       ) {
         await this.#addSelf(before)
@@ -301,7 +312,7 @@ export class FleetRoster implements RosterAdmin {
       const state = this.#requireState()
       const { roster } = state
       const key = await this.#keeper.files.readAdminKey(roster)
-      const addresses = ticketAddresses(request.addresses ?? [], this.#addresses())
+      const addresses = chooseTicketAddresses(request.addresses ?? [], this.#addresses())
       const cluster = toHex(readKeyFile(this.#config.networkKey!).clusterId)
       if (request.leaf === true) this.#assertMapsOffered(roster)
       const issued = await issueTicket(state, { peer: this.#keeper.self, key }, request, Date.now())
@@ -323,8 +334,8 @@ export class FleetRoster implements RosterAdmin {
   }
 
   async grant(request: GrantRequest): Promise<Granted> {
-    const changed = await this.#sign((roster) => planGrant(roster, request))
-    return { changed, ...outcomeOf(this.#requireState().roster, request) }
+    const changed = await this.#signAndCommit((roster) => planGrant(roster, request))
+    return { changed, ...grantOutcome(this.#requireState().roster, request) }
   }
 
   async createMap(request: MapRequest): Promise<MapChanged> {
@@ -335,14 +346,14 @@ export class FleetRoster implements RosterAdmin {
     const create = async (): Promise<void> => this.#fleet.createMap?.(name)
     return this.#buildMapChangeResult(
       name,
-      await this.#sign((roster) => planCreateMap(roster, request), create),
+      await this.#signAndCommit((roster) => planCreateMap(roster, request), create),
     )
   }
 
   /** One commit for all maps, so that each leaf gets one update of the roster. */
   async #resizeMaps(request: MapRequest): Promise<MapChanged> {
     let resized = 0
-    const changed = await this.#sign((roster) => {
+    const changed = await this.#signAndCommit((roster) => {
       const statements = planResizeMaps(roster, request)
       resized = statements.length
       return statements
@@ -357,13 +368,16 @@ export class FleetRoster implements RosterAdmin {
   }
 
   async dropMap(name: string): Promise<MapChanged> {
-    return this.#buildMapChangeResult(name, await this.#sign((roster) => planDropMap(roster, name)))
+    return this.#buildMapChangeResult(
+      name,
+      await this.#signAndCommit((roster) => planDropMap(roster, name)),
+    )
   }
 
   async resyncMap(name: string): Promise<MapChanged> {
     return this.#buildMapChangeResult(
       name,
-      await this.#sign((roster) => planResyncMap(roster, name)),
+      await this.#signAndCommit((roster) => planResyncMap(roster, name)),
     )
   }
 
@@ -373,7 +387,10 @@ export class FleetRoster implements RosterAdmin {
   }
 
   /** Signs and saves the records of `plan`, and returns whether there were any. `prepare` runs after all checks. */
-  #sign(plan: (roster: Roster) => MapStatement[], prepare?: () => Promise<void>): Promise<boolean> {
+  #signAndCommit(
+    plan: (roster: Roster) => MapStatement[],
+    prepare?: () => Promise<void>,
+  ): Promise<boolean> {
     return this.#runExclusiveChange(async () => {
       const { roster } = this.#requireState()
       const key = await this.#keeper.files.readAdminKey(roster)
@@ -410,7 +427,12 @@ export class FleetRoster implements RosterAdmin {
     const state = this.#requireState()
     const { roster } = state
     const key = await this.#keeper.files.readAdminKey(roster)
-    const target = targetOf(roster, this.#confirmations(roster).removed, request, Date.now())
+    const target = resolveRemovalTarget(
+      roster,
+      this.#confirmations(roster).removed,
+      request,
+      Date.now(),
+    )
     const admin = { peer: this.#keeper.self, key }
     const result = await signRemoval(state, admin, target, request, Date.now())
     await this.#keeper.commit()
@@ -428,11 +450,11 @@ export class FleetRoster implements RosterAdmin {
   async #redeem(ticket: string, peer: PeerId): Promise<Welcome> {
     const { log } = this.#host
     try {
-      const welcome = await this.#runExclusiveChange(() => this.#list(ticket, peer))
+      const welcome = await this.#runExclusiveChange(() => this.#enrollPeer(ticket, peer))
       // A turn of its own, so that one write saves all peers that join at the same time.
       await this.#runExclusiveChange(() => this.#keeper.commit())
       const { roster } = welcome
-      log.info({ peer, [roster.standingOf(peer)]: roster.nameOf(peer) }, 'ticket redeemed')
+      log.info({ peer, [roster.membershipOf(peer)]: roster.nameOf(peer) }, 'ticket redeemed')
       return welcome
     } catch (error) {
       log.warn({ peer, reason: (error as Error).message }, 'ticket not redeemed')
@@ -440,7 +462,7 @@ export class FleetRoster implements RosterAdmin {
     }
   }
 
-  async #list(ticket: string, peer: PeerId): Promise<Welcome> {
+  async #enrollPeer(ticket: string, peer: PeerId): Promise<Welcome> {
     const { roster } = this.#requireState()
     const key = readKeyFile(this.#config.networkKey!)
     const host = {
@@ -453,7 +475,7 @@ export class FleetRoster implements RosterAdmin {
       },
     }
     await redeemTicket(roster, host, { ticket, peer }, Date.now())
-    const isMember = roster.standingOf(peer) === 'member'
+    const isMember = roster.membershipOf(peer) === 'member'
     return { keyFile: isMember ? formatNetworkKey(key) : formatLeafKey(key), roster }
   }
 
@@ -498,8 +520,10 @@ export class FleetRoster implements RosterAdmin {
     const key = await this.#keeper.files.readAdminKey(roster)
     await roster.append(key, { type: 'member', ...this.#selfAsNamedPeer() })
     await this.#addRestoredMaps(roster, key)
-    const inherited = openTickets(roster, Date.now()).filter(({ ticket }) => secrets.has(ticket))
-    const tickets = await takeOver(state, { peer: this.#keeper.self, key }, inherited)
+    const inherited = redeemableTickets(roster, Date.now()).filter(({ ticket }) =>
+      secrets.has(ticket),
+    )
+    const tickets = await takeOverTickets(state, { peer: this.#keeper.self, key }, inherited)
     await this.#keeper.commit()
     this.#host.log.info({ admin: roster.label, tickets }, 'this daemon was added to its roster')
   }
@@ -525,7 +549,7 @@ export class FleetRoster implements RosterAdmin {
   }
 
   #enforceRoster(): void {
-    if (this.#rosterInForce() === undefined) return
+    if (this.#activeRoster() === undefined) return
     const hungUp = this.#fleet.transport.recheckAllowed()
     if (hungUp.length > 0)
       this.#host.log.info({ hungUp }, 'peers are not on the roster; disconnected')
@@ -544,7 +568,7 @@ export class FleetRoster implements RosterAdmin {
     return this.#config.networkKey === undefined && !this.isLeaf
   }
 
-  #rosterInForce(): Roster | undefined {
+  #activeRoster(): Roster | undefined {
     return this.#isKeyless ? undefined : this.#keeper.state?.roster
   }
 
@@ -573,5 +597,5 @@ export class FleetRoster implements RosterAdmin {
 }
 
 function toNamedPeer(peer: PeerId, name: string): NamedPeer {
-  return { peer, name: NAME.test(name) ? name : withIdEnd('peer', peer) }
+  return { peer, name: NAME.test(name) ? name : withPeerIdSuffix('peer', peer) }
 }

@@ -18,7 +18,7 @@ import { createLibp2p } from 'libp2p'
 import * as z from 'zod'
 import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
-import { failureOf, messagesOf } from '../net/dial/connect-errors.ts'
+import { classifyDialError, errorMessagesOf } from '../net/dial/connect-errors.ts'
 import { dialAny } from '../net/dial/happy-eyeballs.ts'
 import type { PeerId } from '../net/transport.ts'
 import { rawTransport } from '../net/libp2p/raw-transport.ts'
@@ -75,7 +75,7 @@ export interface Inviter {
 type SecureOptions = Parameters<ConnectionEncrypter['secureInbound']>[1]
 type Side = (connection: MessageStream, options: SecureOptions) => Promise<void>
 
-const noiseWith = (secret: string, components: NoiseComponents): ConnectionEncrypter =>
+const createNoiseEncrypter = (secret: string, components: NoiseComponents): ConnectionEncrypter =>
   noise({ prologueBytes: Buffer.from(secret, 'hex') })(components)
 
 function createEncrypter(sides: { inbound?: Side; outbound?: Side }): ConnectionEncrypter {
@@ -105,7 +105,10 @@ export function createJoinEncrypter(
     plain.send({ isKnown: secret !== undefined })
     if (secret === undefined) return plain.linger()
     plain.release()
-    const secured = await noiseWith(secret, components).secureInbound(connection, options)
+    const secured = await createNoiseEncrypter(secret, components).secureInbound(
+      connection,
+      options,
+    )
     const peer = secured.remotePeer.toString()
     const channel = new StreamChannel(secured.connection, options?.signal)
     const welcome = await inviter.redeem(ticket, peer).catch((error: unknown) => {
@@ -148,7 +151,7 @@ async function sendJoinRequest(
   if (!parseJson(Known, await plain.receive(), 'answer').isKnown) throw new Error(FOREIGN)
   plain.release()
   const signal = AbortSignal.timeout(MESSAGE_MS)
-  const secured = await noiseWith(ticket.secret, components).secureOutbound(connection, {
+  const secured = await createNoiseEncrypter(ticket.secret, components).secureOutbound(connection, {
     ...options,
     signal,
   })
@@ -162,13 +165,13 @@ async function sendJoinRequest(
   const roster = new Roster(publicKeyFromRaw(Buffer.from(answer.admin, 'hex')))
   if (roster.label !== ticket.admin) throw new Error(FOREIGN)
   await exchangeRoster(roster, peer, channel)
-  const isListed = roster.standingOf(components.peerId.toString()) === (ticket.role ?? 'member')
+  const isListed = roster.membershipOf(components.peerId.toString()) === (ticket.role ?? 'member')
   if (!isListed || !roster.mayRedeem(peer, ticket.id)) throw new Error(NO_REDEEMER)
   return { keyFile: answer.keyFile, roster, redeemer: peer }
 }
 
 /** Throws TICKET_REFUSED, CONNECT_FAILED. */
-export async function askToJoin(
+export async function requestJoin(
   ticket: Ticket,
   privateKey: PrivateKey,
   { readCa }: WebSocketTls = {},
@@ -213,7 +216,7 @@ export async function askToJoin(
 
 /** No redeemer has answered. One may later: a hub that is being replaced knows no ticket yet. */
 function joinFailedError({ addresses }: Ticket, error: unknown): TransientJoinError {
-  const all = messagesOf(error).join()
+  const all = errorMessagesOf(error).join()
   if (all.includes(NO_REDEEMER)) return new TransientJoinError('TICKET_REFUSED', NO_REDEEMER)
   if (all.includes(FOREIGN) || all.includes(`negotiate ${JOIN_PROTOCOL}`)) {
     return new TransientJoinError('TICKET_REFUSED', FOREIGN)
@@ -221,7 +224,7 @@ function joinFailedError({ addresses }: Ticket, error: unknown): TransientJoinEr
   return new TransientJoinError(
     'CONNECT_FAILED',
     `only the daemon that made the ticket, or its successor, can redeem it, and it cannot be reached at ${addresses.join(', ')}: ` +
-      failureOf(error).reason,
+      classifyDialError(error).reason,
     { cause: error },
   )
 }

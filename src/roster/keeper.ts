@@ -138,7 +138,7 @@ export class Keeper {
   }
 
   async #signReceipt({ roster }: RosterState, saved: Pick<ReceiptBody, 'removals' | 'latest'>) {
-    if (roster.standingOf(this.self) !== 'member') return
+    if (roster.membershipOf(this.self) !== 'member') return
     const addresses = this.#host?.addresses()
     if (addresses === undefined) return
     const before = roster.receiptOf(this.self)

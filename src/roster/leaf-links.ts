@@ -3,7 +3,7 @@
  * exchange, so a leaf cannot keep it busy with that.
  */
 import type { MessageStream } from '@libp2p/interface'
-import { awakeTimeout } from '../net/deadlines.ts'
+import { setPauseAwareTimeout } from '../net/deadlines.ts'
 import type { LeafRosterPort, RosterLine, RosterSession } from '../net/roster-port.ts'
 import type { PeerId } from '../net/transport.ts'
 import { StreamChannel } from './channel.ts'
@@ -51,7 +51,7 @@ export class LeafLinks implements LeafRosterPort {
   }
 
   isMember(peer: PeerId): boolean {
-    return this.#host.roster()?.standingOf(peer) === 'member'
+    return this.#host.roster()?.membershipOf(peer) === 'member'
   }
 
   ticketAddresses(): readonly string[] {
@@ -96,7 +96,7 @@ export class LeafLinks implements LeafRosterPort {
       receive: (bytes) => {
         if (!session.isExchanging)
           throw protocolViolationError('a roster message that was not asked for')
-        session.take(bytes)
+        session.enqueueReceived(bytes)
       },
       close: () => {
         this.#leaves.delete(session)
@@ -105,7 +105,7 @@ export class LeafLinks implements LeafRosterPort {
     }
   }
 
-  follow(member: PeerId, line: RosterLine): RosterSession {
+  openSessionWithMember(member: PeerId, line: RosterLine): RosterSession {
     const session = new Session(member, line, undefined)
     const answer = async (): Promise<void> => {
       while (session.hasUnread && !session.isExchanging) {
@@ -114,7 +114,7 @@ export class LeafLinks implements LeafRosterPort {
     }
     return {
       receive: (bytes) => {
-        session.take(bytes)
+        session.enqueueReceived(bytes)
         void answer()
       },
       close: () => session.close(),
@@ -125,10 +125,10 @@ export class LeafLinks implements LeafRosterPort {
   broadcastUpdates(): void {
     if (this.#leaves.size === 0 || this.#isScheduled) return
     this.#isScheduled = true
-    setTimeout(() => this.#step(), STEP_MS).unref()
+    setTimeout(() => this.#sendDueUpdates(), STEP_MS).unref()
   }
 
-  #step(): void {
+  #sendDueUpdates(): void {
     this.#isScheduled = false
     const roster = this.#host.roster()
     if (roster === undefined) return
@@ -184,7 +184,7 @@ class Session implements Channel {
   }
 
   /** Throws PROTOCOL_VIOLATION. */
-  take(bytes: Uint8Array): void {
+  enqueueReceived(bytes: Uint8Array): void {
     if (bytes.byteLength > MESSAGE_BYTES_MAX || this.#unread.length >= UNREAD_MAX) {
       throw protocolViolationError('too much of a roster')
     }
@@ -198,7 +198,7 @@ class Session implements Channel {
 
   async receive(): Promise<Uint8Array> {
     if (!this.hasUnread && this.#line.stream.status === 'open') {
-      const cancel = awakeTimeout(MESSAGE_MS, () => this.#wake?.())
+      const cancel = setPauseAwareTimeout(MESSAGE_MS, () => this.#wake?.())
       await new Promise<void>((resolve) => (this.#wake = resolve))
       cancel()
     }

@@ -1,26 +1,27 @@
 /** The records that `fleet grant` and `hearsay map` stand for. None if the roster says so already. */
 import { MAP_BYTES } from '../api/limits.ts'
-import { DEFAULT_MAP, isMapName, isPattern, matches, OWN_MAP } from '../api/maps.ts'
+import { DEFAULT_MAP, isMapName, isMapPattern, matchesMapPattern, OWN_MAP } from '../api/maps.ts'
 import type { GrantRequest, MapRequest } from '../api/requests.ts'
 import type { Granted } from '../api/roster.ts'
 import { formatSize } from '../config/units.ts'
 import { HearsayError } from '../errors.ts'
 import { NAME_LENGTH_MAX } from './limits.ts'
 import type { MapStatement } from './records.ts'
-import { assertRoom, assertRoomForAll, assertRoomToRemove } from './room.ts'
+import { assertCapacity, assertCapacityForAll, assertCapacityToRemove } from './room.ts'
 import type { Roster } from './roster.ts'
 
-const badArgument = (message: string): HearsayError => new HearsayError('BAD_ARGUMENT', message)
+const badArgumentError = (message: string): HearsayError =>
+  new HearsayError('BAD_ARGUMENT', message)
 
 /** Throws BAD_ARGUMENT unless a map may have this name, now or already. */
 export function assertMapName({ maps }: Roster, name: string): void {
   if (!isMapName(name)) {
-    throw badArgument(
+    throw badArgumentError(
       `the name of a map has 1 to ${NAME_LENGTH_MAX} letters, digits, dots, dashes and underscores, and is not "${DEFAULT_MAP}", "${OWN_MAP}", "." or ".."`,
     )
   }
   if (maps.dropped.has(name)) {
-    throw badArgument(
+    throw badArgumentError(
       `the map ${name} was dropped, and its name is never used again: a device that was offline would fill it with old data`,
     )
   }
@@ -30,7 +31,7 @@ export function assertMapName({ maps }: Roster, name: string): void {
 export function assertMapSize(bytes: number): void {
   const { least, most } = MAP_BYTES
   if (Number.isInteger(bytes) && bytes >= least && bytes <= most) return
-  throw badArgument(`the size of a map is ${formatSize(least)} to ${formatSize(most)}`)
+  throw badArgumentError(`the size of a map is ${formatSize(least)} to ${formatSize(most)}`)
 }
 
 function assertExists({ maps }: Roster, map: string): void {
@@ -47,12 +48,12 @@ export function planCreateMap(roster: Roster, { name, bytesMax }: MapRequest): M
   if (bytesMax !== undefined) assertMapSize(bytesMax)
   const before = roster.maps.sizes.get(name)
   if (before !== undefined && before >= (bytesMax ?? 0)) return []
-  assertRoom(roster, { map: before === undefined })
+  assertCapacity(roster, { map: before === undefined })
   return [{ type: 'map', map: name, bytesMax: bytesMax ?? MAP_BYTES.usual }]
 }
 
 export function mapsMatching({ maps }: Roster, pattern: string): string[] {
-  return [...maps.sizes.keys()].filter((map) => matches(pattern, map))
+  return [...maps.sizes.keys()].filter((map) => matchesMapPattern(pattern, map))
 }
 
 /**
@@ -64,10 +65,10 @@ export function planResizeMaps(
   { name: pattern, bytesMax }: MapRequest,
 ): MapStatement[] {
   const quoted = JSON.stringify(pattern)
-  if (!isPattern(pattern))
-    throw badArgument(`${quoted} is no pattern: give a prefix with one * at its end`)
+  if (!isMapPattern(pattern))
+    throw badArgumentError(`${quoted} is no pattern: give a prefix with one * at its end`)
   if (bytesMax === undefined)
-    throw badArgument(`the pattern ${quoted} only resizes maps that exist: give their size`)
+    throw badArgumentError(`the pattern ${quoted} only resizes maps that exist: give their size`)
   assertMapSize(bytesMax)
   const maps = mapsMatching(roster, pattern)
   if (maps.length === 0) {
@@ -77,36 +78,36 @@ export function planResizeMaps(
   const statements = maps
     .filter((map) => roster.maps.sizes.get(map)! < bytesMax)
     .map((map): MapStatement => ({ type: 'map', map, bytesMax }))
-  if (statements.length > 0) assertRoomForAll(roster, statements)
+  if (statements.length > 0) assertCapacityForAll(roster, statements)
   return statements
 }
 
 /** Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL. */
 export function planDropMap(roster: Roster, map: string): MapStatement[] {
-  if (map === DEFAULT_MAP) throw badArgument(`the map ${DEFAULT_MAP} cannot be dropped`)
+  if (map === DEFAULT_MAP) throw badArgumentError(`the map ${DEFAULT_MAP} cannot be dropped`)
   if (roster.maps.dropped.has(map)) return []
   assertExists(roster, map)
-  assertRoomToRemove(roster)
+  assertCapacityToRemove(roster)
   return [{ type: 'drop', map }]
 }
 
 /** Throws NO_SUCH_MAP, ROSTER_FULL. */
 export function planResyncMap(roster: Roster, map: string): MapStatement[] {
   assertExists(roster, map)
-  assertRoomToRemove(roster)
+  assertCapacityToRemove(roster)
   return [{ type: 'resync', map }]
 }
 
 /** Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL. */
 export function planGrant(roster: Roster, request: GrantRequest): MapStatement[] {
   const { pattern, map, access, undo = false } = request
-  if (!isPattern(pattern)) {
-    throw badArgument(
+  if (!isMapPattern(pattern)) {
+    throw badArgumentError(
       `${JSON.stringify(pattern)} is no pattern: give the name of a leaf, or a prefix with one * at its end`,
     )
   }
   if (map === DEFAULT_MAP && access === 'write') {
-    throw badArgument(
+    throw badArgumentError(
       `only members write the map ${DEFAULT_MAP}: "hearsay map create" makes one that leaves may write`,
     )
   }
@@ -115,21 +116,22 @@ export function planGrant(roster: Roster, request: GrantRequest): MapStatement[]
     ([, one]) => one.pattern === pattern && one.map === map && one.access === access,
   )
   if (undo) {
-    if (same.length > 0) assertRoomToRemove(roster)
+    if (same.length > 0) assertCapacityToRemove(roster)
     return same.map(([grant]) => ({ type: 'ungrant', grant }))
   }
   if (same.length > 0) return []
-  assertRoom(roster, { grant: true })
+  assertCapacity(roster, { grant: true })
   return [{ type: 'grant', pattern, map, access }]
 }
 
 /** What a grant, or its undoing, means for the leaves. */
-export function outcomeOf({ maps }: Roster, request: GrantRequest): Omit<Granted, 'changed'> {
+export function grantOutcome({ maps }: Roster, request: GrantRequest): Omit<Granted, 'changed'> {
   const { pattern, map, access } = request
   const suffices = (held: string | undefined): boolean => held === access || held === 'write'
-  const leaves = maps.leaves().filter(({ name }) => matches(pattern, name))
+  const leaves = maps.leaves().filter(({ name }) => matchesMapPattern(pattern, name))
   const overlaps = (other: string): boolean =>
-    matches(other, pattern.replace(/\*$/, '')) || matches(pattern, other.replace(/\*$/, ''))
+    matchesMapPattern(other, pattern.replace(/\*$/, '')) ||
+    matchesMapPattern(pattern, other.replace(/\*$/, ''))
   return {
     leaves: leaves.length,
     withAccess: leaves.filter(({ peer }) => suffices(maps.accessOf(peer).get(map))).length,

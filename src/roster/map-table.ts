@@ -3,7 +3,7 @@
  * roster, it depends only on the set of records.
  * Rules: docs/internals/maps.md#the-roster
  */
-import { DEFAULT_MAP, matches } from '../api/maps.ts'
+import { DEFAULT_MAP, matchesMapPattern } from '../api/maps.ts'
 import type { MapAccess } from '../api/maps.ts'
 import type { Grant, NamedPeer, RosterLeaf } from '../api/roster.ts'
 import type { PeerId } from '../net/transport.ts'
@@ -54,7 +54,7 @@ export class MapTable {
     return map === DEFAULT_MAP || this.#sizes.has(map)
   }
 
-  resyncsOf(map: string): number {
+  resyncCount(map: string): number {
     return this.#resyncs.get(map) ?? 0
   }
 
@@ -84,7 +84,7 @@ export class MapTable {
     if (leaf === undefined) return held
     if (leaf.ownMap) held.set(leaf.name, 'write')
     for (const { pattern, map, access } of this.#grants.values()) {
-      if (matches(pattern, leaf.name) && this.has(map) && held.get(map) !== 'write')
+      if (matchesMapPattern(pattern, leaf.name) && this.has(map) && held.get(map) !== 'write')
         held.set(map, access)
     }
     this.#access.set(peer, held)
@@ -105,7 +105,7 @@ export class MapTable {
   /** Whether a leaf of this name may write a map that other leaves may write too. */
   hasWriteGrant(name: string): boolean {
     return [...this.#grants.values()].some(
-      ({ pattern, access }) => access === 'write' && matches(pattern, name),
+      ({ pattern, access }) => access === 'write' && matchesMapPattern(pattern, name),
     )
   }
 
@@ -137,7 +137,7 @@ export class MapTable {
       case 'drop':
         return this.#drop(statement.map)
       case 'resync':
-        this.#resyncs.set(statement.map, this.resyncsOf(statement.map) + 1)
+        this.#resyncs.set(statement.map, this.resyncCount(statement.map) + 1)
         return
       case 'grant': {
         const { pattern, map, access } = statement

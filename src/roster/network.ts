@@ -51,11 +51,11 @@ export class RosterNetwork implements RosterPort {
       ticketAddresses: () => this.ticketAddresses(),
       memberAddresses: () => this.memberAddresses(),
       wasRemoved: () => this.#wasRemoved,
-      removed: (member) => this.#noteRemoval(member),
+      removed: (member) => this.#onRemovalReported(member),
     })
   }
 
-  get isInForce(): boolean {
+  get hasRoster(): boolean {
     return this.#host.roster() !== undefined
   }
 
@@ -65,11 +65,11 @@ export class RosterNetwork implements RosterPort {
   }
 
   admits(peer: PeerId): boolean {
-    return (this.#host.roster()?.standingOf(peer) ?? 'member') === 'member'
+    return (this.#host.roster()?.membershipOf(peer) ?? 'member') === 'member'
   }
 
   isRemoved(peer: PeerId): boolean {
-    return this.#host.roster()?.standingOf(peer) === 'removed'
+    return this.#host.roster()?.membershipOf(peer) === 'removed'
   }
 
   ticketAddresses(): readonly string[] {
@@ -98,7 +98,7 @@ export class RosterNetwork implements RosterPort {
     const channel = new StreamChannel(stream, signal)
     const proof = roster.proofOf(this.#host.self)
     const { standing, revision } = await exchangeRoster(roster, peer, channel, 'no receipts', proof)
-    if (standing === 'removed') this.#noteRemoval(peer)
+    if (standing === 'removed') this.#onRemovalReported(peer)
     if (!this.admits(peer)) await channel.linger()
     else if (standing !== 'member') throw new Error(`its roster says ${standing}`)
     else this.#markSent(roster, peer, revision)
@@ -106,7 +106,7 @@ export class RosterNetwork implements RosterPort {
   }
 
   /** A removed daemon gets no records, so it has only the word of the peer. */
-  #noteRemoval(peer: PeerId): void {
+  #onRemovalReported(peer: PeerId): void {
     this.#wasRemoved ||= this.admits(peer)
     if (this.#hasLoggedRemoval) return
     this.#hasLoggedRemoval = true
@@ -128,7 +128,7 @@ export class RosterNetwork implements RosterPort {
 
   /** Registers the stream protocol once a roster is in force. A daemon without one does not advertise it. */
   async registerProtocol(): Promise<void> {
-    if (this.#node === undefined || this.#isRegistered || !this.isInForce) return
+    if (this.#node === undefined || this.#isRegistered || !this.hasRoster) return
     this.#isRegistered = true
     await this.#node.handle(
       ROSTER_PROTOCOL,
@@ -140,7 +140,7 @@ export class RosterNetwork implements RosterPort {
   /** Sends each connected member and leaf what it has not been sent yet. A failed attempt is repeated at the next call. */
   broadcastUpdates(): void {
     this.leaves.broadcastUpdates()
-    if (this.#node === undefined || !this.isInForce) return
+    if (this.#node === undefined || !this.hasRoster) return
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined
       for (const connection of this.#node?.getConnections() ?? []) void this.#sendTo(connection)
@@ -157,7 +157,7 @@ export class RosterNetwork implements RosterPort {
     const peer = connection.remotePeer.toString()
     if (roster === undefined || connection.status !== 'open' || this.#sending.has(peer)) return
     const { revision } = roster
-    if (this.#sentUpTo(roster, peer) === revision) return
+    if (this.#lastSentRevision(roster, peer) === revision) return
     this.#sending.add(peer)
     try {
       await this.#exchangeOn(await connection.newStream(ROSTER_PROTOCOL), peer)
@@ -175,7 +175,12 @@ export class RosterNetwork implements RosterPort {
     const roster = this.#host.roster()!
     try {
       const channel = new StreamChannel(stream)
-      const { revision } = await exchangeRoster(roster, peer, channel, this.#sentUpTo(roster, peer))
+      const { revision } = await exchangeRoster(
+        roster,
+        peer,
+        channel,
+        this.#lastSentRevision(roster, peer),
+      )
       this.#markSent(roster, peer, revision)
       await stream.close({ signal: AbortSignal.timeout(MESSAGE_MS) })
     } catch (error) {
@@ -184,7 +189,7 @@ export class RosterNetwork implements RosterPort {
     }
   }
 
-  #sentUpTo(roster: Roster, peer: PeerId): number {
+  #lastSentRevision(roster: Roster, peer: PeerId): number {
     return roster === this.#sentRoster ? (this.#sentRevision.get(peer) ?? 0) : 0
   }
 

@@ -13,7 +13,7 @@ import { needsRoster, writeRosterFormat } from '../store/data-dir.ts'
 import type { DataDirectory } from '../store/data-dir.ts'
 import { RosterFiles } from './files.ts'
 import type { RosterState } from './files.ts'
-import { askToJoin } from './join-protocol.ts'
+import { requestJoin } from './join-protocol.ts'
 import { retryJoin } from './join-wait.ts'
 import { TICKET_ADDRESSES_MAX } from './limits.ts'
 import { parseTicket } from './ticket.ts'
@@ -61,15 +61,15 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   const stored = await files.read().catch((error: unknown) => {
     if (!hasTicket) throw error
   })
-  const isListed = stored !== undefined && stored.roster.standingOf(self) !== 'unlisted'
+  const isListed = stored !== undefined && stored.roster.membershipOf(self) !== 'unlisted'
   const ticket = configuredTicket(given, isListed)
   const joining = ticket && { ...host, ticket, files, networkKey: given.networkKey }
   const isOwn = isListed && ticket?.admin === stored.roster.label
   // After a change of the admin key, an earlier ticket must not lead back to the old one.
   const joins =
     joining !== undefined && !isOwn && !(isListed && hasUsedTicket(stored, joining.ticket))
-  if (joins ? ticket?.role === 'leaf' : stored?.roster.listsAsLeaf(self) === true)
-    refuseMemberSettings(given)
+  if (joins ? ticket?.role === 'leaf' : stored?.roster.isOrWasLeaf(self) === true)
+    assertNoMemberSettings(given)
   let state = stored ?? undefined
   let inviter: OpenedRoster['inviter']
   if (joins) {
@@ -83,7 +83,7 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
     return { files, state: undefined, config: given }
   }
   const { roster } = state
-  const isLeaf = roster.listsAsLeaf(self)
+  const isLeaf = roster.isOrWasLeaf(self)
   const named = { ...given, name: roster.nameOf(self) ?? given.name }
   const opened = isLeaf ? await openAsLeaf(named, files) : openAsMember(named, files, state)
   await writeRosterFormat(data.path, roster.maps.isUsed)
@@ -114,7 +114,7 @@ async function openAsLeaf(given: DaemonConfig, files: RosterFiles) {
   return { leafKey, config: { ...given, listen: [], announce: [], discovery } }
 }
 
-function refuseMemberSettings({ networkKey, first, bootstrapExpect, adopt }: DaemonConfig): void {
+function assertNoMemberSettings({ networkKey, first, bootstrapExpect, adopt }: DaemonConfig): void {
   const refuse = (setting: string, why: string): never => {
     throw new HearsayError('BAD_CONFIG', `${setting}: this daemon is a leaf, which ${why}`)
   }
@@ -202,7 +202,7 @@ async function join(
     throw new HearsayError('TICKET_REFUSED', message)
   }
   await assertStoreFits?.(Buffer.from(ticket.cluster, 'hex'), ticket.role === 'leaf')
-  const ask = (until?: AbortSignal) => askToJoin(ticket, data.identity, joining.tls, until)
+  const ask = (until?: AbortSignal) => requestJoin(ticket, data.identity, joining.tls, until)
   const { keyFile, roster, redeemer } = await (backoffMaxMs === undefined
     ? ask()
     : retryJoin(() => ask(signal), { backoffMaxMs, signal, log }))

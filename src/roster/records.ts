@@ -1,6 +1,6 @@
 /** The records of a roster, and the receipts with which members confirm removals. */
 import * as z from 'zod'
-import { DEFAULT_MAP, isMapName, isPattern, NAME } from '../api/maps.ts'
+import { DEFAULT_MAP, isMapName, isMapPattern, NAME } from '../api/maps.ts'
 import { ADDRESS_LENGTH_MAX, ADDRESSES_MAX, PARENTS_MAX } from './limits.ts'
 import { Hash, hashOf, parseJson } from './signed.ts'
 import type { Signed } from './signed.ts'
@@ -40,7 +40,7 @@ const MapStatement = z.discriminatedUnion('type', [
   z
     .object({
       type: z.literal('grant'),
-      pattern: z.string().refine(isPattern),
+      pattern: z.string().refine(isMapPattern),
       map: AnyMap,
       access: z.enum(['read', 'write']),
     })
@@ -83,7 +83,7 @@ export interface RosterRecord {
 }
 
 /** Does not check the signature. Throws PROTOCOL_VIOLATION. */
-export function readRecord(signed: Signed): RosterRecord {
+export function parseRecord(signed: Signed): RosterRecord {
   const body = parseJson(Body, signed.body, 'record')
   const statement = Statement.safeParse(body).data
   return { signed, hash: hashOf(signed.body), parents: body.parents, statement }
@@ -103,7 +103,7 @@ export type ReceiptBody = z.infer<typeof ReceiptBody>
 export type RosterReceipt = ReceiptBody & { signed: Signed }
 
 /** Does not check the signature. Throws PROTOCOL_VIOLATION. */
-export function readReceipt(signed: Signed): RosterReceipt {
+export function parseReceipt(signed: Signed): RosterReceipt {
   return { ...parseJson(ReceiptBody, signed.body, 'receipt'), signed }
 }
 

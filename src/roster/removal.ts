@@ -3,11 +3,11 @@ import type { RemoveRequest } from '../api/requests.ts'
 import type { NamedPeer, Removal, Removed } from '../api/roster.ts'
 import { HearsayError } from '../errors.ts'
 import type { RosterState } from './files.ts'
-import { assertRoomToRemove } from './room.ts'
+import { assertCapacityToRemove } from './room.ts'
 import type { Roster } from './roster.ts'
-import { openTickets, takeOver, ticketsRedeemedBy } from './tickets.ts'
+import { redeemableTickets, takeOverTickets, ticketsRedeemedBy } from './tickets.ts'
 import type { Admin, OpenTicket } from './tickets.ts'
-import { findNamed, isCalled } from './views.ts'
+import { findPeerByNameOrId, matchesNameOrId } from './views.ts'
 
 interface Target {
   /** A member or a leaf. */
@@ -19,13 +19,13 @@ interface Target {
 }
 
 /** A removal is permanent, so an ambiguous name is refused. Throws UNKNOWN_PEER, BAD_ARGUMENT. */
-export function targetOf(
+export function resolveRemovalTarget(
   roster: Roster,
   removals: readonly Removal[],
   { member: text, ticketsOnly = false, keepTickets = false }: RemoveRequest,
   now: number,
 ): Target {
-  const open = keepTickets ? [] : openTickets(roster, now)
+  const open = keepTickets ? [] : redeemableTickets(roster, now)
   const tickets = open.filter(({ name }) => name === text)
   if (ticketsOnly && keepTickets)
     throw new HearsayError('BAD_ARGUMENT', 'ticketsOnly and keepTickets exclude each other')
@@ -33,8 +33,8 @@ export function targetOf(
     if (tickets.length === 0) throw unknownPeerError('no open ticket', text)
     return { tickets }
   }
-  const member = findNamed(roster.membersAndLeaves(), text)
-  const earlier = removals.filter((one) => isCalled(one, text))
+  const member = findPeerByNameOrId(roster.membersAndLeaves(), text)
+  const earlier = removals.filter((one) => matchesNameOrId(one, text))
   const awaited = earlier.find(({ unconfirmed }) => unconfirmed > 0)
   if (text !== (member ?? awaited)?.peer) assertUnambiguous(text, member, tickets, awaited)
   if (member !== undefined) return { member, tickets: ticketsHeldBy(member, roster, open) }
@@ -67,14 +67,14 @@ export async function signRemoval(
       'that is this daemon itself: remove it on another machine that has the admin key'
     throw new HearsayError('BAD_ARGUMENT', message)
   }
-  assertRoomToRemove(roster)
+  assertCapacityToRemove(roster)
   for (const { ticket } of tickets) await roster.append(admin.key, { type: 'revoke', ticket })
   if (removed === undefined) return { ticketsRevoked: tickets.length }
   const { peer, name } = removed
   const terms = { peer, name, at: now, ...(keepTickets && { keepsTicket: true }) }
   if (member !== undefined) await roster.append(admin.key, { type: 'remove', ...terms })
   const orphans = ticketsRedeemedBy(roster, peer, now)
-  const ticketsTakenOver = keepTickets ? await takeOver(state, admin, orphans) : 0
+  const ticketsTakenOver = keepTickets ? await takeOverTickets(state, admin, orphans) : 0
   const ticketsOrphaned = orphans.length - ticketsTakenOver
   return {
     removed: { peer, name },

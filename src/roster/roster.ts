@@ -7,9 +7,9 @@ import { peerIdFromString } from '@libp2p/peer-id'
 import type { PeerId } from '../net/transport.ts'
 import { PARENTS_MAX, ROSTER_BYTES_MAX } from './limits.ts'
 import { MapTable } from './map-table.ts'
-import { isNewer, readReceipt, readRecord } from './records.ts'
+import { isNewer, parseReceipt, parseRecord } from './records.ts'
 import type { RosterReceipt, RosterRecord, Statement, StatementOf } from './records.ts'
-import { hashOf, labelOf, sign, sizeOf, verify, protocolViolationError } from './signed.ts'
+import { hashOf, keyFingerprint, sign, sizeOf, verify, protocolViolationError } from './signed.ts'
 import type { Signed } from './signed.ts'
 
 export type MembershipState = 'member' | 'leaf' | 'removed' | 'unlisted'
@@ -34,7 +34,7 @@ const BUCKET_DIGEST_LENGTH = 11
 const bucketOf = (peer: PeerId): string => peer.slice(-1)
 const digestOf = (texts: string[]): string => hashOf(texts.sort().join())
 
-const isListing = (one: Statement | undefined): one is StatementOf<'member' | 'leaf'> =>
+const isPeerStatement = (one: Statement | undefined): one is StatementOf<'member' | 'leaf'> =>
   one?.type === 'member' || one?.type === 'leaf'
 
 export class Roster {
@@ -68,20 +68,20 @@ export class Roster {
   /** `stored` is trusted: it was checked when it arrived. */
   constructor(admin: PublicKey, stored?: { records: Signed[]; receipts: Signed[] }) {
     this.admin = admin
-    this.label = labelOf(admin)
-    for (const signed of stored?.records ?? []) this.#add(readRecord(signed))
-    for (const signed of stored?.receipts ?? []) this.#storeReceipt(readReceipt(signed))
+    this.label = keyFingerprint(admin)
+    for (const signed of stored?.records ?? []) this.#add(parseRecord(signed))
+    for (const signed of stored?.receipts ?? []) this.#storeReceipt(parseReceipt(signed))
   }
 
   /** A removal is permanent (F1), and only listed peers are members (F3). */
-  standingOf(peer: PeerId): MembershipState {
+  membershipOf(peer: PeerId): MembershipState {
     if (this.#removed.has(peer)) return 'removed'
     if (this.#leaves.has(peer)) return 'leaf'
     return this.#names.has(peer) ? 'member' : 'unlisted'
   }
 
   /** Whether the peer is a leaf, or was one until its removal. */
-  listsAsLeaf(peer: PeerId): boolean {
+  isOrWasLeaf(peer: PeerId): boolean {
     return this.#leaves.has(peer)
   }
 
@@ -116,7 +116,7 @@ export class Roster {
   /** Both ends of a join check this (F6). Without a named redeemer, it is the member with the secret. */
   mayRedeem(peer: PeerId, ticket: string): boolean {
     const redeemer = this.#tickets.get(ticket)?.redeemer?.peer ?? peer
-    return peer === redeemer && this.standingOf(peer) === 'member'
+    return peer === redeemer && this.membershipOf(peer) === 'member'
   }
 
   get size(): number {
@@ -130,14 +130,14 @@ export class Roster {
   /** Signs a record that follows all known ones. */
   async append(key: PrivateKey, statement: Statement): Promise<void> {
     const parents = [...this.#heads].slice(-PARENTS_MAX)
-    this.#add(readRecord(await sign(key, 'record', { ...statement, parents })))
+    this.#add(parseRecord(await sign(key, 'record', { ...statement, parents })))
   }
 
   /** Takes a record of the admin key (F2), but not before its predecessors (F5). Throws PROTOCOL_VIOLATION. */
   async mergeRecord(signed: Signed): Promise<void> {
     if (this.#records.has(hashOf(signed.body))) return
     await verify(this.admin, 'record', signed)
-    const record = readRecord(signed)
+    const record = parseRecord(signed)
     if (!record.parents.every((parent) => this.#records.has(parent))) {
       throw protocolViolationError('a record before its predecessors')
     }
@@ -153,15 +153,15 @@ export class Roster {
   /** Checks that the admin key has listed the peer, without taking the record (F9). Throws PROTOCOL_VIOLATION. */
   async checkProof(peer: PeerId, signed: Signed): Promise<void> {
     await verify(this.admin, 'record', signed)
-    const { statement } = readRecord(signed)
-    if (!isListing(statement) || statement.peer !== peer) {
+    const { statement } = parseRecord(signed)
+    if (!isPeerStatement(statement) || statement.peer !== peer) {
       throw protocolViolationError('a proof of another peer')
     }
   }
 
   /** Takes a receipt that a member has signed for itself. Throws PROTOCOL_VIOLATION. */
   async mergeReceipt(signed: Signed): Promise<void> {
-    const receipt = readReceipt(signed)
+    const receipt = parseReceipt(signed)
     if (!this.#isNewReceipt(receipt)) return
     const { publicKey } = peerIdFromString(receipt.peer)
     if (publicKey === undefined) throw protocolViolationError('a receipt without a key')
@@ -241,7 +241,7 @@ export class Roster {
     for (const parent of parents) this.#heads.delete(parent)
     this.#heads.add(hash)
     if (statement !== undefined) this.#apply(hash, statement)
-    if (isListing(statement)) this.#proofs.set(statement.peer, signed)
+    if (isPeerStatement(statement)) this.#proofs.set(statement.peer, signed)
     if (this.#concernsLeaves(statement)) this.revisionForLeaves++
     this.revision++
     this.onChange()
@@ -322,7 +322,7 @@ export class Roster {
 
   #isNewReceipt(receipt: RosterReceipt): boolean {
     const known = this.#receipts.get(receipt.peer)
-    const isMember = this.standingOf(receipt.peer) === 'member'
+    const isMember = this.membershipOf(receipt.peer) === 'member'
     return isMember && (known === undefined || isNewer(receipt, known))
   }
 

@@ -35,7 +35,7 @@ export function sizeOf({ body, signature }: Signed): number {
 const signedBytes = (purpose: Purpose, body: string): Uint8Array =>
   Buffer.from(`hearsay/roster/1 ${purpose}\0${body}`)
 
-export function asciiJson(content: object): string {
+export function toAsciiJson(content: object): string {
   return JSON.stringify(content).replaceAll(
     /[^ -~]/g,
     (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
@@ -43,7 +43,7 @@ export function asciiJson(content: object): string {
 }
 
 export async function sign(key: PrivateKey, purpose: Purpose, content: object): Promise<Signed> {
-  const body = asciiJson(content)
+  const body = toAsciiJson(content)
   const signature = Buffer.from(await key.sign(signedBytes(purpose, body))).toString('base64url')
   return { body, signature }
 }
@@ -69,6 +69,6 @@ export function protocolViolationError(what: string): HearsayError {
 }
 
 /** The public name of a key: 16 hexadecimal digits. */
-export function labelOf(key: PublicKey): string {
+export function keyFingerprint(key: PublicKey): string {
   return createHash('sha256').update(key.raw).digest('hex').slice(0, 16)
 }

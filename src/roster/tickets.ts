@@ -12,7 +12,7 @@ import { MEMBERS_MAX, NAME_LENGTH_MAX, TICKETS_MAX } from './limits.ts'
 import { MAP_BYTES, TICKET_TTL_MS } from '../api/limits.ts'
 import { NAME } from '../api/maps.ts'
 import { assertMapName, assertMapSize } from './map-changes.ts'
-import { assertRoom } from './room.ts'
+import { assertCapacity } from './room.ts'
 import type { StatementOf } from './records.ts'
 import type { Roster } from './roster.ts'
 import { TICKET_ID_BYTES, TICKET_SECRET_BYTES } from './ticket.ts'
@@ -24,10 +24,10 @@ type Invite = StatementOf<'invite' | 'inviteLeaf'>
 export type OpenTicket = Invite & { usesLeft: number }
 
 /** The tickets that can be redeemed. That of a removed redeemer cannot, until a handover. */
-export function openTickets(roster: Roster, now: number): OpenTicket[] {
+export function redeemableTickets(roster: Roster, now: number): OpenTicket[] {
   return validTickets(roster, now).filter(({ ticket }) => {
     const redeemer = redeemerOf(roster, ticket)
-    return redeemer === undefined || roster.standingOf(redeemer) !== 'removed'
+    return redeemer === undefined || roster.membershipOf(redeemer) !== 'removed'
   })
 }
 
@@ -48,12 +48,13 @@ function validTickets(roster: Roster, now: number): OpenTicket[] {
   })
 }
 
-export function withIdEnd(name: string, peer: PeerId): string {
+export function withPeerIdSuffix(name: string, peer: PeerId): string {
   const kept = Array.from(name).slice(0, NAME_LENGTH_MAX - ID_END_LENGTH - 1)
   return `${kept.join('')}-${peer.slice(-ID_END_LENGTH)}`
 }
 
-const badArgument = (message: string): HearsayError => new HearsayError('BAD_ARGUMENT', message)
+const badArgumentError = (message: string): HearsayError =>
+  new HearsayError('BAD_ARGUMENT', message)
 
 /** A daemon that has the admin key. */
 export interface Admin {
@@ -71,7 +72,7 @@ function deriveSecret({ raw }: PrivateKey, ticket: string): string {
  * Makes `admin` the redeemer of those tickets whose secrets it has or can derive, and returns their
  * number. The caller saves the state.
  */
-export async function takeOver(
+export async function takeOverTickets(
   { roster, secrets }: RosterState,
   { peer, key }: Admin,
   tickets: readonly OpenTicket[],
@@ -97,27 +98,30 @@ export async function issueTicket(
   const { roster, secrets } = state
   const { name, uses = 1, ttlMs = TICKET_TTL_MS.usual, leaf = false } = request
   if (!NAME.test(name)) {
-    throw badArgument(
+    throw badArgumentError(
       `a name has 1 to ${NAME_LENGTH_MAX} letters, digits, dots, dashes and underscores`,
     )
   }
   if (!Number.isInteger(uses) || uses < 1 || uses > MEMBERS_MAX) {
-    throw badArgument(`a ticket has 1 to ${MEMBERS_MAX} uses`)
+    throw badArgumentError(`a ticket has 1 to ${MEMBERS_MAX} uses`)
   }
   if (!Number.isInteger(ttlMs) || ttlMs < TICKET_TTL_MS.least || ttlMs > TICKET_TTL_MS.most) {
-    throw badArgument('a ticket is valid for a second to a year')
+    throw badArgumentError('a ticket is valid for a second to a year')
   }
   const ownMapBytes = ownMapBytesOf(roster, request)
   const namesake = uses === 1 ? findPeerByName(roster, name) : undefined
-  if (namesake !== undefined && roster.listsAsLeaf(namesake) !== leaf) {
-    throw badArgument(
-      `${name} is a ${roster.standingOf(namesake)}. To give its name to a ${leaf ? 'leaf' : 'member'}, run "hearsay remove --revoke ${namesake}" first`,
+  if (namesake !== undefined && roster.isOrWasLeaf(namesake) !== leaf) {
+    throw badArgumentError(
+      `${name} is a ${roster.membershipOf(namesake)}. To give its name to a ${leaf ? 'leaf' : 'member'}, run "hearsay remove --revoke ${namesake}" first`,
     )
   }
   const forListed = namesake !== undefined
   // A shared ticket may be meant for listed peers, so its room is checked at each use.
-  assertRoom(roster, uses === 1 && !forListed ? growthOf(roster, leaf, name, ownMapBytes) : {})
-  makeRoom(secrets, openTickets(roster, now))
+  assertCapacity(
+    roster,
+    uses === 1 && !forListed ? rosterGrowth(roster, leaf, name, ownMapBytes) : {},
+  )
+  evictSecretIfFull(secrets, redeemableTickets(roster, now))
   const ticket = randomBytes(TICKET_ID_BYTES).toString('hex')
   const secret = deriveSecret(key, ticket)
   const terms = { ticket, name, uses, expiresAt: now + ttlMs, forListed, inviter }
@@ -131,8 +135,8 @@ export async function issueTicket(
 
 function ownMapBytesOf(roster: Roster, request: InviteRequest): number | undefined {
   const { name, uses = 1, leaf = false, ownMap = false, bytesMax } = request
-  if (ownMap && !leaf) throw badArgument('only a leaf has an own map: a member holds all maps')
-  if (bytesMax !== undefined && !ownMap) throw badArgument('a size is only for an own map')
+  if (ownMap && !leaf) throw badArgumentError('only a leaf has an own map: a member holds all maps')
+  if (bytesMax !== undefined && !ownMap) throw badArgumentError('a size is only for an own map')
   if (!ownMap) return undefined
   if (uses === 1) assertMapName(roster, name)
   if (bytesMax !== undefined) assertMapSize(bytesMax)
@@ -140,7 +144,12 @@ function ownMapBytesOf(roster: Roster, request: InviteRequest): number | undefin
   return bytesMax ?? inherited ?? MAP_BYTES.own
 }
 
-function growthOf(roster: Roster, leaf: boolean, name: string, ownMapBytes: number | undefined) {
+function rosterGrowth(
+  roster: Roster,
+  leaf: boolean,
+  name: string,
+  ownMapBytes: number | undefined,
+) {
   return { member: !leaf, leaf, map: ownMapBytes !== undefined && !roster.maps.has(name) }
 }
 
@@ -148,17 +157,19 @@ function findPeerByName(roster: Roster, name: string): PeerId | undefined {
   return roster.membersAndLeaves().find((one) => one.name === name)?.peer
 }
 
-function makeRoom(secrets: Map<string, string>, open: readonly OpenTicket[]): void {
+function evictSecretIfFull(secrets: Map<string, string>, open: readonly OpenTicket[]): void {
   if (secrets.size < TICKETS_MAX) return
   const ids = new Set(open.map(({ ticket }) => ticket))
   const closed = [...secrets.keys()].find((id) => !ids.has(id))
   if (closed === undefined) {
-    throw badArgument(`this daemon has ${TICKETS_MAX} open tickets; make one ticket with --uses`)
+    throw badArgumentError(
+      `this daemon has ${TICKETS_MAX} open tickets; make one ticket with --uses`,
+    )
   }
   secrets.delete(closed)
 }
 
-const refusal = (what: string): HearsayError => new HearsayError('TICKET_REFUSED', what)
+const ticketRefusedError = (what: string): HearsayError => new HearsayError('TICKET_REFUSED', what)
 const ANOTHER = 'Ask for a new one: "hearsay fleet invite NAME"'
 
 export interface Redeemer {
@@ -178,11 +189,11 @@ export async function redeemTicket(
   now: number,
 ): Promise<void> {
   const state = roster.tickets.get(ticket)
-  if (state?.invite === undefined) throw refusal(`the ticket is unknown. ${ANOTHER}`)
+  if (state?.invite === undefined) throw ticketRefusedError(`the ticket is unknown. ${ANOTHER}`)
   const { invite, usedBy } = state
-  const standing = roster.standingOf(peer)
+  const standing = roster.membershipOf(peer)
   if (standing === 'removed') {
-    throw refusal(
+    throw ticketRefusedError(
       'this peer id was removed from the fleet permanently. Join with an empty data directory',
     )
   }
@@ -190,20 +201,22 @@ export async function redeemTicket(
   // A leaf must never get the secret of the fleet, and a member has it already
   // (L2 no-secret-for-leaves).
   if (standing !== 'unlisted' && standing !== type) {
-    throw refusal(
+    throw ticketRefusedError(
       `the ticket is for a ${type}, and this data directory is that of a ${standing}. Join with an empty one`,
     )
   }
   // The peer asks again: it has not got the answer, or could not save it.
   if (usedBy.has(peer)) return
   if (usedBy.size >= invite.uses) {
-    throw refusal(
+    throw ticketRefusedError(
       `the ticket was used already${invite.uses > 1 ? `, ${invite.uses} times` : ''}. ${ANOTHER}`,
     )
   }
-  if (roster.isRevoked(state)) throw refusal(`the ticket was revoked. ${ANOTHER}`)
+  if (roster.isRevoked(state)) throw ticketRefusedError(`the ticket was revoked. ${ANOTHER}`)
   if (invite.expiresAt <= now) {
-    throw refusal(`the ticket expired at ${new Date(invite.expiresAt).toISOString()}. ${ANOTHER}`)
+    throw ticketRefusedError(
+      `the ticket expired at ${new Date(invite.expiresAt).toISOString()}. ${ANOTHER}`,
+    )
   }
   // A peer that has joined needs only the key file. It leaves the uses of a shared ticket to new machines.
   const hasJoined = roster.receiptOf(peer) !== undefined || roster.maps.leaf(peer)?.joined === true
@@ -211,8 +224,8 @@ export async function redeemTicket(
   const name = chooseName(roster, invite, peer)
   const ownMapBytes = invite.type === 'inviteLeaf' ? invite.ownMapBytes : undefined
   if (ownMapBytes !== undefined) assertMapName(roster, name)
-  const growth = growthOf(roster, type === 'leaf', name, ownMapBytes)
-  assertRoom(roster, standing === 'unlisted' ? growth : { map: growth.map })
+  const growth = rosterGrowth(roster, type === 'leaf', name, ownMapBytes)
+  assertCapacity(roster, standing === 'unlisted' ? growth : { map: growth.map })
   const key = await host.adminKey()
   if (growth.map) await host.createMap(name)
   const listing = { peer, name, ticket }
@@ -227,15 +240,15 @@ function chooseName(roster: Roster, { name, uses, forListed }: Invite, peer: Pee
   const listed = roster.nameOf(peer)
   const namesake = findPeerByName(roster, name)
   if (forListed && namesake !== undefined && listed !== name) {
-    throw refusal(
-      `the ticket is for the ${roster.standingOf(namesake)} ${name}, and this data directory has another peer id. To replace that machine, ` +
+    throw ticketRefusedError(
+      `the ticket is for the ${roster.membershipOf(namesake)} ${name}, and this data directory has another peer id. To replace that machine, ` +
         `run "hearsay remove --revoke --keep-tickets ${namesake}", and invite it again`,
     )
   }
   if (listed !== undefined) return listed
   if (uses === 1 && namesake === undefined) return name
-  const derived = withIdEnd(name, peer)
+  const derived = withPeerIdSuffix(name, peer)
   // A device chooses its peer id. With the name of another it would get its grants and its map.
   if (findPeerByName(roster, derived) === undefined && !roster.maps.has(derived)) return derived
-  throw refusal(`the name ${derived} is taken. Join with an empty data directory`)
+  throw ticketRefusedError(`the name ${derived} is taken. Join with an empty data directory`)
 }

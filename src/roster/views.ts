@@ -100,15 +100,18 @@ export function summaryOf({ maps }: Roster, view: MembersView): RosterSummary {
 }
 
 /** Finds a peer by its name, its peer id, or the end of that. Throws BAD_ARGUMENT if several match. */
-export function findNamed(peers: readonly NamedPeer[], text: string): NamedPeer | undefined {
-  const found = peers.filter((one) => isCalled(one, text))
+export function findPeerByNameOrId(
+  peers: readonly NamedPeer[],
+  text: string,
+): NamedPeer | undefined {
+  const found = peers.filter((one) => matchesNameOrId(one, text))
   if (found.length <= 1) return found[0]
   const each = found.map(({ peer }) => peer).join(', ')
   const message = `${found.length} members have the name ${JSON.stringify(text)}; use the peer id: ${each}`
   throw new HearsayError('BAD_ARGUMENT', message)
 }
 
-export function isCalled({ peer, name }: NamedPeer, text: string): boolean {
+export function matchesNameOrId({ peer, name }: NamedPeer, text: string): boolean {
   const end = text.replace(/^…/, '')
   return name === text || (end.length >= ID_END_MIN && peer.endsWith(end))
 }

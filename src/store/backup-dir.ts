@@ -24,7 +24,7 @@ import path from 'node:path'
 import * as z from 'zod'
 import type { BackupManifest } from '../api/daemon.ts'
 import { HearsayError } from '../errors.ts'
-import { accessAdvice, codeOf, isRefused } from './durable-files.ts'
+import { accessAdvice, errorCodeOf, isPermissionError } from './durable-files.ts'
 import { openLevelStore } from './level-store.ts'
 import type { Store, StoreRecord } from './store.ts'
 
@@ -38,7 +38,7 @@ export const storePath = (directory: string, place: number): string =>
   path.join(directory, place === 0 ? 'store' : `store.${place}`)
 
 /** The contents of the manifest file. */
-export function manifestOfMaps(maps: readonly BackupManifest[]): object {
+export function combineManifests(maps: readonly BackupManifest[]): object {
   const [only] = maps
   const isPlain = maps.length === 1 && only?.mapName === undefined && only?.role === undefined
   return isPlain ? only! : { format: MAPS_FORMAT, maps }
@@ -110,11 +110,11 @@ export interface BackedUpMap {
 }
 
 /** Throws BAD_ARGUMENT, STORE_DAMAGED. */
-export async function mapsOfBackup(directory: string): Promise<BackedUpMap[]> {
+export async function readBackupMaps(directory: string): Promise<BackedUpMap[]> {
   return (await readManifests(directory)).map((manifest, place) => ({ directory, place, manifest }))
 }
 
-async function makeScratch(): Promise<string> {
+async function makeTempDirectory(): Promise<string> {
   try {
     return await mkdtemp(path.join(tmpdir(), 'hearsay-restore-'))
   } catch (cause) {
@@ -139,9 +139,9 @@ export class Backup {
   }
 
   static async open({ directory, place, manifest }: BackedUpMap): Promise<Backup> {
-    const scratch = await makeScratch()
+    const scratch = await makeTempDirectory()
     try {
-      await borrowStore(storePath(directory, place), scratch)
+      await shallowCopyStore(storePath(directory, place), scratch)
       return new Backup(directory, manifest, await openLevelStore(scratch), scratch)
     } catch (error) {
       await rm(scratch, { recursive: true, force: true })
@@ -178,11 +178,11 @@ export class Backup {
 }
 
 /** Contents of the identity file; undefined if the backup was made without it. */
-export async function identityOfBackup(directory: string): Promise<Uint8Array | undefined> {
+export async function readBackupIdentity(directory: string): Promise<Uint8Array | undefined> {
   try {
     return await readFile(path.join(directory, IDENTITY_FILE))
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined
+    if (errorCodeOf(error) === 'ENOENT') return undefined
     throw error
   }
 }
@@ -191,7 +191,7 @@ export async function identityOfBackup(directory: string): Promise<Uint8Array | 
  * LevelDB writes into the directory of every store that it opens. So it gets a separate directory with links to the tables,
  * which it never changes, and copies of the few small files.
  */
-async function borrowStore(from: string, to: string): Promise<void> {
+async function shallowCopyStore(from: string, to: string): Promise<void> {
   try {
     for (const name of await readdir(from)) {
       const file = path.resolve(from, name)
@@ -200,7 +200,7 @@ async function borrowStore(from: string, to: string): Promise<void> {
     }
   } catch (error) {
     const message = `the backup's ${from} cannot be read: ${(error as Error).message}`
-    if (isRefused(error)) throw accessDeniedError(message, error)
+    if (isPermissionError(error)) throw accessDeniedError(message, error)
     throw new HearsayError('STORE_DAMAGED', message, { cause: error })
   }
 }
@@ -215,9 +215,9 @@ async function readManifests(directory: string): Promise<BackupManifest[]> {
   try {
     text = await readFile(file, 'utf8')
   } catch (error) {
-    if (isRefused(error))
+    if (isPermissionError(error))
       throw accessDeniedError(`${file} cannot be read: permission denied`, error)
-    const what = codeOf(error) === 'ENOENT' ? 'it is missing' : String(error)
+    const what = errorCodeOf(error) === 'ENOENT' ? 'it is missing' : String(error)
     throw new HearsayError(
       'BAD_ARGUMENT',
       `${directory} is not a backup: it needs the file ${MANIFEST_FILE}: ${what}`,

@@ -9,7 +9,7 @@ import type { StoreRecord } from './store.ts'
 import {
   IDENTITY_FILE,
   MANIFEST_FILE,
-  manifestOfMaps,
+  combineManifests,
   RecordsChecksum,
   storePath,
 } from './backup-dir.ts'
@@ -36,7 +36,7 @@ export async function writeBackup(
     for (const [place, parts] of snapshots.entries())
       maps.push(await writeRecords(storePath(directory, place), parts))
     if (identity !== undefined) await writeFileAtomic(file(IDENTITY_FILE), identity, FILE_MODE)
-    const manifest = JSON.stringify(manifestOfMaps(maps), null, 2)
+    const manifest = JSON.stringify(combineManifests(maps), null, 2)
     await writeFileAtomic(file(MANIFEST_FILE), `${manifest}\n`, FILE_MODE)
     return maps
   } catch (error) {

@@ -62,8 +62,8 @@ export async function makeDirectory(directory: string, mode: number): Promise<bo
   try {
     await mkdir(directory, mode)
   } catch (error) {
-    if (codeOf(error) === 'EEXIST' && (await stat(directory)).isDirectory()) return false
-    if (codeOf(error) !== 'ENOENT' || parent === directory) throw error
+    if (errorCodeOf(error) === 'EEXIST' && (await stat(directory)).isDirectory()) return false
+    if (errorCodeOf(error) !== 'ENOENT' || parent === directory) throw error
     await makeDirectory(parent, mode)
     await mkdir(directory, mode)
   }
@@ -97,20 +97,20 @@ export async function chmodIfOwn(file: string, mode: number): Promise<boolean> {
     await chmod(file, mode)
     return true
   } catch (error) {
-    if (codeOf(error) === 'EPERM') return false
+    if (errorCodeOf(error) === 'EPERM') return false
     throw error
   }
 }
 
 /** The error code of the operating system; absent for any other error. */
-export function codeOf(error: unknown): string | undefined {
+export function errorCodeOf(error: unknown): string | undefined {
   return error instanceof Error && 'code' in error && typeof error.code === 'string'
     ? error.code
     : undefined
 }
 
-export function isRefused(error: unknown): boolean {
-  return ['EACCES', 'EPERM'].includes(codeOf(error) ?? '')
+export function isPermissionError(error: unknown): boolean {
+  return ['EACCES', 'EPERM'].includes(errorCodeOf(error) ?? '')
 }
 
 /** What to do if the operating system refuses access. */

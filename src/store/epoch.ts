@@ -13,7 +13,7 @@
 import { randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import path from 'node:path'
-import { codeOf, writeFileAtomic } from './durable-files.ts'
+import { errorCodeOf, writeFileAtomic } from './durable-files.ts'
 import type { IoQueue } from './io-threads.ts'
 
 const EPOCH_FILE = 'epoch'
@@ -31,7 +31,7 @@ export interface Epoch {
 export async function readEpoch(directory: string, io: IoQueue = (task) => task()): Promise<Epoch> {
   const file = path.join(directory, EPOCH_FILE)
   const line = await readFile(file, 'latin1').catch((error: unknown) =>
-    codeOf(error) === 'ENOENT' ? `${'00'.repeat(EPOCH_BYTES)}\n` : '',
+    errorCodeOf(error) === 'ENOENT' ? `${'00'.repeat(EPOCH_BYTES)}\n` : '',
   )
   const isKept = EPOCH_LINE.test(line)
   const id = isKept ? Buffer.from(line.trimEnd(), 'hex') : randomBytes(EPOCH_BYTES)

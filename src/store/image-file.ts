@@ -6,7 +6,7 @@
 import { open, rename, rm, statfs } from 'node:fs/promises'
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
-import { codeOf } from './durable-files.ts'
+import { errorCodeOf } from './durable-files.ts'
 
 const IMAGE_FILE = 'image'
 /** Older releases remove a file of such a name, too (`sweepTemporaryFiles`). */
@@ -60,7 +60,7 @@ export async function writeImage(
 /** The blocks of the image; none if there is no image. Each is valid until the next is taken. Throws if the file is damaged. */
 export async function* readImage(directory: string): AsyncGenerator<Uint8Array, undefined> {
   const handle = await open(path.join(directory, IMAGE_FILE)).catch((error: unknown) => {
-    if (codeOf(error) !== 'ENOENT') throw error
+    if (errorCodeOf(error) !== 'ENOENT') throw error
   })
   if (handle === undefined) return
   try {

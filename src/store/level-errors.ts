@@ -83,7 +83,7 @@ export function storeLockedError(directory: string, holder: string, cause?: unkn
 }
 
 /** The text of LevelDB itself. */
-export function reasonText(error: unknown): string {
+export function innermostErrorText(error: unknown): string {
   return innermostError(error).text
 }
 

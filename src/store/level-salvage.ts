@@ -10,8 +10,8 @@
 import { readdir, readFile, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { ClassicLevel } from 'classic-level'
-import { codeOf } from './durable-files.ts'
-import { storeDamagedError, openFailedError, reasonText } from './level-errors.ts'
+import { errorCodeOf } from './durable-files.ts'
+import { storeDamagedError, openFailedError, innermostErrorText } from './level-errors.ts'
 import { openLevel } from './level-open.ts'
 import type { Level } from './level-open.ts'
 import { CHAIN, CHAIN_KEY_BYTES, chainKey, firstKeys, withChecksum } from './level-records.ts'
@@ -24,7 +24,7 @@ import { fileURLToPath } from 'node:url'
  * that it rejects as corrupt. That store had no commit: `beginChain` ends with a table and a later
  * manifest. Without CURRENT and logs, LevelDB creates it again.
  */
-export async function discardUnfinished(directory: string): Promise<void> {
+export async function discardUnfinishedStore(directory: string): Promise<void> {
   const current = path.join(directory, 'CURRENT')
   if ((await readFile(current, 'utf8').catch(() => '')) !== 'MANIFEST-000001\n') return
   const names = await readdir(directory)
@@ -49,7 +49,7 @@ export async function findStoreCorruption(directory: string): Promise<string[]> 
   }
   const listener = (name: string, fault: string): number => damage.push(`${name}: ${fault}`)
   for await (const _bytes of readRawFiles(directory, { unreadable, damaged: listener })) continue
-  const death = damage.length === 0 ? undefined : await crashOfTrialOpen(directory)
+  const death = damage.length === 0 ? undefined : await detectCrashOnOpen(directory)
   if (death === undefined) return damage
   throw storeDamagedError(
     directory,
@@ -65,7 +65,10 @@ export interface Opened {
   damage: string[]
 }
 
-export async function openChained(directory: string, writeBufferBytes?: number): Promise<Opened> {
+export async function openAndVerifyChain(
+  directory: string,
+  writeBufferBytes?: number,
+): Promise<Opened> {
   const { level, damage } = await openOrSalvage(directory, writeBufferBytes)
   try {
     const keys = await firstKeys(level)
@@ -80,8 +83,8 @@ export async function openChained(directory: string, writeBufferBytes?: number):
     if (link === undefined || damage.length > 0) return { level, head: 0, damage }
     return { level, head: Number(Buffer.from(link).readBigUInt64BE(1)), damage }
   } catch (error) {
-    if (codeOf(error) === 'LEVEL_CORRUPTION') {
-      return { level, head: 0, damage: [...damage, reasonText(error)] }
+    if (errorCodeOf(error) === 'LEVEL_CORRUPTION') {
+      return { level, head: 0, damage: [...damage, innermostErrorText(error)] }
     }
     await level.close()
     throw error
@@ -101,20 +104,20 @@ async function openOrSalvage(
   directory: string,
   writeBufferBytes?: number,
 ): Promise<{ level: Level; damage: string[] }> {
-  const reason = await missingCurrentDamage(directory)
+  const reason = await detectMissingCurrent(directory)
   try {
     if (reason === undefined)
       return { level: await openLevel(directory, writeBufferBytes), damage: [] }
   } catch (error) {
     const refusal = openFailedError(directory, error)
     if (refusal.code !== 'STORE_DAMAGED') throw refusal
-    return salvage(directory, reasonText(error))
+    return salvage(directory, innermostErrorText(error))
   }
   return salvage(directory, reason)
 }
 
 /** If CURRENT is missing, LevelDB begins an empty store, and removes the files that it does not know. */
-async function missingCurrentDamage(directory: string): Promise<string | undefined> {
+async function detectMissingCurrent(directory: string): Promise<string | undefined> {
   const names = await readdir(directory)
   if (names.includes('CURRENT')) return undefined
   const orphan = names.find((name) => /\.(ldb|sst|log)$/.test(name))
@@ -130,7 +133,10 @@ async function salvage(
     await ClassicLevel.repair(directory)
     return { level: await openLevel(directory), damage: [reason] }
   } catch (error) {
-    throw storeDamagedError(directory, `${reason}, and it cannot be rebuilt: ${reasonText(error)}`)
+    throw storeDamagedError(
+      directory,
+      `${reason}, and it cannot be rebuilt: ${innermostErrorText(error)}`,
+    )
   }
 }
 
@@ -140,7 +146,7 @@ const PROGRAM = fileURLToPath(new URL('level-trial.js', import.meta.url))
 const TEXT_CHARACTERS_MAX = 500
 
 /** Describes the signal that killed the process. Undefined if the process survived, or could not be started. */
-function crashOfTrialOpen(directory: string): Promise<string | undefined> {
+function detectCrashOnOpen(directory: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const child = fork(PROGRAM, [directory], {
       execArgv: [],

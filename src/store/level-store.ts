@@ -46,7 +46,7 @@ import { readdir, stat } from 'node:fs/promises'
 import path from 'node:path'
 import type { ChainedBatch } from 'classic-level'
 import { HearsayError } from '../errors.ts'
-import { codeOf, makeDirectory, syncDirectory } from './durable-files.ts'
+import { errorCodeOf, makeDirectory, syncDirectory } from './durable-files.ts'
 import {
   storeClosedError,
   commitFailedError,
@@ -54,7 +54,7 @@ import {
   storeFailedError,
   storeLockedError,
   openFailedError,
-  reasonText,
+  innermostErrorText,
 } from './level-errors.ts'
 import type { Level } from './level-open.ts'
 import {
@@ -67,7 +67,7 @@ import {
   withChecksum,
   stripChecksum,
 } from './level-records.ts'
-import { findStoreCorruption, discardUnfinished, openChained } from './level-salvage.ts'
+import { findStoreCorruption, discardUnfinishedStore, openAndVerifyChain } from './level-salvage.ts'
 import type { Opened } from './level-salvage.ts'
 import { readRawFiles } from './plain-read.ts'
 import { UNSHARED } from './store-budget.ts'
@@ -128,9 +128,9 @@ async function open(directory: string, share: StoreShare): Promise<Store> {
     throw storeLockedError(directory, `this process (${process.pid})`)
   openDirectories.add(identity)
   try {
-    await discardUnfinished(directory)
+    await discardUnfinishedStore(directory)
     const damage = await findStoreCorruption(directory)
-    const opened = await share.io(() => openChained(directory, share.writeBufferBytes))
+    const opened = await share.io(() => openAndVerifyChain(directory, share.writeBufferBytes))
     opened.damage.push(...damage)
     return new LevelStore(directory, opened, share, () => openDirectories.delete(identity))
   } catch (error) {
@@ -190,7 +190,7 @@ class LevelStore implements Store {
     onDamage: (what: string) => void,
     { isExclusive = false, ...range }: LoadOptions = {},
   ): AsyncIterable<StoreRecord[]> {
-    this.#refuseClosed()
+    this.#assertOpen()
     for (const what of this.#damage) onDamage(what)
     // Opening a damaged store again may begin a compaction that aborts the process.
     const slicesMax = isExclusive && this.#failure === undefined ? RELEASE_SLICES : Infinity
@@ -200,12 +200,12 @@ class LevelStore implements Store {
       try {
         for await (const entries of this.#read(LOAD_SLICE_RECORDS_MAX, range, last)) {
           last = entries.at(-1)?.[0]
-          yield this.#intactRecords(entries, onDamage)
+          yield this.#filterIntactRecords(entries, onDamage)
           if (++slices === slicesMax) break
         }
       } catch (error) {
-        this.#refuseClosed()
-        onDamage(reasonText(error))
+        this.#assertOpen()
+        onDamage(innermostErrorText(error))
         yield* this.#loadRest(range, last, onDamage)
         return
       }
@@ -225,9 +225,9 @@ class LevelStore implements Store {
   ): AsyncIterable<StoreRecord[]> {
     try {
       for await (const entries of this.#read(1, range, last))
-        yield this.#intactRecords(entries, onDamage)
+        yield this.#filterIntactRecords(entries, onDamage)
     } catch {
-      this.#refuseClosed()
+      this.#assertOpen()
     }
   }
 
@@ -258,7 +258,7 @@ class LevelStore implements Store {
     }
   }
 
-  #intactRecords(
+  #filterIntactRecords(
     entries: [Uint8Array, Uint8Array][],
     report: (what: string) => void,
   ): StoreRecord[] {
@@ -278,7 +278,7 @@ class LevelStore implements Store {
   readonly #flush = (): Promise<void> => this.#level.compactRange(BEHIND_RECORDS, BEHIND_RECORDS)
 
   async *inspect(damaged: (what: string) => void): AsyncIterable<number> {
-    this.#refuseClosed()
+    this.#assertOpen()
     await this.#share.io(this.#flush)
     yield* readRawFiles(this.#directory, {
       unreadable: damaged,
@@ -292,7 +292,7 @@ class LevelStore implements Store {
    * another process must be noticed.
    */
   async releaseMemory(): Promise<void> {
-    this.#refuseClosed()
+    this.#assertOpen()
     if ((await this.sizeBytes()) < RELEASE_BYTES_MIN) return
     try {
       await this.#level.close()
@@ -317,7 +317,7 @@ class LevelStore implements Store {
   }
 
   async #enqueue(batch: StoreBatch): Promise<void> {
-    this.#refuseClosed()
+    this.#assertOpen()
     const empty = batch.puts.length === 0 && batch.deletes.length === 0
     // LevelDB copies the batch here, so the caller may use its buffers again when `commit` returns.
     const prepared = empty || this.#failure !== undefined ? undefined : this.#prepareBatch(batch)
@@ -382,7 +382,7 @@ class LevelStore implements Store {
         bytes += (await stat(path.join(this.#directory, name))).size
       } catch (error) {
         // A compaction may remove files at any moment.
-        if (codeOf(error) !== 'ENOENT') throw error
+        if (errorCodeOf(error) !== 'ENOENT') throw error
       }
     }
     return bytes
@@ -398,7 +398,7 @@ class LevelStore implements Store {
     return this.#closing
   }
 
-  #refuseClosed(): void {
+  #assertOpen(): void {
     if (this.#closing !== undefined) throw storeClosedError(this.#directory)
   }
 }

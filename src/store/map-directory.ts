@@ -8,7 +8,7 @@ import { readdir, rename, rm } from 'node:fs/promises'
 import path from 'node:path'
 import * as z from 'zod'
 import { HearsayError } from '../errors.ts'
-import { codeOf, makeDirectory, sweepTemporaryFiles } from './durable-files.ts'
+import { errorCodeOf, makeDirectory, sweepTemporaryFiles } from './durable-files.ts'
 import { queueIo } from './io-threads.ts'
 import { StateFile } from './state-file.ts'
 import type { StoreShare } from './store-budget.ts'
@@ -17,11 +17,11 @@ import type { StoreDirectory } from './store-directory.ts'
 import { readEpoch } from './epoch.ts'
 
 const MAPS_DIRECTORY = 'maps'
-const NOTE_FILE = 'map.json'
+const METADATA_FILE = 'map.json'
 const DROPPED_SUFFIX = '.dropped'
 const DIRECTORY_MODE = 0o700
 
-const MapNote = z.object({
+const MapMetadata = z.object({
   name: z.string(),
   /** In which role the store was last opened. */
   role: z.enum(['member', 'writer', 'reader']),
@@ -30,7 +30,7 @@ const MapNote = z.object({
   /** The size that the map had in the backup from which it was restored. */
   restoredBytesMax: z.number().int().optional(),
 })
-export type MapNote = z.infer<typeof MapNote>
+export type MapMetadata = z.infer<typeof MapMetadata>
 
 export const mapPath = (data: string, id: Uint8Array): string =>
   path.join(data, MAPS_DIRECTORY, Buffer.from(id).toString('hex'))
@@ -53,25 +53,25 @@ export async function openMapDirectory(
   return directory
 }
 
-function directoriesIn(maps: string): Promise<string[]> {
+function listDirectories(maps: string): Promise<string[]> {
   return readdir(maps).catch((error: unknown): string[] => {
-    if (codeOf(error) === 'ENOENT') return []
+    if (errorCodeOf(error) === 'ENOENT') return []
     throw error
   })
 }
 
 /** The maps that were restored from a backup, except those with these ids. */
-export async function restoredMaps(
+export async function findRestoredMaps(
   data: string,
   except: Iterable<Uint8Array>,
 ): Promise<{ at: string; name: string; bytesMax: number }[]> {
   const maps = path.join(data, MAPS_DIRECTORY)
   const skipped = new Set(Array.from(except, (id) => mapPath(data, id)))
   const found = []
-  for (const entry of await directoriesIn(maps)) {
+  for (const entry of await listDirectories(maps)) {
     const at = path.join(maps, entry)
     if (skipped.has(at) || !/^[\da-f]+$/.test(entry)) continue
-    const note = await readMapNote(at)
+    const note = await readMapMetadata(at)
     if (note?.restoredBytesMax !== undefined)
       found.push({ at, name: note.name, bytesMax: note.restoredBytesMax })
   }
@@ -81,7 +81,7 @@ export async function restoredMaps(
 /** Deletes these maps. Each is renamed first, so a crash leaves no half store under its id. */
 export async function removeMapDirectories(data: string, ids: Iterable<Uint8Array>): Promise<void> {
   const maps = path.join(data, MAPS_DIRECTORY)
-  const names = await directoriesIn(maps)
+  const names = await listDirectories(maps)
   const dropped = new Set(Array.from(ids, (id) => path.basename(mapPath(data, id))))
   for (const name of names) {
     const at = path.join(maps, name)
@@ -92,21 +92,21 @@ export async function removeMapDirectories(data: string, ids: Iterable<Uint8Arra
 }
 
 /** Undefined if the directory has no note yet. Throws STORE_DAMAGED. */
-export function readMapNote(at: string): Promise<MapNote | undefined> {
-  const file = noteFile(at)
+export function readMapMetadata(at: string): Promise<MapMetadata | undefined> {
+  const file = mapMetadataFile(at)
   return file.read((cause) => {
     const message = `${file.path} cannot be read. Delete it: it is written again`
     throw new HearsayError('STORE_DAMAGED', message, { cause })
   })
 }
 
-export function writeMapNote(at: string, note: MapNote): Promise<void> {
-  return noteFile(at).write(note)
+export function writeMapMetadata(at: string, note: MapMetadata): Promise<void> {
+  return mapMetadataFile(at).write(note)
 }
 
-function noteFile(at: string): StateFile<MapNote> {
-  return new StateFile(path.join(at, NOTE_FILE), {
-    decode: (json) => MapNote.parse(json),
+function mapMetadataFile(at: string): StateFile<MapMetadata> {
+  return new StateFile(path.join(at, METADATA_FILE), {
+    decode: (json) => MapMetadata.parse(json),
     encode: (note) => `${JSON.stringify(note)}\n`,
   })
 }

@@ -7,7 +7,7 @@
 import { readFile, rm } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { setTimeout as wait } from 'node:timers/promises'
-import { codeOf, writeFileAtomic } from './durable-files.ts'
+import { errorCodeOf, writeFileAtomic } from './durable-files.ts'
 
 interface Owner {
   pid: number
@@ -36,7 +36,7 @@ export async function removeOwner(file: string): Promise<void> {
 export async function describeOwner(file: string): Promise<string> {
   for (let waited = 0; waited <= NAME_WAIT_MS_MAX; waited += NAME_POLL_MS) {
     const owner = await readOwner(file)
-    if (owner !== undefined && mayLive(owner)) {
+    if (owner !== undefined && mayBeAlive(owner)) {
       return `process ${owner.pid} on host ${owner.host}, running since ${owner.startedAt}`
     }
     await wait(NAME_POLL_MS)
@@ -65,12 +65,12 @@ function isOwner(value: unknown): value is Owner {
 }
 
 /** False if the name was left by a killed process, as far as this machine can tell. */
-function mayLive(owner: Owner): boolean {
+function mayBeAlive(owner: Owner): boolean {
   if (owner.host !== hostname()) return true
   try {
     process.kill(owner.pid, 0)
     return true
   } catch (error) {
-    return codeOf(error) !== 'ESRCH'
+    return errorCodeOf(error) !== 'ESRCH'
   }
 }

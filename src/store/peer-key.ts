@@ -6,7 +6,7 @@ import { readFile, stat } from 'node:fs/promises'
 import { generateKeyPair, privateKeyFromProtobuf, privateKeyToProtobuf } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { HearsayError } from '../errors.ts'
-import { chmodIfOwn, codeOf, writeFileAtomic } from './durable-files.ts'
+import { chmodIfOwn, errorCodeOf, writeFileAtomic } from './durable-files.ts'
 
 const FILE_MODE = 0o600
 /** Signed and verified once at the start, because a key pair with a damaged half can still be decoded. */
@@ -14,7 +14,7 @@ const PROBE = Uint8Array.of(0x68, 0x65, 0x61, 0x72, 0x73, 0x61, 0x79)
 
 /** The identity in `file`. If the file is missing, `first` or else a new identity is saved. */
 export async function loadPeerKey(file: string, first?: Uint8Array): Promise<PrivateKey> {
-  const encoded = await readIfThere(file)
+  const encoded = await readIfExists(file)
   if (encoded === undefined) {
     const key = await (first === undefined ? generateKeyPair('Ed25519') : decode(file, first))
     await writeFileAtomic(file, privateKeyToProtobuf(key), FILE_MODE)
@@ -57,11 +57,11 @@ function corruptIdentityError(file: string, what: string, cause?: unknown): Hear
   )
 }
 
-async function readIfThere(file: string): Promise<Uint8Array | undefined> {
+async function readIfExists(file: string): Promise<Uint8Array | undefined> {
   try {
     return await readFile(file)
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined
+    if (errorCodeOf(error) === 'ENOENT') return undefined
     throw error
   }
 }

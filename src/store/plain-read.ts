@@ -8,7 +8,7 @@
  */
 import { readdir, readFile } from 'node:fs/promises'
 import path from 'node:path'
-import { codeOf } from './durable-files.ts'
+import { errorCodeOf } from './durable-files.ts'
 import { parseManifestTables } from './level-manifest.ts'
 import { findTableCorruption } from './table-check.ts'
 
@@ -30,7 +30,7 @@ export async function* readRawFiles(
   directory: string,
   listener: ReadListener,
 ): AsyncGenerator<number> {
-  const listed = await listedTables(directory, listener)
+  const listed = await readManifestTables(directory, listener)
   for (const name of await readdir(directory)) {
     if (!READ_BY_LEVELDB.test(name)) continue
     const number = TABLE.exec(name)?.[1]
@@ -41,7 +41,7 @@ export async function* readRawFiles(
       bytes = await readFile(path.join(directory, name))
     } catch (error) {
       // A compaction may remove files at any moment.
-      if (codeOf(error) === 'ENOENT') continue
+      if (errorCodeOf(error) === 'ENOENT') continue
       listener.unreadable(`${name} cannot be read: ${(error as Error).message}`, error)
       continue
     }
@@ -59,7 +59,7 @@ export async function* readRawFiles(
  * The size of each table of the store, by its number. Undefined if the list is missing or damaged: then LevelDB rebuilds
  * the store from everything that it finds.
  */
-async function listedTables(
+async function readManifestTables(
   directory: string,
   listener: ReadListener,
 ): Promise<ReadonlyMap<number, number> | undefined> {
@@ -69,7 +69,7 @@ async function listedTables(
     return parseManifestTables(await readFile(path.join(directory, name)))
   } catch (error) {
     // Missing and unreadable files are reported when all files are read.
-    if (codeOf(error) === undefined) listener.damaged(name, (error as Error).message)
+    if (errorCodeOf(error) === undefined) listener.damaged(name, (error as Error).message)
     return undefined
   }
 }

@@ -1,7 +1,7 @@
 /** When a backup was last restored into a data directory. Garbage collection must know that the store may lack own writes. */
 import { readFile } from 'node:fs/promises'
 import path from 'node:path'
-import { codeOf, writeFileAtomic } from './durable-files.ts'
+import { errorCodeOf, writeFileAtomic } from './durable-files.ts'
 
 const FILE = 'restored-at'
 
@@ -15,7 +15,7 @@ export async function readRestoredAt(directory: string): Promise<number | undefi
     const text = await readFile(path.join(directory, FILE), 'utf8')
     return /^\d{1,15}\n$/.test(text) ? Number(text) : undefined
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined
+    if (errorCodeOf(error) === 'ENOENT') return undefined
     throw error
   }
 }

@@ -6,7 +6,7 @@
  */
 import { readFile, rename } from 'node:fs/promises'
 import type { Log } from '../log.ts'
-import { codeOf, writeFileAtomic } from './durable-files.ts'
+import { errorCodeOf, writeFileAtomic } from './durable-files.ts'
 
 const FILE_MODE = 0o600
 
@@ -38,7 +38,7 @@ export class StateFile<T> {
       fault = 'damaged'
       return this.#format.decode(JSON.parse(text))
     } catch (cause) {
-      if (codeOf(cause) !== 'ENOENT') await onFault(cause, fault)
+      if (errorCodeOf(cause) !== 'ENOENT') await onFault(cause, fault)
       return undefined
     }
   }

@@ -41,7 +41,7 @@ export interface StoreDirectory {
    * Runs `write`, after which the store has this format. The file `format` never says less than the store has, so an older
    * hearsay refuses what it would misread.
    */
-  inFormat<T>(format: number, write: () => Promise<T>): Promise<T>
+  writeInFormat<T>(format: number, write: () => Promise<T>): Promise<T>
   close(): Promise<void>
 }
 
@@ -52,7 +52,7 @@ export function markFirstStart(at: string): Promise<void> {
 
 /** Opens the store of a directory. `takeShare`: see `StoreBudget.createShare`. */
 export async function openStoreIn(at: string, takeShare?: () => StoreShare): Promise<Store> {
-  await finishReplacing(at)
+  await finishStoreReplacement(at)
   return openLevelStore(path.join(at, STORE_DIRECTORY), takeShare?.())
 }
 
@@ -60,7 +60,7 @@ export async function openStoreIn(at: string, takeShare?: () => StoreShare): Pro
  * A new store is moved to its place only when it is complete. So if there is no store in that place, the new one is
  * complete. If there is one, the new one may not be.
  */
-async function finishReplacing(at: string): Promise<void> {
+async function finishStoreReplacement(at: string): Promise<void> {
   const names = await readdir(at)
   if (!names.includes(NEW_STORE_DIRECTORY) || names.includes(STORE_DIRECTORY)) return
   await rename(path.join(at, NEW_STORE_DIRECTORY), path.join(at, STORE_DIRECTORY))
@@ -147,7 +147,7 @@ export class OpenStoreDirectory implements StoreDirectory {
   }
 
   /** A named map has one format for good. */
-  inFormat<T>(_format: number, write: () => Promise<T>): Promise<T> {
+  writeInFormat<T>(_format: number, write: () => Promise<T>): Promise<T> {
     return write()
   }
 

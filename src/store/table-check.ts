@@ -33,8 +33,8 @@ function checkTable(table: Buffer): void {
   const hasMagic = table.length >= FOOTER_BYTES && table.readBigUInt64LE(table.length - 8) === MAGIC
   if (!hasMagic) throw new Error('its footer is damaged')
   // The blocks of the filters, then those of the data.
-  for (const index of [blockAt(table, footer), blockAt(table, footer)]) {
-    for (const handle of blockEntries(decompressBlock(index))) blockAt(table, handle)
+  for (const index of [readVerifiedBlock(table, footer), readVerifiedBlock(table, footer)]) {
+    for (const handle of blockEntries(decompressBlock(index))) readVerifiedBlock(table, handle)
   }
 }
 
@@ -44,7 +44,7 @@ interface Block {
 }
 
 /** The block at the offset and size that the cursor is at. */
-function blockAt(table: Buffer, cursor: Cursor): Block {
+function readVerifiedBlock(table: Buffer, cursor: Cursor): Block {
   const offset = cursor.readVarint()
   const end = offset + cursor.readVarint()
   if (end + TRAILER_BYTES > table.length) throw new Error('its index is damaged')

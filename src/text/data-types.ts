@@ -14,6 +14,6 @@ export function capitalise(word: string): string {
 }
 
 /** The digits of a counter, in groups of three. None is lost, as it would be in a double. */
-export function counterText(digits: string): string {
+export function formatCounter(digits: string): string {
   return digits.replace(/^-?\d+/, (whole) => whole.replaceAll(/\B(?=(?:\d{3})+$)/g, ','))
 }

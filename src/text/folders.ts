@@ -13,17 +13,18 @@ const ADDRESS_BYTES_MAX = 48
  *
  * Only the bytes before a separator decide, so all keys that begin with a folder are in it.
  */
-export function folderEnds(key: Uint8Array): number[] {
+export function folderEndOffsets(key: Uint8Array): number[] {
   const ends: number[] = []
   let hasSlash = false
   key.forEach((byte, at) => {
     hasSlash ||= byte === SLASH
-    if (byte === SLASH || (byte === COLON && !hasSlash && !isInAddress(key, at))) ends.push(at + 1)
+    if (byte === SLASH || (byte === COLON && !hasSlash && !isInIpAddress(key, at)))
+      ends.push(at + 1)
   })
   return ends
 }
 
-function isInAddress(key: Uint8Array, at: number): boolean {
+function isInIpAddress(key: Uint8Array, at: number): boolean {
   return IN_ADDRESS.test(
     String.fromCharCode(...key.subarray(Math.max(0, at - ADDRESS_BYTES_MAX), at)),
   )

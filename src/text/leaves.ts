@@ -48,7 +48,7 @@ export function describeLeafProblem(kind: string): { what: string; advice: strin
   return { what, advice }
 }
 
-export function leafProblemText({ kind, detail }: LeafProblem): string {
+export function formatLeafProblem({ kind, detail }: LeafProblem): string {
   return describeLeafProblem(kind).what + (detail === undefined ? '' : ` (${detail})`)
 }
 
@@ -58,7 +58,7 @@ export function formatClockOffset(offsetMs: number): string {
 }
 
 /** The cells of a leaf's row. */
-export function leafCells(leaf: Leaf) {
+export function formatLeafRow(leaf: Leaf) {
   const { connected, lastSeen, silentMs, clockOffsetMs, backlog, ownMap } = leaf
   return {
     member: connected ? (leaf.member?.name ?? '-') : '-',

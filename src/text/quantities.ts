@@ -48,6 +48,6 @@ export function formatInstant(ms: number, now: number): string {
 }
 
 /** An address without the peer id at its end: people know a daemon by its name. */
-export function placeOf(address: string): string {
+export function stripPeerId(address: string): string {
   return address.replace(/\/p2p\/[^/]+$/, '')
 }

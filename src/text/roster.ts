@@ -6,12 +6,15 @@ import { formatCount, formatNumber, formatTimeSpan } from './quantities.ts'
 const NAMED_MAX = 10
 
 /** `total`: how many there are, if the list is truncated. */
-export function namesOf(some: readonly Pick<NamedPeer, 'name'>[], total = some.length): string {
+export function formatPeerNames(
+  some: readonly Pick<NamedPeer, 'name'>[],
+  total = some.length,
+): string {
   const names = some.slice(0, NAMED_MAX).map(({ name }) => name)
   return names.join(', ') + (total > names.length ? ` and ${total - names.length} more` : '')
 }
 
-export function ticketState({ usesLeft, expiresAt, leaf }: Invitation, now: number): string {
+export function describeTicket({ usesLeft, expiresAt, leaf }: Invitation, now: number): string {
   const uses = usesLeft === 1 ? '' : `${formatCount(usesLeft, 'use')} left, `
   return `${leaf === true ? 'as a leaf, ' : ''}${uses}expires in ${formatTimeSpan(expiresAt - now)}`
 }
@@ -20,20 +23,23 @@ export function describeLeaves({ listed, connected }: LeavesStatus): string {
   return `${formatNumber(listed)} listed, ${formatNumber(connected)} connected to this member`
 }
 
-export function grantText({ pattern, access, map }: Grant): string {
+export function describeGrant({ pattern, access, map }: Grant): string {
   return `${pattern} may ${access} ${map}`
 }
 
-export function memberState({ joined, unconfirmed }: RosterMember): string {
+export function describeMemberState({ joined, unconfirmed }: RosterMember): string {
   if (!joined) return 'listed, but has not joined'
   return unconfirmed === 0 ? 'member' : `has not confirmed ${formatCount(unconfirmed, 'removal')}`
 }
 
 /** One text for each kind that has entries. */
-export function rosterFacts({ invited, removed, pending, counts }: RosterSummary, now: number) {
-  const tickets = invited.map((one) => ({ name: `${one.name} (${ticketState(one, now)})` }))
+export function formatRosterSections(
+  { invited, removed, pending, counts }: RosterSummary,
+  now: number,
+) {
+  const tickets = invited.map((one) => ({ name: `${one.name} (${describeTicket(one, now)})` }))
   const fact = (title: string, some: readonly { name: string }[], total?: number): string[] =>
-    some.length === 0 ? [] : [`${title}: ${namesOf(some, total)}`]
+    some.length === 0 ? [] : [`${title}: ${formatPeerNames(some, total)}`]
   return {
     invited: fact('invited', tickets, counts.invited),
     removed: fact('removed', removed, counts.removed),
@@ -48,8 +54,8 @@ export function rosterFacts({ invited, removed, pending, counts }: RosterSummary
   }
 }
 
-export function rosterLines(roster: RosterSummary, now: number): string[] {
-  const facts = Object.values(rosterFacts(roster, now)).flat()
+export function formatRosterLines(roster: RosterSummary, now: number): string[] {
+  const facts = Object.values(formatRosterSections(roster, now)).flat()
   const { members, leaves = 0 } = roster.counts
   return [
     '',

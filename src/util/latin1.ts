@@ -25,7 +25,7 @@ let poolUsed = 0
  * An array with any contents. Small ones share a pool, in which space costs a tenth of a separate array, so copy an array that is kept
  * for long. The pool of Node cannot be used: it returns a view, of which a second view would have to be made.
  */
-export function pooledBytes(length: number): Uint8Array<ArrayBuffer> {
+export function allocPooledBytes(length: number): Uint8Array<ArrayBuffer> {
   if (poolUsed + length > POOL_BYTES) {
     pool = Buffer.allocUnsafeSlow(Math.max(length, POOL_BYTES))
     poolUsed = 0
@@ -34,9 +34,9 @@ export function pooledBytes(length: number): Uint8Array<ArrayBuffer> {
   return new Uint8Array(pool.buffer, poolUsed - length, length)
 }
 
-/** The way back from `latin1Of`, into `pooledBytes`. */
+/** The way back from `latin1Of`, into `allocPooledBytes`. */
 export function bytesOfLatin1(text: string): Uint8Array<ArrayBuffer> {
-  const bytes = pooledBytes(text.length)
+  const bytes = allocPooledBytes(text.length)
   pool.write(text, poolUsed - text.length, 'latin1')
   return bytes
 }

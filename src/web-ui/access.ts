@@ -10,20 +10,20 @@ const ITEM = 'hearsay-token'
 let unstored: string | undefined
 
 /** Exchanges the token of the link, which may work only once, and removes it from the address. */
-export async function enter(): Promise<void> {
+export async function exchangeLinkToken(): Promise<void> {
   const given = new URLSearchParams(location.search).get('token')
   if (given === null) return
   history.replaceState(null, '', `/${location.hash}`)
   try {
     const response = await fetch('/session', { method: 'POST', headers: bearerHeader(given) })
-    if (response.ok) store(((await response.json()) as Session).token)
+    if (response.ok) storeToken(((await response.json()) as Session).token)
   } catch {
     // The next request fails too, and the page shows why.
   }
 }
 
 /** Read each time: another tab may have opened the link of a later run. */
-export function authorization(): Record<string, string> {
+export function authorizationHeader(): Record<string, string> {
   const token = unstored ?? storedToken()
   return token === null ? {} : bearerHeader(token)
 }
@@ -32,7 +32,7 @@ function bearerHeader(token: string): Record<string, string> {
   return { authorization: `Bearer ${token}` }
 }
 
-function store(token: string): void {
+function storeToken(token: string): void {
   try {
     localStorage.setItem(ITEM, token)
   } catch {

@@ -5,29 +5,29 @@ import type { Member, Status } from '../api/daemon.ts'
 import { formatTimeSpan } from '../text/quantities.ts'
 import { FleetView } from './fleet/fleet.tsx'
 import { LeavesView } from './fleet/leaves.tsx'
-import { addressOf, useNow, usePlace, usePolled } from './hooks.ts'
-import type { Place, Polled } from './hooks.ts'
+import { formatRoute, useNow, useRoute, usePolling } from './hooks.ts'
+import type { Route, Polled } from './hooks.ts'
 import { MapView } from './map/map.tsx'
 import { MapChoice } from './map-choice.tsx'
-import { askJson, CHOSEN_MAP, LOST, NO_ACCESS } from './server.ts'
+import { fetchJson, CHOSEN_MAP, LOST, NO_ACCESS } from './server.ts'
 import { Sign } from './signs.tsx'
 
 const EVERY_MS = 1_000
 const ACCESS_EVERY_MS = 10_000
 
-const askStatus = (): Promise<Status> => askJson('/v1/status')
-const askAccess = (): Promise<Access> => askJson('/access')
+const askStatus = (): Promise<Status> => fetchJson('/v1/status')
+const askAccess = (): Promise<Access> => fetchJson('/access')
 const askMembers = async (): Promise<Member[]> =>
-  (await askJson<{ members: Member[] }>('/v1/members')).members
+  (await fetchJson<{ members: Member[] }>('/v1/members')).members
 
 export function App() {
-  const status = usePolled(askStatus, EVERY_MS)
-  const members = usePolled(askMembers, EVERY_MS)
+  const status = usePolling(askStatus, EVERY_MS)
+  const members = usePolling(askMembers, EVERY_MS)
   // Polled, because the next run of the command may have other flags.
-  const access = usePolled(askAccess, ACCESS_EVERY_MS)
+  const access = usePolling(askAccess, ACCESS_EVERY_MS)
   const map = status.value?.map
   const readOnly = access.value?.readOnly === true || map?.role === 'reader'
-  const [place, go] = usePlace()
+  const [place, go] = useRoute()
   const name = status.value?.name
   useEffect(() => {
     document.title = name === undefined ? 'hearsay' : `${name} · hearsay`
@@ -75,10 +75,10 @@ export function App() {
   )
 }
 
-function Tab({ place, current, children }: { place: Place; current: Place; children: string }) {
+function Tab({ place, current, children }: { place: Route; current: Route; children: string }) {
   const isCurrent = place.view === current.view
   return (
-    <a href={addressOf(place)} aria-current={isCurrent ? 'page' : undefined}>
+    <a href={formatRoute(place)} aria-current={isCurrent ? 'page' : undefined}>
       {children}
     </a>
   )

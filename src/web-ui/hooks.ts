@@ -13,7 +13,7 @@ export interface Polled<T> {
 }
 
 /** Asks now and `everyMs` after each answer, but not while the page is hidden. */
-export function usePolled<T>(
+export function usePolling<T>(
   ask: () => Promise<T>,
   everyMs: number,
 ): Polled<T> & { again: () => void } {
@@ -51,31 +51,31 @@ export function usePolled<T>(
 }
 
 /** What the address says: `#map/PREFIX/KEY`, where the parts are percent-encoded bytes. */
-export interface Place {
+export interface Route {
   view: 'fleet' | 'leaves' | 'map'
   prefix: string
   key?: string
 }
 
-export function placeOf(hash: string): Place {
+export function parseRoute(hash: string): Route {
   const [view, prefix = '', key] = hash.replace(/^#/, '').split('/')
   if (view !== 'map') return { view: view === 'leaves' ? view : 'fleet', prefix: '' }
   return { view, prefix, ...(key === undefined ? {} : { key }) }
 }
 
-export function addressOf({ view, prefix, key }: Place): string {
+export function formatRoute({ view, prefix, key }: Route): string {
   if (view !== 'map') return `#${view}`
   return `#map/${prefix}${key === undefined ? '' : `/${key}`}`
 }
 
-export function usePlace(): [Place, (place: Place) => void] {
+export function useRoute(): [Route, (place: Route) => void] {
   const [hash, setHash] = useState(location.hash)
   useEffect(() => {
     const changed = (): void => setHash(location.hash)
     window.addEventListener('hashchange', changed)
     return () => window.removeEventListener('hashchange', changed)
   }, [])
-  return [placeOf(hash), (place) => (location.hash = addressOf(place))]
+  return [parseRoute(hash), (place) => (location.hash = formatRoute(place))]
 }
 
 /** Focuses the control at which the user begins. */

@@ -2,12 +2,12 @@
 import { useEffect } from 'preact/hooks'
 import type { MapStatus } from '../api/daemon.ts'
 import { DEFAULT_MAP } from '../api/maps.ts'
-import { usePolled } from './hooks.ts'
-import { askJson, CHOSEN_MAP } from './server.ts'
+import { usePolling } from './hooks.ts'
+import { fetchJson, CHOSEN_MAP } from './server.ts'
 
 const EVERY_MS = 30_000
 
-const askNames = (): Promise<string[]> => askJson('/maps')
+const askNames = (): Promise<string[]> => fetchJson('/maps')
 
 /** The page is loaded again, so that nothing of the earlier map stays. */
 const addressIn = (map: string): string =>
@@ -15,7 +15,7 @@ const addressIn = (map: string): string =>
 
 /** `current` is absent if the chosen map does not answer. */
 export function MapChoice({ current }: { current: MapStatus | undefined }) {
-  const { value: names = [], again } = usePolled(askNames, EVERY_MS)
+  const { value: names = [], again } = usePolling(askNames, EVERY_MS)
   const [first] = names
   const isNotHeld = current !== undefined && current.role === undefined
   useEffect(() => {

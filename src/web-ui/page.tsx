@@ -1,5 +1,5 @@
 import { render } from 'preact'
-import { enter } from './access.ts'
+import { exchangeLinkToken } from './access.ts'
 import { App } from './app.tsx'
 
-void enter().then(() => render(<App />, document.body))
+void exchangeLinkToken().then(() => render(<App />, document.body))

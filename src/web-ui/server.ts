@@ -2,7 +2,7 @@
 import type { Changes, Finding, Rows } from '../api/web-ui.ts'
 import { MAP_HEADER } from '../api/web-ui.ts'
 import type { Operation } from '../api/daemon.ts'
-import { authorization } from './access.ts'
+import { authorizationHeader } from './access.ts'
 import { withoutDatabase } from './map/databases.ts'
 
 export class Refused extends Error {
@@ -23,21 +23,22 @@ export const NO_ACCESS = 'NO_ACCESS'
 /** The map that the address of the page names. */
 export const CHOSEN_MAP = new URLSearchParams(globalThis.location?.search).get('map')
 
-async function ask(path: string, options: RequestInit = {}): Promise<Response> {
+async function sendRequest(path: string, options: RequestInit = {}): Promise<Response> {
   const map = CHOSEN_MAP === null ? {} : { [MAP_HEADER]: encodeURIComponent(CHOSEN_MAP) }
-  const response = await fetch(path, { ...options, headers: { ...authorization(), ...map } }).catch(
-    (cause: unknown) => {
-      if (options.signal?.aborted === true) throw cause
-      throw new Refused(LOST, 'The command "hearsay web" has stopped, or cannot be reached.')
-    },
-  )
+  const response = await fetch(path, {
+    ...options,
+    headers: { ...authorizationHeader(), ...map },
+  }).catch((cause: unknown) => {
+    if (options.signal?.aborted === true) throw cause
+    throw new Refused(LOST, 'The command "hearsay web" has stopped, or cannot be reached.')
+  })
   if (response.ok) return response
   const text = await response.text()
   if (response.status === 403) throw new Refused(NO_ACCESS, text)
-  throw refusalOf(text, response.status)
+  throw parseErrorResponse(text, response.status)
 }
 
-function refusalOf(text: string, status: number): Refused {
+function parseErrorResponse(text: string, status: number): Refused {
   try {
     const { code, message } = JSON.parse(text) as { code: string; message: string }
     return new Refused(code, message)
@@ -46,31 +47,31 @@ function refusalOf(text: string, status: number): Refused {
   }
 }
 
-export async function askJson<T>(path: string, signal?: AbortSignal): Promise<T> {
-  const response = await ask(path, signal === undefined ? {} : { signal })
+export async function fetchJson<T>(path: string, signal?: AbortSignal): Promise<T> {
+  const response = await sendRequest(path, signal === undefined ? {} : { signal })
   return (await response.json()) as T
 }
 
 /** `search`: plain text that the keys contain. If it is empty, the rows are those of the folder. */
-export function rows(
+export function fetchRows(
   prefix: string,
   search: string,
   after: string | undefined,
   signal: AbortSignal,
 ): Promise<Rows> {
   const from = after === undefined ? '' : `&after=${after}`
-  return askJson(`/rows?prefix=${prefix}&search=${encodeText(search)}${from}`, signal)
+  return fetchJson(`/rows?prefix=${prefix}&search=${percentEncodeText(search)}${from}`, signal)
 }
 
-export function findings(): Promise<Finding[]> {
-  return askJson('/doctor')
+export function fetchFindings(): Promise<Finding[]> {
+  return fetchJson('/doctor')
 }
 
 /** Lines of JSON as they arrive. Leaving the loop ends the request. */
-export async function* lines<T>(path: string, signal?: AbortSignal): AsyncGenerator<T> {
+export async function* streamJsonLines<T>(path: string, signal?: AbortSignal): AsyncGenerator<T> {
   const ended = new AbortController()
   const signals = signal === undefined ? [ended.signal] : [ended.signal, signal]
-  const response = await ask(path, { signal: AbortSignal.any(signals) })
+  const response = await sendRequest(path, { signal: AbortSignal.any(signals) })
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader()
   let rest = ''
   try {
@@ -86,13 +87,13 @@ export async function* lines<T>(path: string, signal?: AbortSignal): AsyncGenera
   }
 }
 
-export function changes(prefix: string, signal: AbortSignal): AsyncGenerator<Changes> {
-  return lines(`/changes?prefix=${prefix}`, signal)
+export function streamChanges(prefix: string, signal: AbortSignal): AsyncGenerator<Changes> {
+  return streamJsonLines(`/changes?prefix=${prefix}`, signal)
 }
 
 export async function exists(key: string): Promise<boolean> {
   try {
-    await askJson(`/key?key=${key}`)
+    await fetchJson(`/key?key=${key}`)
     return true
   } catch (error) {
     if (error instanceof Refused && error.code === 'NOT_FOUND') return false
@@ -121,14 +122,14 @@ export interface Change {
 /** Sends the writes as one atomic batch. */
 export async function write(...operations: Change[]): Promise<void> {
   const body = operations.map(({ key, ...rest }) =>
-    JSON.stringify({ ...rest, keyBase64: encodeBase64(bytesOf(key)) }),
+    JSON.stringify({ ...rest, keyBase64: encodeBase64(percentDecode(key)) }),
   )
-  await ask('/v1/batch', { method: 'POST', body: body.join('\n') })
+  await sendRequest('/v1/batch', { method: 'POST', body: body.join('\n') })
 }
 
 const UNRESERVED = /[\w.~-]/
 
-export function encode(bytes: Uint8Array): string {
+export function percentEncode(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => {
     const character = String.fromCharCode(byte)
     if (UNRESERVED.test(character)) return character
@@ -136,11 +137,11 @@ export function encode(bytes: Uint8Array): string {
   }).join('')
 }
 
-export function encodeText(text: string): string {
-  return encode(new TextEncoder().encode(text))
+export function percentEncodeText(text: string): string {
+  return percentEncode(new TextEncoder().encode(text))
 }
 
-export function bytesOf(encoded: string): Uint8Array {
+export function percentDecode(encoded: string): Uint8Array {
   const parts = encoded.match(/%[0-9a-f]{2}|[^]/gi) ?? []
   return Uint8Array.from(parts, (part) =>
     part.length === 3 ? Number.parseInt(part.slice(1), 16) : part.charCodeAt(0),
@@ -148,7 +149,7 @@ export function bytesOf(encoded: string): Uint8Array {
 }
 
 /** Human-readable. What is no text stays percent-encoded. */
-export function textOf(key: string): string {
+export function formatKey(key: string): string {
   const encoded = withoutDatabase(key)
   try {
     return decodeURIComponent(encoded)
@@ -161,6 +162,6 @@ function encodeBase64(bytes: Uint8Array): string {
   return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))
 }
 
-export function bytesOfBase64(text: string): Uint8Array {
+export function decodeBase64(text: string): Uint8Array {
   return Uint8Array.from(atob(text), (character) => character.charCodeAt(0))
 }

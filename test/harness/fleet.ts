@@ -10,7 +10,7 @@ import type { LocalMutation } from '../../src/core/data-types/write/put-delete.t
 import type { Command } from '../../src/core/data-types/write/transaction.ts'
 import { toBinary } from '../../src/core/dots/bytes.ts'
 import type { CoreEvent } from '../../src/core/events.ts'
-import { isEntry } from '../../src/core/map/change-log/change-log.ts'
+import { isChangeLogRecord } from '../../src/core/map/change-log/change-log.ts'
 import { HEARSAY } from '../../src/core/map/records/record-layout.ts'
 import { encodeBirth } from '../../src/core/map/records/records.ts'
 import { TentativeLog } from '../../src/core/map/tentative-log.ts'
@@ -188,7 +188,7 @@ export class SimCluster implements NetworkHost<SimNode>, GossipHost<SimNode>, Sh
     const tentative = new TentativeLog(() => 0)
     const log = node.disk
       .records()
-      .filter((one) => one.key[0] === HEARSAY && isEntry(one) && !tentative.load(one))
+      .filter((one) => one.key[0] === HEARSAY && isChangeLogRecord(one) && !tentative.load(one))
     node.disk.write({ puts: [], deletes: log.map(({ key }) => key) })
     node.disk.sync()
     this.restart(node)

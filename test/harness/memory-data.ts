@@ -40,7 +40,7 @@ export class MemoryData implements DataDirectory {
     return Promise.resolve()
   }
 
-  inFormat<T>(_format: number, write: () => Promise<T>): Promise<T> {
+  writeInFormat<T>(_format: number, write: () => Promise<T>): Promise<T> {
     return write()
   }
 

@@ -8,7 +8,7 @@ import type { Replica } from '../../src/core/map/replica.ts'
 import type { CoreSettings, EngineOptions } from '../../src/core/settings.ts'
 import { Arguments } from '../../src/redis/commands/arguments.ts'
 import { COMMANDS } from '../../src/redis/commands/table.ts'
-import { recoverableFailure } from '../../src/redis/connection/failures.ts'
+import { toRecoverableFailure } from '../../src/redis/connection/failures.ts'
 import { committedView, transactionView } from '../../src/redis/db/read-view.ts'
 import type { IndexedView } from '../../src/redis/db/read-view.ts'
 import { Scalar, Status } from '../../src/redis/resp/reply.ts'
@@ -158,7 +158,7 @@ export function runOf(words: Words): (txn: WriteTransaction) => void {
     try {
       command.prepare(argumentsOf(words), () => undefined)(txn)
     } catch (error) {
-      if (recoverableFailure(error) === undefined) throw error
+      if (toRecoverableFailure(error) === undefined) throw error
     }
   }
 }
@@ -175,7 +175,7 @@ function exchange(txn: WriteTransaction, words: Words): Exchange {
   } catch (error) {
     // As in EXEC, the other commands go on.
     const isModelled = error instanceof RefusedWrite && MODELLED_REFUSALS.has(error.refusal.code)
-    if (!isModelled && recoverableFailure(error) === undefined) throw error
+    if (!isModelled && toRecoverableFailure(error) === undefined) throw error
   }
   return {
     words,

@@ -152,7 +152,9 @@ export class MemoryRedis {
     this.driver = await this.#drivers.start('a', transport, data, undefined, {
       options: engineOptions('a', settings),
       changed: (names) =>
-        this.serverState.events.changed(names, () => committedView(this.driver.map, Date.now())),
+        this.serverState.events.publishChanges(names, () =>
+          committedView(this.driver.map, Date.now()),
+        ),
     })
     this.driver.map.format = format
     this.serverState = this.anotherServer()

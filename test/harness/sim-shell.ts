@@ -13,7 +13,7 @@ import { decodeGossip } from '../../src/core/gossip/codec.ts'
 import type { Delta } from '../../src/core/map/delta.ts'
 import { Loader } from '../../src/core/map/records/loader.ts'
 import type { Meta } from '../../src/core/map/records/record-layout.ts'
-import { encodeAll } from '../../src/core/map/records/records.ts'
+import { encodeReplica } from '../../src/core/map/records/records.ts'
 import type { Replica } from '../../src/core/map/replica.ts'
 import type { Now } from '../../src/core/now.ts'
 import type { EngineOptions } from '../../src/core/settings.ts'
@@ -159,7 +159,7 @@ export class SimShell {
     for (const observer of this.#host.observers) observer.damaged?.(node)
     node.disk.restore(new Map())
     const lost = { ...meta, lossAt: Math.max(Math.floor(this.#host.now(node).wall), 1) }
-    for (const batch of encodeAll(replica, lost, MAP, hash)) node.disk.write(batch)
+    for (const batch of encodeReplica(replica, lost, MAP, hash)) node.disk.write(batch)
     node.disk.sync()
     return { replica, meta: lost }
   }

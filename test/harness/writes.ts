@@ -11,12 +11,12 @@ import type { WriteRejection, WriteLimits } from '../../src/core/map/refusal.ts'
 import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
 
 export async function writeTo(
-  driver: Pick<CoreDriver, 'command'>,
+  driver: Pick<CoreDriver, 'submitCommand'>,
   mutations: readonly LocalMutation[],
 ): Promise<LocalResult[]> {
   const operations = new Operations(mutations)
-  const request = operations.request()
-  return operations.results(await driver.command(request.run, request))
+  const request = operations.toWriteRequest()
+  return operations.results(await driver.submitCommand(request.run, request))
 }
 
 /** Adds one atomic write to a change. */
@@ -32,7 +32,7 @@ export function applyWrite(
   const clock = { wall, latestWall: wall, clockInDoubt: false }
   const done = runCommandStep(
     { ...clock, change, writer, hash, limits, isWhole: true },
-    operations.request().run,
+    operations.toWriteRequest().run,
   )
   if ('refusal' in done) return done.refusal
   const { deltas, removed } = done

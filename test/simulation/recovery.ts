@@ -6,7 +6,7 @@ import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
 import { PERSISTENT_MS } from '../../src/core/peers/peer.ts'
 import { DIVERGED_MS } from '../../src/core/readers/divergence.ts'
 import type { Completeness } from '../../src/core/self/completeness.ts'
-import { orderWaitOf } from '../../src/core/settings.ts'
+import { orderTimeoutMs } from '../../src/core/settings.ts'
 import { check } from '../harness/checks/check-failure.ts'
 import { differenceBeside } from '../harness/checks/poison.ts'
 import { RepairCostWatch } from '../harness/checks/repair-cost.ts'
@@ -218,7 +218,7 @@ export class Recovery {
 
   get #isOrdinary(): boolean {
     const { isFormed, kinds, sizes, settings, endMs, closedActors } = this.#world
-    const isPatient = orderWaitOf(settings) === PATIENT_MS && endMs < PATIENT_MS / 2
+    const isPatient = orderTimeoutMs(settings) === PATIENT_MS && endMs < PATIENT_MS / 2
     const isAtomic = sizes.atomic === undefined && sizes.actorsPerPull === SIZES.actorsPerPull
     const isFast = settings.repair.bytesPerSecond === SETTINGS.repair.bytesPerSecond
     // A founder that restarts or withdraws its claim may repeat its first sync, which is not atomic.

@@ -11,7 +11,7 @@ import { PACKAGE_ROOT, VERSION } from '../../version.ts'
  *
  * @param home where the package is installed; the help names its files by the path of this checkout
  */
-export function manPages(home: string): Map<string, string> {
+export function renderManPages(home: string): Map<string, string> {
   const pages = new Map<string, string>()
   const add = (name: string, section: number, about: string, body: string[]): void => {
     const title = `.TH "${name.toUpperCase()}" ${section} "" "hearsay ${VERSION}" "hearsay manual"`
@@ -21,14 +21,14 @@ export function manPages(home: string): Map<string, string> {
   const hearsay = program()
   const topics = Object.keys(TOPICS).map((topic) => `hearsay-${topic}(7)`)
   add('hearsay', 1, 'read, write and administer a peer-to-peer key-value store', [
-    ...commandSections(hearsay),
+    ...renderCommandSections(hearsay),
     '.SH COMMANDS',
     ...subcommandsOf(hearsay).flatMap(renderSubsection),
-    ...seeAlso(['hearsayd(1)', ...topics]),
+    ...renderSeeAlso(['hearsayd(1)', ...topics]),
   ])
   add('hearsayd', 1, 'daemon of a peer-to-peer key-value store', [
-    ...commandSections(daemonCommand()),
-    ...seeAlso(['hearsay(1)', 'hearsay-config(7)']),
+    ...renderCommandSections(daemonCommand()),
+    ...renderSeeAlso(['hearsay(1)', 'hearsay-config(7)']),
   ])
   for (const [topic, { about }] of Object.entries(TOPICS)) {
     const text = topicText(topic)!.replaceAll(
@@ -40,7 +40,7 @@ export function manPages(home: string): Map<string, string> {
   return pages
 }
 
-function commandSections(command: Command): string[] {
+function renderCommandSections(command: Command): string[] {
   return [
     '.SH SYNOPSIS',
     escapeRoff(command.createHelp().commandUsage(command)),
@@ -92,7 +92,7 @@ function renderVerbatim(text: string): string[] {
   return lines === '' ? [] : ['.PP', '.nf', escapeRoff(lines), '.fi']
 }
 
-const seeAlso = (pages: string[]): string[] => ['.SH SEE ALSO', escapeRoff(pages.join(', '))]
+const renderSeeAlso = (pages: string[]): string[] => ['.SH SEE ALSO', escapeRoff(pages.join(', '))]
 
 /** Without these escapes, roff prints typographic hyphens and quotes, which a shell does not take. */
 const GLYPHS: Record<string, string> = {

@@ -14,7 +14,7 @@ import path from 'node:path'
 
 import { PACKAGE_ROOT, VERSION } from '../../version.ts'
 import { UNBUNDLED } from '../unbundled.ts'
-import { manPages } from './man-pages.ts'
+import { renderManPages } from './man-pages.ts'
 
 export const ARCHITECTURES = ['x64', 'arm64'] as const
 export type Architecture = (typeof ARCHITECTURES)[number]
@@ -57,8 +57,8 @@ interface Locked {
   dependencies?: Record<string, string>
 }
 
-const inProject = (file: string): string => path.join(PACKAGE_ROOT, file)
-const { packages: LOCKED } = JSON.parse(readFileSync(inProject('package-lock.json'), 'utf8')) as {
+const projectPath = (file: string): string => path.join(PACKAGE_ROOT, file)
+const { packages: LOCKED } = JSON.parse(readFileSync(projectPath('package-lock.json'), 'utf8')) as {
   packages: Record<string, Locked>
 }
 
@@ -68,24 +68,24 @@ export function writeTree(tree: string, architecture: Architecture, scratch: str
     mkdirSync(path.dirname(path.join(tree, file)), { recursive: true })
     writeFileSync(path.join(tree, file), text, { mode })
   }
-  for (const file of COPIED) cpSync(inProject(file), path.join(tree, file), { recursive: true })
+  for (const file of COPIED) cpSync(projectPath(file), path.join(tree, file), { recursive: true })
   put('package.json', `${JSON.stringify({ name: 'hearsay', version: VERSION, type: 'module' })}\n`)
   for (const name of PROGRAMS) {
     put(
       `bin/${name}`,
-      readFileSync(inProject(`bin/${name}`), 'utf8').replace(/^#!.*\n/, () => STARTER),
+      readFileSync(projectPath(`bin/${name}`), 'utf8').replace(/^#!.*\n/, () => STARTER),
       0o755,
     )
   }
   for (const [shell, file] of Object.entries(COMPLETIONS)) {
     put(
       `completions/${file}`,
-      execFileSync(process.execPath, [inProject('bin/hearsay'), 'completion', shell], {
+      execFileSync(process.execPath, [projectPath('bin/hearsay'), 'completion', shell], {
         encoding: 'utf8',
       }),
     )
   }
-  for (const [file, text] of manPages(`/${HOME}`)) put(`man/${file}`, text)
+  for (const [file, text] of renderManPages(`/${HOME}`)) put(`man/${file}`, text)
   const node = path.join(scratch, 'node')
   download(
     `node-linux-${architecture}`,
@@ -101,14 +101,14 @@ export function writeTree(tree: string, architecture: Architecture, scratch: str
       ...collectLicences(),
     ].join('\n\n'),
   )
-  copyUnbundled(tree, architecture, scratch)
+  copyUnbundledPackages(tree, architecture, scratch)
 }
 
 /** With machine code for this architecture and for glibc only, as the Node of the tree is. */
-function copyUnbundled(tree: string, architecture: Architecture, scratch: string): void {
+function copyUnbundledPackages(tree: string, architecture: Architecture, scratch: string): void {
   const folders = new Set(UNBUNDLED.map((name) => `node_modules/${name}`))
   for (const folder of folders) {
-    cpSync(inProject(folder), path.join(tree, folder), { recursive: true, dereference: true })
+    cpSync(projectPath(folder), path.join(tree, folder), { recursive: true, dereference: true })
     for (const name of Object.keys(LOCKED[folder]!.dependencies ?? {}))
       folders.add(resolvePackageDirectory(name, folder))
   }
@@ -135,11 +135,11 @@ function resolvePackageDirectory(name: string, from: string): string {
 /** The programs contain these packages, without their files. */
 function collectLicences(): string[] {
   return Object.entries(LOCKED)
-    .filter(([folder, { dev }]) => folder !== '' && dev !== true && existsSync(inProject(folder)))
+    .filter(([folder, { dev }]) => folder !== '' && dev !== true && existsSync(projectPath(folder)))
     .map(([folder, { version, license = '' }]) => {
-      const texts = readdirSync(inProject(folder), { withFileTypes: true })
+      const texts = readdirSync(projectPath(folder), { withFileTypes: true })
         .filter((one) => one.isFile() && /^(?:licen[sc]e|notice|copying)/i.test(one.name))
-        .map(({ name }) => readFileSync(inProject(path.join(folder, name)), 'utf8').trim())
+        .map(({ name }) => readFileSync(projectPath(path.join(folder, name)), 'utf8').trim())
       return [`${folder.split('node_modules/').at(-1)} ${version} (${license})`, ...texts].join(
         '\n\n',
       )

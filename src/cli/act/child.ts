@@ -146,7 +146,7 @@ export async function runUntilStopped({
 }
 
 /** A health check that a shell runs, without input or output. */
-export function checkOfCommand(command: string): HealthCheck {
+export function createCommandHealthCheck(command: string): HealthCheck {
   return async (signal) => {
     const child = spawn('/bin/sh', ['-c', command], { stdio: 'ignore', detached: true })
     const end = (): void => void (child.pid !== undefined && killGroup(child.pid, 'SIGKILL'))

@@ -6,8 +6,8 @@ import { isOutage } from '../../control/client/follow.ts'
 import { HearsayError } from '../../errors.ts'
 import { printToStderr, warnIfIncomplete } from '../output/output.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
-import { OneMoment } from './one-moment.ts'
-import { refuseSyncing, View } from './view.ts'
+import { SnapshotReader } from './one-moment.ts'
+import { throwIfSyncing, View } from './view.ts'
 
 const POLL_MS = 200
 /**
@@ -18,7 +18,7 @@ const CATCH_UP_MS = 10_000
 
 export class CompleteReader {
   readonly #client: ControlClient
-  readonly #moment: OneMoment
+  readonly #moment: SnapshotReader
   readonly #timeoutMs: number
   /** If no daemon answers at the start, the socket is probably the wrong one. */
   #hasAnswered = false
@@ -28,7 +28,7 @@ export class CompleteReader {
   /** `timeoutMs`: how long each read waits. */
   constructor(client: ControlClient, timeoutMs: number) {
     this.#client = client
-    this.#moment = new OneMoment(client)
+    this.#moment = new SnapshotReader(client)
     this.#timeoutMs = timeoutMs
   }
 
@@ -64,7 +64,7 @@ export class CompleteReader {
       this.#hasAnswered = true
       // Status 503 may also carry an error.
       if (completeness === undefined) throw new HearsayError('STOPPING', 'the daemon is stopping')
-      refuseSyncing(completeness)
+      throwIfSyncing(completeness)
       if (!this.#mayHaveRestarted) return
       if (completeness.state === 'complete' || performance.now() >= deadline) {
         warnIfIncomplete(completeness)

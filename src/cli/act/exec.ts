@@ -2,10 +2,10 @@
 import { createHash } from 'node:crypto'
 import { fstatSync } from 'node:fs'
 
-import { partJson } from '../../control/format/parts.ts'
+import { formatPartJson } from '../../control/format/parts.ts'
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { ControlClient } from '../../control/client/client.ts'
-import { bytesField } from '../../control/format/json.ts'
+import { formatBytesField } from '../../control/format/json.ts'
 import { printToStderr } from '../output/output.ts'
 import { exitWithChildStatus, runStep } from './child.ts'
 import { runOnChanges } from './react.ts'
@@ -24,15 +24,15 @@ export function execOnChange(
     read: (view) => view.list(prefix),
     async act(items) {
       const hash = createHash('sha256')
-      for (const piece of stateJson(items)) hash.update(piece)
+      for (const piece of formatItemsJson(items)) hash.update(piece)
       const digest = hash.digest('hex')
       if (digest === latest) return 'done'
       const outcome = await runStep(command, {
-        input: stateJson(items),
+        input: formatItemsJson(items),
         limitMs: timing.commandTimeoutMs,
       })
       // The command shares the output of this process, whose reader has gone: `watch --exec -- cat | head -1`.
-      if (outcome.signal === 'SIGPIPE' && isPiped()) exitWithChildStatus(outcome)
+      if (outcome.signal === 'SIGPIPE' && isOutputPiped()) exitWithChildStatus(outcome)
       if (outcome.problem !== undefined) printToStderr(outcome.problem)
       if (!outcome.started && latest === undefined) exitWithChildStatus(outcome)
       // A program that is being replaced, or a full process table, must not cost a change.
@@ -43,23 +43,23 @@ export function execOnChange(
   })
 }
 
-function isPiped(): boolean {
+function isOutputPiped(): boolean {
   return fstatSync(process.stdout.fd).isFIFO()
 }
 
 /** One array, in pieces. It has no timestamps or TTLs, so a renewal leaves it the same. */
-function* stateJson(items: readonly Item[]): Generator<string> {
+function* formatItemsJson(items: readonly Item[]): Generator<string> {
   yield '['
   for (const [index, item] of items.entries()) {
-    yield `${index === 0 ? '' : ','}{${bytesField('key', item.key)},${contentJson(item)}}`
+    yield `${index === 0 ? '' : ','}{${formatBytesField('key', item.key)},${formatItemContent(item)}}`
   }
   yield ']\n'
 }
 
-function contentJson({ kind, value, parts = [] }: Item): string {
+function formatItemContent({ kind, value, parts = [] }: Item): string {
   if (isCollection(kind)) {
     const type = COLLECTIONS[kind]
-    return `"kind":"${kind}","${type.parts}":[${parts.map((part) => partJson(type, part)).join(',')}]`
+    return `"kind":"${kind}","${type.parts}":[${parts.map((part) => formatPartJson(type, part)).join(',')}]`
   }
-  return `${kind === 'register' ? '' : `"kind":"${kind}",`}${bytesField('value', value)}`
+  return `${kind === 'register' ? '' : `"kind":"${kind}",`}${formatBytesField('value', value)}`
 }

@@ -9,7 +9,7 @@ const ATTEMPTS_MAX = 5
 /** The first pause when the daemon has too many views. It doubles with each attempt. */
 const BACKOFF_MS = 200
 
-export class OneMoment {
+export class SnapshotReader {
   readonly #client: ControlClient
   /** Why the latest reading may be inconsistent. Each reason is said once. */
   #doubt: string | undefined

@@ -39,7 +39,7 @@ export async function runOnChanges<T>(
   reaction: Reaction<T>,
 ): Promise<never> {
   const reader = new CompleteReader(client, timeoutMs)
-  const changes = new Changes(client, () => reader.onConnectionLost())
+  const changes = new ChangeTracker(client, () => reader.onConnectionLost())
   const delayMs = DEBOUNCES_MAX * debounceMs
   let dueAt = performance.now() + delayMs
   let retryMs = RETRY_MS.first
@@ -47,7 +47,7 @@ export async function runOnChanges<T>(
     for (;;) {
       const result = await reader.read(
         (view) => changes.trackReads(view, () => reaction.read(view)),
-        () => changes.begin(),
+        () => changes.beginRead(),
       )
       // A change during the reading is debounced like any other.
       if (!changes.isOutdated || performance.now() >= dueAt) {
@@ -64,7 +64,7 @@ export async function runOnChanges<T>(
 }
 
 /** Watches what the latest view has read. */
-class Changes {
+class ChangeTracker {
   readonly #client: ControlClient
   readonly #lost: () => void
   /** The open watches, by their prefix as Latin-1. */
@@ -87,7 +87,7 @@ class Changes {
   }
 
   /** Begins a reading. From now on, no change of what it reads is missed. */
-  begin(): void {
+  beginRead(): void {
     this.#eventsDuringRead = new Map()
     this.#changedAt = undefined
   }

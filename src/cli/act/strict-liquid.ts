@@ -16,10 +16,10 @@ import {
 import type { Context, Operators, Value } from 'liquidjs'
 
 import {
-  booleanOf,
-  Compared,
+  parseBoolean,
+  ComparableValue,
   Decimal,
-  decimalOf,
+  toDecimal,
   Flag,
   coerceByDefaultType,
 } from './template-values.ts'
@@ -28,21 +28,23 @@ const RENDER_MS_MAX = 60_000
 /** Characters and array elements that one rendering may create. */
 const RENDER_MEMORY_MAX = 500_000_000
 
-const names = (text: string): ReadonlySet<string> => new Set(text.split(/\s+/))
+const parseNameSet = (text: string): ReadonlySet<string> => new Set(text.split(/\s+/))
 /** These and `TO_JSON` take collections and objects. Every other filter makes text or a number of its input and its arguments. */
 const STRUCTURE_FILTERS =
-  names(`first last reverse sort sort_natural size map sum compact concat push unshift pop shift slice
+  parseNameSet(`first last reverse sort sort_natural size map sum compact concat push unshift pop shift slice
   where reject where_exp reject_exp group_by group_by_exp has has_exp find find_exp find_index find_index_exp uniq sample`)
-const TO_JSON = names('json jsonify inspect')
-const JOINING = names('join array_to_sentence_string')
-const ARITHMETIC = names('abs at_least at_most ceil divided_by floor minus plus modulo times round')
+const TO_JSON = parseNameSet('json jsonify inspect')
+const JOINING = parseNameSet('join array_to_sentence_string')
+const ARITHMETIC = parseNameSet(
+  'abs at_least at_most ceil divided_by floor minus plus modulo times round',
+)
 /** People mean "off" by these too, but `to_boolean` does not know them. */
 const LIKE_OFF = /^\s*(?:|disabled?|none|null|n|f)\s*$/i
 
 export type Warn = (message: string) => void
 
-export function strictLiquid(warn: Warn): Liquid {
-  const printable = (value: unknown): unknown => asText(value, warn)
+export function createStrictLiquid(warn: Warn): Liquid {
+  const printable = (value: unknown): unknown => toPrintable(value, warn)
   const liquid = new Liquid({
     // A misspelt name must not become an empty place in a configuration.
     strictVariables: true,
@@ -64,15 +66,15 @@ export function strictLiquid(warn: Warn): Liquid {
 
 /** A counter or a flag as its stored text, for filters that work on characters. */
 function storedText(value: unknown): unknown {
-  return value instanceof Compared ? String(value) : value
+  return value instanceof ComparableValue ? String(value) : value
 }
 
 /** Liquid would write "[object Object]", and the set of 443 and 80 as 44380. It makes the text of what this returns. */
-function asText(value: unknown, warn: Warn): unknown {
+function toPrintable(value: unknown, warn: Warn): unknown {
   if (value instanceof Flag) return value.toString()
   if (Array.isArray(value)) {
     const advice = 'loop over it, or add "| join" or "| json"'
-    const texts = value.map((one) => asText(one, warn))
+    const texts = value.map((one) => toPrintable(one, warn))
     if (value.length > 1) throw new Error(`a collection has no text: ${advice}`)
     warn(`a collection is used as text, which fails once it has two elements: ${advice}`)
     return texts
@@ -84,7 +86,7 @@ function asText(value: unknown, warn: Warn): unknown {
 }
 
 function guardFilters(liquid: Liquid, warn: Warn): void {
-  const text = (value: unknown): unknown => asText(value, warn)
+  const text = (value: unknown): unknown => toPrintable(value, warn)
   for (const [name, filter] of Object.entries(liquid.filters)) {
     const handler = typeof filter === 'function' ? filter : filter.handler
     liquid.registerFilter(name, function (input: unknown, ...args: unknown[]): unknown {
@@ -95,24 +97,25 @@ function guardFilters(liquid: Liquid, warn: Warn): void {
         return handler.call(this, input, ...args)
       }
       if (STRUCTURE_FILTERS.has(name)) {
-        if (Array.isArray(input)) warnOfTexts(name, input, args, warn)
+        if (Array.isArray(input)) warnIfComparedAsText(name, input, args, warn)
         return handler.call(this, storedText(input), ...args)
       }
       if (name === 'default') {
         // Liquid would replace false, so that `default: true` could never be off.
-        const isKept = input instanceof Compared || (input === false && args[0] === true)
+        const isKept = input instanceof ComparableValue || (input === false && args[0] === true)
         return coerceByDefaultType(isKept ? input : handler.call(this, input, ...args), args[0])
       }
       const own = JOINING.has(name) && Array.isArray(input) ? input.map(text) : text(input)
       const others = args.map(text)
-      if (ARITHMETIC.has(name)) for (const one of [own, ...others]) warnOfOperand(name, one, warn)
+      if (ARITHMETIC.has(name))
+        for (const one of [own, ...others]) warnIfLossyOperand(name, one, warn)
       return handler.call(this, own, ...others)
     })
   }
 }
 
-function warnOfOperand(filter: string, operand: unknown, warn: Warn): void {
-  const number = decimalOf(toValue(operand))
+function warnIfLossyOperand(filter: string, operand: unknown, warn: Warn): void {
+  const number = toDecimal(toValue(operand))
   if (typeof operand === 'string' && number === undefined) {
     warn(`${filter} takes a text that is no number for 0; "| to_number" refuses it`)
   }
@@ -122,20 +125,25 @@ function warnOfOperand(filter: string, operand: unknown, warn: Warn): void {
 }
 
 /** Filters that compare or test the elements do so without the operators and the tags, which would warn. */
-function warnOfTexts(filter: string, elements: unknown[], args: unknown[], warn: Warn): void {
-  const values = () => elements.map((one) => fieldOf(one, args[0]))
+function warnIfComparedAsText(
+  filter: string,
+  elements: unknown[],
+  args: unknown[],
+  warn: Warn,
+): void {
+  const values = () => elements.map((one) => valueAtPath(one, args[0]))
   if (filter.startsWith('sort') && elements.length > 1 && values().every(isNumberAsText)) {
     warn(`${filter} compares texts, so "10" comes before "9"; "sort_numeric" compares numbers`)
   }
   if (!['where', 'reject'].includes(filter) || args.length !== 1) return
-  if (!values().some((one) => isTrueByAccident(one))) return
+  if (!values().some((one) => isMisleadinglyTruthy(one))) return
   warn(
     `${filter} takes "false" and 0 for true; write ${filter}_exp: "item", "item.FIELD | to_boolean"`,
   )
 }
 
 /** `path` is as in `sort: "size.width"`. Without it, the element itself. */
-export function fieldOf(element: unknown, path: unknown): unknown {
+export function valueAtPath(element: unknown, path: unknown): unknown {
   if (typeof path !== 'string') return element
   let value = element
   for (const name of path.split('.')) {
@@ -145,7 +153,7 @@ export function fieldOf(element: unknown, path: unknown): unknown {
 }
 
 function isNumberAsText(value: unknown): boolean {
-  return typeof value === 'string' && decimalOf(value) !== undefined
+  return typeof value === 'string' && toDecimal(value) !== undefined
 }
 
 function createStrictOperators(warn: Warn): Operators {
@@ -164,7 +172,7 @@ function createStrictOperators(warn: Warn): Operators {
     })
   }
   for (const name of ['and', 'or', 'not']) {
-    guard(name, (...both) => both.forEach((one) => warnIfTrueByAccident(one, warn)))
+    guard(name, (...both) => both.forEach((one) => warnIfMisleadinglyTruthy(one, warn)))
   }
   const contains = defaultOperators['contains'] as (...operands: unknown[]) => boolean
   all['contains'] = (whole: unknown, part: unknown) =>
@@ -172,15 +180,15 @@ function createStrictOperators(warn: Warn): Operators {
   return all
 }
 
-function isTrueByAccident(condition: unknown): boolean {
+function isMisleadinglyTruthy(condition: unknown): boolean {
   if (condition instanceof Decimal) return condition.equals(0)
-  return typeof condition === 'string' && booleanOf(condition) === false
+  return typeof condition === 'string' && parseBoolean(condition) === false
 }
 
-function warnIfTrueByAccident(condition: unknown, warn: Warn): void {
+function warnIfMisleadinglyTruthy(condition: unknown, warn: Warn): void {
   const what = condition instanceof Decimal ? 'counter' : 'text'
   const problem = () => `the ${what} ${JSON.stringify(condition)} counts as true`
-  if (isTrueByAccident(condition)) {
+  if (isMisleadinglyTruthy(condition)) {
     warn(`${problem()}; read it with "get: false" or "| to_boolean"`)
   } else if (typeof condition === 'string' && LIKE_OFF.test(condition)) {
     warn(`${problem()}; compare it with "==" or "!="`)
@@ -191,7 +199,7 @@ function guardTags(liquid: Liquid, warn: Warn): void {
   const guardConditions = (branches: readonly { value: Value }[]): void => {
     for (const { value } of branches) {
       mapResult(value, (result) => {
-        warnIfTrueByAccident(result, warn)
+        warnIfMisleadinglyTruthy(result, warn)
         return result
       })
     }
@@ -221,7 +229,9 @@ function guardTags(liquid: Liquid, warn: Warn): void {
     class extends CaseTag {
       constructor(...args: ConstructorParameters<typeof CaseTag>) {
         super(...args)
-        mapResult(this.value, (result) => (result instanceof Drop ? new Wrapped(result) : result))
+        mapResult(this.value, (result) =>
+          result instanceof Drop ? new WrappedDrop(result) : result,
+        )
       }
     },
   )
@@ -232,13 +242,13 @@ function guardTags(liquid: Liquid, warn: Warn): void {
       constructor(...args: ConstructorParameters<typeof EchoTag>) {
         super(...args)
         for (const value of this.arguments())
-          mapResult(value as Value, (result) => asText(result, warn))
+          mapResult(value as Value, (result) => toPrintable(result, warn))
       }
     },
   )
 }
 
-class Wrapped extends Drop {
+class WrappedDrop extends Drop {
   readonly #inside: Drop
 
   constructor(inside: Drop) {

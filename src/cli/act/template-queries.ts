@@ -6,19 +6,20 @@ import type { RangeOptions } from '../../api/daemon.ts'
 import type { FolderOptions } from '../../control/client/client.ts'
 import { parseCursor } from '../options/score-cursor.ts'
 import type { Warn } from './strict-liquid.ts'
-import { booleanOf, Compared } from './template-values.ts'
+import { parseBoolean, ComparableValue } from './template-values.ts'
 
 /** Undefined if there is no argument. An unknown one is only a warning, because earlier releases ignored all. */
-export function listingOf(args: unknown[], warn: Warn): FolderOptions | undefined {
+export function parseListArguments(args: unknown[], warn: Warn): FolderOptions | undefined {
   const query: Partial<FolderOptions> = {}
   for (const [name, value] of args.map(parseNamedArgument)) {
     if (name === 'from' || name === 'before' || name === 'after' || name === 'delimiter') {
-      query[name] = Buffer.from(textArgument(name, value))
-    } else if (name === 'where') query.where = [...(query.where ?? []), textArgument(name, value)]
+      query[name] = Buffer.from(parseTextArgument(name, value))
+    } else if (name === 'where')
+      query.where = [...(query.where ?? []), parseTextArgument(name, value)]
     else if (name === 'where_json' || name === 'where-json') {
-      query.whereJson = [...(query.whereJson ?? []), textArgument(name, value)]
-    } else if (name === 'limit') query.limit = numberArgument(name, value)
-    else if (name === 'reverse') query.reverse = booleanArgument(name, value)
+      query.whereJson = [...(query.whereJson ?? []), parseTextArgument(name, value)]
+    } else if (name === 'limit') query.limit = parseNumberArgument(name, value)
+    else if (name === 'reverse') query.reverse = parseBooleanArgument(name, value)
     else
       warn(
         `${name} is ignored; a listing takes from, before, reverse, after, limit, delimiter, where and where_json`,
@@ -27,14 +28,14 @@ export function listingOf(args: unknown[], warn: Warn): FolderOptions | undefine
   return Object.keys(query).length === 0 ? undefined : { delimiter: undefined, ...query }
 }
 
-export function scoreRangeOf(args: unknown[]): RangeOptions {
+export function parseRangeArguments(args: unknown[]): RangeOptions {
   const range: RangeOptions = {}
   for (const [name, value] of args.map(parseNamedArgument)) {
     if (name === 'from' || name === 'before' || name === 'start' || name === 'stop') {
-      range[name] = numberArgument(name, value)
-    } else if (name === 'reverse') range.reverse = booleanArgument(name, value)
+      range[name] = parseNumberArgument(name, value)
+    } else if (name === 'reverse') range.reverse = parseBooleanArgument(name, value)
     else if (name === 'cursor')
-      Object.assign(range, parseCursor(textArgument(name, value), 'text', name))
+      Object.assign(range, parseCursor(parseTextArgument(name, value), 'text', name))
     else throw new Error(`zrange takes from, before, cursor, reverse, start and stop, not ${name}`)
   }
   return range
@@ -46,20 +47,20 @@ function parseNamedArgument(argument: unknown): [name: string, value: unknown] {
   return ['an argument without a name', argument]
 }
 
-function textArgument(name: string, given: unknown): string {
-  const value: unknown = given instanceof Compared ? String(given) : toValue(given)
+function parseTextArgument(name: string, given: unknown): string {
+  const value: unknown = given instanceof ComparableValue ? String(given) : toValue(given)
   if (['string', 'number', 'boolean'].includes(typeof value)) return String(value)
   throw new Error(`${name} needs a text or a number`)
 }
 
-function numberArgument(name: string, given: unknown): number {
-  const number = parseScoreText(textArgument(name, given))
+function parseNumberArgument(name: string, given: unknown): number {
+  const number = parseScoreText(parseTextArgument(name, given))
   if (number === undefined) throw new Error(`${name} needs a number`)
   return number
 }
 
-function booleanArgument(name: string, given: unknown): boolean {
-  const flag = booleanOf(textArgument(name, given))
+function parseBooleanArgument(name: string, given: unknown): boolean {
+  const flag = parseBoolean(parseTextArgument(name, given))
   if (flag === undefined) throw new Error(`${name} needs true or false`)
   return flag
 }

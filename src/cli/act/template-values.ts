@@ -7,20 +7,20 @@ import { Drop, toValue } from 'liquidjs'
 
 const DECIMAL = /^-?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d{1,3})?$/i
 
-export function booleanOf(text: string): boolean | undefined {
+export function parseBoolean(text: string): boolean | undefined {
   if (/^(?:true|yes|on|1)$/i.test(text.trim())) return true
   return /^(?:false|no|off|0)$/i.test(text.trim()) ? false : undefined
 }
 
 /** A text or a number as an exact decimal, whatever the number of digits. */
-export function decimalOf(value: unknown): Big | undefined {
+export function toDecimal(value: unknown): Big | undefined {
   if (typeof value !== 'string' && typeof value !== 'number') return undefined
   const text = String(value).trim().replace(/^\+/, '')
   return DECIMAL.test(text) ? new Big(text) : undefined
 }
 
 /** Liquid compares a value by these methods if it has all five. */
-export abstract class Compared extends Drop {
+export abstract class ComparableValue extends Drop {
   /** The text as it is stored. */
   abstract override toString(): string
 
@@ -58,7 +58,7 @@ export abstract class Compared extends Drop {
 }
 
 /** A counter, or the result of `to_number`. It keeps all digits, also those that a JavaScript number would round. */
-export class Decimal extends Compared {
+export class Decimal extends ComparableValue {
   readonly #digits: string
 
   constructor(digits: string) {
@@ -67,7 +67,7 @@ export class Decimal extends Compared {
   }
 
   protected compare(other: unknown): number {
-    const number = decimalOf(toValue(other))
+    const number = toDecimal(toValue(other))
     return number === undefined ? Number.NaN : new Big(this.#digits).cmp(number)
   }
 
@@ -86,7 +86,7 @@ export class Decimal extends Compared {
 }
 
 /** A text such as `off` that was read with a boolean default. It is a boolean in conditions, and is printed as it is stored. */
-export class Flag extends Compared {
+export class Flag extends ComparableValue {
   readonly #text: string
 
   constructor(text: string) {
@@ -104,7 +104,7 @@ export class Flag extends Compared {
 
   /** `get: false` may also stand for "a number, or none". */
   get mayBeNumber(): boolean {
-    return decimalOf(this.#text) !== undefined
+    return toDecimal(this.#text) !== undefined
   }
 
   override toJSON(): unknown {
@@ -112,7 +112,7 @@ export class Flag extends Compared {
   }
 
   override valueOf(): boolean {
-    return booleanOf(this.#text) === true
+    return parseBoolean(this.#text) === true
   }
 
   override toString(): string {
@@ -128,5 +128,5 @@ export function coerceByDefaultType(value: unknown, fallback: unknown): unknown 
   if (typeof fallback !== 'boolean') return value
   // Every other counter is true already.
   if (value instanceof Decimal && value.equals(0)) return new Flag(String(value))
-  return typeof value === 'string' && booleanOf(value) !== undefined ? new Flag(value) : value
+  return typeof value === 'string' && parseBoolean(value) !== undefined ? new Flag(value) : value
 }

@@ -5,16 +5,16 @@ import type { Big } from 'big.js'
 import { LiquidError, toValue } from 'liquidjs'
 
 import { COLLECTIONS, columnsOf, isCollection } from '../../api/data-types.ts'
-import { textOf } from '../../client/text.ts'
-import { reasonOf } from '../../config/yaml-file.ts'
+import { decodeUtf8 } from '../../client/text.ts'
+import { describeFileError } from '../../config/yaml-file.ts'
 import type { FolderOptions } from '../../control/client/client.ts'
 import { isOutage } from '../../control/client/follow.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatKey } from '../options/bytes.ts'
 import { printToStderr } from '../output/output.ts'
-import { fieldOf, strictLiquid } from './strict-liquid.ts'
-import { listingOf, scoreRangeOf } from './template-queries.ts'
-import { booleanOf, Decimal, decimalOf, Flag, coerceByDefaultType } from './template-values.ts'
+import { valueAtPath, createStrictLiquid } from './strict-liquid.ts'
+import { parseListArguments, parseRangeArguments } from './template-queries.ts'
+import { parseBoolean, Decimal, toDecimal, Flag, coerceByDefaultType } from './template-values.ts'
 import type { Item, View } from './view.ts'
 
 /** Matches the strings and numbers of valid JSON. */
@@ -35,21 +35,21 @@ export async function loadTemplate(file: string): Promise<Template> {
     if (!warned.has(message)) printToStderr(`warning: ${file}: ${message}`)
     warned.add(message)
   }
-  const liquid = strictLiquid(warn)
+  const liquid = createStrictLiquid(warn)
   liquid.registerFilter('list', (prefix: unknown, ...args: unknown[]) =>
-    list(view, filterInputBytes(prefix, 'list'), listingOf(args, warn), counters),
+    list(view, requireTextInput(prefix, 'list'), parseListArguments(args, warn), counters),
   )
   liquid.registerFilter('count', (prefix: unknown, ...args: unknown[]) =>
-    view.count(filterInputBytes(prefix, 'count'), listingOf(args, warn)),
+    view.count(requireTextInput(prefix, 'count'), parseListArguments(args, warn)),
   )
   liquid.registerFilter('zrange', async (key: unknown, ...args: unknown[]) =>
     toTemplateValue(
-      await view.zrange(filterInputBytes(key, 'zrange'), scoreRangeOf(args)),
+      await view.zrange(requireTextInput(key, 'zrange'), parseRangeArguments(args)),
       counters,
     ),
   )
   liquid.registerFilter('get', (key: unknown, ...fallback: unknown[]) =>
-    get(view, filterInputBytes(key, 'get'), fallback, counters),
+    get(view, requireTextInput(key, 'get'), fallback, counters),
   )
   liquid.registerFilter('env', readEnvVariable)
   liquid.registerFilter('parse_json', parseJson)
@@ -62,7 +62,7 @@ export async function loadTemplate(file: string): Promise<Template> {
     },
   }
   const bad = (cause: unknown): HearsayError => {
-    const reason = cause instanceof LiquidError ? cause.message : reasonOf(cause)
+    const reason = cause instanceof LiquidError ? cause.message : describeFileError(cause)
     return new HearsayError('BAD_TEMPLATE', `${file}: ${reason}`, { cause })
   }
   let parsed: ReturnType<typeof liquid.parse>
@@ -87,7 +87,7 @@ export async function loadTemplate(file: string): Promise<Template> {
   }
 }
 
-function filterInputBytes(input: unknown, filter: string): Uint8Array {
+function requireTextInput(input: unknown, filter: string): Uint8Array {
   const text: unknown =
     input instanceof Decimal || input instanceof Flag ? String(input) : toValue(input)
   if (typeof text === 'string') return Buffer.from(text)
@@ -104,8 +104,8 @@ async function list(
   return items
     .filter(({ key }) => isUtf8(key))
     .map((item) => ({
-      key: textOf(item.key),
-      name: textOf(item.key.subarray(prefix.length)),
+      key: decodeUtf8(item.key),
+      name: decodeUtf8(item.key.subarray(prefix.length)),
       ...(query?.delimiter && { folder: item.isFolder === true }),
       // A binary value is an error only where it is used.
       get value() {
@@ -128,7 +128,7 @@ async function get(
 
 function toTemplateValue({ key, kind, value, parts = [] }: Item, counters: Counters): unknown {
   const text = (bytes: Uint8Array): string => {
-    if (isUtf8(bytes)) return textOf(bytes)
+    if (isUtf8(bytes)) return decodeUtf8(bytes)
     throw new Error(`the value of ${formatKey(key, 'text')} is not UTF-8 text`)
   }
   if (kind === 'counter') {
@@ -148,7 +148,7 @@ function toTemplateValue({ key, kind, value, parts = [] }: Item, counters: Count
 }
 
 function readEnvVariable(name: unknown, ...fallback: unknown[]): unknown {
-  const variable = textOf(filterInputBytes(name, 'env'))
+  const variable = decodeUtf8(requireTextInput(name, 'env'))
   if (Object.hasOwn(process.env, variable))
     return coerceByDefaultType(process.env[variable], fallback[0])
   if (fallback.length > 0) return fallback[0]
@@ -159,20 +159,20 @@ function readEnvVariable(name: unknown, ...fallback: unknown[]): unknown {
 function toBoolean(input: unknown): boolean {
   const value: unknown = toValue(input)
   const result = ['string', 'number', 'boolean'].includes(typeof value)
-    ? booleanOf(String(value))
+    ? parseBoolean(String(value))
     : undefined
   if (result !== undefined) return result
   throw new Error('to_boolean: the value is none of true, yes, on, 1, false, no, off, 0')
 }
 
-function filterInputNumber(input: unknown, filter: string): Big {
-  const number = decimalOf(input instanceof Flag ? String(input) : toValue(input))
+function requireNumberInput(input: unknown, filter: string): Big {
+  const number = toDecimal(input instanceof Flag ? String(input) : toValue(input))
   if (number === undefined) throw new Error(`${filter}: the value is no decimal number`)
   return number
 }
 
 function toNumber(input: unknown): unknown {
-  const exact = new Decimal(filterInputNumber(input, 'to_number').toFixed())
+  const exact = new Decimal(requireNumberInput(input, 'to_number').toFixed())
   return typeof exact.valueOf() === 'number' ? exact.valueOf() : exact
 }
 
@@ -181,7 +181,7 @@ function sortNumeric(input: unknown, path?: unknown): unknown[] {
   return input
     .map((element: unknown) => ({
       element,
-      by: filterInputNumber(fieldOf(element, path), 'sort_numeric'),
+      by: requireNumberInput(valueAtPath(element, path), 'sort_numeric'),
     }))
     .sort((a, b) => a.by.cmp(b.by))
     .map(({ element }) => element)

@@ -7,7 +7,7 @@ import type {
 } from '../../control/client/client.ts'
 import type { Stream } from '../../control/client/requests.ts'
 import type { JsonObject } from '../../control/format/json.ts'
-import { partOfJson } from '../../control/format/parts.ts'
+import { parsePartJson } from '../../control/format/parts.ts'
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { Collection, Part } from '../../api/data-types.ts'
 import type { Completeness, RangeOptions, SiblingView, WatchEvent } from '../../api/daemon.ts'
@@ -59,7 +59,7 @@ export class View {
         sizeOfListed,
       )
       for (const { key, kind = 'register', value = NO_BYTES } of listed) {
-        const item = await this.#withParts({ key, kind, value })
+        const item = await this.#loadParts({ key, kind, value })
         if (item !== undefined) items.set(latin1Of(key), item)
       }
       this.#lists.set(latin1Of(prefix), items)
@@ -78,7 +78,7 @@ export class View {
         continue
       }
       const { key, kind = 'register', value = NO_BYTES, fields: parts } = listed
-      const item = parts ? { key, kind, value, parts } : await this.#withParts({ key, kind, value })
+      const item = parts ? { key, kind, value, parts } : await this.#loadParts({ key, kind, value })
       if (item !== undefined) items.push(item)
     }
     return items
@@ -87,7 +87,7 @@ export class View {
   async count(prefix: Uint8Array, options?: FolderOptions): Promise<number> {
     this.#queried.add(latin1Of(prefix))
     const { completeness, count } = await this.#client.count({ ...options, prefix })
-    refuseSyncing(completeness)
+    throwIfSyncing(completeness)
     return count
   }
 
@@ -96,7 +96,7 @@ export class View {
     this.#queried.add(latin1Of(key))
     const parts = await this.#fetchElements(key, 'zset', range).catch(async (error: unknown) => {
       if (!(error instanceof HearsayError && error.code === 'NOT_FOUND')) throw error
-      refuseSyncing((await this.#client.ready()).completeness)
+      throwIfSyncing((await this.#client.ready()).completeness)
       return []
     })
     return { key, kind: 'zset', value: NO_BYTES, parts }
@@ -111,10 +111,10 @@ export class View {
     }
     if (!this.#keys.has(name)) {
       const { completeness, entry } = await this.#client.getAll(key)
-      refuseSyncing(completeness)
+      throwIfSyncing(completeness)
       const shown = entry?.siblings[0]
-      this.#count(key.length + (shown?.value.length ?? 0))
-      const item = shown && (await this.#withParts({ key, kind: shown.kind, value: shown.value }))
+      this.#countBytes(key.length + (shown?.value.length ?? 0))
+      const item = shown && (await this.#loadParts({ key, kind: shown.kind, value: shown.value }))
       this.#keys.set(name, item)
     }
     return this.#keys.get(name)
@@ -136,7 +136,7 @@ export class View {
   }
 
   /** Undefined if the key was deleted or replaced meanwhile; a watch reports that. */
-  async #withParts(item: Item): Promise<Item | undefined> {
+  async #loadParts(item: Item): Promise<Item | undefined> {
     if (!isCollection(item.kind)) return item
     try {
       return { ...item, parts: await this.#fetchElements(item.key, item.kind) }
@@ -150,7 +150,7 @@ export class View {
   async #fetchElements(key: Uint8Array, kind: Collection, range?: RangeOptions): Promise<Part[]> {
     const type = COLLECTIONS[kind]
     const lines = await this.#collectStream(this.#client.kinds.lines(key, type, range), sizeOfLine)
-    return lines.map((line) => partOfJson(type, line))
+    return lines.map((line) => parsePartJson(type, line))
   }
 
   async #collectStream<T>(asked: Promise<Stream<T>>, bytesOf: (one: T) => number): Promise<T[]> {
@@ -158,15 +158,15 @@ export class View {
     const all: T[] = []
     for await (const one of stream) {
       // Inside the loop, because leaving the loop is what ends the request.
-      refuseSyncing(stream.completeness)
-      this.#count(bytesOf(one))
+      throwIfSyncing(stream.completeness)
+      this.#countBytes(bytesOf(one))
       all.push(one)
     }
-    refuseSyncing(stream.completeness)
+    throwIfSyncing(stream.completeness)
     return all
   }
 
-  #count(bytes: number): void {
+  #countBytes(bytes: number): void {
     this.#bytes += bytes
     if (this.#bytes <= VIEW_BYTES_MAX) return
     throw new HearsayError(
@@ -187,7 +187,7 @@ function sizeOfLine(line: JsonObject): number {
   return Object.values(line).reduce<number>((sum, value) => sum + String(value).length, 0)
 }
 
-export function refuseSyncing({ state }: Completeness): void {
+export function throwIfSyncing({ state }: Completeness): void {
   if (state === 'syncing') throw new HearsayError('NOT_HERE_YET', 'the daemon is still syncing')
 }
 

@@ -7,7 +7,7 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { HearsayError } from '../../errors.ts'
 import { printJson, printLine, printToStderr } from '../output/output.ts'
-import { fleetNames, resolvePeerArgument } from '../options/peer-argument.ts'
+import { fetchPeerNamer, resolvePeerArgument } from '../options/peer-argument.ts'
 import { formatCount } from '../../text/quantities.ts'
 
 interface AddOptions extends GlobalOptions {
@@ -98,7 +98,7 @@ function offCommand(): Command {
 async function list(options: GlobalOptions): Promise<void> {
   await withClient(options, async (client) => {
     const view = await client.allowList()
-    const nameOf = await fleetNames(client)
+    const nameOf = await fetchPeerNamer(client)
     if (options.json === true) return printJson(view)
     for (const { peer, from } of view.peers) {
       const name = nameOf(peer) === peer ? '' : `  ${nameOf(peer)}`
@@ -116,8 +116,8 @@ async function list(options: GlobalOptions): Promise<void> {
 async function changeAllowList(options: GlobalOptions, what: AllowChange): Promise<void> {
   await withClient(options, async (client) => {
     // Before the change, because a removed peer is no member afterwards.
-    const nameOf = await fleetNames(client)
-    const changed = await client.changeAllowList(await withIds(client, what))
+    const nameOf = await fetchPeerNamer(client)
+    const changed = await client.changeAllowList(await resolvePeerNames(client, what))
     if (options.json === true) return printJson(changed)
     for (const peer of changed.hungUp) await printLine(`disconnected ${nameOf(peer)}`)
     printSummary(changed)
@@ -125,7 +125,7 @@ async function changeAllowList(options: GlobalOptions, what: AllowChange): Promi
 }
 
 /** The list has only the ids of peers, not their names. */
-async function withIds(client: ControlClient, what: AllowChange): Promise<AllowChange> {
+async function resolvePeerNames(client: ControlClient, what: AllowChange): Promise<AllowChange> {
   if ('off' in what) return what
   const idsOf = (names: string[]) =>
     Promise.all(names.map((name) => resolvePeerArgument(client, name)))

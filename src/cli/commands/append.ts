@@ -9,11 +9,11 @@ import { formatCount } from '../../text/quantities.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { formatErrorLine } from '../exit.ts'
-import { lineBatches } from '../input-lines.ts'
-import { whenInterrupted } from '../interrupt.ts'
+import { readLineBatches } from '../input-lines.ts'
+import { onInterrupt } from '../interrupt.ts'
 import { parseBytes, parseKey } from '../options/bytes.ts'
 import { parseDurationFlag } from '../options/durations.ts'
-import { printLine, printToStderr, printIfTerminal, warnOfClock } from '../output/output.ts'
+import { printLine, printToStderr, printIfTerminal, warnIfClockSuspect } from '../output/output.ts'
 
 interface Options extends GlobalOptions {
   ttl?: string
@@ -72,7 +72,7 @@ async function append(prefix: string, value: string | undefined, options: Option
     if (one === undefined && process.stdin.isTTY)
       printToStderr('type lines, and end them with Ctrl-D')
     const run = new AppendRun(client, prefixBytes, settings, options.json === true)
-    await run.store(one === undefined ? lineBatches(process.stdin) : [[one]])
+    await run.store(one === undefined ? readLineBatches(process.stdin) : [[one]])
   }
   await withClient(options, task, null)
 }
@@ -120,9 +120,7 @@ class AppendRun {
   async store(
     batches: AsyncIterable<Uint8Array[] | 'too-long'> | Iterable<Uint8Array[]>,
   ): Promise<void> {
-    const stopListening = whenInterrupted(() =>
-      printToStderr(`interrupted: ${this.#formatSummary()}`),
-    )
+    const stopListening = onInterrupt(() => printToStderr(`interrupted: ${this.#formatSummary()}`))
     try {
       for await (const batch of batches) {
         if (batch === 'too-long') this.#skip(`it has more than ${VALUE_BYTES_MAX} bytes`)
@@ -158,7 +156,7 @@ class AppendRun {
 
   #onWait(cause: HearsayError): void {
     const what = cause.code === 'MEMORY_FULL' ? 'room in the map' : 'the daemon'
-    if (!this.#isDue(what)) return
+    if (!this.#tryAcquireNoticeSlot(what)) return
     printToStderr(`waiting for ${what}: ${formatErrorLine(cause)}`)
     this.#hasSaidWait = true
   }
@@ -167,12 +165,16 @@ class AppendRun {
     const { dropped, clockDoubt } = this.#producer.total
     if (this.#hasSaidWait) printToStderr('appending again')
     this.#hasSaidWait = false
-    if (dropped > this.#droppedSaid && this.#isDue('dropped')) {
+    if (dropped > this.#droppedSaid && this.#tryAcquireNoticeSlot('dropped')) {
       printToStderr(`the map is full: dropped ${formatCount(dropped, 'old key')} so far`)
       this.#droppedSaid = dropped
     }
-    if (clockDoubt !== undefined && !this.#saidAt.has('clock') && this.#isDue('clock'))
-      warnOfClock(clockDoubt)
+    if (
+      clockDoubt !== undefined &&
+      !this.#saidAt.has('clock') &&
+      this.#tryAcquireNoticeSlot('clock')
+    )
+      warnIfClockSuspect(clockDoubt)
     await this.#printTotals()
   }
 
@@ -182,7 +184,7 @@ class AppendRun {
     await printLine(JSON.stringify({ stored, skipped: this.#skipped, dropped, last }))
   }
 
-  #isDue(notice: string): boolean {
+  #tryAcquireNoticeSlot(notice: string): boolean {
     const now = performance.now()
     if (now - (this.#saidAt.get(notice) ?? -Infinity) < NOTICE_INTERVAL_MS) return false
     this.#saidAt.set(notice, now)

@@ -47,7 +47,11 @@ starts only with the key file of its fleet: keep a copy of that file.`,
 async function runBackup(dir: string, options: Options): Promise<void> {
   // Loaded only here: no other command opens a store.
   const { writeBackup } = await import('../../store/backup-writer.ts')
-  const { jsonOf, nameOf, totalOf } = await import('../restore/manifests.ts')
+  const {
+    toManifestJson: jsonOf,
+    mapNameOf: nameOf,
+    summarizeManifests: totalOf,
+  } = await import('../restore/manifests.ts')
   const [status, maps] = await withClient(options, async (client) => {
     const clients = await clientsByMap(client, options)
     const found = await [...clients.values()][0]!.status()

@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises'
 import { Command, Option } from 'commander'
 
-import { reasonOf } from '../../config/yaml-file.ts'
+import { describeFileError } from '../../config/yaml-file.ts'
 import { LINE_BYTES_MAX } from '../../control/format/limits.ts'
-import { mutationsOfLines } from '../../control/format/mutation-json.ts'
+import { parseMutationLines } from '../../control/format/mutation-json.ts'
 import { HearsayError } from '../../errors.ts'
 import type { ErrorCode } from '../../errors.ts'
 import { withExamples } from '../command.ts'
@@ -11,7 +11,7 @@ import type { GlobalOptions } from '../command.ts'
 import { writeBatch } from '../key-command.ts'
 import { withWaitOptions } from '../options/waiting.ts'
 import type { WaitOptions } from '../options/waiting.ts'
-import { printJson, printToStderr, printIfTerminal, warnOfClock } from '../output/output.ts'
+import { printJson, printToStderr, printIfTerminal, warnIfClockSuspect } from '../output/output.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { readAtMost } from '../input.ts'
 
@@ -58,9 +58,12 @@ merge key by key.`,
 async function runBatch(file: string, options: Options): Promise<void> {
   const name = file === '-' ? 'standard input' : file
   const all = await withFileInError(name, async () =>
-    writeBatch(options, mutationsOfLines(file === '-' ? await readInput() : await readFile(file))),
+    writeBatch(
+      options,
+      parseMutationLines(file === '-' ? await readInput() : await readFile(file)),
+    ),
   )
-  warnOfClock(all.find(({ clockDoubt }) => clockDoubt !== undefined)?.clockDoubt)
+  warnIfClockSuspect(all.find(({ clockDoubt }) => clockDoubt !== undefined)?.clockDoubt)
   if (options.json === true) return printJson(all)
   printIfTerminal(`done: ${formatCount(all.length, 'write')}`)
 }
@@ -83,7 +86,7 @@ async function withFileInError<T>(name: string, task: () => Promise<T>): Promise
       throw new HearsayError(error.code, `${name}: ${error.message}`, { cause: error })
     }
     if ((error as NodeJS.ErrnoException).code === undefined) throw error
-    throw new HearsayError('BAD_REQUEST', `${name}: ${reasonOf(error)}`, { cause: error })
+    throw new HearsayError('BAD_REQUEST', `${name}: ${describeFileError(error)}`, { cause: error })
   }
 }
 

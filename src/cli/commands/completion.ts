@@ -3,12 +3,12 @@ import { Argument, Command } from 'commander'
 import { withExamples } from '../command.ts'
 import { bashCompletion } from '../completion/bash.ts'
 import { fishCompletion } from '../completion/fish.ts'
-import { wordsOf } from '../completion/model.ts'
-import type { CommandWords } from '../completion/model.ts'
+import { buildCommandModel } from '../completion/model.ts'
+import type { CommandModel } from '../completion/model.ts'
 import { zshCompletion } from '../completion/zsh.ts'
 import { print } from '../output/output.ts'
 
-const SHELLS: Record<string, (program: CommandWords) => string> = {
+const SHELLS: Record<string, (program: CommandModel) => string> = {
   bash: bashCompletion,
   zsh: zshCompletion,
   fish: fishCompletion,
@@ -20,7 +20,7 @@ export function completionCommand(): Command {
     .addArgument(new Argument('<shell>').choices(Object.keys(SHELLS)))
     .action(async (shell: string, _options: unknown, self: Command) => {
       if (self.parent === null) throw new TypeError('completion belongs to a program')
-      await print(SHELLS[shell]?.(wordsOf(self.parent)) ?? '')
+      await print(SHELLS[shell]?.(buildCommandModel(self.parent)) ?? '')
     })
   return withExamples(command, [
     'source <(hearsay completion bash)',

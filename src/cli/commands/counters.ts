@@ -1,6 +1,6 @@
 /** The commands for counters. */
 import type { Operation } from '../../api/daemon.ts'
-import { writeCommand } from '../key-command.ts'
+import { defineWriteCommand } from '../key-command.ts'
 import type { Input } from '../key-command.ts'
 import { checkFinite, parseBigInt } from '../options/numbers.ts'
 import { printLine } from '../output/output.ts'
@@ -8,7 +8,7 @@ import { printLine } from '../output/output.ts'
 type Flags = { float?: boolean }
 
 export const COUNTER_COMMANDS = [
-  writeCommand<Flags>({
+  defineWriteCommand<Flags>({
     name: 'incr',
     description: 'increment a counter, and print its value',
     arguments: [['[n]', 'an integer', '1']],
@@ -25,7 +25,7 @@ the same number, so do not use it as a unique id.`,
     operations: (input) => buildIncrement(input, 1n),
     printValue: ({ value = '' }) => printLine(value),
   }),
-  writeCommand<Flags>({
+  defineWriteCommand<Flags>({
     name: 'decr',
     description: 'decrement a counter, and print its value',
     arguments: [['[n]', 'an integer', '1']],

@@ -1,14 +1,18 @@
 import { Command, Option } from 'commander'
 
 import type { ControlClient } from '../../control/client/client.ts'
-import { bytesField } from '../../control/format/json.ts'
+import { formatBytesField } from '../../control/format/json.ts'
 import type { KeyRange, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { describeAwaitedCondition, confirmOptions, withWaitOptions } from '../options/waiting.ts'
+import {
+  describeAwaitedCondition,
+  parseConfirmOptions,
+  withWaitOptions,
+} from '../options/waiting.ts'
 import type { WaitOptions } from '../options/waiting.ts'
-import { formatKey, formOf, parseKey, withFormOptions } from '../options/bytes.ts'
-import type { FormOptions } from '../options/bytes.ts'
-import { parseKeyRange, withBoundOptions } from '../options/key-range.ts'
+import { formatKey, encodingOf, parseKey, withEncodingOptions } from '../options/bytes.ts'
+import type { EncodingOptions } from '../options/bytes.ts'
+import { parseKeyRange, withKeyRangeOptions } from '../options/key-range.ts'
 import type { KeyRangeOptions } from '../options/key-range.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
@@ -24,7 +28,7 @@ import {
 import { withFlagInTokenError, parseToken } from '../options/tokens.ts'
 import { formatCount } from '../../text/quantities.ts'
 
-interface Options extends GlobalOptions, FormOptions, WaitOptions, KeyRangeOptions {
+interface Options extends GlobalOptions, EncodingOptions, WaitOptions, KeyRangeOptions {
   dryRun?: boolean
   force?: boolean
   versionToken?: string
@@ -47,7 +51,7 @@ export function delCommand(): Command {
     .description('delete keys; exit code 3 when there was nothing to delete')
     .argument('[key...]')
     .option('--prefix <prefix>', 'instead: all keys that "list PREFIX" shows')
-  withBoundOptions(command)
+  withKeyRangeOptions(command)
     .option('--dry-run', 'with a range: print the keys, but delete nothing')
     .option('--force', 'with one bound and no prefix: do not ask or warn')
     .addOption(
@@ -58,11 +62,12 @@ export function delCommand(): Command {
     )
     .action(async (keys: string[], _options: unknown, self: Command) => {
       const options = self.optsWithGlobals<Options>()
-      if (RANGE_FLAGS.some((name) => options[name] !== undefined)) return delRange(keys, options)
+      if (RANGE_FLAGS.some((name) => options[name] !== undefined))
+        return runDeleteRange(keys, options)
       if (keys.length === 0) self.error("error: missing required argument 'key'")
       return runDelete(keys, options)
     })
-  return withExamples(withWaitOptions(withFormOptions(command)), [
+  return withExamples(withWaitOptions(withEncodingOptions(command)), [
     'hearsay del greeting',
     'hearsay del --prefix old/ --dry-run',
     'hearsay del --prefix log/ --before log/2026-01-01',
@@ -74,7 +79,7 @@ export function delCommand(): Command {
 async function runDelete(texts: string[], options: Options): Promise<void> {
   if (options.dryRun === true)
     throw new HearsayError('BAD_ARGUMENT', '--dry-run needs --prefix, --from or --before')
-  const form = formOf(options)
+  const form = encodingOf(options)
   const keys = texts.map((text) => parseKey(text, form, 'KEY'))
   if (options.versionToken !== undefined && keys.length > 1) {
     throw new HearsayError(
@@ -84,13 +89,13 @@ async function runDelete(texts: string[], options: Options): Promise<void> {
   }
   await withClient(
     options,
-    (client) => deleteAll(client, keys, options),
+    (client) => deleteKeysAndReport(client, keys, options),
     describeAwaitedCondition(options),
   )
 }
 
-async function delRange(keys: string[], options: Options): Promise<void> {
-  const range = parseKeyRange(options, formOf(options))
+async function runDeleteRange(keys: string[], options: Options): Promise<void> {
+  const range = parseKeyRange(options, encodingOf(options))
   for (const name of RANGE_FLAGS) {
     if (range[name] === undefined) continue
     if (keys.length > 0) throw new HearsayError('BAD_ARGUMENT', `give keys or --${name}, not both`)
@@ -99,15 +104,19 @@ async function delRange(keys: string[], options: Options): Promise<void> {
   }
   const task = async (client: ControlClient): Promise<void> => {
     warnIfIncomplete((await client.ready()).completeness)
-    if (!(await mayDelete(client, range, options))) {
+    if (!(await confirmOpenRangeDelete(client, range, options))) {
       process.exitCode = EXIT.failed
       return printToStderr('nothing was deleted')
     }
-    const found = await (options.dryRun === true ? showRange : deleteRange)(client, range, options)
+    const found = await (options.dryRun === true ? previewRangeDelete : deleteRange)(
+      client,
+      range,
+      options,
+    )
     if (found > 0) return
     const what =
       (range.from ?? range.before) === undefined
-        ? `has the prefix ${formatKey(range.prefix!, formOf(options))}`
+        ? `has the prefix ${formatKey(range.prefix!, encodingOf(options))}`
         : 'is in this range'
     throw new HearsayError('NOT_FOUND', `nothing to delete: no key ${what}`)
   }
@@ -115,14 +124,14 @@ async function delRange(keys: string[], options: Options): Promise<void> {
 }
 
 /** One bound without a prefix reaches to an end of the map: asks a person, and warns a script. */
-async function mayDelete(client: ControlClient, range: KeyRange, options: Options) {
+async function confirmOpenRangeDelete(client: ControlClient, range: KeyRange, options: Options) {
   const { prefix, from, before } = range
   const isOpen = prefix === undefined && (from === undefined || before === undefined)
   if (!isOpen || options.dryRun === true || options.force === true) return true
   const asks = process.stdin.isTTY && process.stderr.isTTY && options.json !== true
   const { count: found } = await client.count(asks ? range : { ...range, limit: 1 })
   if (found === 0) return true
-  const bound = formatKey((from ?? before)!, formOf(options))
+  const bound = formatKey((from ?? before)!, encodingOf(options))
   const ends =
     from === undefined ? `the start of the map to ${bound}` : `${bound} to the end of the map`
   const reach = `without --prefix, this range reaches from ${ends}`
@@ -131,13 +140,15 @@ async function mayDelete(client: ControlClient, range: KeyRange, options: Option
   return true
 }
 
-async function showRange(client: ControlClient, range: KeyRange, options: Options) {
+async function previewRangeDelete(client: ControlClient, range: KeyRange, options: Options) {
   const lines = new LineWriter()
   let found = 0
   for await (const { key } of await client.list(range)) {
     found++
     await lines.write(
-      options.json === true ? `{${bytesField('key', key)}}` : formatKey(key, formOf(options)),
+      options.json === true
+        ? `{${formatBytesField('key', key)}}`
+        : formatKey(key, encodingOf(options)),
     )
   }
   await lines.flush()
@@ -162,7 +173,7 @@ async function deleteRange(client: ControlClient, range: KeyRange, options: Opti
 
 /** Returns how many of the keys were still there. `--json` and `--wait` need an answer for each key. */
 async function deletePage(client: ControlClient, keys: Uint8Array[], options: Options) {
-  if (options.json === true || confirmOptions(options).wait !== undefined)
+  if (options.json === true || parseConfirmOptions(options).wait !== undefined)
     return keys.length - (await deleteEach(client, keys, options)).missing.length
   let deleted = 0
   for await (const answer of client.writeBlocks(keys.map((key) => ({ op: 'delete', key })))) {
@@ -173,7 +184,7 @@ async function deletePage(client: ControlClient, keys: Uint8Array[], options: Op
 }
 
 async function deleteEach(client: ControlClient, keys: Uint8Array[], options: Options) {
-  const form = formOf(options)
+  const form = encodingOf(options)
   const missing: string[] = []
   let superseded = 0
   for (let i = 0; i < keys.length; i += DELETES_IN_FLIGHT) {
@@ -188,8 +199,8 @@ async function deleteEach(client: ControlClient, keys: Uint8Array[], options: Op
   return { missing, superseded }
 }
 
-async function deleteAll(client: ControlClient, keys: Uint8Array[], options: Options) {
-  const form = formOf(options)
+async function deleteKeysAndReport(client: ControlClient, keys: Uint8Array[], options: Options) {
+  const form = encodingOf(options)
   const { missing, superseded } = await deleteEach(client, keys, options)
   const deleted = keys.length - missing.length
   if (deleted > 0 && options.json !== true) {
@@ -210,7 +221,7 @@ function deleteOne(client: ControlClient, key: Uint8Array, options: Options): Pr
   const token = options.versionToken
   const deleted = client.delete(key, {
     ...(token === undefined ? {} : { token: parseToken('--version-token', token) }),
-    ...confirmOptions(options),
+    ...parseConfirmOptions(options),
   })
   return withFlagInTokenError('--version-token', deleted)
 }

@@ -12,7 +12,7 @@ import { printJson, printLine, styleFor } from '../output/output.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { members } from '../health/member-checks.ts'
 import type { Style } from '../output/output.ts'
-import { holdsNoMap } from '../health/map-checks.ts'
+import { isLeafWithoutDefaultMap } from '../health/map-checks.ts'
 
 export function doctorCommand(): Command {
   const command = new Command('doctor')
@@ -66,7 +66,7 @@ async function findKeysNearSiblingLimit(
 ): Promise<Probes['crowded']> {
   const near = Math.max(2, Math.floor(status.siblingsMax * NEAR_BOUND))
   // With so few siblings in total, no key can have that many: the map need not be listed.
-  if (holdsNoMap(status) || status.digest.items - status.keys < near - 1) return []
+  if (isLeafWithoutDefaultMap(status) || status.digest.items - status.keys < near - 1) return []
   const crowded: Probes['crowded'] = []
   for await (const { key, siblingCount } of await client.list({})) {
     if (siblingCount >= near) crowded.push({ key: formatKey(key, 'text'), siblings: siblingCount })

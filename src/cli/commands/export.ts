@@ -2,16 +2,16 @@ import { StringDecoder } from 'node:string_decoder'
 import { Command } from 'commander'
 
 import type { ControlClient, Stream } from '../../control/client/client.ts'
-import { isPartial } from '../../control/format/headers.ts'
+import { isPartialRange } from '../../control/format/headers.ts'
 import type { Completeness, KeyRange } from '../../api/daemon.ts'
-import { matches } from '../../api/maps.ts'
+import { matchesMapPattern } from '../../api/maps.ts'
 import { HearsayError } from '../../errors.ts'
-import { parseKeyRange, withBoundOptions } from '../options/key-range.ts'
+import { parseKeyRange, withKeyRangeOptions } from '../options/key-range.ts'
 import type { KeyRangeOptions } from '../options/key-range.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { print, printToStderr, warnIfIncomplete } from '../output/output.ts'
-import { linesWithPrefix } from '../output/export-filter.ts'
+import { filterLinesByKeyPrefix } from '../output/export-filter.ts'
 import { writeOutputFile } from '../output/output-file.ts'
 import type { Write } from '../output/output-file.ts'
 import { Progress } from '../output/progress.ts'
@@ -53,7 +53,7 @@ written. "get --all" shows the others, and "hearsay backup" keeps them.
 With a pattern in --map, all maps that match are written, and each line names
 its map in the field "map". "import" takes the lines of one map, without it.`,
     )
-  return withExamples(withBoundOptions(command), [
+  return withExamples(withKeyRangeOptions(command), [
     'hearsay export backup.ndjson',
     'hearsay export --prefix shop/ shop.ndjson',
     "hearsay --map 'pump-*' export pumps.ndjson",
@@ -81,7 +81,7 @@ async function writeMaps(
   // Loaded only here, because their schemas would slow down the start of every command.
   const { withMapField } = await import('../../control/server/many-maps.ts')
   const { worstCompleteness } = await import('../../api/status.ts')
-  const names = (await client.mapNames()).filter((name) => matches(pattern, name)).sort()
+  const names = (await client.mapNames()).filter((name) => matchesMapPattern(pattern, name)).sort()
   if (names.length === 0) {
     const message = `no map here matches ${JSON.stringify(pattern)}: "hearsay map list" shows all`
     throw new HearsayError('NO_SUCH_MAP', message)
@@ -110,7 +110,7 @@ async function writeKeys(client: ControlClient, write: Write, range: KeyRange): 
   const bytes = await openExportStream(client, range)
   warnIfIncomplete(bytes.completeness)
   const bar = process.stderr.isTTY && !process.stdout.isTTY
-  const total = bar && !isPartial(range) ? (await client.status()).keys : undefined
+  const total = bar && !isPartialRange(range) ? (await client.status()).keys : undefined
   const progress = bar ? new Progress('exporting', total) : undefined
   const counter = new KeyCounter()
   try {
@@ -136,7 +136,7 @@ async function openExportStream(
     const { prefix, from, before } = range
     if (!isRefused || prefix === undefined || (from ?? before) !== undefined) throw error
     const whole = await client.exportBytes()
-    return { ...whole, [Symbol.asyncIterator]: () => linesWithPrefix(whole, prefix) }
+    return { ...whole, [Symbol.asyncIterator]: () => filterLinesByKeyPrefix(whole, prefix) }
   }
 }
 

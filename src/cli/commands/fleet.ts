@@ -11,13 +11,13 @@ import type { GlobalOptions } from '../command.ts'
 import { legacyWaitOption, parseDurationFlag, parseTimeout } from '../options/durations.ts'
 import type { TimeoutOptions } from '../options/durations.ts'
 import { printJson, printLine, printToStderr, printIfTerminal } from '../output/output.ts'
-import { rosterViewLines } from '../output/roster-lines.ts'
+import { formatRosterView } from '../output/roster-lines.ts'
 import { adaptAdviceToService, RESTART, settingsFileOf } from '../output/service-advice.ts'
-import { namesOf } from '../../text/roster.ts'
+import { formatPeerNames } from '../../text/roster.ts'
 import { quote, invocationOf } from '../output/shell-words.ts'
 import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
-import { capacityText } from '../output/map-capacity.ts'
+import { describeMapCapacity } from '../output/map-capacity.ts'
 import { grantCommand } from './grant.ts'
 import { withKeptTickets, withMaps, withRoster } from './with-roster.ts'
 
@@ -28,7 +28,7 @@ export function fleetCommand(): Command {
     .addCommand(initCommand())
     .addCommand(inviteCommand())
     .addCommand(grantCommand())
-    .addCommand(olderRemoveCommand(), { hidden: true })
+    .addCommand(legacyRemoveCommand(), { hidden: true })
     .addCommand(
       new Command('status')
         .description('who is listed, invited or removed, and what leaves are granted')
@@ -89,7 +89,7 @@ function inviteCommand(): Command {
     )
 }
 
-function olderRemoveCommand(): Command {
+function legacyRemoveCommand(): Command {
   return new Command('remove')
     .description('the older spelling of "hearsay remove --revoke"')
     .argument('<name>', 'its name, or its peer id')
@@ -109,7 +109,7 @@ async function init(options: GlobalOptions & { newKey?: boolean }): Promise<void
   )
   if (options.json === true) return printJson(made)
   const hearsay = invocationOf('hearsay') + daemonFlag(options)
-  for (const line of initLines(made, hearsay, launch)) await printLine(line)
+  for (const line of formatInitResult(made, hearsay, launch)) await printLine(line)
 }
 
 /** The flag that chose the daemon, to repeat it in a proposed command. */
@@ -118,7 +118,7 @@ function daemonFlag({ socket, data }: GlobalOptions): string {
   return data === undefined ? '' : ` --data ${quote(data)}`
 }
 
-function initLines(
+function formatInitResult(
   { members, maps = [], adminKeyFile, keptAdminKey, restartWith, needsRestart }: Initialised,
   hearsay: string,
   launch: Launch | undefined,
@@ -205,7 +205,7 @@ async function runInvite(name: string, options: InviteOptions): Promise<void> {
     const existing =
       request.uses === 1 ? maps.find((map) => map.name === name)?.bytesMax : undefined
     printToStderr(
-      capacityText(Math.max(existing ?? 0, request.bytesMax ?? existing ?? MAP_BYTES.own)),
+      describeMapCapacity(Math.max(existing ?? 0, request.bytesMax ?? existing ?? MAP_BYTES.own)),
     )
   }
   if (made.addresses.every((address) => /^\/(ip4\/127\.|ip6\/::1\/)/.test(address))) {
@@ -267,7 +267,7 @@ export async function revoke(
   }))
   throw new HearsayError(
     'TOO_FEW_PEERS',
-    `not confirmed yet by ${namesOf(names)}, where ${removed?.name} may still connect. A member that has joined learns of the ` +
+    `not confirmed yet by ${formatPeerNames(names)}, where ${removed?.name} may still connect. A member that has joined learns of the ` +
       `removal as soon as it meets one that knows. To wait again: "hearsay remove --revoke ${keepTickets ? '--keep-tickets ' : ''}${removed?.peer}"`,
   )
 }
@@ -275,7 +275,7 @@ export async function revoke(
 async function runFleetStatus(options: GlobalOptions & { all?: boolean }): Promise<void> {
   const view = await withRoster(options, (client) => client.roster())
   if (options.json === true) return printJson(view)
-  for (const line of rosterViewLines(view, options.all === true, Date.now())) await printLine(line)
+  for (const line of formatRosterView(view, options.all === true, Date.now())) await printLine(line)
   if (view.needsRestart)
     printToStderr(
       'the roster is in force only after a restart; "hearsay fleet init" prints the command',

@@ -12,7 +12,7 @@ import type { TargetOptions } from '../forward/choose-target.ts'
 import { Forwarder } from '../forward/forwarder.ts'
 import { startMetricsFileWriter } from '../forward/metrics-file.ts'
 import { Outbox } from '../forward/outbox.ts'
-import { ndjsonOf, TargetError } from '../forward/target.ts'
+import { toNdjson, TargetError } from '../forward/target.ts'
 import type { Target } from '../forward/target.ts'
 import { formatKey, parseKey } from '../options/bytes.ts'
 import { print, printJson, printToStderr } from '../output/output.ts'
@@ -138,11 +138,11 @@ async function forward(
   else if (!isComplete)
     printToStderr(`delivered ${formatCount(delivered, 'value')}; the others stay`)
   else if (process.stderr.isTTY)
-    printToStderr(`delivered and deleted ${valuesText(delivered, source)}`)
+    printToStderr(`delivered and deleted ${formatValueCount(delivered, source)}`)
 }
 
 /** On a hub, no value at all usually means that `--map` is missing. */
-function valuesText(values: number, { map }: Source): string {
+function formatValueCount(values: number, { map }: Source): string {
   const hint = values === 0 && map === undefined ? "; for other maps, add --map 'NAME*'" : ''
   return formatCount(values, 'value') + hint
 }
@@ -158,12 +158,12 @@ async function dryRun(outbox: Outbox, source: Source): Promise<void> {
   try {
     for (let isCaughtUp = false; !isCaughtUp;) {
       const batch = (await pass.take(Infinity))!
-      await print(ndjsonOf(batch.values))
+      await print(toNdjson(batch.values))
       total += batch.values.length
       isCaughtUp = batch.isCaughtUp
     }
   } finally {
     pass.close()
   }
-  printToStderr(`would deliver and delete ${valuesText(total, source)}`)
+  printToStderr(`would deliver and delete ${formatValueCount(total, source)}`)
 }

@@ -2,26 +2,32 @@ import { Command } from 'commander'
 
 import { isCollection } from '../../api/data-types.ts'
 import type { Completeness, EntryView, SiblingView } from '../../api/daemon.ts'
-import { entryJsonPieces } from '../../control/format/entry-json.ts'
+import { formatEntryJsonChunks } from '../../control/format/entry-json.ts'
 import { HearsayError } from '../../errors.ts'
 import type { PeerId } from '../../api/membership.ts'
 import type { ControlClient } from '../../control/client/client.ts'
-import { formatKey, formOf, parseKey, PIPED_VALUES, withFormOptions } from '../options/bytes.ts'
-import type { Form, FormOptions } from '../options/bytes.ts'
+import {
+  formatKey,
+  encodingOf,
+  parseKey,
+  PIPED_VALUES,
+  withEncodingOptions,
+} from '../options/bytes.ts'
+import type { Encoding, EncodingOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { print, printLine, printToStderr, formatTable, warnIfIncomplete } from '../output/output.ts'
-import { fleetNames } from '../options/peer-argument.ts'
+import { fetchPeerNamer } from '../options/peer-argument.ts'
 import { quote } from '../output/shell-words.ts'
-import { printAllParts, printLines } from '../output/printed-parts.ts'
-import { printValue, valueText } from '../output/printed-value.ts'
+import { printAllParts, printCollectionResponse } from '../output/printed-parts.ts'
+import { printValue, formatValueOrSummary } from '../output/printed-value.ts'
 import { withFlagInTokenError } from '../options/tokens.ts'
-import { describeAwaitedCondition, readOptions } from '../options/waiting.ts'
+import { describeAwaitedCondition, parseReadOptions } from '../options/waiting.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
 
 type NameOf = (peer: PeerId) => string
 
-interface Options extends GlobalOptions, FormOptions {
+interface Options extends GlobalOptions, EncodingOptions {
   all?: boolean
   after?: string
   maxStaleness?: string
@@ -55,7 +61,7 @@ A string is printed as its exact bytes. With --all, and for a collection, each
 value is on one line.
 ${PIPED_VALUES}`,
     )
-  return withExamples(withFormOptions(command), [
+  return withExamples(withEncodingOptions(command), [
     'hearsay get greeting',
     'hearsay get config/app > app.json       # the exact bytes',
     'hearsay get greeting --all              # concurrent values, and the token to merge them',
@@ -68,40 +74,43 @@ ${PIPED_VALUES}`,
 }
 
 async function get(text: string, options: Options): Promise<void> {
-  const form = formOf(options)
+  const form = encodingOf(options)
   const key = parseKey(text, form, 'KEY')
   if (options.all === true || options.json === true) await getAll(key, form, options)
   else await getWinner(key, form, options)
 }
 
-async function getWinner(key: Uint8Array, form: Form, options: Options): Promise<void> {
+async function getWinner(key: Uint8Array, form: Encoding, options: Options): Promise<void> {
   const found = await withClient(
     options,
-    (client) => withFlagInTokenError('--after', client.get(key, readOptions(options))),
+    (client) => withFlagInTokenError('--after', client.get(key, parseReadOptions(options))),
     describeAwaitedCondition(options),
   )
   if (!found.found)
-    throw new HearsayError('NOT_FOUND', found.message + hintOfPrefix(formatKey(key, form)))
+    throw new HearsayError('NOT_FOUND', found.message + prefixHint(formatKey(key, form)))
   warnIfIncomplete(found.completeness)
   if (found.siblingCount > 1) {
     printToStderr(`${found.siblingCount} concurrent values; this is the latest; --all shows all`)
   }
-  if (isCollection(found.kind)) await printLines(found.value, found.kind, form)
+  if (isCollection(found.kind)) await printCollectionResponse(found.value, found.kind, form)
   else await printValue(found.value, form)
 }
 
 /** A hint for a key that looks like a prefix, because in other stores "get" reads all keys with a prefix. */
-function hintOfPrefix(text: string): string {
+function prefixHint(text: string): string {
   const prefix = text.replace(/\*$/, '')
   return /[/:.]$/.test(prefix) || prefix !== text
     ? `; "hearsay list ${quote(prefix)}" prints the keys with this prefix`
     : ''
 }
 
-async function getAll(key: Uint8Array, form: Form, options: Options): Promise<void> {
+async function getAll(key: Uint8Array, form: Encoding, options: Options): Promise<void> {
   const humanReadable = process.stdout.isTTY && options.json !== true
   const print = async (client: ControlClient): Promise<void> => {
-    const found = await withFlagInTokenError('--after', client.getAll(key, readOptions(options)))
+    const found = await withFlagInTokenError(
+      '--after',
+      client.getAll(key, parseReadOptions(options)),
+    )
     const { entry, completeness, message } = found
     if (options.json === true) await printEntryJson(key, entry, completeness)
     if (entry === undefined) {
@@ -109,7 +118,7 @@ async function getAll(key: Uint8Array, form: Form, options: Options): Promise<vo
     }
     warnIfIncomplete(completeness)
     if (options.json === true) return
-    const nameOf = humanReadable ? await fleetNames(client) : (peer: PeerId) => peer
+    const nameOf = humanReadable ? await fetchPeerNamer(client) : (peer: PeerId) => peer
     await printEntry(entry, form, nameOf)
     await printAllParts(client, entry, form)
     await printLine(`token    ${entry.token}`)
@@ -124,14 +133,14 @@ async function printEntryJson(
   completeness: Completeness,
 ): Promise<void> {
   let last = ''
-  for (const piece of entryJsonPieces(entry ?? { key, siblings: [] }, entry?.token)) {
+  for (const piece of formatEntryJsonChunks(entry ?? { key, siblings: [] }, entry?.token)) {
     await print(last)
     last = piece
   }
   await printLine(`${last.slice(0, -1)},"completeness":${JSON.stringify(completeness)}}`)
 }
 
-async function printEntry(entry: EntryView, form: Form, nameOf: NameOf): Promise<void> {
+async function printEntry(entry: EntryView, form: Encoding, nameOf: NameOf): Promise<void> {
   const now = Date.now()
   for (const sibling of entry.siblings) {
     await printLine(formatTable(siblingRows(sibling, form, now, nameOf)).join('\n'))
@@ -139,13 +148,18 @@ async function printEntry(entry: EntryView, form: Form, nameOf: NameOf): Promise
   }
 }
 
-function siblingRows(sibling: SiblingView, form: Form, now: number, nameOf: NameOf): string[][] {
+function siblingRows(
+  sibling: SiblingView,
+  form: Encoding,
+  now: number,
+  nameOf: NameOf,
+): string[][] {
   const { dot, time, expiresAt } = sibling
   const fixed = sibling.fixed === true ? ', fixed' : ''
   const expiry =
     expiresAt === undefined ? [] : [['expires', formatTimeWithAge(expiresAt, now) + fixed]]
   return [
-    ['value  ', valueText(sibling, form)],
+    ['value  ', formatValueOrSummary(sibling, form)],
     ['written', `${formatTimeWithAge(time.ms, now)} by ${nameOf(sibling.writer)}`],
     ['dot', `${dot.actor}:${dot.counter}`],
     ...expiry,

@@ -5,7 +5,7 @@ import type { GrantRequest } from '../../api/requests.ts'
 import type { Granted } from '../../api/roster.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatCount, formatNumber } from '../../text/quantities.ts'
-import { grantText, namesOf } from '../../text/roster.ts'
+import { describeGrant, formatPeerNames } from '../../text/roster.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine, printToStderr } from '../output/output.ts'
 import { withMaps } from './with-roster.ts'
@@ -40,20 +40,25 @@ async function runGrant(pattern: string, options: Options): Promise<void> {
   }
   const result = await withMaps(options, (client) => client.grant(request))
   if (options.json === true) return printJson(result)
-  const text = grantText(request)
+  const text = describeGrant(request)
   if (undo) {
     await printLine(`${result.changed ? 'undone' : 'there is no such grant'}: ${text}`)
     if (result.changed && request.access === 'write')
       printToStderr('writes that these leaves have not handed over yet will stay on their disks')
-    return warnOfRest(request, result)
+    return warnOfRemainingAccess(request, result)
   }
   const leaves = formatCount(result.leaves, 'leaf matches', 'leaves match')
   await printLine(`${result.changed ? 'granted' : 'granted already'}: ${text}; ${leaves} now`)
 }
 
-function warnOfRest({ map, access }: GrantRequest, { withAccess, grants }: Granted): void {
+function warnOfRemainingAccess(
+  { map, access }: GrantRequest,
+  { withAccess, grants }: Granted,
+): void {
   if (grants.length > 0)
-    printToStderr(`still granted: ${namesOf(grants.map((one) => ({ name: grantText(one) })))}`)
+    printToStderr(
+      `still granted: ${formatPeerNames(grants.map((one) => ({ name: describeGrant(one) })))}`,
+    )
   if (withAccess === 0) return
   const why = grants.length === 0 ? ', as its own map' : ''
   printToStderr(`${formatNumber(withAccess)} of these leaves may still ${access} ${map}${why}`)

@@ -1,9 +1,15 @@
 /** The commands for hashes. */
-import { fieldJson } from '../../control/format/parts.ts'
+import { formatFieldJson } from '../../control/format/parts.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { withClient } from '../command.ts'
-import { countAdded, countChanged, pairsOf, readCommand, writeCommand } from '../key-command.ts'
+import {
+  countAdded,
+  countChanged,
+  parsePairs,
+  defineReadCommand,
+  defineWriteCommand,
+} from '../key-command.ts'
 import type { Input } from '../key-command.ts'
 import { parseBytes, parseKey, PIPED_VALUES } from '../options/bytes.ts'
 import { checkFinite, parseBigInt } from '../options/numbers.ts'
@@ -12,7 +18,7 @@ import { printParts } from '../output/printed-parts.ts'
 import { printValue } from '../output/printed-value.ts'
 
 export const HASH_COMMANDS = [
-  writeCommand({
+  defineWriteCommand({
     name: 'hset',
     description: 'write fields of a hash',
     takesStdin: true,
@@ -20,7 +26,7 @@ export const HASH_COMMANDS = [
     notes: 'All of them are written atomically.',
     examples: ['hearsay hset users/anna name Anna', 'hearsay hset users/anna name Anna city Bern'],
     operations: ({ key, args, form, piped }) =>
-      pairsOf(args, `the field ${args.at(-1)} has no value`).map(([field, value]) => ({
+      parsePairs(args, `the field ${args.at(-1)} has no value`).map(([field, value]) => ({
         op: 'hset',
         key,
         field: piped(field) ?? parseKey(field, form, 'FIELD'),
@@ -29,7 +35,7 @@ export const HASH_COMMANDS = [
     summary: (all, { shownKey }) =>
       `wrote ${formatCount(all.length, 'field')} of ${shownKey}, ${countAdded(all)} new`,
   }),
-  readCommand({
+  defineReadCommand({
     name: 'hget',
     description: 'read one field of a hash',
     arguments: [['<field>']],
@@ -37,14 +43,14 @@ export const HASH_COMMANDS = [
     examples: ['hearsay hget users/anna name'],
     print: printField,
   }),
-  readCommand({
+  defineReadCommand({
     name: 'hgetall',
     description: 'read all fields of a hash',
     notes: PIPED_VALUES,
     examples: ['hearsay hgetall users/anna', 'hearsay hgetall users/anna --json | jq -r .value'],
     print: ({ key, options }) => printParts(key, 'hash', options),
   }),
-  writeCommand<{ float?: boolean }>({
+  defineWriteCommand<{ float?: boolean }>({
     name: 'hincr',
     description: 'increment a field of a hash',
     arguments: [['<field>'], ['[n]', 'an integer', '1']],
@@ -58,7 +64,7 @@ export const HASH_COMMANDS = [
     },
     printValue: ({ value = '' }) => printLine(value),
   }),
-  writeCommand({
+  defineWriteCommand({
     name: 'hdel',
     description: 'delete fields of a hash',
     arguments: [['<field...>']],
@@ -77,7 +83,7 @@ async function printField({ key, args: [name], form, options }: Input): Promise<
   const found = await withClient(options, (client) => client.kinds.field(key, field))
   if (!found.found) throw new HearsayError('NOT_FOUND', found.message)
   warnIfIncomplete(found.completeness)
-  if (options.json === true) return printLine(fieldJson({ ...found, field }))
+  if (options.json === true) return printLine(formatFieldJson({ ...found, field }))
   if (found.siblingCount > 1) {
     printToStderr(
       `${found.siblingCount} concurrent values; this is the latest; "get --all" shows all`,

@@ -15,8 +15,8 @@ import { Import } from '../../import/import-run.ts'
 import type { ServerFlags } from '../../import/redis/server-address.ts'
 import { checkSizes } from '../../import/sizes.ts'
 import type { Source } from '../../import/source.ts'
-import { whenInterrupted } from '../interrupt.ts'
-import { LineWriter, printJson, printToStderr, warnOfClock } from '../output/output.ts'
+import { onInterrupt } from '../interrupt.ts'
+import { LineWriter, printJson, printToStderr, warnIfClockSuspect } from '../output/output.ts'
 import { Progress } from '../output/progress.ts'
 import { createInitialSyncWaiter, withInitialSyncOptions } from '../options/whole-map.ts'
 import type { WholeMapOptions } from '../options/whole-map.ts'
@@ -135,7 +135,7 @@ async function runImport(file: string, options: Options): Promise<void> {
   } finally {
     source.close()
   }
-  const { lines, form, expired, leftOut } = source
+  const { lines, formatName: form, expired, leftOut } = source
   if (expired > 0) leftOut.add('expired value', '', expired)
   const all = Array.from(leftOut.counts, ({ one, why, count: n }) => formatCount(n, one) + why)
   if (all.length > 0) printToStderr(`left out: ${all.join('; ')}`)
@@ -173,7 +173,7 @@ function checkFlags(options: Options): void {
   }
 }
 
-async function open(source: Source, isFormat1 = false): Promise<void> {
+async function openSource(source: Source, isFormat1 = false): Promise<void> {
   let progress: Progress | undefined
   try {
     await source.open(
@@ -193,14 +193,17 @@ async function importTo(
   await client.ready()
   let run: Import | undefined
   let progress: Progress | undefined
-  const removeHandler = whenInterrupted(() =>
-    printToStderr(`interrupted; ${run?.soFar ?? 'nothing was imported'}`),
+  const removeHandler = onInterrupt(() =>
+    printToStderr(`interrupted; ${run?.progressMessage ?? 'nothing was imported'}`),
   )
   try {
     // Releases before 0.3.0 do not say their format.
     const { format } = (await client.status()) as Partial<Status>
-    await open(source, format?.active !== 2)
-    run = new Import(client, source.name, { lines: source.hasLines, onClockDoubt: warnOfClock })
+    await openSource(source, format?.active !== 2)
+    run = new Import(client, source.name, {
+      lines: source.hasLines,
+      onClockDoubt: warnIfClockSuspect,
+    })
     progress = new Progress('importing', source.progress.total)
     return await run.run(waitBeforeTypedKeys(source.keys(), awaitWholeMap), (keys) =>
       progress?.update(source.progress.done, keys),
@@ -231,19 +234,19 @@ async function previewKeys(
   source: Source,
   { json = false, values = false }: Options,
 ): Promise<number> {
-  await open(source)
+  await openSource(source)
   const lines = new LineWriter()
   let found = 0
   try {
     for await (const { line, key } of source.keys()) {
       checkSizes({ line, key })
-      if (values) for (const one of linesWithValues(key)) await lines.write(one)
+      if (values) for (const one of formatValueLines(key)) await lines.write(one)
       if (key.continued === true) continue
       found++
       if (!json && !values) await lines.write(formatKey(key.key, 'text'))
     }
   } catch (error) {
-    throw source.withLocation(error, `before it: ${formatCount(found, 'key')}`)
+    throw source.withLocationInError(error, `before it: ${formatCount(found, 'key')}`)
   } finally {
     await lines.flush()
   }
@@ -251,7 +254,7 @@ async function previewKeys(
 }
 
 /** One for each value, field, member or element, with the key before it. */
-function linesWithValues({ key, siblings, operations }: FileKey['key']): string[] {
+function formatValueLines({ key, siblings, operations }: FileKey['key']): string[] {
   const shown = (bytes: Uint8Array): string => formatValue(bytes, 'text')
   const rows =
     operations?.map((one) => [

@@ -3,20 +3,20 @@ import type { About } from '../../control/client/data-types-client.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
 import { withClient } from '../command.ts'
-import { readCommand, writeCommand } from '../key-command.ts'
+import { defineReadCommand, defineWriteCommand } from '../key-command.ts'
 import type { Input } from '../key-command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { printJson, printLine, warnIfIncomplete } from '../output/output.ts'
 
 export const KEY_COMMANDS = [
-  readCommand({
+  defineReadCommand({
     name: 'type',
     description: 'print the data type of a key',
     notes: 'Prints string, counter, hash, set, zset (a sorted set) or list.',
     examples: ['hearsay type visits'],
     print: printType,
   }),
-  writeCommand({
+  defineWriteCommand({
     name: 'expire',
     description: 'set the TTL of a key',
     arguments: [['<time>', '500ms, 90s, 10m, 24h, 7d']],
@@ -33,14 +33,14 @@ export const KEY_COMMANDS = [
     summary: (_, input) =>
       `${input.shownKey} expires in ${formatTimeSpan(parseTtlArgument(input))}`,
   }),
-  readCommand({
+  defineReadCommand({
     name: 'ttl',
     description: 'print the remaining TTL of a key',
     notes: 'Prints a duration, or "never expires".',
     examples: ['hearsay ttl sessions/42', 'hearsay ttl sessions/42 --json    # in milliseconds'],
     print: printTtl,
   }),
-  writeCommand({
+  defineWriteCommand({
     name: 'persist',
     description: 'remove the TTL of a key',
     examples: ['hearsay persist sessions/42'],

@@ -5,7 +5,7 @@ import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine } from '../output/output.ts'
-import { namesOf } from '../options/peer-argument.ts'
+import { createPeerIdNamer } from '../options/peer-argument.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { nameList } from '../output/names.ts'
 
@@ -41,7 +41,7 @@ async function runLeave(options: GlobalOptions): Promise<void> {
   )
   const isLeaf = roster?.isLeaf === true
   const isAlone = members.length === 1 && result.hasFleet !== true
-  const peers = result.peers.map(namesOf(members)).join(', ')
+  const peers = result.peers.map(createPeerIdNamer(members)).join(', ')
   if (options.json === true) await printJson(result)
   if (result.outcome !== 'stored' && !(result.outcome === 'no-peer' && isAlone)) {
     throw handoverFailedError(result, peers)

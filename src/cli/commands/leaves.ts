@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 
 import type { LeafList } from '../../api/leaves.ts'
-import { leafCells, leafProblemText, describeLeafProblem } from '../../text/leaves.ts'
+import { formatLeafRow, formatLeafProblem, describeLeafProblem } from '../../text/leaves.ts'
 import { formatCount, formatNumber } from '../../text/quantities.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
 import { withClient, withExamples } from '../command.ts'
@@ -48,14 +48,14 @@ async function runLeaves(options: Options): Promise<void> {
     silent === undefined ? undefined : parseDurationFlag('--silent', silent, { like: '10m or 1d' })
   const list = await withClient(options, (client) => client.leaves({ silentMs, problems }))
   if (options.json === true) return printJson(list)
-  for (const line of leafLines(list)) await printLine(line)
+  for (const line of formatLeafList(list)) await printLine(line)
   if (problems === true && silent === undefined && list.connected < list.listed)
     await printLine('Silence is a problem after a day. To see it earlier, add --silent 10m.')
 }
 
-function leafLines({ listed, connected, leaves: some, unheard }: LeafList): string[] {
+function formatLeafList({ listed, connected, leaves: some, unheard }: LeafList): string[] {
   const rows = some.map((leaf) => {
-    const { member, seen, version, clock, backlog, map } = leafCells(leaf)
+    const { member, seen, version, clock, backlog, map } = formatLeafRow(leaf)
     const problems = leaf.problems.map(({ kind }) => kind).join(', ')
     return [leaf.name, member, seen, version, clock, backlog, map, problems].map(
       sanitizeForTerminal,
@@ -63,7 +63,7 @@ function leafLines({ listed, connected, leaves: some, unheard }: LeafList): stri
   })
   const header = ['NAME', 'MEMBER', 'SEEN', 'VERSION', 'CLOCK', 'BACKLOG', 'MAP', 'PROBLEMS']
   const causes = some.flatMap(({ name, problems }) =>
-    problems.map((problem) => sanitizeForTerminal(`${name}: ${leafProblemText(problem)}`)),
+    problems.map((problem) => sanitizeForTerminal(`${name}: ${formatLeafProblem(problem)}`)),
   )
   const kinds = new Set(some.flatMap(({ problems }) => problems.map(({ kind }) => kind)))
   const advice = [...kinds].map((kind) =>

@@ -1,7 +1,7 @@
 import { Command, Option } from 'commander'
 
-import { bytesField } from '../../control/format/json.ts'
-import { partJson } from '../../control/format/parts.ts'
+import { formatBytesField } from '../../control/format/json.ts'
+import { formatPartJson } from '../../control/format/parts.ts'
 import { COLLECTIONS } from '../../api/data-types.ts'
 import { HearsayError } from '../../errors.ts'
 import { bytesOfLatin1 } from '../../util/latin1.ts'
@@ -15,13 +15,13 @@ import type {
 import {
   formatKey,
   formatValue,
-  formOf,
+  encodingOf,
   parseKey,
   PIPED_VALUES,
-  withFormOptions,
+  withEncodingOptions,
 } from '../options/bytes.ts'
-import type { Form, FormOptions } from '../options/bytes.ts'
-import { parseKeyRange, withBoundOptions } from '../options/key-range.ts'
+import type { Encoding, EncodingOptions } from '../options/bytes.ts'
+import { parseKeyRange, withKeyRangeOptions } from '../options/key-range.ts'
 import type { KeyRangeOptions } from '../options/key-range.ts'
 import { withClient, withExamples } from '../command.ts'
 import { parseCount } from '../options/numbers.ts'
@@ -35,11 +35,11 @@ import {
   printIfTerminal,
   warnIfIncomplete,
 } from '../output/output.ts'
-import { noCandidateHint, typoHints } from '../output/filter-hints.ts'
-import { valueText } from '../output/printed-value.ts'
+import { filterTypeHint, typoHints } from '../output/filter-hints.ts'
+import { formatValueOrSummary } from '../output/printed-value.ts'
 import { formatByteSize, formatCount } from '../../text/quantities.ts'
 
-interface Options extends GlobalOptions, FormOptions, KeyRangeOptions {
+interface Options extends GlobalOptions, EncodingOptions, KeyRangeOptions {
   values?: boolean
   fields?: boolean
   count?: boolean
@@ -68,7 +68,7 @@ export function listCommand(): Command {
     .aliases(['ls', 'keys'])
     .description('list keys in byte order, one per line')
     .argument('[prefix]', 'only keys with this prefix')
-  withBoundOptions(command)
+  withKeyRangeOptions(command)
     .option('--reverse', 'the greatest key first')
     .option('--limit <n>', 'at most this many')
     .option('--after <key>', 'the next page: only what follows this key or folder')
@@ -94,7 +94,7 @@ export function listCommand(): Command {
       list(prefix ?? '', self.optsWithGlobals<Options>()),
     )
     .addHelpText('after', `\n${JSON_CONDITIONS}\n\n${PIPED_VALUES}`)
-  return withExamples(withFormOptions(command), [
+  return withExamples(withEncodingOptions(command), [
     'hearsay list',
     'hearsay list services/ --values',
     'hearsay list --limit 100 --after services/api',
@@ -108,7 +108,7 @@ export function listCommand(): Command {
 }
 
 async function list(prefix: string, options: Options): Promise<void> {
-  const form = formOf(options)
+  const form = encodingOf(options)
   const { after, limit, delimiter, reverse, where, whereJson, values, fields } = options
   const start = parseDatabasePrefix(options.database)
   const inDatabase = (key: Uint8Array | undefined) => key && Buffer.concat([start, key])
@@ -143,7 +143,7 @@ async function list(prefix: string, options: Options): Promise<void> {
         const field = map === undefined ? '' : `,"map":${JSON.stringify(map)}`
         await lines.write(
           options.json === true
-            ? `{${bytesField('folder', folder)}${field}}`
+            ? `{${formatBytesField('folder', folder)}${field}}`
             : column + formatKey(folder, form),
         )
       } else {
@@ -157,7 +157,7 @@ async function list(prefix: string, options: Options): Promise<void> {
     const { summary } = listing
     if (summary !== undefined) {
       printToStderr(`read ${formatCount(summary.scanned, 'key')}, found ${summary.count}`)
-      hintIfNoCandidate(summary, query)
+      printFilterTypeHint(summary, query)
     } else if (isEmpty && options.json !== true) {
       const like = prefix === '' ? '' : ` with the prefix ${formatKey(begin, form)}`
       const range = (from ?? before) === undefined ? '' : ' in this range'
@@ -177,11 +177,11 @@ async function printCount(client: ControlClient, query: FolderOptions, options: 
     if ((query.where ?? query.whereJson) !== undefined)
       printToStderr(`read ${formatCount(summary.scanned, 'key')}`)
   }
-  hintIfNoCandidate(summary, query)
+  printFilterTypeHint(summary, query)
 }
 
-function hintIfNoCandidate(summary: ListingSummary, { whereJson }: FolderOptions): void {
-  const hint = noCandidateHint(summary, whereJson !== undefined)
+function printFilterTypeHint(summary: ListingSummary, { whereJson }: FolderOptions): void {
+  const hint = filterTypeHint(summary, whereJson !== undefined)
   if (hint !== undefined) printToStderr(hint)
 }
 
@@ -197,19 +197,20 @@ function parseDatabasePrefix(text = '0'): Uint8Array {
 /** A listed key in the JSON of the HTTP API. */
 function formatKeyAsJson(listed: ListedKey): string {
   const { key, value, fields, ...rest } = listed
-  const all = [bytesField('key', key), JSON.stringify(rest).slice(1, -1)]
-  if (value !== undefined) all.push(bytesField('value', value))
+  const all = [formatBytesField('key', key), JSON.stringify(rest).slice(1, -1)]
+  if (value !== undefined) all.push(formatBytesField('value', value))
   if (fields !== undefined) {
-    all.push(`"fields":[${fields.map((one) => partJson(COLLECTIONS.hash, one)).join(',')}]`)
+    all.push(`"fields":[${fields.map((one) => formatPartJson(COLLECTIONS.hash, one)).join(',')}]`)
   }
   return `{${all.join(',')}}`
 }
 
-function formatKeyAsText(listed: ListedKey, form: Form): string {
+function formatKeyAsText(listed: ListedKey, form: Encoding): string {
   const key = formatKey(listed.key, form)
   const columns =
-    listed.fields?.map((one) => `${formatKey(one.field, form)}=${shorten(one.value, form)}`) ??
-    (listed.value === undefined ? [] : [formatListedValue(listed, listed.value, form)])
+    listed.fields?.map(
+      (one) => `${formatKey(one.field, form)}=${formatTruncatedValue(one.value, form)}`,
+    ) ?? (listed.value === undefined ? [] : [formatListedValue(listed, listed.value, form)])
   const value = columns.map((column) => `\t${column}`).join('')
   if (!process.stdout.isTTY || listed.siblingCount === 1) return key + value
   const mark = `(${listed.siblingCount} concurrent values)`
@@ -219,12 +220,14 @@ function formatKeyAsText(listed: ListedKey, form: Form): string {
 function formatListedValue(
   { kind = 'register', size }: ListedKey,
   value: Uint8Array,
-  form: Form,
+  form: Encoding,
 ): string {
-  return size === undefined ? shorten(value, form) : valueText({ kind, size, value }, form)
+  return size === undefined
+    ? formatTruncatedValue(value, form)
+    : formatValueOrSummary({ kind, size, value }, form)
 }
 
-function shorten(value: Uint8Array, form: Form): string {
+function formatTruncatedValue(value: Uint8Array, form: Encoding): string {
   if (!process.stdout.isTTY || value.length <= SHOWN_BYTES_MAX) return formatValue(value, form)
   let end = SHOWN_BYTES_MAX
   // Not inside a character of UTF-8: half of one would make the rest look like binary.

@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 
 import type { Written } from '../../api/daemon.ts'
 import { formatCount } from '../../text/quantities.ts'
-import { rangeCommand, writeCommand } from '../key-command.ts'
+import { defineRangeCommand, defineWriteCommand } from '../key-command.ts'
 import { parseKey } from '../options/bytes.ts'
 import { parseIndex } from '../options/numbers.ts'
 import { printValue } from '../output/printed-value.ts'
@@ -11,12 +11,12 @@ import { printValue } from '../output/printed-value.ts'
 export const LIST_COMMANDS = [
   pushCommand('lpush', 'head'),
   pushCommand('rpush', 'tail'),
-  rangeCommand('list', {
+  defineRangeCommand('list', {
     name: 'lrange',
     description: 'print the elements of a list',
     examples: ['hearsay lrange feed', 'hearsay lrange feed 0 9    # the first ten'],
   }),
-  writeCommand({
+  defineWriteCommand({
     name: 'ltrim',
     description: 'keep only a range of a list',
     arguments: [
@@ -34,7 +34,7 @@ list is longer until the next trim.`,
     }),
     summary: removalSummary,
   }),
-  writeCommand<{ count: string }>({
+  defineWriteCommand<{ count: string }>({
     name: 'lrem',
     description: 'remove the elements of a list that equal a value',
     takesStdin: true,
@@ -56,7 +56,7 @@ list is longer until the next trim.`,
 ]
 
 function pushCommand(op: 'lpush' | 'rpush', end: string): () => Command {
-  return writeCommand({
+  return defineWriteCommand({
     name: op,
     description: `add elements at the ${end} of a list`,
     takesStdin: true,
@@ -72,7 +72,7 @@ two machines empty and refill at the same time has the elements of both.`,
 }
 
 function popCommand(op: 'lpop' | 'rpop', which: string): () => Command {
-  return writeCommand({
+  return defineWriteCommand({
     name: op,
     description: `remove the ${which} element of a list, and print it`,
     notes: `Exit code 3 when there is none. Two machines can pop the same element, so a list

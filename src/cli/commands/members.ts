@@ -3,9 +3,9 @@ import { Command } from 'commander'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { fetchSilentMembersIfAlone } from '../options/peer-argument.ts'
-import { memberLines } from '../output/member-lines.ts'
+import { formatMemberTable } from '../output/member-lines.ts'
 import { printJson, printLine, styleFor } from '../output/output.ts'
-import { rosterLines } from '../../text/roster.ts'
+import { formatRosterLines } from '../../text/roster.ts'
 
 export function membersCommand(): Command {
   const command = new Command('members')
@@ -49,9 +49,9 @@ async function runMembers(options: GlobalOptions): Promise<void> {
     const { members: all, roster } = await client.membersAndRoster()
     if (options.json === true) return printJson(all)
     const silent = await fetchSilentMembersIfAlone(client, all)
-    for (const line of memberLines(all, Date.now(), styleFor(process.stdout), silent))
+    for (const line of formatMemberTable(all, Date.now(), styleFor(process.stdout), silent))
       await printLine(line)
-    for (const line of roster === undefined ? [] : rosterLines(roster, Date.now()))
+    for (const line of roster === undefined ? [] : formatRosterLines(roster, Date.now()))
       await printLine(line)
   })
 }

@@ -7,7 +7,7 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { isMissing } from '../output/member-lines.ts'
 import { print, printJson, printLine, printToStderr, printIfTerminal } from '../output/output.ts'
-import { fleetNames, namesOf } from '../options/peer-argument.ts'
+import { fetchPeerNamer, createPeerIdNamer } from '../options/peer-argument.ts'
 import type { NameOfPeer } from '../options/peer-argument.ts'
 import { formatCount } from '../../text/quantities.ts'
 
@@ -111,10 +111,14 @@ async function rotate(file: string, options: GlobalOptions): Promise<void> {
 async function runKeyStatus(options: GlobalOptions): Promise<void> {
   const [view, nameOf, missing] = await withClient(options, async (client) => {
     const members = await client.members().catch(() => [])
-    return [await client.networkKey(), namesOf(members), members.filter(isMissing)] as const
+    return [
+      await client.networkKey(),
+      createPeerIdNamer(members),
+      members.filter(isMissing),
+    ] as const
   })
   if (options.json === true) await printJson(view)
-  else await printView(view, nameOf)
+  else await printKeyStatus(view, nameOf)
   const away = missing.flatMap(({ peer }) => (peer === undefined ? [] : [nameOf(peer)]))
   if (away.length > 0) {
     printToStderr(
@@ -142,12 +146,12 @@ async function reload(options: GlobalOptions): Promise<void> {
     options,
     async (client): Promise<[NetworkKeyView & HungUp, NameOfPeer]> => [
       await client.reloadNetworkKey(),
-      await fleetNames(client),
+      await fetchPeerNamer(client),
     ],
   )
   if (options.json === true) return printJson(view)
   await printLine('reloaded')
-  await printView(view, nameOf)
+  await printKeyStatus(view, nameOf)
   if (view.hungUp.length > 0) {
     const { length } = view.hungUp
     printToStderr(
@@ -166,7 +170,7 @@ function peersWithOtherSecrets(view: NetworkKeyView): NetworkKeyView['peers'] {
   return reportingPeers(view).filter((peer) => peer.labels?.join() !== view.labels.join())
 }
 
-async function printView(view: NetworkKeyView, nameOf: NameOfPeer): Promise<void> {
+async function printKeyStatus(view: NetworkKeyView, nameOf: NameOfPeer): Promise<void> {
   await printLine(`this daemon: ${describeSecrets(view.labels)}`)
   for (const { peer, labels: theirs } of reportingPeers(view)) {
     await printLine(

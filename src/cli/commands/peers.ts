@@ -4,7 +4,7 @@ import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { createPeerNamer } from '../output/names.ts'
 import { printJson, printLine, printToStderr, styleFor, formatTable } from '../output/output.ts'
-import { peerLines } from '../output/peer-lines.ts'
+import { formatPeerTable } from '../output/peer-lines.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions {
@@ -33,7 +33,7 @@ async function runPeers(options: GlobalOptions): Promise<void> {
     if (options.json === true) return printJson(connected)
     if (connected.length === 0)
       printToStderr('no peer is connected; "hearsay members" says who is missing')
-    const lines = peerLines(
+    const lines = formatPeerTable(
       connected,
       createPeerNamer(connected),
       Date.now(),

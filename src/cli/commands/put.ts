@@ -3,19 +3,29 @@ import { Command } from 'commander'
 
 import { EXPIRY_MS_MAX } from '../../api/limits.ts'
 import { HearsayError } from '../../errors.ts'
-import { describeAwaitedCondition, confirmOptions, withWaitOptions } from '../options/waiting.ts'
+import {
+  describeAwaitedCondition,
+  parseConfirmOptions,
+  withWaitOptions,
+} from '../options/waiting.ts'
 import type { WaitOptions } from '../options/waiting.ts'
-import { formatKey, formOf, parseBytes, parseKey, withFormOptions } from '../options/bytes.ts'
-import type { Form, FormOptions } from '../options/bytes.ts'
+import {
+  formatKey,
+  encodingOf,
+  parseBytes,
+  parseKey,
+  withEncodingOptions,
+} from '../options/bytes.ts'
+import type { Encoding, EncodingOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
-import { printJson, printIfTerminal, warnOfClock } from '../output/output.ts'
+import { printJson, printIfTerminal, warnIfClockSuspect } from '../output/output.ts'
 import { withFlagInTokenError, parseToken } from '../options/tokens.ts'
 import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { readValue } from '../input-value.ts'
 
-interface Options extends GlobalOptions, FormOptions, WaitOptions {
+interface Options extends GlobalOptions, EncodingOptions, WaitOptions {
   ttl?: string
   fixed?: boolean
   versionToken?: string
@@ -39,7 +49,7 @@ export function putCommand(): Command {
     .action(async (key: string, value: string, _options: unknown, self: Command) =>
       put(key, value, self.optsWithGlobals<Options>()),
     )
-  return withExamples(withWaitOptions(withFormOptions(command)), [
+  return withExamples(withWaitOptions(withEncodingOptions(command)), [
     'hearsay put greeting hello',
     'hearsay put services/api 10.0.0.5:8080 --ttl 30s',
     'hearsay put readings/ship/1200 19.5 --ttl 7d --fixed',
@@ -53,7 +63,7 @@ export function putCommand(): Command {
 
 /** Sends one value to the daemon, and reports the result. */
 async function put(key: string, value: string, options: Options): Promise<void> {
-  const form = formOf(options)
+  const form = encodingOf(options)
   const keyBytes = parseKey(key, form, 'KEY')
   const ttl = options.ttl === undefined ? undefined : parseDurationFlag('--ttl', options.ttl, TTL)
   const { versionToken: token, fixed = false } = options
@@ -72,12 +82,12 @@ async function put(key: string, value: string, options: Options): Promise<void> 
         client.put(keyBytes, valueBytes, {
           ...(ttl === undefined ? {} : { ttlMs: ttl, fixed }),
           ...(token === undefined ? {} : { token: parseToken('--version-token', token) }),
-          ...confirmOptions(options),
+          ...parseConfirmOptions(options),
         }),
       ),
     describeAwaitedCondition(options),
   )
-  warnOfClock(written.clockDoubt)
+  warnIfClockSuspect(written.clockDoubt)
   if (options.json === true) return printJson(written)
   const { durableOn = [] } = written
   const parts = [
@@ -91,6 +101,6 @@ async function put(key: string, value: string, options: Options): Promise<void> 
 }
 
 /** The bytes of the value argument; for "-", those of standard input. */
-async function readValueArgument(text: string, form: Form): Promise<Uint8Array> {
+async function readValueArgument(text: string, form: Encoding): Promise<Uint8Array> {
   return text === '-' ? readValue(form) : parseBytes(text, form, 'VALUE')
 }

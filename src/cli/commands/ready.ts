@@ -3,7 +3,7 @@ import { setTimeout } from 'node:timers/promises'
 import { Command } from 'commander'
 
 import { awaitReady } from '../../control/client/await-ready.ts'
-import { notReady } from '../../control/client/http.ts'
+import { notReadyError } from '../../control/client/http.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { legacyWaitOption, parseTimeout } from '../options/durations.ts'
@@ -36,11 +36,11 @@ if it is ready, 1 if it is syncing, and 4 if there is no daemon.`,
 }
 
 async function runReady(options: Options): Promise<void> {
-  const withinMs = await awaitSocket(options, waitMsOf(options))
+  const withinMs = await awaitSocket(options, parseWaitMs(options))
   const answer = await withClient(options, (client) => awaitReady(client, withinMs), null)
   if (options.json === true) await printJson(answer)
   else if (answer.ready) await printLine('ready')
-  if (!answer.ready) throw notReady()
+  if (!answer.ready) throw notReadyError()
 }
 
 /** Waits until a socket exists, if the daemon may be either this user's or the machine's. Returns the time that is left. */
@@ -54,7 +54,7 @@ async function awaitSocket(options: GlobalOptions, withinMs: number): Promise<nu
   return Math.max(0, leftMs)
 }
 
-function waitMsOf({ timeout, wait }: Options): number {
+function parseWaitMs({ timeout, wait }: Options): number {
   if (timeout === 'forever' || wait === true) return Infinity
   return parseTimeout({ timeout, wait }) ?? 0
 }

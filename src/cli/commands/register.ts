@@ -2,33 +2,38 @@ import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { Command, Option } from 'commander'
 
-import { checkOfUrl } from '../../client/health-check.ts'
+import { createUrlHealthCheck } from '../../client/health-check.ts'
 import { LEASE_TTL_MS, LeaseKeeper } from '../../client/lease.ts'
 import type { LeaseOptions, LeaseStatus } from '../../client/lease.ts'
-import { reasonOf } from '../../config/yaml-file.ts'
+import { describeFileError } from '../../config/yaml-file.ts'
 import { HearsayError } from '../../errors.ts'
 import { ControlClient } from '../../control/client/client.ts'
 import { checkSocketPath } from '../../listeners/socket-file.ts'
 import { splitAtDashes } from '../act/arguments.ts'
-import { checkOfCommand, exitWithChildStatus, runChild, runUntilStopped } from '../act/child.ts'
+import {
+  createCommandHealthCheck,
+  exitWithChildStatus,
+  runChild,
+  runUntilStopped,
+} from '../act/child.ts'
 import {
   formatKey,
-  formOf,
+  encodingOf,
   parseBytes,
   parseKey,
   sanitizeForTerminal,
-  withFormOptions,
+  withEncodingOptions,
 } from '../options/bytes.ts'
-import type { FormOptions } from '../options/bytes.ts'
+import type { EncodingOptions } from '../options/bytes.ts'
 import { daemonAddress, withExamples } from '../command.ts'
 import { parseCount } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
-import { printToStderr, warnOfClock } from '../output/output.ts'
+import { printToStderr, warnIfClockSuspect } from '../output/output.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
 
 type Options = GlobalOptions &
-  FormOptions & {
+  EncodingOptions & {
     ttl: string
     check?: string
     checkCommand?: string
@@ -75,7 +80,7 @@ Signals go to the command, and its exit code is that of "register". The command
 starts and runs whether or not a daemon does. The key is written as soon as
 there is one.`,
     )
-  return withExamples(withFormOptions(command), [
+  return withExamples(withEncodingOptions(command), [
     'hearsay register workers/$HOSTNAME idle -- ./worker',
     'hearsay register services/db/a 10.0.0.5:5432 --check-command pg_isready --tolerate 2',
     'hearsay register services/web/a 10.0.0.5:8080 --ttl 10s --check http://127.0.0.1:8080/health -- node server.js',
@@ -86,7 +91,7 @@ async function register(self: Command): Promise<void> {
   const options = self.optsWithGlobals<Options>()
   const expected = { usage: USAGE, least: 2, most: 2, needsCommand: false }
   const { own, command } = splitAtDashes(self, expected)
-  const form = formOf(options)
+  const form = encodingOf(options)
   const key = parseKey(own[0]!, form, 'KEY')
   const name = formatKey(key, form)
   const address = daemonAddress(options)
@@ -121,10 +126,11 @@ async function healthCheckFromFlags({
   if (checkCommand?.trim() === '') throw refuse('--check-command: the command is empty')
   const toleratedFailures =
     tolerate === undefined || tolerate === '0' ? 0 : parseCount(tolerate, '--tolerate')
-  if (checkCommand !== undefined) return { check: checkOfCommand(checkCommand), toleratedFailures }
+  if (checkCommand !== undefined)
+    return { check: createCommandHealthCheck(checkCommand), toleratedFailures }
   if (url !== undefined) {
     const ca = checkCa === undefined ? undefined : await readCertificates(checkCa)
-    return { check: checkOfUrl(url, '--check', ca), toleratedFailures }
+    return { check: createUrlHealthCheck(url, '--check', ca), toleratedFailures }
   }
   if (tolerate !== undefined) throw refuse('--tolerate needs --check or --check-command')
   return {}
@@ -134,7 +140,7 @@ async function readCertificates(file: string): Promise<Buffer> {
   const refuse = (reason: string, cause: unknown) =>
     new HearsayError('BAD_ARGUMENT', `--check-ca: ${file}: ${reason}`, { cause })
   const pem = await readFile(file).catch((cause: unknown) => {
-    throw refuse(reasonOf(cause), cause)
+    throw refuse(describeFileError(cause), cause)
   })
   try {
     // TLS would ignore a file without a certificate, and fail every check.
@@ -149,5 +155,5 @@ function printRegistration(name: string, status: LeaseStatus): void {
   if (!status.held)
     return printToStderr(`${name} is not registered: ${sanitizeForTerminal(status.error.message)}`)
   printToStderr(`registered ${name}`)
-  warnOfClock(status.clockDoubt)
+  warnIfClockSuspect(status.clockDoubt)
 }

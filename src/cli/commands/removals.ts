@@ -1,18 +1,18 @@
 import { Argument, Command } from 'commander'
 
 import type { HeldRemovals, RemovalDecision } from '../../api/daemon.ts'
-import { formatKey, formOf, withFormOptions } from '../options/bytes.ts'
-import type { FormOptions } from '../options/bytes.ts'
+import { formatKey, encodingOf, withEncodingOptions } from '../options/bytes.ts'
+import type { EncodingOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine, formatTable } from '../output/output.ts'
-import { fleetNames } from '../options/peer-argument.ts'
+import { fetchPeerNamer } from '../options/peer-argument.ts'
 import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 
 /** How many keys a person sees; --json has more. */
 const KEYS_SHOWN = 20
 
-interface Options extends GlobalOptions, FormOptions {}
+interface Options extends GlobalOptions, EncodingOptions {}
 
 export function removalsCommand(): Command {
   const command = new Command('removals')
@@ -43,7 +43,7 @@ Your decision skips keys that were deleted or written in the meantime. It covers
 up to 65,536 values. If there are more, they appear after the next comparison:
 look again after a refusal.`,
     )
-  return withExamples(withFormOptions(command), [
+  return withExamples(withEncodingOptions(command), [
     'hearsay removals',
     'hearsay removals --json',
     'hearsay removals refuse',
@@ -53,10 +53,10 @@ look again after a refusal.`,
 async function showRemovals(options: Options): Promise<void> {
   await withClient(options, async (client) => {
     const removals = await client.removals()
-    const nameOf = await fleetNames(client)
+    const nameOf = await fetchPeerNamer(client)
     if (options.json === true) return printJson(removalsJson(removals))
     if (removals.held === 0) return printLine('no deletions are held back')
-    const form = formOf(options)
+    const form = encodingOf(options)
     const now = Date.now()
     const rows = removals.keys
       .slice(0, KEYS_SHOWN)

@@ -7,7 +7,7 @@ import type { Member } from '../../api/membership.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
-import { memberNames } from '../output/member-lines.ts'
+import { createMemberNamer } from '../output/member-lines.ts'
 import { printJson, printLine, printToStderr } from '../output/output.ts'
 import { findPeer, isPeerIdText } from '../options/peer-argument.ts'
 import { revoke } from './fleet.ts'
@@ -80,7 +80,7 @@ export function legacyForgetCommand(): Command {
     .option('--away <duration>', AWAY_ABOUT)
     .option('--fleet', 'on every member, not only on this daemon')
     .action(async (peer: string | undefined, _options: unknown, self: Command) =>
-      forgetOneOrAway(peer, self.optsWithGlobals<Options>()),
+      runForget(peer, self.optsWithGlobals<Options>()),
     )
   return withExamples(command, ['hearsay forget edge-7    # only on this daemon'])
 }
@@ -96,18 +96,18 @@ async function remove(peer: string | undefined, options: RemoveOptions): Promise
   if (options.keepTickets === true) {
     throw new HearsayError('BAD_ARGUMENT', '--keep-tickets: works only with --revoke')
   }
-  await forgetOneOrAway(peer, { ...options, fleet: true })
+  await runForget(peer, { ...options, fleet: true })
   if (peer === undefined || options.json === true) return
   const { roster } = await withClient(options, (client) => client.status())
   if (roster !== undefined)
     printToStderr('the roster is unchanged; to keep the machine out, add --revoke')
 }
 
-function forgetOneOrAway(peer: string | undefined, options: Options): Promise<void> {
+function runForget(peer: string | undefined, options: Options): Promise<void> {
   if ((peer === undefined) === (options.away === undefined)) {
     throw new HearsayError('BAD_ARGUMENT', 'name one daemon, or say --away DURATION')
   }
-  return peer === undefined ? forgetAway(options) : forgetOne(peer, options)
+  return peer === undefined ? forgetAbsentMembers(options) : forgetNamedPeer(peer, options)
 }
 
 async function forget(
@@ -124,14 +124,14 @@ async function forget(
   await client.forget(peer, { fleet })
 }
 
-async function forgetOne(text: string, options: Options): Promise<void> {
+async function forgetNamedPeer(text: string, options: Options): Promise<void> {
   const peer = await withClient(options, async (client) => {
     const isId = isPeerIdText(text)
     // A daemon of version 0.1.0 does not list its members.
     const members = await (isId ? client.members().catch(() => []) : client.members())
     // A listed daemon may have the name of a silent one.
     const silent =
-      members.some(({ name }) => name === text) || isId ? [] : await silentMembers(client)
+      members.some(({ name }) => name === text) || isId ? [] : await fetchSilentMembers(client)
     const found = isId ? text : findPeer([...members, ...silent], text)
     const member = members.find((one) => one.peer === found)
     await forget(client, found, options)
@@ -142,23 +142,23 @@ async function forgetOne(text: string, options: Options): Promise<void> {
   else await printLine(`forgot ${text}`)
 }
 
-async function forgetAway(options: Options): Promise<void> {
+async function forgetAbsentMembers(options: Options): Promise<void> {
   const awayMs = parseDurationFlag('--away', options.away ?? '', { like: '7d or 12h' })
   const [members, gone] = await withClient(options, async (client) => {
-    const all = [...(await client.members()), ...(await silentMembers(client))]
-    const dead = all.filter((member) => isAway(member, awayMs))
+    const all = [...(await client.members()), ...(await fetchSilentMembers(client))]
+    const dead = all.filter((member) => isAbsentFor(member, awayMs))
     for (const { peer } of dead) await forget(client, peer, options)
     return [all, dead]
   })
   if (options.json === true) return printJson(gone.map(({ peer, name }) => ({ peer, name })))
   if (gone.length === 0) printToStderr(`no daemon has been away for ${options.away}`)
   for (const member of gone) {
-    await printLine(`forgot ${memberNames(members)(member)}`)
+    await printLine(`forgot ${createMemberNamer(members)(member)}`)
     warnIfInBootstrap(member)
   }
 }
 
-async function silentMembers(client: ControlClient): Promise<Member[]> {
+async function fetchSilentMembers(client: ControlClient): Promise<Member[]> {
   return (await client.status()).members?.silent ?? []
 }
 
@@ -170,7 +170,7 @@ function warnIfInBootstrap({ configuredAt = [] }: Member): void {
   }
 }
 
-function isAway(member: Member, forMs: number): member is Member & { peer: string } {
+function isAbsentFor(member: Member, forMs: number): member is Member & { peer: string } {
   const { state, lastSeen, peer } = member
   const isGone = state === 'away' || state === 'replaced'
   return isGone && peer !== undefined && Date.now() - (lastSeen ?? 0) >= forMs

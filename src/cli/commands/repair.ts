@@ -6,7 +6,7 @@ import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine } from '../output/output.ts'
-import { fleetNames, resolvePeerArgument } from '../options/peer-argument.ts'
+import { fetchPeerNamer, resolvePeerArgument } from '../options/peer-argument.ts'
 import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 
 export function repairCommand(): Command {
@@ -34,7 +34,7 @@ async function repair(
 ): Promise<void> {
   const peer = text === undefined ? undefined : await resolvePeerArgument(client, text)
   const receipts = await client.repair(peer)
-  const nameOf = await fleetNames(client)
+  const nameOf = await fetchPeerNamer(client)
   if (options.json === true) await printJson(receipts)
   else
     for (const receipt of receipts)
@@ -54,13 +54,13 @@ async function repair(
 function describeOutcome(receipt: RepairReceipt): string {
   if (receipt.outcome === 'busy') return 'busy with others'
   if (receipt.outcome === 'failed') {
-    return `failed: ${receipt.reason ?? 'no reason given'} (${statisticsText(receipt)})`
+    return `failed: ${receipt.reason ?? 'no reason given'} (${formatRepairStatistics(receipt)})`
   }
-  if (receipt.outcome === 'repaired') return `repaired ${statisticsText(receipt)}`
+  if (receipt.outcome === 'repaired') return `repaired ${formatRepairStatistics(receipt)}`
   return `equal, nothing to do (${formatByteSize(receipt.messageBytes)}, ${formatTimeSpan(receipt.durationMs)})`
 }
 
-function statisticsText(receipt: RepairReceipt): string {
+function formatRepairStatistics(receipt: RepairReceipt): string {
   const parts = [
     `${formatCount(receipt.keysChanged, 'key')} changed`,
     `${formatCount(receipt.itemsReceived, 'item')} received`,

@@ -4,14 +4,14 @@ import { Command, Option } from 'commander'
 
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import { processEnvironment } from '../../config/config.ts'
-import { chosenMap } from '../../config/find-daemon.ts'
+import { resolveMapName } from '../../config/find-daemon.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import type { BackedUpMap } from '../../store/backup-dir.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
 import { clientsByMap } from '../options/all-maps.ts'
-import { formOf, parseKey, withFormOptions } from '../options/bytes.ts'
-import type { FormOptions } from '../options/bytes.ts'
+import { encodingOf, parseKey, withEncodingOptions } from '../options/bytes.ts'
+import type { EncodingOptions } from '../options/bytes.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine, printToStderr, warnIfIncomplete } from '../output/output.ts'
@@ -21,7 +21,7 @@ import { withInitialSyncOptions } from '../options/whole-map.ts'
 import type { WholeMapOptions } from '../options/whole-map.ts'
 import type { Forecast } from '../restore/forecast.ts'
 
-interface Options extends GlobalOptions, FormOptions, WholeMapOptions {
+interface Options extends GlobalOptions, EncodingOptions, WholeMapOptions {
   withIdentity?: boolean
   dryRun?: boolean
   revive?: string | true
@@ -77,7 +77,7 @@ The copy of a map that a leaf could only read is good only for --revive.
 A damaged backup is refused. The backup is not changed, and may be on a
 read-only disk.`,
     )
-  return withExamples(withFormOptions(withInitialSyncOptions(command)), [
+  return withExamples(withEncodingOptions(withInitialSyncOptions(command)), [
     'hearsay restore /backup/2026-01-02 --dry-run',
     'hearsay restore /backup/2026-01-02 --data /var/lib/hearsay',
     'hearsay restore /backup/2026-01-02 --revive users/',
@@ -90,15 +90,15 @@ async function restore(dir: string, options: Options): Promise<void> {
     throw new HearsayError('BAD_ARGUMENT', `--${flag} goes with --revive`)
   }
   if (options.revive !== undefined) return reviveMaps(dir, options.revive, options)
-  return options.dryRun === true ? forecastMaps(dir, options) : rejoinMaps(dir, options)
+  return options.dryRun === true ? runRestoreDryRun(dir, options) : runOfflineRestore(dir, options)
 }
 
 async function reviveMaps(dir: string, text: string | true, options: Options): Promise<void> {
   // Loaded only here and below: no other command opens a store.
   const { revive } = await import('../restore/revive.ts')
-  const prefix = parseKey(text === true ? '' : text, formOf(options), '--revive')
+  const prefix = parseKey(text === true ? '' : text, encodingOf(options), '--revive')
   const overwrite = options.overwrite === true
-  const target = chosenMap(processEnvironment(), options)
+  const target = resolveMapName(processEnvironment(), options)
   if (options.from !== undefined && target === undefined)
     throw new HearsayError('BAD_ARGUMENT', '--from goes with --map, which names the map to write')
   const isOtherMap = options.from !== undefined && options.from !== target
@@ -114,16 +114,16 @@ async function reviveMaps(dir: string, text: string | true, options: Options): P
   )
 }
 
-async function forecastMaps(dir: string, options: Options): Promise<void> {
+async function runRestoreDryRun(dir: string, options: Options): Promise<void> {
   const { forecastRestore } = await import('../restore/forecast.ts')
   return forEachBackedUpMap(
     dir,
-    dryRunDaemon(options),
+    daemonOptionsForDryRun(options),
     async (client, map) => {
       warnIfIncomplete((await client.ready()).completeness)
       return forecastRestore(client, map)
     },
-    (found, label) => printLine(label + forecastText(found)),
+    (found, label) => printLine(label + formatForecast(found)),
   )
 }
 
@@ -134,7 +134,7 @@ async function forEachBackedUpMap<T extends object>(
   task: (client: ControlClient, map: BackedUpMap) => Promise<T>,
   show: (result: T, label: string) => Promise<void> | void,
 ): Promise<void> {
-  const { chooseMaps, nameOf } = await import('../restore/manifests.ts')
+  const { chooseMaps, mapNameOf: nameOf } = await import('../restore/manifests.ts')
   const chosen = daemonAddress(options).map
   const maps = await chooseMaps(dir, options.from ?? chosen)
   const results = new Map<string, T>()
@@ -162,18 +162,22 @@ async function forEachBackedUpMap<T extends object>(
   throw new HearsayError('NO_SUCH_MAP', message)
 }
 
-async function rejoinMaps(dir: string, options: Options): Promise<void> {
+async function runOfflineRestore(dir: string, options: Options): Promise<void> {
   if (options.url !== undefined) {
     const message = 'a restore writes the data directory: run it on that machine, without --url'
     throw new HearsayError('NEEDS_SOCKET', message)
   }
   const data = dataDirectory(options)
-  const { chooseMaps, jsonOf, totalOf } = await import('../restore/manifests.ts')
-  const { rejoin } = await import('../restore/rejoin.ts')
-  const chosen = await chooseMaps(dir, chosenMap(processEnvironment(), options))
+  const {
+    chooseMaps,
+    toManifestJson: jsonOf,
+    summarizeManifests: totalOf,
+  } = await import('../restore/manifests.ts')
+  const { restoreDataDirectory: rejoin } = await import('../restore/rejoin.ts')
+  const chosen = await chooseMaps(dir, resolveMapName(processEnvironment(), options))
   const maps = await rejoin(chosen, data, options.withIdentity === true)
   if (options.json === true) return printJson({ data, manifest: jsonOf(maps) })
-  const { clusterOf } = await import('../../daemon/engine/cluster.ts')
+  const { deriveCluster: clusterOf } = await import('../../daemon/engine/cluster.ts')
   const { cluster, role } = maps[0]!
   const isLocal = cluster === Buffer.from(clusterOf(undefined).id).toString('hex')
   const needsKey = !isLocal && role === undefined
@@ -193,7 +197,7 @@ async function rejoinMaps(dir: string, options: Options): Promise<void> {
 }
 
 /** A dry run asks a running daemon. `--data` may name the directory to restore into, on which none runs. */
-function dryRunDaemon(options: Options): GlobalOptions {
+function daemonOptionsForDryRun(options: Options): GlobalOptions {
   const { data: _data, ...withoutData } = options
   if (!options.data) return withoutData
   const address = daemonAddress(options)
@@ -213,7 +217,7 @@ function dataDirectory({ data }: Options): string {
 /** How many keys are listed. */
 const KEYS_SHOWN = 20
 
-function forecastText(found: Forecast): string {
+function formatForecast(found: Forecast): string {
   const { items, held, replaced, deleted, unknown, newer } = found
   const more = deleted.length - KEYS_SHOWN
   // `deleted` names a collection once, however many of its entries are gone.

@@ -2,14 +2,14 @@
 import { formatCount } from '../../text/quantities.ts'
 import { withClient } from '../command.ts'
 import { EXIT } from '../exit.ts'
-import { countAdded, countChanged, readCommand, writeCommand } from '../key-command.ts'
+import { countAdded, countChanged, defineReadCommand, defineWriteCommand } from '../key-command.ts'
 import type { Input } from '../key-command.ts'
 import { parseKey } from '../options/bytes.ts'
 import { printJson, printLine, warnIfIncomplete } from '../output/output.ts'
 import { printParts } from '../output/printed-parts.ts'
 
 export const SET_COMMANDS = [
-  writeCommand({
+  defineWriteCommand({
     name: 'sadd',
     description: 'add members to a set',
     takesStdin: true,
@@ -26,7 +26,7 @@ export const SET_COMMANDS = [
       return `added ${countAdded(all)} of ${all.length} to ${shownKey}${others}`
     },
   }),
-  writeCommand({
+  defineWriteCommand({
     name: 'srem',
     description: 'remove members from a set',
     takesStdin: true,
@@ -44,13 +44,13 @@ the same time stays.`,
     summary: (all, { shownKey }) =>
       `removed ${formatCount(countChanged(all), 'member')} from ${shownKey}`,
   }),
-  readCommand({
+  defineReadCommand({
     name: 'smembers',
     description: 'print the members of a set',
     examples: ['hearsay smembers online', 'hearsay smembers online | wc -l'],
     print: ({ key, options }) => printParts(key, 'set', options),
   }),
-  readCommand({
+  defineReadCommand({
     name: 'sismember',
     description: 'whether a set has a member',
     takesStdin: true,

@@ -6,10 +6,10 @@ import { withClient } from '../command.ts'
 import {
   countAdded,
   countChanged,
-  pairsOf,
-  rangeCommand,
-  readCommand,
-  writeCommand,
+  parsePairs,
+  defineRangeCommand,
+  defineReadCommand,
+  defineWriteCommand,
 } from '../key-command.ts'
 import type { Input } from '../key-command.ts'
 import { parseKey } from '../options/bytes.ts'
@@ -17,7 +17,7 @@ import { parseScore } from '../options/numbers.ts'
 import { printJson, printLine, warnIfIncomplete } from '../output/output.ts'
 
 export const SORTED_SET_COMMANDS = [
-  writeCommand<{ greater?: boolean; less?: boolean }>({
+  defineWriteCommand<{ greater?: boolean; less?: boolean }>({
     name: 'zadd',
     description: 'set the scores of members of a sorted set',
     takesStdin: true,
@@ -32,7 +32,7 @@ export const SORTED_SET_COMMANDS = [
       'hearsay zadd scores --greater 110 anna    # a high score',
     ],
     operations: ({ key, args, form, piped, options: { greater = false, less = false } }) =>
-      pairsOf(args, 'expected a score and a member, or several such pairs').map(
+      parsePairs(args, 'expected a score and a member, or several such pairs').map(
         ([score, member]) => ({
           op: 'zadd',
           key,
@@ -45,7 +45,7 @@ export const SORTED_SET_COMMANDS = [
     summary: (all, { shownKey }) =>
       `wrote ${formatCount(countChanged(all), 'score')} of ${shownKey}, ${countAdded(all)} new`,
   }),
-  writeCommand({
+  defineWriteCommand({
     name: 'zincr',
     description: 'increment the score of a member, and print it',
     takesStdin: true,
@@ -60,7 +60,7 @@ export const SORTED_SET_COMMANDS = [
     }),
     printValue: ({ value = '' }) => printLine(value),
   }),
-  writeCommand({
+  defineWriteCommand({
     name: 'zrem',
     description: 'remove members from a sorted set',
     takesStdin: true,
@@ -78,7 +78,7 @@ the same time stays.`,
     summary: (all, { shownKey }) =>
       `removed ${formatCount(countChanged(all), 'member')} from ${shownKey}`,
   }),
-  readCommand({
+  defineReadCommand({
     name: 'zscore',
     description: 'print the score of a member of a sorted set',
     takesStdin: true,
@@ -87,7 +87,7 @@ the same time stays.`,
     examples: ['hearsay zscore scores anna'],
     print: printScore,
   }),
-  rangeCommand('zset', {
+  defineRangeCommand('zset', {
     name: 'zrange',
     description: 'print the members of a sorted set by score',
     options: [

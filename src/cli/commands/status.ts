@@ -3,7 +3,7 @@ import { Command } from 'commander'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { print, printJson, styleFor } from '../output/output.ts'
-import { statusText } from '../health/status-text.ts'
+import { formatStatus } from '../health/status-text.ts'
 
 export function statusCommand(): Command {
   const command = new Command('status')
@@ -22,6 +22,6 @@ async function runStatus(options: GlobalOptions): Promise<void> {
   await withClient(options, async (client) => {
     const current = await client.status()
     if (options.json === true) await printJson(current)
-    else await print(statusText(current, Date.now(), styleFor(process.stdout)))
+    else await print(formatStatus(current, Date.now(), styleFor(process.stdout)))
   })
 }

@@ -48,7 +48,9 @@ async function verify(options: GlobalOptions): Promise<void> {
       if (options.json === true)
         await printJson(isOne ? check : { ...check, maps: [...checks.keys()] })
       else
-        await printLine(checkText(check, isOne ? '' : ` in ${checks.size} of ${clients.size} maps`))
+        await printLine(
+          formatStoreCheck(check, isOne ? '' : ` in ${checks.size} of ${clients.size} maps`),
+        )
       if (check.damage.length > 0) throw storeCorruptError(check)
       if (failure !== undefined) throw failure
     },
@@ -71,7 +73,10 @@ function combineChecks(checks: Map<string, StoreCheck>): StoreCheck {
   }
 }
 
-function checkText({ records, bytes, durationMs, damage }: StoreCheck, inMaps: string): string {
+function formatStoreCheck(
+  { records, bytes, durationMs, damage }: StoreCheck,
+  inMaps: string,
+): string {
   const read = `${formatCount(records, 'record')}${inMaps}, ${formatByteSize(bytes)}, read in ${formatTimeSpan(durationMs)}`
   return damage.length === 0
     ? `OK: ${read}`

@@ -1,9 +1,9 @@
 import { Command, Option } from 'commander'
 
-import { followWithLostDeletes } from '../../client/lost-deletes.ts'
+import { followWithMissedDeletes } from '../../client/lost-deletes.ts'
 import { parseDuration } from '../../config/units.ts'
 import type { FollowEvent } from '../../control/client/client.ts'
-import { changeJsonPieces } from '../../control/format/entry-json.ts'
+import { formatChangeJsonChunks } from '../../control/format/entry-json.ts'
 import { HearsayError } from '../../errors.ts'
 import {
   commandTimeoutOption,
@@ -12,15 +12,21 @@ import {
   parseTimingFlags,
 } from '../act/arguments.ts'
 import { execOnChange } from '../act/exec.ts'
-import { formatKey, formOf, parseKey, PIPED_VALUES, withFormOptions } from '../options/bytes.ts'
-import type { Form, FormOptions } from '../options/bytes.ts'
+import {
+  formatKey,
+  encodingOf,
+  parseKey,
+  PIPED_VALUES,
+  withEncodingOptions,
+} from '../options/bytes.ts'
+import type { Encoding, EncodingOptions } from '../options/bytes.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { print, printLine, printToStderr, styleFor, warnIfIncomplete } from '../output/output.ts'
-import { valueText } from '../output/printed-value.ts'
+import { formatValueOrSummary } from '../output/printed-value.ts'
 
 type Options = GlobalOptions &
-  FormOptions & {
+  EncodingOptions & {
     after?: string
     checkpoints?: boolean
     timeout: string
@@ -93,7 +99,7 @@ fails, the watch goes on. Only an explicit --timeout ends the wait for a daemon.
 
 To keep a config file up to date, see "hearsay help render".`,
     )
-  return withExamples(withFormOptions(command), [
+  return withExamples(withEncodingOptions(command), [
     'hearsay watch',
     'hearsay watch services/',
     "hearsay --map 'pump-*' watch",
@@ -106,14 +112,14 @@ To keep a config file up to date, see "hearsay help render".`,
 async function runWatchExec(self: Command, options: Options): Promise<void> {
   const expected = { usage: EXEC_USAGE, least: 0, most: 1, needsCommand: true }
   const { own, command } = splitAtDashes(self, expected)
-  const prefix = parseKey(own[0] ?? '', formOf(options), 'PREFIX')
+  const prefix = parseKey(own[0] ?? '', encodingOf(options), 'PREFIX')
   const isLimited = self.getOptionValueSource('timeout') === 'cli'
   const timing = parseTimingFlags(options, isLimited ? options.timeout : undefined)
   await withClient(options, (client) => execOnChange(client, prefix, command, timing))
 }
 
 async function watch(prefix: string, options: Options): Promise<void> {
-  const form = formOf(options)
+  const form = encodingOf(options)
   const prefixBytes = parseKey(prefix, form, 'PREFIX')
   const { after, checkpoints, timeout } = options
   const retryTimeoutMs = parseDuration(timeout)
@@ -123,7 +129,7 @@ async function watch(prefix: string, options: Options): Promise<void> {
   }
   const what = prefix === '' ? 'all keys' : `keys with the prefix ${formatKey(prefixBytes, form)}`
   await withClient({ ...options, takesPattern: true }, async (client) => {
-    const changes = await followWithLostDeletes(client, prefixBytes, {
+    const changes = await followWithMissedDeletes(client, prefixBytes, {
       retryTimeoutMs,
       checkpoints,
       ...(after === undefined ? {} : { after }),
@@ -140,7 +146,7 @@ async function watch(prefix: string, options: Options): Promise<void> {
       if (options.json === true) {
         // A script that gives no cursor expects a change on each line.
         if (notice !== undefined && after === undefined) continue
-        for (const piece of changeJsonPieces(change)) await print(piece)
+        for (const piece of formatChangeJsonChunks(change)) await print(piece)
         await print('\n')
       } else if (notice === undefined) await printLine(formatChange(change, form))
     }
@@ -178,7 +184,7 @@ class WatchReporter {
   }
 }
 
-function formatChange(change: FollowEvent, form: Form): string {
+function formatChange(change: FollowEvent, form: Encoding): string {
   const style = styleFor(process.stdout)
   const map = change.map === undefined ? '' : `${change.map}\t`
   if (change.order !== undefined) return `= ${map}${change.order}`
@@ -188,5 +194,5 @@ function formatChange(change: FollowEvent, form: Form): string {
   if (winner === undefined) return `${style('red', '-')} ${key}`
   const more =
     siblings.length > 1 ? style('yellow', `\t(${siblings.length} concurrent values)`) : ''
-  return `${style('green', '+')} ${key}\t${valueText(winner, form)}${more}`
+  return `${style('green', '+')} ${key}\t${formatValueOrSummary(winner, form)}${more}`
 }

@@ -2,9 +2,9 @@
  * For bash 4.4 and later, without other packages. Bash splits a word at colons and equals signs (COMP_WORDBREAKS), and keys
  * often have them. So the parts are joined again, and the part that bash keeps is removed from the answers.
  */
-import type { CommandWords, OptionWords, Place } from './model.ts'
+import type { CommandModel, OptionModel, CompletionKind } from './model.ts'
 
-export function bashCompletion(program: CommandWords): string {
+export function bashCompletion(program: CommandModel): string {
   const { commands } = program
   const options = [program, ...commands].flatMap((one) => one.options)
   const withFile = options.filter(({ value }) => value === 'files')
@@ -66,7 +66,7 @@ ${commands.map((one) => `      ${[one.name, ...one.aliases].join(' | ')}) _hears
     return
   fi
   case $command:$place in
-${commands.flatMap(placeCases).join('\n')}
+${commands.flatMap(renderArgumentCases).join('\n')}
     *) compopt +o default 2>/dev/null ;;
   esac
 }
@@ -75,15 +75,21 @@ complete -o default -o nosort -F _hearsay hearsay
 `
 }
 
-function flagPattern(options: readonly OptionWords[]): string {
+function flagPattern(options: readonly OptionModel[]): string {
   return [...new Set(options.map(({ flag }) => flag))].join(' | ')
 }
 
-function flagsOf(...of: CommandWords[]): string[] {
+function flagsOf(...of: CommandModel[]): string[] {
   return [...new Set(of.flatMap(({ options }) => options.map(({ flag }) => flag)))]
 }
 
-function placeCases({ name, aliases, places, repeated, commands }: CommandWords): string[] {
+function renderArgumentCases({
+  name,
+  aliases,
+  places,
+  repeated,
+  commands,
+}: CommandModel): string[] {
   const first = commands.length > 0 ? [commands.map((one) => one.name)] : places
   return first.flatMap((place, i) => {
     if (place === 'any') return []
@@ -92,7 +98,7 @@ function placeCases({ name, aliases, places, repeated, commands }: CommandWords)
   })
 }
 
-function completerFor(place: Exclude<Place, 'any'>): string {
+function completerFor(place: Exclude<CompletionKind, 'any'>): string {
   if (place === 'keys') return '_hearsay_keys'
   if (place === 'peers') return '_hearsay_peers'
   // Left to the shell, which completes file names itself.

@@ -1,6 +1,6 @@
-import type { CommandWords, OptionWords, Place } from './model.ts'
+import type { CommandModel, OptionModel, CompletionKind } from './model.ts'
 
-export function fishCompletion(program: CommandWords): string {
+export function fishCompletion(program: CommandModel): string {
   const names = program.commands.flatMap(({ name, aliases }) => [name, ...aliases]).join(' ')
   return [
     `# fish completion for hearsay
@@ -25,25 +25,28 @@ function __hearsay_peers
 end
 
 complete -c hearsay -f`,
-    ...program.options.map((option) => optionLine(option, '')),
+    ...program.options.map((option) => renderOptionCompletion(option, '')),
     ...program.commands.map(
       ({ name, about }) =>
         `complete -c hearsay -n 'not __fish_seen_subcommand_from ${names}' -a ${name} -d ${quote(about)}`,
     ),
     ...program.commands.flatMap((one) =>
-      [one.name, ...one.aliases].flatMap((name) => commandLines(one, name)),
+      [one.name, ...one.aliases].flatMap((name) => renderCommandCompletions(one, name)),
     ),
     '',
   ].join('\n')
 }
 
-function commandLines({ options, places, commands }: CommandWords, name: string): string[] {
+function renderCommandCompletions(
+  { options, places, commands }: CommandModel,
+  name: string,
+): string[] {
   const inside = `-n '__fish_seen_subcommand_from ${name}'`
   const sub = commands.map(
     (one) => `complete -c hearsay ${inside} -a ${one.name} -d ${quote(one.about)}`,
   )
   return [
-    ...options.map((option) => optionLine(option, inside)),
+    ...options.map((option) => renderOptionCompletion(option, inside)),
     ...sub,
     ...places.flatMap((place) => {
       const words = completerFor(place)
@@ -52,7 +55,7 @@ function commandLines({ options, places, commands }: CommandWords, name: string)
   ]
 }
 
-function optionLine({ flag, about, value }: OptionWords, inside: string): string {
+function renderOptionCompletion({ flag, about, value }: OptionModel, inside: string): string {
   const words = value === undefined ? '' : `-r ${completerFor(value) ?? '-f'}`
   return [
     'complete -c hearsay',
@@ -65,7 +68,7 @@ function optionLine({ flag, about, value }: OptionWords, inside: string): string
     .join(' ')
 }
 
-function completerFor(place: Place): string | undefined {
+function completerFor(place: CompletionKind): string | undefined {
   if (place === 'keys') return `-a '(__hearsay_keys)'`
   if (place === 'peers') return `-a '(__hearsay_peers)'`
   if (place === 'files') return '-F'

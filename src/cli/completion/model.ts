@@ -7,30 +7,30 @@ import type { Argument, Command, Option } from 'commander'
 import { TOPICS } from '../topics/index.ts'
 
 /** What a place may have: given words, keys of the map, connected peers, files, or anything. */
-export type Place = 'keys' | 'peers' | 'files' | 'any' | readonly string[]
+export type CompletionKind = 'keys' | 'peers' | 'files' | 'any' | readonly string[]
 
-export interface OptionWords {
+export interface OptionModel {
   /** `--ttl` */
   flag: string
   about: string
   /** The argument after it; absent if there is none. */
-  value?: Place
+  value?: CompletionKind
 }
 
-export interface CommandWords {
+export interface CommandModel {
   name: string
   /** Accepted but not offered, so that each command is offered once. */
   aliases: readonly string[]
   about: string
-  options: OptionWords[]
+  options: OptionModel[]
   /** One for each argument, in order. */
-  places: Place[]
+  places: CompletionKind[]
   /** The index of the argument that may be given many times; -1 if there is none. */
   repeated: number
-  commands: CommandWords[]
+  commands: CommandModel[]
 }
 
-const PLACES: Record<string, Place> = {
+const PLACES: Record<string, CompletionKind> = {
   key: 'keys',
   prefix: 'keys',
   peer: 'peers',
@@ -38,7 +38,7 @@ const PLACES: Record<string, Place> = {
   template: 'files',
 }
 
-export function wordsOf(command: Command): CommandWords {
+export function buildCommandModel(command: Command): CommandModel {
   const root = rootOf(command)
   // Commander adds a help command to commands with subcommands; --help shows the same.
   const added = (one: Command): boolean => command.parent !== null && one.name() === 'help'
@@ -50,10 +50,10 @@ export function wordsOf(command: Command): CommandWords {
     name: command.name(),
     aliases: command.aliases(),
     about: firstLine(command.description()),
-    options: command.createHelp().visibleOptions(command).map(optionWords),
+    options: command.createHelp().visibleOptions(command).map(buildOptionModel),
     places: command.registeredArguments.map((argument) => completionKindOf(argument, root)),
     repeated: command.registeredArguments.findIndex(({ variadic }) => variadic),
-    commands: visible.map(wordsOf),
+    commands: visible.map(buildCommandModel),
   }
 }
 
@@ -61,7 +61,7 @@ function rootOf(command: Command): Command {
   return command.parent === null ? command : rootOf(command.parent)
 }
 
-function optionWords(option: Option): OptionWords {
+function buildOptionModel(option: Option): OptionModel {
   const flag = option.long ?? option.short ?? ''
   const about = firstLine(option.description)
   if (!option.required && !option.optional) return { flag, about }
@@ -69,7 +69,7 @@ function optionWords(option: Option): OptionWords {
   return { flag, about, value: option.argChoices ?? (isPath ? 'files' : 'any') }
 }
 
-function completionKindOf(argument: Argument, root: Command): Place {
+function completionKindOf(argument: Argument, root: Command): CompletionKind {
   if (argument.argChoices !== undefined) return argument.argChoices
   if (argument.name() === 'topic') {
     return [...new Set([...root.commands.map((command) => command.name()), ...Object.keys(TOPICS)])]

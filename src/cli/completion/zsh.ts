@@ -1,6 +1,6 @@
-import type { CommandWords, OptionWords, Place } from './model.ts'
+import type { CommandModel, OptionModel, CompletionKind } from './model.ts'
 
-export function zshCompletion(program: CommandWords): string {
+export function zshCompletion(program: CommandModel): string {
   return `#compdef hearsay
 # zsh completion for hearsay
 #   source <(hearsay completion zsh)
@@ -44,7 +44,7 @@ ${program.commands.map(({ name, about }) => `        ${quote(`${name}:${about.re
     rest)
       hearsay_options=("\${(@kv)opt_args}")
       case $line[1] in
-${program.commands.map((one) => commandCase(one, program)).join('\n')}
+${program.commands.map((one) => renderCommandCase(one, program)).join('\n')}
       esac
       ;;
   esac
@@ -55,7 +55,7 @@ if [[ $funcstack[1] == _hearsay ]]; then _hearsay "$@"; else compdef _hearsay he
 `
 }
 
-function commandCase(command: CommandWords, program: CommandWords): string {
+function renderCommandCase(command: CommandModel, program: CommandModel): string {
   const options = [
     ...command.options,
     ...program.options.filter(({ flag }) => !hasFlag(command, flag)),
@@ -71,16 +71,16 @@ function commandCase(command: CommandWords, program: CommandWords): string {
   return `        ${[command.name, ...command.aliases].join(' | ')}) _arguments ${specs.join(' ')} && ret=0 ;;`
 }
 
-function hasFlag({ options }: CommandWords, flag: string): boolean {
+function hasFlag({ options }: CommandModel, flag: string): boolean {
   return options.some((option) => option.flag === flag)
 }
 
-function optionSpec({ flag, about, value }: OptionWords): string {
+function optionSpec({ flag, about, value }: OptionModel): string {
   const shown = about.replace(/[[\]:\\]/g, '\\$&')
   return quote(`${flag}[${shown}]${value === undefined ? '' : `: :${completerFor(value)}`}`)
 }
 
-function completerFor(place: Place): string {
+function completerFor(place: CompletionKind): string {
   if (place === 'keys') return '_hearsay_keys'
   if (place === 'peers') return '_hearsay_peers'
   if (place === 'files') return '_files'

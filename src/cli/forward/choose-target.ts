@@ -39,7 +39,7 @@ export async function chooseTarget(
   options: TargetOptions,
 ): Promise<Target | undefined> {
   if (command.length > 0) {
-    refuseOtherFlags('a command', options)
+    rejectInapplicableFlags('a command', options)
     return commandTarget(command, parseTimeoutFlag('--command-timeout', options.commandTimeout))
   }
   const text = options.to ?? (process.env['HEARSAY_FORWARD_TO'] || undefined)
@@ -53,7 +53,7 @@ export async function chooseTarget(
       'the target must look like postgres://USER@HOST/DATABASE or https://HOST/PATH, with special characters percent-encoded'
     throw new HearsayError('BAD_ARGUMENT', message)
   }
-  refuseOtherFlags(kind, options)
+  rejectInapplicableFlags(kind, options)
   if (options.to !== undefined && (url.password !== '' || url.searchParams.has('password'))) {
     const place = kind === 'HTTP' ? '--to-header-file' : '~/.pgpass, PGPASSWORD'
     printToStderr(
@@ -71,7 +71,7 @@ export async function chooseTarget(
   return new HttpTarget(url, { headerFile, caFile, plainHttp, timeoutMs })
 }
 
-function refuseOtherFlags(kind: Kind, options: TargetOptions): void {
+function rejectInapplicableFlags(kind: Kind, options: TargetOptions): void {
   for (const [flag, option, kinds] of FLAGS) {
     if (options[option] === undefined || kinds.includes(kind)) continue
     const message = `${flag} is for ${kinds.join(' and ')}, but the target is ${kind}`

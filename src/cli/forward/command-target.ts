@@ -1,7 +1,7 @@
 /** A command as the target. It reads NDJSON, and exit code 0 is its only acknowledgement. */
 import { runStep } from '../act/child.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
-import { ndjsonOf, TargetError } from './target.ts'
+import { toNdjson, TargetError } from './target.ts'
 import type { Target } from './target.ts'
 
 export function commandTarget(words: readonly string[], limitMs: number): Target {
@@ -9,7 +9,7 @@ export function commandTarget(words: readonly string[], limitMs: number): Target
   return {
     name: sanitizeForTerminal(words[0]!),
     async send(values) {
-      const { problem, started } = await runStep(words, { input: [ndjsonOf(values)], limitMs })
+      const { problem, started } = await runStep(words, { input: [toNdjson(values)], limitMs })
       hasStarted ||= started
       if (problem === undefined) return
       // A program that has run before may just be being replaced.

@@ -8,7 +8,7 @@ import { hasCode } from '../../control/client/retries.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
 import { formatErrorLine } from '../exit.ts'
-import { placeOf } from './outbox.ts'
+import { formatKeyInMap } from './outbox.ts'
 import type { Outbox, Pass } from './outbox.ts'
 import { Quarantine } from './quarantine.ts'
 import type { Part } from './quarantine.ts'
@@ -109,7 +109,7 @@ export class Forwarder {
     while (!isCaughtUp || performance.now() < quarantine.nextPassAt) {
       this.#options.signal?.throwIfAborted()
       const idleUntil = isCaughtUp ? quarantine.nextPassAt : Infinity
-      const batch = await pass.take(quarantine.hasParts ? 0 : idleUntil)
+      const batch = await pass.take(quarantine.hasQueuedParts ? 0 : idleUntil)
       if (batch !== undefined) {
         this.#daemonBackoff.onSuccess()
         this.#backlogSince ??= performance.now()
@@ -120,14 +120,14 @@ export class Forwarder {
       }
       if (isCaughtUp && this.#options.once) return this.#bisect(Infinity)
       await this.#bisect(QUARANTINE_SLICE_MS)
-      const hasLeftovers = quarantine.hasParts || quarantine.nextPassAt < Infinity
+      const hasLeftovers = quarantine.hasQueuedParts || quarantine.nextPassAt < Infinity
       if (isCaughtUp && !hasLeftovers && !isFull) this.#backlogSince = undefined
     }
   }
 
   async #bisect(sliceMs: number): Promise<void> {
     const until = performance.now() + sliceMs
-    while (this.#quarantine.hasParts && performance.now() < until)
+    while (this.#quarantine.hasQueuedParts && performance.now() < until)
       await this.#forward(this.#quarantine.next()!)
   }
 
@@ -142,7 +142,9 @@ export class Forwarder {
     }
     const alone = this.#quarantine.onRejected({ values, isRetry }, performance.now())
     if (alone !== undefined)
-      this.#options.say(`${placeOf(alone)} was rejected, and stays there: ${rejection.message}`)
+      this.#options.say(
+        `${formatKeyInMap(alone)} was rejected, and stays there: ${rejection.message}`,
+      )
   }
 
   /** Retries during an outage. Returns the error if the target rejects these values. */
@@ -182,7 +184,7 @@ export class Forwarder {
     for (const [map, error] of failures) {
       if (hasCode(error, 'READ_ONLY', 'NO_DAEMON', 'STOPPING', 'DAEMON_FAILED')) throw error
       this.#pausedMaps.add(map)
-      this.#quarantine.defer(performance.now())
+      this.#quarantine.scheduleNextPass(performance.now())
       if (this.#deleteErrors.get(map) === error.code) continue
       this.#deleteErrors.set(map, error.code)
       this.#options.say(`delivered values stay in the map ${map}: ${formatErrorLine(error)}`)

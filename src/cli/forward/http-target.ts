@@ -9,12 +9,12 @@ import { readCa } from '../../control/client/url-endpoint.ts'
 import { NDJSON } from '../../control/format/headers.ts'
 import { HearsayError } from '../../errors.ts'
 import { timeoutSignal } from '../../net/deadlines.ts'
-import { causeOf, openSocket } from '../../net/websocket/open-socket.ts'
-import { statusOf } from '../../net/websocket/proxy.ts'
+import { describeConnectError, openSocket } from '../../net/websocket/open-socket.ts'
+import { formatHttpStatus } from '../../net/websocket/proxy.ts'
 import { USER_AGENT } from '../../util/outbound.ts'
 import { isLoopbackHost } from '../../text/addresses.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
-import { ndjsonOf, TargetError } from './target.ts'
+import { toNdjson, TargetError } from './target.ts'
 import type { FailureKind, Target, Value } from './target.ts'
 
 const CONNECT_TIMEOUT_MS = 10_000
@@ -63,14 +63,14 @@ export class HttpTarget implements Target {
 
   async send(values: readonly Value[]): Promise<void> {
     const { signal, clear } = timeoutSignal(this.#options.timeoutMs)
-    const response = await this.#post(Buffer.from(ndjsonOf(values)), signal)
+    const response = await this.#post(Buffer.from(toNdjson(values)), signal)
       .catch((error: unknown) => {
-        throw new TargetError('unknown', sanitizeForTerminal(causeOf(error)))
+        throw new TargetError('unknown', sanitizeForTerminal(describeConnectError(error)))
       })
       .finally(clear)
     const { statusCode = 0 } = response
     if (statusCode >= 200 && statusCode < 300) return
-    const answer = `the server answered ${statusOf(response)}`
+    const answer = `the server answered ${formatHttpStatus(response)}`
     if (statusCode < 400) throw new TargetError('outage', `${answer}; redirects are not followed`)
     throw new TargetError(KIND_OF_STATUS[statusCode] ?? 'unknown', answer)
   }

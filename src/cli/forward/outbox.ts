@@ -5,7 +5,7 @@ import type { WatchEvent } from '../../api/daemon.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatKey } from '../options/bytes.ts'
-import { bytesOf } from './target.ts'
+import { sizeInBytes } from './target.ts'
 import type { Value } from './target.ts'
 
 /** A batch ends with the key that reaches one of these limits. */
@@ -51,14 +51,14 @@ export class Outbox {
     const only = this.#isPattern ? '' : ((await this.#client.status()).map?.name ?? 'default')
     const closed = new AbortController()
     const events = await this.#client.watch(this.#prefix, { after: '', signal: closed.signal })
-    return new Pass(events, (event) => this.#valuesOf(event.map ?? only, event), closed)
+    return new Pass(events, (event) => this.#extractValues(event.map ?? only, event), closed)
   }
 
   /** Deletes the keys whose siblings are now all delivered. Returns the error of each map that failed. */
   async acknowledge(values: readonly Value[]): Promise<Map<string, HearsayError>> {
     const complete = values.filter(({ version }) => --version.undelivered === 0)
     const failures = new Map<string, HearsayError>()
-    const deletes = [...byMap(complete)].map(([map, some]) => async () => {
+    const deletes = [...groupByMap(complete)].map(([map, some]) => async () => {
       const client = this.#isPattern ? this.#client.map(map) : this.#client
       try {
         // The token spares a value that was written during the delivery.
@@ -75,7 +75,7 @@ export class Outbox {
   }
 
   /** An event without a value is a delete or an expiry, and is never passed on. */
-  #valuesOf(map: string, { key, entry }: WatchEvent): Value[] {
+  #extractValues(map: string, { key, entry }: WatchEvent): Value[] {
     if (entry === undefined) return []
     const { siblings, token } = entry
     const other = siblings.find(({ kind }) => kind !== 'register')
@@ -95,13 +95,13 @@ export class Outbox {
     if (this.#mapsWithTtl.has(map)) return
     this.#mapsWithTtl.add(map)
     this.#say(
-      `warning: ${placeOf({ map, key })} has a TTL. Such values are lost if they expire during an outage: write them without one`,
+      `warning: ${formatKeyInMap({ map, key })} has a TTL. Such values are lost if they expire during an outage: write them without one`,
     )
   }
 
   #warnOfOtherType(map: string, key: Uint8Array, kind: string): void {
     const named = this.#namedKeys.get(map) ?? new Set()
-    const place = placeOf({ map, key })
+    const place = formatKeyInMap({ map, key })
     if (named.has(place) || named.size >= NAMED_KEYS_MAX) return
     this.#namedKeys.set(map, named.add(place))
     const last = named.size === NAMED_KEYS_MAX ? '. No more such keys of this map are named' : ''
@@ -142,7 +142,7 @@ export class Pass {
     if (this.#isInFlight) {
       this.#isInFlight = false
       // A batch that is not full follows a full one, even if it is empty: it ends the backlog.
-      if (this.#wasFull) this.#setDue(performance.now() + BATCH.ms)
+      if (this.#wasFull) this.#scheduleBatch(performance.now() + BATCH.ms)
       this.#wakeReader?.()
     }
     while (this.#failure === undefined && performance.now() < this.#dueAt) {
@@ -175,14 +175,14 @@ export class Pass {
       if (this.#closed.signal.aborted) return
       if (event.notice === 'caught-up' && !this.#isCaughtUp) {
         this.#isCaughtUp = true
-        this.#setDue(0)
+        this.#scheduleBatch(0)
       }
       for (const value of valuesOf(event)) {
-        if (this.#buffer.size === 0) this.#setDue(performance.now() + BATCH.ms)
+        if (this.#buffer.size === 0) this.#scheduleBatch(performance.now() + BATCH.ms)
         this.#buffer.set(value.id, value)
-        this.#bytes += bytesOf(value)
+        this.#bytes += sizeInBytes(value)
       }
-      if (this.#isFull()) this.#setDue(0)
+      if (this.#isFull()) this.#scheduleBatch(0)
     }
     throw new HearsayError('DAEMON_FAILED', 'the daemon has ended the watch')
   }
@@ -191,7 +191,7 @@ export class Pass {
     return this.#buffer.size >= BATCH.values || this.#bytes >= BATCH.bytes
   }
 
-  #setDue(at: number): void {
+  #scheduleBatch(at: number): void {
     this.#dueAt = Math.min(this.#dueAt, at)
     this.#wakeTaker?.()
   }
@@ -206,7 +206,7 @@ export class Pass {
   }
 }
 
-export function byMap(values: readonly Value[]): Map<string, Value[]> {
+export function groupByMap(values: readonly Value[]): Map<string, Value[]> {
   const groups = new Map<string, Value[]>()
   for (const value of values) {
     const group = groups.get(value.map)
@@ -216,6 +216,6 @@ export function byMap(values: readonly Value[]): Map<string, Value[]> {
   return groups
 }
 
-export function placeOf({ map, key }: Pick<Value, 'map' | 'key'>): string {
+export function formatKeyInMap({ map, key }: Pick<Value, 'map' | 'key'>): string {
   return `${formatKey(key, 'text')} in the map ${map}`
 }

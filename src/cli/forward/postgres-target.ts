@@ -38,7 +38,7 @@ const PRIMARY_KEY = `
  * With asynchronous commit, a crash of the server would lose rows whose values are already deleted.
  * The server needs the timeout too: the locks of an abandoned transaction would block every hub.
  */
-const begin = (timeoutMs: number): string => `
+const beginTransactionSql = (timeoutMs: number): string => `
   begin isolation level read committed;
   set local statement_timeout = ${Math.ceil(timeoutMs)};
   set local idle_in_transaction_session_timeout = ${Math.ceil(timeoutMs)};
@@ -108,7 +108,7 @@ export class PostgresTarget implements Target {
       const texts = buffers.map((one) => (session.isText(one) ? one.toString() : null))
       return [texts, buffers.map((one, i) => (texts[i] === null ? one : null))]
     }
-    await client.query(begin(this.#timeoutMs))
+    await client.query(beginTransactionSql(this.#timeoutMs))
     try {
       await client.query(insert, [
         values.map(({ id }) => id),
@@ -168,7 +168,7 @@ export class PostgresTarget implements Target {
   async #ensureTable(client: Client): Promise<string> {
     const table = [this.#table]
     // `create table if not exists` needs the right to create, and fails if two hubs run it at once.
-    await client.query(begin(this.#timeoutMs))
+    await client.query(beginTransactionSql(this.#timeoutMs))
     await client.query('select pg_advisory_xact_lock(hashtext($1))', table)
     const missing = await client.query('select where to_regclass($1) is null', table)
     if (missing.rowCount === 1)

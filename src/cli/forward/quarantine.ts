@@ -4,8 +4,8 @@
  * Nothing here is the only copy. A value that is dropped is **deferred**: it stays in its map, and
  * the next pass offers it again. Times are milliseconds of a monotonic clock.
  */
-import { byMap } from './outbox.ts'
-import { bytesOf } from './target.ts'
+import { groupByMap } from './outbox.ts'
+import { sizeInBytes } from './target.ts'
 import type { Value } from './target.ts'
 
 /** Rejections in a row after which a lane is bisected no further in this pass. One bad value of a batch takes 11. */
@@ -53,7 +53,7 @@ export class Quarantine {
     this.#retryMs = retryMs
   }
 
-  get hasParts(): boolean {
+  get hasQueuedParts(): boolean {
     return this.#lanes.size > 0
   }
 
@@ -78,21 +78,22 @@ export class Quarantine {
     for (const value of values) {
       const rejected = this.#rejected.get(value.id)
       if (rejected !== undefined) rejected.pass = this.#pass
-      if (this.#queuedIds.has(value.id)) this.defer(now)
-      else if (rejected !== undefined && rejected.retryAt > now) this.defer(now, rejected.retryAt)
+      if (this.#queuedIds.has(value.id)) this.scheduleNextPass(now)
+      else if (rejected !== undefined && rejected.retryAt > now)
+        this.scheduleNextPass(now, rejected.retryAt)
       else if (rejected !== undefined) retries.push(value)
       else if ((this.#suspectUntil.get(value.map) ?? 0) > now) suspects.push(value)
       else shared.push(value)
     }
-    for (const some of byMap(suspects).values())
+    for (const some of groupByMap(suspects).values())
       this.#enqueueIfRoom({ values: some, isRetry: false }, now)
-    for (const some of byMap(retries).values())
+    for (const some of groupByMap(retries).values())
       this.#enqueueIfRoom({ values: some, isRetry: true }, now)
     return shared
   }
 
   /** Asks for another pass, not before `at`. */
-  defer(now: number, at = now): void {
+  scheduleNextPass(now: number, at = now): void {
     this.nextPassAt = Math.min(this.nextPassAt, Math.max(at, now + this.#retryMs))
   }
 
@@ -105,7 +106,7 @@ export class Quarantine {
     if (parts.length > 0) this.#lanes.set(lane, parts)
     for (const value of part.values) {
       this.#queuedIds.delete(value.id)
-      this.#queuedBytes -= bytesOf(value)
+      this.#queuedBytes -= sizeInBytes(value)
     }
     return part
   }
@@ -123,7 +124,7 @@ export class Quarantine {
     this.#rejectionsByLane.set(lane, rejections)
     if (lane !== SHARED && !isRetry) this.#suspectUntil.set(lane, now + SUSPECT_MS)
     if (values.length === 1) return this.#recordRejection(values[0]!, now)
-    if (rejections > REJECTIONS_MAX || !this.#hasRoom(1)) this.defer(now)
+    if (rejections > REJECTIONS_MAX || !this.#hasRoom(1)) this.scheduleNextPass(now)
     else for (const half of splitInHalves(values)) this.#push({ values: half, isRetry })
     return undefined
   }
@@ -131,7 +132,7 @@ export class Quarantine {
   #recordRejection(value: Value, now: number): Value | undefined {
     const known = this.#rejected.get(value.id)
     const backoffMs = Math.min(known ? 2 * known.backoffMs : this.#retryMs, RETRY_MS_MAX)
-    this.defer(now, now + backoffMs)
+    this.scheduleNextPass(now, now + backoffMs)
     if (known === undefined && this.#rejected.size >= REMEMBERED_MAX) return undefined
     this.#rejected.set(value.id, { retryAt: now + backoffMs, backoffMs, pass: this.#pass })
     return known === undefined ? value : undefined
@@ -139,7 +140,7 @@ export class Quarantine {
 
   #enqueueIfRoom(part: Part, now: number): void {
     if (this.#hasRoom(0.5)) this.#push(part)
-    else this.defer(now)
+    else this.scheduleNextPass(now)
   }
 
   #hasRoom(share: number): boolean {
@@ -151,7 +152,7 @@ export class Quarantine {
     this.#lanes.set(lane, [...(this.#lanes.get(lane) ?? []), part])
     for (const value of part.values) {
       this.#queuedIds.add(value.id)
-      this.#queuedBytes += bytesOf(value)
+      this.#queuedBytes += sizeInBytes(value)
     }
   }
 }
@@ -164,7 +165,7 @@ function laneOf({ values, isRetry }: Part): string {
 
 /** In random order: a new process remembers nothing, and would stop at the same bad values each time. */
 function splitInHalves(values: Value[]): Value[][] {
-  const maps = [...byMap(values).values()]
+  const maps = [...groupByMap(values).values()]
   const groups = maps.length > 1 ? maps : values.map((value) => [value])
   const middle = groups.length >> 1
   const halves = [groups.slice(0, middle).flat(), groups.slice(middle).flat()]

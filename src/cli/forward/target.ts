@@ -1,5 +1,5 @@
 /** What `hearsay forward` delivers, and the contract of its targets. docs/guides/forward.md has the rules. */
-import { bytesField } from '../../control/format/json.ts'
+import { formatBytesField } from '../../control/format/json.ts'
 
 /** One sibling of a key. */
 export interface Value {
@@ -42,16 +42,16 @@ export class TargetError extends Error {
   }
 }
 
-export function bytesOf({ key, value }: Value): number {
+export function sizeInBytes({ key, value }: Value): number {
   return key.length + value.length
 }
 
-export function ndjsonOf(values: readonly Value[]): string {
+export function toNdjson(values: readonly Value[]): string {
   return values.map(toNdjsonLine).join('')
 }
 
 function toNdjsonLine({ id, map, key, value, timeMs, writer }: Value): string {
   const names = `"id":${JSON.stringify(id)},"map":${JSON.stringify(map)}`
   const stamp = `"time":"${new Date(timeMs).toISOString()}","writer":${JSON.stringify(writer)}`
-  return `{${names},${bytesField('key', key)},${bytesField('value', value)},${stamp}}\n`
+  return `{${names},${formatBytesField('key', key)},${formatBytesField('value', value)},${stamp}}\n`
 }

@@ -10,13 +10,20 @@ import { arrivals, expired, format } from './expiry-checks.ts'
 import { memberChecks } from './member-checks.ts'
 import { rosterCheck } from './roster-check.ts'
 import { damage, rollback, space, store, storeCheck } from './store-checks.ts'
-import { clock, heap, loop, withLaunch } from './machine-checks.ts'
+import { clock, heap, loop, adaptChecksToLaunch } from './machine-checks.ts'
 import { completeness, difference, doubts, gossip, lost, removals, silence } from './peer-checks.ts'
 import { lag, packets } from './lag-checks.ts'
 import { order } from './order-check.ts'
 import { certificateChecks } from './certificate-check.ts'
 import { httpCheck } from './http-check.ts'
-import { holdsNoMap, leafChecks, leafCompleteness, leaves, link, mapChecks } from './map-checks.ts'
+import {
+  isLeafWithoutDefaultMap,
+  leafChecks,
+  leafCompleteness,
+  leaves,
+  link,
+  mapChecks,
+} from './map-checks.ts'
 
 /** The most important first. */
 export const CHECKS: readonly Check[] = [
@@ -54,7 +61,7 @@ const LEAF_CHECKS = [
 /** A daemon without a roster, leaves, maps or an HTTP port gets no check of them. */
 export function checksFor(status: Status): readonly Check[] {
   const { roster, http, leaf } = status
-  const ofLeaf = holdsNoMap(status) ? [link, space, loop, heap] : LEAF_CHECKS
+  const ofLeaf = isLeafWithoutDefaultMap(status) ? [link, space, loop, heap] : LEAF_CHECKS
   const checks = [
     ...(leaf ? ofLeaf : CHECKS),
     ...(status.expiredOnArrival ? [arrivals] : []),
@@ -64,7 +71,7 @@ export function checksFor(status: Status): readonly Check[] {
     ...(http ? [httpCheck(http)] : []),
     ...certificateChecks(status),
   ]
-  return withLaunch(checks, status)
+  return adaptChecksToLaunch(checks, status)
 }
 
 /** Problems and notes as whole sentences, the most important first. */

@@ -7,9 +7,9 @@ import { multiaddr } from '@multiformats/multiaddr'
 import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { VERSION } from '../../version.ts'
 import { checksFor } from './checks.ts'
-import { lockConflicts, refusedCommands } from './redis-findings.ts'
+import { diagnoseLockConflicts, diagnoseRefusedCommands } from './redis-findings.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
-import { missingOf } from '../output/names.ts'
+import { missingMembers } from '../output/names.ts'
 import { isWebSocket } from '../../text/addresses.ts'
 import { formatCount } from '../../text/quantities.ts'
 
@@ -40,7 +40,7 @@ export function diagnose(status: Status, probes: Probes, now: number): Finding[]
     ...checked,
     ...(status.leaf === undefined ? [bootstrapFinding(status, probes)] : []),
     siblingsFinding(status, probes),
-    clonesFinding(status),
+    copiedDataDirFinding(status),
     droppedFinding(status),
     ...redisFindings(status),
     versionFinding(status),
@@ -50,8 +50,8 @@ export function diagnose(status: Status, probes: Probes, now: number): Finding[]
 function redisFindings({ redis }: Status): Finding[] {
   if (redis === undefined || redis.connections === 0) return []
   return [
-    { check: 'redis', ...refusedCommands(redis) },
-    { check: 'locks', ...lockConflicts(redis) },
+    { check: 'redis', ...diagnoseRefusedCommands(redis) },
+    { check: 'locks', ...diagnoseLockConflicts(redis) },
   ]
 }
 
@@ -92,7 +92,7 @@ function siblingsFinding({ siblingsMax }: Status, { crowded }: Probes): Finding 
 
 const KEYS_SHOWN_MAX = 5
 
-function clonesFinding({ counters }: Status): Finding {
+function copiedDataDirFinding({ counters }: Status): Finding {
   const check = 'copies'
   const conflicts = counters['dotConflicts'] ?? 0
   if (conflicts === 0) {
@@ -164,21 +164,21 @@ export function probeBootstrapAddresses(status: Status): Promise<Probes['reach']
   const bootstrap = leaf === undefined ? status.bootstrap : []
   return Promise.all(
     bootstrap
-      .filter((address) => !peers.some((peer) => isAt(peer, address)))
+      .filter((address) => !peers.some((peer) => isPeerAtAddress(peer, address)))
       .slice(0, REACH_MAX)
       .map(async (address) => ({
         address,
         failure: isWebSocket(address)
-          ? lastFailure(status, address)
+          ? lastDialFailure(status, address)
           : await unreachableReason(address),
       })),
   )
 }
 
 /** Why the daemon's own last dial failed. Only the daemon has the proxy and the CA that a WebSocket may need. */
-function lastFailure(status: Status, address: string): string | undefined {
+function lastDialFailure(status: Status, address: string): string | undefined {
   const { peer } = parseHostAndPort(address)
-  const member = missingOf(status).find(
+  const member = missingMembers(status).find(
     (one) =>
       (peer !== undefined && one.peer === peer) ||
       [...one.addresses, ...(one.configuredAt ?? [])].includes(address),
@@ -187,7 +187,7 @@ function lastFailure(status: Status, address: string): string | undefined {
 }
 
 /** Whether a connected peer is the one at a bootstrap address, as far as this can be known. */
-function isAt(peer: PeerStatus, address: string): boolean {
+function isPeerAtAddress(peer: PeerStatus, address: string): boolean {
   const bootstrap = parseHostAndPort(address)
   if (bootstrap.peer !== undefined) return bootstrap.peer === peer.peer
   const linked = parseHostAndPort(peer.address)

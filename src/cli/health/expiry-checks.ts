@@ -10,7 +10,7 @@ import { nameList } from '../output/names.ts'
 /** Expired data needs a person if it takes this share of what the map may take. */
 const GARBAGE_SHARE = 0.1
 
-export function formatWords({ format }: Status): string {
+export function describeDataFormat({ format }: Status): string {
   if (format === undefined) return '1'
   if (format.active > 1) return String(format.active)
   const others = format.heldBy.length === 0 ? [] : [nameList(format.heldBy)]
@@ -32,7 +32,7 @@ export function describeTombstones({ tombstones }: Status): string | undefined {
 export const format: Check = {
   name: 'format',
   problem: () => undefined,
-  fine: (status) => `writes format ${formatWords(status)}`,
+  fine: (status) => `writes format ${describeDataFormat(status)}`,
 }
 
 export const expired: Check = {
@@ -54,7 +54,7 @@ export const expired: Check = {
   fine: (status) => describeGarbage(status) ?? 'waits for no absent member',
 }
 
-function describeArrivals(arrivals: Status['expiredOnArrival'] = []): string {
+function describeExpiredArrivals(arrivals: Status['expiredOnArrival'] = []): string {
   return formatFirstNames(
     arrivals.map(
       (one) =>
@@ -71,9 +71,10 @@ export const arrivals: Check = {
     const lossy = leavesWithExpiredArrivals(status, now)
     if (lossy.length === 0) return undefined
     return (
-      `Expired on arrival, and never shown here: ${describeArrivals(lossy)}. The writer's clock is ` +
+      `Expired on arrival, and never shown here: ${describeExpiredArrivals(lossy)}. The writer's clock is ` +
       'slow ("hearsay leaves" shows it), or it was offline for longer than the TTL.'
     )
   },
-  fine: ({ expiredOnArrival }) => `expired on arrival: ${describeArrivals(expiredOnArrival)}`,
+  fine: ({ expiredOnArrival }) =>
+    `expired on arrival: ${describeExpiredArrivals(expiredOnArrival)}`,
 }

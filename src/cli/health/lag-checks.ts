@@ -2,9 +2,9 @@
 import type { PeerStatus } from '../../api/daemon.ts'
 import { stuckPeers } from '../../api/map-health.ts'
 import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
-import { memberNames } from '../output/member-lines.ts'
-import { missingOf, createStatusPeerNamer } from '../output/names.ts'
-import { isLag } from '../output/peer-lines.ts'
+import { createMemberNamer } from '../output/member-lines.ts'
+import { missingMembers, createStatusPeerNamer } from '../output/names.ts'
+import { isSignificantLag } from '../output/peer-lines.ts'
 import type { Check } from './check.ts'
 
 const NAMED_MAX = 5
@@ -55,7 +55,9 @@ export const lag: Check = {
 
 /** The peers whose lag is worth mentioning, the longest first. */
 function laggingPeers(peers: readonly PeerStatus[], time: 'behindMs' | 'aheadMs'): PeerStatus[] {
-  return peers.filter((peer) => isLag(peer[time])).sort((a, b) => (b[time] ?? 0) - (a[time] ?? 0))
+  return peers
+    .filter((peer) => isSignificantLag(peer[time]))
+    .sort((a, b) => (b[time] ?? 0) - (a[time] ?? 0))
 }
 
 /** One stall may be a pulled cable. A second one, after a handshake and a comparison have passed, is a pattern. */
@@ -67,10 +69,10 @@ export const packets: Check = {
   note(status) {
     const linked = status.peers.filter(({ stalledLinks = 0 }) => stalledLinks >= STALLS_NOTED)
     // The exchange of rosters is large enough to stall before there is a link.
-    const missing = missingOf(status).filter(({ stalled }) => stalled === true)
+    const missing = missingMembers(status).filter(({ stalled }) => stalled === true)
     const names = [
       ...linked.map(createStatusPeerNamer(status)),
-      ...missing.map(memberNames(missingOf(status))),
+      ...missing.map(createMemberNamer(missingMembers(status))),
     ]
     if (names.length === 0) return undefined
     return (

@@ -98,7 +98,10 @@ const settings: Check = {
 }
 
 /** Fits the advice of all checks to the way that the daemon was started, and checks that too. */
-export function withLaunch(checks: readonly Check[], { launch }: Status): readonly Check[] {
+export function adaptChecksToLaunch(
+  checks: readonly Check[],
+  { launch }: Status,
+): readonly Check[] {
   if (launch === undefined) return checks
   const fitted = (advice: string | undefined) => advice && adaptAdviceToService(advice, launch)
   const fit = (check: Check): Check => ({

@@ -8,17 +8,17 @@ import {
   formatCount,
   formatInstant,
   formatNumber,
-  placeOf,
+  stripPeerId,
   formatTimeSpan,
 } from '../../text/quantities.ts'
-import { describeLeaves, namesOf } from '../../text/roster.ts'
+import { describeLeaves, formatPeerNames } from '../../text/roster.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
 import { nameList } from '../output/names.ts'
 import type { Check } from './check.ts'
 import { withFullStop } from './member-checks.ts'
 
 /** Whether the status is of a leaf that does not hold the map `default`. It then says nothing of one map. */
-export function holdsNoMap({ map }: Status): boolean {
+export function isLeafWithoutDefaultMap({ map }: Status): boolean {
   return map !== undefined && map.role === undefined
 }
 
@@ -30,7 +30,7 @@ export function describeCompleteness(completeness: Completeness, now: number): s
 
 export function describeLeafMember({ leaf }: Status): string {
   const member = leaf?.member
-  return member ? `${sanitizeForTerminal(member.name)} at ${placeOf(member.address)}` : 'none'
+  return member ? `${sanitizeForTerminal(member.name)} at ${stripPeerId(member.address)}` : 'none'
 }
 
 const IMPAIRMENTS = new Map([
@@ -119,7 +119,7 @@ export function leafChecks({ leaves: all }: Status): Check[] {
 }
 
 function formatNameList(names: readonly string[], total: number): string {
-  return namesOf(
+  return formatPeerNames(
     names.map((name) => ({ name })),
     total,
   )

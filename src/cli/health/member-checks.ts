@@ -3,8 +3,8 @@ import type { PeerStatus, Status } from '../../api/daemon.ts'
 import type { Member } from '../../api/membership.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
 import type { Check } from './check.ts'
-import { formatAbsence, memberNames } from '../output/member-lines.ts'
-import { missingOf } from '../output/names.ts'
+import { formatAbsence, createMemberNamer } from '../output/member-lines.ts'
+import { missingMembers } from '../output/names.ts'
 import { isWebSocket } from '../../text/addresses.ts'
 import { formatCount } from '../../text/quantities.ts'
 
@@ -14,7 +14,7 @@ const NAMED_MAX = 5
 
 /** Daemons that have another network key. */
 export function membersWithOtherNetworkKey(status: Status): Member[] {
-  return missingOf(status).filter(({ cause }) => cause === 'network-key')
+  return missingMembers(status).filter(({ cause }) => cause === 'network-key')
 }
 
 const networkKey: Check = {
@@ -22,7 +22,7 @@ const networkKey: Check = {
   problem(status) {
     const others = membersWithOtherNetworkKey(status)
     if (others.length === 0) return undefined
-    const who = formatNames(others, missingOf(status))
+    const who = formatNames(others, missingMembers(status))
     const [hold, them] = others.length === 1 ? ['holds', 'it'] : ['hold', 'them']
     if (status.cluster.local) {
       return (
@@ -47,8 +47,8 @@ const networkKey: Check = {
 export const members: Check = {
   name: 'members',
   problem(status, now) {
-    const missing = missingOf(status).filter(({ cause }) => cause !== 'network-key')
-    const nameOf = memberNames(missingOf(status))
+    const missing = missingMembers(status).filter(({ cause }) => cause !== 'network-key')
+    const nameOf = createMemberNamer(missingMembers(status))
     const texts = missing
       .filter(({ state }) => state === 'refused')
       .map((one) =>
@@ -72,7 +72,7 @@ export const members: Check = {
     return texts.length === 0 ? undefined : texts.join(' ')
   },
   note(status, now) {
-    const missing = missingOf(status).filter(({ state }) => state !== 'refused')
+    const missing = missingMembers(status).filter(({ state }) => state !== 'refused')
     return missing.length === 0 ? describePartition(status) : describeAbsences(missing, status, now)
   },
   fine(status) {
@@ -122,7 +122,7 @@ function describeConnectedPeers(peers: readonly PeerStatus[]): string {
 
 /** `c has been away for 3h, d for 2m. No daemon has answered yet at ADDRESS.` */
 function describeAbsences(missing: readonly Member[], status: Status, now: number): string {
-  const nameOf = memberNames(missingOf(status))
+  const nameOf = createMemberNamer(missingMembers(status))
   const away = missing.filter(({ state }) => state === 'away')
   const unreached = missing.filter(({ state }) => state === 'unreached')
   const each = away
@@ -139,13 +139,13 @@ function describeAbsences(missing: readonly Member[], status: Status, now: numbe
       ),
     ...(unreached.length === 0
       ? []
-      : [`No daemon has answered yet at ${formatNames(unreached, missingOf(status))}.`]),
+      : [`No daemon has answered yet at ${formatNames(unreached, missingMembers(status))}.`]),
   ].join(' ')
 }
 
 /** The names of `some`, unambiguous among `all`. */
 function formatNames(some: readonly Member[], all: readonly Member[]): string {
-  return some.slice(0, NAMED_MAX).map(memberNames(all)).join(', ') + andMoreSuffix(some)
+  return some.slice(0, NAMED_MAX).map(createMemberNamer(all)).join(', ') + andMoreSuffix(some)
 }
 
 function andMoreSuffix({ length }: readonly Member[]): string {

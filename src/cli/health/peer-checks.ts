@@ -6,7 +6,7 @@ import { sanitizeForTerminal } from '../options/bytes.ts'
 import { MTU_HINT } from './lag-checks.ts'
 import { membersWithOtherNetworkKey } from './member-checks.ts'
 import { createStatusPeerNamer } from '../output/names.ts'
-import { isSilent } from '../output/peer-lines.ts'
+import { isUnresponsive } from '../output/peer-lines.ts'
 import { formatCount, formatInstant, formatTimeSpan } from '../../text/quantities.ts'
 import { resyncAdvice } from './map-checks.ts'
 
@@ -95,10 +95,10 @@ function describeInitialSync(status: Status): string {
       'connect to a daemon that is complete.'
     )
   }
-  return `${createStatusPeerNamer(status)(source)} is complete, and this daemon is copying from it${toGo(source.dotsBehind)}.`
+  return `${createStatusPeerNamer(status)(source)} is complete, and this daemon is copying from it${formatRemainingChanges(source.dotsBehind)}.`
 }
 
-function toGo(dots: number | undefined): string {
+function formatRemainingChanges(dots: number | undefined): string {
   return dots === undefined || dots === 0 ? '' : `, ${formatCount(dots, 'change')} left`
 }
 
@@ -106,7 +106,7 @@ export const silence: Check = {
   name: 'answers',
   problem(status) {
     // A leaf that falls silent has gone offline, which it may.
-    const silent = status.peers.filter((peer) => peer.role === undefined && isSilent(peer))
+    const silent = status.peers.filter((peer) => peer.role === undefined && isUnresponsive(peer))
     if (silent.length === 0) return undefined
     return (
       `No answer from ${formatPeerNames(silent, status)}. Check that it is running, reachable and not overloaded. ` +

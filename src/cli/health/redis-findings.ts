@@ -6,7 +6,7 @@ const COMMANDS_SHOWN_MAX = 8
 
 type Result = { level: 'ok' | 'note'; text: string }
 
-export function refusedCommands({ refused }: RedisStatus): Result {
+export function diagnoseRefusedCommands({ refused }: RedisStatus): Result {
   if (refused.length === 0) return { level: 'ok', text: 'no Redis command was refused' }
   const shown = refused.toSorted((a, b) => b.count - a.count).slice(0, COMMANDS_SHOWN_MAX)
   const each = [...new Set(shown.map(({ reason }) => reason))].map((reason) => {
@@ -20,7 +20,7 @@ export function refusedCommands({ refused }: RedisStatus): Result {
   return { level: 'note', text }
 }
 
-export function lockConflicts({ nxConflicts }: RedisStatus): Result {
+export function diagnoseLockConflicts({ nxConflicts }: RedisStatus): Result {
   if (nxConflicts.count === 0) return { level: 'ok', text: 'no SET NX met a concurrent value' }
   const keys = nxConflicts.latest.map(
     ({ key, database }) => JSON.stringify(key) + (database === 0 ? '' : ` in database ${database}`),

@@ -1,5 +1,5 @@
 /** The check of the roster: was this daemon removed, and can a removed machine still connect somewhere? Only for a status that has a roster. */
-import { namesOf, rosterFacts } from '../../text/roster.ts'
+import { formatPeerNames, formatRosterSections } from '../../text/roster.ts'
 import { formatCount } from '../../text/quantities.ts'
 import type { Check } from './check.ts'
 
@@ -21,15 +21,15 @@ export const rosterCheck: Check = {
       ({ at, unconfirmed }) => unconfirmed > 0 && now - at >= UNCONFIRMED_LONG_MS,
     )
     if (late.length === 0) return undefined
-    const who = namesOf(pending.filter(({ unconfirmed }) => unconfirmed > 0))
+    const who = formatPeerNames(pending.filter(({ unconfirmed }) => unconfirmed > 0))
     return (
-      `The removal of ${namesOf(late)} is not confirmed by ${who}, where a removed machine may still read and write. ` +
+      `The removal of ${formatPeerNames(late)} is not confirmed by ${who}, where a removed machine may still read and write. ` +
       'Bring them online, let them join with a ticket, or remove them too. "hearsay fleet status" has the details.'
     )
   },
   note({ roster }, now) {
     if (roster!.isLeaf === true) return undefined
-    const { invited, removed, notJoined, unconfirmed } = rosterFacts(roster!, now)
+    const { invited, removed, notJoined, unconfirmed } = formatRosterSections(roster!, now)
     if (invited.length + notJoined.length + unconfirmed.length === 0) return undefined
     return `Roster: ${[...invited, ...notJoined, ...removed, ...unconfirmed].join('; ')}.`
   },
@@ -39,7 +39,7 @@ export const rosterCheck: Check = {
     const gone =
       removed.length === 0
         ? ''
-        : `; removed, and confirmed by all: ${namesOf(removed, counts.removed)}`
+        : `; removed, and confirmed by all: ${formatPeerNames(removed, counts.removed)}`
     return formatCount(counts.members, 'member') + gone
   },
 }

@@ -4,19 +4,19 @@
  */
 import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { evaluateChecks } from './checks.ts'
-import { formatWords, describeGarbage, describeTombstones } from './expiry-checks.ts'
+import { describeDataFormat, describeGarbage, describeTombstones } from './expiry-checks.ts'
 import { missingCount, createStatusPeerNamer } from '../output/names.ts'
 import { formatTable } from '../output/output.ts'
 import type { Style } from '../output/output.ts'
-import { peerLines } from '../output/peer-lines.ts'
+import { formatPeerTable } from '../output/peer-lines.ts'
 import { formatByteSize, formatCount, formatNumber, formatTimeSpan } from '../../text/quantities.ts'
 import { lag } from './lag-checks.ts'
 import { describeWriteOrder } from './order-check.ts'
 import { describeHttpStatus } from './http-check.ts'
-import { describeCompleteness, holdsNoMap, describeLeafMember } from './map-checks.ts'
+import { describeCompleteness, isLeafWithoutDefaultMap, describeLeafMember } from './map-checks.ts'
 import { describeLeaves } from '../../text/roster.ts'
 
-export function statusText(status: Status, now: number, style: Style): string {
+export function formatStatus(status: Status, now: number, style: Style): string {
   const title = `${status.name}  hearsay ${status.version}, up ${formatTimeSpan(status.upMs ?? now - status.startedAt)}`
   const missing = status.leaf === undefined ? missingCount(status) : 0
   const lines = [
@@ -30,7 +30,7 @@ export function statusText(status: Status, now: number, style: Style): string {
       'bold',
       `${formatCount(status.peers.length, 'peer')} connected${missing === 0 ? '' : `, ${missing} missing: "hearsay members"`}`,
     ),
-    ...peerLines(status.peers, createStatusPeerNamer(status), now, style).map(
+    ...formatPeerTable(status.peers, createStatusPeerNamer(status), now, style).map(
       (line) => `  ${line}`,
     ),
   ]
@@ -43,7 +43,7 @@ function formatVerdict(status: Status, now: number, style: Style): string[] {
     const marked = problems.map((problem) => `${style(['bold', 'yellow'], '!')} ${problem}`)
     return [...marked, ...notes]
   }
-  if (holdsNoMap(status)) {
+  if (isLeafWithoutDefaultMap(status)) {
     const { completeness } = status
     const isWell = completeness.state === 'complete' && notes.length === 0
     const said = `This leaf is connected to ${describeLeafMember(status)}`
@@ -98,7 +98,7 @@ const OF_A_MAP = new Set([
 function statusRows(status: Status, now: number): string[][] {
   const own = daemonRows(status, now).filter(([name = '']) => {
     if (name === 'address') return status.leaf === undefined
-    return !(holdsNoMap(status) && OF_A_MAP.has(name))
+    return !(isLeafWithoutDefaultMap(status) && OF_A_MAP.has(name))
   })
   return [...mapRows(status, now), ...own]
 }
@@ -120,7 +120,7 @@ function mapRows(status: Status, now: number): string[][] {
     ...(leaf ? [['leaf of', describeLeafMember(status)]] : []),
     ...(leaves ? [['leaves', describeLeaves(leaves)]] : []),
     ...(maps ? [['maps', `${formatNumber(maps.held)} held: "hearsay map list"`], ...each] : []),
-    ...(holdsNoMap(status) ? [] : [['map', map.name + as]]),
+    ...(isLeafWithoutDefaultMap(status) ? [] : [['map', map.name + as]]),
   ]
 }
 
@@ -149,7 +149,7 @@ function daemonRows(status: Status, now: number): string[][] {
       'data',
       `${status.dataDir}, ${formatByteSize(store.sizeBytes)}${store.failing === undefined ? '' : ', FAILED'}`,
     ],
-    ['format', formatWords(status)],
+    ['format', describeDataFormat(status)],
     ['memory', describeMemory(status)],
     ...(tombstones === undefined ? [] : [['resets', tombstones]]),
     ...(status.socket === undefined ? [] : [['socket', status.socket]]),
@@ -163,7 +163,7 @@ function daemonRows(status: Status, now: number): string[][] {
 
 function describeMemory(status: Status): string {
   const { rssBytes, mapBytes, mapBytesMax } = status.memory
-  if (holdsNoMap(status) || mapBytes === undefined || mapBytesMax === undefined)
+  if (isLeafWithoutDefaultMap(status) || mapBytes === undefined || mapBytesMax === undefined)
     return formatByteSize(rssBytes)
   return `${formatByteSize(rssBytes)}; the map has ${formatByteSize(mapBytes)} of at most ${formatByteSize(mapBytesMax)}`
 }

@@ -4,7 +4,7 @@ import { Command, Option } from 'commander'
 import { LOG_LEVELS } from '../../config/config.ts'
 import { resolveSources } from '../../config/resolve.ts'
 import type { Assignment, Resolved } from '../../config/resolve.ts'
-import { withoutTickets } from '../../config/secrets.ts'
+import { maskTickets } from '../../config/secrets.ts'
 import { VERSION } from '../../version.ts'
 
 export interface Flags {
@@ -25,7 +25,10 @@ export interface Flags {
   service?: boolean
 }
 
-const repeatable = (value: string, before: string[] | undefined) => [...(before ?? []), value]
+const collectRepeatedFlag = (value: string, before: string[] | undefined) => [
+  ...(before ?? []),
+  value,
+]
 
 export function daemonCommand(): Command {
   return new Command('hearsayd')
@@ -39,11 +42,15 @@ export function daemonCommand(): Command {
     .option('--data <dir>', 'data directory; created if it does not exist')
     .option('--socket <path>', 'unix socket for "hearsay" and applications')
     .option('--redis-socket <path>', 'unix socket for Redis clients, or "off"')
-    .option('--listen <address>', 'where other daemons reach this one; repeatable', repeatable)
+    .option(
+      '--listen <address>',
+      'where other daemons reach this one; repeatable',
+      collectRepeatedFlag,
+    )
     .option(
       '--bootstrap <address>',
       'address of a daemon that knows the fleet; repeatable',
-      repeatable,
+      collectRepeatedFlag,
     )
     .option('--network-key <file>', 'key file of the fleet ("hearsay network-key" makes one)')
     .option('--join <ticket>', 'join a fleet with a ticket of "hearsay fleet invite"')
@@ -68,7 +75,7 @@ export function daemonCommand(): Command {
     .showHelpAfterError('(--help explains, with examples)')
     .exitOverride()
     .configureOutput({
-      outputError: (text, write) => write(withoutTickets(text.replace(/^error: /, 'hearsayd: '))),
+      outputError: (text, write) => write(maskTickets(text.replace(/^error: /, 'hearsayd: '))),
     })
     .addHelpText(
       'after',
@@ -116,7 +123,7 @@ const SETTINGS: Record<Exclude<keyof Flags, 'config' | 'service'>, readonly stri
 }
 
 /** Throws BAD_ARGUMENT for a flag, and BAD_CONFIG for the environment and the file. */
-export function settingsOf(flags: Flags): Resolved {
+export function resolveSettings(flags: Flags): Resolved {
   const statements = Object.entries(SETTINGS).flatMap(([flag, setting]): Assignment[] => {
     const value = flags[flag as keyof typeof SETTINGS]
     const by = `--${flag.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`

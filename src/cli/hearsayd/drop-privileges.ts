@@ -38,7 +38,7 @@ export function dropPrivileges(
   const { data } = given
   const owner = foreignOwnerOf(data)
   if (owner === undefined) return given
-  const config = withTicketRead(given)
+  const config = preloadJoinTicket(given)
   const giveFiles = (): void => {
     try {
       chownToOwner(data, owner)
@@ -47,7 +47,7 @@ export function dropPrivileges(
     }
   }
   giveFiles()
-  const obstacle = privilegedSetting(config) ?? findInaccessiblePath(owner, config, created)
+  const obstacle = findPrivilegedSetting(config) ?? findInaccessiblePath(owner, config, created)
   if (obstacle !== undefined) {
     log.warn(
       { uid: owner.uid },
@@ -56,7 +56,7 @@ export function dropPrivileges(
     process.once('exit', giveFiles)
     return given
   }
-  takeGroupsOf(owner)
+  setSupplementaryGroups(owner)
   process.setgid!(owner.gid)
   process.setuid!(owner.uid)
   log.info({ uid: owner.uid }, `running as the owner of ${data}, not as root`)
@@ -64,7 +64,7 @@ export function dropPrivileges(
 }
 
 /** A ticket is needed once, so its file may be root's alone. The join reports one that is unreadable. */
-function withTicketRead(config: DaemonConfig): DaemonConfig {
+function preloadJoinTicket(config: DaemonConfig): DaemonConfig {
   const { joinFile, ...rest } = config
   if (joinFile === undefined || config.join !== undefined) return config
   try {
@@ -74,7 +74,7 @@ function withTicketRead(config: DaemonConfig): DaemonConfig {
   }
 }
 
-function privilegedSetting(config: DaemonConfig): string | undefined {
+function findPrivilegedSetting(config: DaemonConfig): string | undefined {
   const { listen, http, redis, metrics, socket, extraSockets = [] } = config
   if ([socket, ...extraSockets].some(({ group }) => group !== undefined))
     return 'a socket has a group of its own'
@@ -96,7 +96,7 @@ function findInaccessiblePath(
   const group = process.getegid!()
   try {
     for (const directory of created) chownSync(directory, uid, gid)
-    takeGroupsOf({ uid, gid })
+    setSupplementaryGroups({ uid, gid })
     process.setegid!(gid)
     process.seteuid!(uid)
     // access(2) would check the real user, which is still root.
@@ -113,7 +113,7 @@ function findInaccessiblePath(
   }
 }
 
-function takeGroupsOf({ uid, gid }: DirectoryOwner): void {
+function setSupplementaryGroups({ uid, gid }: DirectoryOwner): void {
   try {
     // Node's types lack this function.
     ;(process as unknown as { initgroups(user: number, group: number): void }).initgroups(uid, gid)

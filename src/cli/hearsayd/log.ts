@@ -12,13 +12,13 @@ export async function createLogger(settings: DaemonConfig['log'], name: string):
   const options = {
     level: settings.level,
     timestamp: pino.stdTimeFunctions.isoTime,
-    serializers: { err: errorFields },
+    serializers: { err: serializeError },
   }
   const destination = new LogDestination('stdout')
   const log = readable
     ? pino(
         { ...options, base: null },
-        await asText(destination, terminal && process.stdout.hasColors()),
+        await createPrettyStream(destination, terminal && process.stdout.hasColors()),
       )
     : pino({ ...options, base: { pid: process.pid, name } }, destination)
   destination.onDropped = (lines) =>
@@ -26,7 +26,10 @@ export async function createLogger(settings: DaemonConfig['log'], name: string):
   return log
 }
 
-async function asText(destination: LogDestination, colorize: boolean): Promise<DestinationStream> {
+async function createPrettyStream(
+  destination: LogDestination,
+  colorize: boolean,
+): Promise<DestinationStream> {
   // Loaded only on a terminal: a service does not need it.
   const { default: pretty } = await import('pino-pretty')
   const format = pretty.prettyFactory({
@@ -41,7 +44,7 @@ async function asText(destination: LogDestination, colorize: boolean): Promise<D
  * An error that its reader can do something about needs no stack. A full disk, for example, is reported every half a
  * minute, and the log may be on that disk.
  */
-function errorFields(error: Error): object {
+function serializeError(error: Error): object {
   const fields = pino.stdSerializers.err(error)
   if (!(error instanceof HearsayError)) return fields
   const { type, message } = fields

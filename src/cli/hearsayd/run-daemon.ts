@@ -26,7 +26,7 @@ import {
   RUNTIME_UNITS,
   UNIT,
 } from '../output/service-advice.ts'
-import { daemonCommand, settingsOf } from './daemon-flags.ts'
+import { daemonCommand, resolveSettings } from './daemon-flags.ts'
 import type { Flags } from './daemon-flags.ts'
 import { dropPrivileges } from './drop-privileges.ts'
 import { ServiceManager } from './service-manager.ts'
@@ -83,7 +83,7 @@ function makeSocketDirectory(socket: string, config: DaemonConfig): string[] {
 }
 
 /** Adds to an error of the socket where its path came from. A variable that was exported for `hearsay` also affects `hearsayd`. */
-function withSocketOrigin(
+function explainSocketError(
   error: unknown,
   config: DaemonConfig,
   flags: { socket?: string },
@@ -175,7 +175,7 @@ function reloadOnHangup(log: Logger): (daemon: Daemon) => void {
 }
 
 /** Resolves at the first signal, which may come during the start. The second signal kills the process. */
-function stopSignal(): Promise<string> {
+function waitForStopSignal(): Promise<string> {
   return new Promise((resolve) => {
     let asked = false
     for (const signal of ['SIGTERM', 'SIGINT'] as const) {
@@ -204,7 +204,7 @@ async function joinAsService({ join, joinFile, adopt = false }: Flags): Promise<
     throw new HearsayError('BAD_ARGUMENT', '--service: needs either --join or --join-file')
   const { joinService } = await import('./join-service.ts')
   // Ctrl-C ends only systemctl, so that the drop-in with the ticket is still removed.
-  void stopSignal()
+  void waitForStopSignal()
   const ticket = join ?? readTicketFile(joinFile!)
   joinService({ ticket, adopt }, { runtimeUnits: RUNTIME_UNITS, env: process.env })
   process.stdout.write(
@@ -223,13 +223,13 @@ export async function runDaemon(onStarted?: () => void): Promise<number> {
     const flags = command.opts<Flags>()
     if (flags.service === true) return await joinAsService(flags).then(() => EXIT.done)
     warnings = environmentWarnings(process.env)
-    const { config, file, overridden } = settingsOf(flags)
+    const { config, file, overridden } = resolveSettings(flags)
     Object.assign(launch, { overridden }, file !== undefined && { settingsFile: file })
     warnings.push(...overrideWarnings(launch))
     const log = await createLogger(config.log, config.name)
     for (const warning of warnings.splice(0)) log.warn(warning)
     exitOnUncaughtErrors(log)
-    const stopAsked = stopSignal()
+    const stopAsked = waitForStopSignal()
     const enableReload = process.stdout.isTTY ? undefined : reloadOnHangup(log)
     const manager = ServiceManager.fromEnvironment(process.env, log)
     let onLeft = (): void => undefined
@@ -242,7 +242,7 @@ export async function runDaemon(onStarted?: () => void): Promise<number> {
       (error: unknown) => {
         if (signal.aborted && error instanceof HearsayError && error.code === 'STOPPING')
           return undefined
-        throw withSocketOrigin(error, config, flags)
+        throw explainSocketError(error, config, flags)
       },
     )
     if (daemon === undefined) {

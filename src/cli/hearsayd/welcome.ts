@@ -93,7 +93,7 @@ function joinInstructions(
   { addresses }: Status,
   typedArguments: readonly string[],
 ): string[] {
-  const again = [invocationOf('hearsayd'), ...withoutListen(typedArguments).map(quote)].join(' ')
+  const again = [invocationOf('hearsayd'), ...stripListenFlag(typedArguments).map(quote)].join(' ')
   if (networkKey === undefined) {
     return [
       'For other machines this daemon needs a network key and an address that they can reach. Stop it, then type:',
@@ -119,7 +119,7 @@ function joinInstructions(
 }
 
 /** Removes `--listen`, because an address that was chosen earlier may have the port of the new one. */
-function withoutListen(typedArguments: readonly string[]): string[] {
+function stripListenFlag(typedArguments: readonly string[]): string[] {
   return typedArguments.filter(
     (argument, i) => !/^--listen(=|$)/.test(argument) && typedArguments[i - 1] !== '--listen',
   )

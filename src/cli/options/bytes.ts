@@ -11,38 +11,38 @@ import { HearsayError } from '../../errors.ts'
 import { escapeBytes, isPrintable, quoteBytes, unquote } from '../../text/escapes.ts'
 
 /** How keys and values are encoded on the command line and in the output. */
-export type Form = 'text' | 'hex' | 'base64'
+export type Encoding = 'text' | 'hex' | 'base64'
 
-export interface FormOptions {
+export interface EncodingOptions {
   hex?: boolean
   base64?: boolean
 }
 
-export function withFormOptions(command: Command): Command {
+export function withEncodingOptions(command: Command): Command {
   return command
     .addOption(new Option('--hex', 'keys and values are hexadecimal').conflicts('base64'))
     .addOption(new Option('--base64', 'keys and values are base64'))
 }
 
-export function formOf(options: FormOptions): Form {
+export function encodingOf(options: EncodingOptions): Encoding {
   if (options.hex === true) return 'hex'
   return options.base64 === true ? 'base64' : 'text'
 }
 
 /** A key as it was typed, or as `formatKey` prints it. `what` is the name of the argument. Throws BAD_ARGUMENT. */
-export function parseKey(text: string, form: Form, what: string): Uint8Array {
+export function parseKey(text: string, form: Encoding, what: string): Uint8Array {
   return (form === 'text' ? unquote(text) : undefined) ?? parseBytes(text, form, what)
 }
 
 /** A value as it was typed. `what` is the name of the argument. Throws BAD_ARGUMENT. */
-export function parseBytes(text: string, form: Form, what: string): Uint8Array {
+export function parseBytes(text: string, form: Encoding, what: string): Uint8Array {
   const bytes = Buffer.from(text, form === 'text' ? 'utf8' : form)
   const problem = findEncodingProblem(text, form, bytes)
   if (problem === undefined) return bytes
   throw new HearsayError('BAD_ARGUMENT', `${what} ${problem}`)
 }
 
-function findEncodingProblem(text: string, form: Form, bytes: Buffer): string | undefined {
+function findEncodingProblem(text: string, form: Encoding, bytes: Buffer): string | undefined {
   if (form === 'text') {
     // Node replaces bytes of an argument that are not UTF-8 before this program sees it, so they are lost already.
     const lost = text.includes('\uFFFD')
@@ -52,7 +52,7 @@ function findEncodingProblem(text: string, form: Form, bytes: Buffer): string | 
     const good = text.length % 2 === 0 && /^[0-9a-f]*$/i.test(text)
     return good ? undefined : `is not hexadecimal, two digits a byte: ${shorten(text)}`
   }
-  const good = /^[A-Za-z0-9+/]*={0,2}$/.test(text) && sameBase64(text, bytes)
+  const good = /^[A-Za-z0-9+/]*={0,2}$/.test(text) && isBase64Of(text, bytes)
   return good ? undefined : `is not base64: ${shorten(text)}`
 }
 
@@ -60,12 +60,12 @@ function shorten(text: string): string {
   return text.length > 80 ? `${text.slice(0, 80)}…` : text
 }
 
-function sameBase64(text: string, bytes: Buffer): boolean {
+function isBase64Of(text: string, bytes: Buffer): boolean {
   return bytes.toString('base64').replace(/=+$/, '') === text.replace(/=+$/, '')
 }
 
 /** A key on one line. Different keys give different texts. */
-export function formatKey(key: Uint8Array, form: Form): string {
+export function formatKey(key: Uint8Array, form: Encoding): string {
   const bytes = bufferOf(key)
   return form === 'text' ? quoteBytes(bytes) : bytes.toString(form)
 }
@@ -78,7 +78,7 @@ export const PIPED_VALUES = `In a pipe, a line feed in a value is printed as \\n
  * A value on one line. People see the exact value. Programs that read text have always been given a line feed as \\n, without quotes, and
  * rely on it; those that need the exact value use --json.
  */
-export function formatValue(value: Uint8Array, form: Form): string {
+export function formatValue(value: Uint8Array, form: Encoding): string {
   const bytes = bufferOf(value)
   if (form !== 'text') return bytes.toString(form)
   return process.stdout.isTTY ? quoteBytes(bytes) : escapeBytes(bytes)

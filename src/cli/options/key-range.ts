@@ -2,7 +2,7 @@
 import type { Command } from 'commander'
 import type { KeyRange } from '../../api/daemon.ts'
 import { parseKey } from './bytes.ts'
-import type { Form } from './bytes.ts'
+import type { Encoding } from './bytes.ts'
 
 export interface KeyRangeOptions {
   prefix?: string
@@ -10,13 +10,13 @@ export interface KeyRangeOptions {
   before?: string
 }
 
-export function withBoundOptions(command: Command): Command {
+export function withKeyRangeOptions(command: Command): Command {
   return command
     .option('--from <key>', 'only this key and greater ones')
     .option('--before <key>', 'only lesser keys')
 }
 
-export function parseKeyRange(options: KeyRangeOptions, form: Form): KeyRange {
+export function parseKeyRange(options: KeyRangeOptions, form: Encoding): KeyRange {
   const parse = (name: keyof KeyRangeOptions): Uint8Array | undefined => {
     const text = options[name]
     return text === undefined ? undefined : parseKey(text, form, `--${name}`)

@@ -2,7 +2,7 @@
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Member, PeerId } from '../../api/membership.ts'
-import { memberNames } from '../output/member-lines.ts'
+import { createMemberNamer } from '../output/member-lines.ts'
 
 const PEER_ID = /^[1-9A-HJ-NP-Za-km-z]{40,}$/
 /** A shorter text is always taken as a name, not as the end of a peer id. */
@@ -18,10 +18,11 @@ export async function resolvePeerArgument(client: ControlClient, text: string): 
 }
 
 export function findPeer(members: readonly Member[], text: string): PeerId {
-  const nameOf = memberNames(members)
+  const nameOf = createMemberNamer(members)
   const found = members.flatMap((member) => {
     const { peer, name } = member
-    return peer !== undefined && (name === text || nameOf(member) === text || isEndOf(peer, text))
+    return peer !== undefined &&
+      (name === text || nameOf(member) === text || isPeerIdSuffix(peer, text))
       ? [{ peer, member }]
       : []
   })
@@ -40,9 +41,9 @@ export function findPeer(members: readonly Member[], text: string): PeerId {
  * Names for daemons that are given by peer id alone; the peer id if the name is unknown. A daemon of version 0.1.0 does not
  * list its members.
  */
-export async function fleetNames(client: ControlClient): Promise<NameOfPeer> {
+export async function fetchPeerNamer(client: ControlClient): Promise<NameOfPeer> {
   const members = await client.members().catch(() => [])
-  return namesOf([...members, ...(await fetchSilentMembersIfAlone(client, members))])
+  return createPeerIdNamer([...members, ...(await fetchSilentMembersIfAlone(client, members))])
 }
 
 /** The members that are no longer listed after `members.forgetAfter`. They matter only to a daemon without a link. */
@@ -57,14 +58,14 @@ export async function fetchSilentMembersIfAlone(
 
 export type NameOfPeer = (peer: PeerId) => string
 
-export function namesOf(members: readonly Member[]): NameOfPeer {
-  const nameOf = memberNames(members)
+export function createPeerIdNamer(members: readonly Member[]): NameOfPeer {
+  const nameOf = createMemberNamer(members)
   const named = members.filter(({ name }) => name !== undefined)
   const names = new Map(named.map((member) => [member.peer, nameOf(member)]))
   return (peer) => names.get(peer) ?? peer
 }
 
-function isEndOf(peer: PeerId, text: string): boolean {
+function isPeerIdSuffix(peer: PeerId, text: string): boolean {
   const end = text.replace(/^…/, '')
   return end.length >= ID_END_MIN && peer.endsWith(end)
 }

@@ -3,10 +3,14 @@ import type { RangeOptions } from '../../api/daemon.ts'
 import { parseScoreText } from '../../api/data-types.ts'
 import { HearsayError } from '../../errors.ts'
 import { parseKey } from './bytes.ts'
-import type { Form } from './bytes.ts'
+import type { Encoding } from './bytes.ts'
 
 /** An empty text is the first page, so that a loop needs no special case. Throws BAD_ARGUMENT. */
-export function parseCursor(text: string, form: Form, name: string): Pick<RangeOptions, 'cursor'> {
+export function parseCursor(
+  text: string,
+  form: Encoding,
+  name: string,
+): Pick<RangeOptions, 'cursor'> {
   if (text === '') return {}
   const colon = text.indexOf(':')
   const score = colon === -1 ? undefined : parseScoreText(text.slice(0, colon))

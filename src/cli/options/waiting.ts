@@ -21,7 +21,7 @@ export function withWaitOptions(command: Command): Command {
 }
 
 /** `--wait` and `--timeout` as the client takes them. Throws BAD_ARGUMENT. */
-export function confirmOptions(options: WaitOptions): ConfirmOptions {
+export function parseConfirmOptions(options: WaitOptions): ConfirmOptions {
   const { wait, timeout } = options
   if (wait === undefined) {
     if (timeout === undefined) return {}
@@ -32,7 +32,7 @@ export function confirmOptions(options: WaitOptions): ConfirmOptions {
     const message = `--wait: at most ${PEERS_WAITED_FOR_MAX} peers, found ${wait}`
     throw new HearsayError('BAD_ARGUMENT', message)
   }
-  return { wait: peers, ...timeoutOption(timeout) }
+  return { wait: peers, ...parseTimeoutOption(timeout) }
 }
 
 /** What these options let a command wait for, for the notice after a second. */
@@ -49,7 +49,7 @@ export function describeAwaitedCondition(options: {
 }
 
 /** `--after`, `--max-staleness` and `--timeout` as the client takes them. Throws BAD_ARGUMENT, BAD_TOKEN. */
-export function readOptions(options: {
+export function parseReadOptions(options: {
   after?: string
   maxStaleness?: string
   timeout?: string
@@ -63,11 +63,11 @@ export function readOptions(options: {
   return {
     ...(after === undefined ? {} : { after: parseToken('--after', after) }),
     ...(staleMs === undefined ? {} : { staleMs }),
-    ...timeoutOption(timeout),
+    ...parseTimeoutOption(timeout),
   }
 }
 
-function timeoutOption(text: string | undefined): { timeoutMs?: number } {
+function parseTimeoutOption(text: string | undefined): { timeoutMs?: number } {
   if (text === undefined) return {}
   return {
     timeoutMs: parseDurationFlag('--timeout', text, { like: '500ms or 30s', most: WAIT_MS_MAX }),

@@ -7,7 +7,7 @@ import type {
   ConvergedSide,
 } from '../../api/daemon.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
-import { namesOf } from '../../text/roster.ts'
+import { formatPeerNames } from '../../text/roster.ts'
 import { formatCount, formatNumber, formatTimeSpan } from '../../text/quantities.ts'
 
 const REASONS: Record<NonNullable<Converged['reason']>, string> = {
@@ -38,33 +38,37 @@ const STANDINGS: Record<string, string> = {
 type NameOf = (peer: string) => string
 
 /** Leaves are in no list of members, so an answer has their names. */
-function withNames(nameOf: NameOf, more: readonly { peer: string; name?: string }[]): NameOf {
+function withFallbackNames(
+  nameOf: NameOf,
+  more: readonly { peer: string; name?: string }[],
+): NameOf {
   const names = new Map(more.map(({ peer, name }) => [peer, name]))
   return (peer) =>
     nameOf(peer) === peer ? sanitizeForTerminal(names.get(peer) || peer) : nameOf(peer)
 }
 
-function aloneLine({ asOf, absentWriters }: Converged | ConvergedFleet): string {
+function formatNoPeersResult({ asOf, absentWriters }: Converged | ConvergedFleet): string {
   const alone = absentWriters
     ? 'there is no other member, and no leaf is connected'
     : 'no other daemon is known'
   return `yes: ${alone} (as of ${new Date(asOf).toISOString()})`
 }
 
-export function convergedLines(answer: Converged, memberName: NameOf): string[] {
+export function formatConverged(answer: Converged, memberName: NameOf): string[] {
   const { converged, asOf, peers, unlinked, reason, absentWriters = [] } = answer
-  const nameOf = withNames(memberName, [...peers, ...absentWriters])
+  const nameOf = withFallbackNames(memberName, [...peers, ...absentWriters])
   const moment = new Date(asOf).toISOString()
   const lines: string[] = []
   if (converged && peers.length === 0) {
-    lines.push(aloneLine(answer))
+    lines.push(formatNoPeersResult(answer))
   } else if (converged) {
     const all = `this daemon and ${formatCount(peers.length, 'connected peer')}`
     lines.push(`yes: everything written before ${moment} is on ${all}`)
   } else {
     lines.push(`no, as of ${moment}`)
     if (reason !== undefined) lines.push(`  ${REASONS[reason]}`)
-    for (const peer of peers) lines.push(...peerLines(peer, nameOf).map((line) => `  ${line}`))
+    for (const peer of peers)
+      lines.push(...formatPeerConvergence(peer, nameOf).map((line) => `  ${line}`))
   }
   if (unlinked.length > 0) {
     lines.push(`not checked: not connected: ${unlinked.map(nameOf).join(', ')}`)
@@ -75,12 +79,12 @@ export function convergedLines(answer: Converged, memberName: NameOf): string[] 
 /** Of the readers that lag. `--json` has all. */
 const LAGGARDS_MAX = 20
 
-export function convergedLeavesLines(answer: ConvergedLeaves, nameOf: NameOf): string[] {
+export function formatConvergedLeaves(answer: ConvergedLeaves, nameOf: NameOf): string[] {
   const { converged, asOf, peers, unlinked, absentWriters = [], leaves } = answer
   const { listed, confirmed, laggards, absent } = leaves
   const writers = new Set(absentWriters.map(({ peer }) => peer))
   const members = { ...answer, unlinked: unlinked.filter((peer) => !writers.has(peer)) }
-  const [first = '', ...rest] = convergedLines(members, nameOf)
+  const [first = '', ...rest] = formatConverged(members, nameOf)
   const more = laggards.length - LAGGARDS_MAX
   return [
     converged && peers.length === 0 ? `yes, as of ${new Date(asOf).toISOString()}` : first,
@@ -92,22 +96,22 @@ export function convergedLeavesLines(answer: ConvergedLeaves, nameOf: NameOf): s
       .slice(0, LAGGARDS_MAX)
       .map(
         ({ name, why, ...lag }) =>
-          `  ${sanitizeForTerminal(name)}: ${lagText({ standing: why, ...lag })}`,
+          `  ${sanitizeForTerminal(name)}: ${formatLag({ standing: why, ...lag })}`,
       ),
     ...(more > 0 ? [`  and ${formatNumber(more)} more: see --json`] : []),
     ...(absent.length > 0
-      ? [`  offline, or with a member that does not answer: ${namesOf(absent)}`]
+      ? [`  offline, or with a member that does not answer: ${formatPeerNames(absent)}`]
       : []),
   ]
 }
 
-export function convergedFleetLines(answer: ConvergedFleet, memberName: NameOf): string[] {
+export function formatConvergedFleet(answer: ConvergedFleet, memberName: NameOf): string[] {
   const { converged, asOf, laggards, unreached, reason, absentWriters = [] } = answer
-  const nameOf = withNames(memberName, absentWriters)
+  const nameOf = withFallbackNames(memberName, absentWriters)
   const moment = new Date(asOf).toISOString()
   const lines: string[] = []
   if (converged && answer.count === 1) {
-    lines.push(aloneLine(answer))
+    lines.push(formatNoPeersResult(answer))
   } else if (converged) {
     const all = `all ${formatCount(answer.count, 'daemon')} that can be reached`
     lines.push(`yes: everything written before ${moment} is on ${all}`)
@@ -120,7 +124,7 @@ export function convergedFleetLines(answer: ConvergedFleet, memberName: NameOf):
         nameOf(peer) === peer && name !== ''
           ? `${sanitizeForTerminal(name)} (${peer})`
           : nameOf(peer)
-      lines.push(`  ${who}: ${lagText({ standing: why, ...lag })}`)
+      lines.push(`  ${who}: ${formatLag({ standing: why, ...lag })}`)
     }
   }
   if (unreached.length > 0) {
@@ -129,20 +133,20 @@ export function convergedFleetLines(answer: ConvergedFleet, memberName: NameOf):
   return lines
 }
 
-function peerLines({ peer, here, there }: ConvergedPeer, nameOf: NameOf): string[] {
+function formatPeerConvergence({ peer, here, there }: ConvergedPeer, nameOf: NameOf): string[] {
   const who = nameOf(peer)
   if (here.standing === there.standing && here.standing !== 'behind') {
-    return [`${who}: ${here.standing === 'has-all' ? 'has all' : lagText(here)}`]
+    return [`${who}: ${here.standing === 'has-all' ? 'has all' : formatLag(here)}`]
   }
   const lines: string[] = []
-  if (here.standing !== 'has-all') lines.push(`${who}: missing here: ${lagText(here)}`)
+  if (here.standing !== 'has-all') lines.push(`${who}: missing here: ${formatLag(here)}`)
   if (there.standing !== 'has-all' && there.standing !== 'not-asked') {
-    lines.push(`${who}: missing there: ${lagText(there)}`)
+    lines.push(`${who}: missing there: ${formatLag(there)}`)
   }
   return lines.length > 0 ? lines : [`${who}: has all`]
 }
 
-function lagText({ standing, lacking = 0, missingMs }: ConvergedSide): string {
+function formatLag({ standing, lacking = 0, missingMs }: ConvergedSide): string {
   const why = STANDINGS[standing] ?? standing
   if (lacking === 0) return why
   const age =

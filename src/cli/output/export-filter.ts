@@ -9,7 +9,7 @@ const LINE_KEY = /^\{"key(Base64)?":("(?:[^"\\]|\\.)*")/
 const HEAD_BYTES = 6 * KEY_BYTES_MAX + 32
 
 /** A line can be longer than a string, so only its beginning is held. */
-export async function* linesWithPrefix(
+export async function* filterLinesByKeyPrefix(
   chunks: AsyncIterable<Uint8Array>,
   prefix: Uint8Array,
 ): AsyncGenerator<Uint8Array> {
@@ -24,7 +24,7 @@ export async function* linesWithPrefix(
       if (isWanted === undefined) {
         part = head = Buffer.concat([head, part])
         if (end === 0 && head.length < HEAD_BYTES) continue
-        isWanted = Buffer.compare(keyOfLine(head).subarray(0, prefix.length), prefix) === 0
+        isWanted = Buffer.compare(parseLineKey(head).subarray(0, prefix.length), prefix) === 0
         head = new Uint8Array(0)
       }
       if (isWanted) wanted.push(part)
@@ -34,7 +34,7 @@ export async function* linesWithPrefix(
   }
 }
 
-function keyOfLine(head: Uint8Array): Buffer {
+function parseLineKey(head: Uint8Array): Buffer {
   const [, base64, json = '""'] =
     LINE_KEY.exec(Buffer.from(head.subarray(0, HEAD_BYTES)).toString()) ?? []
   return Buffer.from(JSON.parse(json) as string, base64 === undefined ? 'utf8' : 'base64')

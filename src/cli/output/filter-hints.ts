@@ -16,7 +16,7 @@ export function typoHints(where: readonly string[] = []): string[] {
 }
 
 /** Undefined unless the filter read keys, and none of them had the type that it is for. */
-export function noCandidateHint(summary: ListingSummary, isJson: boolean): string | undefined {
+export function filterTypeHint(summary: ListingSummary, isJson: boolean): string | undefined {
   if (summary.candidates !== 0 || summary.scanned === 0) return undefined
   return isJson
     ? 'hint: --where-json met no JSON object or array; for hashes use --where'

@@ -6,7 +6,7 @@ import { formatNumber, formatTimeSpan } from '../../text/quantities.ts'
 const READING_BYTES = 340
 const MINUTE_MS = 60_000
 
-export function capacityText(bytesMax: number): string {
+export function describeMapCapacity(bytesMax: number): string {
   const exact = Math.floor(bytesMax / READING_BYTES)
   // Two significant digits, rounded down: the estimate must not promise more than fits.
   const unit = 10 ** (String(exact).length - 2)

@@ -4,23 +4,23 @@ import { sanitizeForTerminal } from '../options/bytes.ts'
 import { createPeerNamer } from './names.ts'
 import { formatTable } from './output.ts'
 import type { Style } from './output.ts'
-import { lagTime } from './peer-lines.ts'
-import { formatCount, formatNumber, placeOf, formatTimeSpan } from '../../text/quantities.ts'
+import { formatLagSuffix } from './peer-lines.ts'
+import { formatCount, formatNumber, stripPeerId, formatTimeSpan } from '../../text/quantities.ts'
 
-export function memberLines(
+export function formatMemberTable(
   members: readonly Member[],
   now: number,
   style: Style,
   silent: readonly Member[] = [],
 ): string[] {
-  const nameOf = memberNames(members)
+  const nameOf = createMemberNamer(members)
   const header = ['NAME', 'STATE', 'BEHIND', 'VERSION', 'ADDRESS']
   const rows = members.map((member) => [
     nameOf(member),
     formatMemberState(member, nameOf, members, now),
     formatLag(member, members),
     formatVersion(member),
-    placeOf(member.addresses[0] ?? '?'),
+    stripPeerId(member.addresses[0] ?? '?'),
   ])
   const [first = '', ...lines] = formatTable([header, ...rows])
   const coloured = lines.map((line, i) => (isMissing(members[i]!) ? style('yellow', line) : line))
@@ -35,10 +35,11 @@ export function memberLines(
 
 /** This daemon is as far behind as the member that is furthest ahead of it. */
 function formatLag({ state, behind, behindMs }: Member, members: readonly Member[]): string {
-  if (state !== 'self') return behind === undefined ? '?' : formatNumber(behind) + lagTime(behindMs)
+  if (state !== 'self')
+    return behind === undefined ? '?' : formatNumber(behind) + formatLagSuffix(behindMs)
   const most = (field: 'ahead' | 'aheadMs'): number =>
     members.reduce((max, member) => Math.max(max, member[field] ?? 0), 0)
-  return formatNumber(most('ahead')) + lagTime(most('aheadMs'))
+  return formatNumber(most('ahead')) + formatLagSuffix(most('aheadMs'))
 }
 
 /** A connected daemon has said which version it is, unless it is the first one. */
@@ -49,7 +50,7 @@ function formatVersion({ release, state }: Member): string {
 export type MemberName = (member: Member) => string
 
 /** Names of members. A member of which only the address is known is called by its address. */
-export function memberNames(members: readonly Member[]): MemberName {
+export function createMemberNamer(members: readonly Member[]): MemberName {
   const nameOf = createPeerNamer(members)
   return (member) => nameOf(member) ?? member.addresses[0] ?? '?'
 }
@@ -93,7 +94,7 @@ function formatTotals(members: readonly Member[], silent: readonly Member[]): st
   if (silent.length === 0) return [`${all}, ${missing === 0 ? 'none is' : missing} missing`]
   return [
     missing === 0 ? all : `${all}, ${missing} missing`,
-    `silent for longer than members.forgetAfter, and not listed: ${silent.map(memberNames(silent)).join(', ')}`,
+    `silent for longer than members.forgetAfter, and not listed: ${silent.map(createMemberNamer(silent)).join(', ')}`,
   ]
 }
 

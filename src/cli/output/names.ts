@@ -42,7 +42,7 @@ export function createPeerNamer(
 /** Names for all daemons in a status. */
 export function createStatusPeerNamer(status: Status): NameOf {
   const { name, peerId, peers } = status
-  return createPeerNamer([{ peer: peerId, name }, ...peers, ...missingOf(status)])
+  return createPeerNamer([{ peer: peerId, name }, ...peers, ...missingMembers(status)])
 }
 
 export function missingCount({ members }: Status): number {
@@ -50,7 +50,7 @@ export function missingCount({ members }: Status): number {
 }
 
 /** The missing members. A daemon of an older version does not report them. */
-export function missingOf({ members }: Status): Member[] {
+export function missingMembers({ members }: Status): Member[] {
   return members?.named ?? []
 }
 

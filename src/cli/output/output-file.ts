@@ -11,10 +11,10 @@ import { open, readlink, realpath, rename, rm, stat } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
 
-import { reasonOf } from '../../config/yaml-file.ts'
+import { describeFileError } from '../../config/yaml-file.ts'
 import { HearsayError } from '../../errors.ts'
 import { syncDirectory } from '../../store/durable-files.ts'
-import { whenInterrupted } from '../interrupt.ts'
+import { onInterrupt } from '../interrupt.ts'
 
 export type Write = (bytes: string | Uint8Array) => Promise<void>
 
@@ -42,10 +42,10 @@ export async function writeOutputFile<T>(
         `${file}: only a regular file can be checked before it is replaced`,
       )
     }
-    return await (regular ? replaceAtomically(target, fill, options) : writeInto(target, fill))
+    return await (regular ? replaceAtomically(target, fill, options) : writeInPlace(target, fill))
   } catch (error) {
     if (error instanceof HearsayError) throw error
-    throw new HearsayError('BAD_REQUEST', `${file}: ${reasonOf(error)}`, { cause: error })
+    throw new HearsayError('BAD_REQUEST', `${file}: ${describeFileError(error)}`, { cause: error })
   }
 }
 
@@ -77,7 +77,7 @@ async function replaceAtomically<T>(
   // A leftover would keep its own mode, and may be a link.
   await rm(part, { force: true })
   const handle = await open(part, 'wx', forOthers && old === undefined ? 0o666 : 0o600)
-  const removeHandler = whenInterrupted(() => rmSync(part, { force: true }))
+  const removeHandler = onInterrupt(() => rmSync(part, { force: true }))
   try {
     if (old !== undefined) await inheritOwnership(handle, old)
     const result = await fill((bytes) => handle.appendFile(bytes))
@@ -105,7 +105,7 @@ async function inheritOwnership(handle: FileHandle, { uid, gid, mode }: Stats): 
   await handle.chmod(mode & 0o777)
 }
 
-async function writeInto<T>(target: string, fill: (write: Write) => Promise<T>): Promise<T> {
+async function writeInPlace<T>(target: string, fill: (write: Write) => Promise<T>): Promise<T> {
   const handle = await open(target, 'w')
   try {
     return await fill((bytes) => handle.appendFile(bytes))

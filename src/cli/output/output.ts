@@ -51,7 +51,7 @@ export function printIfTerminal(text: string): void {
 }
 
 /** `head` and `less` close the pipe when they have enough. That ends the program and is not an error. */
-export function endQuietlyWhenNobodyReads(): void {
+export function exitOnBrokenPipe(): void {
   for (const stream of [process.stdout, process.stderr]) {
     stream.on('error', (error: NodeJS.ErrnoException) => {
       if (error.code !== 'EPIPE') throw error
@@ -81,7 +81,7 @@ export function warnIfIncomplete(completeness: Completeness): void {
 }
 
 /** Warns that the clock may be wrong, if a write has a `clockDoubt`. */
-export function warnOfClock(reason: string | undefined): void {
+export function warnIfClockSuspect(reason: string | undefined): void {
   if (reason !== undefined) printToStderr(`warning: ${clockDoubtMessage(reason)}`)
 }
 

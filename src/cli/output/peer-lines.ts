@@ -3,7 +3,7 @@ import type { PeerStatus } from '../../api/daemon.ts'
 import type { NameOf } from './names.ts'
 import { formatTable } from './output.ts'
 import type { Style } from './output.ts'
-import { formatCount, placeOf, formatTimeSpan } from '../../text/quantities.ts'
+import { formatCount, stripPeerId, formatTimeSpan } from '../../text/quantities.ts'
 
 /** Clocks that differ by more than this are shown: half of the default of expiry.skew. */
 const CLOCK_OFFSET_SHOWN_MS = 30_000
@@ -14,16 +14,16 @@ const SILENCE_SHOWN_MS = 2_000
 /** Changes that are in flight for a shorter time are usual. */
 const LAG_SHOWN_MS = 5_000
 
-export function isLag(ms: number | undefined): ms is number {
+export function isSignificantLag(ms: number | undefined): ms is number {
   return ms !== undefined && ms >= LAG_SHOWN_MS
 }
 
 /** The time after a number of changes; empty if it is not worth mentioning. */
-export function lagTime(ms: number | undefined): string {
-  return isLag(ms) ? ` (${formatTimeSpan(ms)})` : ''
+export function formatLagSuffix(ms: number | undefined): string {
+  return isSignificantLag(ms) ? ` (${formatTimeSpan(ms)})` : ''
 }
 
-export function peerLines(
+export function formatPeerTable(
   peers: readonly PeerStatus[],
   nameOf: NameOf,
   now: number,
@@ -38,7 +38,7 @@ export function peerLines(
   const coloured = lines.map((line, i) => {
     const peer = peers[i]
     if (peer === undefined) return line
-    const state = stateOf(peer)
+    const state = describePeerState(peer)
     return line.replace(state, style(colourOf(peer), state))
   })
   return [style('dim', first), ...coloured]
@@ -46,21 +46,21 @@ export function peerLines(
 
 function peerRow(peer: PeerStatus, now: number): string[] {
   return [
-    stateOf(peer),
+    describePeerState(peer),
     peer.lastDigest === undefined ? 'not yet' : `${formatTimeSpan(now - peer.lastDigest.at)} ago`,
-    clockOf(peer.clockOffsetMs),
+    formatClockOffset(peer.clockOffsetMs),
     formatLink(peer, now),
-    placeOf(peer.address),
+    stripPeerId(peer.address),
   ]
 }
 
 /** Whether the peer was asked and does not answer: it is stopped or overloaded, or the network loses the messages. */
-export function isSilent(peer: PeerStatus): boolean {
+export function isUnresponsive(peer: PeerStatus): boolean {
   return (peer.unansweredMs ?? 0) >= SILENCE_SHOWN_MS
 }
 
-export function stateOf(peer: PeerStatus): string {
-  if (isSilent(peer)) return `no answer for ${formatTimeSpan(peer.unansweredMs ?? 0)}`
+export function describePeerState(peer: PeerStatus): string {
+  if (isUnresponsive(peer)) return `no answer for ${formatTimeSpan(peer.unansweredMs ?? 0)}`
   const lacks = describeLag(peer)
   if (peer.repairing) return ['repairing', ...lacks].join(', ')
   if (peer.lastDigest === undefined) return 'not compared'
@@ -72,20 +72,26 @@ export function stateOf(peer: PeerStatus): string {
 
 function describeLag({ dotsBehind = 0, behindMs, dotsAhead = 0, aheadMs }: PeerStatus): string[] {
   return [
-    ...(dotsBehind > 0 ? [`we lack ${formatCount(dotsBehind, 'change')}${lagTime(behindMs)}`] : []),
-    ...(isLag(aheadMs) ? [`it lacks ${formatCount(dotsAhead, 'change')}${lagTime(aheadMs)}`] : []),
+    ...(dotsBehind > 0
+      ? [`we lack ${formatCount(dotsBehind, 'change')}${formatLagSuffix(behindMs)}`]
+      : []),
+    ...(isSignificantLag(aheadMs)
+      ? [`it lacks ${formatCount(dotsAhead, 'change')}${formatLagSuffix(aheadMs)}`]
+      : []),
   ]
 }
 
 function colourOf(peer: PeerStatus): 'green' | 'yellow' {
-  return peer.lastDigest?.agreed === true && !peer.repairing && !isSilent(peer) ? 'green' : 'yellow'
+  return peer.lastDigest?.agreed === true && !peer.repairing && !isUnresponsive(peer)
+    ? 'green'
+    : 'yellow'
 }
 
 export function isClockSkewed(offsetMs: number | undefined): boolean {
   return Math.abs(offsetMs ?? 0) >= CLOCK_OFFSET_SHOWN_MS
 }
 
-export function clockOf(offsetMs: number | undefined): string {
+export function formatClockOffset(offsetMs: number | undefined): string {
   if (offsetMs === undefined) return '?'
   if (!isClockSkewed(offsetMs)) return 'same'
   return `${formatTimeSpan(Math.abs(offsetMs))} ${offsetMs > 0 ? 'ahead' : 'behind'}`

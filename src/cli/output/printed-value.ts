@@ -2,11 +2,11 @@
 import { isCollection } from '../../api/data-types.ts'
 import type { SiblingView } from '../../api/daemon.ts'
 import { formatValue, isPlainText } from '../options/bytes.ts'
-import type { Form } from '../options/bytes.ts'
+import type { Encoding } from '../options/bytes.ts'
 import { print, printLine, printToStderr } from './output.ts'
 import { collectionSummary } from '../../text/data-types.ts'
 
-export async function printValue(value: Uint8Array, form: Form): Promise<void> {
+export async function printValue(value: Uint8Array, form: Encoding): Promise<void> {
   if (form !== 'text') return printLine(formatValue(value, form))
   if (!process.stdout.isTTY) return print(value)
   if (value.length === 0) return printToStderr('the value is empty')
@@ -23,9 +23,9 @@ export async function printValue(value: Uint8Array, form: Form): Promise<void> {
 }
 
 /** A value on one line. For a collection it is the type and the size. */
-export function valueText(
+export function formatValueOrSummary(
   { kind, size = 0, value }: Pick<SiblingView, 'kind' | 'size' | 'value'>,
-  form: Form,
+  form: Encoding,
 ): string {
   if (isCollection(kind)) return `(${collectionSummary(kind, size)})`
   if (kind === 'unknown') return '(this version does not know its type)'

@@ -1,7 +1,7 @@
 /** A progress bar on standard error when that is a terminal, nothing otherwise. */
 import { SingleBar } from 'cli-progress'
 
-import { whenInterrupted } from '../interrupt.ts'
+import { onInterrupt } from '../interrupt.ts'
 import { formatNumber } from '../../text/quantities.ts'
 
 export class Progress {
@@ -22,7 +22,7 @@ export class Progress {
     })
     // Set before the bar hides the cursor. The option "gracefulExit" of the library would remove only the bar, and the
     // command would continue unseen.
-    this.#removeHandler = whenInterrupted(() => this.#bar?.stop())
+    this.#removeHandler = onInterrupt(() => this.#bar?.stop())
     this.#bar.start(measured ? total : 0, 0, { keys: '0' })
   }
 

@@ -2,13 +2,18 @@
 import type { RosterLeaf, RosterView } from '../../api/roster.ts'
 import { formatSize } from '../../config/units.ts'
 import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
-import { grantText, memberState, namesOf, ticketState } from '../../text/roster.ts'
+import {
+  describeGrant,
+  describeMemberState,
+  formatPeerNames,
+  describeTicket,
+} from '../../text/roster.ts'
 import { styleFor, formatTable } from './output.ts'
 
 /** Rows of each kind, in a fleet with leaves or maps. Members are always all shown. */
 const ROWS_MAX = 10
 
-export function rosterViewLines(view: RosterView, showsAll: boolean, now: number): string[] {
+export function formatRosterView(view: RosterView, showsAll: boolean, now: number): string[] {
   const { members, invited, removed, leaves = [], grants = [], maps = [], droppedMaps = [] } = view
   const rowsMax = showsAll || view.leaves === undefined ? Infinity : ROWS_MAX
   const leftOut: string[] = []
@@ -23,15 +28,15 @@ export function rosterViewLines(view: RosterView, showsAll: boolean, now: number
   const peers = formatSection(
     ['NAME', 'STATE', 'PEER ID'],
     [
-      ...members.map((member) => [member.name, memberState(member), member.peer]),
+      ...members.map((member) => [member.name, describeMemberState(member), member.peer]),
       ...some(joinedLast, 'leaf', 'leaves').map((leaf) => [
         leaf.name,
-        leafState(leaf, now),
+        formatLeafState(leaf, now),
         leaf.peer,
       ]),
       ...some(invited, 'ticket').map((ticket) => [
         ticket.name,
-        `invited, ${ticketState(ticket, now)}`,
+        `invited, ${describeTicket(ticket, now)}`,
         '-',
       ]),
       ...some(removed, 'removal').map(({ name, peer, at, unconfirmed }) => [
@@ -49,10 +54,12 @@ export function rosterViewLines(view: RosterView, showsAll: boolean, now: number
     ),
     ...formatSection(
       ['GRANT'],
-      some(grants, 'grant').map((grant) => [grantText(grant)]),
+      some(grants, 'grant').map((grant) => [describeGrant(grant)]),
     ),
   ]
-  const dropped = showsAll ? droppedMaps.join(', ') : namesOf(droppedMaps.map((name) => ({ name })))
+  const dropped = showsAll
+    ? droppedMaps.join(', ')
+    : formatPeerNames(droppedMaps.map((name) => ({ name })))
   return [
     ...sections,
     ...(dropped === '' ? [] : [`dropped maps: ${dropped}`]),
@@ -67,7 +74,7 @@ function formatSection(titles: string[], rows: string[][]): string[] {
   return [styleFor(process.stdout)('dim', head), ...lines, '']
 }
 
-function leafState({ ownMap, joined, connected, lastSeen }: RosterLeaf, now: number): string {
+function formatLeafState({ ownMap, joined, connected, lastSeen }: RosterLeaf, now: number): string {
   const seen = lastSeen === undefined ? '' : `, seen ${formatTimeSpan(now - lastSeen)} ago`
   const link = connected === true ? ', connected' : seen
   return `leaf${ownMap ? ' with its own map' : ''}${joined ? '' : ', has not joined'}${link}`

@@ -34,12 +34,12 @@ export function startHint(named: string, at: Surroundings, hearsayd: string): st
   const isApart = defaultSocket(at, own.data) !== own.socket.path
   const isOwn = own.socket.path === socket && !(isApart && own.data === defaultDataDir(at))
   const key = own.networkKey === undefined ? ' (with --network-key FILE, if it had one)' : ''
-  if (isOwn && (hasMap(own.data) || !hasMap(dir))) {
-    if (hasMap(own.data)) return `Start it with: ${hearsayd}${key}`
+  if (isOwn && (isDataDirectory(own.data) || !isDataDirectory(dir))) {
+    if (isDataDirectory(own.data)) return `Start it with: ${hearsayd}${key}`
     if (linux && existsSync(SYSTEM_DATA)) return `Start it with: ${systemctl}`
     return `Start one, with a new map in ${own.data}: ${hearsayd}`
   }
-  if (hasMap(dir)) {
+  if (isDataDirectory(dir)) {
     const isUsual = localDaemonConfig(at, dir).socket.path === socket
     const rest = isUsual ? '' : ` --socket ${quote(socket)}`
     return `Start it with: ${hearsayd} --data ${quote(dir)}${rest}${key}`
@@ -47,7 +47,7 @@ export function startHint(named: string, at: Surroundings, hearsayd: string): st
   if (defaultSocket(at, dir) !== socket) {
     return `Start it with: ${hearsayd} --data DIR --socket ${quote(socket)}, where DIR is the directory of its map`
   }
-  const near = [own.data, ...siblingDirectories(dir)].filter(hasMap)
+  const near = [own.data, ...siblingDirectories(dir)].filter(isDataDirectory)
   if (near.length === 0) return `Start one, with a new map: ${hearsayd} --data ${quote(dir)}`
   const sockets = new Set(near.map((data) => `--socket ${quote(defaultSocket(at, data))}`))
   return `There is no map in ${dir}. Did you mean ${[...sockets].join(' or ')}?`
@@ -65,7 +65,7 @@ function localDaemonConfig(at: Surroundings, data?: string): DaemonConfig {
 }
 
 /** Recognised by the file that a daemon writes first. */
-function hasMap(dir: string): boolean {
+function isDataDirectory(dir: string): boolean {
   return existsSync(path.join(dir, 'format'))
 }
 

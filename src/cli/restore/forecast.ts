@@ -34,15 +34,15 @@ export interface Forecast {
 export function forecastRestore(client: ControlClient, map: BackedUpMap): Promise<Forecast> {
   return withBackup(map, async (backup) => {
     const { cluster } = await client.id()
-    refuseOtherFleet(backup, cluster.id)
-    return compare(client, backup)
+    requireSameFleet(backup, cluster.id)
+    return compareWithBackup(client, backup)
   })
 }
 
 /** Compares a backup of the daemon's own fleet with a new snapshot. */
-export async function compare(client: ControlClient, backup: Backup): Promise<Forecast> {
-  const ours = new Contents(backup.records())
-  const theirs = new Contents(snapshotRecords(client))
+export async function compareWithBackup(client: ControlClient, backup: Backup): Promise<Forecast> {
+  const ours = new StoreItemReader(backup.records())
+  const theirs = new StoreItemReader(snapshotRecords(client))
   const found: Forecast = {
     items: 0,
     held: 0,
@@ -84,7 +84,7 @@ async function* snapshotRecords(client: ControlClient): AsyncGenerator<StoreReco
 }
 
 /** The items of a store in the order of their dots, and its context, which comes before all of them. */
-class Contents {
+class StoreItemReader {
   readonly #records: AsyncIterator<StoreRecord[]>
   readonly #context = new Map<string, Intervals>()
   #slice: StoreRecord[] = []
@@ -117,7 +117,7 @@ class Contents {
   }
 }
 
-function refuseOtherFleet({ directory, manifest }: Backup, cluster: string): void {
+function requireSameFleet({ directory, manifest }: Backup, cluster: string): void {
   if (manifest.cluster === cluster) return
   throw new HearsayError(
     'STORE_OF_OTHER_CLUSTER',

@@ -3,41 +3,41 @@ import type { BackupManifest } from '../../api/daemon.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import { mapId } from '../../daemon/engine/cluster.ts'
 import { HearsayError } from '../../errors.ts'
-import { manifestOfMaps, mapsOfBackup } from '../../store/backup-dir.ts'
+import { combineManifests, readBackupMaps } from '../../store/backup-dir.ts'
 import type { BackedUpMap } from '../../store/backup-dir.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
 
-export const nameOf = ({ mapName }: BackupManifest): string => mapName ?? DEFAULT_MAP
+export const mapNameOf = ({ mapName }: BackupManifest): string => mapName ?? DEFAULT_MAP
 
 /** The map of this name, or all. Throws NO_SUCH_MAP, BAD_ARGUMENT, STORE_DAMAGED. */
 export async function chooseMaps(directory: string, name?: string): Promise<BackedUpMap[]> {
-  const all = await mapsOfBackup(directory)
-  const wrong = all.find(({ manifest }) => !isWellNamed(manifest))
+  const all = await readBackupMaps(directory)
+  const wrong = all.find(({ manifest }) => !isManifestConsistent(manifest))
   if (wrong !== undefined) {
-    const message = `the backup in ${directory} is damaged: its manifest is wrong about the map ${nameOf(wrong.manifest)}. Use another one`
+    const message = `the backup in ${directory} is damaged: its manifest is wrong about the map ${mapNameOf(wrong.manifest)}. Use another one`
     throw new HearsayError('STORE_DAMAGED', message)
   }
-  const chosen = all.filter(({ manifest }) => name === undefined || nameOf(manifest) === name)
+  const chosen = all.filter(({ manifest }) => name === undefined || mapNameOf(manifest) === name)
   if (chosen.length > 0) return chosen
-  const names = formatFirstNames(all.map(({ manifest }) => nameOf(manifest)))
+  const names = formatFirstNames(all.map(({ manifest }) => mapNameOf(manifest)))
   const message = `the backup in ${directory} has no map ${JSON.stringify(name)}, only ${names}`
   throw new HearsayError('NO_SUCH_MAP', message)
 }
 
 /** The id of a named map follows from its name, so a changed name cannot lead its values into another map. */
-function isWellNamed({ cluster, map, mapName, bytesMax }: BackupManifest): boolean {
+function isManifestConsistent({ cluster, map, mapName, bytesMax }: BackupManifest): boolean {
   if (mapName === undefined) return bytesMax === undefined
   const id = Buffer.from(mapId(Buffer.from(cluster, 'hex'), mapName)).toString('hex')
   return id === map && bytesMax !== undefined
 }
 
 /** The manifest file. Beside `maps` it has the fields of the first map, for scripts that know only `default`. */
-export function jsonOf(maps: readonly BackupManifest[]): object {
-  return { ...maps[0], ...manifestOfMaps(maps) }
+export function toManifestJson(maps: readonly BackupManifest[]): object {
+  return { ...maps[0], ...combineManifests(maps) }
 }
 
-export function totalOf(maps: readonly BackupManifest[]) {
+export function summarizeManifests(maps: readonly BackupManifest[]) {
   const { at, mapName } = maps[0]!
   const inOne = mapName === undefined ? '' : ` in the map ${mapName}`
   return {

@@ -9,18 +9,18 @@ import { readFile } from 'node:fs/promises'
 import path from 'node:path'
 import type { BackupManifest } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { identityOfBackup } from '../../store/backup-dir.ts'
+import { readBackupIdentity } from '../../store/backup-dir.ts'
 import type { BackedUpMap, Backup } from '../../store/backup-dir.ts'
 import { openDataDirectory, writeMapsFormat } from '../../store/data-dir.ts'
 import { chownToOwner, foreignOwnerOf } from '../../store/dir-owner.ts'
-import { mapPath, openMapDirectory, writeMapNote } from '../../store/map-directory.ts'
+import { mapPath, openMapDirectory, writeMapMetadata } from '../../store/map-directory.ts'
 import { writeRestoredAt } from '../../store/restored-at.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import type { StoreBatch } from '../../store/store.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
-import { whenInterrupted } from '../interrupt.ts'
+import { onInterrupt } from '../interrupt.ts'
 import { printToStderr } from '../output/output.ts'
-import { nameOf } from './manifests.ts'
+import { mapNameOf } from './manifests.ts'
 import { withBackup } from './with-backup.ts'
 
 const IDENTITY_FILE = 'identity.key'
@@ -31,28 +31,28 @@ const PARALLEL_MAX = 8
  * Returns the maps that were restored. Changes nothing until all of them have been checked. After a crash, each map has its old
  * store or the new one. Throws DATA_DIR_LOCKED while a daemon runs on `data`.
  */
-export async function rejoin(
+export async function restoreDataDirectory(
   chosen: readonly BackedUpMap[],
   data: string,
   withIdentity: boolean,
 ): Promise<BackupManifest[]> {
-  const maps = withoutReaders(chosen)
-  const identity = withIdentity ? await identityFor(maps[0]!.directory, data) : undefined
+  const maps = excludeReaderMaps(chosen)
+  const identity = withIdentity ? await loadBackupIdentity(maps[0]!.directory, data) : undefined
   // Opening gives the directory a private key, which would be in the way of the next attempt with another backup.
   await forEachMap(maps, (map) => withBackup(map, verifyBackup))
   // A backup is private, so root must read it as root. Its files change their owner afterwards.
   const owner = foreignOwnerOf(data)
   const opened = await openDataDirectory(data, identity)
-  const removeHandler = whenInterrupted(() =>
+  const removeHandler = onInterrupt(() =>
     printToStderr('interrupted; to restore, run the command again'),
   )
   try {
     const named = maps.filter(({ manifest }) => manifest.mapName !== undefined)
     if (named.length > 0) await writeMapsFormat(opened.path)
-    await forEachMap(named, (map) => restoreNamed(map, opened.path))
+    await forEachMap(named, (map) => restoreNamedMap(map, opened.path))
     // Last, because replacing this store gives up the lock for a moment.
     const ofDefault = maps.find(({ manifest }) => manifest.mapName === undefined)
-    if (ofDefault !== undefined) await replace(opened, ofDefault)
+    if (ofDefault !== undefined) await replaceStoreFromBackup(opened, ofDefault)
   } finally {
     removeHandler()
     await opened.close()
@@ -65,9 +65,9 @@ export async function rejoin(
  * A reader holds keys from behind the fence, and expiry records that others have freed. No peer may
  * get them (L7 defer-early-removals, L9 fixed-role).
  */
-function withoutReaders(maps: readonly BackedUpMap[]): BackedUpMap[] {
+function excludeReaderMaps(maps: readonly BackedUpMap[]): BackedUpMap[] {
   const read = maps.filter(({ manifest }) => manifest.role === 'reader')
-  const names = formatFirstNames(read.map(({ manifest }) => nameOf(manifest)))
+  const names = formatFirstNames(read.map(({ manifest }) => mapNameOf(manifest)))
   const message = `not restored, because the leaf could only read them: ${names}. A reader copies its maps from a member. If no member has the values, use --revive`
   if (read.length === maps.length) throw new HearsayError('BAD_ARGUMENT', message)
   if (read.length > 0) printToStderr(message)
@@ -90,27 +90,32 @@ async function verifyBackup(backup: Backup): Promise<void> {
   for await (const _checked of backup.records()) continue
 }
 
-async function restoreNamed(map: BackedUpMap, data: string): Promise<void> {
+async function restoreNamedMap(map: BackedUpMap, data: string): Promise<void> {
   const { manifest } = map
   const { role = 'member', bytesMax } = manifest
   const at = mapPath(data, Buffer.from(manifest.map, 'hex'))
   const directory = await openMapDirectory(at)
   try {
-    await replace(directory, map)
+    await replaceStoreFromBackup(directory, map)
     // After the store: the old one may be a reader's, and must not pass for a writer's after a
     // crash (L9 fixed-role).
-    await writeMapNote(at, { name: nameOf(manifest), role, resyncs: 0, restoredBytesMax: bytesMax })
+    await writeMapMetadata(at, {
+      name: mapNameOf(manifest),
+      role,
+      resyncs: 0,
+      restoredBytesMax: bytesMax,
+    })
   } finally {
     await directory.close()
   }
 }
 
-function replace(directory: StoreDirectory, map: BackedUpMap): Promise<unknown> {
+function replaceStoreFromBackup(directory: StoreDirectory, map: BackedUpMap): Promise<unknown> {
   return withBackup(map, async (backup) => {
     await writeRestoredAt(directory.path, Date.now())
     const write = (): Promise<unknown> =>
       directory.replaceStore(storeBatchesOf(backup), 'store.replaced')
-    await directory.inFormat(backup.manifest.format, write)
+    await directory.writeInFormat(backup.manifest.format, write)
     await directory.setNew(false)
   })
 }
@@ -119,8 +124,8 @@ async function* storeBatchesOf(backup: Backup): AsyncGenerator<StoreBatch> {
   for await (const puts of backup.records()) yield { puts, deletes: [] }
 }
 
-async function identityFor(backup: string, data: string): Promise<Uint8Array> {
-  const identity = await identityOfBackup(backup)
+async function loadBackupIdentity(backup: string, data: string): Promise<Uint8Array> {
+  const identity = await readBackupIdentity(backup)
   if (identity === undefined) {
     throw new HearsayError(
       'BAD_ARGUMENT',

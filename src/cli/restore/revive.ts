@@ -2,8 +2,11 @@
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { Collection, Part } from '../../api/data-types.ts'
 import type { ControlClient } from '../../control/client/client.ts'
-import { restorableSiblings, restoreOperations } from '../../control/format/restore-operations.ts'
-import { partPages, elementRestoreWrites } from '../../control/format/parts.ts'
+import {
+  restorableSiblings,
+  buildRestoreOperations,
+} from '../../control/format/restore-operations.ts'
+import { paginateParts, elementRestoreWrites } from '../../control/format/parts.ts'
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { isNonStringItem, keyOfCell } from '../../core/data-types/cells/cells.ts'
 import { KNOWN_KINDS } from '../../core/data-types/write/renewing.ts'
@@ -14,19 +17,19 @@ import type { Item } from '../../core/map/item.ts'
 import { decodeRecordContent } from '../../core/map/records/record-layout.ts'
 import { Replica } from '../../core/map/replica.ts'
 import { KindsView, Views } from '../../daemon/data/views.ts'
-import { clusterOf } from '../../daemon/engine/cluster.ts'
+import { deriveCluster } from '../../daemon/engine/cluster.ts'
 import { HearsayError } from '../../errors.ts'
 import type { BackedUpMap, Backup } from '../../store/backup-dir.ts'
 import { formatKey } from '../options/bytes.ts'
 import { Import } from '../../import/import-run.ts'
 import type { FileKey } from '../../import/file-key.ts'
-import { whenInterrupted } from '../interrupt.ts'
-import { printToStderr, warnOfClock } from '../output/output.ts'
+import { onInterrupt } from '../interrupt.ts'
+import { printToStderr, warnIfClockSuspect } from '../output/output.ts'
 import { Progress } from '../output/progress.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { createInitialSyncWaiter } from '../options/whole-map.ts'
 import type { WholeMapOptions } from '../options/whole-map.ts'
-import { compare } from './forecast.ts'
+import { compareWithBackup } from './forecast.ts'
 import { withBackup } from './with-backup.ts'
 
 export interface Revived {
@@ -54,16 +57,19 @@ export function revive(
     await client.ready()
     const { replica, expired } = await readMap(backup, toBinary(prefix))
     await awaitWholeMap(client)
-    if (options.force !== true && !isOtherMap) await refuseIfBehind(client, backup)
-    const keys = new Set(keysUnder(replica, toBinary(prefix)))
+    if (options.force !== true && !isOtherMap) await throwIfBehindBackup(client, backup)
+    const keys = new Set(keysWithPrefix(replica, toBinary(prefix)))
     const before = keys.size
     if (!overwrite) {
       for (const one of prefix.length === 0 ? [prefix, fromBinary(DATABASES)] : [prefix]) {
         for await (const { key } of await client.list({ prefix: one })) keys.delete(toBinary(key))
       }
     }
-    const run = new Import(client, map.directory, { lines: false, onClockDoubt: warnOfClock })
-    const removeHandler = whenInterrupted(() => printToStderr(`interrupted; ${run.soFar}`))
+    const run = new Import(client, map.directory, {
+      lines: false,
+      onClockDoubt: warnIfClockSuspect,
+    })
+    const removeHandler = onInterrupt(() => printToStderr(`interrupted; ${run.progressMessage}`))
     const progress = new Progress('reviving', undefined)
     try {
       const done = await run.run(toImportedKeys(replica, keys), (written) =>
@@ -78,10 +84,10 @@ export function revive(
 }
 
 /** A daemon that is cut off may have missed writes that the backup has. Their keys are absent here, and were not deleted. */
-async function refuseIfBehind(client: ControlClient, backup: Backup): Promise<void> {
+async function throwIfBehindBackup(client: ControlClient, backup: Backup): Promise<void> {
   if ((await client.ready()).completeness.state === 'complete') return
   if ((await client.id()).cluster.id !== backup.manifest.cluster) return
-  const { unknown } = await compare(client, backup)
+  const { unknown } = await compareWithBackup(client, backup)
   if (unknown === 0) return
   throw new HearsayError(
     'NOT_HERE_YET',
@@ -107,7 +113,7 @@ async function readMap(
       else items.push(item)
     }
   }
-  const replica = new Replica(clusterOf(undefined).hash)
+  const replica = new Replica(deriveCluster(undefined).hash)
   replica.load([...items])
   const isExpired = (item: Item): boolean =>
     (replica.generations.of(item)?.deadline ?? Infinity) <= Date.now()
@@ -117,9 +123,9 @@ async function readMap(
   }
 }
 
-function* keysUnder(replica: Replica, prefix: string): Generator<string> {
+function* keysWithPrefix(replica: Replica, prefix: string): Generator<string> {
   // A listing has keys of the other databases of Redis clients only where it is asked for them.
-  if (prefix === '') yield* keysUnder(replica, DATABASES)
+  if (prefix === '') yield* keysWithPrefix(replica, DATABASES)
   for (const key of keysFrom(replica, prefix)) {
     if (!key.startsWith(prefix)) return
     if (readVisibleValues(replica, key, Date.now()).length > 0) yield key
@@ -140,14 +146,14 @@ function* toImportedKeys(replica: Replica, keys: Iterable<string>): Generator<Fi
     if (first === undefined) continue
     const { kind } = shown[0]!
     const parts = isCollection(kind) ? readCollectionElements(replica, key, kind) : []
-    const operations = restoreOperations(key, { ...first, kind, parts, continued: false })
+    const operations = buildRestoreOperations(key, { ...first, kind, parts, continued: false })
     yield { line: ++line, key: { key, siblings, ...(operations && { operations }) } }
   }
 }
 
 function readCollectionElements(replica: Replica, key: Uint8Array, kind: Collection): Part[] {
   const type = COLLECTIONS[kind]
-  const pages = partPages(new KindsView(new Views(), () => replica), key, type)
+  const pages = paginateParts(new KindsView(new Views(), () => replica), key, type)
   return [...pages].flat().flatMap((part) => elementRestoreWrites(type, part))
 }
 

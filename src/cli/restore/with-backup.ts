@@ -2,16 +2,14 @@
 import { rmSync } from 'node:fs'
 import { Backup } from '../../store/backup-dir.ts'
 import type { BackedUpMap } from '../../store/backup-dir.ts'
-import { whenInterrupted } from '../interrupt.ts'
+import { onInterrupt } from '../interrupt.ts'
 
 export async function withBackup<T>(
   map: BackedUpMap,
   task: (backup: Backup) => Promise<T>,
 ): Promise<T> {
   const backup = await Backup.open(map)
-  const removeHandler = whenInterrupted(() =>
-    rmSync(backup.scratch, { recursive: true, force: true }),
-  )
+  const removeHandler = onInterrupt(() => rmSync(backup.scratch, { recursive: true, force: true }))
   try {
     return await task(backup)
   } finally {

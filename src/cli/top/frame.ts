@@ -8,9 +8,9 @@ import { evaluateChecks } from '../health/checks.ts'
 import { missingCount, createStatusPeerNamer } from '../output/names.ts'
 import { formatTable } from '../output/output.ts'
 import type { Style } from '../output/output.ts'
-import { isClockSkewed, clockOf, isSilent } from '../output/peer-lines.ts'
+import { isClockSkewed, formatClockOffset, isUnresponsive } from '../output/peer-lines.ts'
 import { formatByteSize, formatCount, formatNumber, formatTimeSpan } from '../../text/quantities.ts'
-import { holdsNoMap } from '../health/map-checks.ts'
+import { isLeafWithoutDefaultMap } from '../health/map-checks.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
 
 export interface Sample {
@@ -90,7 +90,7 @@ function renderSummary(sample: Sample, before: Sample | undefined): string[] {
   return formatTable([
     [
       'map',
-      holdsNoMap(status)
+      isLeafWithoutDefaultMap(status)
         ? 'default is not held here: choose one with --map'
         : `${status.map ? `${status.map.name}: ` : ''}${formatCount(status.keys, 'key')}, ${formatCount(context.dots, 'change')} of ${formatCount(context.actors, 'writer')}${gaps}`,
     ],
@@ -157,7 +157,7 @@ function peerTable(
 
 /** How much a peer needs attention. */
 function attentionScore(peer: PeerStatus): number {
-  if (isSilent(peer)) return Infinity
+  if (isUnresponsive(peer)) return Infinity
   if ((peer.dotsBehind ?? 0) > 0) return 2 + (peer.behindMs ?? 0)
   return peer.lastDigest?.agreed === true && !isClockSkewed(peer.clockOffsetMs) ? 0 : 1
 }
@@ -169,7 +169,7 @@ function peerRow(peer: PeerStatus, now: number): string[] {
     dotsBehind === undefined ? '?' : formatNumber(dotsBehind),
     behindMs === undefined ? '-' : formatTimeSpan(behindMs),
     lastDigest === undefined ? 'never' : `${formatTimeSpan(now - lastDigest.at)} ago`,
-    clockOf(peer.clockOffsetMs),
+    formatClockOffset(peer.clockOffsetMs),
     peer.gossip ? 'open' : 'none',
     lastReceipt === undefined ? '-' : formatRepairResult(lastReceipt),
   ]
@@ -177,7 +177,7 @@ function peerRow(peer: PeerStatus, now: number): string[] {
 
 /** One word, so that the columns fit. */
 function formatPeerState(peer: PeerStatus): string {
-  if (isSilent(peer)) return 'silent'
+  if (isUnresponsive(peer)) return 'silent'
   if (peer.repairing && (peer.dotsBehind ?? 0) > 0) return 'repairing'
   if (peer.lastDigest === undefined) return 'new'
   return peer.lastDigest.agreed ? 'agrees' : 'differs'

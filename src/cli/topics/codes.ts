@@ -204,7 +204,7 @@ ${formatDefinitions(Object.entries(LOGGED))}
 }
 
 /** The explanation of a single code. */
-export function codeText(name: string): string | undefined {
+export function explainErrorCode(name: string): string | undefined {
   const found = ALL.find(([code]) => code === name.toUpperCase())
   return found === undefined ? undefined : `${formatDefinitions([found])}\n`
 }

@@ -1,7 +1,7 @@
 /** `hearsay help exit-codes`: made from the codes that the programs use. */
 import { EXIT } from '../exit.ts'
 
-export const exitCodes = (): string => `
+export const exitCodesTopic = (): string => `
 EXIT CODES
 
 A script may rely on them.

@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 
 import { PACKAGE_ROOT } from '../../version.ts'
-import { codeText, errorCodesTopic } from './codes.ts'
+import { explainErrorCode, errorCodesTopic } from './codes.ts'
 import { configTopic } from './config.ts'
-import { exitCodes } from './exit-codes.ts'
+import { exitCodesTopic } from './exit-codes.ts'
 import { metricsTopic } from './metrics.ts'
 
 /** Where the build puts the topics that it makes from the manual. */
@@ -244,7 +244,7 @@ export const TOPICS: Record<string, Topic> = {
   },
   'exit-codes': {
     about: 'exit codes of both programs',
-    source: exitCodes,
+    source: exitCodesTopic,
     seeAlso: ['codes'],
     words: ['exit', 'exit-code'],
   },
@@ -256,7 +256,7 @@ export function topicText(word: string): string | undefined {
   const found = Object.entries(TOPICS).find(
     ([name, { words }]) => name === wanted || words.includes(wanted),
   )
-  if (found === undefined) return codeText(word)?.trimStart()
+  if (found === undefined) return explainErrorCode(word)?.trimStart()
   const [name, { source, seeAlso }] = found
   const text =
     typeof source === 'function'

@@ -9,7 +9,7 @@ const KEYS_MAX = 200
 /** Finds out whether the page is still there when nothing changes. */
 const HEARTBEAT_MS = 5_000
 
-export async function* changesOf(
+export async function* streamChanges(
   client: ControlClient,
   prefix: Uint8Array,
   signal: AbortSignal,

@@ -3,7 +3,7 @@
  * listing jumps over them. A million keys in one folder cost as much as one.
  */
 import { isUtf8 } from 'node:buffer'
-import { textOf } from '../../client/text.ts'
+import { decodeUtf8 } from '../../client/text.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import type { ListedKey } from '../../control/format/entry-json.ts'
 import { KEY_BYTES_MAX } from '../../api/limits.ts'
@@ -14,7 +14,7 @@ import { HearsayError } from '../../errors.ts'
 import { formatKey } from '../options/bytes.ts'
 import { escapeBytes } from '../../text/escapes.ts'
 import type { Row, Rows } from '../../api/web-ui.ts'
-import { folderEnds } from '../../text/folders.ts'
+import { folderEndOffsets } from '../../text/folders.ts'
 
 const ROWS_MAX = 200
 /** After a folder, the next row may be a folder, too: then most of a long listing would be skipped. */
@@ -23,7 +23,7 @@ const PREVIEW_BYTES = 160
 /** A count reads each key, and a page is read again after every change. So its folders share this many keys. */
 const COUNTED_KEYS_MAX = 20_000
 
-export async function rowsOf(
+export async function listRows(
   client: Pick<ControlClient, 'list'>,
   prefix: Uint8Array,
   after: Uint8Array | undefined,
@@ -55,7 +55,10 @@ export async function rowsOf(
 }
 
 /** Adds the number of keys to each folder, up to a power of ten. */
-export async function withCounts(client: Pick<ControlClient, 'count'>, page: Rows): Promise<Rows> {
+export async function addFolderCounts(
+  client: Pick<ControlClient, 'count'>,
+  page: Rows,
+): Promise<Rows> {
   const folders = page.rows.filter((row) => 'folder' in row)
   const most = 10 ** Math.floor(Math.log10(COUNTED_KEYS_MAX / folders.length))
   try {
@@ -76,7 +79,7 @@ export async function withCounts(client: Pick<ControlClient, 'count'>, page: Row
  * The keys under a prefix, at any depth, whose names contain `text` in upper or lower case. This reads every name until the
  * page is full or `signal` aborts, but only the values of those that match.
  */
-export async function matchingRows(
+export async function searchRows(
   client: Pick<ControlClient, 'list'>,
   prefix: Uint8Array,
   after: Uint8Array | undefined,
@@ -89,7 +92,7 @@ export async function matchingRows(
     ...(after === undefined ? {} : { after }),
   })) {
     signal.throwIfAborted()
-    if (textOf(stripDatabase(listed.key)).toLowerCase().includes(wanted)) found.push(listed)
+    if (decodeUtf8(stripDatabase(listed.key)).toLowerCase().includes(wanted)) found.push(listed)
     if (found.length === ROWS_MAX) break
   }
   const rows: Row[] = []
@@ -106,7 +109,7 @@ export async function matchingRows(
 
 /** Up to the first end of a folder behind the prefix. A key that ends there is a key. */
 function folderOf(key: Uint8Array, from: number): Uint8Array | undefined {
-  const end = folderEnds(key).find((one) => one > from)
+  const end = folderEndOffsets(key).find((one) => one > from)
   return end === undefined || end === key.length ? undefined : key.subarray(0, end)
 }
 

@@ -16,17 +16,17 @@ import { endpointOf } from '../../control/client/endpoint.ts'
 import { sendAndAwaitHeaders } from '../../control/client/http.ts'
 import type { Call, Endpoint } from '../../control/client/http.ts'
 import { ControlClient } from '../../control/client/client.ts'
-import { httpError } from '../../control/format/http-errors.ts'
+import { toHttpError } from '../../control/format/http-errors.ts'
 import { CLIENT_TIMEOUT_MS, LINE_BYTES_MAX } from '../../control/format/limits.ts'
-import { percentEncode, queryBytes, queryOf } from '../../control/format/percent.ts'
+import { percentEncode, queryParamBytes, formatQueryString } from '../../control/format/percent.ts'
 import { HearsayError } from '../../errors.ts'
 import { PACKAGE_ROOT } from '../../version.ts'
 import { collectFindings } from '../commands/doctor.ts'
 import type { Access, Rows, Session } from '../../api/web-ui.ts'
 import { MAP_HEADER } from '../../api/web-ui.ts'
-import { changesOf } from './changes.ts'
+import { streamChanges } from './changes.ts'
 import { Guard } from './guard.ts'
-import { matchingRows, rowsOf, withCounts } from './rows.ts'
+import { searchRows, listRows, addFolderCounts } from './rows.ts'
 import { readAtMost } from '../input.ts'
 
 const HOST = '127.0.0.1'
@@ -88,7 +88,7 @@ export async function startWeb(
   server.on('request', (request, response) => {
     for (const [name, value] of Object.entries(HEADERS)) response.setHeader(name, value)
     handleRequest({ inMap, guard, readOnly }, request, response).catch((error: unknown) =>
-      fail(response, error),
+      sendError(response, error),
     )
   })
   const linkWith = (token: string): string => `http://${HOST}:${own}/?token=${token}`
@@ -211,13 +211,13 @@ async function fetchRows(
   url: string,
   response: ServerResponse,
 ): Promise<Rows> {
-  const prefix = queryBytes(url, 'prefix') ?? new Uint8Array()
-  const after = queryBytes(url, 'after')
+  const prefix = queryParamBytes(url, 'prefix') ?? new Uint8Array()
+  const after = queryParamBytes(url, 'after')
   const text = new URL(url, ORIGIN).searchParams.get('search') ?? ''
-  if (text === '') return withCounts(client, await rowsOf(client, prefix, after))
+  if (text === '') return addFolderCounts(client, await listRows(client, prefix, after))
   const ended = new AbortController()
   response.once('close', () => ended.abort())
-  return matchingRows(client, prefix, after, { text, signal: ended.signal })
+  return searchRows(client, prefix, after, { text, signal: ended.signal })
 }
 
 /** The daemon's path for a key. The page sends the key in the query, because browsers change a path with dots in it. */
@@ -226,8 +226,8 @@ function keyPath(url: string): string {
   const [parts, reverse, stop] = ['parts', 'reverse', 'stop'].map(
     (name) => searchParams.get(name) ?? undefined,
   )
-  const key = percentEncode(queryBytes(url, 'key') ?? new Uint8Array())
-  return `/v1/keys/${key}${queryOf({ all: true, parts, reverse, stop })}`
+  const key = percentEncode(queryParamBytes(url, 'key') ?? new Uint8Array())
+  return `/v1/keys/${key}${formatQueryString({ all: true, parts, reverse, stop })}`
 }
 
 async function proxy(
@@ -264,16 +264,20 @@ async function sendChanges(
 ): Promise<void> {
   const ended = new AbortController()
   response.once('close', () => ended.abort())
-  const changes = changesOf(client, queryBytes(url, 'prefix') ?? new Uint8Array(), ended.signal)
+  const changes = streamChanges(
+    client,
+    queryParamBytes(url, 'prefix') ?? new Uint8Array(),
+    ended.signal,
+  )
   response.writeHead(200, { 'content-type': 'application/x-ndjson' })
   await pipeline(Readable.from(changes), response)
 }
 
-function fail(response: ServerResponse, error: unknown): void {
+function sendError(response: ServerResponse, error: unknown): void {
   if (response.headersSent || response.destroyed) {
     response.destroy()
     return
   }
-  const { status, body } = httpError(error)
+  const { status, body } = toHttpError(error)
   response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body))
 }

@@ -12,12 +12,12 @@ import {
   WRITE_BLOCK_LINES,
   WRITE_LINES_IN_FLIGHT_MAX,
 } from '../format/limits.ts'
-import { mutationJson } from '../format/mutation-json.ts'
-import { bodyLines, connectionLostError } from './http.ts'
+import { formatMutationJson } from '../format/mutation-json.ts'
+import { readBodyLines, connectionLostError } from './http.ts'
 import { isGatewayError, isRateLimited, ProxyError } from './proxy-error.ts'
 import type { Requests } from './requests.ts'
 import { hasCode, isIdempotent, retry, wasNotAccepted } from './retries.ts'
-import { writePath } from './streaming-writes.ts'
+import { writeRequestPath } from './streaming-writes.ts'
 import type { BlockAnswer, WriteAnswer, WriteCall } from './streaming-writes.ts'
 
 type Mutations = AsyncIterable<Operation> | Iterable<Operation>
@@ -27,7 +27,7 @@ interface Line {
   isIdempotent: boolean
 }
 
-export async function* boundedWrites<A extends WriteAnswer | BlockAnswer>(
+export async function* sendWritesInBlocks<A extends WriteAnswer | BlockAnswer>(
   requests: Requests,
   timeoutMs: number,
   mutations: Mutations,
@@ -38,13 +38,13 @@ export async function* boundedWrites<A extends WriteAnswer | BlockAnswer>(
     const lines = unacknowledgedLines(block, answers).map(({ text }) => text)
     const answer = await requests.open({
       method: 'POST',
-      path: writePath(call),
+      path: writeRequestPath(call),
       headers: { 'content-type': NDJSON },
       body: lines.join(''),
       timeoutMs,
     })
     try {
-      for await (const text of bodyLines(answer)) answers.push(call.decode(text))
+      for await (const text of readBodyLines(answer)) answers.push(call.decode(text))
     } catch (error) {
       if (unacknowledgedLines(block, answers).length > 0 || block.length === 0) throw error
     }
@@ -56,7 +56,7 @@ export async function* boundedWrites<A extends WriteAnswer | BlockAnswer>(
   await retry(requests.timeoutMs, isRateLimited, () => send([], []))
   // With `wait`, all lines of a block wait for their peers at once, so one timeout covers them.
   const linesMax = call.wait === undefined ? WRITE_BLOCK_LINES : WRITE_LINES_IN_FLIGHT_MAX
-  const blocks = new Blocks(mutations, linesMax)
+  const blocks = new BlockBuffer(mutations, linesMax)
   let line = 0
   try {
     for (let block = await blocks.take(); block.length > 0; block = await blocks.take()) {
@@ -64,7 +64,7 @@ export async function* boundedWrites<A extends WriteAnswer | BlockAnswer>(
       try {
         await retry(
           requests.timeoutMs,
-          (error) => mayRepeat(error, unacknowledgedLines(block, answers)),
+          (error) => mayRetry(error, unacknowledgedLines(block, answers)),
           () => send(block, answers),
         )
       } finally {
@@ -86,7 +86,7 @@ function unacknowledgedLines(block: Line[], answers: (WriteAnswer | BlockAnswer)
   return block.slice(answers.reduce((sum, answer) => sum + countAcknowledgedLines(answer), 0))
 }
 
-function mayRepeat(error: unknown, lines: Line[]): boolean {
+function mayRetry(error: unknown, lines: Line[]): boolean {
   if (wasNotAccepted(error) || hasCode(error, 'OVERLOADED')) return true
   const isAnswerLost =
     error instanceof ProxyError ? isGatewayError(error) : hasCode(error, 'DAEMON_FAILED')
@@ -94,7 +94,7 @@ function mayRepeat(error: unknown, lines: Line[]): boolean {
 }
 
 /** Reads mutations ahead, up to one block. A line above WRITE_BLOCK_BYTES is a block of its own. */
-class Blocks {
+class BlockBuffer {
   #lines: Line[] = []
   #bytes = 0
   #isEnded = false
@@ -128,7 +128,7 @@ class Blocks {
 
   async #fill(mutations: Mutations, linesMax: number): Promise<void> {
     for await (const mutation of mutations) {
-      const text = `${mutationJson(mutation)}\n`
+      const text = `${formatMutationJson(mutation)}\n`
       const bytes = Buffer.byteLength(text)
       const isFull = this.#lines.length >= linesMax || this.#bytes + bytes > WRITE_BLOCK_BYTES
       if (isFull && this.#lines.length > 0 && !this.#isEnded) await this.#sleep()

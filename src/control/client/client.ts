@@ -25,27 +25,27 @@ import type {
   Written,
 } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { boundedWrites } from './bounded-writes.ts'
+import { sendWritesInBlocks } from './bounded-writes.ts'
 import { DaemonClient } from './daemon-client.ts'
-import { bodyChunks, bodyLines, readBody } from './http.ts'
+import { readBodyChunks, readBodyLines, readBody } from './http.ts'
 import type { Answer } from './http.ts'
 import { KindsClient } from './data-types-client.ts'
-import { completenessOf, parseAnswer, Requests } from './requests.ts'
+import { parseCompleteness, parseJsonResponse, Requests } from './requests.ts'
 import type { Call, ClientOptions, Found, Stream } from './requests.ts'
 import { parseWriteResponse, parseBlockResponse, streamWrites } from './streaming-writes.ts'
 import type { BlockAnswer, WriteAnswer, WriteCall, WritesOptions } from './streaming-writes.ts'
-import { bodyOfValues } from '../format/append.ts'
+import { encodeAppendBody } from '../format/append.ts'
 import type { Appended } from '../format/append.ts'
-import { entryOfJson, listingLineOfJson } from '../format/entry-json.ts'
+import { parseWatchEventJson, parseListingLine } from '../format/entry-json.ts'
 import type { ListedFolder, ListedKey, ListingSummary } from '../format/entry-json.ts'
-import { exportedBytes } from './exported-bytes.ts'
+import { throwOnTrailingError } from './exported-bytes.ts'
 import { follow } from './follow.ts'
 import type { FollowEvent, FollowOptions } from './follow.ts'
 import { VALUE_KINDS } from '../../api/data-types.ts'
 import * as header from '../format/headers.ts'
 import { parseObject } from '../format/json.ts'
-import { mutationJson } from '../format/mutation-json.ts'
-import { percentEncode, queryOf } from '../format/percent.ts'
+import { formatMutationJson } from '../format/mutation-json.ts'
+import { percentEncode, formatQueryString } from '../format/percent.ts'
 
 export type { Stream } from './requests.ts'
 export type { WriteAnswer, WritesOptions } from './streaming-writes.ts'
@@ -132,9 +132,9 @@ export class ControlClient extends DaemonClient {
     this.#requests = requests
     this.kinds = new KindsClient({
       get: (key, query, method = 'GET') =>
-        this.#get({ method, path: keyPath(key) + queryOf(query) }),
+        this.#get({ method, path: keyPath(key) + formatQueryString(query) }),
       stream: (key, query, decode) => {
-        const path = keyPath(key) + queryOf(query)
+        const path = keyPath(key) + formatQueryString(query)
         return this.#requests.stream({ method: 'GET', path }, (text) => decode(parseObject(text)))
       },
     })
@@ -142,7 +142,7 @@ export class ControlClient extends DaemonClient {
 
   /** A client for another map of the same daemon. With a pattern, `list` and `watch` cover all maps that match. */
   map(name: string): ControlClient {
-    return new ControlClient(this.#requests.optionsWith(this.#options, { map: name }))
+    return new ControlClient(this.#requests.deriveOptions(this.#options, { map: name }))
   }
 
   /**
@@ -156,26 +156,28 @@ export class ControlClient extends DaemonClient {
       path: '/v1/views',
     })
     return {
-      client: new ControlClient(requests.optionsWith(this.#options, { view })),
+      client: new ControlClient(requests.deriveOptions(this.#options, { view })),
       order,
       async close() {
         // A view that cannot be closed has ended already, or will time out.
-        await requests.text({ method: 'DELETE', path: `/v1/views/${view}` }).catch(() => undefined)
+        await requests
+          .fetchBody({ method: 'DELETE', path: `/v1/views/${view}` })
+          .catch(() => undefined)
       },
     }
   }
 
   /** The key's winner as raw bytes. */
   async get(key: Uint8Array, options: GetOptions = {}): Promise<Found> {
-    return this.#get(this.#keyCall(key, options))
+    return this.#get(this.#buildGetRequest(key, options))
   }
 
   async #get(call: Call): Promise<Found> {
     const answer = await this.#requests.open({ ...call, accept: [404] })
     const body = await readBody(answer)
-    const completeness = completenessOf(answer)
+    const completeness = parseCompleteness(answer)
     if (answer.status === 404) {
-      const message = call.method === 'HEAD' ? 'the key is not there' : messageOf(body)
+      const message = call.method === 'HEAD' ? 'the key is not there' : parseMessage(body)
       return { found: false, completeness, message }
     }
     const size = answer.header(header.SIZE_HEADER)
@@ -185,8 +187,8 @@ export class ControlClient extends DaemonClient {
       found: true,
       completeness,
       value: body,
-      ...stampOf(answer),
-      token: header.tokenOfIfMatch(answer.header('etag')).token ?? '',
+      ...parseValueMetadata(answer),
+      token: header.parseIfMatch(answer.header('etag')).token ?? '',
       siblingCount: Number(answer.header(header.SIBLINGS_HEADER)),
       ...(size === undefined ? {} : { size: Number(size) }),
       ...(rank === undefined ? {} : { rank: Number(rank) }),
@@ -200,13 +202,13 @@ export class ControlClient extends DaemonClient {
     options: GetOptions = {},
   ): Promise<{ completeness: Completeness; entry?: EntryView; message?: string }> {
     const answer = await this.#requests.open({
-      ...this.#keyCall(key, options, true),
+      ...this.#buildGetRequest(key, options, true),
       accept: [404],
     })
     const body = await readBody(answer)
-    const completeness = completenessOf(answer)
-    if (answer.status === 404) return { completeness, message: messageOf(body) }
-    const { entry } = entryOfJson(parseObject(body.toString('utf8')))
+    const completeness = parseCompleteness(answer)
+    if (answer.status === 404) return { completeness, message: parseMessage(body) }
+    const { entry } = parseWatchEventJson(parseObject(body.toString('utf8')))
     return entry === undefined ? { completeness } : { completeness, entry }
   }
 
@@ -214,9 +216,9 @@ export class ControlClient extends DaemonClient {
   async put(key: Uint8Array, value: Uint8Array, options: PutOptions = {}): Promise<Written> {
     const { wait, timeoutMs: timeout } = options
     const expiry = { ttl: options.ttlMs, 'expires-at': options.expiresAt, fixed: options.fixed }
-    const path = keyPath(key) + queryOf({ ...expiry, wait, timeout })
+    const path = keyPath(key) + formatQueryString({ ...expiry, wait, timeout })
     const timeoutMs = this.#requests.waitMs(options)
-    const headers = { 'content-type': header.BYTES, ...ifMatch(options.token) }
+    const headers = { 'content-type': header.BYTES, ...ifMatchHeader(options.token) }
     const call: Call = { method: 'PUT', path, headers, body: value, timeoutMs }
     return this.#requests.json(call)
   }
@@ -226,11 +228,11 @@ export class ControlClient extends DaemonClient {
     key: Uint8Array,
     options: { token?: string } & ConfirmOptions = {},
   ): Promise<Written> {
-    const headers = ifMatch(options.token)
+    const headers = ifMatchHeader(options.token)
     const { wait, timeoutMs: timeout } = options
     return this.#requests.json({
       method: 'DELETE',
-      path: keyPath(key) + queryOf({ wait, timeout }),
+      path: keyPath(key) + formatQueryString({ wait, timeout }),
       headers,
       timeoutMs: this.#requests.waitMs(options),
     })
@@ -239,8 +241,8 @@ export class ControlClient extends DaemonClient {
   /** Several writes, applied atomically. */
   async batch(operations: readonly Operation[], options: ConfirmOptions = {}): Promise<Written[]> {
     const { wait, timeoutMs: timeout } = options
-    const path = `/v1/batch${queryOf({ wait, timeout })}`
-    const body = operations.map((operation) => `${mutationJson(operation)}\n`).join('')
+    const path = `/v1/batch${formatQueryString({ wait, timeout })}`
+    const body = operations.map((operation) => `${formatMutationJson(operation)}\n`).join('')
     const headers = { 'content-type': header.NDJSON }
     const call: Call = {
       method: 'POST',
@@ -249,7 +251,7 @@ export class ControlClient extends DaemonClient {
       body,
       timeoutMs: this.#requests.waitMs(options),
     }
-    const answer = await this.#requests.text(call)
+    const answer = await this.#requests.fetchBody(call)
     const lines = answer.toString('utf8').trimEnd().split('\n')
     return lines.map((line) => parseObject(line).written as Written)
   }
@@ -261,10 +263,10 @@ export class ControlClient extends DaemonClient {
     { ttlMs: ttl, fixed, dropOldest, producer, sequence }: AppendRequest = {},
   ): Promise<Appended> {
     const query = { prefix, ttl, fixed, 'drop-oldest': dropOldest, producer, sequence }
-    const { format, body } = bodyOfValues(values)
+    const { format, body } = encodeAppendBody(values)
     const call: Call = {
       method: 'POST',
-      path: `/v1/append${queryOf({ ...query, format })}`,
+      path: `/v1/append${formatQueryString({ ...query, format })}`,
       headers: { 'content-type': header.BYTES },
       body,
     }
@@ -298,16 +300,16 @@ export class ControlClient extends DaemonClient {
       options
     const page = { prefix, from, before, reverse, after, limit }
     const filter = { where, 'where-json': options.whereJson }
-    const path = `/v1/keys${queryOf({ ...page, delimiter, ...filter, values, fields, count })}`
+    const path = `/v1/keys${formatQueryString({ ...page, delimiter, ...filter, values, fields, count })}`
     const mayBeSilent = count || Object.values(filter).some((all) => (all?.length ?? 0) > 0)
     const call: Call = { method: 'GET', path, mayBeSilent }
-    const lines = await this.#requests.stream(call, listingLineOfJson)
+    const lines = await this.#requests.stream(call, parseListingLine)
     const listing: Listing<ListedKey | ListedFolder> = {
       completeness: lines.completeness,
       async *[Symbol.asyncIterator]() {
         for await (const line of lines) {
           if (!('scanned' in line)) yield line
-          else listing.summary = addSummary(listing.summary, line)
+          else listing.summary = mergeSummaries(listing.summary, line)
         }
       },
     }
@@ -317,15 +319,18 @@ export class ControlClient extends DaemonClient {
   /** Every key with all its siblings, as lines of JSON without line feeds, ready to be written to a file. */
   async export(range: KeyRange = {}): Promise<Stream<string>> {
     const answer = await this.#export(range)
-    return { completeness: completenessOf(answer), [Symbol.asyncIterator]: () => bodyLines(answer) }
+    return {
+      completeness: parseCompleteness(answer),
+      [Symbol.asyncIterator]: () => readBodyLines(answer),
+    }
   }
 
   /** The export as the bytes of its file. Unlike `export`, it also has keys whose line is longer than a string can be. */
   async exportBytes(range: KeyRange = {}): Promise<Stream<Uint8Array>> {
     const answer = await this.#export(range)
     return {
-      completeness: completenessOf(answer),
-      [Symbol.asyncIterator]: () => exportedBytes(bodyChunks(answer)),
+      completeness: parseCompleteness(answer),
+      [Symbol.asyncIterator]: () => throwOnTrailingError(readBodyChunks(answer)),
     }
   }
 
@@ -335,8 +340,8 @@ export class ControlClient extends DaemonClient {
       throw new HearsayError('BAD_REQUEST', 'an export takes no whereJson; list has filters')
     }
     const { prefix, from, before } = range
-    const isPartial = header.isPartial(range)
-    const path = `/v1/export${isPartial ? queryOf({ prefix, from, before }) : ''}`
+    const isPartial = header.isPartialRange(range)
+    const path = `/v1/export${isPartial ? formatQueryString({ prefix, from, before }) : ''}`
     const answer = await this.#requests.open({ method: 'GET', path, stream: true })
     if (!isPartial || answer.header(header.PARTIAL_HEADER) === 'true') return answer
     answer.message.destroy()
@@ -359,10 +364,10 @@ export class ControlClient extends DaemonClient {
     options: WatchNotices & { signal?: AbortSignal; after?: string } = {},
   ): Promise<Stream<WatchEvent>> {
     const { signal, after, checkpoints } = options
-    const path = `/v1/watch${queryOf({ prefix, after, checkpoints })}`
+    const path = `/v1/watch${formatQueryString({ prefix, after, checkpoints })}`
     return this.#requests.stream(
       { method: 'GET', path, ...(signal === undefined ? {} : { signal }) },
-      (text) => entryOfJson(parseObject(text)),
+      (text) => parseWatchEventJson(parseObject(text)),
     )
   }
 
@@ -407,40 +412,40 @@ export class ControlClient extends DaemonClient {
       call.wait === undefined ? this.#requests.timeoutMs : this.#requests.waitMs(call)
     const { endpoint } = this.#requests
     return endpoint.isRemote
-      ? boundedWrites(this.#requests, timeoutMs, mutations, call)
+      ? sendWritesInBlocks(this.#requests, timeoutMs, mutations, call)
       : streamWrites(endpoint, timeoutMs, mutations, call)
   }
 
-  #keyCall(key: Uint8Array, options: GetOptions, all = false): Call {
+  #buildGetRequest(key: Uint8Array, options: GetOptions, all = false): Call {
     const { after, staleMs, timeoutMs: timeout } = options
     const query = { all, after, 'max-staleness': staleMs, timeout }
-    const path = keyPath(key) + queryOf(query)
+    const path = keyPath(key) + formatQueryString(query)
     return { method: 'GET', path, timeoutMs: this.#requests.waitMs(options) }
   }
 }
 
 /** With a pattern, each map has a summary. */
-function addSummary(sum: ListingSummary | undefined, next: ListingSummary): ListingSummary {
+function mergeSummaries(sum: ListingSummary | undefined, next: ListingSummary): ListingSummary {
   const { count, scanned, candidates } = sum ?? { count: 0, scanned: 0, candidates: 0 }
   const total = { count: count + next.count, scanned: scanned + next.scanned }
   if (candidates === undefined || next.candidates === undefined) return total
   return { ...total, candidates: candidates + next.candidates }
 }
 
-function messageOf(body: Buffer): string {
-  return String(parseAnswer(body).message)
+function parseMessage(body: Buffer): string {
+  return String(parseJsonResponse(body).message)
 }
 
 function keyPath(key: Uint8Array): string {
   return `/v1/keys/${percentEncode(key)}`
 }
 
-function ifMatch(token: string | undefined): Record<string, string> {
+function ifMatchHeader(token: string | undefined): Record<string, string> {
   return token === undefined ? {} : { 'if-match': header.etag(token) }
 }
 
 /** What the headers of a raw answer say about the winner. */
-function stampOf(answer: Answer): Pick<SiblingView, 'dot' | 'kind' | 'time' | 'writer'> {
+function parseValueMetadata(answer: Answer): Pick<SiblingView, 'dot' | 'kind' | 'time' | 'writer'> {
   const [ms, tick] = (answer.header(header.TIME_HEADER) ?? '').split('.')
   const [actor = '', counter] = (answer.header(header.DOT_HEADER) ?? '').split(':')
   return {

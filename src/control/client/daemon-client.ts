@@ -40,11 +40,11 @@ import type { GrantRequest, InviteRequest, MapRequest, RemoveRequest } from '../
 import { CONFIRM_MS } from '../../api/limits.ts'
 import type { Call, Requests } from './requests.ts'
 import type { LeafFilter, LeafList } from '../../api/leaves.ts'
-import { bytesOf } from '../format/json.ts'
+import { parseBytesField } from '../format/json.ts'
 import type { JsonObject } from '../format/json.ts'
 import { CLIENT_NETWORK_TIMEOUT_MS } from '../format/limits.ts'
-import { queryOf } from '../format/percent.ts'
-import { snapshotOfJson } from '../format/snapshot-json.ts'
+import { formatQueryString } from '../format/percent.ts'
+import { parseSnapshotLine } from '../format/snapshot-json.ts'
 
 /** The longest `drainTimeout`. */
 const DRAIN_MS_MAX = 3_600_000
@@ -115,7 +115,7 @@ export class DaemonClient {
 
   /** All leaves of the fleet, whichever member they are connected to. Throws NOT_A_MEMBER. */
   async leaves({ silentMs: silent, problems }: LeafFilter = {}): Promise<LeafList> {
-    const path = `/v1/leaves${queryOf({ silent, problems })}`
+    const path = `/v1/leaves${formatQueryString({ silent, problems })}`
     return this.#requests.json({ method: 'GET', path })
   }
 
@@ -224,21 +224,21 @@ export class DaemonClient {
 
   /** Whether every connected peer has all that was written before this call. `timeoutMs`: how long to wait for the peers. */
   async converged({ timeoutMs }: { timeoutMs: number }): Promise<Converged> {
-    const path = `/v1/converged${queryOf({ timeout: timeoutMs })}`
+    const path = `/v1/converged${formatQueryString({ timeout: timeoutMs })}`
     const call: Call = { method: 'GET', path, timeoutMs: this.#requests.timeoutMs + timeoutMs }
     return this.#requests.json(call)
   }
 
   /** Whether every daemon that can be reached, directly or through others, has all that was written before this call. */
   async convergedFleet({ timeoutMs }: { timeoutMs: number }): Promise<ConvergedFleet> {
-    const path = `/v1/converged/fleet${queryOf({ timeout: timeoutMs })}`
+    const path = `/v1/converged/fleet${formatQueryString({ timeout: timeoutMs })}`
     const call: Call = { method: 'GET', path, timeoutMs: this.#requests.timeoutMs + timeoutMs }
     return this.#requests.json(call)
   }
 
   /** `converged`, and then whether each leaf that holds the map has it all. Each step may take `timeoutMs`. Throws NOT_A_MEMBER. */
   async convergedLeaves({ timeoutMs, connected }: LeavesWaitOptions): Promise<ConvergedLeaves> {
-    const path = `/v1/converged/leaves${queryOf({ timeout: timeoutMs, connected })}`
+    const path = `/v1/converged/leaves${formatQueryString({ timeout: timeoutMs, connected })}`
     const call: Call = { method: 'GET', path, timeoutMs: this.#requests.timeoutMs + 2 * timeoutMs }
     return this.#requests.json(call)
   }
@@ -250,7 +250,7 @@ export class DaemonClient {
       held,
       keys: keys.map((one) => {
         const { peer, since, siblings } = one as unknown as HeldRemovals['keys'][number]
-        return { key: bytesOf(one, 'key') ?? new Uint8Array(0), peer, since, siblings }
+        return { key: parseBytesField(one, 'key') ?? new Uint8Array(0), peer, since, siblings }
       }),
     }
   }
@@ -270,12 +270,12 @@ export class DaemonClient {
 
   /** A consistent copy of the store; the manifest comes last. If the store is damaged, it throws STORE_DAMAGED instead. */
   async snapshot(): Promise<AsyncIterable<SnapshotPart>> {
-    return this.#requests.stream({ method: 'GET', path: '/v1/snapshot' }, snapshotOfJson)
+    return this.#requests.stream({ method: 'GET', path: '/v1/snapshot' }, parseSnapshotLine)
   }
 
   /** Metrics in the text format of Prometheus. */
   async metrics(): Promise<string> {
-    return (await this.#requests.text({ method: 'GET', path: '/v1/metrics' })).toString('utf8')
+    return (await this.#requests.fetchBody({ method: 'GET', path: '/v1/metrics' })).toString('utf8')
   }
 
   async openapi(): Promise<JsonObject> {

@@ -4,7 +4,7 @@ import type { CollectionType, PartsName } from '../../api/data-types.ts'
 import type { Completeness, PartView, RangeOptions, SiblingView } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Found, Stream } from './requests.ts'
-import { fieldOfJson, fieldPartOfJson, memberOfJson } from '../format/parts.ts'
+import { parseFieldJson, parseFieldSiblings, parseMemberJson } from '../format/parts.ts'
 import type { Field } from '../format/parts.ts'
 import type { JsonObject } from '../format/json.ts'
 
@@ -68,22 +68,22 @@ export class KindsClient {
 
   /** Every field of a hash with the value that is shown, in byte order. */
   fields(key: Uint8Array): Promise<Stream<Field>> {
-    return this.#streamParts(key, 'fields', fieldOfJson)
+    return this.#streamParts(key, 'fields', parseFieldJson)
   }
 
   /** Every field with all its concurrent values, also where a value of another type is shown. */
   fieldsWithAll(key: Uint8Array): Promise<Stream<PartView>> {
-    return this.#keys.stream(key, { parts: 'fields', all: true }, fieldPartOfJson)
+    return this.#keys.stream(key, { parts: 'fields', all: true }, parseFieldSiblings)
   }
 
   /** Every member of a set, in byte order. */
   members(key: Uint8Array): Promise<Stream<Uint8Array>> {
-    return this.#streamParts(key, 'members', memberOfJson)
+    return this.#streamParts(key, 'members', parseMemberJson)
   }
 
   /** Every member of a set, also where a value of another type is shown. */
   membersOfAny(key: Uint8Array): Promise<Stream<Uint8Array>> {
-    return this.#keys.stream(key, { parts: 'members', all: true }, memberOfJson)
+    return this.#keys.stream(key, { parts: 'members', all: true }, parseMemberJson)
   }
 
   /** Whether a set has a member. */

@@ -2,22 +2,22 @@
 import { statSync } from 'node:fs'
 import type { Stats } from 'node:fs'
 import { Agent, request } from 'node:http'
-import { isPattern } from '../../api/maps.ts'
+import { isMapPattern } from '../../api/maps.ts'
 import type { DaemonAddress } from '../../config/find-daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { checkSocketPath } from '../../listeners/socket-file.ts'
-import { pathInMap } from '../format/map-path.ts'
+import { scopePathToMap } from '../format/map-path.ts'
 import type { Endpoint } from './http.ts'
 import { UrlEndpoint } from './url-endpoint.ts'
 
 /** Throws BAD_ARGUMENT. */
 export function endpointOf(address: DaemonAddress): Endpoint {
   const endpoint = 'url' in address ? new UrlEndpoint(address) : socketEndpoint(address.socketPath)
-  return address.map === undefined ? endpoint : inMap(endpoint, address.map)
+  return address.map === undefined ? endpoint : scopeToMap(endpoint, address.map)
 }
 
-function inMap(endpoint: Endpoint, map: string): Endpoint {
-  if (!isPattern(map) || /^\.\.?$/.test(map)) {
+function scopeToMap(endpoint: Endpoint, map: string): Endpoint {
+  if (!isMapPattern(map) || /^\.\.?$/.test(map)) {
     const message = `${JSON.stringify(map)} is not the name of a map: that has 1 to 64 letters, digits, dots, dashes and underscores`
     throw new HearsayError('BAD_ARGUMENT', message)
   }
@@ -25,8 +25,9 @@ function inMap(endpoint: Endpoint, map: string): Endpoint {
     name: endpoint.name,
     isRemote: endpoint.isRemote,
     newAgent: (options) => endpoint.newAgent(options),
-    request: (outgoing) => endpoint.request({ ...outgoing, path: pathInMap(map, outgoing.path) }),
-    unreachable: (error, sent) => endpoint.unreachable(error, sent),
+    request: (outgoing) =>
+      endpoint.request({ ...outgoing, path: scopePathToMap(map, outgoing.path) }),
+    toUnreachableError: (error, sent) => endpoint.toUnreachableError(error, sent),
   }
 }
 
@@ -39,7 +40,7 @@ function socketEndpoint(socketPath: string): Endpoint {
       checkSocketPath(socketPath)
       return request({ ...outgoing, socketPath })
     },
-    unreachable: (error) => unreachableSocketError(socketPath, error),
+    toUnreachableError: (error) => unreachableSocketError(socketPath, error),
   }
 }
 

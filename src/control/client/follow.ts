@@ -92,7 +92,7 @@ async function openWatch(
   try {
     return await watch({ after }, signal)
   } catch (error) {
-    if (after !== 'now' || !isCode(error, 'BAD_REQUEST')) throw error
+    if (after !== 'now' || !hasErrorCode(error, 'BAD_REQUEST')) throw error
   }
   const changes = await watch({}, signal)
   return {
@@ -117,7 +117,7 @@ async function reopenWatch(
     try {
       return await watch({ after }, signal)
     } catch (error) {
-      if (isCode(error, 'BAD_REQUEST')) break
+      if (hasErrorCode(error, 'BAD_REQUEST')) break
       if (!isOutage(error)) throw error
     }
   }
@@ -129,6 +129,6 @@ export function isOutage(error: unknown): boolean {
   return error instanceof HearsayError && OUTAGES.has(error.code)
 }
 
-function isCode(error: unknown, code: ErrorCode): boolean {
+function hasErrorCode(error: unknown, code: ErrorCode): boolean {
   return error instanceof HearsayError && error.code === code
 }

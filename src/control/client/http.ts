@@ -41,7 +41,7 @@ export interface Endpoint {
   newAgent(options: AgentOptions): Agent
   request(outgoing: Outgoing): ClientRequest
   /** Explains an error after which no daemon has received the request. Undefined for any other error. */
-  unreachable(error: NodeJS.ErrnoException, sent?: ClientRequest): HearsayError | undefined
+  toUnreachableError(error: NodeJS.ErrnoException, sent?: ClientRequest): HearsayError | undefined
 }
 
 export interface Call {
@@ -198,7 +198,7 @@ async function validateResponse(
   }
   if (refusesSyncing && header(COMPLETENESS_HEADER) === 'syncing') {
     message.destroy()
-    throw notReady()
+    throw notReadyError()
   }
   const answer = { status, header, message }
   if (status < 400 || accept.includes(status)) return answer
@@ -207,11 +207,11 @@ async function validateResponse(
 
 /** Reads the body of a response with an error status. */
 export async function readErrorResponse(answer: Answer): Promise<HearsayError> {
-  const error = errorOfBody(await readBody(answer), answer.status)
+  const error = parseErrorBody(await readBody(answer), answer.status)
   return versionMismatchError(error, answer.header(VERSION_HEADER)) ?? error
 }
 
-export function notReady(): HearsayError {
+export function notReadyError(): HearsayError {
   const message = 'the daemon is still copying the map; "hearsay status" says what it waits for'
   return new HearsayError('NOT_READY', message)
 }
@@ -231,7 +231,7 @@ function versionMismatchError(error: HearsayError, running = ''): HearsayError |
 export async function readBody(answer: Answer): Promise<Buffer> {
   const chunks: Buffer[] = []
   let length = 0
-  for await (const chunk of bodyChunks(answer)) {
+  for await (const chunk of readBodyChunks(answer)) {
     length += chunk.length
     if (length > ANSWER_BYTES_MAX) {
       throw new HearsayError('DAEMON_FAILED', `the answer is longer than ${ANSWER_BYTES_MAX} bytes`)
@@ -242,18 +242,18 @@ export async function readBody(answer: Answer): Promise<Buffer> {
 }
 
 /** The lines of the body without heartbeats. Throws the error that a failure line contains. */
-export async function* bodyLines(answer: Answer): AsyncGenerator<string> {
+export async function* readBodyLines(answer: Answer): AsyncGenerator<string> {
   const splitter = new LineSplitter(ANSWER_BYTES_MAX)
-  for await (const chunk of bodyChunks(answer)) {
+  for await (const chunk of readBodyChunks(answer)) {
     for (const line of splitter.push(chunk)) {
-      const text = lineText(line)
+      const text = validateLine(line)
       if (text !== '') yield text
     }
   }
   for (const line of splitter.end()) {
     // Streams without an end marker can be truncated unnoticed, also within a line.
     if (!isJson(line.text)) throw connectionLostError(undefined)
-    yield lineText(line)
+    yield validateLine(line)
   }
 }
 
@@ -266,18 +266,18 @@ function isJson(text: string): boolean {
   }
 }
 
-function lineText(line: Line): string {
+function validateLine(line: Line): string {
   if (line.fault !== undefined) {
     throw new HearsayError('DAEMON_FAILED', `line ${line.number} of the answer is ${line.fault}`)
   }
   // The server begins no other line with this name.
   if (line.text.startsWith('{"error":'))
-    throw errorOfJson((JSON.parse(line.text) as JsonObject).error)
+    throw parseErrorJson((JSON.parse(line.text) as JsonObject).error)
   return line.text
 }
 
 /** The chunks of the body. If it is truncated, it throws DAEMON_FAILED. */
-export async function* bodyChunks(answer: Answer): AsyncGenerator<Buffer> {
+export async function* readBodyChunks(answer: Answer): AsyncGenerator<Buffer> {
   let awaitsMarker = answer.header(END_MARKER_HEADER) !== undefined
   try {
     for await (const chunk of answer.message as AsyncIterable<Buffer>) {
@@ -303,9 +303,9 @@ export function connectionLostError(cause: unknown): HearsayError {
   )
 }
 
-function errorOfBody(text: Buffer, status: number): HearsayError {
+function parseErrorBody(text: Buffer, status: number): HearsayError {
   try {
-    return errorOfJson(JSON.parse(text.toString('utf8')))
+    return parseErrorJson(JSON.parse(text.toString('utf8')))
   } catch (cause) {
     return new HearsayError(
       'DAEMON_FAILED',
@@ -318,7 +318,7 @@ function errorOfBody(text: Buffer, status: number): HearsayError {
 }
 
 /** A later version of the daemon may have codes that this client does not know. */
-export function errorOfJson(value: unknown): HearsayError {
+export function parseErrorJson(value: unknown): HearsayError {
   const { code, message } = value as { code: ErrorCode; message: string }
   if (ERROR_CODES.includes(code)) return new HearsayError(code, message)
   return new HearsayError('DAEMON_FAILED', `${message} (${code})`)
@@ -342,5 +342,5 @@ export function connectionError(
     const message = `what answers at ${endpoint.name} does not speak HTTP`
     return new HearsayError('DAEMON_FAILED', message, { cause: error })
   }
-  return endpoint.unreachable(error, sent) ?? connectionLostError(error)
+  return endpoint.toUnreachableError(error, sent) ?? connectionLostError(error)
 }

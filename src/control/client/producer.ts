@@ -58,7 +58,7 @@ export class Producer {
     for (let at = 0; at < values.length;) {
       let answer: Appended
       try {
-        answer = await this.#storeSome(values.slice(at, at + BATCH_VALUES))
+        answer = await this.#storeNextBatch(values.slice(at, at + BATCH_VALUES))
       } catch (error) {
         if (onTooLarge === undefined || !hasCode(error, 'VALUE_TOO_LARGE')) throw error
         onTooLarge(error as HearsayError)
@@ -83,7 +83,7 @@ export class Producer {
   }
 
   /** Stores the first values, at least one. A VALUE_TOO_LARGE error is about the first. */
-  async #storeSome(values: readonly Uint8Array[]): Promise<Appended> {
+  async #storeNextBatch(values: readonly Uint8Array[]): Promise<Appended> {
     const { whenFull, retryTimeoutMs, signal, onWait } = this.#options
     let downSince: number | undefined
     for (let waitMs = BACKOFF_MS.least; ;) {

@@ -6,10 +6,10 @@ import { findDaemon } from '../../config/find-daemon.ts'
 import type { DaemonAddress, MapOptions, UrlOptions } from '../../config/find-daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { endpointOf } from './endpoint.ts'
-import { readBody, bodyLines, readErrorResponse, sendAndAwaitHeaders } from './http.ts'
+import { readBody, readBodyLines, readErrorResponse, sendAndAwaitHeaders } from './http.ts'
 import type { Answer, Call as HttpCall, Endpoint } from './http.ts'
 import * as header from '../format/headers.ts'
-import { isOfAMap } from '../format/map-path.ts'
+import { isMapScopedPath } from '../format/map-path.ts'
 import { parseObject } from '../format/json.ts'
 import type { JsonObject } from '../format/json.ts'
 import { CLIENT_IDLE_CONNECTIONS_MAX, CLIENT_IDLE_MS, CLIENT_TIMEOUT_MS } from '../format/limits.ts'
@@ -66,7 +66,7 @@ export class Requests {
   }
 
   /** The options of a client for another map or view of the same daemon. */
-  optionsWith(own: ClientOptions, other: Pick<ClientOptions, 'map' | 'view'>): ClientOptions {
+  deriveOptions(own: ClientOptions, other: Pick<ClientOptions, 'map' | 'view'>): ClientOptions {
     const options = { ...own, ...this.address, ...other }
     shared.set(options, this.#kept)
     return options
@@ -84,7 +84,7 @@ export class Requests {
 
   /** A daemon without named maps does not know their paths. Its 404 must not pass for an absent key. */
   async #openInMap(call: Call): Promise<Answer> {
-    if (!isOfAMap(call.path)) return this.#open(call)
+    if (!isMapScopedPath(call.path)) return this.#open(call)
     const answer = await this.#open({ ...call, accept: [...(call.accept ?? []), 404] })
     if (answer.status !== 404) return answer
     if (answer.header(header.COMPLETENESS_HEADER) === undefined) {
@@ -96,14 +96,14 @@ export class Requests {
       throw new HearsayError('NO_SUCH_MAP', message)
     }
     if (call.accept?.includes(404) === true) return answer
-    throw new HearsayError('NOT_FOUND', String(parseAnswer(await readBody(answer)).message))
+    throw new HearsayError('NOT_FOUND', String(parseJsonResponse(await readBody(answer)).message))
   }
 
   #open(call: Call): Promise<Answer> {
     const kept = call.stream === true ? undefined : this.#kept
-    const refusesSyncing = this.#refusesSyncing && readsKeys(call)
+    const refusesSyncing = this.#refusesSyncing && isKeyRead(call)
     let { path } = call
-    if (this.#view !== undefined && readsKeys(call))
+    if (this.#view !== undefined && isKeyRead(call))
       path += `${path.includes('?') ? '&' : '?'}view=${encodeURIComponent(this.#view)}`
     return sendAndAwaitHeaders(
       this.endpoint,
@@ -113,15 +113,15 @@ export class Requests {
   }
 
   /** Sends a request, and reads its whole response. */
-  async text(call: Call): Promise<Buffer> {
+  async fetchBody(call: Call): Promise<Buffer> {
     return readBody(await this.open(call))
   }
 
   /** Sends a request, and parses its response. The type is trusted: a test compares the responses with their schemas. */
   async json<T = JsonObject>(call: Call): Promise<T> {
     const json = typeof call.body === 'string' ? { 'content-type': 'application/json' } : {}
-    const text = await this.text({ ...call, headers: { ...json, ...call.headers } })
-    return parseAnswer(text) as T
+    const text = await this.fetchBody({ ...call, headers: { ...json, ...call.headers } })
+    return parseJsonResponse(text) as T
   }
 
   /** Sends a request whose response is lines, which are read as fast as the caller takes them. */
@@ -131,10 +131,10 @@ export class Requests {
       throw error
     })
     return {
-      completeness: completenessOf(answer),
+      completeness: parseCompleteness(answer),
       async *[Symbol.asyncIterator]() {
         try {
-          for await (const line of bodyLines(answer)) yield decode(line)
+          for await (const line of readBodyLines(answer)) yield decode(line)
         } catch (error) {
           // The caller ended it, so this is no error.
           if (call.signal?.aborted !== true) throw error
@@ -144,11 +144,11 @@ export class Requests {
   }
 }
 
-function readsKeys({ method, path }: Call): boolean {
+function isKeyRead({ method, path }: Call): boolean {
   return (method === 'GET' || method === 'HEAD') && path.startsWith('/v1/keys')
 }
 
-export function parseAnswer(body: Buffer): JsonObject {
+export function parseJsonResponse(body: Buffer): JsonObject {
   try {
     return parseObject(body.toString('utf8'))
   } catch (cause) {
@@ -158,9 +158,9 @@ export function parseAnswer(body: Buffer): JsonObject {
   }
 }
 
-export function completenessOf(answer: Answer): Completeness {
+export function parseCompleteness(answer: Answer): Completeness {
   const text = answer.header(header.COMPLETENESS_HEADER)
-  const completeness = header.completenessOfHeader(text)
+  const completeness = header.parseCompletenessHeader(text)
   if (completeness !== undefined) return completeness
   const hint = answer.status === 404 ? ' If its URL ends in /v1, leave that out' : ''
   throw new HearsayError(

@@ -2,14 +2,14 @@
 import type { ClientRequest } from 'node:http'
 import type { Operation, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { errorOfJson, connectionError, bodyLines, send } from './http.ts'
+import { parseErrorJson, connectionError, readBodyLines, send } from './http.ts'
 import type { Endpoint } from './http.ts'
 import type { WrittenRun } from '../format/block-answers.ts'
 import { NDJSON } from '../format/headers.ts'
 import { parseObject } from '../format/json.ts'
 import { CHUNK_BYTES } from '../format/limits.ts'
-import { mutationJson } from '../format/mutation-json.ts'
-import { queryOf } from '../format/percent.ts'
+import { formatMutationJson } from '../format/mutation-json.ts'
+import { formatQueryString } from '../format/percent.ts'
 
 /** The result of one mutation. `line` counts the mutations from 1. */
 export type WriteAnswer = { line: number; written: Written } | { line: number; error: HearsayError }
@@ -32,9 +32,9 @@ export interface WriteCall<A> extends WritesOptions {
   decode: (line: string) => A
 }
 
-export function writePath(call: WriteCall<unknown>): string {
+export function writeRequestPath(call: WriteCall<unknown>): string {
   const { anySiblings, wait, timeoutMs: timeout, blocks } = call
-  return `/v1/write${queryOf({ 'any-siblings': anySiblings, wait, timeout, blocks })}`
+  return `/v1/write${formatQueryString({ 'any-siblings': anySiblings, wait, timeout, blocks })}`
 }
 
 export async function* streamWrites<A>(
@@ -46,7 +46,7 @@ export async function* streamWrites<A>(
   const headers = { 'content-type': NDJSON, 'transfer-encoding': 'chunked' }
   const { sent, answered } = send(endpoint, {
     method: 'POST',
-    path: writePath(call),
+    path: writeRequestPath(call),
     headers,
     timeoutMs,
     stream: true,
@@ -61,7 +61,7 @@ export async function* streamWrites<A>(
       sourceError = error
       sent.destroy()
     })
-    for await (const text of bodyLines(answer)) yield call.decode(text)
+    for await (const text of readBodyLines(answer)) yield call.decode(text)
     await sending
     if (sourceError !== undefined) throw sourceError
   } catch (error) {
@@ -77,7 +77,7 @@ export async function* streamWrites<A>(
 export function parseWriteResponse(text: string): WriteAnswer {
   const object = parseObject(text)
   const line = object.line as number
-  if (object.error !== undefined) return { line, error: errorOfJson(object.error) }
+  if (object.error !== undefined) return { line, error: parseErrorJson(object.error) }
   return { line, written: object.written as Written }
 }
 
@@ -85,7 +85,7 @@ export function parseWriteResponse(text: string): WriteAnswer {
 export function parseBlockResponse(text: string): BlockAnswer {
   const object = parseObject(text)
   const line = object.line as number
-  if (object.error !== undefined) return { line, error: errorOfJson(object.error) }
+  if (object.error !== undefined) return { line, error: parseErrorJson(object.error) }
   if (object.written === undefined) return object as unknown as WrittenRun
   const { dot, clockDoubt } = object.written as Written
   const changed = dot === undefined ? 0 : 1
@@ -102,7 +102,7 @@ class LineSender {
     this.#sent = sent
   }
 
-  /** False if the caller should wait for `drained`. */
+  /** False if the caller should wait for `waitForDrain`. */
   add(line: string): boolean {
     this.#gathered += line
     if (this.#gathered.length >= CHUNK_BYTES) this.#flush()
@@ -115,7 +115,7 @@ class LineSender {
     this.#sent.end()
   }
 
-  drained(): Promise<void> {
+  waitForDrain(): Promise<void> {
     return new Promise((resolve) => {
       const done = (): void => {
         this.#sent.off('drain', done)
@@ -143,7 +143,7 @@ async function sendAll(
   const sender = new LineSender(sent)
   for await (const mutation of mutations) {
     if (sent.destroyed) return
-    if (!sender.add(`${mutationJson(mutation)}\n`)) await sender.drained()
+    if (!sender.add(`${formatMutationJson(mutation)}\n`)) await sender.waitForDrain()
   }
   sender.end()
 }

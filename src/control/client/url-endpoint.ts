@@ -32,7 +32,7 @@ export class UrlEndpoint implements Endpoint {
     this.name = this.#url.origin + this.#prefix
     const hasTls = this.#url.protocol === 'https:'
     if (!hasTls && plainHttp !== true && !isLoopbackHost(this.#url.hostname)) {
-      throw badArgument(
+      throw badArgumentError(
         `${this.name} is not encrypted, so the network could read the token. Use https://, or allow it (--plain-http, plainHttp, HEARSAY_PLAIN_HTTP=true)`,
       )
     }
@@ -40,7 +40,7 @@ export class UrlEndpoint implements Endpoint {
     this.#protocol = hasTls ? process.getBuiltinModule('node:https') : http
     this.#ca = hasTls && caFile !== undefined ? readCa(caFile) : undefined
     this.#tokenFile = tokenFile
-    this.#token = firstToken(tokenFile)
+    this.#token = readFirstToken(tokenFile)
   }
 
   newAgent(options: AgentOptions): Agent {
@@ -65,7 +65,7 @@ export class UrlEndpoint implements Endpoint {
     return sent
   }
 
-  unreachable(error: NodeJS.ErrnoException, sent?: ClientRequest): HearsayError | undefined {
+  toUnreachableError(error: NodeJS.ErrnoException, sent?: ClientRequest): HearsayError | undefined {
     const options = { cause: error }
     // A name with several addresses has an error for each.
     const { syscall, message } = (
@@ -90,7 +90,7 @@ export class UrlEndpoint implements Endpoint {
   /** The token that is in the file now. The last one stays if the file is a pipe, or is just being replaced. */
   #latestToken(): string {
     try {
-      if (statSync(this.#tokenFile).isFile()) this.#token = firstToken(this.#tokenFile)
+      if (statSync(this.#tokenFile).isFile()) this.#token = readFirstToken(this.#tokenFile)
     } catch {
       // The daemon says whether the last token still works.
     }
@@ -102,21 +102,21 @@ export class UrlEndpoint implements Endpoint {
 function parseUrl(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined
   if (url?.protocol !== 'https:' && url?.protocol !== 'http:')
-    throw badArgument('the URL of the daemon must look like https://HOST:PORT')
+    throw badArgumentError('the URL of the daemon must look like https://HOST:PORT')
   if (url.username + url.password + url.search + url.hash !== '')
-    throw badArgument(
+    throw badArgumentError(
       'the URL of the daemon takes no user, password or query: a token is in a file',
     )
   return url
 }
 
-function firstToken(file: string): string {
+function readFirstToken(file: string): string {
   try {
     const [token] = readTokens(file)
     if (token === undefined) throw new Error('it has no token')
     return token
   } catch (error) {
-    throw badArgument(`the token file ${describeTokenFileError(file, error)}`)
+    throw badArgumentError(`the token file ${describeTokenFileError(file, error)}`)
   }
 }
 
@@ -126,10 +126,10 @@ export function readCa(file: string): Buffer {
     if (!bytes.includes('-----BEGIN CERTIFICATE')) throw new Error('expected certificates in PEM')
     return bytes
   } catch (error) {
-    throw badArgument(`the CA file ${file}: ${(error as Error).message}`)
+    throw badArgumentError(`the CA file ${file}: ${(error as Error).message}`)
   }
 }
 
-function badArgument(message: string): HearsayError {
+function badArgumentError(message: string): HearsayError {
   return new HearsayError('BAD_ARGUMENT', message)
 }

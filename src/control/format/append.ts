@@ -25,7 +25,7 @@ export const LINE_FEED = 10
 const CARRIAGE_RETURN = 13
 
 /** The lines without their LF or CRLF, whatever their encoding. The last one needs no line end. */
-export function* rawLines(bytes: Buffer): Generator<Buffer> {
+export function* splitLines(bytes: Buffer): Generator<Buffer> {
   for (let start = 0; start < bytes.length;) {
     const end = bytes.indexOf(LINE_FEED, start)
     if (end === -1) {
@@ -37,8 +37,8 @@ export function* rawLines(bytes: Buffer): Generator<Buffer> {
   }
 }
 
-/** The body of a request. Base64 is a third larger, so it is used only if `rawLines` would not give the values back. */
-export function bodyOfValues(values: readonly Uint8Array[]): {
+/** The body of a request. Base64 is a third larger, so it is used only if `splitLines` would not give the values back. */
+export function encodeAppendBody(values: readonly Uint8Array[]): {
   format: 'lines' | 'value' | 'base64'
   body: Uint8Array
 } {

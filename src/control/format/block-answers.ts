@@ -12,7 +12,7 @@ export interface WrittenRun {
   clockDoubt?: string
 }
 
-export function refusalJson(line: number, error: unknown): string {
+export function encodeLineError(line: number, error: unknown): string {
   return JSON.stringify({ line, error: errorBody(error) })
 }
 
@@ -24,7 +24,7 @@ export function encodeBlockResponses(lines: readonly number[], block: BlockWritt
   for (const [at, outcome] of outcomes.entries()) {
     const line = lines[at]!
     if (typeof outcome !== 'boolean') {
-      answers.push(refusalJson(line, outcome))
+      answers.push(encodeLineError(line, outcome))
       continue
     }
     writes++

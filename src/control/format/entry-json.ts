@@ -14,14 +14,14 @@
 import type { DotView, EntryView, SiblingView, WatchEvent } from '../../api/daemon.ts'
 import type { FollowEvent } from '../client/follow.ts'
 import {
-  bytesField,
-  bytesOf,
-  expiryField,
-  expiryOf,
-  fixedOf,
+  formatBytesField,
+  parseBytesField,
+  formatExpiryFields,
+  parseExpiryField,
+  parseFixedField,
   parseObject,
-  requiredBytes,
-  tokenOf,
+  requireBytesField,
+  parseTokenField,
 } from './json.ts'
 import type { JsonObject } from './json.ts'
 
@@ -62,123 +62,136 @@ export interface ListingSummary {
   candidates?: number
 }
 
-function kindFields({ kind, size }: Pick<SiblingView, 'kind' | 'size'>): string {
+function formatKindFields({ kind, size }: Pick<SiblingView, 'kind' | 'size'>): string {
   return size === undefined ? `"kind":"${kind}"` : `"kind":"${kind}","size":${size}`
 }
 
-function stampFields(
+function formatVersionFields(
   sibling: Pick<SiblingView, 'time' | 'dot' | 'writer' | 'expiresAt' | 'fixed'>,
 ): string {
   const { time, dot, writer } = sibling
   return (
     `"time":{"ms":${time.ms},"tick":${time.tick}},` +
     `"dot":{"actor":${JSON.stringify(dot.actor)},"counter":${dot.counter}},` +
-    `"writer":${JSON.stringify(writer)}${expiryField(sibling)}`
+    `"writer":${JSON.stringify(writer)}${formatExpiryFields(sibling)}`
   )
 }
 
-export function siblingJson(sibling: SiblingView): string {
-  return `{${bytesField('value', sibling.value)},${metadataFields(sibling)}}`
+export function formatSiblingJson(sibling: SiblingView): string {
+  return `{${formatBytesField('value', sibling.value)},${formatMetadataFields(sibling)}}`
 }
 
 /** The JSON fields of a sibling, except its value. */
-export function metadataFields(sibling: SiblingView): string {
-  return `${kindFields(sibling)},${stampFields(sibling)}`
+export function formatMetadataFields(sibling: SiblingView): string {
+  return `${formatKindFields(sibling)},${formatVersionFields(sibling)}`
 }
 
 /**
  * An entry in pieces, one for each sibling. Siblings from peers are always accepted, so a whole entry can be longer than
  * the longest string.
  */
-export function* entryJsonPieces(
+export function* formatEntryJsonChunks(
   entry: { key: Uint8Array; siblings: SiblingView[] },
   token?: string,
   moreFields = '',
 ): Generator<string> {
   const opening = token === undefined ? '' : `"token":${JSON.stringify(token)},`
-  let piece = `{${bytesField('key', entry.key)},${opening}"siblings":[`
+  let piece = `{${formatBytesField('key', entry.key)},${opening}"siblings":[`
   for (const sibling of entry.siblings) {
-    yield piece + siblingJson(sibling)
+    yield piece + formatSiblingJson(sibling)
     piece = ','
   }
   yield `${entry.siblings.length === 0 ? piece : ''}]${moreFields}}`
 }
 
-export function changeJsonPieces(event: FollowEvent): Generator<string> {
+export function formatChangeJsonChunks(event: FollowEvent): Generator<string> {
   const { key, entry, cursor, notice, order, map } = event
   const fields =
-    textField('cursor', cursor) +
-    textField('notice', notice) +
-    textField('order', order) +
-    textField('map', map)
-  return entryJsonPieces(entry ?? { key, siblings: [] }, entry?.token, fields)
+    formatTextField('cursor', cursor) +
+    formatTextField('notice', notice) +
+    formatTextField('order', order) +
+    formatTextField('map', map)
+  return formatEntryJsonChunks(entry ?? { key, siblings: [] }, entry?.token, fields)
 }
 
-function textField(name: string, text: string | undefined): string {
+function formatTextField(name: string, text: string | undefined): string {
   return text === undefined ? '' : `,"${name}":${JSON.stringify(text)}`
 }
 
-export function listedJson(entry: EntryView, options: { values: boolean }): string {
+export function formatListedKeyJson(entry: EntryView, options: { values: boolean }): string {
   const winner = entry.siblings[0]
   if (winner === undefined) throw new TypeError('an entry without siblings is no entry')
-  const value = options.values ? `,${bytesField('value', winner.value)}` : ''
+  const value = options.values ? `,${formatBytesField('value', winner.value)}` : ''
   // A plain string is listed as it always was.
-  const kind = winner.kind === 'register' ? '' : `,${kindFields(winner)}`
+  const kind = winner.kind === 'register' ? '' : `,${formatKindFields(winner)}`
   return (
-    `{${bytesField('key', entry.key)},"siblingCount":${entry.siblings.length},` +
-    `"token":${JSON.stringify(entry.token)},${stampFields(winner)}${kind}${value}}`
+    `{${formatBytesField('key', entry.key)},"siblingCount":${entry.siblings.length},` +
+    `"token":${JSON.stringify(entry.token)},${formatVersionFields(winner)}${kind}${value}}`
   )
 }
 
 /** Parses a sibling in a response. Only its bytes are checked: a test compares the responses with their schemas. */
-export function siblingOf(object: JsonObject): SiblingView {
+export function parseSiblingJson(object: JsonObject): SiblingView {
   const { kind, size, dot, time, writer } = object as unknown as SiblingView
-  const value = requiredBytes(object, 'value')
+  const value = requireBytesField(object, 'value')
   const sized = size === undefined ? {} : { size }
-  return { dot, kind, ...sized, value, time, writer, ...expiryOf(object), ...fixedOf(object) }
+  return {
+    dot,
+    kind,
+    ...sized,
+    value,
+    time,
+    writer,
+    ...parseExpiryField(object),
+    ...parseFixedField(object),
+  }
 }
 
-export function entryOfJson(object: JsonObject): WatchEvent {
-  const key = requiredBytes(object, 'key')
-  const siblings = (object.siblings as JsonObject[]).map(siblingOf)
+export function parseWatchEventJson(object: JsonObject): WatchEvent {
+  const key = requireBytesField(object, 'key')
+  const siblings = (object.siblings as JsonObject[]).map(parseSiblingJson)
   const { cursor, notice, order } = object as Pick<WatchEvent, 'cursor' | 'notice' | 'order'>
   return {
     key,
     ...(siblings.length === 0
       ? {}
-      : { entry: { key, siblings, token: tokenOf(object).token ?? '' } }),
+      : { entry: { key, siblings, token: parseTokenField(object).token ?? '' } }),
     ...(cursor === undefined ? {} : { cursor }),
     ...(notice === undefined ? {} : { notice }),
     ...(order === undefined ? {} : { order }),
-    ...mapOf(object),
+    ...parseMapField(object),
   }
 }
 
-const mapOf = ({ map }: JsonObject): { map?: string } => (typeof map === 'string' ? { map } : {})
+const parseMapField = ({ map }: JsonObject): { map?: string } =>
+  typeof map === 'string' ? { map } : {}
 
-export function listingLineOfJson(text: string): ListedKey | ListedFolder | ListingSummary {
+export function parseListingLine(text: string): ListedKey | ListedFolder | ListingSummary {
   const object = parseObject(text)
   if ('scanned' in object) return object as unknown as ListingSummary
-  const folder = bytesOf(object, 'folder')
-  return { ...mapOf(object), ...(folder === undefined ? listedOfJson(object) : { folder }) }
+  const folder = parseBytesField(object, 'folder')
+  return {
+    ...parseMapField(object),
+    ...(folder === undefined ? parseListedKeyJson(object) : { folder }),
+  }
 }
 
-function listedOfJson(object: JsonObject): ListedKey {
+function parseListedKeyJson(object: JsonObject): ListedKey {
   const fields = (object.fields as JsonObject[] | undefined)?.map((one) => ({
-    field: requiredBytes(one, 'field'),
-    value: requiredBytes(one, 'value'),
+    field: requireBytesField(one, 'field'),
+    value: requireBytesField(one, 'value'),
   }))
   const { siblingCount, token, dot, time, writer, kind, size } = object as unknown as ListedKey
-  const value = bytesOf(object, 'value')
+  const value = parseBytesField(object, 'value')
   return {
-    key: requiredBytes(object, 'key'),
+    key: requireBytesField(object, 'key'),
     siblingCount,
     token,
     dot,
     time,
     writer,
-    ...expiryOf(object),
-    ...fixedOf(object),
+    ...parseExpiryField(object),
+    ...parseFixedField(object),
     ...(kind === undefined ? {} : { kind }),
     ...(size === undefined ? {} : { size }),
     ...(value === undefined ? {} : { value }),

@@ -12,22 +12,25 @@
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { CollectionType } from '../../api/data-types.ts'
 import type { DaemonMap, EntryView } from '../../api/daemon.ts'
-import { metadataFields, entryJsonPieces } from './entry-json.ts'
-import { bytesField } from './json.ts'
+import { formatMetadataFields, formatEntryJsonChunks } from './entry-json.ts'
+import { formatBytesField } from './json.ts'
 import { CHUNK_BYTES } from './limits.ts'
-import { partPages, partJson, elementRestoreWrites } from './parts.ts'
+import { paginateParts, formatPartJson, elementRestoreWrites } from './parts.ts'
 import { restorableSiblings } from './restore-operations.ts'
 
 /** The lines of one key. They have no token, because what this daemon has seen means nothing to the reader of an export. */
-export function* exportedLines(map: DaemonMap, entry: EntryView): Generator<string> {
+export function* formatExportLines(map: DaemonMap, entry: EntryView): Generator<string> {
   const [shown] = entry.siblings
   if (!isCollection(shown?.kind)) {
-    return yield* entryJsonPieces({ key: entry.key, siblings: restorableSiblings(entry.siblings) })
+    return yield* formatEntryJsonChunks({
+      key: entry.key,
+      siblings: restorableSiblings(entry.siblings),
+    })
   }
   const type = COLLECTIONS[shown.kind]
-  const key = `${bytesField('key', entry.key)},"siblings":[{${metadataFields(shown)}}]`
+  const key = `${formatBytesField('key', entry.key)},"siblings":[{${formatMetadataFields(shown)}}]`
   let continued = ''
-  for (const parts of exportChunks(map, entry.key, type)) {
+  for (const parts of formatPartChunks(map, entry.key, type)) {
     if (continued !== '') yield '\n'
     yield `{${key},"${type.parts}":[${parts}]${continued}}`
     continued = ',"continued":true'
@@ -38,16 +41,20 @@ export function* exportedLines(map: DaemonMap, entry: EntryView): Generator<stri
 /** A collection of more parts is streamed by itself, because each part may have a value of the largest size. */
 const SHORT_SIZE_MAX = 8
 
-export function isLong({ siblings }: EntryView): boolean {
+export function isLargeCollection({ siblings }: EntryView): boolean {
   return (siblings[0]?.size ?? 0) > SHORT_SIZE_MAX
 }
 
-function* exportChunks(map: DaemonMap, key: Uint8Array, type: CollectionType): Generator<string> {
+function* formatPartChunks(
+  map: DaemonMap,
+  key: Uint8Array,
+  type: CollectionType,
+): Generator<string> {
   let text = ''
-  for (const page of partPages(map.kinds, key, type)) {
+  for (const page of paginateParts(map.kinds, key, type)) {
     for (const part of page) {
       for (const one of elementRestoreWrites(type, part)) {
-        text += `${text === '' ? '' : ','}${partJson(type, one)}`
+        text += `${text === '' ? '' : ','}${formatPartJson(type, one)}`
       }
       if (text.length < CHUNK_BYTES) continue
       yield text

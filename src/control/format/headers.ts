@@ -53,20 +53,20 @@ export const BYTES = 'application/octet-stream'
 
 const AS_OF = 'complete-as-of='
 
-export function completenessHeader(completeness: Completeness): string {
+export function formatCompletenessHeader(completeness: Completeness): string {
   return completeness.state === 'complete-as-of' ? AS_OF + completeness.asOf : completeness.state
 }
 
 /** The headers of every answer about the map: its completeness, and the order of writes. */
 export function mapHeaders(map: Pick<DaemonMap, 'completeness' | 'order'>): Record<string, string> {
   return {
-    [COMPLETENESS_HEADER]: completenessHeader(map.completeness()),
+    [COMPLETENESS_HEADER]: formatCompletenessHeader(map.completeness()),
     [ORDER_HEADER]: map.order(),
   }
 }
 
 /** Undefined for a text that no daemon of this version sends. */
-export function completenessOfHeader(text: string | undefined): Completeness | undefined {
+export function parseCompletenessHeader(text: string | undefined): Completeness | undefined {
   if (text === 'complete' || text === 'syncing') return { state: text }
   if (text?.startsWith(AS_OF) !== true) return undefined
   const asOf = Number(text.slice(AS_OF.length))
@@ -74,7 +74,7 @@ export function completenessOfHeader(text: string | undefined): Completeness | u
 }
 
 /** Whether the export of this range is less than the whole map. */
-export function isPartial({ prefix, from, before }: KeyRange): boolean {
+export function isPartialRange({ prefix, from, before }: KeyRange): boolean {
   return (prefix?.length ?? 0) > 0 || (from ?? before) !== undefined
 }
 
@@ -86,7 +86,7 @@ export function etag(token: string): string {
 const CONDITIONS = ['if-none-match', 'if-unmodified-since'] as const
 
 /** Refuses conditional writes: one that ignored its condition would replace the value that it should protect. Throws BAD_REQUEST. */
-export function refuseConditions(headers: IncomingHttpHeaders): void {
+export function rejectConditionalHeaders(headers: IncomingHttpHeaders): void {
   const name = CONDITIONS.find((condition) => headers[condition] !== undefined)
   if (name === undefined) return
   throw new HearsayError(
@@ -101,7 +101,7 @@ export function refuseConditions(headers: IncomingHttpHeaders): void {
  * the writer has seen. The write never fails because the key has changed since. A proxy that
  * compresses a response makes its ETag weak, which names the same values.
  */
-export function tokenOfIfMatch(text: string | undefined): { token?: string } {
+export function parseIfMatch(text: string | undefined): { token?: string } {
   if (text === undefined) return {}
   const token = /^(?:W\/)?"(.*)"$/.exec(text)?.[1] ?? text
   if (token === '' || /["*,\s]/.test(token) || token.startsWith('W/')) {

@@ -87,12 +87,12 @@ export function errorBody(error: unknown): ErrorBody {
 }
 
 /** The last line of a stream that cannot continue. */
-export function failureLine(error: unknown): string {
+export function formatStreamError(error: unknown): string {
   return `${JSON.stringify({ error: errorBody(error) })}\n`
 }
 
 /** The status and the body for an error of a route, or of the framework. */
-export function httpError(error: unknown): { status: number; body: ErrorBody } {
+export function toHttpError(error: unknown): { status: number; body: ErrorBody } {
   if (error instanceof HearsayError) {
     return { status: STATUS_BY_CODE[error.code], body: errorBody(error) }
   }

@@ -6,16 +6,16 @@ import { COLLECTION_TYPES, COLLECTIONS, isCollection, VALUE_KINDS } from '../../
 import type { CollectionType, Part } from '../../api/data-types.ts'
 import type { Operation, SiblingView } from '../../api/daemon.ts'
 import {
-  requestedExpiryOf,
-  fixedOf,
+  parseRequestExpiry,
+  parseFixedField,
   badRequest,
-  objectOf,
+  requireObject,
   refuseUnknownFields,
-  requiredBytes,
+  requireBytesField,
 } from './json.ts'
 import type { JsonObject } from './json.ts'
-import { partOfJson } from './parts.ts'
-import { restoreOperations } from './restore-operations.ts'
+import { parsePartJson } from './parts.ts'
+import { buildRestoreOperations } from './restore-operations.ts'
 
 /** Several values are written as siblings. */
 export interface ImportedKey {
@@ -64,23 +64,23 @@ export function parseImportedKey(object: JsonObject): ImportedKey & { missing: n
     refuseUnknownFields(object, VALUE_FIELDS)
     if ((object.op ?? 'put') !== 'put')
       throw badRequest('"op" must be "put": import deletes nothing')
-    const key = requiredBytes(object, 'key')
+    const key = requireBytesField(object, 'key')
     const missing = Math.max(0, Number(object.siblingCount ?? 1) - 1)
-    const siblings = [importedValue(object)]
+    const siblings = [parseImportedValue(object)]
     return { key, siblings, missing, ...parseRestorableState(key, object, object) }
   }
   refuseUnknownFields(object, ENTRY_FIELDS)
-  const key = requiredBytes(object, 'key')
+  const key = requireBytesField(object, 'key')
   const { siblings } = object
   if (!Array.isArray(siblings) || siblings.length === 0) {
     throw badRequest('"siblings" must be a list of at least one value')
   }
   const values = siblings.map((sibling) => {
-    const one = objectOf(sibling, 'a sibling')
+    const one = requireObject(sibling, 'a sibling')
     refuseUnknownFields(one, SIBLING_FIELDS)
-    return importedValue(one)
+    return parseImportedValue(one)
   })
-  const restorable = parseRestorableState(key, objectOf(siblings[0], 'a sibling'), object)
+  const restorable = parseRestorableState(key, requireObject(siblings[0], 'a sibling'), object)
   return { key, siblings: values, missing: 0, ...restorable }
 }
 
@@ -94,9 +94,9 @@ function parseRestorableState(
   const continued = entry.continued === true
   const value = parseValue(shown)
   const parts = isCollection(kind) ? parseParts(entry, COLLECTIONS[kind]) : undefined
-  const whole = { kind, value, ...requestedExpiryOf(shown), ...(parts && { parts }), continued }
+  const whole = { kind, value, ...parseRequestExpiry(shown), ...(parts && { parts }), continued }
   // Only an export has the contents of a collection.
-  const operations = restoreOperations(key, whole) ?? (parts && [])
+  const operations = buildRestoreOperations(key, whole) ?? (parts && [])
   if (operations === undefined) return {}
   return { operations, ...(continued ? { continued } : {}) }
 }
@@ -104,19 +104,19 @@ function parseRestorableState(
 function parseParts(object: JsonObject, type: CollectionType): Part[] {
   const list = object[type.parts] ?? []
   if (!Array.isArray(list)) throw badRequest(`"${type.parts}" must be a list`)
-  return list.map((one) => partOfJson(type, objectOf(one, `one of "${type.parts}"`)))
+  return list.map((one) => parsePartJson(type, requireObject(one, `one of "${type.parts}"`)))
 }
 
 const KNOWN_KINDS = new Set<unknown>(VALUE_KINDS.filter((kind) => kind !== 'unknown'))
 
 /** An export gives no value to a collection. */
 function parseValue(object: JsonObject): Uint8Array {
-  return isCollection(object.kind) ? new Uint8Array(0) : requiredBytes(object, 'value')
+  return isCollection(object.kind) ? new Uint8Array(0) : requireBytesField(object, 'value')
 }
 
-function importedValue(object: JsonObject): ImportedValue {
+function parseImportedValue(object: JsonObject): ImportedValue {
   const value = parseValue(object)
   const isKnown = object.kind === undefined || KNOWN_KINDS.has(object.kind)
   const unknown = isKnown ? {} : { unknownKind: true as const }
-  return { value, ...requestedExpiryOf(object), ...fixedOf(object), ...unknown }
+  return { value, ...parseRequestExpiry(object), ...parseFixedField(object), ...unknown }
 }

@@ -19,7 +19,7 @@ export interface TextPlace {
   column: number
 }
 
-export function notJson(text: string, cause: unknown, start?: TextPlace): HearsayError {
+export function invalidJsonError(text: string, cause: unknown, start?: TextPlace): HearsayError {
   return new HearsayError('BAD_REQUEST', `not JSON: ${explainSyntaxError(text, start)}`, { cause })
 }
 
@@ -72,7 +72,11 @@ function findSyntaxErrorOffset(text: string): number | undefined {
       if (typeof closed === 'object') return closed.fault
       end = closed
     }
-    const next = expectedAfter(mark ?? (quote === undefined ? 'scalar' : 'string'), expected, open)
+    const next = nextExpectedToken(
+      mark ?? (quote === undefined ? 'scalar' : 'string'),
+      expected,
+      open,
+    )
     if (next === undefined) return at
     expected = next
     at = end
@@ -80,7 +84,7 @@ function findSyntaxErrorOffset(text: string): number | undefined {
 }
 
 /** What may follow `token`, if `wants` was expected; undefined if `token` is wrong there. */
-function expectedAfter(token: string, expected: string, open: string[]): string | undefined {
+function nextExpectedToken(token: string, expected: string, open: string[]): string | undefined {
   const inside = open.at(-1)
   const ends = (): string => {
     open.pop()

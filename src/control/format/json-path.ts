@@ -51,7 +51,7 @@ export function parseExactJson(text: string): unknown {
 }
 
 /** The commas and opening brackets outside of strings: about how many values a parser would allocate. */
-export function nodeCount(text: string): number {
+export function estimateNodeCount(text: string): number {
   let nodes = 0
   let isInString = false
   for (let at = 0; at < text.length; at++) {
@@ -91,7 +91,7 @@ const WRAPPERS = new Map<string, Scalar['type']>([
 ])
 
 /** Undefined for an array, and for an object that is no wrapper. A `$date` in milliseconds becomes ISO 8601. */
-export function scalarOf(value: unknown): Scalar | undefined {
+export function toScalar(value: unknown): Scalar | undefined {
   if (typeof value === 'string') return { type: 'string', text: value }
   if (typeof value === 'number') return { type: 'number', text: String(value) }
   if (typeof value === 'boolean' || value === null) return { type: 'literal', text: String(value) }

@@ -11,7 +11,7 @@
 import { isUtf8 } from 'node:buffer'
 import { HearsayError } from '../../errors.ts'
 import { findClosestName } from '../../util/nearest.ts'
-import { notJson } from './json-fault.ts'
+import { invalidJsonError } from './json-fault.ts'
 import type { TextPlace } from './json-fault.ts'
 
 // Tab, line feed and carriage return are left out: they are text.
@@ -23,7 +23,7 @@ const LONE_SURROGATE = /\p{Surrogate}/u
 export type BytesName = 'key' | 'value' | 'field' | 'member' | 'folder'
 
 /** A field of bytes with its name, as it is written in an object. */
-export function bytesField(name: BytesName, bytes: Uint8Array): string {
+export function formatBytesField(name: BytesName, bytes: Uint8Array): string {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   if (isUtf8(buffer)) {
     const text = buffer.toString('utf8')
@@ -32,7 +32,13 @@ export function bytesField(name: BytesName, bytes: Uint8Array): string {
   return `"${name}Base64":"${buffer.toString('base64')}"`
 }
 
-export function expiryField({ expiresAt, fixed }: { expiresAt?: number; fixed?: boolean }): string {
+export function formatExpiryFields({
+  expiresAt,
+  fixed,
+}: {
+  expiresAt?: number
+  fixed?: boolean
+}): string {
   const expiry = expiresAt === undefined ? '' : `,"expiresAt":${expiresAt}`
   return fixed === true ? `${expiry},"fixed":true` : expiry
 }
@@ -48,15 +54,15 @@ export function parseJson(text: string, start?: TextPlace): unknown {
   try {
     return JSON.parse(text)
   } catch (cause) {
-    throw notJson(text, cause, start)
+    throw invalidJsonError(text, cause, start)
   }
 }
 
 export function parseObject(text: string): JsonObject {
-  return objectOf(parseJson(text), 'the line')
+  return requireObject(parseJson(text), 'the line')
 }
 
-export function objectOf(value: unknown, what: string): JsonObject {
+export function requireObject(value: unknown, what: string): JsonObject {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
     throw badRequest(`${what} is not a JSON object`)
   }
@@ -64,15 +70,15 @@ export function objectOf(value: unknown, what: string): JsonObject {
 }
 
 /** The bytes under `name` or `nameBase64`; undefined if neither exists. */
-export function bytesOf(object: JsonObject, name: BytesName): Uint8Array | undefined {
+export function parseBytesField(object: JsonObject, name: BytesName): Uint8Array | undefined {
   const text = object[name]
   const base64 = object[`${name}Base64`]
-  if (base64 === undefined) return text === undefined ? undefined : bytesOfText(text, name)
+  if (base64 === undefined) return text === undefined ? undefined : parseUtf8Bytes(text, name)
   if (text !== undefined) throw badRequest(`both "${name}" and "${name}Base64" are given; give one`)
-  return bytesOfBase64(base64, `${name}Base64`)
+  return parseBase64Bytes(base64, `${name}Base64`)
 }
 
-export function bytesOfText(text: unknown, name: string): Uint8Array {
+export function parseUtf8Bytes(text: unknown, name: string): Uint8Array {
   if (typeof text !== 'string') throw badRequest(`"${name}" must be a string`)
   // UTF-8 cannot represent half a surrogate pair: encoding it would write other bytes than intended.
   if (LONE_SURROGATE.test(text))
@@ -80,7 +86,7 @@ export function bytesOfText(text: unknown, name: string): Uint8Array {
   return Buffer.from(text, 'utf8')
 }
 
-export function bytesOfBase64(text: unknown, name: string): Uint8Array {
+export function parseBase64Bytes(text: unknown, name: string): Uint8Array {
   if (typeof text !== 'string') throw badRequest(`"${name}" must be a string`)
   const unpadded = text.length - (text.endsWith('==') ? 2 : text.endsWith('=') ? 1 : 0)
   const bytes = Buffer.from(text, 'base64')
@@ -91,13 +97,13 @@ export function bytesOfBase64(text: unknown, name: string): Uint8Array {
   return bytes
 }
 
-export function requiredBytes(object: JsonObject, name: BytesName): Uint8Array {
-  const bytes = bytesOf(object, name)
+export function requireBytesField(object: JsonObject, name: BytesName): Uint8Array {
+  const bytes = parseBytesField(object, name)
   if (bytes === undefined) throw badRequest(`"${name}" or "${name}Base64" is missing`)
   return bytes
 }
 
-export function expiryOf(object: JsonObject): { expiresAt?: number } {
+export function parseExpiryField(object: JsonObject): { expiresAt?: number } {
   const { expiresAt } = object
   if (expiresAt === undefined) return {}
   if (!Number.isSafeInteger(expiresAt) || (expiresAt as number) < 0) {
@@ -106,21 +112,21 @@ export function expiryOf(object: JsonObject): { expiresAt?: number } {
   return { expiresAt: expiresAt as number }
 }
 
-/** The expiry in a request. Unlike `expiryOf`, it refuses a time in the wrong unit. */
-export function requestedExpiryOf(object: JsonObject): { expiresAt?: number } {
-  const { expiresAt } = expiryOf(object)
+/** The expiry in a request. Unlike `parseExpiryField`, it refuses a time in the wrong unit. */
+export function parseRequestExpiry(object: JsonObject): { expiresAt?: number } {
+  const { expiresAt } = parseExpiryField(object)
   // Zero has always meant that there is none.
   if (expiresAt === undefined || expiresAt === 0) return {}
   return { expiresAt: checkExpiry(expiresAt, '"expiresAt"') }
 }
 
-export function fixedOf({ fixed }: JsonObject): { fixed?: true } {
+export function parseFixedField({ fixed }: JsonObject): { fixed?: true } {
   if (fixed === undefined || fixed === false) return {}
   if (fixed !== true) throw badRequest('"fixed" must be true or false')
   return { fixed }
 }
 
-export function tokenOf(object: JsonObject): { token?: string } {
+export function parseTokenField(object: JsonObject): { token?: string } {
   const { token } = object
   if (token === undefined) return {}
   if (typeof token !== 'string') throw badRequest('"token" must be a string')

@@ -22,8 +22,8 @@ const LINE_FEED = 10
 export class LineSplitter {
   readonly #lineBytesMax: number
   readonly #bytesMax: number
-  #carried: Buffer[] = []
-  #carriedBytes = 0
+  #buffered: Buffer[] = []
+  #bufferedBytes = 0
   #skipping: LineFault | undefined
   #number = 0
 
@@ -34,8 +34,8 @@ export class LineSplitter {
   }
 
   /** Bytes of the unfinished line. */
-  get carriedBytes(): number {
-    return this.#carriedBytes
+  get bufferedBytes(): number {
+    return this.#bufferedBytes
   }
 
   push(chunk: Buffer): Line[] {
@@ -46,7 +46,7 @@ export class LineSplitter {
       return lines
     }
     this.#bufferPartialLine(chunk.subarray(0, first))
-    this.#finishCarried(lines)
+    this.#flushBufferedLine(lines)
     const last = chunk.lastIndexOf(LINE_FEED)
     if (last > first) this.#split(chunk.subarray(first + 1, last), lines)
     this.#bufferPartialLine(chunk.subarray(last + 1))
@@ -56,52 +56,52 @@ export class LineSplitter {
   /** The unfinished line at the end of the stream. */
   end(): Line[] {
     const lines: Line[] = []
-    if (this.#carriedBytes > 0 || this.#skipping !== undefined) this.#finishCarried(lines)
+    if (this.#bufferedBytes > 0 || this.#skipping !== undefined) this.#flushBufferedLine(lines)
     return lines
   }
 
   /** Drops the unfinished line and the rest of it that is still to come, because memory is short. */
-  drop(fault: 'dropped' | 'no-memory' = 'dropped'): void {
-    this.#skip(fault)
+  dropPartialLine(fault: 'dropped' | 'no-memory' = 'dropped'): void {
+    this.#skipRestOfLine(fault)
   }
 
-  #skip(fault: LineFault): void {
+  #skipRestOfLine(fault: LineFault): void {
     this.#skipping = fault
-    this.#carried = []
-    this.#carriedBytes = 0
+    this.#buffered = []
+    this.#bufferedBytes = 0
   }
 
   #bufferPartialLine(part: Buffer): void {
     if (this.#skipping !== undefined || part.length === 0) return
-    if (this.#carriedBytes + part.length > this.#bytesMax) return this.#skip('too-long')
-    this.#carried.push(part)
-    this.#carriedBytes += part.length
+    if (this.#bufferedBytes + part.length > this.#bytesMax) return this.#skipRestOfLine('too-long')
+    this.#buffered.push(part)
+    this.#bufferedBytes += part.length
   }
 
-  #finishCarried(lines: Line[]): void {
-    const [only] = this.#carried
-    const bytes = this.#carried.length === 1 && only ? only : Buffer.concat(this.#carried)
+  #flushBufferedLine(lines: Line[]): void {
+    const [only] = this.#buffered
+    const bytes = this.#buffered.length === 1 && only ? only : Buffer.concat(this.#buffered)
     if (this.#skipping !== undefined) {
       lines.push({ number: ++this.#number, text: '', fault: this.#skipping })
     } else if (bytes.length > this.#lineBytesMax) {
       lines.push({ number: ++this.#number, text: '', bytes })
     } else this.#split(bytes, lines)
-    this.#carried = []
-    this.#carriedBytes = 0
+    this.#buffered = []
+    this.#bufferedBytes = 0
     this.#skipping = undefined
   }
 
   /** Complete lines without the last line feed. */
   #split(bytes: Buffer, lines: Line[]): void {
     if (isUtf8(bytes)) {
-      for (const text of textOf(bytes).split('\n')) this.#emit(text, bytes.length, lines)
+      for (const text of decodeUtf8(bytes).split('\n')) this.#emit(text, bytes.length, lines)
       return
     }
     let start = 0
     while (start <= bytes.length) {
       const found = bytes.indexOf(LINE_FEED, start)
       const line = bytes.subarray(start, found === -1 ? bytes.length : found)
-      if (isUtf8(line)) this.#emit(textOf(line), line.length, lines)
+      if (isUtf8(line)) this.#emit(decodeUtf8(line), line.length, lines)
       else lines.push({ number: ++this.#number, text: '', fault: 'not-utf8' })
       start += line.length + 1
     }
@@ -131,6 +131,6 @@ export function estimateParsedJsonBytes(json: Buffer): number {
 }
 
 /** Pure ASCII, such as base64, is copied unchanged: a large value is decoded 16 times as fast. */
-function textOf(utf8: Buffer): string {
+function decodeUtf8(utf8: Buffer): string {
   return utf8.toString(isAscii(utf8) ? 'latin1' : 'utf8')
 }

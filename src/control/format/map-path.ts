@@ -8,20 +8,20 @@ const MAPS = '/v1/maps/'
 const OF_A_MAP =
   /^\/v1\/(?:keys|page|export|watch|views|batch|append|write|ready|status|converged|repair|removals|resync|verify|snapshot)(?:[/?]|$)/
 
-export function isOfAMap(path: string): boolean {
+export function isMapScopedPath(path: string): boolean {
   return OF_A_MAP.test(path)
 }
 
 /** The path of a request for this map. That of a request for the daemon stays as it is. */
-export function pathInMap(map: string, path: string): string {
-  return isOfAMap(path) ? MAPS + encodeURIComponent(map) + path.slice('/v1'.length) : path
+export function scopePathToMap(map: string, path: string): string {
+  return isMapScopedPath(path) ? MAPS + encodeURIComponent(map) + path.slice('/v1'.length) : path
 }
 
-/** The reverse of `pathInMap`. `map` is still percent-encoded, and undefined if the path names none. */
+/** The reverse of `scopePathToMap`. `map` is still percent-encoded, and undefined if the path names none. */
 export function splitMapPath(path: string): { map: string | undefined; path: string } {
   const end = path.startsWith(MAPS) ? path.indexOf('/', MAPS.length) : -1
   const rest = end === -1 ? '' : `/v1${path.slice(end)}`
-  return isOfAMap(rest)
+  return isMapScopedPath(rest)
     ? { map: path.slice(MAPS.length, end), path: rest }
     : { map: undefined, path }
 }

@@ -7,21 +7,21 @@
  *
  * An integer that has too many digits for a JSON number is written as text.
  */
-import { argumentOf, OPERATIONS, parseScoreText, formatScore } from '../../api/data-types.ts'
+import { getArgumentValue, OPERATIONS, parseScoreText, formatScore } from '../../api/data-types.ts'
 import type { ArgumentType, OperationName } from '../../api/data-types.ts'
 import type { Operation } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { findClosestName } from '../../util/nearest.ts'
 import {
-  requestedExpiryOf,
+  parseRequestExpiry,
   badRequest,
-  bytesField,
-  expiryField,
-  fixedOf,
+  formatBytesField,
+  formatExpiryFields,
+  parseFixedField,
   parseObject,
   refuseUnknownFields,
-  requiredBytes,
-  tokenOf,
+  requireBytesField,
+  parseTokenField,
 } from './json.ts'
 import type { BytesName, JsonObject } from './json.ts'
 import { LINE_BYTES_MAX } from './limits.ts'
@@ -39,8 +39,8 @@ interface Codec {
 
 const CODECS: Record<ArgumentType, Codec> = {
   bytes: {
-    read: (object, name) => requiredBytes(object, name as BytesName),
-    write: (name, bytes: Uint8Array) => bytesField(name as BytesName, bytes),
+    read: (object, name) => requireBytesField(object, name as BytesName),
+    write: (name, bytes: Uint8Array) => formatBytesField(name as BytesName, bytes),
   },
   integer: { read: parseBigintField, write: (name, integer: bigint) => `"${name}":"${integer}"` },
   decimal: {
@@ -51,15 +51,15 @@ const CODECS: Record<ArgumentType, Codec> = {
     read: parseScoreField,
     write: (name, score: number) =>
       Number.isFinite(score)
-        ? plainField(name, score)
+        ? formatPlainField(name, score)
         : `"${name}":"${Number.isNaN(score) ? score : formatScore(score)}"`,
   },
-  index: { read: parseIndexField, write: plainField },
-  moment: { read: (object) => requestedExpiryOf(object).expiresAt, write: plainField },
-  flag: { read: parseFlagField, write: plainField },
+  index: { read: parseIndexField, write: formatPlainField },
+  moment: { read: (object) => parseRequestExpiry(object).expiresAt, write: formatPlainField },
+  flag: { read: parseFlagField, write: formatPlainField },
 }
 
-function plainField(name: string, value: number | boolean): string {
+function formatPlainField(name: string, value: number | boolean): string {
   return `"${name}":${value}`
 }
 
@@ -74,16 +74,16 @@ for (const [op, all] of Object.entries(OPERATIONS)) {
 }
 
 /** The arguments of a write, or the part that it adds, as fields of an object. */
-export function argumentFields(op: OperationName, write: object): string[] {
+export function formatArguments(op: OperationName, write: object): string[] {
   return OPERATIONS[op].flatMap((argument) => {
-    const value = argumentOf(write, argument)
+    const value = getArgumentValue(write, argument)
     if (value === undefined || value === false) return []
     return CODECS[argument.type].write(argument.name, value as never)
   })
 }
 
 /** Throws BAD_REQUEST. */
-export function argumentsOf(op: OperationName, object: JsonObject): object {
+export function parseOpArguments(op: OperationName, object: JsonObject): object {
   const all: Record<string, unknown> = {}
   for (const { name, type, isOptional } of OPERATIONS[op]) {
     const value = CODECS[type].read(object, name)
@@ -93,23 +93,25 @@ export function argumentsOf(op: OperationName, object: JsonObject): object {
   return all
 }
 
-export function mutationJson(mutation: Operation): string {
-  const start = `"op":"${mutation.op}",${bytesField('key', mutation.key)}`
+export function formatMutationJson(mutation: Operation): string {
+  const start = `"op":"${mutation.op}",${formatBytesField('key', mutation.key)}`
   if (mutation.op !== 'put' && mutation.op !== 'delete') {
     // The daemon says what is wrong with an unknown one.
-    const rest = isOp(mutation.op) ? argumentFields(mutation.op, mutation) : []
+    const rest = isOp(mutation.op) ? formatArguments(mutation.op, mutation) : []
     return `{${[start, ...rest].join(',')}}`
   }
   const value =
-    mutation.op === 'put' ? `,${bytesField('value', mutation.value)}${expiryField(mutation)}` : ''
+    mutation.op === 'put'
+      ? `,${formatBytesField('value', mutation.value)}${formatExpiryFields(mutation)}`
+      : ''
   const token = mutation.token === undefined ? '' : `,"token":${JSON.stringify(mutation.token)}`
   return `{${start}${value}${token}}`
 }
 
-export function mutationOfJson(text: string): Operation {
+export function parseMutationJson(text: string): Operation {
   if (text.length > PARTS_MAX && hasManyParts(text))
     throw badRequest('the line has too many fields or elements for one write')
-  return mutationOfObject(parseObject(text))
+  return parseMutationObject(parseObject(text))
 }
 
 /** Far more JSON tokens than a write has. Each takes about twenty times its length when it is parsed. */
@@ -135,7 +137,7 @@ function endOfString(json: string, start: number): number {
 }
 
 /** One write on each line. An error names its line. */
-export function mutationsOfLines(text: Uint8Array): Operation[] {
+export function parseMutationLines(text: Uint8Array): Operation[] {
   const splitter = new LineSplitter(LINE_BYTES_MAX)
   const bytes = Buffer.from(text.buffer, text.byteOffset, text.byteLength)
   const found: Operation[] = []
@@ -144,7 +146,7 @@ export function mutationsOfLines(text: Uint8Array): Operation[] {
       if (fault === 'too-long') throw badRequest(`longer than ${LINE_BYTES_MAX} bytes`)
       if (fault !== undefined)
         throw badRequest('not UTF-8; for bytes that are not text, use keyBase64')
-      if (line.trim() !== '') found.push(mutationOfJson(line))
+      if (line.trim() !== '') found.push(parseMutationJson(line))
     } catch (error) {
       if (!(error instanceof HearsayError)) throw error
       throw new HearsayError(error.code, `line ${number}: ${error.message}`, { cause: error })
@@ -159,15 +161,22 @@ export function isOp(op: unknown): op is Op {
 }
 
 /** Throws BAD_REQUEST. */
-export function mutationOfObject(object: JsonObject): Operation {
+export function parseMutationObject(object: JsonObject): Operation {
   const { op } = object
   if (!isOp(op)) throw unknownOpError(op)
   refuseUnknownFields(object, FIELDS[op]!)
-  const key = requiredBytes(object, 'key')
-  if (op === 'delete') return { op, key, ...tokenOf(object) }
-  if (op !== 'put') return { op, key, ...argumentsOf(op, object) } as Operation
-  const value = requiredBytes(object, 'value')
-  return { op, key, value, ...requestedExpiryOf(object), ...fixedOf(object), ...tokenOf(object) }
+  const key = requireBytesField(object, 'key')
+  if (op === 'delete') return { op, key, ...parseTokenField(object) }
+  if (op !== 'put') return { op, key, ...parseOpArguments(op, object) } as Operation
+  const value = requireBytesField(object, 'value')
+  return {
+    op,
+    key,
+    value,
+    ...parseRequestExpiry(object),
+    ...parseFixedField(object),
+    ...parseTokenField(object),
+  }
 }
 
 /** Names that other programs have. */

@@ -12,12 +12,12 @@ import { setImmediate } from 'node:timers/promises'
 import { COLLECTIONS, parseScoreText } from '../../api/data-types.ts'
 import type { CollectionType, Part } from '../../api/data-types.ts'
 import type { DaemonMap, PartView, SiblingView } from '../../api/daemon.ts'
-import { failureLine } from './http-errors.ts'
-import { siblingJson, siblingOf } from './entry-json.ts'
-import { bytesField, requiredBytes } from './json.ts'
+import { formatStreamError } from './http-errors.ts'
+import { formatSiblingJson, parseSiblingJson } from './entry-json.ts'
+import { formatBytesField, requireBytesField } from './json.ts'
 import type { JsonObject } from './json.ts'
 import { CHUNK_BYTES, SCAN_KEYS_MAX } from './limits.ts'
-import { argumentFields, argumentsOf } from './mutation-json.ts'
+import { formatArguments, parseOpArguments } from './mutation-json.ts'
 
 /** A field of a hash with the value that is shown. */
 export interface Field {
@@ -27,15 +27,15 @@ export interface Field {
   siblingCount: number
 }
 
-export function partJson({ add }: CollectionType, part: Part): string {
-  return `{${argumentFields(add, part).join(',')}}`
+export function formatPartJson({ add }: CollectionType, part: Part): string {
+  return `{${formatArguments(add, part).join(',')}}`
 }
 
-export function partOfJson({ add }: CollectionType, object: JsonObject): Part {
-  return argumentsOf(add, object)
+export function parsePartJson({ add }: CollectionType, object: JsonObject): Part {
+  return parseOpArguments(add, object)
 }
 
-export function partOf(
+export function makePart(
   type: CollectionType,
   name: Uint8Array,
   value: Uint8Array | undefined,
@@ -50,29 +50,33 @@ export function elementRestoreWrites(
   { name, siblings, value }: PartView,
 ): Part[] {
   const [shown, ...others] = siblings
-  if (shown === undefined) return [partOf(type, name, value)]
+  if (shown === undefined) return [makePart(type, name, value)]
   // Counts that a string hides would come back as strings.
   const strings = others.filter(({ kind }) => kind === 'register')
   return [...strings.reverse(), shown].map((one, at) => ({
-    ...partOf(type, name, one.value),
+    ...makePart(type, name, one.value),
     ...(at > 0 && { beside: true }),
   }))
 }
 
-function partLine(type: CollectionType, { name, siblings, value }: PartView, all: boolean): string {
+function formatPartLine(
+  type: CollectionType,
+  { name, siblings, value }: PartView,
+  all: boolean,
+): string {
   const [shown] = siblings
-  if (shown === undefined) return partJson(type, partOf(type, name, value))
-  if (!all) return fieldJson({ ...shown, field: name, siblingCount: siblings.length })
-  return `{${bytesField('field', name)},"siblings":[${siblings.map(siblingJson).join(',')}]}`
+  if (shown === undefined) return formatPartJson(type, makePart(type, name, value))
+  if (!all) return formatFieldJson({ ...shown, field: name, siblingCount: siblings.length })
+  return `{${formatBytesField('field', name)},"siblings":[${siblings.map(formatSiblingJson).join(',')}]}`
 }
 
-export function fieldJson({ field, value, kind, siblingCount }: Field): string {
+export function formatFieldJson({ field, value, kind, siblingCount }: Field): string {
   const about = `"siblingCount":${siblingCount},"kind":"${kind}"`
-  return `{${bytesField('field', field)},${about},${bytesField('value', value)}}`
+  return `{${formatBytesField('field', field)},${about},${formatBytesField('value', value)}}`
 }
 
 /** All parts in the byte order of their names, some at a time. */
-export function* partPages(
+export function* paginateParts(
   kinds: Pick<DaemonMap['kinds'], 'parts'>,
   key: Uint8Array,
   { kind }: CollectionType,
@@ -86,16 +90,16 @@ export function* partPages(
 }
 
 /** Adds the fields of the hash `key` to its line in a listing, in pieces of about one chunk. */
-export function* withFields(
+export function* appendHashFields(
   line: string,
   kinds: Pick<DaemonMap['kinds'], 'parts'>,
   key: Uint8Array,
 ): Generator<string> {
   let text = `${line.slice(0, -1)},"fields":[`
   let comma = ''
-  for (const page of partPages(kinds, key, COLLECTIONS.hash)) {
+  for (const page of paginateParts(kinds, key, COLLECTIONS.hash)) {
     for (const { name, siblings } of page) {
-      text += comma + partJson(COLLECTIONS.hash, { field: name, value: siblings[0]!.value })
+      text += comma + formatPartJson(COLLECTIONS.hash, { field: name, value: siblings[0]!.value })
       comma = ','
       if (text.length < CHUNK_BYTES) continue
       yield text
@@ -105,7 +109,7 @@ export function* withFields(
   yield `${text}]}`
 }
 
-export async function* partLines(
+export async function* streamPartLines(
   pages: Iterable<PartView[]>,
   { type, all, signal }: { type: CollectionType; all: boolean; signal: AbortSignal },
 ): AsyncGenerator<string> {
@@ -114,7 +118,7 @@ export async function* partLines(
     for (const page of pages) {
       let text = ''
       for (const part of page) {
-        text += `${partLine(type, part, all)}\n`
+        text += `${formatPartLine(type, part, all)}\n`
         if (text.length < CHUNK_BYTES) continue
         yield text
         text = ''
@@ -124,26 +128,26 @@ export async function* partLines(
       signal.throwIfAborted()
     }
   } catch (error) {
-    yield failureLine(error)
+    yield formatStreamError(error)
   }
 }
 
-export function fieldOfJson(object: JsonObject): Field {
+export function parseFieldJson(object: JsonObject): Field {
   const { kind, siblingCount } = object as unknown as Field
   return {
-    field: requiredBytes(object, 'field'),
-    value: requiredBytes(object, 'value'),
+    field: requireBytesField(object, 'field'),
+    value: requireBytesField(object, 'value'),
     kind,
     siblingCount,
   }
 }
 
 /** A field with all its values. */
-export function fieldPartOfJson(object: JsonObject): PartView {
-  const siblings = (object.siblings as JsonObject[]).map(siblingOf)
-  return { name: requiredBytes(object, 'field'), siblings }
+export function parseFieldSiblings(object: JsonObject): PartView {
+  const siblings = (object.siblings as JsonObject[]).map(parseSiblingJson)
+  return { name: requireBytesField(object, 'field'), siblings }
 }
 
-export function memberOfJson(object: JsonObject): Uint8Array {
-  return requiredBytes(object, 'member')
+export function parseMemberJson(object: JsonObject): Uint8Array {
+  return requireBytesField(object, 'member')
 }

@@ -48,12 +48,12 @@ export function percentDecode(text: string, what: string): Uint8Array {
 }
 
 /** The bytes of one parameter in a query string. `+` is a space, as in forms. */
-export function queryBytes(url: string, name: string): Uint8Array | undefined {
-  return queryValues(url, name).next().value
+export function queryParamBytes(url: string, name: string): Uint8Array | undefined {
+  return queryParamValues(url, name).next().value
 }
 
 /** The bytes of each value of a parameter that may be repeated. */
-export function* queryValues(url: string, name: string): Generator<Uint8Array, undefined> {
+export function* queryParamValues(url: string, name: string): Generator<Uint8Array, undefined> {
   const start = url.indexOf('?')
   if (start === -1) return undefined
   for (const part of url.slice(start + 1).split('&')) {
@@ -73,7 +73,9 @@ function formDecode(text: string, what: string): Uint8Array {
 type QueryValue = Uint8Array | number | boolean | string | undefined
 
 /** A query string with its question mark; empty without parameters. `undefined` and `false` are left out, and a list repeats its name. */
-export function queryOf(parameters: Record<string, QueryValue | readonly QueryValue[]>): string {
+export function formatQueryString(
+  parameters: Record<string, QueryValue | readonly QueryValue[]>,
+): string {
   const parts: string[] = []
   for (const [name, given] of Object.entries(parameters)) {
     for (const value of [given].flat()) {

@@ -24,7 +24,10 @@ export function restorableSiblings<T extends Pick<SiblingView, 'kind'>>(
 }
 
 /** The writes that replace a key with this counter or collection. Undefined for a string, which a put restores. */
-export function restoreOperations(key: Uint8Array, whole: Restorable): Operation[] | undefined {
+export function buildRestoreOperations(
+  key: Uint8Array,
+  whole: Restorable,
+): Operation[] | undefined {
   const { kind, value, expiresAt, parts = [], continued } = whole
   const expiry = expiresAt === undefined ? {} : { expiresAt }
   if (kind === 'counter') {

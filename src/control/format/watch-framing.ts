@@ -1,7 +1,7 @@
 /** How the events of a watch are delimited: as NDJSON, or as Server-Sent Events. */
 import type { WatchEvent } from '../../api/daemon.ts'
 import { EVENT_STREAM, NDJSON } from './headers.ts'
-import { errorBody, failureLine } from './http-errors.ts'
+import { errorBody, formatStreamError } from './http-errors.ts'
 
 export interface Framing {
   type: string
@@ -17,7 +17,7 @@ export const LINES: Framing = {
   heartbeat: '\n',
   opening: () => '',
   closing: '\n',
-  failure: failureLine,
+  failure: formatStreamError,
 }
 
 /**
@@ -48,7 +48,7 @@ export function acceptsOnlyEventStream(accept = ''): boolean {
 }
 
 /** Where a stream of events begins. It always has notices, so a client has an id from the start. */
-export function resumeAfter(lastEventId = '', after = 'now'): string {
+export function resolveResumeCursor(lastEventId = '', after = 'now'): string {
   if (lastEventId === '') return after
   return lastEventId === NO_CURSOR ? '' : lastEventId
 }

@@ -74,11 +74,11 @@ export class Connections {
     this.#ends.set(connection, ends)
     this.#anonymous.set(address, (this.#anonymous.get(address) ?? new Set()).add(connection))
     socket.once('close', () => this.#close(connection))
-    if (this.#all.size > this.#limits.connectionsMax) this.#makeRoom()
+    if (this.#all.size > this.#limits.connectionsMax) this.#evictUnauthenticated()
   }
 
   /** Notes a request whose headers have arrived. */
-  begin(request: IncomingMessage, response: ServerResponse): void {
+  trackRequest(request: IncomingMessage, response: ServerResponse): void {
     const connection = this.findBySocket(request.socket)
     if (connection === undefined) return
     this.counts.requests++
@@ -108,7 +108,8 @@ export class Connections {
   closeOverdue(): void {
     const now = performance.now()
     for (const connection of this.#all.values()) {
-      if (!this.#isSenderLate(connection, now) && !this.#isReaderLate(connection, now)) continue
+      if (!this.#isRequestTimedOut(connection, now) && !this.#isResponseStalled(connection, now))
+        continue
       this.counts.timeouts++
       this.#close(connection)
     }
@@ -122,13 +123,13 @@ export class Connections {
     }
   }
 
-  #isSenderLate({ grants, acceptedAt, incoming }: Connection, now: number): boolean {
+  #isRequestTimedOut({ grants, acceptedAt, incoming }: Connection, now: number): boolean {
     if (grants.size === 0) return now - acceptedAt > this.#limits.headersMs
     return incoming !== undefined && !incoming.request.complete && now > incoming.deadline
   }
 
   /** A socket reports a write only when all of it is sent, so a large one gets more time. */
-  #isReaderLate(connection: Connection, now: number): boolean {
+  #isResponseStalled(connection: Connection, now: number): boolean {
     const { bytesWritten, writableLength: unsent } = connection.socket
     const bytes = bytesWritten - unsent
     if (unsent === 0 || bytes !== connection.sent.bytes) connection.sent = { bytes, at: now }
@@ -136,7 +137,7 @@ export class Connections {
     return now - connection.sent.at > readStallMs + (1000 * unsent) / readBytesPerSecondMin
   }
 
-  #makeRoom(): void {
+  #evictUnauthenticated(): void {
     let most = new Set<Connection>()
     for (const ofAddress of this.#anonymous.values()) {
       if (ofAddress.size > most.size) most = ofAddress

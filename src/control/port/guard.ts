@@ -3,7 +3,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import { ThrottledLog } from '../../util/throttled-log.ts'
-import { httpError } from '../format/http-errors.ts'
+import { toHttpError } from '../format/http-errors.ts'
 import { WRITE_ROUTE } from '../routes/write.ts'
 import { checkTokenAccess } from '../server/access.ts'
 import { overloadedError } from '../server/context.ts'
@@ -49,10 +49,10 @@ export class Guard {
     if (isPreflight(request.raw)) return this.#answerPreflight(request, reply)
     const token = BEARER.exec(request.headers.authorization ?? '')?.[1]
     const grant = token === undefined ? undefined : tokens.grantOf(token, mapInPath(request))
-    if (grant === undefined) return this.#refuse(connection, reply, token !== undefined)
+    if (grant === undefined) return this.#sendUnauthorized(connection, reply, token !== undefined)
     connections.authenticate(connection, grant)
     if (request.is404) return done()
-    const refusal = checkTokenAccess(request, grant) ?? this.#reserve(request, reply)
+    const refusal = checkTokenAccess(request, grant) ?? this.#reserveCapacity(request, reply)
     // A program may keep its stream of writes open, and write occasionally.
     if (refusal === undefined && request.routeOptions.url === WRITE_ROUTE)
       connection.incoming = undefined
@@ -67,20 +67,20 @@ export class Guard {
     void reply.code(403).send({ code: 'BAD_REQUEST', message })
   }
 
-  #refuse(connection: Connection, reply: FastifyReply, hasToken: boolean): void {
+  #sendUnauthorized(connection: Connection, reply: FastifyReply, hasToken: boolean): void {
     this.unauthorized++
     const what = hasToken ? 'a wrong token' : 'no token'
     this.#warnings.warn(what, { address: connection.address }, `an HTTP client sent ${what}`)
     if (++connection.wrongTokens >= this.#parts.limits.wrongTokensMax)
       void reply.header('connection', 'close')
     const error = new HearsayError('UNAUTHORIZED', hasToken ? WRONG_TOKEN : NO_TOKEN)
-    const { status, body } = httpError(error)
+    const { status, body } = toHttpError(error)
     const challenge = `Bearer realm="hearsay"${hasToken ? ', error="invalid_token"' : ''}`
     void reply.code(status).header('www-authenticate', challenge).send(body)
   }
 
   /** The OVERLOADED error, unless the port has room for the response. A watch holds its slot until it ends. */
-  #reserve(request: FastifyRequest, reply: FastifyReply): HearsayError | undefined {
+  #reserveCapacity(request: FastifyRequest, reply: FastifyReply): HearsayError | undefined {
     const { connections, limits, watchesMax } = this.#parts
     if (connections.unsentBytes > limits.unsentBytesMax)
       return overloadedError('too many large responses are waiting for their readers')

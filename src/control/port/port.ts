@@ -9,9 +9,9 @@ import type { Server as TlsServer } from 'node:tls'
 import type { HttpStatus } from '../../api/status.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { HearsayError } from '../../errors.ts'
-import { listenOnPort, tcpAddressOf } from '../../listeners/tcp.ts'
+import { listenOnPort, parseTcpAddress } from '../../listeners/tcp.ts'
 import type { TcpAddress } from '../../listeners/tcp.ts'
-import { certificateOf } from '../../listeners/tls.ts'
+import { loadCertificate } from '../../listeners/tls.ts'
 import type { Log } from '../../log.ts'
 import { serveApi } from '../server/server.ts'
 import type { ApiOptions, ControlServer } from '../server/server.ts'
@@ -43,7 +43,7 @@ export async function startHttpPort(options: HttpPortOptions): Promise<HttpPort>
   const { allowOrigins: origins = [] } = http
   const limits = { ...PORT_LIMITS, ...options.limits }
   limits.connectionsMax = capConnectionsByFileLimit(limits.connectionsMax)
-  const certificate = certificateOf('http', http, log)
+  const certificate = loadCertificate('http', http, log)
   const tcp = parseListenAddress(http, certificate !== undefined)
   const connections = new Connections(limits)
   // A request with a new token can cause the reload. Its connection stays, because by then it has that token.
@@ -64,7 +64,7 @@ export async function startHttpPort(options: HttpPortOptions): Promise<HttpPort>
   }
   let port = 0
   const server = await serveApi(api, async (listener) => {
-    certificate?.serve(listener as unknown as TlsServer)
+    certificate?.attachTo(listener as unknown as TlsServer)
     superviseConnections(listener, connections, origins)
     port = await listenOnPort(listener, tcp)
   })
@@ -79,7 +79,7 @@ export async function startHttpPort(options: HttpPortOptions): Promise<HttpPort>
     status: () => ({
       url,
       tokens: tokens.count,
-      tokenFileErrors: tokens.faults,
+      tokenFileErrors: tokens.fileErrors,
       ...(certificate && { certificateExpiresAt: certificate.expiresAt() }),
       clients: connections.size,
       ...connections.counts,
@@ -102,7 +102,7 @@ function superviseConnections(
   server.maxConnections = Infinity
   server.on('connection', (socket) => connections.accept(socket))
   server.prependListener('request', (request, response) => {
-    connections.begin(request, response)
+    connections.trackRequest(request, response)
     // Without it, a browser or a proxy could answer with an old value, or after its token was removed.
     response.setHeader('cache-control', 'no-store')
     allowOrigin(origins, request, response)
@@ -117,7 +117,7 @@ function parseListenAddress(
   hasTls: boolean,
 ): TcpAddress {
   if (listen === undefined) throw badConfig('http.tokens needs http.listen, such as 127.0.0.1:7480')
-  const tcp = tcpAddressOf('http.listen', listen)
+  const tcp = parseTcpAddress('http.listen', listen)
   if (tokens.length === 0) {
     throw badConfig(
       'http.listen needs http.tokens, such as [{"file": "write.token", "access": "write"}]: every user of this machine can connect to a port',

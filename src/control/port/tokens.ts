@@ -40,8 +40,8 @@ export class Tokens {
   constructor(files: readonly TokenFile[], log: Pick<Log, 'info' | 'warn'>, onChange: () => void) {
     this.#log = log
     this.#onChange = onChange
-    this.#files = files.map(load)
-    const [fault] = this.faults
+    this.#files = files.map(loadTokenFile)
+    const [fault] = this.fileErrors
     if (fault !== undefined) throw new HearsayError('BAD_CONFIG', fault)
   }
 
@@ -50,7 +50,7 @@ export class Tokens {
   }
 
   /** For each file that cannot be used, the reason. */
-  get faults(): string[] {
+  get fileErrors(): string[] {
     return this.#files.flatMap(({ fault }) => fault ?? [])
   }
 
@@ -73,7 +73,7 @@ export class Tokens {
   reload(): void {
     for (const [index, before] of this.#files.entries()) {
       if (before.fault === undefined && fileVersion(before.file) === before.version) continue
-      const after = load(before)
+      const after = loadTokenFile(before)
       this.#files[index] = after
       if (after.fault === undefined) {
         this.#log.info({ file: after.file, tokens: after.grants.length }, 'HTTP tokens reloaded')
@@ -100,7 +100,7 @@ function hashToken(token: string): Buffer {
   return createHash('sha256').update(token).digest()
 }
 
-function load({ file, access, map = DEFAULT_MAP }: TokenFile): Loaded {
+function loadTokenFile({ file, access, map = DEFAULT_MAP }: TokenFile): Loaded {
   const version = fileVersion(file)
   try {
     const stat = statSync(file)

@@ -2,11 +2,11 @@
 import * as z from 'zod'
 import { flag, text } from '../../api/fields.ts'
 import { EXPIRY_MS_MAX } from '../../api/limits.ts'
-import { APPEND_VALUES_MAX, rawLines } from '../format/append.ts'
+import { APPEND_VALUES_MAX, splitLines } from '../format/append.ts'
 import { BYTES } from '../format/headers.ts'
-import { badRequest, bytesOfBase64 } from '../format/json.ts'
+import { badRequest, parseBase64Bytes } from '../format/json.ts'
 import { LINE_BYTES_MAX } from '../format/limits.ts'
-import { queryBytes } from '../format/percent.ts'
+import { queryParamBytes } from '../format/percent.ts'
 import type { App } from '../schemas/openapi.ts'
 import {
   jsonOrErrorResponse,
@@ -85,7 +85,7 @@ export function appendRoute(app: App, context: ControlContext): void {
       return Appends.forDaemon(context.daemon).append({
         map: context.mapOf(request),
         mapName: context.mapNameOf(request),
-        prefix: queryBytes(request.originalUrl, 'prefix')!,
+        prefix: queryParamBytes(request.originalUrl, 'prefix')!,
         values,
         expiry: expiryFromQuery(query),
         dropsOldest: query['drop-oldest'] === true,
@@ -98,12 +98,12 @@ export function appendRoute(app: App, context: ControlContext): void {
 function parseBodyValues(body: Buffer, { format }: AppendQuery): Uint8Array[] {
   if (format === 'value') return [body]
   const values: Uint8Array[] = []
-  for (const line of rawLines(body)) {
+  for (const line of splitLines(body)) {
     if (values.length === APPEND_VALUES_MAX)
       throw badRequest(`the body has more than ${APPEND_VALUES_MAX} lines: send several requests`)
     values.push(
       format === 'base64'
-        ? bytesOfBase64(line.toString('latin1'), `line ${values.length + 1}`)
+        ? parseBase64Bytes(line.toString('latin1'), `line ${values.length + 1}`)
         : line,
     )
   }

@@ -6,7 +6,7 @@
 import { NDJSON } from '../format/headers.ts'
 import { LINE_BYTES_MAX } from '../format/limits.ts'
 import { lineCount, estimateParsedJsonBytes } from '../format/lines.ts'
-import { mutationsOfLines } from '../format/mutation-json.ts'
+import { parseMutationLines } from '../format/mutation-json.ts'
 import type { App } from '../schemas/openapi.ts'
 import { WaitQuery } from '../schemas/parameters.ts'
 import { COMPLETENESS_HEADERS, ndjsonOrErrorResponse, componentRef } from '../schemas/responses.ts'
@@ -50,7 +50,7 @@ export function batchRoute(app: App, context: ControlContext): void {
       if (!context.createReservation(reply).grow({ heap, external: 2 * body.length })) {
         throw outOfMemoryError('a batch of this size', 'send several smaller ones')
       }
-      const mutations = mutationsOfLines(body)
+      const mutations = parseMutationLines(body)
       const map = context.mapOf(request)
       const done = await map.write(mutations)
       // The last one that changed anything stands for all.

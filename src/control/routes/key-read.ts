@@ -29,11 +29,11 @@ import {
 } from '../../api/data-types.ts'
 import type { Collection } from '../../api/data-types.ts'
 import { HearsayError } from '../../errors.ts'
-import { entryJsonPieces } from '../format/entry-json.ts'
+import { formatEntryJsonChunks } from '../format/entry-json.ts'
 import * as header from '../format/headers.ts'
 import { WAIT_TIMEOUT_MS } from '../../api/limits.ts'
-import { partPages, partLines } from '../format/parts.ts'
-import { queryBytes } from '../format/percent.ts'
+import { paginateParts, streamPartLines } from '../format/parts.ts'
+import { queryParamBytes } from '../format/percent.ts'
 import type { App } from '../schemas/openapi.ts'
 import { KeyPath, ViewId, WaitQuery } from '../schemas/parameters.ts'
 import {
@@ -43,10 +43,10 @@ import {
   ETAG,
   jsonResponse,
   componentRef,
-  orFailure,
+  lineOrFailureSchema,
 } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
-import { KEY_ROUTE, keyOf } from '../server/key-path.ts'
+import { KEY_ROUTE, parseRequestKey } from '../server/key-path.ts'
 import { sendNdjson } from './streams.ts'
 
 const WINNER_HEADERS = {
@@ -115,7 +115,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
             content: {
               [header.BYTES]: { schema: binary },
               'application/json': { schema: componentRef('Entry') },
-              [header.NDJSON]: { schema: orFailure('Part') },
+              [header.NDJSON]: { schema: lineOrFailureSchema('Part') },
             },
           },
           404: jsonResponse(
@@ -135,7 +135,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
         const message = 'a view does not change: use after or max-staleness before you open it'
         throw new HearsayError('BAD_REQUEST', message)
       }
-      const name = keyOf(request)
+      const name = parseRequestKey(request)
       const scores = parseScoreRange(request.query)
       const cursor = parseScoreCursor(request.originalUrl)
       if (after !== undefined) {
@@ -146,8 +146,8 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       const map = context.readerOf(reply, view)
       const entry = map.get(name)
       if (entry === undefined) throw notFoundError(map.completeness())
-      const field = queryBytes(request.originalUrl, 'field')
-      const member = queryBytes(request.originalUrl, 'member')
+      const field = queryParamBytes(request.originalUrl, 'field')
+      const member = queryParamBytes(request.originalUrl, 'member')
       if (field !== undefined) return sendField(reply, map, entry, field)
       if (member !== undefined) {
         const send = request.query.parts === 'scores' ? sendScore : sendMember
@@ -174,17 +174,17 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       }
       if (type !== undefined) {
         const { from: _from, before: _before, cursor: _cursor, ...ranks } = request.query
-        const signal = context.streamSignal(reply)
+        const signal = context.createStreamSignal(reply)
         // The pages are read in later turns, between which a write could show in part.
         const kinds = view === undefined ? views.pin(name, signal) : map.kinds
         const pages =
           type.order === undefined
-            ? partPages(kinds, name, type)
+            ? paginateParts(kinds, name, type)
             : kinds.range(name, type.kind, { ...ranks, ...scores, ...(cursor && { cursor }) })
-        sendNdjson(reply, partLines(pages, { type, all: all === true, signal }))
+        sendNdjson(reply, streamPartLines(pages, { type, all: all === true, signal }))
       } else if (all === true) {
         // In pieces, because all siblings together can be longer than the longest possible string.
-        sendNdjson(reply, entryJsonPieces(entry, entry.token), 'application/json')
+        sendNdjson(reply, formatEntryJsonChunks(entry, entry.token), 'application/json')
       } else sendValue(reply, entry.siblings)
       return reply
     },
@@ -213,7 +213,7 @@ function parseScoreRange(query: { from?: string; before?: string }): {
 
 /** A score has no colon, so the member needs no escapes. Throws BAD_REQUEST. */
 function parseScoreCursor(url: string): ScoreCursor | undefined {
-  const bytes = Buffer.from(queryBytes(url, 'cursor') ?? [])
+  const bytes = Buffer.from(queryParamBytes(url, 'cursor') ?? [])
   if (bytes.length === 0) return undefined
   const colon = bytes.indexOf(':')
   const score = colon === -1 ? undefined : parseScoreText(bytes.toString('latin1', 0, colon))

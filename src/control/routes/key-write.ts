@@ -27,7 +27,7 @@ import {
 } from '../schemas/responses.ts'
 import { awaitConfirmations } from '../server/confirm.ts'
 import type { ControlContext } from '../server/context.ts'
-import { KEY_ROUTE, keyOf } from '../server/key-path.ts'
+import { KEY_ROUTE, parseRequestKey } from '../server/key-path.ts'
 import { bufferBodies, reserveBody } from '../server/request-body.ts'
 
 const IfMatch = z.object({
@@ -52,7 +52,7 @@ const WRITTEN = jsonOrErrorResponse('written, and on disk', componentRef('Writte
 })
 
 /** Waits for the peers that `wait` asks for, and sends the result of a write with its token as the ETag. */
-async function sendWritten(
+async function sendWriteResult(
   context: ControlContext,
   request: FastifyRequest<{ Querystring: WaitQuery }>,
   reply: FastifyReply,
@@ -64,7 +64,7 @@ async function sendWritten(
   if (clockDoubt !== undefined) void reply.header(header.CLOCK_DOUBT_HEADER, clockDoubt)
   const durableOn = await awaitConfirmations(
     context.mapOf(request),
-    keyOf(request),
+    parseRequestKey(request),
     written,
     request.query,
   )
@@ -95,8 +95,8 @@ export function keyWriteRoutes(app: App, context: ControlContext): void {
         ...(request.query.fixed === true && { fixed: true }),
       }
       const value = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
-      const written = await context.mapOf(request).put(keyOf(request), value, options)
-      return sendWritten(context, request, reply, written)
+      const written = await context.mapOf(request).put(parseRequestKey(request), value, options)
+      return sendWriteResult(context, request, reply, written)
     },
   )
 
@@ -115,16 +115,18 @@ export function keyWriteRoutes(app: App, context: ControlContext): void {
       },
     },
     async (request, reply) => {
-      const written = await context.mapOf(request).delete(keyOf(request), ifMatchToken(request))
-      return sendWritten(context, request, reply, written)
+      const written = await context
+        .mapOf(request)
+        .delete(parseRequestKey(request), ifMatchToken(request))
+      return sendWriteResult(context, request, reply, written)
     },
   )
 }
 
 /** The version token in If-Match. Throws BAD_TOKEN, or BAD_REQUEST for any other condition. */
 function ifMatchToken(request: FastifyRequest): { token?: string } {
-  header.refuseConditions(request.headers)
-  return header.tokenOfIfMatch(request.headers['if-match'])
+  header.rejectConditionalHeaders(request.headers)
+  return header.parseIfMatch(request.headers['if-match'])
 }
 
 /** The absolute expiry that `ttl` or `expires-at` gives. Throws BAD_REQUEST. */

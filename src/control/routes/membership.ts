@@ -14,7 +14,7 @@ const CHANGE_BYTES_MAX = 2 * ALLOWED_PEERS_MAX * PEER_ID_LENGTH_MAX
 
 export function membershipRoutes(app: App, context: ControlContext): void {
   addressBookRoutes(app, context)
-  allowRoutes(app, context)
+  allowListRoutes(app, context)
   networkKeyRoutes(app, context)
   rosterRoutes(app, context)
   leavesRoutes(app, context)
@@ -78,7 +78,7 @@ function addressBookRoutes(app: App, context: ControlContext): void {
   )
 }
 
-function allowRoutes(app: App, context: ControlContext): void {
+function allowListRoutes(app: App, context: ControlContext): void {
   const { daemon } = context
   app.get(
     '/v1/allow',

@@ -3,8 +3,8 @@ import type { FastifyRequest } from 'fastify'
 import * as z from 'zod'
 import { text, withNarrowedType } from '../../api/fields.ts'
 import type { Status } from '../../api/status.ts'
-import { readAddress } from '../../net/address/address-text.ts'
-import { COMPLETENESS_HEADER, completenessHeader, mapHeaders } from '../format/headers.ts'
+import { parseToMultiaddr } from '../../net/address/address-text.ts'
+import { COMPLETENESS_HEADER, formatCompletenessHeader, mapHeaders } from '../format/headers.ts'
 import type { App } from '../schemas/openapi.ts'
 import {
   jsonOrErrorResponse,
@@ -22,11 +22,11 @@ const ADDRESS_LENGTH_MAX = 1024
 
 /** The transport checks every text that begins like a multiaddr. */
 const toMultiaddr = (address: string): string =>
-  address.startsWith('/') ? address : readAddress(address)
+  address.startsWith('/') ? address : parseToMultiaddr(address)
 
 const peerText = text.min(1).max(ADDRESS_LENGTH_MAX)
 
-const viewOf = (request: FastifyRequest, context: ControlContext) =>
+const daemonViewFor = (request: FastifyRequest, context: ControlContext) =>
   context.confinedView(request) ?? context.daemon
 
 /** It has the problems of all maps, unless the path names one. */
@@ -60,7 +60,7 @@ export function nodeRoutes(app: App, context: ControlContext): void {
       const ready = completeness.state !== 'syncing'
       void reply
         .code(ready ? 200 : 503)
-        .header(COMPLETENESS_HEADER, completenessHeader(completeness))
+        .header(COMPLETENESS_HEADER, formatCompletenessHeader(completeness))
         .send({ ready, completeness })
     },
   )
@@ -75,7 +75,9 @@ export function nodeRoutes(app: App, context: ControlContext): void {
     },
     async (request, reply) => {
       const status = await (context.confinedView(request)?.status() ?? statusFor(request, context))
-      return reply.header(COMPLETENESS_HEADER, completenessHeader(status.completeness)).send(status)
+      return reply
+        .header(COMPLETENESS_HEADER, formatCompletenessHeader(status.completeness))
+        .send(status)
     },
   )
 
@@ -88,7 +90,7 @@ export function nodeRoutes(app: App, context: ControlContext): void {
         response: jsonOrErrorResponse('a sample every ten seconds', componentRef('LastHour')),
       },
     },
-    (request) => Promise.resolve(viewOf(request, context).lastHour()),
+    (request) => Promise.resolve(daemonViewFor(request, context).lastHour()),
   )
 
   app.get(
@@ -122,7 +124,7 @@ export function nodeRoutes(app: App, context: ControlContext): void {
     async (request, reply) =>
       reply
         .type('text/plain; version=0.0.4; charset=utf-8')
-        .send(await viewOf(request, context).metrics()),
+        .send(await daemonViewFor(request, context).metrics()),
   )
 
   peerRoutes(app, context)
@@ -141,7 +143,7 @@ function peerRoutes(app: App, context: ControlContext): void {
         ),
       },
     },
-    (request) => Promise.resolve({ peers: viewOf(request, context).peers() }),
+    (request) => Promise.resolve({ peers: daemonViewFor(request, context).peers() }),
   )
 
   app.post(

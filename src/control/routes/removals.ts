@@ -6,7 +6,7 @@
  */
 import * as z from 'zod'
 import { RemovalDecision } from '../../api/requests.ts'
-import { bytesField } from '../format/json.ts'
+import { formatBytesField } from '../format/json.ts'
 import type { App } from '../schemas/openapi.ts'
 import { jsonOrErrorResponse, componentRef } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
@@ -45,5 +45,5 @@ export function removalRoutes(app: App, context: ControlContext): void {
 }
 
 function keyJson(key: Uint8Array): object {
-  return JSON.parse(`{${bytesField('key', key)}}`) as object
+  return JSON.parse(`{${formatBytesField('key', key)}}`) as object
 }

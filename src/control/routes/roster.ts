@@ -7,14 +7,14 @@ import { HearsayError } from '../../errors.ts'
 import type { App } from '../schemas/openapi.ts'
 import { jsonOrErrorResponse, componentRef } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
-import { confinedTo } from '../server/map-choice.ts'
+import { confinedMapOf } from '../server/map-choice.ts'
 import { OWN_MAP } from '../../api/maps.ts'
 
 const BODY_BYTES_MAX = 4096
 
 const MapName = MapRequest.pick({ name: true })
 
-const noRoster = (): HearsayError =>
+const noRosterError = (): HearsayError =>
   new HearsayError(
     'NO_ROSTER',
     'this daemon has no roster: "hearsay fleet init" makes one, and "hearsayd --join" joins one',
@@ -22,7 +22,7 @@ const noRoster = (): HearsayError =>
 
 export function rosterRoutes(app: App, { daemon }: ControlContext): void {
   const admin = (): RosterAdmin => {
-    if (daemon.membership.roster === undefined) throw noRoster()
+    if (daemon.membership.roster === undefined) throw noRosterError()
     return daemon.membership.roster
   }
 
@@ -36,7 +36,7 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
     },
     () => {
       const view = admin().view()
-      return view === undefined ? Promise.reject(noRoster()) : Promise.resolve(view)
+      return view === undefined ? Promise.reject(noRosterError()) : Promise.resolve(view)
     },
   )
 
@@ -141,7 +141,7 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
       },
     },
     (request) => {
-      const only = confinedTo(request)
+      const only = confinedMapOf(request)
       const name = only === OWN_MAP ? daemon.maps.own() : only
       const isShown = (map: string): boolean => only === undefined || map === name
       const maps = daemon.maps.list().filter((map) => isShown(map.name))

@@ -1,13 +1,13 @@
 /** Operations on the whole store. */
 import type { DaemonMap } from '../../api/daemon.ts'
-import { failureLine } from '../format/http-errors.ts'
-import { snapshotLines } from '../format/snapshot-json.ts'
+import { formatStreamError } from '../format/http-errors.ts'
+import { formatSnapshotLines } from '../format/snapshot-json.ts'
 import type { App } from '../schemas/openapi.ts'
 import {
   jsonOrErrorResponse,
   ndjsonOrErrorResponse,
   componentRef,
-  orFailure,
+  lineOrFailureSchema,
 } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 import { sendNdjson } from './streams.ts'
@@ -24,10 +24,10 @@ async function* streamSnapshot(
     for await (const part of map.snapshot()) {
       signal.throwIfAborted()
       timeout.refresh()
-      yield* snapshotLines(part)
+      yield* formatSnapshotLines(part)
     }
   } catch (error) {
-    yield failureLine(error)
+    yield formatStreamError(error)
   } finally {
     clearTimeout(timeout)
   }
@@ -65,13 +65,13 @@ export function storeRoutes(app: App, context: ControlContext): void {
           'A consistent snapshot of the store, as a stream of records: "hearsay backup" saves it',
         response: ndjsonOrErrorResponse(
           'one line for each record, and the manifest as the last line',
-          orFailure('SnapshotLine'),
+          lineOrFailureSchema('SnapshotLine'),
         ),
       },
     },
     (request, reply) => {
       const giveUp = (): void => void reply.raw.destroy()
-      const signal = context.streamSignal(reply)
+      const signal = context.createStreamSignal(reply)
       sendNdjson(
         reply,
         streamSnapshot(context.mapOf(request), context.snapshotReadTimeoutMs, signal, giveUp),

@@ -6,25 +6,25 @@ import type { EntryView, KeyRange, MapReader } from '../../api/daemon.ts'
 import { count, flag, text, texts } from '../../api/fields.ts'
 import { DATABASE_COUNT, DATABASES, databasePrefix } from '../../core/data-types/index.ts'
 import { fromBinary } from '../../core/dots/bytes.ts'
-import { listedJson } from '../format/entry-json.ts'
-import { exportedLines, isLong } from '../format/export-lines.ts'
+import { formatListedKeyJson } from '../format/entry-json.ts'
+import { formatExportLines, isLargeCollection } from '../format/export-lines.ts'
 import {
   END_MARKER,
   END_MARKER_HEADER,
   EVENT_STREAM,
-  isPartial,
+  isPartialRange,
   NDJSON,
   PARTIAL_HEADER,
   UNBUFFERED,
 } from '../format/headers.ts'
-import { badRequest, bytesField } from '../format/json.ts'
+import { badRequest, formatBytesField } from '../format/json.ts'
 import { CHUNK_BYTES, PAGE_ITEMS } from '../format/limits.ts'
-import { withFields } from '../format/parts.ts'
-import { queryBytes, queryValues } from '../format/percent.ts'
+import { appendHashFields } from '../format/parts.ts'
+import { queryParamBytes, queryParamValues } from '../format/percent.ts'
 import {
   acceptsOnlyEventStream,
   LINES,
-  resumeAfter,
+  resolveResumeCursor,
   SERVER_SENT_EVENTS,
 } from '../format/watch-framing.ts'
 import type { App } from '../schemas/openapi.ts'
@@ -34,15 +34,15 @@ import {
   COMPLETENESS_HEADERS,
   ndjsonOrErrorResponse,
   componentRef,
-  orFailure,
+  lineOrFailureSchema,
 } from '../schemas/responses.ts'
-import { filterOf } from '../server/conditions.ts'
+import { parseWhereFilter } from '../server/conditions.ts'
 import type { ControlContext } from '../server/context.ts'
 import { rejectIneffectiveParameters } from '../server/ignored-parameters.ts'
-import { decodeCursor, pageBody } from '../server/listing-page.ts'
+import { decodeCursor, streamListingPage } from '../server/listing-page.ts'
 import type { Source } from '../server/listing-page.ts'
 import { mapsMatching, PatternWatch, withMapField } from '../server/many-maps.ts'
-import { listingBody, WatchBody } from '../server/streams.ts'
+import { streamListings, WatchBody } from '../server/streams.ts'
 import type { Pages } from '../server/streams.ts'
 
 const prefixBytes = text.describe('percent-encoded bytes').exactOptional()
@@ -102,9 +102,9 @@ const PageQuery = ListQuery.extend({
 
 /** A bound outside of the prefix is refused: it would select all or nothing, and was probably meant to follow the prefix. */
 function parseKeyRange(url: string): KeyRange & { prefix: Uint8Array } {
-  const prefix = queryBytes(url, 'prefix') ?? new Uint8Array()
+  const prefix = queryParamBytes(url, 'prefix') ?? new Uint8Array()
   const bound = (name: string): Uint8Array | undefined => {
-    const key = queryBytes(url, name)
+    const key = queryParamBytes(url, name)
     if (key === undefined || Buffer.compare(key.subarray(0, prefix.length), prefix) === 0)
       return key
     throw badRequest(`${name} must be a whole key, which begins with the prefix`)
@@ -121,27 +121,34 @@ function parseListingOptions(
   const start = fromBinary(databasePrefix(query.database ?? 0))
   const inDatabase = (key: Uint8Array | undefined) => key && Buffer.concat([start, key])
   const { prefix, from, before } = parseKeyRange(url)
-  const delimiter = queryBytes(url, 'delimiter')
+  const delimiter = queryParamBytes(url, 'delimiter')
   if (delimiter?.length === 0) throw badRequest('delimiter is empty')
   const hasFields = (entry: EntryView): boolean => fields && entry.siblings[0]?.kind === 'hash'
   return {
     prefix: inDatabase(prefix),
     from: inDatabase(from),
     before: inDatabase(before),
-    after: inDatabase(queryBytes(url, 'after')),
+    after: inDatabase(queryParamBytes(url, 'after')),
     limit,
     reverse,
     countsOnly,
-    filter: filterOf(kinds, [...queryValues(url, 'where')], [...queryValues(url, 'where-json')]),
+    filter: parseWhereFilter(
+      kinds,
+      [...queryParamValues(url, 'where')],
+      [...queryParamValues(url, 'where-json')],
+    ),
     folders: delimiter && {
       delimiter,
-      line: (folder) => `{${bytesField('folder', folder.subarray(start.length))}}`,
+      line: (folder) => `{${formatBytesField('folder', folder.subarray(start.length))}}`,
     },
     line: (entry) => {
-      const line = listedJson({ ...entry, key: entry.key.subarray(start.length) }, { values })
-      return hasFields(entry) ? withFields(line, kinds, entry.key) : [line]
+      const line = formatListedKeyJson(
+        { ...entry, key: entry.key.subarray(start.length) },
+        { values },
+      )
+      return hasFields(entry) ? appendHashFields(line, kinds, entry.key) : [line]
     },
-    isLong: (entry) => hasFields(entry) && isLong(entry),
+    isLong: (entry) => hasFields(entry) && isLargeCollection(entry),
   }
 }
 
@@ -152,7 +159,7 @@ async function* concatStreams(
 }
 
 function listingLinesOfMap({ name, map, pages }: Source): AsyncIterable<string> {
-  const body = listingBody(map, pages)
+  const body = streamListings(map, pages)
   return name === undefined ? body : withMapField(name, body)
 }
 
@@ -162,13 +169,13 @@ export function streamRoutes(app: App, context: ControlContext): void {
   const { daemon } = context
 
   /** One for each map of a listing. Also prepares the reply. */
-  function sourcesOf(reply: FastifyReply, query: z.infer<typeof ListQuery>): Source[] {
-    const signal = context.streamSignal(reply)
+  function prepareListingSources(reply: FastifyReply, query: z.infer<typeof ListQuery>): Source[] {
+    const signal = context.createStreamSignal(reply)
     const sourceOf = (map: MapReader): Source => ({
       map,
       pages: { ...parseListingOptions(map, reply.request.originalUrl, query), signal },
     })
-    const pattern = context.patternOf(reply.request)
+    const pattern = context.mapPatternOf(reply.request)
     const sources =
       pattern === undefined || query.view !== undefined
         ? [sourceOf(context.readerOf(reply, query.view))]
@@ -189,13 +196,16 @@ export function streamRoutes(app: App, context: ControlContext): void {
         querystring: ListQuery,
         response: ndjsonOrErrorResponse(
           'one line for each key',
-          orFailure('ListedKey', 'ListedFolder', 'ListingSummary'),
+          lineOrFailureSchema('ListedKey', 'ListedFolder', 'ListingSummary'),
           COMPLETENESS_HEADERS,
         ),
       },
     },
     (request, reply) => {
-      sendNdjson(reply, concatStreams(sourcesOf(reply, request.query).map(listingLinesOfMap)))
+      sendNdjson(
+        reply,
+        concatStreams(prepareListingSources(reply, request.query).map(listingLinesOfMap)),
+      )
     },
   )
 
@@ -211,7 +221,11 @@ export function streamRoutes(app: App, context: ControlContext): void {
     },
     ({ query }, reply) => {
       const cursor = query.cursor ? decodeCursor(query.cursor) : undefined
-      sendNdjson(reply, pageBody(sourcesOf(reply, query), cursor), 'application/json')
+      sendNdjson(
+        reply,
+        streamListingPage(prepareListingSources(reply, query), cursor),
+        'application/json',
+      )
     },
   )
 
@@ -227,21 +241,26 @@ export function streamRoutes(app: App, context: ControlContext): void {
       schema: {
         summary: 'Every key with all its siblings and their expiry; not a snapshot',
         querystring: z.looseObject(RANGE),
-        response: ndjsonOrErrorResponse('one line for each key', orFailure('ExportedKey'), {
-          ...COMPLETENESS_HEADERS,
-          'Hearsay-Partial': z.enum(['true', 'false']).describe('whether a range was applied'),
-        }),
+        response: ndjsonOrErrorResponse(
+          'one line for each key',
+          lineOrFailureSchema('ExportedKey'),
+          {
+            ...COMPLETENESS_HEADERS,
+            'Hearsay-Partial': z.enum(['true', 'false']).describe('whether a range was applied'),
+          },
+        ),
       },
     },
     (request, reply) => {
       const map = context.mapOf(request)
       const range = parseKeyRange(request.originalUrl)
-      const line = (entry: EntryView): Iterable<string> => exportedLines(map, entry)
-      const pages = { signal: context.streamSignal(reply), line, isLong }
-      void reply.header(PARTIAL_HEADER, String(isPartial(range)))
-      if (isPartial(range)) return sendNdjson(reply, listingBody(map, { ...pages, ...range }))
+      const line = (entry: EntryView): Iterable<string> => formatExportLines(map, entry)
+      const pages = { signal: context.createStreamSignal(reply), line, isLong: isLargeCollection }
+      void reply.header(PARTIAL_HEADER, String(isPartialRange(range)))
+      if (isPartialRange(range))
+        return sendNdjson(reply, streamListings(map, { ...pages, ...range }))
       // A listing has keys of the other databases of Redis clients only where it is asked for them.
-      sendNdjson(reply, listingBody(map, pages, { ...pages, prefix: fromBinary(DATABASES) }))
+      sendNdjson(reply, streamListings(map, pages, { ...pages, prefix: fromBinary(DATABASES) }))
     },
   )
 
@@ -274,7 +293,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
         }),
         response: ndjsonOrErrorResponse(
           'one line for each change',
-          orFailure('Change'),
+          lineOrFailureSchema('Change'),
           COMPLETENESS_HEADERS,
           {
             [EVENT_STREAM]: {
@@ -287,12 +306,14 @@ export function streamRoutes(app: App, context: ControlContext): void {
       },
     },
     (request, reply) => {
-      const prefix = queryBytes(request.originalUrl, 'prefix') ?? new Uint8Array()
-      const signal = context.streamSignal(reply)
-      const pattern = context.patternOf(request)
+      const prefix = queryParamBytes(request.originalUrl, 'prefix') ?? new Uint8Array()
+      const signal = context.createStreamSignal(reply)
+      const pattern = context.mapPatternOf(request)
       const { query, headers } = request
       const isEvents = acceptsOnlyEventStream(headers.accept)
-      const after = isEvents ? resumeAfter(headers['last-event-id'], query.after) : query.after
+      const after = isEvents
+        ? resolveResumeCursor(headers['last-event-id'], query.after)
+        : query.after
       const framing = isEvents ? SERVER_SENT_EVENTS : LINES
       const events =
         pattern === undefined

@@ -70,7 +70,7 @@ export function writeRoute(app: App, context: ControlContext): void {
       if (blocks && waiting.wait !== undefined)
         throw badRequest('blocks and wait are both given; give one')
       const map = context.mapOf(request)
-      const signal = context.streamSignal(reply)
+      const signal = context.createStreamSignal(reply)
       reply.hijack()
       reply.raw.writeHead(200, {
         'content-type': NDJSON,

@@ -23,7 +23,7 @@ export const Failure = z
 
 export const base64 = text.meta({ contentEncoding: 'base64' })
 
-function bytesFields(name: BytesName) {
+function bytesFieldSchemas(name: BytesName) {
   return {
     [name]: text.describe('bytes that are UTF-8 text').exactOptional(),
     [`${name}Base64`]: base64.describe('any bytes').exactOptional(),
@@ -31,8 +31,8 @@ function bytesFields(name: BytesName) {
 }
 
 /** An object that has each of `names` in exactly one of the two forms. */
-function withBytes(names: BytesName[], fields: z.ZodRawShape = {}): z.ZodType {
-  const shape = Object.assign({}, ...names.map(bytesFields), fields) as z.ZodRawShape
+function objectSchemaWithBytes(names: BytesName[], fields: z.ZodRawShape = {}): z.ZodType {
+  const shape = Object.assign({}, ...names.map(bytesFieldSchemas), fields) as z.ZodRawShape
   const allOf = names.map((name) => ({
     oneOf: [{ required: [name] }, { required: [`${name}Base64`] }],
   }))
@@ -77,7 +77,7 @@ const ARGUMENTS: Record<Exclude<ArgumentType, 'bytes'>, z.ZodType> = {
 }
 
 /** An object with the arguments of a write, and also the byte fields `names` and the other `fields`. */
-function withArguments(
+function operationSchema(
   op: OperationName,
   names: BytesName[] = [],
   fields: z.ZodRawShape = {},
@@ -88,19 +88,23 @@ function withArguments(
     if (type === 'bytes') return []
     return [[name, isOptional ? ARGUMENTS[type].exactOptional() : ARGUMENTS[type]] as const]
   })
-  return withBytes([...names, ...bytes], { ...fields, ...Object.fromEntries(others) })
+  return objectSchemaWithBytes([...names, ...bytes], { ...fields, ...Object.fromEntries(others) })
 }
 
-export const Sibling = withBytes(['value'], { kind, size: size.exactOptional(), ...stamp })
+export const Sibling = objectSchemaWithBytes(['value'], {
+  kind,
+  size: size.exactOptional(),
+  ...stamp,
+})
 const siblings = z.array(Sibling)
 
-export const Entry = withBytes(['key'], { token: text, siblings: siblings.min(1) })
+export const Entry = objectSchemaWithBytes(['key'], { token: text, siblings: siblings.min(1) })
 
 export const Whole = z
   .strictObject({ kind: z.enum(COLLECTION_KINDS), size, ...stamp })
   .describe('a collection in an export, without a value')
 
-const exportedParts = (part: z.ZodType) =>
+const exportedPartsSchema = (part: z.ZodType) =>
   z
     .array(part)
     .describe(
@@ -108,17 +112,17 @@ const exportedParts = (part: z.ZodType) =>
     )
     .exactOptional()
 
-export const ExportedKey = withBytes(['key'], {
+export const ExportedKey = objectSchemaWithBytes(['key'], {
   siblings: z.array(z.union([Sibling, Whole])).min(1),
   ...Object.fromEntries(
-    COLLECTION_TYPES.map(({ parts, add }) => [parts, exportedParts(withArguments(add))]),
+    COLLECTION_TYPES.map(({ parts, add }) => [parts, exportedPartsSchema(operationSchema(add))]),
   ),
   continued: z.literal(true).exactOptional(),
 })
 
 const map = text.describe('only with a pattern of maps in the path').exactOptional()
 
-export const Change = withBytes(['key'], {
+export const Change = objectSchemaWithBytes(['key'], {
   map,
   token: text.exactOptional(),
   siblings,
@@ -129,23 +133,23 @@ export const Change = withBytes(['key'], {
   'the key after its change; no siblings and no token if nothing of it is visible any more. If the key is empty, this is a notice; only a watch with "after" or "checkpoints" gets notices',
 )
 
-export const ListedKey = withBytes(['key'], {
+export const ListedKey = objectSchemaWithBytes(['key'], {
   map,
   siblingCount,
   token: text,
   ...stamp,
   kind: kind.exactOptional(),
   size: size.exactOptional(),
-  ...bytesFields('value'),
+  ...bytesFieldSchemas('value'),
   fields: z
-    .array(withBytes(['field', 'value']))
+    .array(objectSchemaWithBytes(['field', 'value']))
     .describe('of a hash, if fields=true')
     .exactOptional(),
 }).describe(
   "the key's winner; its value, or valueBase64, if values=true; its kind if it is not a plain string",
 )
 
-export const ListedFolder = withBytes(['folder'], { map }).describe(
+export const ListedFolder = objectSchemaWithBytes(['folder'], { map }).describe(
   'with delimiter: all keys that begin with this',
 )
 
@@ -171,10 +175,10 @@ export const Page = z
 
 export const Part = z
   .union([
-    withBytes(['field', 'value'], { siblingCount, kind }),
-    withBytes(['field'], { siblings: siblings.min(1) }),
+    objectSchemaWithBytes(['field', 'value'], { siblingCount, kind }),
+    objectSchemaWithBytes(['field'], { siblings: siblings.min(1) }),
     ...COLLECTION_TYPES.filter(({ hasSiblings }) => !hasSiblings).map(({ add }) =>
-      withArguments(add),
+      operationSchema(add),
     ),
   ])
   .describe(
@@ -184,15 +188,15 @@ export const Part = z
 const token = text.exactOptional()
 
 export const Mutation = z.xor([
-  withBytes(['key', 'value'], {
+  objectSchemaWithBytes(['key', 'value'], {
     op: z.literal('put'),
     expiresAt: wallClock.exactOptional(),
     fixed: z.boolean().describe('Makes the TTL a fixed one.').exactOptional(),
     token,
   }),
-  withBytes(['key'], { op: z.literal('delete'), token }),
+  objectSchemaWithBytes(['key'], { op: z.literal('delete'), token }),
   ...(Object.keys(OPERATIONS) as OperationName[]).map((op) =>
-    withArguments(op, ['key'], { op: z.literal(op) }),
+    operationSchema(op, ['key'], { op: z.literal(op) }),
   ),
 ])
 

@@ -17,7 +17,7 @@ import type {
 import * as z from 'zod'
 import { throwProgramReplaced } from '../../errors.ts'
 import type { Components } from './components.ts'
-import { completePaths } from './operations.ts'
+import { expandOpenApiPaths } from './operations.ts'
 import type { Paths } from './operations.ts'
 import type { Deferred } from './responses.ts'
 
@@ -81,7 +81,7 @@ function toJsonSchemas(value: unknown, all: Components): unknown {
 let ajv: Ajv | undefined
 
 /** Compiles at the first request. Most routes never get one, and all together would take an eighth of a start. */
-function validatorOf({ schema }: { schema: z.ZodType }): (data: unknown) => boolean {
+function createLazyValidator({ schema }: { schema: z.ZodType }): (data: unknown) => boolean {
   let compiled: ValidateFunction | undefined
   const validate = (data: unknown): boolean => {
     // The schemas belong to this program, and need no check.
@@ -96,9 +96,9 @@ function validatorOf({ schema }: { schema: z.ZodType }): (data: unknown) => bool
 }
 
 /** Applies to the routes that are registered later. Returns what makes their OpenAPI document. */
-export function useSchemas(app: FastifyInstance, version: string): () => Promise<object> {
+export function installSchemaSupport(app: FastifyInstance, version: string): () => Promise<object> {
   app.setSerializerCompiler(() => (data) => JSON.stringify(data))
-  app.setValidatorCompiler(validatorOf)
+  app.setValidatorCompiler(createLazyValidator)
   let all: Components
   const schemas: Record<string, object> = {}
   app.register(swagger, {
@@ -127,6 +127,6 @@ export function useSchemas(app: FastifyInstance, version: string): () => Promise
     all = (await import('./components.ts').catch(throwProgramReplaced)).COMPONENTS
     for (const [name, one] of Object.entries(all)) schemas[name] ??= jsonSchema(one, all, name)
     const document = app.swagger()
-    return { ...document, paths: completePaths(document.paths as Paths) }
+    return { ...document, paths: expandOpenApiPaths(document.paths as Paths) }
   }
 }

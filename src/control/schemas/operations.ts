@@ -1,5 +1,5 @@
 /** What the OpenAPI document derives from the routes: operation ids, and the paths of named maps. */
-import { isOfAMap } from '../format/map-path.ts'
+import { isMapScopedPath } from '../format/map-path.ts'
 
 interface Operation {
   parameters?: object[]
@@ -25,14 +25,14 @@ function operationId(method: string, path: string): string {
   return method + words.replaceAll(/\W+(\w)/g, (_, first: string) => first.toUpperCase())
 }
 
-export function completePaths(paths: Paths): Paths {
+export function expandOpenApiPaths(paths: Paths): Paths {
   const all: Paths = {}
   for (const [path, operations] of Object.entries(paths)) {
     for (const [method, operation] of Object.entries(operations)) {
       const id = operationId(method, path)
       const add = (at: string, one: object): void => void ((all[at] ??= {})[method] = one)
       add(path, { operationId: id, ...operation })
-      if (!isOfAMap(path)) continue
+      if (!isMapScopedPath(path)) continue
       const parameters = [MAP_PARAMETER, ...(operation.parameters ?? [])]
       const inMap = { operationId: `${id}InMap`, ...operation, parameters }
       add(path.replace('/v1', '/v1/maps/{map}'), inMap)

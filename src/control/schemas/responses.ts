@@ -64,6 +64,6 @@ export function ndjsonOrErrorResponse(
 }
 
 /** A line of a stream that may break off. */
-export function orFailure(...names: (keyof Components)[]): Deferred {
+export function lineOrFailureSchema(...names: (keyof Components)[]): Deferred {
   return (all) => z.union([...names.map((name) => all[name]), all.Failure])
 }

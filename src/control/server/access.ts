@@ -2,7 +2,7 @@
 import type { FastifyRequest } from 'fastify'
 import type { TokenFile } from '../../config/config.ts'
 import { HearsayError } from '../../errors.ts'
-import { KEY_ROUTE, pathOf } from './key-path.ts'
+import { KEY_ROUTE, stripOrigin } from './key-path.ts'
 import { restrictToMap } from './map-choice.ts'
 
 /**
@@ -52,7 +52,7 @@ const WRITES = new Set([
 ])
 
 /** The READ_ONLY error, unless the route of the request only reads. */
-export function readOnlyRefusal(request: FastifyRequest): HearsayError | undefined {
+export function checkReadOnlyAccess(request: FastifyRequest): HearsayError | undefined {
   if (isRead(request, READS) || isRead(request, ADMINISTRATION_READS)) return undefined
   const message = `this socket is read-only, and does not accept ${methodAndPath(request)}: use the daemon's main socket`
   return new HearsayError('READ_ONLY', message)
@@ -93,5 +93,5 @@ function isRead({ method, routeOptions }: FastifyRequest, routes: Set<string>): 
 }
 
 function methodAndPath({ method, originalUrl }: FastifyRequest): string {
-  return `${method} ${pathOf(originalUrl).split('?', 1)[0]}`
+  return `${method} ${stripOrigin(originalUrl).split('?', 1)[0]}`
 }

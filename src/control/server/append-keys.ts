@@ -22,17 +22,17 @@ const NEWEST_KEYS = 16
 export type Stamp = bigint
 
 /** The keys with a digit after the prefix. */
-export function appendedRange(prefix: Uint8Array): KeyRange {
+export function appendedKeyRange(prefix: Uint8Array): KeyRange {
   const bound = (character: string): Buffer => Buffer.concat([prefix, Buffer.from(character)])
   return { prefix, from: bound('0'), before: bound(':') }
 }
 
 /** Undefined unless an append has made the key. */
-export function stampOf({ key }: EntryView, prefix: Uint8Array): Stamp | undefined {
-  return stampOfSuffix(Buffer.from(key.subarray(prefix.length)).toString('latin1'))
+export function parseKeyStamp({ key }: EntryView, prefix: Uint8Array): Stamp | undefined {
+  return parseSuffixStamp(Buffer.from(key.subarray(prefix.length)).toString('latin1'))
 }
 
-export function stampOfSuffix(suffix: string): Stamp | undefined {
+export function parseSuffixStamp(suffix: string): Stamp | undefined {
   const parts = SUFFIX.exec(suffix)
   if (parts === null) return undefined
   const [, year, month, dayAndHour, minute, rest, counter] = parts
@@ -46,8 +46,12 @@ export function stampOfSuffix(suffix: string): Stamp | undefined {
  */
 export function nextStamp(map: DaemonMap, prefix: Uint8Array, self: string, now: number): Stamp {
   const byClock = stampAt(Math.min(Math.max(now, 0), LATEST_MS))
-  for (const entry of map.scan({ ...appendedRange(prefix), reverse: true, limit: NEWEST_KEYS })) {
-    const stamp = stampOf(entry, prefix)
+  for (const entry of map.scan({
+    ...appendedKeyRange(prefix),
+    reverse: true,
+    limit: NEWEST_KEYS,
+  })) {
+    const stamp = parseKeyStamp(entry, prefix)
     if (stamp === undefined) continue
     if (stamp < byClock) break
     if (now < CLOCK_SET_MS || entry.siblings[0]!.writer === self) return stamp + 1n

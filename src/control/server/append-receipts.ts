@@ -31,14 +31,14 @@ export function readReceipt(map: DaemonMap, producer: string): AppendReceipt | u
   const entry = map.get(receiptKey(producer))
   if (entry === undefined) return undefined
   // A producer that has changed daemons may leave siblings.
-  const receipt = receiptsIn(entry).sort((a, b) => b.sequence - a.sequence)[0]
+  const receipt = parseReceipts(entry).sort((a, b) => b.sequence - a.sequence)[0]
   if (receipt !== undefined) return receipt
   throw badRequest(
     `the key ${RECEIPT_PREFIX}${producer} holds no receipt: delete it, or use another producer id`,
   )
 }
 
-export function putReceipt(producer: string, receipt: AppendReceipt): Operation {
+export function buildReceiptPut(producer: string, receipt: AppendReceipt): Operation {
   return { op: 'put', key: receiptKey(producer), value: Buffer.from(JSON.stringify(receipt)) }
 }
 
@@ -64,7 +64,7 @@ export function staleReceipts(map: DaemonMap, now: number): EntryView[] {
         (rank > countMax || receiptTimestamp(entry).ms < now - RECEIPT_KEPT_MS)
       )
     })
-    .filter((entry) => receiptsIn(entry).length === entry.siblings.length)
+    .filter((entry) => parseReceipts(entry).length === entry.siblings.length)
 }
 
 /** A consumer of the prefix must not see the receipts, because it would delete them. */
@@ -79,7 +79,7 @@ function receiptTimestamp({ siblings }: EntryView): { ms: number; tick: number }
   return siblings[0]!.time
 }
 
-function receiptsIn({ siblings }: EntryView): AppendReceipt[] {
+function parseReceipts({ siblings }: EntryView): AppendReceipt[] {
   return siblings.flatMap(({ value }) => {
     try {
       return [AppendReceipt.parse(JSON.parse(Buffer.from(value).toString()))]

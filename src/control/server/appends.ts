@@ -5,14 +5,14 @@ import type { Appended } from '../format/append.ts'
 import { badRequest } from '../format/json.ts'
 import { SCAN_KEYS_MAX } from '../format/limits.ts'
 import {
-  appendedRange,
+  appendedKeyRange,
   nextStamp,
-  stampOf,
-  stampOfSuffix,
+  parseKeyStamp,
+  parseSuffixStamp,
   generateKeySuffixes,
 } from './append-keys.ts'
 import type { Stamp } from './append-keys.ts'
-import { checkPrefix, putReceipt, readReceipt, staleReceipts } from './append-receipts.ts'
+import { checkPrefix, buildReceiptPut, readReceipt, staleReceipts } from './append-receipts.ts'
 
 /** What an appended key takes in a map besides its prefix and its value. An estimate: the write decides what fits. */
 const KEY_OVERHEAD_BYTES = 300
@@ -65,7 +65,7 @@ export class Appends {
       if (receipt === undefined) return this.#store(batch, staleReceipts(map, Date.now()))
       const { sequence: latest, ...answer } = receipt
       if (sequence === latest) return answer
-      if (sequence > latest) return this.#store(batch, [], stampOfSuffix(answer.last))
+      if (sequence > latest) return this.#store(batch, [], parseSuffixStamp(answer.last))
       throw badRequest(
         `producer ${id} has already stored batch ${latest}, so ${sequence} is out of order: continue with ${latest + 1}, or use a new id`,
       )
@@ -88,8 +88,8 @@ export class Appends {
     try {
       return await write([])
     } catch (error) {
-      if (!batch.dropsOldest || !isFull(error)) throw error
-      return await this.#dropsByMap.run(mapName, () => writeDropping(batch, write))
+      if (!batch.dropsOldest || !isMemoryFullError(error)) throw error
+      return await this.#dropsByMap.run(mapName, () => writeEvictingOldest(batch, write))
     } finally {
       if (this.#reserved.get(lane) === end) this.#reserved.delete(lane)
     }
@@ -131,7 +131,8 @@ function buildAppendWrite(batch: Batch, suffixes: string[], stale: EntryView[]):
     const deletes = [...oldest, ...stale].map(({ key, token }): Operation => {
       return { op: 'delete', key, token }
     })
-    const receipt = producer && putReceipt(producer.id, { sequence: producer.sequence, ...answer })
+    const receipt =
+      producer && buildReceiptPut(producer.id, { sequence: producer.sequence, ...answer })
     const written = await map.write([...deletes, ...puts, ...(receipt ? [receipt] : [])])
     // A consumer may have deleted some of them first.
     const dropped = written.slice(0, oldest.length).filter(({ dot }) => dot !== undefined).length
@@ -141,7 +142,10 @@ function buildAppendWrite(batch: Batch, suffixes: string[], stale: EntryView[]):
 }
 
 /** A batch that does not fit anyway drops nothing. */
-async function writeDropping({ map, prefix, values }: Batch, write: Write): Promise<Appended> {
+async function writeEvictingOldest(
+  { map, prefix, values }: Batch,
+  write: Write,
+): Promise<Appended> {
   const batchBytes = values.reduce((bytes, value) => bytes + estimateEntryBytes(prefix, value), 0)
   for (let slack = 0; ; slack = Math.max(2 * slack, SLACK_BYTES)) {
     const wanted = batchBytes + slack - map.room().free
@@ -156,7 +160,8 @@ async function writeDropping({ map, prefix, values }: Batch, write: Write): Prom
       return await write(oldest)
     } catch (error) {
       // Beyond this slack, the cause is the memory for the request, and no drop helps.
-      if (!isFull(error) || freed < wanted || slack > batchBytes + 2 * SLACK_BYTES) throw error
+      if (!isMemoryFullError(error) || freed < wanted || slack > batchBytes + 2 * SLACK_BYTES)
+        throw error
     }
   }
 }
@@ -164,8 +169,8 @@ async function writeDropping({ map, prefix, values }: Batch, write: Write): Prom
 /** The keys of the prefix that an append has made. */
 function* appendedEntriesOldestFirst(map: DaemonMap, prefix: Uint8Array): Generator<EntryView> {
   for (let after: Uint8Array | undefined; ;) {
-    const page = map.scan({ ...appendedRange(prefix), after, limit: SCAN_KEYS_MAX })
-    yield* page.filter((entry) => isString(entry) && stampOf(entry, prefix) !== undefined)
+    const page = map.scan({ ...appendedKeyRange(prefix), after, limit: SCAN_KEYS_MAX })
+    yield* page.filter((entry) => isString(entry) && parseKeyStamp(entry, prefix) !== undefined)
     if (page.length < SCAN_KEYS_MAX) return
     after = page.at(-1)!.key
   }
@@ -179,6 +184,6 @@ function isString({ siblings }: EntryView): boolean {
   return siblings.every(({ kind }) => kind === 'register')
 }
 
-function isFull(error: unknown): boolean {
+function isMemoryFullError(error: unknown): boolean {
   return error instanceof HearsayError && error.code === 'MEMORY_FULL'
 }

@@ -6,7 +6,7 @@ import type { FastifyRequest } from 'fastify'
 import type { ZodType } from 'zod'
 import { HearsayError } from '../../errors.ts'
 import { findClosestName } from '../../util/nearest.ts'
-import { queryBytes } from '../format/percent.ts'
+import { queryParamBytes } from '../format/percent.ts'
 import { jsonSchema } from '../schemas/openapi.ts'
 
 const FOUND_CHARACTERS_MAX = 60
@@ -30,7 +30,10 @@ interface Schema {
 }
 
 /** Undefined if the error does not come from a schema. */
-export function badParameter(error: unknown, request: FastifyRequest): HearsayError | undefined {
+export function translateValidationError(
+  error: unknown,
+  request: FastifyRequest,
+): HearsayError | undefined {
   const { validation, validationContext: part } = error as {
     validation?: Fault[]
     validationContext: Part
@@ -69,7 +72,9 @@ function validationMessage(
     return `${name} is given more than once; give it once`
   }
   const found =
-    part === 'querystring' ? receivedValueText(request, name) : fieldOf(request[part], name)
+    part === 'querystring'
+      ? receivedValueText(request, name)
+      : formatFieldValue(request[part], name)
   return `${name}: expected ${describeExpected(property) ?? message}, found ${found === '' ? 'nothing' : found}`
 }
 
@@ -91,11 +96,13 @@ function describeExpected({
 }
 
 function receivedValueText(request: FastifyRequest, name: string): string {
-  return truncateValue(Buffer.from(queryBytes(request.originalUrl, name) ?? []).toString('utf8'))
+  return truncateValue(
+    Buffer.from(queryParamBytes(request.originalUrl, name) ?? []).toString('utf8'),
+  )
 }
 
 /** A body that is checked against a schema never has a secret. */
-function fieldOf(fields: unknown, name: string): string {
+function formatFieldValue(fields: unknown, name: string): string {
   const value = (fields as Record<string, unknown>)[name]
   return truncateValue(typeof value === 'string' ? value : JSON.stringify(value))
 }

@@ -11,10 +11,10 @@ import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { HearsayError } from '../../errors.ts'
 import { quoteBytes } from '../../text/escapes.ts'
 import {
-  nodeCount,
+  estimateNodeCount,
   parseExactJson,
   parseJsonPath,
-  scalarOf,
+  toScalar,
   valuesAt,
 } from '../format/json-path.ts'
 import type { JsonPath, Scalar } from '../format/json-path.ts'
@@ -31,7 +31,7 @@ const JSON_CONDITION = /^((?:\\.|[^\\=<>])+)(==?|[<>]=?)(.*)$/s
 const SIGNS: Record<string, number[]> = { '<': [-1], '<=': [-1, 0], '>': [1], '>=': [0, 1] }
 
 /** Undefined without conditions. Of concurrent values, the winner counts. Throws BAD_REQUEST. */
-export function filterOf(
+export function parseWhereFilter(
   kinds: Kinds,
   where: Uint8Array[],
   whereJson: Uint8Array[],
@@ -43,8 +43,8 @@ export function filterOf(
     const name = where.length > 0 ? 'where' : 'where-json'
     throw badRequest(`${name}: at most ${CONDITIONS_MAX} conditions`)
   }
-  if (where.length > 0) return hashFilter(kinds, where.map(parseCondition))
-  return whereJson.length > 0 ? jsonFilter(whereJson.map(parseJsonCondition)) : undefined
+  if (where.length > 0) return createHashFilter(kinds, where.map(parseCondition))
+  return whereJson.length > 0 ? createJsonFilter(whereJson.map(parseJsonCondition)) : undefined
 }
 
 interface Condition {
@@ -52,7 +52,7 @@ interface Condition {
   accepts: (value: Uint8Array) => boolean
 }
 
-function hashFilter(kinds: Kinds, conditions: Condition[]): Filter {
+function createHashFilter(kinds: Kinds, conditions: Condition[]): Filter {
   return ({ key, siblings }) => {
     if (siblings[0]?.kind !== 'hash') return undefined
     return conditions.every(({ field, accepts }) => {
@@ -90,11 +90,11 @@ interface JsonCondition {
 const UTF8 = new TextDecoder()
 
 /** The filter throws VALUE_TOO_LARGE: to skip such a value would make the result wrong. */
-function jsonFilter(conditions: JsonCondition[]): Filter {
+function createJsonFilter(conditions: JsonCondition[]): Filter {
   return ({ key, siblings: [winner] }) => {
     const text = winner?.kind === 'register' ? UTF8.decode(winner.value) : ''
     if (!/^\s*[[{]/.test(text)) return undefined
-    if (text.length > JSON_NODES_MAX && nodeCount(text) > JSON_NODES_MAX) {
+    if (text.length > JSON_NODES_MAX && estimateNodeCount(text) > JSON_NODES_MAX) {
       const message = `where-json: ${quoteBytes(Buffer.from(key))} has more than ${JSON_NODES_MAX} JSON nodes; split it, or choose a range without it`
       throw new HearsayError('VALUE_TOO_LARGE', message)
     }
@@ -104,7 +104,7 @@ function jsonFilter(conditions: JsonCondition[]): Filter {
       valuesAt(document, path)
         .flat()
         .some((value) => {
-          const scalar = scalarOf(value)
+          const scalar = toScalar(value)
           return scalar !== undefined && accepts(scalar)
         }),
     )
@@ -132,7 +132,8 @@ function parseJsonCondition(bytes: Uint8Array): JsonCondition {
   const isQuoted = typeof json === 'string'
   if (!isQuoted && /^"|^'.*'$/s.test(operand)) throw refused('a text in double quotes, or in none')
   const instant = isQuoted ? undefined : parseRfc3339Seconds(operand)
-  if (instant !== undefined) return { path, accepts: timeComparison(operator, operand, instant) }
+  if (instant !== undefined)
+    return { path, accepts: createTimeComparison(operator, operand, instant) }
   if (!isEquality)
     return { path, accepts: createComparison(operator, isQuoted ? json : operand, isQuoted) }
   if (isQuoted) return { path, accepts: (value) => value.type === 'string' && value.text === json }
@@ -154,7 +155,11 @@ function parseRfc3339Seconds(text: string): Big | undefined {
 }
 
 /** As text, timestamps would sort wrongly if their zones or the lengths of their fractions differ. */
-function timeComparison(operator: string, bound: string, instant: Big): JsonCondition['accepts'] {
+function createTimeComparison(
+  operator: string,
+  bound: string,
+  instant: Big,
+): JsonCondition['accepts'] {
   const signs = SIGNS[operator] ?? [0]
   const boundBytes = Buffer.from(bound)
   return ({ type, text }) =>

@@ -40,17 +40,17 @@ const TOKEN_FILE_ERROR = 'The status on the main socket names the file'
 
 /** The status of one map, without `maps`. A leaf has one for `default` also without a grant. */
 export async function statusOfMap(daemon: Daemon, map: string): Promise<Status> {
-  if (!isUnheldDefault(daemon, map)) return daemon.map(map).status()
+  if (!isMissingDefaultMap(daemon, map)) return daemon.map(map).status()
   const { maps: _all, ...status } = await daemon.status()
   return { ...status, peers: peersOfMap(daemon, map), redis: idleRedisStatus() }
 }
 
 function peersOfMap(daemon: Daemon, map: string): PeerStatus[] {
-  if (!isUnheldDefault(daemon, map)) return daemon.map(map).peers()
+  if (!isMissingDefaultMap(daemon, map)) return daemon.map(map).peers()
   return daemon.peers().map((peer) => pick(peer, ALLOWED.link))
 }
 
-function isUnheldDefault({ maps }: Daemon, map: string): boolean {
+function isMissingDefaultMap({ maps }: Daemon, map: string): boolean {
   return map === DEFAULT_MAP && !maps.names().includes(map)
 }
 
@@ -70,8 +70,8 @@ export class ConfinedView {
       ...pick(status, [...ALLOWED.ofDaemon, ...ALLOWED.ofMap]),
       ...(members && { members: this.#confineSummary(members) }),
       ...(leaves && { leaves: pick(leaves, ALLOWED.leaves) }),
-      ...(roster && { roster: confinedRoster(roster) }),
-      ...(http && { http: confinedPort(http, status.map !== undefined) }),
+      ...(roster && { roster: confineRoster(roster) }),
+      ...(http && { http: confineHttpStatus(http, status.map !== undefined) }),
     }
   }
 
@@ -97,7 +97,7 @@ export class ConfinedView {
     const { membership } = this.#daemon
     const roster = membership.roster?.summary()
     const members = this.#confineMembers(membership.members())
-    return { members, ...(roster && { roster: confinedRoster(roster) }) }
+    return { members, ...(roster && { roster: confineRoster(roster) }) }
   }
 
   #confineSummary({ known, missing, named, tooOld, silent }: MemberSummary): MemberSummary {
@@ -135,7 +135,7 @@ function lagOfPeer(peer: PeerStatus | undefined): Lag {
 }
 
 /** The name of a leaf is also that of its own map. A removal does not say whether it was a leaf. */
-function confinedRoster(roster: RosterSummary): RosterSummary {
+function confineRoster(roster: RosterSummary): RosterSummary {
   const hasMaps = roster.counts.maps !== undefined
   return {
     ...pick(roster, ALLOWED.roster),
@@ -151,7 +151,7 @@ function confinedRoster(roster: RosterSummary): RosterSummary {
 }
 
 /** A token file is usually named after its map or its application. */
-function confinedPort(http: HttpStatus, hasMaps: boolean): HttpStatus {
+function confineHttpStatus(http: HttpStatus, hasMaps: boolean): HttpStatus {
   const tokenFileErrors = http.tokenFileErrors.map((text) => (hasMaps ? TOKEN_FILE_ERROR : text))
   return { ...pick(http, ALLOWED.http), tokenFileErrors }
 }

@@ -5,7 +5,7 @@ import { DEFAULT_MAP } from '../../api/maps.ts'
 import { outOfMemoryMessage, RequestMemory, Reservation } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
 import { ConfinedView } from './confined-view.ts'
-import { confinedTo, mapInPath } from './map-choice.ts'
+import { confinedMapOf, mapInPath } from './map-choice.ts'
 import { onRequestEnd } from './request-end.ts'
 import { mapHeaders } from '../format/headers.ts'
 import { INPUT_BYTES_RESERVED_MAX } from '../format/limits.ts'
@@ -60,7 +60,7 @@ export class ControlContext {
   }
 
   mapNameOf(request: FastifyRequest): string {
-    return mapInPath(request) ?? confinedTo(request) ?? this.mapName
+    return mapInPath(request) ?? confinedMapOf(request) ?? this.mapName
   }
 
   /** Throws NO_SUCH_MAP, BAD_REQUEST. */
@@ -82,12 +82,12 @@ export class ControlContext {
 
   /** Undefined unless the token or the socket of the request is for one map. */
   confinedView(request: FastifyRequest): ConfinedView | undefined {
-    const map = confinedTo(request)
+    const map = confinedMapOf(request)
     return map === undefined ? undefined : new ConfinedView(this.daemon, map)
   }
 
   /** The pattern in the path of a request, which stands for several maps. */
-  patternOf(request: FastifyRequest): string | undefined {
+  mapPatternOf(request: FastifyRequest): string | undefined {
     const name = mapInPath(request)
     return name?.endsWith('*') === true ? name : undefined
   }
@@ -100,7 +100,7 @@ export class ControlContext {
   }
 
   /** Aborts when the caller has disconnected, without a reason, or when the server closes, with STOPPING. */
-  streamSignal(reply: FastifyReply): AbortSignal {
+  createStreamSignal(reply: FastifyReply): AbortSignal {
     const controller = new AbortController()
     this.#streams.add(controller)
     onRequestEnd(reply, () => {

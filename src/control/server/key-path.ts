@@ -22,14 +22,14 @@ export const KEY_ROUTE = `${KEYS}:key`
 const ORIGIN = /^[a-z][a-z0-9+.-]*:\/\/[^/?#]*/i
 
 export function rewriteKeyPath(request: IncomingMessage): string {
-  const target = splitMapPath(pathOf(request.url ?? '/')).path
+  const target = splitMapPath(stripOrigin(request.url ?? '/')).path
   if (extractKeyFromPath(target) === undefined) return target
   const query = target.indexOf('?')
   return query === -1 ? KEY_ROUTE : KEY_ROUTE + target.slice(query)
 }
 
 /** The path of a request target, with its query. */
-export function pathOf(url: string): string {
+export function stripOrigin(url: string): string {
   if (url.startsWith('/')) return url
   const path = url.replace(ORIGIN, '')
   return path === '' || path.startsWith('?') ? `/${path}` : path
@@ -47,12 +47,12 @@ function extractKeyFromPath(target: string): string | undefined {
 }
 
 function decodeKey(url: string): Uint8Array {
-  const [path = ''] = splitMapPath(pathOf(url)).path.split('?', 1)
+  const [path = ''] = splitMapPath(stripOrigin(url)).path.split('?', 1)
   return percentDecode(extractKeyFromPath(path) ?? '', 'key')
 }
 
 /** The key that the path of a request names. Throws EMPTY_KEY, KEY_TOO_LARGE, BAD_REQUEST. */
-export function keyOf(request: FastifyRequest): Uint8Array {
+export function parseRequestKey(request: FastifyRequest): Uint8Array {
   const key = decodeKey(request.originalUrl)
   const sentPath = request.headers[SENT_PATH_HEADER]
   // Normalization only shortens a key. A proxy may add a prefix on purpose.

@@ -6,7 +6,7 @@ import type { MapReader } from '../../api/daemon.ts'
 import { badRequest } from '../format/json.ts'
 import { PAGE_BYTES, PAGE_ITEMS } from '../format/limits.ts'
 import { withMapField } from './many-maps.ts'
-import { listingLines, startOf } from './streams.ts'
+import { streamListingLines, initialPosition } from './streams.ts'
 import type { Pages } from './streams.ts'
 
 /** The listing of one map. `name` is only given with a pattern. */
@@ -35,7 +35,10 @@ export function decodeCursor(text: string): Cursor {
   return { name: bytes.toString('utf8', 0, slash), key: bytes.subarray(slash + 1) }
 }
 
-export async function* pageBody(sources: Source[], cursor?: Cursor): AsyncGenerator<string> {
+export async function* streamListingPage(
+  sources: Source[],
+  cursor?: Cursor,
+): AsyncGenerator<string> {
   const { countsOnly = false, limit = countsOnly ? Infinity : PAGE_ITEMS } = sources[0]!.pages
   const rest = sources
     .filter(({ name = '' }) => name >= (cursor?.name ?? ''))
@@ -49,8 +52,8 @@ export async function* pageBody(sources: Source[], cursor?: Cursor): AsyncGenera
     const { name, map } = source
     const after = cursor?.name === (name ?? '') ? cursor.key : source.pages.after
     const pages = { ...source.pages, after, limit: limit - total.count }
-    const at = startOf(pages)
-    const lines = listingLines(map, pages, at)
+    const at = initialPosition(pages)
+    const lines = streamListingLines(map, pages, at)
     // JSON has no line feed within a value, and a chunk may end anywhere in a line.
     for await (const chunk of name === undefined ? lines : withMapField(name, lines)) {
       const endsItem = chunk.endsWith('\n')

@@ -1,20 +1,22 @@
 /** Listings and watches of all maps that a pattern matches. Each line names its map. */
 import { setMaxListeners } from 'node:events'
 import type { Daemon, DaemonMap, WatchEvent, WatchNotices } from '../../api/daemon.ts'
-import { isPattern, matches } from '../../api/maps.ts'
+import { isMapPattern, matchesMapPattern } from '../../api/maps.ts'
 import { worstCompleteness } from '../../api/status.ts'
 import { HearsayError } from '../../errors.ts'
 
 /** Throws NO_SUCH_MAP if there is none. */
 export function mapsMatching({ maps }: Daemon, pattern: string): string[] {
-  const names = isPattern(pattern) ? maps.names().filter((name) => matches(pattern, name)) : []
+  const names = isMapPattern(pattern)
+    ? maps.names().filter((name) => matchesMapPattern(pattern, name))
+    : []
   if (names.length > 0) return names
   const message = `no map here matches ${JSON.stringify(pattern)}: "hearsay map list" shows all`
   throw new HearsayError('NO_SUCH_MAP', message)
 }
 
 /** Several maps are as complete and as ordered as the worst of them. */
-export function worstOf(maps: DaemonMap[]): Pick<DaemonMap, 'completeness' | 'order'> {
+export function worstStateOfMaps(maps: DaemonMap[]): Pick<DaemonMap, 'completeness' | 'order'> {
   return {
     completeness: () => worstCompleteness(maps),
     order: () => maps.map((map) => map.order()).find((state) => state !== 'kept') ?? 'kept',
@@ -81,7 +83,7 @@ export class PatternWatch implements AsyncIterable<WatchEvent> {
     this.#notices = { checkpoints }
     this.#behind = new Set(mapsMatching(daemon, pattern))
     const stopListening = daemon.maps.onChange((map) => {
-      if (matches(pattern, map) && daemon.maps.names().includes(map)) this.#add(map, '')
+      if (matchesMapPattern(pattern, map) && daemon.maps.names().includes(map)) this.#add(map, '')
     })
     setMaxListeners(0, this.#ended.signal)
     this.#ended.signal.addEventListener('abort', () => {

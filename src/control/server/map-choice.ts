@@ -2,8 +2,8 @@
 import { unescape } from 'node:querystring'
 import type { FastifyRequest, onRequestHookHandler } from 'fastify'
 import { HearsayError } from '../../errors.ts'
-import { isOfAMap, splitMapPath } from '../format/map-path.ts'
-import { pathOf } from './key-path.ts'
+import { isMapScopedPath, splitMapPath } from '../format/map-path.ts'
+import { stripOrigin } from './key-path.ts'
 
 /** The only map that a request may use. */
 const confined = new WeakMap<FastifyRequest, string>()
@@ -15,7 +15,7 @@ const STATUS = '/v1/status'
 
 /** The name or pattern in the path of a request. */
 export function mapInPath(request: FastifyRequest): string | undefined {
-  const { map } = splitMapPath(pathOf(request.originalUrl))
+  const { map } = splitMapPath(stripOrigin(request.originalUrl))
   return map === undefined ? undefined : unescape(map)
 }
 
@@ -32,7 +32,7 @@ export function restrictToMap(
   return new HearsayError('NO_SUCH_MAP', message)
 }
 
-export function confinedTo(request: FastifyRequest): string | undefined {
+export function confinedMapOf(request: FastifyRequest): string | undefined {
   return confined.get(request)
 }
 
@@ -47,8 +47,8 @@ export function awaitMaps(opening: MapOpening, socketMap: string): onRequestHook
   return (request, _reply, proceed) => {
     const { url = '' } = request.routeOptions
     if (WITHOUT_MAPS.has(url)) return proceed()
-    const map = mapInPath(request) ?? confinedTo(request) ?? socketMap
-    const isOfOne = isOfAMap(url) && url !== STATUS && !map.endsWith('*')
+    const map = mapInPath(request) ?? confinedMapOf(request) ?? socketMap
+    const isOfOne = isMapScopedPath(url) && url !== STATUS && !map.endsWith('*')
     const opened = isOfOne ? opening(map) : opening()
     if (opened === undefined) proceed()
     else opened.then(() => proceed(), proceed)

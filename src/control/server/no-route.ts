@@ -5,7 +5,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import { HearsayError } from '../../errors.ts'
 import { VERSION_HEADER } from '../format/headers.ts'
 import { errorBody } from '../format/http-errors.ts'
-import { pathOf } from './key-path.ts'
+import { stripOrigin } from './key-path.ts'
 import { HEADER_BYTES_MAX } from '../format/limits.ts'
 
 function allowedMethods(methodsByRoute: Map<string, string[]>, path: string): string[] | undefined {
@@ -22,14 +22,14 @@ function allowedMethods(methodsByRoute: Map<string, string[]>, path: string): st
   return [...methodsByRoute].find(([route]) => takes(route))?.[1]
 }
 
-export function notFound(
+export function sendNoRouteError(
   methodsByRoute: Map<string, string[]>,
   request: FastifyRequest,
   reply: FastifyReply,
 ): void {
   const [path = ''] = request.url.split('?', 1)
   const methods = allowedMethods(methodsByRoute, path)
-  const [asked = ''] = pathOf(request.originalUrl).split('?', 1)
+  const [asked = ''] = stripOrigin(request.originalUrl).split('?', 1)
   if (methods === undefined) {
     // As Consul and others have it.
     const keys = /^\/v1\/(?:kv|key)\//.test(path) ? '; keys are at /v1/keys/KEY' : ''

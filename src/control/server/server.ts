@@ -18,10 +18,10 @@ import type { RequestMemory } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import { ControlContext, overloadedError, stoppingError } from './context.ts'
-import { badParameter } from './bad-parameter.ts'
+import { translateValidationError } from './bad-parameter.ts'
 import { BYTES, VERSION_HEADER, mapHeaders } from '../format/headers.ts'
 import { onRequestEnd } from './request-end.ts'
-import { httpError } from '../format/http-errors.ts'
+import { toHttpError } from '../format/http-errors.ts'
 import { parseJson as parseJsonText } from '../format/json.ts'
 import { KEY_ROUTE, rewriteKeyPath } from './key-path.ts'
 import {
@@ -36,7 +36,7 @@ import {
   WATCH_HEARTBEAT_MS,
 } from '../format/limits.ts'
 import { CLOSE_GRACE_MS, VALUE_BYTES_MAX } from '../../api/limits.ts'
-import { checkMapSocketAccess, readOnlyRefusal } from './access.ts'
+import { checkMapSocketAccess, checkReadOnlyAccess } from './access.ts'
 import { appendRoute } from '../routes/append.ts'
 import { BATCH_ROUTE, batchRoute } from '../routes/batch.ts'
 import { convergedRoutes } from '../routes/converged.ts'
@@ -50,12 +50,12 @@ import { streamRoutes } from '../routes/streams.ts'
 import { viewRoutes } from '../routes/views.ts'
 import { WRITE_ROUTE, writeRoute } from '../routes/write.ts'
 import { abortWhenStalled } from './request-body.ts'
-import { useSchemas } from '../schemas/openapi.ts'
+import { installSchemaSupport } from '../schemas/openapi.ts'
 import { listenOnSocket } from '../../listeners/socket-file.ts'
-import { mapsMatching, worstOf } from './many-maps.ts'
+import { mapsMatching, worstStateOfMaps } from './many-maps.ts'
 import { awaitMaps } from './map-choice.ts'
 import type { MapOpening } from './map-choice.ts'
-import { notFound, refuseMalformed } from './no-route.ts'
+import { sendNoRouteError, refuseMalformed } from './no-route.ts'
 
 type Hook = (request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void) => void
 
@@ -192,10 +192,10 @@ function createApp(
   })
   // Before the body is read: if no route accepts the request, mistakes in the body do not matter.
   app.addHook('onRequest', (request, reply, done) => {
-    if (request.is404) return notFound(methodsByRoute, request, reply)
+    if (request.is404) return sendNoRouteError(methodsByRoute, request, reply)
     const refusal =
       (isConfined === true ? checkMapSocketAccess(request, context.mapName) : undefined) ??
-      (isReadOnly === true ? readOnlyRefusal(request) : undefined)
+      (isReadOnly === true ? checkReadOnlyAccess(request) : undefined)
     done(refusal)
   })
   if (opening !== undefined) app.addHook('onRequest', awaitMaps(opening, context.mapName))
@@ -204,14 +204,14 @@ function createApp(
     if (request.routeOptions.url !== WRITE_ROUTE) abortWhenStalled(request, reply, bodyStallMs)
     done()
   })
-  app.setNotFoundHandler((request, reply) => notFound(methodsByRoute, request, reply))
+  app.setNotFoundHandler((request, reply) => sendNoRouteError(methodsByRoute, request, reply))
   app.setErrorHandler((error, request, reply) => {
     // Fastify closes the connection after a bad body. If the caller is still sending, Node then drops the answer before it
     // was read. If the connection stays open, Node skips the rest of the body instead.
     reply.removeHeader('connection')
     const { status } = sendError(
       reply,
-      badParameter(error, request) ?? translateBodyTooLarge(error, request),
+      translateValidationError(error, request) ?? translateBodyTooLarge(error, request),
     )
     if (status >= 500 && !(error instanceof HearsayError))
       log.error({ err: error }, 'control request failed')
@@ -222,7 +222,7 @@ function createApp(
 
 function registerRoutes(app: FastifyInstance, context: ControlContext): void {
   const { daemon } = context
-  const openapi = useSchemas(app, context.version)
+  const openapi = installSchemaSupport(app, context.version)
   // Routes are registered in their own scopes, after the hook of the description, and with their own body parsers.
   app.register((scope, _options, done) => {
     nodeRoutes(scope, context)
@@ -246,11 +246,11 @@ function registerRoutes(app: FastifyInstance, context: ControlContext): void {
     app.register((scope, _options, done) => {
       // The first hook, so that errors have the header as well.
       scope.addHook('onRequest', (request, reply, next) => {
-        const pattern = context.patternOf(request)
+        const pattern = context.mapPatternOf(request)
         const map =
           pattern === undefined
             ? context.mapOf(request)
-            : worstOf(mapsMatching(daemon, pattern).map((name) => daemon.map(name)))
+            : worstStateOfMaps(mapsMatching(daemon, pattern).map((name) => daemon.map(name)))
         void reply.headers(mapHeaders(map))
         next()
       })
@@ -289,7 +289,7 @@ function parseJson(text: string, done: (error: Error | null, body?: unknown) => 
 }
 
 function sendError(reply: FastifyReply, error: unknown): { status: number } {
-  const { status, body } = httpError(error)
+  const { status, body } = toHttpError(error)
   void reply.code(status).type('application/json; charset=utf-8').send(body)
   return { status }
 }

@@ -8,7 +8,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { isReplaced } from '../data-types/hooks/item-rules.ts'
+import { isSupersededBy } from '../data-types/hooks/item-rules.ts'
 import type { Change } from '../map/change.ts'
 import { winsDotConflict } from '../map/dropped.ts'
 import { compareDots, dotToMapKey, hashPrefix } from '../map/item.ts'
@@ -127,7 +127,7 @@ function removeMissingSiblings(
   const bare: Item[] = []
   for (const own of gone) {
     const mutation = mutations.get(dotToMapKey(own))
-    if (mutation === undefined && !isReplaced(own, shown)) {
+    if (mutation === undefined && !isSupersededBy(own, shown)) {
       const left = judge.hasExpired(own) ? applied.leftToExpire : bare
       left.push(own)
       continue

@@ -16,7 +16,7 @@ import { toBinary, fromBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { ACTOR_BYTES } from '../dots/dot.ts'
 import { lanesToBytes } from '../map/item.ts'
-import { addItem } from '../map/records/record-layout.ts'
+import { addItemToSum } from '../map/records/record-layout.ts'
 import { boundAt, itemToBound, compareBounds } from '../map/replica.ts'
 import type { Bound, Replica } from '../map/replica.ts'
 import type { Digest as WireDigest } from '../wire/messages.ts'
@@ -122,7 +122,7 @@ function rangeHashSum(replica: Replica, lower: Bound | undefined, upper: Bound |
     const bound = itemToBound(item)
     if (lower !== undefined && compareBounds(bound, lower) < 0) continue
     if (upper !== undefined && compareBounds(bound, upper) >= 0) continue
-    addItem(sum.lanes, item, -1)
+    addItemToSum(sum.lanes, item, -1)
     sum.count--
   }
   return sum

@@ -40,14 +40,14 @@ export class PeerView {
   }
 
   /** The local dots that the peer lacks, according to this session's pulls. */
-  ahead(): ContextPart {
-    return new Map(this.#pulls.flatMap((pull) => [...pull.ahead()]))
+  dotsPeerLacks(): ContextPart {
+    return new Map(this.#pulls.flatMap((pull) => [...pull.dotsPeerLacks()]))
   }
 
   /** Whether a pull showed that the peer's context has a dot; undefined if there was no pull. */
   hasSeen(dot: Dot): boolean | undefined {
     if (this.#pulls.length === 0) return undefined
-    return this.#pulls.some((pull) => pull.covers(dot))
+    return this.#pulls.some((pull) => pull.responderCovers(dot))
   }
 
   /**
@@ -55,7 +55,7 @@ export class PeerView {
    * newer dot is left to the next session, because the context's later claims have not been checked
    * for plausibility (R15 far-range).
    */
-  hadSeen(dot: Dot): boolean {
+  hadSeenAtSnapshot(dot: Dot): boolean {
     return this.hasSeen(dot) ?? this.equalContext?.covers(dot.actor, dot.counter) ?? true
   }
 
@@ -64,7 +64,7 @@ export class PeerView {
    * the actor's future writes as removed (R15 far-range). The check uses the whole reported
    * context, not a single range, which may be just the gap below a dot that has arrived since.
    */
-  isPlausible(change: Change, actor: ActorId): boolean {
+  isHeadPlausible(change: Change, actor: ActorId): boolean {
     const to = this.#heads.get(actor) ?? 0
     if (to === 0) return true
     const isPlausible =

@@ -195,7 +195,7 @@ export class Responder {
     this.#pull = undefined
     // After a pull that preserves write order, keep tracking removals: a range comparison may
     // follow, and must be answered as of this pull (O7 search-as-of-pull).
-    if (pull.isWhole && this.#removed?.isOrdered !== true) this.#removed = undefined
+    if (pull.coversAllActors && this.#removed?.isOrdered !== true) this.#removed = undefined
     this.#host.send('pullEnd', { session: pull.session, complete: this.#host.complete() })
   }
 
@@ -244,7 +244,7 @@ export class Responder {
     this.hasSkippedGossip = false
     const order = initiator && {
       ...buildOrderResponse(replica, this.#host.peerHash, initiator, pull),
-      isAtomic: pull.makeAtomic(),
+      isAtomic: pull.tryPlanAtomic(),
     }
     this.#host.send('pullOpen', { ...pull.buildPullOpen(), ...(order && { order }) })
     this.#endIfDone()

@@ -44,7 +44,7 @@ export class SessionChannel {
   }
 
   /** Sends a request, and counts it as a round trip. */
-  ask<T extends LinkType>(type: T, body: LinkBodies[T]): void {
+  sendRequest<T extends LinkType>(type: T, body: LinkBodies[T]): void {
     this.receipt.rounds++
     this.send(type, body)
   }
@@ -84,7 +84,7 @@ export class SessionChannel {
     next()
   }
 
-  violation(what: string): void {
+  abortAsMalformed(what: string): void {
     this.#abort('PROTOCOL_VIOLATION')
     this.end('failed', `malformed ${what}`)
   }

@@ -27,12 +27,12 @@ export interface Plan {
  */
 export interface DivergenceListener {
   /** A pull has ended. `ahead` has the local dots that the member lacks. */
-  pulled(ahead: ContextPart): void
+  recordDotsAhead(ahead: ContextPart): void
   /**
    * Called when a range comparison ends. `unmatched`: dots of the member's items that are removed
    * or different here. `isWhole`: whether it compared all items.
    */
-  searched(unmatched: readonly Dot[], isWhole: boolean): void
+  recordUnmatchedDots(unmatched: readonly Dot[], isWhole: boolean): void
 }
 
 export interface SessionHost extends PeerReportChecks {

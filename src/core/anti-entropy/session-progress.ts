@@ -26,7 +26,7 @@ export class SessionProgress {
   /** An item that was too large for gossip has arrived. */
   receivedLargeItem = false
   /** Whether the mass-deletion guard held back removals, which the peer will then report again. */
-  heldBack = false
+  hasHeldBackRemovals = false
   /**
    * Some items have expired by the peer's clock, but not by this replica's. The peer will report
    * them again.
@@ -54,9 +54,9 @@ export class SessionProgress {
    * Whether the session found only removals that were already held back, so that a retry would
    * change nothing.
    */
-  get onlyHeldBack(): boolean {
+  get isOnlyHeldBack(): boolean {
     const isMore = this.#channel.host.itemsHeldBack() > this.#heldBackBefore
-    const isRepeated = this.heldBack || this.#leftToExpire
+    const isRepeated = this.hasHeldBackRemovals || this.#leftToExpire
     return isRepeated && this.#channel.receipt.itemsRemoved === 0 && !isMore
   }
 
@@ -68,7 +68,7 @@ export class SessionProgress {
     const applied = applyKeyState(change, state, judge)
     const { receipt, now, host, conflicts } = this.#channel
     conflicts.push(...applied.conflicts)
-    if (applied.heldBack) this.heldBack = true
+    if (applied.heldBack) this.hasHeldBackRemovals = true
     if (applied.toAsk) this.candidates.keys.add(state.key)
     if (applied.leftToExpire.length > 0) {
       this.#leftToExpire = true
@@ -116,7 +116,7 @@ export class SessionProgress {
   withPlausibilityCheck(change: Change, judge: RemovalChecks): RemovalChecks {
     const isDead = (dot: Dot): boolean => {
       if (!judge.isDead(dot)) return false
-      const isPlausible = this.#view.isPlausible(change, dot.actor)
+      const isPlausible = this.#view.isHeadPlausible(change, dot.actor)
       if (!isPlausible) this.isUndecided = true
       return isPlausible
     }

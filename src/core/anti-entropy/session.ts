@@ -136,11 +136,11 @@ export class RepairSession {
   }
 
   get heldBack(): boolean {
-    return this.#progress.heldBack
+    return this.#progress.hasHeldBackRemovals
   }
 
   get onlyHeldBack(): boolean {
-    return this.#progress.onlyHeldBack
+    return this.#progress.isOnlyHeldBack
   }
 
   /** Starts the session by requesting the peer's digest. */
@@ -150,7 +150,7 @@ export class RepairSession {
     this.#digestsAsked++
     this.#scopeClock = now.wall
     const digest = makeDigest(host.replica, host.self(), now.wall, now.wall)
-    this.#channel.ask('digestAsk', encodeDigest(digest, this.id))
+    this.#channel.sendRequest('digestAsk', encodeDigest(digest, this.id))
   }
 
   /**
@@ -203,7 +203,7 @@ export class RepairSession {
 
   #onDigest(wire: LinkBodies['digestAnswer']): void {
     const theirs = decodeDigest(wire)
-    if (theirs === undefined) return this.#channel.violation('digest')
+    if (theirs === undefined) return this.#channel.abortAsMalformed('digest')
     const { host, now } = this.#channel
     this.#compare(theirs, makeDigest(host.replica, host.self(), this.#scopeClock, now.wall))
   }
@@ -299,10 +299,10 @@ export class RepairSession {
   #onResolved(): void {
     const ranges = this.#ranges
     if (ranges?.shouldRepeat === true) return this.#startRanges(ranges)
-    const { isUndecided, heldBack, hasSkipped, changes } = this.#progress
+    const { isUndecided, hasHeldBackRemovals: heldBack, hasSkipped, changes } = this.#progress
     if (ranges !== undefined && this.#plan.ranges === 'all' && changes === 0 && !heldBack)
-      this.emptySearch = { isConclusive: ranges.isWhole && !isUndecided }
-    const isProof = ranges?.isWhole === true && !isUndecided && !heldBack && !hasSkipped
+      this.emptySearch = { isConclusive: ranges.isExhaustive && !isUndecided }
+    const isProof = ranges?.isExhaustive === true && !isUndecided && !heldBack && !hasSkipped
     if (this.#options.prove && ranges !== undefined) this.proven = isProof
     const channel = this.#channel
     const order = isProof && this.#mayProveOrder ? this.#pull?.order : undefined

@@ -103,7 +103,7 @@ export class Converge {
 
   // The initiator's side.
 
-  ask(id: number, withinMs: number): void {
+  startCheck(id: number, withinMs: number): void {
     const { mono, wall } = this.#host.now()
     const within = Math.min(Math.max(withinMs, 0), WITHIN_MS_MAX)
     const query: Query = {
@@ -121,8 +121,8 @@ export class Converge {
     for (const peer of this.#host.peers.values()) {
       const row: Row = { peer, here: undefined, there: undefined }
       query.rows.push(row)
-      this.#host.proofs.want(peer, query.gatherBy, (outcome) => {
-        row.here = this.#describeSide(peer, outcome)
+      this.#host.proofs.request(peer, query.gatherBy, (outcome) => {
+        row.here = this.#localSyncStatus(peer, outcome)
         if (outcome === 'link-lost') row.there = { standing: 'link-lost' }
         this.#advance(query)
       })
@@ -156,7 +156,7 @@ export class Converge {
     this.#host.send(row.peer, 'convergeAsk', { id: wireRequestId(query.id, index), withinMs })
   }
 
-  onAnswer(peer: Peer, wire: LinkBodies['convergeAnswer']): void {
+  onResponse(peer: Peer, wire: LinkBodies['convergeAnswer']): void {
     for (const query of this.#queries.values()) {
       for (const [index, row] of query.rows.entries()) {
         if (row.peer !== peer || wireRequestId(query.id, index) !== wire.id || !query.spreading)
@@ -209,17 +209,17 @@ export class Converge {
     return {
       peer: peer.id,
       ...(name === undefined ? {} : { name }),
-      here: lost ? { standing: 'link-lost' } : (here ?? this.#describeSide(peer, 'late')),
+      here: lost ? { standing: 'link-lost' } : (here ?? this.#localSyncStatus(peer, 'late')),
       there: lost ? { standing: 'link-lost' } : (there ?? unasked),
     }
   }
 
   // The responder's side.
 
-  onAsk(peer: Peer, { id, withinMs }: LinkBodies['convergeAsk']): void {
+  onRequest(peer: Peer, { id, withinMs }: LinkBodies['convergeAsk']): void {
     if (peer.proofs.length >= PROOFS_MAX) return this.#reply(peer, id, 'busy')
     const by = this.#host.now().mono + Math.min(withinMs, WITHIN_MS_MAX)
-    this.#host.proofs.want(peer, by, (outcome) => {
+    this.#host.proofs.request(peer, by, (outcome) => {
       if (outcome !== 'has-all') return this.#reply(peer, id, outcome)
       this.#afterSyncedCommit((committed) =>
         this.#reply(peer, id, committed ? outcome : 'store-failed'),
@@ -233,7 +233,7 @@ export class Converge {
       standing: why,
       missingMs = 0,
       ...rest
-    } = this.#describeSide(peer, this.#overrideSyncState(standing))
+    } = this.#localSyncStatus(peer, this.#overrideSyncState(standing))
     const proven = why === 'has-all'
     this.#host.send(peer, 'convergeAnswer', { id, proven, why, missingMs, ...rest })
   }
@@ -257,7 +257,7 @@ export class Converge {
     return deadline
   }
 
-  #describeSide(peer: Peer, standing: SyncState): Side {
+  #localSyncStatus(peer: Peer, standing: SyncState): Side {
     if (standing === 'has-all') return { standing, lacking: 0 }
     const { mono } = this.#host.now()
     const { context } = this.#host.replica

@@ -111,7 +111,7 @@ export class Drain {
   }
 
   linkLost(peer: Peer): void {
-    this.#noteShared(peer)
+    this.#recordSharedDots(peer)
     this.#hasAllSources &&= peer.hello === undefined
     this.#run?.asks.delete(peer)
     this.advance()
@@ -132,7 +132,7 @@ export class Drain {
     this.advance()
   }
 
-  onAnswer(peer: Peer, wire: LinkBodies['convergeAnswer']): void {
+  onResponse(peer: Peer, wire: LinkBodies['convergeAnswer']): void {
     const ask = this.#run?.asks.get(peer)
     if (ask?.id !== wire.id) return
     ask.answer = decodeSyncStatus(wire)
@@ -153,7 +153,7 @@ export class Drain {
     if (run === undefined) return
     const { mono } = this.#host.now()
     if (mono >= run.silentAt) run.silentAt = Infinity
-    run.stored ??= this.#checkStored(run, mono >= run.by)
+    run.stored ??= this.#evaluateHandoff(run, mono >= run.by)
     const peers = [...this.#host.peers.values()]
     const isDone = run.stored !== undefined
     if (isDone && !run.isDrained) {
@@ -187,7 +187,7 @@ export class Drain {
     return this.#hasAllSources && this.#host.isNew()
   }
 
-  #checkStored(run: Run, isLate: boolean): Run['stored'] {
+  #evaluateHandoff(run: Run, isLate: boolean): Run['stored'] {
     const { dots } = this.#host.replica.context
     const isCopy = this.#isPartialCopy()
     const hasAll = (peer: Peer): boolean => {
@@ -229,7 +229,7 @@ export class Drain {
     this.#host.send(peer, 'stopping', { drained: this.#run.isDrained, leaves: this.#run.leaves })
   }
 
-  #noteShared(peer: Peer): void {
+  #recordSharedDots(peer: Peer): void {
     if (!peer.leaves) this.#sharedDots = Math.max(this.#sharedDots, dotCountAtLastMatch(peer))
   }
 
@@ -243,7 +243,7 @@ export class Drain {
     if (stored !== undefined)
       return { outcome: stored.outcome, peers: stored.peers, unconfirmed: 0 }
     const peers = [...this.#host.peers.values()]
-    for (const peer of peers) this.#noteShared(peer)
+    for (const peer of peers) this.#recordSharedDots(peer)
     const lacking = [...asks.values()].flatMap(({ answer }) => answer?.lacking ?? [])
     return {
       outcome: peers.length === 0 ? 'no-peer' : 'timeout',

@@ -81,7 +81,7 @@ export class FleetConvergenceCheck {
     this.#host = host
   }
 
-  ask(clientId: number, withinMs: number): void {
+  startCheck(clientId: number, withinMs: number): void {
     const { mono, wall } = this.#host.now()
     const id = toBinary(this.#host.randomBytes(ECHO_ID_BYTES))
     const client = { id: clientId, asOf: wall, startedAt: mono }
@@ -91,7 +91,7 @@ export class FleetConvergenceCheck {
       within * GATHER_FRACTION,
       within,
     )
-    if (this.#makeRoom()) return this.#startGatherPhase(question)
+    if (this.#evictIfFull()) return this.#startGatherPhase(question)
     this.#addLaggard(question, { ...this.#host.self, why: 'busy' })
     this.#end(question)
   }
@@ -99,12 +99,12 @@ export class FleetConvergenceCheck {
   // Messages.
 
   /** False if the message is malformed. */
-  onAsk(peer: Peer, wire: LinkBodies['tourAsk']): boolean {
+  onRequest(peer: Peer, wire: LinkBodies['tourAsk']): boolean {
     if (wire.tour.length !== ECHO_ID_BYTES) return false
     const id = toBinary(wire.tour)
     if (this.#questions.has(id)) this.#reportToParent(peer, id, STEP.already)
     // At the limit the request is dropped. The parent counts a missing report as a failure.
-    else if (this.#makeRoom()) {
+    else if (this.#evictIfFull()) {
       const withinMs = Math.min(wire.withinMs, WITHIN_MS_MAX)
       const gatherMs = Math.min(wire.gatherMs, withinMs)
       this.#startGatherPhase(
@@ -132,7 +132,7 @@ export class FleetConvergenceCheck {
     }
   }
 
-  onSpread(peer: Peer, wire: LinkBodies['tourSpread']): void {
+  onSpreadRequest(peer: Peer, wire: LinkBodies['tourSpread']): void {
     const question = this.#questions.get(toBinary(wire.tour))
     if (question?.parent !== peer || question.gather?.isFinished !== true) return
     if (question.isSpreadAsked) return
@@ -178,7 +178,7 @@ export class FleetConvergenceCheck {
    * Evicts the oldest finished request if the table is full, since reads with a staleness bound may
    * start many checks per second. Returns whether there is room.
    */
-  #makeRoom(): boolean {
+  #evictIfFull(): boolean {
     if (this.#questions.size < ECHOES_MAX) return true
     const answered = [...this.#questions.values()].find(({ spread }) => spread?.isFinished)
     return answered !== undefined && this.#questions.delete(answered.id)
@@ -260,7 +260,7 @@ export class FleetConvergenceCheck {
    * daemon is reported as lagging.
    */
   #proveCaughtUp(question: Question, peer: Peer, by: number, done: () => void): void {
-    this.#host.proofs.want(peer, by, (outcome) => {
+    this.#host.proofs.request(peer, by, (outcome) => {
       if (outcome !== 'has-all') this.#addLaggard(question, this.#selfAsLaggard(peer, outcome))
       done()
     })

@@ -46,7 +46,7 @@ export class Freshness {
    * Responds at once if the staleness relative to every peer is at most `staleMs`. Otherwise
    * requests new proofs, and responds within `withinMs`.
    */
-  ask(id: number, staleMs: number, withinMs: number): void {
+  checkStaleness(id: number, staleMs: number, withinMs: number): void {
     const { mono } = this.#host.now()
     const stale = this.#stalePeers(staleMs, mono)
     if (stale.length === 0 || this.#waiting >= WAITS_MAX) return this.#respond(id, mono)
@@ -54,7 +54,7 @@ export class Freshness {
     this.#waiting++
     const by = mono + withinMs
     for (const peer of stale) {
-      this.#host.proofs.want(peer, by, () => {
+      this.#host.proofs.request(peer, by, () => {
         if (--question.open > 0) return
         this.#waiting--
         this.#respond(id, mono)

@@ -37,18 +37,18 @@ export class Questions {
 
   /** Dispatches a message. Returns `unknown` if its type belongs to none of these parts. */
   message(peer: Peer, message: LinkMessage): Dispatched {
-    if (message.type === 'convergeAsk') this.converge.onAsk(peer, message.body)
+    if (message.type === 'convergeAsk') this.converge.onRequest(peer, message.body)
     else if (message.type === 'convergeAnswer') {
-      this.converge.onAnswer(peer, message.body)
-      this.drain.onAnswer(peer, message.body)
+      this.converge.onResponse(peer, message.body)
+      this.drain.onResponse(peer, message.body)
     } else if (message.type === 'stopping') this.drain.onStopping(peer, message.body)
-    else if (message.type === 'coverAnswer') this.confirmations.onAnswer(peer, message.body)
+    else if (message.type === 'coverAnswer') this.confirmations.onResponse(peer, message.body)
     else if (message.type === 'tourReport') this.fleet.onReport(peer, message.body)
-    else if (message.type === 'tourSpread') this.fleet.onSpread(peer, message.body)
+    else if (message.type === 'tourSpread') this.fleet.onSpreadRequest(peer, message.body)
     else if (message.type === 'tourAsk') {
-      return this.fleet.onAsk(peer, message.body) ? 'done' : 'malformed'
+      return this.fleet.onRequest(peer, message.body) ? 'done' : 'malformed'
     } else if (message.type === 'coverAsk') {
-      return this.confirmations.onAsk(peer, message.body) ? 'done' : 'malformed'
+      return this.confirmations.onRequest(peer, message.body) ? 'done' : 'malformed'
     } else return 'unknown'
     return 'done'
   }

@@ -109,7 +109,7 @@ export class WriteConfirmations {
 
   // Clients.
 
-  confirm(id: number, target: Target, wanted: number, withinMs: number): void {
+  requestConfirmations(id: number, target: Target, wanted: number, withinMs: number): void {
     const by = this.#deadlineAfter(withinMs)
     const relayAt = this.#host.now().mono + RELAY_AFTER_MS
     const one = {
@@ -122,7 +122,7 @@ export class WriteConfirmations {
       relayAt,
       parent: undefined,
     }
-    if (wanted <= 0 || !this.#makeRoom() || exceedsDotLimit(target)) return this.#finish(one)
+    if (wanted <= 0 || !this.#evictIfFull() || exceedsDotLimit(target)) return this.#finish(one)
     this.#confirmations.set(id, one)
     if (wanted > this.#host.peers.size) this.#startRelay(one)
     else this.#requestFromAllPeers(one)
@@ -132,7 +132,7 @@ export class WriteConfirmations {
    * Evicts the oldest relayed request if the table is full. Such a request stays until its deadline
    * if too few daemons are reachable through this one. Returns whether there is room.
    */
-  #makeRoom(): boolean {
+  #evictIfFull(): boolean {
     if (this.#confirmations.size < WAITS_MAX) return true
     for (const { id, parent } of this.#confirmations.values()) {
       if (parent !== undefined) return this.#confirmations.delete(id)
@@ -159,7 +159,7 @@ export class WriteConfirmations {
     for (const peer of this.#host.peers.values()) this.#requestFromPeer(one, peer)
   }
 
-  await(id: number, target: Target, withinMs: number): void {
+  waitForWrite(id: number, target: Target, withinMs: number): void {
     const waits = this.#waits.filter(({ peer }) => peer === undefined).length
     const done = (covered: boolean): void => {
       const missing = covered ? 0 : Math.max(this.#countMissing(target), 1)
@@ -192,7 +192,7 @@ export class WriteConfirmations {
       if (!one.on.has(peer.id)) this.#requestFromPeer(one, peer)
   }
 
-  onAnswer(peer: Peer, { id, peer: who = peer.id }: LinkBodies['coverAnswer']): void {
+  onResponse(peer: Peer, { id, peer: who = peer.id }: LinkBodies['coverAnswer']): void {
     const one = this.#confirmations.get(id) ?? this.#confirmations.get(id | 0)
     if (one === undefined || one.on.has(who) || who === this.#host.self.peer) return
     if (who.length > PEER_ID_LENGTH_MAX || (peer.isLeaf && who !== peer.id)) return
@@ -206,7 +206,7 @@ export class WriteConfirmations {
   // Peers.
 
   /** False when the message is malformed. */
-  onAsk(peer: Peer, wire: LinkBodies['coverAsk']): boolean {
+  onRequest(peer: Peer, wire: LinkBodies['coverAsk']): boolean {
     const actors = decodeActors(wire.actors)
     const dots = actors && decodeDots(wire.dots, actors)
     const gone = actors && decodeDots(wire.gone, actors)
@@ -244,7 +244,7 @@ export class WriteConfirmations {
     if (wire.relay?.length !== RELAY_BYTES) return
     const relay = toBinary(wire.relay)
     const hasOthers = [...this.#host.peers.values()].some((peer) => needsRelay(peer, from))
-    if (!hasOthers || !this.#rememberRelay(relay) || !this.#makeRoom()) return
+    if (!hasOthers || !this.#rememberRelay(relay) || !this.#evictIfFull()) return
     const id = -1 - (this.#relays++ % 2 ** 31)
     const parent = { peer: from, id: wire.id }
     const { wanted = 1 } = wire
@@ -309,7 +309,7 @@ export class WriteConfirmations {
     wait.fetchAt = mono + Math.min(FETCH_AFTER_MS * 2 ** ++wait.fetches, FETCH_RETRY_MAX_MS)
     for (const peer of wait.peer === undefined ? this.#host.peers.values() : [wait.peer]) {
       if (peer.proofs.length > 0 || peer.proving.length > 0) continue
-      this.#host.proofs.want(peer, wait.by, () => undefined)
+      this.#host.proofs.request(peer, wait.by, () => undefined)
     }
   }
 

@@ -15,7 +15,13 @@ export { CommittedView, createCommittedView } from './cells/map-view.ts'
 export type { MapView } from './cells/map-view.ts'
 export { compareRanked } from './cells/orders.ts'
 export type { Ranked, Ranks } from './cells/orders.ts'
-export { keysFrom, keysIn, mergeSortedNames, sizeOfKey, snapshotOfSet } from './cells/user-keys.ts'
+export {
+  keysFrom,
+  keysIn,
+  mergeSortedNames,
+  countVisibleElements,
+  snapshotOfSet,
+} from './cells/user-keys.ts'
 export type { KeyInterval } from './cells/user-keys.ts'
 export { parseDecimal } from './counter/decimals.ts'
 export { isTombstone } from './counter/item-counts.ts'
@@ -34,7 +40,7 @@ export {
   parseRedisInteger,
   isVisible,
   visibleKeyType,
-  readCellOf,
+  readUnexpiredCell,
 } from './read/reading.ts'
 export type { CellValue, KeyKind } from './read/reading.ts'
 export { encodeScore, mergeScores } from './read/scores.ts'

@@ -6,7 +6,7 @@ import { fromBinary, toBinary } from './bytes.ts'
 import type { ActorId } from './bytes.ts'
 import { decodeIntervals, encodeIntervals, fromRanges } from './intervals.ts'
 import type { Intervals, Range } from './intervals.ts'
-import { ACTOR_BYTES, isCounter } from './dot.ts'
+import { ACTOR_BYTES, isValidCounter } from './dot.ts'
 import type { Dot } from './dot.ts'
 import type { ContextPart } from './context.ts'
 import { Arena } from '../wire/arena.ts'
@@ -61,7 +61,7 @@ export function decodeDots(
   for (let i = 0; i < dots.length; i++) {
     const actor = actors[numbers[2 * i]!]
     const counter = numbers[2 * i + 1]!
-    if (actor === undefined || !isCounter(counter)) return undefined
+    if (actor === undefined || !isValidCounter(counter)) return undefined
     dots[i] = { actor, counter }
   }
   return dots
@@ -107,7 +107,7 @@ export function decodeRanges(
     const actor = actors[numbers[i]!]
     const from = numbers[i + 1]!
     const to = from + numbers[i + 2]!
-    if (actor === undefined || !isCounter(from) || !isCounter(to)) return undefined
+    if (actor === undefined || !isValidCounter(from) || !isValidCounter(to)) return undefined
     ranges.push({ actor, from, to })
   }
   return ranges

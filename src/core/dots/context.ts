@@ -182,7 +182,7 @@ export class Context extends ContextView {
     const gained = intervals.count(after) - intervals.count(before)
     if (gained === 0) return
     this.#updateCounts(actor, before, after, gained)
-    this.#setOpen(actor, after)
+    this.#setUnpacked(actor, after)
     if (!this.#dirty.has(actor)) this.#dirty.set(actor, before)
     if (this.#dirty.size > DIRTY_MAX) this.#updateHashes()
     if (this.#packable > Math.max(PACKABLE_MAX, this.packed.size * PACKABLE_PART))
@@ -241,12 +241,13 @@ export class Context extends ContextView {
     this.missingCount += intervals.head(after) - intervals.head(before) - gained
   }
 
-  #setOpen(actor: ActorId, after: Intervals): void {
+  #setUnpacked(actor: ActorId, after: Intervals): void {
     const bucket = (this.open[bucketOf(actor)] ??= new Map())
     const before = bucket.get(actor)
     if (before !== undefined && isPackable(before)) this.#packable--
     if (isPackable(after)) this.#packable++
-    this.#openBytes += openBytesOf(after) - (before === undefined ? 0 : openBytesOf(before))
+    this.#openBytes +=
+      unpackedActorBytes(after) - (before === undefined ? 0 : unpackedActorBytes(before))
     bucket.set(actor, after)
   }
 
@@ -258,7 +259,7 @@ export class Context extends ContextView {
         if (!isPackable(set)) continue
         closed.push([actor, intervals.head(set)])
         bucket.delete(actor)
-        this.#openBytes -= openBytesOf(set)
+        this.#openBytes -= unpackedActorBytes(set)
       }
     }
     closed.sort(([a], [b]) => (a < b ? -1 : 1))
@@ -287,7 +288,7 @@ export class Context extends ContextView {
   }
 }
 
-function openBytesOf(set: Intervals): number {
+function unpackedActorBytes(set: Intervals): number {
   return OPEN_ACTOR_BYTES + (INTERVAL_BYTES * set.length) / 2
 }
 

@@ -10,7 +10,7 @@ export interface Dot {
   counter: number
 }
 
-export function isCounter(counter: number): boolean {
+export function isValidCounter(counter: number): boolean {
   return Number.isSafeInteger(counter) && counter > 0
 }
 

@@ -34,7 +34,7 @@ export function isValid(numbers: readonly number[]): numbers is Intervals {
 /**
  * Index of the first interval that ends at or above `n`; the number of intervals if there is none.
  */
-function firstEndingAt(set: Intervals, n: number): number {
+function lowerBoundByEnd(set: Intervals, n: number): number {
   let low = 0
   let high = set.length / 2
   while (low < high) {
@@ -46,7 +46,7 @@ function firstEndingAt(set: Intervals, n: number): number {
 }
 
 export function covers(set: Intervals, n: number): boolean {
-  const at = 2 * firstEndingAt(set, n)
+  const at = 2 * lowerBoundByEnd(set, n)
   return at < set.length && set[at]! <= n
 }
 
@@ -64,7 +64,7 @@ export function count(set: Intervals): number {
 /** How many members are in [from, to]. */
 export function countWithin(set: Intervals, from: number, to: number): number {
   let total = 0
-  for (let i = 2 * firstEndingAt(set, from); i < set.length && set[i]! <= to; i += 2) {
+  for (let i = 2 * lowerBoundByEnd(set, from); i < set.length && set[i]! <= to; i += 2) {
     total += Math.min(set[i + 1]!, to) - Math.max(set[i]!, from) + 1
   }
   return total
@@ -84,7 +84,7 @@ export function equals(a: Intervals, b: Intervals): boolean {
 export function addRange(set: Intervals, from: number, to: number): Intervals {
   if (from > to) return set
   // Intervals first..last-1 overlap or touch [from, to], and are joined into one.
-  const first = firstEndingAt(set, from - 1)
+  const first = lowerBoundByEnd(set, from - 1)
   let last = first
   while (2 * last < set.length && set[2 * last]! <= to + 1) last++
   if (last === first + 1 && set[2 * first]! <= from && to <= set[2 * first + 1]!) return set
@@ -139,7 +139,7 @@ export function rangesOf(set: Intervals): Range[] {
 export function subtract(a: Intervals, b: Intervals): Intervals {
   if (a.length === 0 || b.length === 0) return a
   const rest: number[] = []
-  let j = 2 * firstEndingAt(b, a[0]!)
+  let j = 2 * lowerBoundByEnd(b, a[0]!)
   for (let i = 0; i < a.length; i += 2) {
     let from = a[i]!
     const to = a[i + 1]!
@@ -158,8 +158,8 @@ export function subtract(a: Intervals, b: Intervals): Intervals {
 export function intersect(a: Intervals, b: Intervals): Intervals {
   if (a.length === 0 || b.length === 0) return EMPTY
   const common: number[] = []
-  let i = 2 * firstEndingAt(a, b[0]!)
-  let j = 2 * firstEndingAt(b, a[0]!)
+  let i = 2 * lowerBoundByEnd(a, b[0]!)
+  let j = 2 * lowerBoundByEnd(b, a[0]!)
   while (i < a.length && j < b.length) {
     const from = Math.max(a[i]!, b[j]!)
     const to = Math.min(a[i + 1]!, b[j + 1]!)

@@ -9,7 +9,7 @@ import type { Item } from '../map/item.ts'
 import { isHiddenBy, keyTtlOf, keyTtlState } from '../data-types/cells/ttl-cell.ts'
 import {
   CellCounts,
-  followsGeneration,
+  expiresWithGeneration,
   generationOf,
   latestDeadline,
   expiryRecordName,
@@ -63,7 +63,7 @@ export function createUnexpiredFilter(
   return (item) => {
     if (item.generation === undefined) {
       if (isHiddenBy(old, item)) return false
-      if (!mayHaveRecords || !followsGeneration(item)) return true
+      if (!mayHaveRecords || !expiresWithGeneration(item)) return true
     }
     const id = generationOf(item)
     if (id !== lastId)
@@ -82,13 +82,13 @@ export function unexpiredCellItems(
 ): readonly Item[] {
   const items = view.siblings(name)
   // Fast path: most reads are on a map of plain strings.
-  if (items.length === 0 || (!view.hasKinds && items.every(isPlain))) {
+  if (items.length === 0 || (!view.hasKinds && items.every(hasNoGeneration))) {
     return items
   }
   return items.filter(createUnexpiredFilter(view, key, wallMs))
 }
 
-function isPlain({ generation }: Item): boolean {
+function hasNoGeneration({ generation }: Item): boolean {
   return generation === undefined
 }
 

@@ -17,7 +17,7 @@ import { PART_TAGS } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
 import {
   CellCounts,
-  followsGeneration,
+  expiresWithGeneration,
   generationOf,
   latestDeadline,
   expiryRecordName,
@@ -80,7 +80,7 @@ export class Generation {
   }
 
   has(item: Item): boolean {
-    return followsGeneration(item) && generationOf(item) === this.id
+    return expiresWithGeneration(item) && generationOf(item) === this.id
   }
 
   // Index lanes: the numbers that `#byDeadline` sums over a range. Only item count and size are
@@ -157,7 +157,7 @@ export class GenerationIndex {
 
   /** The generation that determines an item's deadline, if it has an entry. */
   of(item: Item): Generation | undefined {
-    if (this.#table.size === 0 || !followsGeneration(item)) return undefined
+    if (this.#table.size === 0 || !expiresWithGeneration(item)) return undefined
     const key = keyOfCell(item.key)
     // Building the generation id of a plain string is slow, and few of them have an entry.
     if (item.generation === undefined && !this.#table.has(key)) return undefined
@@ -165,7 +165,7 @@ export class GenerationIndex {
   }
 
   withCells(key: string): readonly Generation[] {
-    return this.#table.withCells(key)
+    return this.#table.collectionGenerations(key)
   }
 
   /** The highest timestamp among a generation's items, in milliseconds. */
@@ -199,18 +199,18 @@ export class GenerationIndex {
   /** Counts an added (1) or removed (-1) item. Call `settle` before the next read. */
   count(item: Item, by: 1 | -1): void {
     const cell = parseCell(item.key)
-    if (cell === undefined) return this.#countString(item)
+    if (cell === undefined) return this.#markStringChanged(item)
     const { key, tag, field } = cell
     if (tag === 't') return
     const generation = this.#getOrCreateForUpdate(key, tag === 'e' ? field : generationOf(item))
     if (tag === 'e') generation.records += by
-    else this.#countCell(generation, item, tag, by)
+    else this.#updateCellCounts(generation, item, tag, by)
   }
 
   /**
    * Only marks the generation as dirty. A key has few string siblings, so `settle` recounts them.
    */
-  #countString(item: Item): void {
+  #markStringChanged(item: Item): void {
     const generation =
       item.generation === undefined
         ? this.of(item)
@@ -220,15 +220,15 @@ export class GenerationIndex {
     internGenerationId(generation, item)
   }
 
-  #countCell(generation: Generation, item: Item, tag: PartTag, by: 1 | -1): void {
+  #updateCellCounts(generation: Generation, item: Item, tag: PartTag, by: 1 | -1): void {
     if (generation.cells === undefined) {
       generation.cells = new Cells()
       this.#collections++
-      this.#table.cellsChanged(generation)
+      this.#table.onCellsChanged(generation)
     }
     const { cells } = generation
     cells.count(item, tag, by)
-    if (!followsGeneration(item)) return
+    if (!expiresWithGeneration(item)) return
     internGenerationId(generation, item)
     cells.writtenAt = Math.max(cells.writtenAt, item.ms)
     cells.items += by
@@ -279,7 +279,7 @@ export class GenerationIndex {
   #dropCells(generation: Generation): void {
     generation.cells = undefined
     this.#collections--
-    this.#table.cellsChanged(generation)
+    this.#table.onCellsChanged(generation)
   }
 
   #stringItemsOf(generation: Generation): Item[] {

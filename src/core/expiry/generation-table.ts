@@ -44,7 +44,7 @@ export class GenerationTable<T extends Entry> {
   }
 
   /** The generations of a key that have fields or members. */
-  withCells(key: string): readonly T[] {
+  collectionGenerations(key: string): readonly T[] {
     const found = this.#byKey.get(key)
     if (found instanceof GenerationsById) return found.withCells
     return found?.cells === undefined ? NONE : [found]
@@ -58,13 +58,13 @@ export class GenerationTable<T extends Entry> {
     else if (found instanceof GenerationsById) found.set(entry.id, entry)
     else {
       const several = new GenerationsById<T>().set(found.id, found).set(entry.id, entry)
-      several.withCells = this.withCells(entry.key)
+      several.withCells = this.collectionGenerations(entry.key)
       this.#byKey.set(entry.key, several)
     }
   }
 
   /** Must be called when a generation gains its first cell or loses its last. */
-  cellsChanged(entry: T): void {
+  onCellsChanged(entry: T): void {
     const found = this.#byKey.get(entry.key)
     if (!(found instanceof GenerationsById)) return
     const others = found.withCells.filter((one) => one !== entry)

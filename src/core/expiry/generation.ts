@@ -20,7 +20,7 @@ import {
   isNonStringItem,
   parseCell,
   sumByTag,
-  zeroByTag,
+  emptyCountsByTag,
 } from '../data-types/cells/cells.ts'
 import { isPartTag, PART_TAGS } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
@@ -40,7 +40,7 @@ export function generationOf(item: Item): string {
  * Whether an item expires with its generation. The exceptions carry their own expiry: items with a
  * TTL in data format 1, and tombstones of counter resets.
  */
-export function followsGeneration({ generation, expiry }: Item): boolean {
+export function expiresWithGeneration({ generation, expiry }: Item): boolean {
   return generation !== undefined || expiry === 0
 }
 
@@ -84,7 +84,7 @@ export function latestDeadline(items: readonly Item[]): number {
 /** Item counts for the fields and members of one generation, which avoid a scan. */
 export class CellCounts {
   /** Items of format 2, without tombstones. */
-  readonly byTag = zeroByTag()
+  readonly byTag = emptyCountsByTag()
   /** Items of format 1, without tombstones; and how many of them have a TTL. */
   old = 0
   timed = 0
@@ -143,7 +143,7 @@ export class CountChanges {
     // Drop empty entries: a key that is repeatedly created and deleted gets a new generation each
     // time.
     if (change.isEmpty) changes.delete(generation)
-    if (by > 0 && followsGeneration(item)) {
+    if (by > 0 && expiresWithGeneration(item)) {
       change.deadline = Math.max(change.deadline, item.deadline())
     }
   }

@@ -73,7 +73,7 @@ export class KeyDeadlines {
     // Fast path: this runs on every event, often many times per millisecond.
     if (this.#ends.size === 0 && !this.#replica.generations.expires) this.#notifiedUntil = now
     if (now === this.#notifiedUntil) return
-    const { keys, until } = this.between(this.#notifiedUntil, now)
+    const { keys, until } = this.keysExpiredBetween(this.#notifiedUntil, now)
     this.#notifiedUntil = until
     if (keys.size > 0) this.#changed(keys)
   }
@@ -84,7 +84,7 @@ export class KeyDeadlines {
    * batch, which ends at the returned `until`. Keys with the same deadline are never split across
    * batches.
    */
-  between(notified: number, until: number): { keys: Set<string>; until: number } {
+  keysExpiredBetween(notified: number, until: number): { keys: Set<string>; until: number } {
     const keys = new Set<string>()
     const from = Math.min(notified, until)
     const reached = collectExpiredKeys(this.#expiringAfter(from), keys, notified, until)

@@ -17,7 +17,7 @@ import type { Hash, Item } from '../map/item.ts'
 import { ActorTable, decodeActors, decodeDots } from '../dots/codec.ts'
 import { Gossip } from '../wire/messages.ts'
 import type { Delta as WireDelta } from '../wire/messages.ts'
-import { isCounter } from '../dots/dot.ts'
+import { isValidCounter } from '../dots/dot.ts'
 
 /** The limit of deltas per payload. */
 const DELTAS_MAX = 4096
@@ -50,7 +50,7 @@ export function encodeGossip(
   return payloads
 }
 
-function inlineItem(delta: Delta, inlineBytesMax: number): Item | undefined {
+function itemToInline(delta: Delta, inlineBytesMax: number): Item | undefined {
   const { item } = delta
   return item !== undefined && item.envelopeBytes <= inlineBytesMax ? item : undefined
 }
@@ -58,11 +58,11 @@ function inlineItem(delta: Delta, inlineBytesMax: number): Item | undefined {
 /** The largest number of bytes that a delta can add to a payload, including new actors. */
 export function estimateGossipBytes(delta: Delta, inlineBytesMax: number): number {
   const dots = delta.supersedes.length + (delta.follows === undefined ? 1 : 2)
-  return 32 + dots * 32 + (inlineItem(delta, inlineBytesMax)?.envelopeBytes ?? 0)
+  return 32 + dots * 32 + (itemToInline(delta, inlineBytesMax)?.envelopeBytes ?? 0)
 }
 
 function toWire(delta: Delta, inlineBytesMax: number, table: ActorTable): WireDelta {
-  const inline = inlineItem(delta, inlineBytesMax)
+  const inline = itemToInline(delta, inlineBytesMax)
   const { counter } = delta.dot
   const { first = counter, last = counter } = delta.write ?? {}
   const wire: WireDelta = { announcedBytes: 0, earlier: counter - first, later: last - counter }
@@ -107,7 +107,7 @@ export function decodeGossip(bytes: Uint8Array, hash: Hash): Delta[] | undefined
 function decodeWriteSpan(delta: Delta, wire: WireDelta, actors: readonly ActorId[]): boolean {
   const { counter } = delta.dot
   delta.write = { first: counter - wire.earlier, last: counter + wire.later }
-  if (!isCounter(delta.write.first) || !isCounter(delta.write.last)) return false
+  if (!isValidCounter(delta.write.first) || !isValidCounter(delta.write.last)) return false
   if (wire.follows === undefined) return true
   const follows = decodeDots(wire.follows, actors)
   delta.follows = follows?.[0]

@@ -19,7 +19,7 @@ import { requiresFormat2, estimateItemBytes, compareWinnerFirst } from './item.t
 import type { Dot, Format, Item } from './item.ts'
 import type { Removal } from './removal-log.ts'
 import type { Replica } from './replica.ts'
-import { addLast, sortInWriteOrder } from './write-order.ts'
+import { addOrMoveToEnd, sortInWriteOrder } from './write-order.ts'
 import type { CellMutation } from './write-order.ts'
 import { TentativeChange } from './tentative-log.ts'
 import { WatermarkChange } from '../order/watermark-change.ts'
@@ -418,7 +418,7 @@ export class Change {
     }
     const keys = new Set<string>()
     for (const { key, ms } of this.mutations) {
-      if (ms !== undefined || gone.has(key)) addLast(keys, key)
+      if (ms !== undefined || gone.has(key)) addOrMoveToEnd(keys, key)
     }
     for (const key of gone) keys.add(key)
     for (const name of this.#renewed ?? []) keys.delete(name)

@@ -28,6 +28,6 @@ export function isTooLongForFormat1(name: string): boolean {
 /**
  * The error message for a key that is too long for format 1. `why` is from `Replica.whyFormat1`.
  */
-export function longNameMessage(why: string): string {
+export function keyTooLongMessage(why: string): string {
   return `outside of database 0, keys of nearly ${KEY_BYTES_MAX} bytes need format 2, but ${why}`
 }

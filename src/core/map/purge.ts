@@ -87,7 +87,7 @@ export class Purge {
   }
 
   /** The expiry cursor of watchers: see `advanceExpiryCursor`. */
-  get notifiedBefore(): Bound {
+  get expiryCursor(): Bound {
     return this.#notifiedBefore
   }
 

@@ -37,7 +37,7 @@ export interface WriteLimits {
   wholeMutations?: number
 }
 
-export function valueTooLarge(
+export function checkValueLimit(
   bytes: number,
   { valueBytes }: WriteLimits,
 ): WriteRejection | undefined {

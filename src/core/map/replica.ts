@@ -76,7 +76,7 @@ export function compareBounds(a: Bound, b: Bound): number {
   return a.space - b.space || compareStamps(a, b) || compareDots(a, b)
 }
 
-function compareOrder(a: Item, b: Item): number {
+function compareByExpiryOrStamp(a: Item, b: Item): number {
   if (a.expiry === 0) {
     return b.expiry === 0 ? a.compareStamp(b) || compareDots(a, b) : -1
   }
@@ -101,7 +101,7 @@ const BY_KEY: RangeIndexOptions<Item> = {
 }
 const BY_DOT: RangeIndexOptions<Item> = { compare: compareDots, isMostlyAppended: true }
 const BY_ORDER: RangeIndexOptions<Item> = {
-  compare: compareOrder,
+  compare: compareByExpiryOrStamp,
   lanes: true,
   isMostlyAppended: true,
 }
@@ -354,7 +354,7 @@ export class Replica {
   #buildIndexes(items: Item[]): void {
     this.#byDot = RangeIndex.fromSorted(items, BY_DOT)
     this.#byKey = RangeIndex.fromSorted(sortedByKey(items), BY_KEY)
-    this.#byOrder = RangeIndex.fromSorted(items.sort(compareOrder), BY_ORDER)
+    this.#byOrder = RangeIndex.fromSorted(items.sort(compareByExpiryOrStamp), BY_ORDER)
   }
 
   /** Only for `Change`. */

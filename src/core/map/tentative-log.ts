@@ -13,7 +13,7 @@ import type { ContextPart } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
 import { subtract, union } from '../dots/intervals.ts'
 import { TentativeRecord } from '../wire/messages.ts'
-import { makeSideRecord, decodeSideRecord } from './change-log/change-log.ts'
+import { encodeAuxRecord, decodeAuxRecord } from './change-log/change-log.ts'
 import type { RawBatch, RawRecord } from './records/raw-batch.ts'
 
 /**
@@ -65,7 +65,7 @@ export class TentativeLog {
 
   /** Loads a record from the store. False if it is not an entry of this log. */
   load(record: RawRecord): boolean {
-    const found = decodeSideRecord(record, FIRST_SLOT, FIRST_SLOT + ENTRIES_MAX)
+    const found = decodeAuxRecord(record, FIRST_SLOT, FIRST_SLOT + ENTRIES_MAX)
     if (found === undefined) return false
     try {
       this.entries.set(found.slot, TentativeRecord.decode(found.bytes))
@@ -98,7 +98,7 @@ export class TentativeChange {
    * Logs removals. A full log keeps its earlier entries, whose items peers are most likely to hold.
    */
   add(removed: readonly Dot[], expiredBy: number): void {
-    const slot = removed.length === 0 ? undefined : this.#openSlot()
+    const slot = removed.length === 0 ? undefined : this.#findWritableSlot()
     if (slot === undefined) return
     const before = this.entries.get(slot)
     const dots = groupRangesByActor(removed.map(dotToRange))
@@ -108,7 +108,7 @@ export class TentativeChange {
     this.entries.set(slot, { isRevoked: false, expiredBy: latest, dots: encodeContext(dots) })
   }
 
-  #openSlot(): number | undefined {
+  #findWritableSlot(): number | undefined {
     const { entries } = this
     for (let slot = FIRST_SLOT; slot < FIRST_SLOT + this.#log.entriesMax; slot++) {
       const entry = entries.get(slot)
@@ -140,5 +140,5 @@ function estimateEntryBytes({ dots }: TentativeEntry): number {
 }
 
 function encodeEntryRecord(slot: number, entry: TentativeEntry): RawRecord {
-  return makeSideRecord(slot, TentativeRecord.encode(entry))
+  return encodeAuxRecord(slot, TentativeRecord.encode(entry))
 }

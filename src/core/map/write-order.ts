@@ -35,7 +35,7 @@ export function sortInWriteOrder(mutations: CellMutation[], before: Context): Ce
 }
 
 /** Adds a name or moves it to the end, so that the set is ordered by latest change. */
-export function addLast(names: Set<string>, name: string): void {
+export function addOrMoveToEnd(names: Set<string>, name: string): void {
   names.delete(name)
   names.add(name)
 }

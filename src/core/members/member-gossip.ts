@@ -108,7 +108,7 @@ export class MemberGossip {
     for (const { record: bytes, knownMs, silentMs } of updates) {
       if (peer.isLeaf && bytes.length > LEAF_RECORD_BYTES_MAX) continue
       const record = decodeRecord(bytes, this.#host.hash)
-      if (record === undefined || ![knownMs, silentMs].every(isAge)) continue
+      if (record === undefined || ![knownMs, silentMs].every(isValidAge)) continue
       // Accept only a leaf's own record: it may not report on other daemons (N3 holder-list).
       if (peer.isLeaf && record.peer !== peer.id) continue
       this.#list.merge(record, { knownMs, silentMs: peer.isLeaf ? 0 : silentMs }, this.#host.now())
@@ -137,7 +137,7 @@ export class MemberGossip {
   }
 
   /** Sends changes without delay from now on, because this daemon is about to stop. */
-  sendWithoutDelay(): void {
+  disableSendDelay(): void {
     this.#delayMs = 0
     this.#dueAt = -Infinity
     this.advance()
@@ -216,6 +216,6 @@ function bucketOf({ shortId }: MemberEntry): number {
   return shortId.charCodeAt(0) % BUCKETS
 }
 
-function isAge(ms: number): boolean {
+function isValidAge(ms: number): boolean {
   return Number.isSafeInteger(ms) && ms >= 0
 }

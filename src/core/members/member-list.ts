@@ -157,14 +157,15 @@ export class MemberList {
     const { self, hash } = options
     for (const one of stored) {
       const { firstSeen, lastSeen, isSilent = false } = one
-      if (isSilent) this.#noteSilent({ record: this.#recordOf(one), firstSeen, lastSeen })
+      if (isSilent)
+        this.#recordSilentMember({ record: this.#restoreRecord(one), firstSeen, lastSeen })
     }
     const others = stored.filter(({ peer, isSilent }) => peer !== self.peer && isSilent !== true)
     // Measure each member's absence from the latest `lastSeen` instead of from now, so that a
     // machine that was off for a month does not expire its whole fleet.
     const latest = others.reduce((max, { lastSeen }) => Math.max(max, lastSeen), 0)
     for (const one of others.slice(-MEMBERS_MAX + 1)) {
-      const entry = this.#add(this.#recordOf(one), now)
+      const entry = this.#add(this.#restoreRecord(one), now)
       const { firstSeen, lastSeen, isForgotten = false, isOverdue = false } = one
       Object.assign(entry, {
         firstSeen,
@@ -177,7 +178,10 @@ export class MemberList {
     const before = stored.find(({ peer }) => peer === self.peer)
     // Start above the record versions of earlier runs, including those that were not persisted. If
     // the clock is wrong and an old record has a higher version, `merge` supersedes that record.
-    const version = Math.max(Math.floor(now.wall), before ? this.#recordOf(before).version + 1 : 1)
+    const version = Math.max(
+      Math.floor(now.wall),
+      before ? this.#restoreRecord(before).version + 1 : 1,
+    )
     const offers = { isOrdered: true, holdsMaps: true }
     const fields = { ...emptyMemberFields(self.peer), ...self, ...offers, version, isProxy: false }
     this.#self = this.#add(makeRecord(fields, hash), now)
@@ -188,7 +192,7 @@ export class MemberList {
     this.#changed.clear()
   }
 
-  #recordOf({ peer, record, name = '', release }: StoredMember): MemberRecord {
+  #restoreRecord({ peer, record, name = '', release }: StoredMember): MemberRecord {
     const decoded = record && decodeRecord(record, this.#options.hash)
     if (decoded?.peer === peer) return decoded
     return makeRecord({ ...emptyMemberFields(peer), name, release }, this.#options.hash)
@@ -282,14 +286,14 @@ export class MemberList {
     }
     for (const entry of unlisted) this.#remove(entry)
     this.isUnsettled ||= unlisted.size > 0
-    this.#retireGoneHolders(now)
+    this.#retireDepartedWriters(now)
   }
 
   /**
    * Copies departures from the member list of the map `default` to this list. Skips reachable
    * daemons, which would refute the mark. The new record version exceeds any that peers may have.
    */
-  #retireGoneHolders({ wall }: Now): void {
+  #retireDepartedWriters({ wall }: Now): void {
     for (const entry of this.#entries.values()) {
       const { isGoneElsewhere = false, isReachable, record } = entry
       if (!isGoneElsewhere || isReachable || record.isGone) continue
@@ -428,7 +432,7 @@ export class MemberList {
     this.#updateRecord(this.#self, { links, leaves })
     for (const entry of this.#entries.values())
       this.#setReachable(entry, isPresent(entry.shortId), now)
-    this.#retireGoneHolders(now)
+    this.#retireDepartedWriters(now)
     this.isUnsettled = false
   }
 
@@ -438,12 +442,12 @@ export class MemberList {
    */
   #writeProxyRecords(legacy: Neighbours['legacy'], now: Now): void {
     for (const [peer, { name = '', release }] of legacy) {
-      const entry = this.#entries.get(peer) ?? this.#addProxy(peer, { name, release }, now)
+      const entry = this.#entries.get(peer) ?? this.#addProxyEntry(peer, { name, release }, now)
       if (entry !== undefined)
         this.#updateRecord(entry, { ...emptyMemberFields(peer), name, release })
     }
     for (const [peer, { name, release }] of this.#legacyReported) {
-      const entry = this.#entries.get(peer) ?? this.#addProxy(peer, { name, release }, now)
+      const entry = this.#entries.get(peer) ?? this.#addProxyEntry(peer, { name, release }, now)
       if (entry?.record.isProxy !== true || entry.record.name !== '' || name === undefined) continue
       this.#updateRecord(entry, { name, release })
     }
@@ -495,7 +499,7 @@ export class MemberList {
     this.isUnsettled = true
   }
 
-  #addProxy(peer: string, { name = '', release }: About, now: Now): Entry | undefined {
+  #addProxyEntry(peer: string, { name = '', release }: About, now: Now): Entry | undefined {
     if (!this.#makeRoom()) return undefined
     return this.#add(
       makeRecord({ ...emptyMemberFields(peer), name, release }, this.#options.hash),
@@ -509,7 +513,7 @@ export class MemberList {
    */
   #addUnlisted(peer: string, now: Now): Entry | undefined {
     const record = this.#silent.get(peer)?.record
-    if (record === undefined) return this.#addProxy(peer, {}, now)
+    if (record === undefined) return this.#addProxyEntry(peer, {}, now)
     return this.#makeRoom() ? this.#add(record, now) : undefined
   }
 
@@ -550,11 +554,12 @@ export class MemberList {
     const { record, firstSeen, lastSeen } = entry
     this.#entries.delete(record.peer)
     this.#changed.delete(record.peer)
-    if (!hasDeparted(entry) && !this.hasHolders) this.#noteSilent({ record, firstSeen, lastSeen })
+    if (!hasDeparted(entry) && !this.hasHolders)
+      this.#recordSilentMember({ record, firstSeen, lastSeen })
     this.revision++
   }
 
-  #noteSilent(member: SilentMember): void {
+  #recordSilentMember(member: SilentMember): void {
     this.#silent.set(member.record.peer, member)
     evictOldest(this.#silent, SILENT_MAX)
   }

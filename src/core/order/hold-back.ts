@@ -20,7 +20,7 @@ import { applyDelta, applyDeltas } from '../map/delta.ts'
 import type { Delta } from '../map/delta.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
-import { orderWaitOf } from '../settings.ts'
+import { orderTimeoutMs } from '../settings.ts'
 import type { CoreSettings } from '../settings.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../work.ts'
 import type { Work } from '../work.ts'
@@ -108,7 +108,7 @@ export class HoldBack {
   }
 
   /** The number of complete writes that are not visible yet. */
-  get waitingWrites(): number {
+  get waitingWriteCount(): number {
     let count = 0
     for (const { hidden } of this.#queues.values()) count += hidden.size
     return count
@@ -131,7 +131,7 @@ export class HoldBack {
       if (isAlone && isNextInOrder(change, span, [delta])) this.#apply(change, span, [delta], true)
       else this.#holdDelta(change, author, delta, span)
     }
-    this.notePeerAlive(author)
+    this.recordPeerAlive(author)
   }
 
   #isApplied(change: Change, { actor, counter }: Dot): boolean {
@@ -150,7 +150,7 @@ export class HoldBack {
       run: (change) => {
         const queue = this.#getOrCreateQueue(change, author, dot)
         queue.messages.set(id, { counter: dot.counter, since: this.#host.now().mono })
-        this.notePeerAlive(author)
+        this.recordPeerAlive(author)
       },
       done: (committed) => {
         if (!committed) this.#host.emit({ type: 'awaited', id, missing: 1 })
@@ -205,14 +205,14 @@ export class HoldBack {
     for (let hasMoved = this.#queues.size > 0; hasMoved;) {
       hasMoved = false
       for (const [actor, queue] of this.#queues) {
-        if (this.#releaseInOrder(change, actor, queue)) hasMoved = true
-        if (this.#releaseOutOfOrder(change, actor, queue)) hasMoved = true
+        if (this.#applyInOrder(change, actor, queue)) hasMoved = true
+        if (this.#applyOutOfOrder(change, actor, queue)) hasMoved = true
       }
     }
     this.#evict()
   }
 
-  #releaseInOrder(change: Change, actor: ActorId, queue: Queue): boolean {
+  #applyInOrder(change: Change, actor: ActorId, queue: Queue): boolean {
     const { applied } = change.watermarks.of(actor)
     if (applied !== queue.applied && change.watermarks.isVerified) {
       for (const write of queue.writes.values()) {
@@ -236,7 +236,7 @@ export class HoldBack {
     return hasMoved
   }
 
-  #releaseOutOfOrder(change: Change, actor: ActorId, queue: Queue): boolean {
+  #applyOutOfOrder(change: Change, actor: ActorId, queue: Queue): boolean {
     const { watermarks } = change
     const { isOverdue, hidden, messages } = queue
     queue.isOverdue = false
@@ -324,11 +324,11 @@ export class HoldBack {
   /**
    * Records that a peer is alive. Only a live peer's writes are applied out of order on timeout.
    */
-  notePeerAlive(peer: string): void {
+  recordPeerAlive(peer: string): void {
     const { mono } = this.#host.now()
     for (const queue of this.#queues.values()) {
       if (queue.author !== peer) continue
-      if (mono - queue.heardAt >= orderWaitOf(this.#host.settings)) queue.returnedAt ??= mono
+      if (mono - queue.heardAt >= orderTimeoutMs(this.#host.settings)) queue.returnedAt ??= mono
       queue.heardAt = mono
       if (mono >= this.#overdueAt(queue)) this.#markOverdue(queue)
     }
@@ -339,7 +339,7 @@ export class HoldBack {
    * the writer may have died with the only copy of the missing writes.
    */
   #overdueAt({ hidden, messages, heardAt, returnedAt = -Infinity, isOverdue }: Queue): number {
-    const waitMs = orderWaitOf(this.#host.settings)
+    const waitMs = orderTimeoutMs(this.#host.settings)
     const [write = Infinity] = hidden.values()
     const [message] = messages.values()
     const at = Math.max(returnedAt, Math.min(write, message?.since ?? Infinity)) + waitMs

@@ -82,10 +82,10 @@ export class OrderKeeper {
 
   /**
    * Records a peer's watermarks. `offered`: the actors of which the peer has more writes than this
-   * replica. The report is timestamped with the start of its session, so that `#writeOffLost` never
+   * replica. The report is timestamped with the start of its session, so that `#abandonLostWrites` never
    * takes a report that offers an actor's writes as evidence that they are lost.
    */
-  noteWatermarks(peer: Peer, isVerified: boolean, offered: Iterable<ActorId>): void {
+  recordPeerWatermarks(peer: Peer, isVerified: boolean, offered: Iterable<ActorId>): void {
     const { mono } = this.#host.now()
     peer.watermarks = { askedAt: peer.session?.startedAt ?? -Infinity, isVerified }
     for (const actor of offered) if (this.#stuckSince.has(actor)) this.#stuckSince.set(actor, mono)
@@ -96,7 +96,7 @@ export class OrderKeeper {
    * linked peer has verified watermarks, a peer with all data is presumed to be in order. Otherwise
    * no fleet could start ordering writes after an upgrade.
    */
-  mayVerify(peer: Peer): boolean {
+  mayVerifyWatermarks(peer: Peer): boolean {
     if (this.#host.replica.watermarks.isOff || !peer.complete) return false
     if (peer.watermarks?.isVerified === true) return true
     if (this.#host.policy.followsMember) return false
@@ -105,7 +105,7 @@ export class OrderKeeper {
     )
   }
 
-  logIfPresumed(peer?: Peer): void {
+  logIfOrderPresumed(peer?: Peer): void {
     if (peer?.watermarks?.isVerified === true) return
     const message = 'no peer can vouch for the order of earlier writes. Order is kept from now on'
     this.#host.emit({ type: 'log', level: 'info', message, fields: { code: 'ORDER_PRESUMED' } })
@@ -114,21 +114,21 @@ export class OrderKeeper {
   /** Updates the order state, and submits a commit if it needs one. Called after every event. */
   advance(): void {
     const { watermarks } = this.#host.replica
-    this.#findOlderMembers()
+    this.#refreshLegacyMembers()
     if (watermarks.isKept && this.#lostAt === undefined) return
     this.#trackOutOfOrder()
     if (this.#isCommitting) return
     const { isVerified } = watermarks.state
     if (watermarks.isOff) {
       if (isVerified) this.#commit((change) => change.watermarks.markUnverified())
-    } else if (isVerified) this.#writeOffLost()
+    } else if (isVerified) this.#abandonLostWrites()
     else if (this.#host.peers.size === 0 && this.#host.isAlone()) {
       this.#commit((change) => change.watermarks.verify(presumedWatermarks(change.replica.context)))
-      this.logIfPresumed()
+      this.logIfOrderPresumed()
     }
   }
 
-  #findOlderMembers(): void {
+  #refreshLegacyMembers(): void {
     const { options, peers, replica } = this.#host
     const revision = options.members?.revision ?? 0
     if (revision === this.#revision) return
@@ -164,7 +164,7 @@ export class OrderKeeper {
    * a peer last offered any, and lacks them, and if their writer is one of those peers or has left
    * (O9 order-recovery). A timeout alone proves nothing, because a pull can take hours.
    */
-  #writeOffLost(): void {
+  #abandonLostWrites(): void {
     if (this.#host.policy.followsMember) return
     const { mono } = this.#host.now()
     for (const [actor, since] of this.#stuckSince) {
@@ -172,12 +172,12 @@ export class OrderKeeper {
       const peers = [...this.#host.peers.values()]
       if (peers.length === 0 && !this.#host.isAlone()) return
       if (peers.some(({ watermarks }) => (watermarks?.askedAt ?? -Infinity) <= since)) continue
-      if (this.#mayReturn(actor)) this.#stuckSince.set(actor, mono)
-      else return this.#writeOff(actor)
+      if (this.#mayWriterReconnect(actor)) this.#stuckSince.set(actor, mono)
+      else return this.#skipMissingWrites(actor)
     }
   }
 
-  #mayReturn(actor: ActorId): boolean {
+  #mayWriterReconnect(actor: ActorId): boolean {
     const expected = this.#host.options.members?.expected() ?? []
     return expected.some(
       ({ record: { peer } }) =>
@@ -185,7 +185,7 @@ export class OrderKeeper {
     )
   }
 
-  #writeOff(actor: ActorId): void {
+  #skipMissingWrites(actor: ActorId): void {
     const { applied, exposed } = this.#host.replica.watermarks.of(actor)
     this.#commit((change) => change.watermarks.advance(actor, exposed))
     this.#host.count('orderWrittenOff', 1)

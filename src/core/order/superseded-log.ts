@@ -40,7 +40,7 @@ function decodeLogEntry(bytes: Uint8Array): { by: ContextPart; dots: ContextPart
  * The dots that the given applied mutations superseded, possibly with those of other applied
  * mutations. Undefined if the log does not cover all of the given mutations.
  */
-export function supersededBy(
+export function findSupersededDots(
   replica: Replica,
   mutations: ReadonlyMap<ActorId, Range>,
 ): ContextPart | undefined {

@@ -202,12 +202,12 @@ export function encodeWatermarks(marks: Marks): WireMark[] {
 export function decodeWatermarks(wire: readonly WireMark[]): Map<ActorId, Mark> | undefined {
   const marks = new Map<ActorId, Mark>()
   for (const { actor, applied, exposed } of wire) {
-    if (actor.length !== ACTOR_BYTES || ![applied, exposed].every(isCount)) return undefined
+    if (actor.length !== ACTOR_BYTES || ![applied, exposed].every(isValidCount)) return undefined
     marks.set(toBinary(actor), { applied, exposed })
   }
   return marks
 }
 
-function isCount(count: number): boolean {
+function isValidCount(count: number): boolean {
   return Number.isSafeInteger(count) && count >= 0
 }

@@ -36,9 +36,9 @@ export interface GreetingHost {
   /**
    * The formats that this daemon offers. They are also the protocol versions (`self/format.ts`).
    */
-  offer(): FormatOffer
+  buildOffer(): FormatOffer
   /** Records the formats that a peer offers. Returns false if this daemon must downgrade first. */
-  met(theirs: FormatOffer): boolean
+  negotiateFormat(theirs: FormatOffer): boolean
   /** The number of linked peers whose hello has arrived. */
   greeted(): number
   send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
@@ -70,7 +70,7 @@ export class Greeting {
     const { map, name, release, members, metered, settings } = this.#options
     const identity = this.#identity?.durable
     return {
-      ...this.#host.offer(),
+      ...this.#host.buildOffer(),
       map: map as Uint8Array<ArrayBuffer>,
       nonce: this.#nonce as Uint8Array<ArrayBuffer>,
       name,
@@ -125,7 +125,7 @@ export class Greeting {
       return false
     }
     const isFirst = peer.hello === undefined
-    if (!this.#host.met(hello)) {
+    if (!this.#host.negotiateFormat(hello)) {
       this.#host.disconnect(peer, 'this daemon first goes back to the format of that peer', 0)
       return false
     }
@@ -174,7 +174,7 @@ export class Greeting {
   #checkVersion(
     theirs: Pick<Hello, 'versionMin' | 'versionMax' | 'name'>,
   ): HandshakeRejection | undefined {
-    const own = { ...this.#host.offer(), name: this.#options.name }
+    const own = { ...this.#host.buildOffer(), name: this.#options.name }
     const [older, newer] = own.versionMax < theirs.versionMin ? [own, theirs] : [theirs, own]
     if (older.versionMax >= newer.versionMin) return undefined
     const message = `${displayName(newer.name)} has switched to format ${newer.versionMin}, and ${displayName(older.name)} offers only format ${older.versionMax}. Upgrade hearsay there, or remove its setting upgrade.format. It then joins with its data`
@@ -199,7 +199,7 @@ export class Greeting {
    */
   #isSameMap(peer: Peer, { identity, release }: Hello): boolean {
     if (this.#identity === undefined || release === undefined) return true
-    return this.#identity.met(identity && toBinary(identity), !peer.dialled)
+    return this.#identity.negotiate(identity && toBinary(identity), !peer.dialled)
   }
 }
 

@@ -80,7 +80,7 @@ export class LeafGuard {
     if (bytes > CONTROL_BYTES_MAX && !ANTI_ENTROPY_TYPES.has(message.type)) return false
     if (countKeys(message) > KEYS_MAX) return false
     const cost = { bytes: bytes + MESSAGE_OVERHEAD_BYTES, growth: this.#estimateGrowth(message) }
-    if (!this.#fitsSession(leaf, message, cost)) return true
+    if (!this.#enforceSessionLimit(leaf, message, cost)) return true
     handle()
     if (!this.#host.isIdle()) this.#chargeUntilCommitted(leaf.id, cost.bytes + cost.growth)
     return true
@@ -105,7 +105,11 @@ export class LeafGuard {
    * Aborts a session that has received more than the map can hold, because a session buffers keys
    * and chunks in memory. Returns false if it did.
    */
-  #fitsSession(leaf: Peer, message: LinkMessage, cost: { bytes: number; growth: number }): boolean {
+  #enforceSessionLimit(
+    leaf: Peer,
+    message: LinkMessage,
+    cost: { bytes: number; growth: number },
+  ): boolean {
     const { session } = leaf
     if (session === undefined || !isForInitiator(message) || message.body.session !== session.id)
       return true

@@ -42,16 +42,16 @@ export class NeighbourTracker implements Part {
   }
 
   /** Schedules an announcement of this daemon's links. */
-  changed(): void {
+  scheduleAnnouncement(): void {
     this.#announceAt = Math.min(this.#announceAt, this.#host.now().mono + ANNOUNCE_DELAY_MS)
   }
 
   linked(): void {
-    this.changed()
+    this.scheduleAnnouncement()
   }
 
   linkLost(): void {
-    this.changed()
+    this.scheduleAnnouncement()
   }
 
   deadline(): number {

@@ -20,7 +20,7 @@ import type { Peer } from './peer.ts'
 const FAST_ROUND_TRIP_MS = 250
 
 /**
- * When a pull may start. `probe`: request only its opening message, and then let `mayContinue`
+ * When a pull may start. `probe`: request only its opening message, and then let `mayContinuePull`
  * decide whether to fetch the data.
  */
 export type PullStart = 'now' | 'probe' | 'later'
@@ -51,7 +51,7 @@ export function decidePullStart(
  * Whether a pull may fetch its data after its opening message. If it overlaps running pulls, it may
  * only if it is fast, they are all slow, and none of them is itself overtaking another.
  */
-export function mayContinue(peer: Peer, peers: Iterable<Peer>, mono: number): boolean {
+export function mayContinuePull(peer: Peer, peers: Iterable<Peer>, mono: number): boolean {
   const pull = peer.session?.pull
   if (pull === undefined) return false
   const same = otherPulls(peer, peers).filter((other) =>

@@ -242,7 +242,7 @@ export class Peer {
       // If the contexts are equal, no change in flight can explain a difference.
       this.#settledDiffers = contextsEqual || !settledEqual ? this.#settledDiffers + 1 : 0
     }
-    const ranges = this.#planRanges(contextsEqual, now)
+    const ranges = this.#planRangeReconciliation(contextsEqual, now)
     const isDeferred = ranges !== 'none' && this.#isBulkSyncing(comparison.behind, fill)
     if (isDeferred) this.#rangesAt = now.mono
     return { pull: !contextsEqual, ranges: isDeferred ? 'none' : ranges }
@@ -258,7 +258,7 @@ export class Peer {
     return behind >= fill && before - behind >= fill
   }
 
-  #planRanges(contextsEqual: boolean, now: Now): Plan['ranges'] {
+  #planRangeReconciliation(contextsEqual: boolean, now: Now): Plan['ranges'] {
     if (!contextsEqual && this.standstill.phase === 'due' && this.mayStartRangeStep(now.mono))
       return 'all'
     const isPersistent =

@@ -29,12 +29,12 @@ export class Proofs {
   }
 
   /** @param by the deadline, in monotonic time */
-  want(peer: Peer, by: number, done: ProofRequest['done'], { itemsOnly = false } = {}): void {
+  request(peer: Peer, by: number, done: ProofRequest['done'], { itemsOnly = false } = {}): void {
     peer.proofs.push({ by, done, itemsOnly })
     this.#host.compare(peer)
   }
 
-  finished(peer: Peer, session: RepairSession | undefined, receipt: RepairResult): void {
+  onSessionEnded(peer: Peer, session: RepairSession | undefined, receipt: RepairResult): void {
     if (session?.proven === true && !session.isOutdated) peer.provenAt = session.startedAt
     const proofs = peer.proving.splice(0)
     if (proofs.length === 0) return

@@ -15,7 +15,7 @@ import type { MapPolicy } from '../policy.ts'
 import type { EngineOptions } from '../settings.ts'
 import { GapTracker } from './gaps.ts'
 import type { Peer } from './peer.ts'
-import { compareEveryMs } from '../pace.ts'
+import { comparisonIntervalMs } from '../pace.ts'
 
 /** On a new link, how long this side waits for the other to initiate before it does so itself. */
 const SECOND_ASK_MS = 1_000
@@ -99,7 +99,7 @@ export class Schedule {
   }
 
   /** Schedules the next comparison after a session with the peer has ended. */
-  ended(peer: Peer, receipt: RepairResult): void {
+  onSessionEnded(peer: Peer, receipt: RepairResult): void {
     const { mono } = this.#now()
     peer.nextDigestAt = mono + this.#delayAfterSession(peer, receipt)
     if (receipt.outcome === 'equal' || receipt.outcome === 'repaired') peer.includeRecent = false
@@ -112,7 +112,7 @@ export class Schedule {
   #delayAfterSession(peer: Peer, receipt: RepairResult): number {
     const { settings, random } = this.#options
     const { jitter } = settings.repair
-    const interval = compareEveryMs(this.#options)
+    const interval = comparisonIntervalMs(this.#options)
     if (receipt.outcome === 'busy' || receipt.outcome === 'failed') {
       const wait = backoff(RETRY_BASE_MS, peer.failures++, RETRY_MAX_MS)
       return wait * (0.5 + random.float())

@@ -25,13 +25,13 @@ import type { ClockMonitor } from '../self/clock.ts'
 import type { Completeness, CompletenessTracker, Moment } from '../self/completeness.ts'
 import { RollbackDetector } from '../self/rollback.ts'
 import type { MapPolicy } from '../policy.ts'
-import { orderWaitOf } from '../settings.ts'
+import { orderTimeoutMs } from '../settings.ts'
 import type { EngineOptions } from '../settings.ts'
 import type { Trust } from '../trust/trust.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 import type { Work } from '../work.ts'
 import { findContextGaps } from './gaps.ts'
-import { mayContinue, decidePullStart } from './parallel-pulls.ts'
+import { mayContinuePull, decidePullStart } from './parallel-pulls.ts'
 import type { Peer } from './peer.ts'
 import type { Proofs } from './proofs.ts'
 import type { Schedule } from './schedule.ts'
@@ -105,7 +105,7 @@ export class Sessions {
   /**
    * Starts a session for a `repair` command. The command gets its response when the session ends.
    */
-  repair(id: string, command: number): void {
+  startManualRepair(id: string, command: number): void {
     const peer = this.#parts.peers.get(id)
     if (peer?.hello === undefined) {
       const receipt = {
@@ -119,7 +119,7 @@ export class Sessions {
     if (peer.session === undefined) this.#initiateSession(peer, true)
   }
 
-  compare(peer: Peer): void {
+  startComparison(peer: Peer): void {
     this.#initiateSession(peer, false)
   }
 
@@ -130,7 +130,7 @@ export class Sessions {
   /** Starts a session with one peer to fill gaps in the causal context, if one is due. */
   tick(): void {
     const peer = this.#parts.schedule.pickPeerForGap()
-    if (peer !== undefined) this.compare(peer)
+    if (peer !== undefined) this.startComparison(peer)
   }
 
   /**
@@ -155,7 +155,7 @@ export class Sessions {
   }
 
   /** Records that this process or its machine was paused. */
-  noteStall(): void {
+  recordStall(): void {
     this.#stalledAt = this.#host.now().mono
   }
 
@@ -163,17 +163,17 @@ export class Sessions {
    * Builds this replica's digest as of the initiator's clock. `peer` is absent if the initiator is
    * a read-only leaf.
    */
-  digest(clock: number, peer?: Peer): Digest {
+  buildDigest(clock: number, peer?: Peer): Digest {
     return makeDigest(this.#host.replica, this.#ownDigestFields(peer), clock, this.#host.now().wall)
   }
 
   /** Responds to a peer's digest with this replica's. Returns false if the request is malformed. */
-  answer(peer: Peer, wire: LinkBodies['digestAsk']): boolean {
+  handleDigestRequest(peer: Peer, wire: LinkBodies['digestAsk']): boolean {
     const theirs = decodeDigest(wire)
     if (theirs === undefined) return false
     const now = this.#host.now()
-    this.tentative.noteClock(peer, theirs.clock)
-    const mine = this.digest(theirs.clock, peer)
+    this.tentative.onPeerClock(peer, theirs.clock)
+    const mine = this.buildDigest(theirs.clock, peer)
     this.#parts.send(peer, 'digestAnswer', encodeDigest(mine, wire.session))
     // Reuse the two digests for a session in the other direction, unless one is already running.
     if (peer.session === undefined) {
@@ -245,7 +245,7 @@ export class Sessions {
       hash: options.hash,
       peerHash: toBinary(options.peerHash),
       staging: this.#host.staging,
-      stagingMs: this.#stagingMs(peer),
+      stagingMs: this.#stagingBudgetMs(peer),
       get reader() {
         return peer.complete ? reader?.divergence : undefined
       },
@@ -263,7 +263,7 @@ export class Sessions {
           ? start
           : 'later'
       },
-      mayContinue: () => mayContinue(peer, peers.values(), this.#host.now().mono),
+      mayContinue: () => mayContinuePull(peer, peers.values(), this.#host.now().mono),
       onOpened: (part, wholeContext) => {
         this.#detectRollback(peer, replica.tentative.withoutRevoked(part))
         if (part.size > 0) completeness.withdrawClaim(began.wall)
@@ -271,7 +271,7 @@ export class Sessions {
         peer.noteMissing(part, replica.context, { mono, isPart: !wholeContext })
         if (wholeContext) peer.gapReport = { gaps, offered: part }
         const asOf = this.#confirmedAsOf(peer, began)
-        if (wholeContext && asOf !== undefined) completeness.offer(peer.id, asOf, part)
+        if (wholeContext && asOf !== undefined) completeness.onPullStarted(peer.id, asOf, part)
       },
       onPulled: (complete) => {
         peer.includeRecent = false
@@ -280,13 +280,13 @@ export class Sessions {
         if (complete && this.#confirmedAsOf(peer, began) !== undefined) completeness.accept(peer.id)
         completeness.check(replica.context)
       },
-      onWatermarks: (isVerified, offered) => order.noteWatermarks(peer, isVerified, offered),
-      mayVerify: () => order.mayVerify(peer),
-      onVerified: () => order.logIfPresumed(peer),
+      onWatermarks: (isVerified, offered) => order.recordPeerWatermarks(peer, isVerified, offered),
+      mayVerify: () => order.mayVerifyWatermarks(peer),
+      onVerified: () => order.logIfOrderPresumed(peer),
       mayStartRangeStep: () => peer.mayStartRangeStep(this.#host.now().mono),
       onRangeStepStart: () => peer.onRangeStepStart(this.#host.now().mono),
       itemsRefused: (count) => this.#host.count('itemsRefused', count),
-      ...trust.forPeer(peer.id),
+      ...trust.createPeerChecks(peer.id),
       // Skip the check for implausibly high counters in a read-only leaf's initial sync: it has no
       // second peer to confirm them (R15 far-range). A false range harms only this leaf, and is
       // detected as divergence.
@@ -303,11 +303,11 @@ export class Sessions {
     const { replica, completeness, trust, options, reader } = this.#host
     const { contextsEqual, fingerprintsEqual } = comparison
     const now = this.#host.now()
-    this.#noteDigest(peer, theirs, now)
-    if (fingerprintsEqual) trust.agreed(peer.id)
-    reader?.divergence.compared(comparison, theirs)
+    this.#recordPeerDigest(peer, theirs, now)
+    if (fingerprintsEqual) trust.onPeerInSync(peer.id)
+    reader?.divergence.onDigestsCompared(comparison, theirs)
     if (contextsEqual) {
-      this.tentative.noteEqualContext(peer)
+      this.tentative.onContextsEqual(peer)
       this.#pruneSkipped()
       if (fingerprintsEqual) reader?.earlyRemovals.release()
     }
@@ -317,7 +317,7 @@ export class Sessions {
     const plan = peer.compared(theirs, comparison, now, options.sizes.fill)
     const asOf = hasAll ? this.#confirmedAsOf(peer, began) : undefined
     if (asOf !== undefined) completeness.confirm(asOf)
-    else if (hasAll && theirs.complete) completeness.settleClaim()
+    else if (hasAll && theirs.complete) completeness.finalizeClaim()
     if (!peer.isLeaf && theirs.age?.isStale === true) completeness.markStale()
     if (theirs.dots > 0 && replica.context.dots === 0) completeness.withdrawClaim(began.wall)
     return { ...plan, isFutile: isAtStandstill && !hasAll }
@@ -354,16 +354,20 @@ export class Sessions {
       level: 'error',
       message:
         'the store is an old copy: it was restored, copied, or rolled back by its disk. Peers send back what they have. Changes that no peer had received are lost',
-      fields: { code: 'STORE_ROLLED_BACK', peer: peer.id, dots: this.rollback.found?.dots },
+      fields: {
+        code: 'STORE_ROLLED_BACK',
+        peer: peer.id,
+        dots: this.rollback.detectedRollback?.dots,
+      },
     })
   }
 
-  #noteDigest(peer: Peer, theirs: Digest, now: Now): void {
+  #recordPeerDigest(peer: Peer, theirs: Digest, now: Now): void {
     const { clock } = this.#host
     const offset = theirs.clock - now.wall
-    this.tentative.noteClock(peer, theirs.clock)
-    if (peer.isLeaf) clock.leafClock(peer.id, offset)
-    else clock.peerClock(peer.id, offset)
+    this.tentative.onPeerClock(peer, theirs.clock)
+    if (peer.isLeaf) clock.recordLeafOffset(peer.id, offset)
+    else clock.recordPeerOffset(peer.id, offset)
     if (theirs.writer === undefined) return
     const { actor, head } = theirs.writer
     this.#host.trust.observeHead({ actor, counter: head })
@@ -382,14 +386,14 @@ export class Sessions {
     this.#addAbortedTime(peer.id, session?.dropStaged() ?? 0)
     this.#countSession(receipt)
     this.#recordResult(peer, receipt)
-    schedule.ended(peer, receipt)
+    schedule.onSessionEnded(peer, receipt)
     peer.postponed = receipt.outcome === 'postponed'
     if (session?.receivedChanges === true) {
       for (const other of peers.values()) other.session?.endIfOvertaken(this.#host.now())
     }
     const wasInterrupted = session?.pull !== undefined && !peer.postponed
     if (session?.receivedChanges === true || wasInterrupted) schedule.resumePostponedPull()
-    proofs.finished(peer, session, receipt)
+    proofs.onSessionEnded(peer, session, receipt)
     if (peer.waiting.length === 0) return this.#restartForPendingProofs(peer, receipt)
     // A `repair` command arrived during an automatic session. It gets a session of its own, if the
     // link is still up.
@@ -417,9 +421,9 @@ export class Sessions {
    * How long a pull may buffer its chunks to commit them atomically. The initial sync buffers none:
    * it has no write order to preserve, and makes its progress visible instead.
    */
-  #stagingMs({ id }: Peer): number {
+  #stagingBudgetMs({ id }: Peer): number {
     if (!this.#host.complete()) return -1
-    return orderWaitOf(this.#host.options.settings) - (this.#abortedMs.get(id) ?? 0)
+    return orderTimeoutMs(this.#host.options.settings) - (this.#abortedMs.get(id) ?? 0)
   }
 
   #addAbortedTime(peer: string, ms: number): void {

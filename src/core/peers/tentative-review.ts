@@ -54,18 +54,18 @@ export class TentativeReview {
   }
 
   /** Whether removals must be withheld from a peer for now, in both anti-entropy and gossip. */
-  withholdsFrom(peer: Peer): boolean {
+  mustWithholdRemovals(peer: Peer): boolean {
     return this.#entries.some((entry) => this.#verdictByClock(entry, peer) === 'revoke')
   }
 
   /** Records the clock from a peer's digest, and checks the tentative removals against it. */
-  noteClock(peer: Peer, clock: number): void {
+  onPeerClock(peer: Peer, clock: number): void {
     this.#clocks.set(peer, clock - this.#host.now().mono)
     this.#commitVerdicts(peer, (entry) => this.#verdictByClock(entry, peer))
   }
 
   /** Records that a peer has the same causal context, and so no more revoked items to send back. */
-  noteEqualContext(peer: Peer): void {
+  onContextsEqual(peer: Peer): void {
     if (!this.#entries.some(({ isRevoked }) => isRevoked)) return
     const { options, replica } = this.#host
     this.#peersInSync.add(peer.id).add(options.peerId)

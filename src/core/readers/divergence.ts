@@ -51,7 +51,7 @@ class Difference {
    */
   unexplainedMs = 0
 
-  get since(): number {
+  get firstSeenAt(): number {
     return this.#lasting.size === 0 ? Infinity : this.#since.wall
   }
 
@@ -104,7 +104,7 @@ export class Divergence {
    * The sync state to report after this reader has proven that it has all of its member's changes:
    * `has-all`, unless the two are known to differ.
    */
-  get standing(): 'has-all' | 'unsettled' | 'diverged' {
+  get syncState(): 'has-all' | 'unsettled' | 'diverged' {
     if (this.isDiverged) return 'diverged'
     return this.isSuspected || this.unmatched.latest.size > 0 ? 'unsettled' : 'has-all'
   }
@@ -113,24 +113,24 @@ export class Divergence {
   state(): DivergenceState | undefined {
     if (!this.isDiverged) return undefined
     return {
-      since: Math.floor(Math.min(this.ahead.since, this.unmatched.since)),
+      since: Math.floor(Math.min(this.ahead.firstSeenAt, this.unmatched.firstSeenAt)),
       changesAhead: countDots(this.ahead.latest),
       itemsMissing: countDots(this.unmatched.latest),
     }
   }
 
-  compared({ contextsEqual, fingerprintsEqual }: Comparison, theirs: Digest): void {
+  onDigestsCompared({ contextsEqual, fingerprintsEqual }: Comparison, theirs: Digest): void {
     this.#mayLag = theirs.age?.isStale === true || theirs.isFull === true
-    if (contextsEqual) this.pulled(NOTHING)
-    if (fingerprintsEqual) this.searched([], true)
+    if (contextsEqual) this.recordDotsAhead(NOTHING)
+    if (fingerprintsEqual) this.recordUnmatchedDots([], true)
   }
 
-  pulled(ahead: ContextPart): void {
+  recordDotsAhead(ahead: ContextPart): void {
     this.ahead.note(ahead, this.#host.now(), this.#mayLag)
     this.#logIfDiverged()
   }
 
-  searched(unmatched: readonly Dot[], isWhole: boolean): void {
+  recordUnmatchedDots(unmatched: readonly Dot[], isWhole: boolean): void {
     this.unmatched.note(
       groupRangesByActor(unmatched.map(dotToRange)),
       this.#host.now(),
@@ -141,8 +141,8 @@ export class Divergence {
   }
 
   clear(): void {
-    this.pulled(NOTHING)
-    this.searched([], true)
+    this.recordDotsAhead(NOTHING)
+    this.recordUnmatchedDots([], true)
   }
 
   #logIfDiverged(): void {

@@ -35,7 +35,7 @@ export class EarlyRemovals {
    * Undoes the premature removals of a change, and removes the kept items that are no longer
    * needed. Must be the last step of the change.
    */
-  keep(change: Change): void {
+  deferRemovals(change: Change): void {
     const released = this.#released
     if (released.size > 0) this.#released = new Set()
     if (!change.cells.hasKinds || change.forgetsDeadDots) return

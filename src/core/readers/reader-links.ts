@@ -56,9 +56,9 @@ const SWEEP_MS = 1_000
 export interface ReaderLinksHost {
   map: Uint8Array
   now(): Now
-  hello(): LinkBodies['hello']
+  buildHello(): LinkBodies['hello']
   /** Builds this replica's digest as of the initiator's clock. */
-  digest(clock: number): Digest
+  buildDigest(clock: number): Digest
   /** The dependencies that all responders of this replica have in common. */
   answering: Omit<ResponderHost, 'send' | 'mayPull' | 'isSentToNeighbour' | 'violation'>
   /** Whether the format is provisional, so that no data may be sent. */
@@ -131,7 +131,7 @@ export class ReaderLinks {
         ...this.#host.answering,
         isReader: true,
         send: (type, body) => this.#send(reader, type, body),
-        mayPull: () => this.#makeRoomFor(reader),
+        mayPull: () => this.#tryAcquirePullSlot(reader),
         isSentToNeighbour: () => false,
         violation: (what) => this.#closeForViolation(reader, `a malformed ${what}`),
       }),
@@ -145,7 +145,7 @@ export class ReaderLinks {
     this.#all.set(id, reader)
     this.#awaitingHello.add(reader)
     this.#scheduleTimeoutCheck()
-    this.#send(reader, 'hello', this.#host.hello())
+    this.#send(reader, 'hello', this.#host.buildHello())
   }
 
   down(id: string): void {
@@ -253,7 +253,7 @@ export class ReaderLinks {
   #onDigest(reader: Reader, wire: LinkBodies['digestAsk']): void {
     const theirs = decodeDigest(wire)
     if (theirs === undefined) return this.#closeForViolation(reader, 'a malformed digest')
-    const mine = this.#host.digest(theirs.clock)
+    const mine = this.#host.buildDigest(theirs.clock)
     reader.compared = {
       at: this.#host.now().wall,
       dotsBehind: Math.max(0, mine.dots - theirs.dots),
@@ -277,7 +277,7 @@ export class ReaderLinks {
   #onGossipSkipped(reader: Reader): void {
     reader.answerer.hasSkippedGossip = true
     if (reader.hello === undefined) return
-    this.#send(reader, 'digestAsk', encodeDigest(this.#host.digest(this.#host.now().wall), 0))
+    this.#send(reader, 'digestAsk', encodeDigest(this.#host.buildDigest(this.#host.now().wall), 0))
   }
 
   // Limits.
@@ -286,7 +286,7 @@ export class ReaderLinks {
    * Whether a reader may start a pull. At the limit it may preempt the oldest pull, so that initial
    * syncs do not starve other readers.
    */
-  #makeRoomFor(reader: Reader): boolean {
+  #tryAcquirePullSlot(reader: Reader): boolean {
     const { mono } = this.#host.now()
     reader.pullsSince = mono
     const pulling = [...this.#inSession].filter(({ answerer }) => answerer.holdsSlot)

@@ -57,7 +57,7 @@ export class Resync {
     const run = { id, by, saving: undefined, file: undefined, itemsDropped: 0, itemsReceived: 0 }
     if (this.#run !== undefined) return this.#end(run, 'busy')
     this.#run = run
-    this.#runProof(run, (member) => {
+    this.#syncWithMember(run, (member) => {
       if (member === undefined) this.#end(run, 'no-member')
       else if (member.complete) this.#planKeysToDrop(run)
       else this.#end(run, 'member-incomplete')
@@ -65,14 +65,14 @@ export class Resync {
   }
 
   /** Handles the shell's response to the effect `dropping`. No file means that saving failed. */
-  saved(file: string | undefined): void {
+  onKeysSaved(file: string | undefined): void {
     const run = this.#run
     if (run?.saving === undefined) return
     const items = run.saving
     run.saving = undefined
     run.file = file
     if (file === undefined) this.#end(run, 'not-saved')
-    else this.#drop(run, items)
+    else this.#dropItems(run, items)
   }
 
   committed({ added }: Change): void {
@@ -83,10 +83,10 @@ export class Resync {
    * Runs a session that fetches all of the member's changes. `done` receives the member, or
    * undefined if no session completed in time.
    */
-  #runProof({ by }: Run, done: (member: Peer | undefined) => void): void {
+  #syncWithMember({ by }: Run, done: (member: Peer | undefined) => void): void {
     const [member] = this.#host.peers.values()
     if (member === undefined) return done(undefined)
-    this.#host.proofs.want(member, by, (outcome) =>
+    this.#host.proofs.request(member, by, (outcome) =>
       done(outcome === 'late' || outcome === 'link-lost' ? undefined : member),
     )
   }
@@ -98,12 +98,12 @@ export class Resync {
       return this.#end(run, 'not-needed')
     }
     const items = [...new Set([...replica.heldOf(ahead), ...replica.heldOf(unmatched)])]
-    if (items.length === 0) return this.#drop(run, items)
+    if (items.length === 0) return this.#dropItems(run, items)
     run.saving = items
     this.#host.emit({ type: 'dropping', items })
   }
 
-  #drop(run: Run, items: readonly Item[]): void {
+  #dropItems(run: Run, items: readonly Item[]): void {
     this.#abortSessions()
     this.#host.submit({
       bytes: 0,
@@ -121,7 +121,7 @@ export class Resync {
         this.#abortSessions()
         this.#host.completeness.reset()
         this.#host.divergence.clear()
-        this.#runProof(run, () => this.#end(run, 'resynced'))
+        this.#syncWithMember(run, () => this.#end(run, 'resynced'))
       },
     })
   }

@@ -105,7 +105,7 @@ export class ClockMonitor {
   }
 
   /** Records a peer's clock offset from its digest: its clock minus this one, in milliseconds. */
-  peerClock(peer: string, offset: number): void {
+  recordPeerOffset(peer: string, offset: number): void {
     this.#offsets.set(peer, offset)
     const known = this.#offsets.size
     let others = 0
@@ -124,9 +124,9 @@ export class ClockMonitor {
    * Records a leaf's clock offset. Devices often have wrong clocks, so a leaf can confirm a
    * member's clock, but never put it in doubt (N4 map-isolation).
    */
-  leafClock(peer: string, offset: number): void {
-    if (Math.abs(offset) <= this.#skew) return this.peerClock(peer, offset)
-    this.peerGone(peer)
+  recordLeafOffset(peer: string, offset: number): void {
+    if (Math.abs(offset) <= this.#skew) return this.recordPeerOffset(peer, offset)
+    this.removePeer(peer)
     const { wall, mono } = this.#latest
     this.#slowestLeaf = Math.min(this.#slowestLeaf, wall + offset - mono)
   }
@@ -139,7 +139,7 @@ export class ClockMonitor {
     return this.#agreed ? wall : Math.min(wall, mono + this.#slowestLeaf)
   }
 
-  peerGone(peer: string): void {
+  removePeer(peer: string): void {
     this.#offsets.delete(peer)
   }
 
@@ -147,7 +147,7 @@ export class ClockMonitor {
    * The evidence that the clock is wrong, if any, as a warning for a user who has just written a
    * value with an expiry. An unconfirmed clock is no evidence: that is normal after every start.
    */
-  objection(now: Now): string | undefined {
+  skewWarning(now: Now): string | undefined {
     const { doubt, reason } = this.state(now)
     return doubt && this.#isContradicted ? reason : undefined
   }

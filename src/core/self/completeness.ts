@@ -129,7 +129,7 @@ export class CompletenessTracker {
    * Makes the claim final once this replica has all changes of a complete peer, so that the peer's
    * later writes do not withdraw it.
    */
-  settleClaim(): void {
+  finalizeClaim(): void {
     if (this.#claim === 'holds') this.#claim = 'none'
   }
 
@@ -156,7 +156,7 @@ export class CompletenessTracker {
     return this.asOf > 0
   }
 
-  peerSeen(): void {
+  onPeerSeen(): void {
     this.#alone = false
     this.isLast = false
   }
@@ -188,13 +188,13 @@ export class CompletenessTracker {
    * Records the start of a pull from `peer`. `missing`: the dots of the peer's context snapshot
    * that this replica lacks.
    */
-  offer(peer: string, asOf: Moment, missing: Map<ActorId, Intervals>): void {
+  onPullStarted(peer: string, asOf: Moment, missing: Map<ActorId, Intervals>): void {
     this.#offered = { peer, asOf, missing }
   }
 
   /**
    * Records that the pull from a complete peer has ended. This replica becomes complete once it has
-   * all the dots that `offer` recorded as missing.
+   * all the dots that `onPullStarted` recorded as missing.
    */
   accept(peer: string): void {
     if (this.#offered?.peer !== peer) return

@@ -79,7 +79,7 @@ export class FormatSwitch {
     const isOld = meta.format2 === undefined
     this.#isShared = isOld || meta.format2?.isShared === true
     if (!isOld) replica.format = 2
-    if (this.#mustSwitch) this.#makeFinal()
+    if (this.#mustSwitch) this.#finalizeFormat2()
     const waitMs =
       replica.context.dots === 0 ? 0 : SETTLE_INTERVALS * options.settings.repair.interval
     this.#settledAt = host.now().mono + waitMs
@@ -87,12 +87,12 @@ export class FormatSwitch {
     replica.whyFormat1 = () => this.#reasonForFormat1()
   }
 
-  get #active(): Format {
+  get #activeFormat(): Format {
     return this.#host.replica.format
   }
 
   get #mustSwitch(): boolean {
-    const isFinal = this.#isShared && this.#active === 2
+    const isFinal = this.#isShared && this.#activeFormat === 2
     return !isFinal && !this.#isReverting && this.#host.options.isFormatFinal?.() === true
   }
 
@@ -100,8 +100,8 @@ export class FormatSwitch {
    * The highest data format to offer peers. Once a peer may have seen format 2 data, no setting can
    * lower it.
    */
-  get #offered(): Format {
-    return this.#isShared && this.#active === 2 ? 2 : (this.#host.options.formatMax ?? 1)
+  get #maxOfferedFormat(): Format {
+    return this.#isShared && this.#activeFormat === 2 ? 2 : (this.#host.options.formatMax ?? 1)
   }
 
   /** Whether the format may still be reverted. No data may be sent meanwhile. */
@@ -110,21 +110,23 @@ export class FormatSwitch {
   }
 
   state(): FormatState {
-    const heldBy = this.#active === 2 ? [] : this.#membersBlockingUpgrade()
+    const heldBy = this.#activeFormat === 2 ? [] : this.#membersBlockingUpgrade()
     return {
-      active: this.#active,
-      offered: this.#offered,
+      active: this.#activeFormat,
+      offered: this.#maxOfferedFormat,
       heldBy: heldBy.map(({ record: { peer, name } }) => ({ peer, name })),
     }
   }
 
   /** The format fields of a hello. */
-  offer(): FormatOffer {
+  buildOffer(): FormatOffer {
     const isNew =
-      this.#offered === 2 && !this.#host.isComplete() && this.#membersBlockingUpgrade().length === 0
+      this.#maxOfferedFormat === 2 &&
+      !this.#host.isComplete() &&
+      this.#membersBlockingUpgrade().length === 0
     return {
-      versionMin: this.#isShared ? this.#active : 1,
-      versionMax: this.#offered,
+      versionMin: this.#isShared ? this.#activeFormat : 1,
+      versionMax: this.#maxOfferedFormat,
       ...(isNew ? { isNew } : {}),
       ...(this.#isShared ? {} : { isProvisional: true }),
     }
@@ -134,9 +136,10 @@ export class FormatSwitch {
    * Negotiates the data format with a peer whose supported versions overlap this daemon's. Returns
    * false if this daemon must revert to format 1 before it can use the link.
    */
-  met(theirs: FormatOffer): boolean {
+  negotiateFormat(theirs: FormatOffer): boolean {
     if (this.#isShared) {
-      if (theirs.versionMin >= 2 && this.#active === 1) this.#switchToFormat2('a peer has switched')
+      if (theirs.versionMin >= 2 && this.#activeFormat === 1)
+        this.#switchToFormat2('a peer has switched')
       return true
     }
     const mayFollow =
@@ -153,9 +156,9 @@ export class FormatSwitch {
   /** Runs after every event. Upgrades to data format 2, or reverts to format 1, if that is due. */
   advance(): void {
     if (this.#mustSwitch) this.#switchToFormat2('the fleet has leaves or named maps')
-    if (!this.#isShared && this.#offered === 1 && this.#blockingKey === undefined)
+    if (!this.#isShared && this.#maxOfferedFormat === 1 && this.#blockingKey === undefined)
       this.#revertToFormat1()
-    if (this.#active === 2 || this.#offered === 1 || !this.#host.isComplete()) return
+    if (this.#activeFormat === 2 || this.#maxOfferedFormat === 1 || !this.#host.isComplete()) return
     const { members } = this.#host.options
     if (members === undefined || this.#membersBlockingUpgrade().length > 0) return
     const peers = [...this.#host.peers()]
@@ -168,7 +171,7 @@ export class FormatSwitch {
   }
 
   /** Switches to format 2 because a format 2 item arrived before the hello that announces it. */
-  follow(): void {
+  followPeerUpgrade(): void {
     this.#switchToFormat2('a peer has switched')
   }
 
@@ -183,7 +186,7 @@ export class FormatSwitch {
   }
 
   #reasonForFormat1(): string {
-    if (this.#offered === 1) return 'this daemon has the setting upgrade.format: 1'
+    if (this.#maxOfferedFormat === 1) return 'this daemon has the setting upgrade.format: 1'
     const names = this.#membersBlockingUpgrade().map(({ record }) => record.name || record.peer)
     if (names.length === 0)
       return 'this daemon has not met all of its fleet yet: try again when it is ready'
@@ -191,7 +194,7 @@ export class FormatSwitch {
   }
 
   #advertiseFormat(): void {
-    this.#host.options.members?.describe({ format: this.#offered })
+    this.#host.options.members?.describe({ format: this.#maxOfferedFormat })
   }
 
   #switchProvisionally(): void {
@@ -200,7 +203,7 @@ export class FormatSwitch {
     this.#host.store()
   }
 
-  #makeFinal(): void {
+  #finalizeFormat2(): void {
     this.#host.replica.format = 2
     this.#isShared = true
     this.#advertiseFormat()
@@ -209,7 +212,7 @@ export class FormatSwitch {
 
   #switchToFormat2(reason: string): void {
     const level = this.#isShared ? 'info' : 'debug'
-    this.#makeFinal()
+    this.#finalizeFormat2()
     this.#host.emit({ type: 'log', level, message: `switched to format 2: ${reason}`, fields: {} })
     this.#host.switched()
   }

@@ -33,7 +33,7 @@ export class LossTracker {
     this.#hasPeers = options.hasPeers
   }
 
-  get since(): number {
+  get detectedAt(): number {
     return this.#since
   }
 

@@ -71,7 +71,7 @@ export class MapIdentity {
    * Compares the map identity in a peer's hello with the local one, and adopts or generates one if
    * needed. Returns false if the peer has a different map.
    */
-  met(theirs: string | undefined, wasDialled: boolean): boolean {
+  negotiate(theirs: string | undefined, wasDialled: boolean): boolean {
     const { wall } = this.#host.now()
     const ours = this.#current
     if (theirs === undefined) {
@@ -113,7 +113,7 @@ function generateIdentity(wall: number, random: Random): string {
   return toBinary(bytes)
 }
 
-function isSettling(identity: string, wall: number): boolean {
+function isRecentIdentity(identity: string, wall: number): boolean {
   let time = 0
   for (const byte of fromBinary(identity.slice(0, TIME_BYTES))) time = time * 256 + byte
   return Math.abs(wall - time) < SETTLING_MS
@@ -124,5 +124,5 @@ function isSettling(identity: string, wall: number): boolean {
  * bytewise, so the older identity is the smaller.
  */
 function isSupersededBy(one: string, to: string, wall: number): boolean {
-  return isSettling(one, wall) && (!isSettling(to, wall) || to < one)
+  return isRecentIdentity(one, wall) && (!isRecentIdentity(to, wall) || to < one)
 }

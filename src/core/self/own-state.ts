@@ -5,7 +5,7 @@
 import type { Change } from '../map/change.ts'
 import type { RawBatch } from '../map/records/raw-batch.ts'
 import type { Meta } from '../map/records/record-layout.ts'
-import { encodeBatch, encodeIdentity, stateIdAfterBatch } from '../map/records/records.ts'
+import { encodeBatch, addIdentityChange, stateIdAfterBatch } from '../map/records/records.ts'
 import type { Replica } from '../map/replica.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Now } from '../now.ts'
@@ -53,7 +53,7 @@ export class OwnState {
   }
 
   /** Encodes the batch of a commit: the change, and the replica's metadata after it. */
-  batchOf(change: Change): RawBatch {
+  buildCommitBatch(change: Change): RawBatch {
     const { options, replica, clock, completeness } = this.#host
     const now = this.#host.now()
     // A trusted clock may lower the stored time, which corrects an earlier, wrong clock.
@@ -73,7 +73,7 @@ export class OwnState {
     const before = this.#meta.identity
     const after = identity === undefined ? before : identity.current
     if (after === before) return
-    encodeIdentity(batch, before, after)
+    addIdentityChange(batch, before, after)
     delete this.#meta.identity
     if (after !== undefined) this.#meta.identity = after
   }

@@ -27,7 +27,7 @@ export class RollbackDetector {
     this.#peerHash = toBinary(peerHash)
   }
 
-  get found(): RolledBack | undefined {
+  get detectedRollback(): RolledBack | undefined {
     return this.#found
   }
 

@@ -189,7 +189,7 @@ export class RemovalGuard {
    * Returns the keys with held-back removals to ask this peer about, and marks them as asked. Skips
    * removals that the peer has already confirmed first-hand or been asked about.
    */
-  toAsk(peer: string): Set<string> {
+  takeKeysToQuery(peer: string): Set<string> {
     const keys = new Set<string>()
     if (this.#heldBack.size === 0) {
       this.#askedUpTo.clear()

@@ -74,7 +74,7 @@ export class Trust {
     this.#guard = new RemovalGuard(host.replica, host.settings.repair, host.now().mono)
   }
 
-  doubts(): Doubts {
+  suspectClaimCounts(): Doubts {
     return {
       removals: this.#guard.keys,
       actors: this.#farRanges.countSuspectActors(this.#host.replica.context),
@@ -82,7 +82,7 @@ export class Trust {
   }
 
   /** Up to `most` keys whose removal is held back, oldest first. */
-  heldBack(most: number): HeldBackKey[] {
+  heldBackKeys(most: number): HeldBackKey[] {
     return this.#guard.heldBackKeys(most)
   }
 
@@ -94,7 +94,7 @@ export class Trust {
   }
 
   /** Called when a peer holds the same items as this replica. */
-  agreed(peer: string): void {
+  onPeerInSync(peer: string): void {
     this.#guard.withdrawClaims(peer)
   }
 
@@ -103,13 +103,13 @@ export class Trust {
     this.#farRanges.observeHead(actor, counter)
   }
 
-  forPeer(peer: string): PeerReportChecks {
+  createPeerChecks(peer: string): PeerReportChecks {
     return {
       judgeUnprovenRemovals: (items, vouched) => this.#evaluateRemoval({ peer, items, vouched }),
       believed: (range, seen) => this.#evaluateRange(peer, range, seen),
       dotConflict: (kept, lost) => this.#reportDotConflict(peer, kept, lost),
       countUnexplainedMutations: (mutations) => this.countUnexplainedMutations(mutations),
-      keysToAsk: () => this.#guard.toAsk(peer),
+      keysToAsk: () => this.#guard.takeKeysToQuery(peer),
       itemsHeldBack: () => this.#guard.size,
     }
   }
@@ -179,12 +179,12 @@ export class Trust {
   }
 
   /** Approves the held-back removals for an operator. Returns the items to remove, by key. */
-  approve(): HeldBackKey[] {
+  approveRemovals(): HeldBackKey[] {
     return this.#guard.approve(this.#host.now().mono)
   }
 
   /** Refuses the held-back removals for an operator. Returns the items to rewrite, by key. */
-  refuse(): HeldBackKey[] {
+  refuseRemovals(): HeldBackKey[] {
     return this.#guard.refuse()
   }
 

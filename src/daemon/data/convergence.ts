@@ -25,7 +25,7 @@ function absentWriters(known: readonly Other[], absent: readonly string[]) {
  * @param known the other members
  * @param expected whether peers are configured or remembered
  */
-export function convergedView(
+export function toConvergedView(
   result: Convergence,
   known: readonly Other[],
   expectsPeers: boolean,
@@ -47,7 +47,7 @@ export function convergedView(
 }
 
 /** @param known the other members */
-export function convergedFleetView(
+export function toConvergedFleetView(
   result: FleetConvergence,
   known: readonly Other[],
   expectsPeers: boolean,
@@ -74,7 +74,7 @@ export function convergedFleetView(
  * @param ofPeers it covers the connected writers
  * @param others the connected readers, and the leaves of other members
  */
-export function convergedLeavesView(
+export function toConvergedLeavesView(
   ofPeers: Converged,
   others: readonly LeafStanding[],
   listed: readonly NamedPeer[],

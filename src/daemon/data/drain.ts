@@ -16,7 +16,7 @@ const UNCONFIRMED: DrainResult = { outcome: 'timeout', peers: [], unconfirmed: 0
 
 export interface DrainedMap {
   name: string
-  driver: Pick<CoreDriver, 'endWrites' | 'ask'>
+  driver: Pick<CoreDriver, 'drainWrites' | 'submitQuery'>
   /** False without a fleet, for the last member, and for a reader: nobody is expected to take its data. */
   hasFleet: boolean
 }
@@ -30,7 +30,7 @@ export interface DrainHost {
 }
 
 export async function drain({ maps, timeoutMs, leaves, log }: DrainHost): Promise<Drained> {
-  await Promise.all(maps.map(({ driver }) => driver.endWrites()))
+  await Promise.all(maps.map(({ driver }) => driver.drainWrites()))
   const by = performance.now() + timeoutMs
   const slow = setTimeout(() => {
     log.warn({ timeoutMs }, 'draining: waiting for peers to store the latest changes')
@@ -38,7 +38,7 @@ export async function drain({ maps, timeoutMs, leaves, log }: DrainHost): Promis
   const ask = async (map: DrainedMap): Promise<DrainResult> => {
     const withinMs = Math.max(0, by - performance.now())
     // A store that is opened again replaces the engine, and with it the question. An engine that has crashed refuses each.
-    return map.driver.ask({ type: 'drain', withinMs, leaves }).then(
+    return map.driver.submitQuery({ type: 'drain', withinMs, leaves }).then(
       ({ result }) => result,
       () => (withinMs === 0 ? UNCONFIRMED : sleep(RETRY_MS).then(() => ask(map))),
     )

@@ -25,7 +25,7 @@ export class FleetFreshness {
    * An echo that began at most `staleMs` before `asked`; an earlier one only if `suffices`. Undefined if the echoes of other
    * readers take all the time.
    */
-  async getRecentEcho(
+  async getRecentFleetCheck(
     asked: Now,
     { staleMs, timeoutMs }: { staleMs: number; timeoutMs: number },
     suffices: (result: FleetConvergence) => boolean,
@@ -37,12 +37,12 @@ export class FleetFreshness {
         if (ageOf(latest, asked) <= staleMs && suffices(latest.result)) return latest
       }
       const leftMs = asked.mono + timeoutMs - performance.now()
-      if (this.#running === undefined) return this.#begin(Math.max(0, leftMs))
+      if (this.#running === undefined) return this.#startFleetCheck(Math.max(0, leftMs))
       if (!(await settlesWithin(this.#running, leftMs))) return undefined
     }
   }
 
-  async #begin(withinMs: number): Promise<FleetEcho> {
+  async #startFleetCheck(withinMs: number): Promise<FleetEcho> {
     const began = readSystemClocks()
     this.#running = this.#ask(withinMs)
       .then((result) => (this.#latest = { began, result }))

@@ -39,9 +39,9 @@ export class ReadViews {
         `${VIEWS_MAX} read views are open; ask again in a moment`,
       )
     }
-    const id = this.#begin()
+    const id = this.#createSnapshot()
     const [wall, completeness, order] = [Date.now(), this.#map.completeness(), this.#map.order()]
-    const past = (): SnapshotView => this.#pasts.get(id)?.past ?? throwEnded()
+    const past = (): SnapshotView => this.#pasts.get(id)?.past ?? throwViewEnded()
     const view: ReadView = {
       id,
       get: (key) => this.#views.get(past(), toBinary(key), wall),
@@ -56,14 +56,14 @@ export class ReadViews {
   }
 
   get(id: string): ReadView {
-    return this.#open.get(id) ?? throwEnded()
+    return this.#open.get(id) ?? throwViewEnded()
   }
 
   /** Beyond the limits it reads the current map: the reader has not asked for a view. */
   pin(key: Uint8Array, signal: AbortSignal): Kinds {
     if (signal.aborted || this.#pasts.size - this.#open.size >= VIEWS_MAX)
       return new KindsView(this.#views, this.#replica)
-    const id = this.#begin(toBinary(key))
+    const id = this.#createSnapshot(toBinary(key))
     const wall = Date.now()
     signal.addEventListener('abort', () => this.#close(id), { once: true })
     return new KindsView(
@@ -77,7 +77,7 @@ export class ReadViews {
     for (const id of this.#pasts.keys()) this.#close(id)
   }
 
-  #begin(onlyKey?: string): string {
+  #createSnapshot(onlyKey?: string): string {
     const id = randomUUID()
     const replica = this.#replica()
     const timer = setTimeout(() => this.#close(id), VIEW_TIMEOUT_MS).unref()
@@ -106,7 +106,7 @@ export class ReadViews {
   }
 }
 
-function throwEnded(): never {
+function throwViewEnded(): never {
   throw new HearsayError(
     'VIEW_ENDED',
     'the read view was closed or timed out, or too much has changed since it was opened',

@@ -13,12 +13,15 @@ import type { HeldRemovals } from '../../api/daemon.ts'
 /** Keys that one answer lists. */
 const KEYS_NAMED_MAX = 1000
 
-export function doubtsView({ removals, actors }: CoreStatus['doubts']): Doubts {
+export function toDoubtsView({ removals, actors }: CoreStatus['doubts']): Doubts {
   return { removalsHeld: removals, actorsDoubted: actors }
 }
 
 /** `mono` and `wall` are the same moment, milliseconds. */
-export function removalsView(view: EngineView, now: { mono: number; wall: number }): HeldRemovals {
+export function toHeldRemovalsView(
+  view: EngineView,
+  now: { mono: number; wall: number },
+): HeldRemovals {
   const keys = new Map<string, HeldRemovals['keys'][number]>()
   for (const { key: name, peer, since, items } of view.removalsHeld(KEYS_NAMED_MAX)) {
     const key = keyOfCell(name)

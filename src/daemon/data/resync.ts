@@ -25,8 +25,9 @@ const REFUSALS = {
 } as const
 
 /** Throws TIMEOUT, NOT_READY, STORE_FAILED, BUSY. Nothing was dropped then. */
-export async function resync(driver: Pick<CoreDriver, 'ask'>): Promise<Resynced> {
-  const { outcome, ...result } = (await driver.ask({ type: 'resync', withinMs: RESYNC_MS })).result
+export async function resync(driver: Pick<CoreDriver, 'submitQuery'>): Promise<Resynced> {
+  const { outcome, ...result } = (await driver.submitQuery({ type: 'resync', withinMs: RESYNC_MS }))
+    .result
   if (outcome === 'resynced' || outcome === 'not-needed')
     return { ...result, changed: outcome === 'resynced' }
   const [code, reason] = REFUSALS[outcome]
@@ -34,7 +35,7 @@ export async function resync(driver: Pick<CoreDriver, 'ask'>): Promise<Resynced>
 }
 
 /** Saves the keys of these items as the reader shows them, in a file that `hearsay import` reads. Returns its path. */
-export async function saveKeys(
+export async function exportKeysToFile(
   map: DaemonMap & { path: string },
   items: readonly Item[],
   exportedLines: ExportedLines,

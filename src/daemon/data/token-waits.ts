@@ -14,11 +14,11 @@ import type { CoreDriver } from '../engine/core-driver.ts'
 const TOKEN_WAIT_MS = 2_000
 
 export class TokenWaits {
-  readonly #driver: () => Pick<CoreDriver, 'map' | 'ask'>
+  readonly #driver: () => Pick<CoreDriver, 'map' | 'submitQuery'>
   /** By key or stream: resolves when its latest waiting write has started. */
   readonly #lastWaiting = new Map<string | object, Promise<void>>()
 
-  constructor(driver: () => Pick<CoreDriver, 'map' | 'ask'>) {
+  constructor(driver: () => Pick<CoreDriver, 'map' | 'submitQuery'>) {
     this.#driver = driver
   }
 
@@ -37,7 +37,7 @@ export class TokenWaits {
     const awaited: Promise<unknown>[] = lanes.flatMap((lane) => this.#lastWaiting.get(lane) ?? [])
     if (dots.length > 0) {
       const target = { dots, gone: [] }
-      awaited.push(this.#driver().ask({ type: 'await', target, withinMs: TOKEN_WAIT_MS }))
+      awaited.push(this.#driver().submitQuery({ type: 'await', target, withinMs: TOKEN_WAIT_MS }))
     }
     if (awaited.length === 0) return start()
     // If the question fails, the daemon is stopping or its store has failed. The write says so itself.

@@ -14,7 +14,7 @@
  */
 import { hash } from 'node:crypto'
 import { toBinary } from '../../core/dots/bytes.ts'
-import { ACTOR_BYTES, isCounter } from '../../core/dots/dot.ts'
+import { ACTOR_BYTES, isValidCounter } from '../../core/dots/dot.ts'
 import { compareDots } from '../../core/map/item.ts'
 import type { Dot } from '../../core/map/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
@@ -53,7 +53,7 @@ export function encodeToken(
  * Each actor's latest dot in the parts of a key, and the dots of its TTL. They are sorted, so that daemons with the same
  * changes give the same token.
  */
-export function latestChanges(replica: Replica, key: string): Dot[] {
+export function latestDotsOfKey(replica: Replica, key: string): Dot[] {
   const ofParts: Dot[] = replica.cellCounts.of(key)?.latest ?? []
   const records = [...replica.generations.withCells(key)].flatMap((generation) =>
     generation.records > 0 ? replica.siblings(generation.name) : [],
@@ -62,12 +62,12 @@ export function latestChanges(replica: Replica, key: string): Dot[] {
 }
 
 /** The dots that the reader had seen. Throws BAD_TOKEN. */
-export function decodeToken(key: string, token: string): Dot[] {
-  return readToken(key, token).observed
+export function decodeObservedDots(key: string, token: string): Dot[] {
+  return parseToken(key, token).observed
 }
 
 /** All parts of a token. Throws BAD_TOKEN. */
-export function readToken(key: string, token: string): TokenParts {
+export function parseToken(key: string, token: string): TokenParts {
   const bytes = Buffer.from(token, 'base64url')
   const payload = bytes.subarray(1 + CHECKSUM_BYTES)
   const isWhole =
@@ -139,7 +139,7 @@ class PayloadReader {
     for (let i = 0; i < count; i++) {
       const actor = toBinary(this.#bytes.subarray(this.#at, (this.#at += ACTOR_BYTES)))
       const counter = this.readVarint()
-      if (actor.length < ACTOR_BYTES || counter === undefined || !isCounter(counter))
+      if (actor.length < ACTOR_BYTES || counter === undefined || !isValidCounter(counter))
         return undefined
       dots.push({ actor, counter })
     }

@@ -17,7 +17,7 @@ import type {
 import { HearsayError } from '../../errors.ts'
 import type { Member } from '../../api/membership.ts'
 import type { PeerId } from '../../net/transport.ts'
-import { convergedFleetView, convergedLeavesView, convergedView } from './convergence.ts'
+import { toConvergedFleetView, toConvergedLeavesView, toConvergedView } from './convergence.ts'
 import type { Other } from './convergence.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
 import { ageOf, FleetFreshness } from './fleet-freshness.ts'
@@ -25,7 +25,7 @@ import type { LeafStanding } from '../leaves/messages.ts'
 import { isMissing } from '../members/member-states.ts'
 import { readSystemClocks } from '../now.ts'
 import { TokenWaits } from './token-waits.ts'
-import { DOTS_MAX, readToken } from './token.ts'
+import { DOTS_MAX, parseToken } from './token.ts'
 
 export interface WaitsHost {
   driver(): CoreDriver
@@ -52,7 +52,8 @@ export class Waits {
   constructor(host: WaitsHost) {
     this.#host = host
     this.#fleet = new FleetFreshness(
-      async (withinMs) => (await host.driver().ask({ type: 'fleetConverged', withinMs })).result,
+      async (withinMs) =>
+        (await host.driver().submitQuery({ type: 'fleetConverged', withinMs })).result,
     )
   }
 
@@ -64,16 +65,16 @@ export class Waits {
 
   async converged({ timeoutMs }: WaitOptions): Promise<Converged> {
     const asked = { type: 'converged', withinMs: timeoutMs } as const
-    const { result } = await this.#host.driver().ask(asked)
-    return convergedView(result, this.#otherOrSilentMembers(), this.#host.expectsPeers())
+    const { result } = await this.#host.driver().submitQuery(asked)
+    return toConvergedView(result, this.#otherOrSilentMembers(), this.#host.expectsPeers())
   }
 
   async convergedFleet({ timeoutMs }: WaitOptions): Promise<ConvergedFleet> {
     if (this.#host.role === 'reader')
       throw new HearsayError('NOT_A_MEMBER', `${READER_SEES}: ask a member about the fleet`)
     const asked = { type: 'fleetConverged', withinMs: timeoutMs } as const
-    const { result } = await this.#host.driver().ask(asked)
-    return convergedFleetView(result, this.#otherOrSilentMembers(), this.#host.expectsPeers())
+    const { result } = await this.#host.driver().submitQuery(asked)
+    return toConvergedFleetView(result, this.#otherOrSilentMembers(), this.#host.expectsPeers())
   }
 
   async convergedLeaves(options: LeavesWaitOptions): Promise<ConvergedLeaves> {
@@ -86,10 +87,10 @@ export class Waits {
     const here = new Set([...ofPeers.peers, ...driver.view.readers()].map(({ peer }) => peer))
     const areAllHere = listed.every(({ peer }) => here.has(peer))
     const [{ result }, elsewhere = []] = await Promise.all([
-      driver.ask({ type: 'readersConverged', withinMs }),
+      driver.submitQuery({ type: 'readersConverged', withinMs }),
       areAllHere ? [] : this.#host.askLeavesElsewhere?.(withinMs),
     ])
-    return convergedLeavesView(
+    return toConvergedLeavesView(
       ofPeers,
       [...elsewhere, ...result.readers],
       listed,
@@ -122,15 +123,15 @@ export class Waits {
 
   async #awaitAcknowledgements(target: Target, peers: number, withinMs: number): Promise<PeerId[]> {
     const asked = { type: 'confirm', target, peers, withinMs } as const
-    return (await this.#host.driver().ask(asked)).peers
+    return (await this.#host.driver().submitQuery(asked)).peers
   }
 
   /** Resolves when everything that the token names is here, with the number of these changes. Throws BAD_TOKEN, NOT_HERE_YET. */
   async arrival(key: Uint8Array, token: string, { timeoutMs }: WaitOptions): Promise<number> {
-    const { observed, made, gone } = readToken(toBinary(key), token)
+    const { observed, made, gone } = parseToken(toBinary(key), token)
     const target: Target = { dots: [...made, ...observed], gone }
     const asked = { type: 'await', target, withinMs: timeoutMs } as const
-    const { missing } = await this.#host.driver().ask(asked)
+    const { missing } = await this.#host.driver().submitQuery(asked)
     const many = target.dots.length + gone.length
     if (missing === 0) return many
     const message = `${missing} of the ${many} changes that the token names have not arrived here within ${timeoutMs} ms: "hearsay peers" shows how far this daemon is behind`
@@ -145,7 +146,9 @@ export class Waits {
     }
     const { staleMs, timeoutMs } = options
     const asked = readSystemClocks()
-    const { peers } = await this.#host.driver().ask({ type: 'fresh', staleMs, withinMs: timeoutMs })
+    const { peers } = await this.#host
+      .driver()
+      .submitQuery({ type: 'fresh', staleMs, withinMs: timeoutMs })
     const others = this.#otherWriters()
     const names = new Map(others.map(({ peer, name }) => [peer, name]))
     const refuse = (reasons: [PeerId, string][], hint = ''): never => {
@@ -169,7 +172,7 @@ export class Waits {
     const near = new Set(peers.map(({ peer }) => peer))
     const far = others.map(({ peer }) => peer).filter((peer) => !near.has(peer))
     if (far.length === 0) return { ageMs: Math.ceil(ageMs) }
-    const echo = await this.#fleet.getRecentEcho(
+    const echo = await this.#fleet.getRecentFleetCheck(
       asked,
       options,
       (one) => unprovenMembers(far, one).length === 0,
@@ -219,7 +222,7 @@ function unprovenMembers(members: readonly PeerId[], result: FleetConvergence): 
 
 /** The dots that a write added and removed, as its token names them. */
 function dotsOfWrite(key: Uint8Array, { actor, counter }: DotView, token: string): Target {
-  const { gone } = readToken(toBinary(key), token)
+  const { gone } = parseToken(toBinary(key), token)
   return { dots: [{ actor: toBinary(Buffer.from(actor, 'hex')), counter }], gone }
 }
 

@@ -30,27 +30,27 @@ export async function writeBlock(
   waits: Waits,
   stream?: object,
 ): Promise<BlockWritten> {
-  const checked = requested.map(toCoreOrError)
+  const checked = requested.map(toCoreOperationOrError)
   const local = checked.filter((one): one is LocalOperation => !(one instanceof HearsayError))
   const block = new Block(local, limits)
   if (local.length > 0) {
-    const options = { ...new Operations(local).request(stream), isWhole: false }
+    const options = { ...new Operations(local).toWriteRequest(stream), isWhole: false }
     await waits.tokens.runAfterDependencies(local, stream, () =>
-      driver.command((txn) => block.run(txn), options),
+      driver.submitCommand((txn) => block.run(txn), options),
     )
   }
   let next = 0
   const outcomes = checked.map((one) => {
     if (one instanceof HearsayError) return one
     const outcome = block.outcomes[next++]!
-    return typeof outcome === 'boolean' ? outcome : driver.errorOf(outcome)
+    return typeof outcome === 'boolean' ? outcome : driver.toWriteError(outcome)
   })
   const expires = requested.some((one, at) => typeof outcomes[at] === 'boolean' && hasTtl(one))
   const clockDoubt = expires ? driver.view.clockObjection(readSystemClocks()) : undefined
   return { outcomes, ...(clockDoubt !== undefined && { clockDoubt }) }
 }
 
-function toCoreOrError(operation: Operation): LocalOperation | HearsayError {
+function toCoreOperationOrError(operation: Operation): LocalOperation | HearsayError {
   try {
     return toCoreOperation(operation)
   } catch (error) {
@@ -94,7 +94,7 @@ class Block {
     const mark = txn.mutations.length
     try {
       const isDone = runStep(() => write.run(txn), txn) !== UNFINISHED
-      if (!isDone && !isFirst) return postpone(txn)
+      if (!isDone && !isFirst) return rollBackAndDefer(txn)
       txn.savepoint()
       if (txn.mutations.length > mark) dots[0] = txn.mutations.at(-1)!.dot
       if (isDone) return write.results({ dots, removed: [] })[0]!.dot !== undefined
@@ -102,14 +102,14 @@ class Block {
       return UNFINISHED
     } catch (error) {
       if (!(error instanceof RefusedWrite)) throw error
-      if (error instanceof NoRequestMemory && !isFirst) return postpone(txn)
+      if (error instanceof NoRequestMemory && !isFirst) return rollBackAndDefer(txn)
       txn.rollBack()
       return error.refusal
     }
   }
 }
 
-function postpone(txn: WriteTransaction): typeof UNFINISHED {
+function rollBackAndDefer(txn: WriteTransaction): typeof UNFINISHED {
   txn.rollBack()
   return UNFINISHED
 }

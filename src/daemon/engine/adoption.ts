@@ -18,12 +18,12 @@ import type { RawBatch } from '../../core/map/records/raw-batch.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
-import { clusterOf, mapId } from './cluster.ts'
+import { deriveCluster, mapId } from './cluster.ts'
 import type { Cluster } from './cluster.ts'
 
 /** Hashes a local store again for a fleet. Does nothing if the store is not local. Throws STORE_DAMAGED. */
 export async function adoptStore(data: StoreDirectory, cluster: Cluster, log: Log): Promise<void> {
-  const { local, loader } = await readAsLocal(data)
+  const { local, loader } = await loadAsLocalStore(data)
   if (loader.map === undefined || Buffer.compare(loader.map, local.map) !== 0) return
   const damage = loader.check()
   if (damage.length > 0) throw corruptStoreError(data, damage)
@@ -42,7 +42,7 @@ export async function adoptEmptyStore(
   { map, hash }: Pick<Cluster, 'map' | 'hash'>,
   log: Log,
 ): Promise<boolean> {
-  const { local, loader } = await readAsLocal(data)
+  const { local, loader } = await loadAsLocalStore(data)
   const isLocal = loader.map !== undefined && Buffer.compare(loader.map, local.map) === 0
   if (!isLocal || loader.summary().items > 0 || loader.check().length > 0) return false
   const rehash = new Rehash(local.hash, hash)
@@ -51,18 +51,18 @@ export async function adoptEmptyStore(
     throw corruptStoreError(data, [what])
   })
   for await (const some of records) deletes.push(...rehash.add(some).deletes)
-  await data.store.commit({ puts: rehash.end(map).puts, deletes }, { sync: true })
+  await data.store.commit({ puts: rehash.finish(map).puts, deletes }, { sync: true })
   log.info({}, 'the empty store now belongs to the fleet of the network key')
   return true
 }
 
 /** Throws STORE_OF_OTHER_CLUSTER unless the store can join a ticket's fleet. Called before the ticket is used up. */
-export async function assertStoreFits(
+export async function assertStoreCanJoin(
   data: StoreDirectory,
   clusterId: Uint8Array,
   { adopts, isLeaf }: { adopts: boolean; isLeaf: boolean },
 ): Promise<void> {
-  const { local, loader } = await readAsLocal(data)
+  const { local, loader } = await loadAsLocalStore(data)
   const { map } = loader
   if (map === undefined || Buffer.compare(map, mapId(clusterId, 'default')) === 0) return
   const isLocal = Buffer.compare(map, local.map) === 0
@@ -79,8 +79,10 @@ export async function assertStoreFits(
 }
 
 /** Reads the store with the hash of a daemon that has no network key, without keeping its items. */
-async function readAsLocal({ store }: StoreDirectory): Promise<{ local: Cluster; loader: Loader }> {
-  const local = clusterOf(undefined)
+async function loadAsLocalStore({
+  store,
+}: StoreDirectory): Promise<{ local: Cluster; loader: Loader }> {
+  const local = deriveCluster(undefined)
   const loader = new Loader(local.hash, false)
   for await (const records of store.load((what) => loader.damaged(what))) loader.add(records)
   return { local, loader }
@@ -96,7 +98,7 @@ async function* rehashRecords(
     throw corruptStoreError(data, [what])
   })
   for await (const some of records) yield rehash.add(some)
-  yield rehash.end(to.map)
+  yield rehash.finish(to.map)
 }
 
 function corruptStoreError({ path }: StoreDirectory, damage: readonly string[]): HearsayError {

@@ -25,13 +25,13 @@ export interface Cluster {
   hash: Hash
 }
 
-export function clusterOf(key: LeafKey | undefined): Cluster {
+export function deriveCluster(key: LeafKey | undefined): Cluster {
   const { clusterId, fingerprintKey } = key ?? LOCAL_CLUSTER
   return {
     id: clusterId,
     local: key === undefined,
     map: mapId(clusterId, 'default'),
-    hash: keyedHash(fingerprintKey),
+    hash: createKeyedHash(fingerprintKey),
   }
 }
 
@@ -42,7 +42,7 @@ export function mapId(clusterId: Uint8Array, name: string): Uint8Array {
 }
 
 /** The name of the cluster's daemons on the local network. It differs between clusters, and reveals nothing about them. */
-export function serviceName(clusterId: Uint8Array): string {
+export function mdnsServiceName(clusterId: Uint8Array): string {
   const hash = createHash('sha256').update('hearsay service\0').update(clusterId).digest('hex')
   return `hearsay-${hash.slice(0, 16)}`
 }
@@ -51,7 +51,7 @@ export function serviceName(clusterId: Uint8Array): string {
  * SHA-256 of key and bytes, truncated to 128 bits. The key has a fixed length and the output is truncated, so nobody can extend a
  * message with a known hash. Without the key, nobody can predict a sum of hashes or construct one.
  */
-function keyedHash(key: Uint8Array): Hash {
+function createKeyedHash(key: Uint8Array): Hash {
   const input = new Uint8Array(key.length + AT_ONCE_BYTES_MAX)
   input.set(key)
   return (bytes) => {

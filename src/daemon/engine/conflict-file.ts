@@ -44,7 +44,7 @@ export class ConflictFile {
   }
 
   /** Resolves when everything that was added so far is written. */
-  flushed(): Promise<void> {
+  waitForFlush(): Promise<void> {
     return this.#tail
   }
 

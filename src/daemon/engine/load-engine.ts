@@ -9,7 +9,7 @@ import { Engine } from '../../core/engine.ts'
 import type { Hash } from '../../core/map/item.ts'
 import { Loader } from '../../core/map/records/loader.ts'
 import type { Meta } from '../../core/map/records/record-layout.ts'
-import { encodeAll, encodeBirth } from '../../core/map/records/records.ts'
+import { encodeReplica, encodeBirth } from '../../core/map/records/records.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { IDENTITY_BYTES } from '../../core/self/map-identity.ts'
 import type { EngineOptions } from '../../core/settings.ts'
@@ -18,7 +18,7 @@ import type { Log } from '../../log.ts'
 import { removeImage } from '../../store/image-file.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import { adoptEmptyStore } from './adoption.ts'
-import { clusterOf } from './cluster.ts'
+import { deriveCluster } from './cluster.ts'
 import { loadWithImage } from './image.ts'
 import { LoadGuard } from '../memory/load-guard.ts'
 import { readSystemClocks } from '../now.ts'
@@ -53,12 +53,16 @@ export async function loadEngine(
   options: EngineOptions,
   log: Log,
 ): Promise<LoadedEngine> {
-  const loaded = await load(data, options, log)
+  const loaded = await loadOrRecover(data, options, log)
   await data.setNew(false)
   return loaded
 }
 
-async function load(data: StoreDirectory, options: EngineOptions, log: Log): Promise<LoadedEngine> {
+async function loadOrRecover(
+  data: StoreDirectory,
+  options: EngineOptions,
+  log: Log,
+): Promise<LoadedEngine> {
   const guard = new LoadGuard(data.path)
   const withImage = await loadWithImage(data, options.hash, guard, log)
   const loader = withImage ?? (await loadStore(data, options.hash, guard))
@@ -66,7 +70,7 @@ async function load(data: StoreDirectory, options: EngineOptions, log: Log): Pro
   const { replica, map } = loaded
   // Checked first: with the key of another fleet, everything else looks damaged.
   if (map !== undefined && Buffer.compare(map, options.map) !== 0) {
-    if (await adoptEmptyStore(data, options, log)) return load(data, options, log)
+    if (await adoptEmptyStore(data, options, log)) return loadOrRecover(data, options, log)
     throw wrongClusterError(data.path, map, options)
   }
   updateKeyIndexes(replica, Date.now(), guard.check)
@@ -117,7 +121,7 @@ export async function rewriteStore(
   { replica, meta }: { replica: Replica; meta: Meta },
   { map, hash }: EngineOptions,
 ): Promise<void> {
-  await data.replaceStore(encodeAll(replica, meta, map, hash), 'store.damaged')
+  await data.replaceStore(encodeReplica(replica, meta, map, hash), 'store.damaged')
 }
 
 export function wrongClusterError(
@@ -129,7 +133,7 @@ export function wrongClusterError(
     const message = `${path} has the map of a fleet with a network key, and this daemon has none: name the key file with --network-key, or use another data directory`
     return new HearsayError('STORE_OF_OTHER_CLUSTER', message)
   }
-  const local = Buffer.compare(map, clusterOf(undefined).map) === 0
+  const local = Buffer.compare(map, deriveCluster(undefined).map) === 0
   const message = local
     ? `the map in ${path} was created without a network key: start once with --adopt to take it into the fleet of this key, ` +
       'or use another data directory'

@@ -16,7 +16,7 @@ import { mergeBatches } from '../../core/map/records/raw-batch.ts'
 import type { RawBatch, RawRecord } from '../../core/map/records/raw-batch.ts'
 import { formatOf } from '../../core/map/records/record-layout.ts'
 import type { Meta } from '../../core/map/records/record-layout.ts'
-import { encodeAll } from '../../core/map/records/records.ts'
+import { encodeReplica } from '../../core/map/records/records.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type { EngineOptions } from '../../core/settings.ts'
 import type { Log } from '../../log.ts'
@@ -50,11 +50,11 @@ export async function reopenEngine(
   const { replica } = memory
   let { meta } = memory
   const commit = (batch: RawBatch): Promise<void> =>
-    data.inFormat(formatOf(meta), () => data.store.commit(batch, { sync: true }))
+    data.writeInFormat(formatOf(meta), () => data.store.commit(batch, { sync: true }))
   const damage = loader.check()
   const isIntact = damage.length === 0 && map !== undefined
   if (isIntact && failed.puts.every((record) => isStored(record, stored))) {
-    await commit(await undoBatch(stored, memory, options))
+    await commit(await buildUndoBatch(stored, memory, options))
   } else if (isIntact && unsynced.length > 0) {
     await commit(mergeBatches(unsynced))
     return reopenEngine(data, options, log, { ...memory, failed, unsynced: [] })
@@ -93,14 +93,14 @@ function isStored({ key, value }: RawRecord, stored: Stored): boolean {
 }
 
 /** The batch that gives these keys the values that memory has for them. */
-async function undoBatch(
+async function buildUndoBatch(
   stored: Stored,
   { replica, meta }: Memory,
   { map, hash }: EngineOptions,
 ): Promise<RawBatch> {
   const left = new Map(stored)
   const puts: RawRecord[] = []
-  for (const batch of encodeAll(replica, meta, map, hash)) {
+  for (const batch of encodeReplica(replica, meta, map, hash)) {
     for (const record of batch.puts) if (left.delete(toBinary(record.key))) puts.push(record)
     await setImmediate()
   }

@@ -102,7 +102,7 @@ export class Requests {
   }
 
   /** Fails writes that come later. Resolves when the earlier ones have their answers. */
-  async endWrites(error: HearsayError): Promise<void> {
+  async drainWrites(error: HearsayError): Promise<void> {
     this.#endOfWrites = error
     if (!this.isWriting) return
     await new Promise<void>((resolve) => (this.#allWritten = resolve))
@@ -114,7 +114,7 @@ export class Requests {
   }
 
   /** Fails all requests, also those that come later. */
-  end(error: HearsayError): void {
+  failAll(error: HearsayError): void {
     this.#end = error
     this.#endOfWrites = error
     this.failQueries(error)

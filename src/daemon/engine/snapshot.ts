@@ -31,7 +31,7 @@ export type Origin = Pick<
 >
 
 /** Records in ascending order of their keys, and the manifest last. Throws STORE_DAMAGED instead of the manifest. */
-export async function* snapshot(
+export async function* streamSnapshot(
   store: Store,
   hash: Hash,
   origin: Origin,

@@ -18,7 +18,7 @@ import type { Hash } from '../../core/map/item.ts'
 import type { StoreCheck } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
-import { codeOf } from '../../store/durable-files.ts'
+import { errorCodeOf } from '../../store/durable-files.ts'
 import type { Store } from '../../store/store.ts'
 import { REWRITTEN } from './load-engine.ts'
 
@@ -128,7 +128,7 @@ export class StoreChecker {
       const store = this.#host.store()
       const since = performance.now()
       try {
-        const found = await readThrough(store, this.#host.hash, pace, this.#stop.signal)
+        const found = await scanForDamage(store, this.#host.hash, pace, this.#stop.signal)
         const check = await this.#repair(store, found)
         if (check === undefined) continue
         this.#counts.storeChecks++
@@ -137,7 +137,7 @@ export class StoreChecker {
       } catch (error) {
         this.#stop.signal.throwIfAborted()
         if (attempt === ATTEMPTS_MAX) {
-          const isOfDisk = !(error instanceof HearsayError) && codeOf(error) !== undefined
+          const isOfDisk = !(error instanceof HearsayError) && errorCodeOf(error) !== undefined
           throw isOfDisk ? unreadableStoreError(error) : error
         }
         // After a failed commit the store was closed during the check. It is open again a moment later.
@@ -175,7 +175,7 @@ type Found = Pick<StoreCheck, 'records' | 'bytes' | 'damage'>
 /** Called with the bytes read so far. The reading continues when it resolves. */
 type Pace = (bytes: number) => Promise<unknown> | undefined
 
-async function readThrough(
+async function scanForDamage(
   store: Store,
   hash: Hash,
   pace: Pace,

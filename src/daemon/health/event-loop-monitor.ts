@@ -67,7 +67,7 @@ export class EventLoopMonitor {
   }
 
   stalls(): Stalls {
-    this.#forgetOld()
+    this.#pruneOldStalls()
     return {
       count: this.#count,
       totalMs: Math.round(this.#totalMs),
@@ -79,7 +79,7 @@ export class EventLoopMonitor {
     }
   }
 
-  #forgetOld(): void {
+  #pruneOldStalls(): void {
     const since = performance.now() - RECENT_MS
     this.#recent = this.#recent.filter(({ endedAt }) => endedAt >= since)
   }
@@ -94,7 +94,7 @@ export class EventLoopMonitor {
   }
 
   #recordStall(lateMs: number, cpuMs: number): void {
-    this.#forgetOld()
+    this.#pruneOldStalls()
     const cause: StallCause = cpuMs >= lateMs * BUSY_SHARE_MIN ? 'busy' : 'not-scheduled'
     const ms = Math.round(lateMs)
     this.#count++

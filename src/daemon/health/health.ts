@@ -35,12 +35,12 @@ export class Health {
   samplePeerTimes(peers: PeerStatus[]): PeerStatus[] {
     const mono = performance.now()
     this.#peers.observe(peers, this.#sources.dots(), mono)
-    return peers.map((peer) => ({ ...peer, ...this.#peers.timesOfPeer(peer, mono) }))
+    return peers.map((peer) => ({ ...peer, ...this.#peers.peerTimes(peer, mono) }))
   }
 
   /** The times of a peer, by the last sample of `samplePeerTimes`. */
-  timesOf(peer: string): PeerTimes {
-    return this.#peers.timesOfPeer({ peer }, performance.now())
+  peerTimes(peer: string): PeerTimes {
+    return this.#peers.peerTimes({ peer }, performance.now())
   }
 
   /** Time since the map last changed, by the samples of `samplePeerTimes`. */
@@ -52,8 +52,8 @@ export class Health {
    * The size of the store, and the free space beside it. While the disk cannot be read or does not answer, they are as before:
    * whoever asks then has to learn what else is wrong.
    */
-  async disk(data: Pick<StoreDirectory, 'store' | 'path'>): Promise<DiskSizes> {
-    this.#reading ??= this.#readDisk(data).finally(() => (this.#reading = undefined))
+  async diskSizes(data: Pick<StoreDirectory, 'store' | 'path'>): Promise<DiskSizes> {
+    this.#reading ??= this.#readDiskSizes(data).finally(() => (this.#reading = undefined))
     const reading = this.#reading
     await new Promise<void>((resolve) => {
       const timer = setTimeout(resolve, SIZES_TIMEOUT_MS)
@@ -65,7 +65,7 @@ export class Health {
     return this.#disk
   }
 
-  async #readDisk({ store, path }: Pick<StoreDirectory, 'store' | 'path'>): Promise<void> {
+  async #readDiskSizes({ store, path }: Pick<StoreDirectory, 'store' | 'path'>): Promise<void> {
     try {
       this.#disk = { sizeBytes: await store.sizeBytes(), freeBytes: await freeBytes(path) }
     } catch {}

@@ -58,7 +58,7 @@ export class MapSurvey {
     const problems = this.problems()
     const { held } = this.#latest
     if (leaves === undefined) {
-      const each = this.#maps.held().slice(0, LEAF_MAPS_MAX).map(stateOf)
+      const each = this.#maps.held().slice(0, LEAF_MAPS_MAX).map(mapStatusEntry)
       return { held, problems, each }
     }
     const needed = FILES_RESERVED + leaves + FILES_PER_MAP * (held + this.#maps.failures.size)
@@ -99,13 +99,13 @@ export class MapSurvey {
     }
     const held = this.#maps.held()
     for (const map of held) {
-      const health = map.vitals()
+      const health = map.healthSnapshot()
       const problems = this.#detectProblems(map, health, now)
       const isFarBehind = lagBehindMembers(health.peers) >= FAR_BEHIND_MS
       if (problems.size > 0 || isFarBehind) findings.set(map.name, { problems, isFarBehind })
     }
     this.#findings = findings
-    this.#latest = { at: now.mono, held: held.length, problems: summarise(findings) }
+    this.#latest = { at: now.mono, held: held.length, problems: summariseProblems(findings) }
   }
 
   #detectProblems(map: HostedMap, health: MapHealth, { wall, mono }: Now): MapFindings['problems'] {
@@ -130,7 +130,7 @@ export class MapSurvey {
   }
 }
 
-function summarise(findings: ReadonlyMap<string, MapFindings>): MapProblem[] {
+function summariseProblems(findings: ReadonlyMap<string, MapFindings>): MapProblem[] {
   return MAP_PROBLEMS.flatMap((kind) => {
     const all = [...findings].filter(([, { problems }]) => problems.has(kind))
     const reason = all[0]?.[1].problems.get(kind)
@@ -140,7 +140,7 @@ function summarise(findings: ReadonlyMap<string, MapFindings>): MapProblem[] {
   })
 }
 
-function stateOf(map: HostedMap): NonNullable<MapsStatus['each']>[number] {
+function mapStatusEntry(map: HostedMap): NonNullable<MapsStatus['each']>[number] {
   const { name, role, driver } = map
   const diverged = driver.view.divergence !== undefined
   return { name, role, completeness: map.completeness(), diverged }

@@ -62,7 +62,7 @@ export class PeerMonitor {
     for (const peer of peers) this.#update(peer, mono)
   }
 
-  timesOfPeer({ peer }: Pick<PeerStatus, 'peer'>, mono: number): PeerTimes {
+  peerTimes({ peer }: Pick<PeerStatus, 'peer'>, mono: number): PeerTimes {
     const history = this.#histories.get(peer)
     if (history === undefined) return {}
     const { since, behindSince, progressAt, differsSince } = history
@@ -80,7 +80,7 @@ export class PeerMonitor {
 
   #update(peer: PeerStatus, mono: number): void {
     const known = this.#histories.get(peer.peer)
-    const history = known ?? this.#begin(peer, mono)
+    const history = known ?? this.#createHistory(peer, mono)
     const before = history.peer
     history.peer = peer
     const { dotsBehind = 0, dotsAhead = 0, dotsSeen = 0, unansweredMs = 0, lastDigest } = peer
@@ -109,7 +109,7 @@ export class PeerMonitor {
     }
   }
 
-  #begin(peer: PeerStatus, mono: number): PeerHistory {
+  #createHistory(peer: PeerStatus, mono: number): PeerHistory {
     const history: PeerHistory = {
       peer,
       since: mono,

@@ -12,7 +12,7 @@ import type { CoreDriver } from '../engine/core-driver.ts'
 import type { Health } from './health.ts'
 import type { Cluster } from '../engine/cluster.ts'
 import type { Loss } from '../engine/load-engine.ts'
-import { doubtsView } from '../data/removals.ts'
+import { toDoubtsView } from '../data/removals.ts'
 import type { StoreChecker } from '../engine/store-check.ts'
 
 export interface StatusSources {
@@ -28,10 +28,10 @@ export interface StatusSources {
   watchers: number
 }
 
-export async function statusOf(sources: StatusSources): Promise<Status> {
+export async function buildStatus(sources: StatusSources): Promise<Status> {
   const { config, cluster, data, transport, driver, health, checker } = sources
   // First, so that all the rest is of one moment.
-  const disk = await health.disk(data)
+  const disk = await health.diskSizes(data)
   const core = driver.status()
   const { digest } = core
   const observed = health.view()
@@ -65,18 +65,18 @@ export async function statusOf(sources: StatusSources): Promise<Status> {
     store: {
       ...disk,
       ...storeState(driver),
-      ...lossView(driver.loss, core.lossAt),
+      ...dataLossStatus(driver.loss, core.lossAt),
       ...(checker.latest === undefined ? {} : { check: checker.latest }),
       ...(core.rolledBack === undefined ? {} : { rolledBack: core.rolledBack }),
     },
-    peers: health.samplePeerTimes(peersOf(driver, transport)),
+    peers: health.samplePeerTimes(peerStatuses(driver, transport)),
     counters: {
       ...core.counters,
       ...health.counters(),
       ...checker.counters(),
       watchers: sources.watchers,
     },
-    doubts: doubtsView(core.doubts),
+    doubts: toDoubtsView(core.doubts),
     ...observed,
     memory: { ...observed.memory, ...driver.room },
     transport: transport.counters(),
@@ -95,7 +95,10 @@ export function storeState({
 }
 
 /** The data loss that this run found, or that an earlier one found if it has not been repaired yet. */
-export function lossView(loss: Loss | undefined, lossAt: number): Pick<Status['store'], 'loss'> {
+export function dataLossStatus(
+  loss: Loss | undefined,
+  lossAt: number,
+): Pick<Status['store'], 'loss'> {
   const at = loss?.at ?? lossAt
   if (at === 0) return {}
   const items = loss?.items === undefined ? {} : { items: loss.items }
@@ -107,7 +110,7 @@ export function lossView(loss: Loss | undefined, lossAt: number): Pick<Status['s
  * The connected peers, without the times that `health.ts` adds. A reader is no peer
  * (L5 reader-is-no-peer).
  */
-export function peersOf(driver: CoreDriver, transport: Transport): PeerStatus[] {
+export function peerStatuses(driver: CoreDriver, transport: Transport): PeerStatus[] {
   const peers = driver.peers()
   const neighbours = transport.neighbours().filter(({ role }) => role !== 'reader')
   return neighbours.map((neighbour): PeerStatus => {

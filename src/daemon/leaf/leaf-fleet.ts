@@ -10,7 +10,7 @@ import type { Fleet, FleetHost } from '../fleet.ts'
 import { freeBytes } from '../health/health.ts'
 import type { HostedMaps } from '../maps/hosted-maps.ts'
 import type { RosterMaps } from '../maps/roster-maps.ts'
-import { summaryOf } from '../members/member-states.ts'
+import { summariseMembers } from '../members/member-states.ts'
 import { Reporter } from './reporter.ts'
 import { Resyncs } from './resyncs.ts'
 
@@ -34,7 +34,7 @@ export class LeafFleet implements Fleet {
   constructor(parts: LeafFleetParts) {
     const { roster } = parts
     const refuse = (): never => {
-      throw roster.notAMember()
+      throw roster.notAMemberError()
     }
     this.self = parts.network.self
     this.maps = parts.maps
@@ -44,7 +44,7 @@ export class LeafFleet implements Fleet {
       members: () => this.#members(),
       forget: refuse,
       allowList: refuse,
-      changeAllowList: () => Promise.reject(roster.notAMember()),
+      changeAllowList: () => Promise.reject(roster.notAMemberError()),
       networkKey: refuse,
       reloadNetworkKey: refuse,
     }
@@ -55,7 +55,7 @@ export class LeafFleet implements Fleet {
     const { config, network, roster, log } = this.#parts
     this.#hosted = maps
     this.maps.follow(maps)
-    const resyncs = new Resyncs(maps, (name) => this.maps.wanted().get(name)?.resyncs ?? 0, log)
+    const resyncs = new Resyncs(maps, (name) => this.maps.wantedMaps().get(name)?.resyncs ?? 0, log)
     this.#resyncs = resyncs
     roster.onChange(() => resyncs.check())
     const recheckAllowed = (): PeerId[] => {
@@ -67,7 +67,7 @@ export class LeafFleet implements Fleet {
       members: { all: () => this.#members() },
     })
     // The maps first: the member offers their channels as soon as the link is up.
-    await maps.update()
+    await maps.reconcile()
     const reporter = new Reporter({
       problems: () => survey.problems(),
       freeBytes: () => freeBytes(config.data).catch(() => undefined),
@@ -82,9 +82,9 @@ export class LeafFleet implements Fleet {
   }
 
   /** A leaf is never the first of its fleet. */
-  search(): void {}
+  startPeerSearch(): void {}
 
-  stopping(): void {
+  onStopping(): void {
     this.#resyncs?.stop()
     this.#reporter?.stop()
   }
@@ -116,7 +116,7 @@ export class LeafFleet implements Fleet {
 
   status(): Partial<Status> {
     const roster = this.#parts.roster.summary()
-    const members = summaryOf(this.#members(), false)
+    const members = summariseMembers(this.#members(), false)
     return { members, leaf: this.#linkStatus(), ...(roster && { roster }) }
   }
 
@@ -128,7 +128,7 @@ export class LeafFleet implements Fleet {
   }
 
   #nameOf(member: PeerId): string {
-    return this.#parts.roster.listed().find(({ peer }) => peer === member)?.name ?? member
+    return this.#parts.roster.listedMembers().find(({ peer }) => peer === member)?.name ?? member
   }
 
   #duplicateIdentityError(member: PeerId): HearsayError {
@@ -155,7 +155,7 @@ export class LeafFleet implements Fleet {
       addresses: [],
       state: 'self',
     }
-    const others = roster.listed().flatMap((listed): Member[] => {
+    const others = roster.listedMembers().flatMap((listed): Member[] => {
       if (member === undefined)
         return [{ ...listed, addresses: [], state: 'away', ...(failure && { reason: failure }) }]
       return listed.peer === member.peer

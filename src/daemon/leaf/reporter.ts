@@ -4,7 +4,7 @@ import { freeBytesNeeded } from '../../api/map-health.ts'
 import { REPORTED_MAP_PROBLEMS } from '../../api/problems.ts'
 import { formatByteSize } from '../../text/quantities.ts'
 import { VERSION } from '../../version.ts'
-import { everySecond } from '../every-second.ts'
+import { runEverySecond } from '../every-second.ts'
 import { truncateText, encode } from '../leaves/messages.ts'
 import { readSystemClocks } from '../now.ts'
 
@@ -30,7 +30,7 @@ export class Reporter {
 
   constructor(host: ReporterHost) {
     this.#host = host
-    this.stop = everySecond(() => this.#poll())
+    this.stop = runEverySecond(() => this.#reportIfChanged())
   }
 
   report(): Uint8Array {
@@ -40,16 +40,16 @@ export class Reporter {
     return encode({ release: VERSION, clock: Math.round(wall), problems })
   }
 
-  #poll(): void {
+  #reportIfChanged(): void {
     const { wall, mono } = readSystemClocks()
-    if (mono >= this.#diskDueAt) void this.#readDisk()
+    if (mono >= this.#diskDueAt) void this.#refreshFreeBytes()
     const sent = this.#sent
     const hasStepped = Math.abs(wall - mono - sent.clockBase) >= CLOCK_STEP_MS
     if (!hasStepped && joinProblemKinds(this.#collectProblems()) === sent.kinds) return
     if (!this.#host.send()) this.#sent = sent
   }
 
-  async #readDisk(): Promise<void> {
+  async #refreshFreeBytes(): Promise<void> {
     this.#diskDueAt = Infinity
     this.#freeBytes = (await this.#host.freeBytes()) ?? this.#freeBytes
     this.#diskDueAt = performance.now() + DISK_EVERY_MS

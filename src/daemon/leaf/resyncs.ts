@@ -4,7 +4,7 @@
  */
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
-import { readMapNote, writeMapNote } from '../../store/map-directory.ts'
+import { readMapMetadata, writeMapMetadata } from '../../store/map-directory.ts'
 import type { HostedMap } from '../maps/hosted-map.ts'
 import type { HostedMaps } from '../maps/hosted-maps.ts'
 
@@ -45,14 +45,15 @@ export class Resyncs {
   }
 
   async #runRequestedResyncs(map: HostedMap): Promise<void> {
-    let note = await readMapNote(map.path)
+    let note = await readMapMetadata(map.path)
     while (note !== undefined && note.resyncs < this.#wanted(map.name)) {
       note = { ...note, resyncs: this.#wanted(map.name) }
       await map.resync()
       const done = note
       // The map may have been opened in another role meanwhile.
       await this.#maps.runExclusively(async () => {
-        if (!this.#isStopped && this.#maps.all().includes(map)) await writeMapNote(map.path, done)
+        if (!this.#isStopped && this.#maps.all().includes(map))
+          await writeMapMetadata(map.path, done)
       })
     }
   }

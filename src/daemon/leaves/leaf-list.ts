@@ -40,7 +40,10 @@ export function listLeaves(sources: LeafSources, filter: LeafFilter = {}): LeafL
   const isWanted = ({ problems }: Leaf): boolean =>
     hasProblem ? problems.length > 0 : silentMs === undefined || problems.at(-1)?.kind === 'silent'
   const unheard = sources.members.filter(
-    (member) => member.state !== 'self' && member.state !== 'replaced' && !isHeard(member, sources),
+    (member) =>
+      member.state !== 'self' &&
+      member.state !== 'replaced' &&
+      !canReceiveRecordsFrom(member, sources),
   )
   return {
     listed: all.length,
@@ -61,7 +64,7 @@ export function summariseProblems(leaves: readonly Leaf[]): NonNullable<LeavesSt
 }
 
 /** Whether the records of a member arrive here. Right after a start, `known` is only presumed. */
-function isHeard({ state, release = '' }: Member, { members }: LeafSources): boolean {
+function canReceiveRecordsFrom({ state, release = '' }: Member, { members }: LeafSources): boolean {
   if (WITHOUT_REPORTS.test(release)) return false
   return state === 'linked' || (state === 'known' && members.some((one) => one.state === 'linked'))
 }
@@ -81,7 +84,8 @@ function buildLeafStatus(
     return { peer, name, connected: false, silentMs, ...own, problems }
   }
   const member = members.get(record.member)
-  const isVouchedFor = record.isConnected && member !== undefined && isHeard(member, sources)
+  const isVouchedFor =
+    record.isConnected && member !== undefined && canReceiveRecordsFrom(member, sources)
   const connected = isVouchedFor || sources.isConnectedHere(peer)
   // The leaves of a member that is away were last seen when that member was.
   const seenAt = Math.max(record.seenAt, record.isConnected ? (member?.lastSeen ?? 0) : 0)

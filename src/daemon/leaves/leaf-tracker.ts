@@ -66,7 +66,7 @@ export class LeafTracker implements LeafObserver {
 
   /** Call it every second. */
   poll(): void {
-    if (performance.now() >= this.#sampleDueAt) this.#sample()
+    if (performance.now() >= this.#sampleDueAt) this.#refreshRecords()
     this.#links.replicate(this.records)
     this.records.saveIfDue(this.#local.size > 0)
   }
@@ -87,14 +87,14 @@ export class LeafTracker implements LeafObserver {
     const leaf: LocalLeaf = { link }
     this.#local.set(peer, leaf)
     const previous = this.records.get(peer)
-    this.#write(leaf, true)
+    this.#updateRecord(leaf, true)
     return {
       receive: (bytes) => {
         const report = decode(LeafReport, bytes)
         if (report === undefined || this.#local.get(peer) !== leaf) return
         const isFirst = leaf.report === undefined
         leaf.report = { ...report, receivedAt: Date.now() }
-        this.#write(leaf)
+        this.#updateRecord(leaf)
         // The run is known by now: a leaf sends it before its first report.
         if (isFirst && previous !== undefined) void this.#challengeDuplicate(previous)
       },
@@ -132,11 +132,11 @@ export class LeafTracker implements LeafObserver {
         }
         return
       case 'duplicate':
-        return void this.#expelDuplicate(message.peer, message.run)
+        return void this.#evictDuplicate(message.peer, message.run)
       case 'convergeAsk':
         return void this.convergence.onRequest(from, message)
       case 'convergeAnswer':
-        this.convergence.onAnswer(from, message.id, message.leaves)
+        this.convergence.onResponse(from, message.id, message.leaves)
     }
   }
 
@@ -155,21 +155,21 @@ export class LeafTracker implements LeafObserver {
     leaf.isChallenging = false
   }
 
-  async #expelDuplicate(peer: PeerId, run: string): Promise<void> {
+  async #evictDuplicate(peer: PeerId, run: string): Promise<void> {
     const link = this.#local.get(peer)?.link
     if (link?.run?.id !== run || !(await link.ping())) return
     this.onDuplicateLeaf(peer, link.neighbour.address)
-    await link.expel()
+    await link.evictAsDuplicate()
   }
 
-  #sample(): void {
+  #refreshRecords(): void {
     const { self } = this.#host
     const periodMs = Math.min(SAMPLE_MS_PER_LEAF * this.#local.size, SAMPLE_MS_MAX)
     this.#sampleDueAt = performance.now() + periodMs
     const replication = replicationOfLeaves((this.#local.size > 0 && this.#maps?.held()) || [])
     for (const [peer, leaf] of this.#local) {
       leaf.replication = replication.get(peer)
-      this.#write(leaf)
+      this.#updateRecord(leaf)
       void this.#challengeDuplicate(this.records.get(peer)!)
     }
     const now = Date.now()
@@ -188,7 +188,7 @@ export class LeafTracker implements LeafObserver {
   }
 
   /** Writes the record of a connected leaf, if it has changed. */
-  #write(leaf: LocalLeaf, isNewLink = false): void {
+  #updateRecord(leaf: LocalLeaf, isNewLink = false): void {
     const { self } = this.#host
     const { peer, address } = leaf.link.neighbour
     const held = this.records.get(peer)

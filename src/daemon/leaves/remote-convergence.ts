@@ -44,23 +44,23 @@ export class RemoteConvergence {
     const isNew = !this.#inProgress.has(id)
     this.#inProgress.add(id)
     // A map that closes or fails meanwhile confirms nothing.
-    const leaves = isNew ? await this.#collect(from, request).catch(() => []) : []
+    const leaves = isNew ? await this.#collectStandings(from, request).catch(() => []) : []
     if (isNew) this.#inProgress.delete(id)
     this.#host.links.send(from, { type: 'convergeAnswer', id, leaves })
   }
 
-  onAnswer(from: PeerId, id: string, leaves: LeafStanding[]): void {
+  onResponse(from: PeerId, id: string, leaves: LeafStanding[]): void {
     this.#awaited.get(`${id} ${from}`)?.(leaves)
   }
 
-  async #collect(from: PeerId, request: Request): Promise<LeafStanding[]> {
+  async #collectStandings(from: PeerId, request: Request): Promise<LeafStanding[]> {
     const driver = this.#host.mapOf(request.map)?.driver
     if (driver === undefined) return []
     const withinMs = Math.ceil(STEP_SHARE * Math.min(request.withinMs, WAIT_MS_MAX))
-    const { peers } = (await driver.ask({ type: 'converged', withinMs })).result
+    const { peers } = (await driver.submitQuery({ type: 'converged', withinMs })).result
     const writers = peers.filter(({ peer }) => this.#host.isLeaf(peer))
     const [{ result }, further] = await Promise.all([
-      driver.ask({ type: 'readersConverged', withinMs }),
+      driver.submitQuery({ type: 'readersConverged', withinMs }),
       this.#forwardToMembers({ ...request, withinMs }),
     ])
     const leaves = [
@@ -77,10 +77,10 @@ export class RemoteConvergence {
       .responsiveMembers()
       .filter((one) => !request.asked.includes(one))
     const next = { ...request, asked: [...request.asked, ...members] }
-    return (await Promise.all(members.map((member) => this.#request(member, next)))).flat()
+    return (await Promise.all(members.map((member) => this.#queryMember(member, next)))).flat()
   }
 
-  async #request(member: PeerId, request: Request): Promise<LeafStanding[]> {
+  async #queryMember(member: PeerId, request: Request): Promise<LeafStanding[]> {
     if (!this.#host.links.send(member, request)) return []
     const key = `${request.id} ${member}`
     let leaves: LeafStanding[] = []

@@ -36,8 +36,8 @@ import type { Log } from '../../log.ts'
 import type { PeerId, Transport } from '../../net/transport.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import { VERSION } from '../../version.ts'
-import { doubtsView, removalsView } from '../data/removals.ts'
-import { resync, saveKeys } from '../data/resync.ts'
+import { toDoubtsView, toHeldRemovalsView } from '../data/removals.ts'
+import { resync, exportKeysToFile } from '../data/resync.ts'
 import type { ExportedLines } from '../data/resync.ts'
 import { KindsView } from '../data/views.ts'
 import type { Views } from '../data/views.ts'
@@ -47,19 +47,25 @@ import { Watchers } from '../data/watchers.ts'
 import { writeBlock } from '../data/write-block.ts'
 import { writeAll } from '../data/writes.ts'
 import type { Cluster } from '../engine/cluster.ts'
-import { CoreDriver, stopping } from '../engine/core-driver.ts'
+import { CoreDriver, stoppingError } from '../engine/core-driver.ts'
 import type { CoreDriverHost } from '../engine/core-driver.ts'
 import { writeShutdownImage } from '../engine/image.ts'
 import type { LoadedEngine } from '../engine/load-engine.ts'
-import { snapshot } from '../engine/snapshot.ts'
+import { streamSnapshot } from '../engine/snapshot.ts'
 import { StoreChecker } from '../engine/store-check.ts'
 import type { EventLoopMonitor } from '../health/event-loop-monitor.ts'
 import { Health } from '../health/health.ts'
-import { lossView, peersOf, toRepairReceipt, statusOf, storeState } from '../health/status.ts'
+import {
+  dataLossStatus,
+  peerStatuses,
+  toRepairReceipt,
+  buildStatus,
+  storeState,
+} from '../health/status.ts'
 import type { LeafStanding } from '../leaves/messages.ts'
 import type { MapMembership } from '../members/map-membership.ts'
 import type { MemoryBudget } from '../memory/memory-budget.ts'
-import { networkEvents } from '../network-events.ts'
+import { createTransportHandlers } from '../network-events.ts'
 import type { PubsubPort } from '../network-events.ts'
 import { readSystemClocks } from '../now.ts'
 
@@ -79,7 +85,7 @@ export interface MapHost {
   /** What the leaves of other members have of a map. */
   askLeavesElsewhere(map: string, withinMs: number): Promise<LeafStanding[]>
   /** The parts of a status that the daemon adds for this map. */
-  ownStatus(map: string): Partial<Status>
+  daemonStatusFields(map: string): Partial<Status>
   /** Takes the Pub/Sub messages that travel with this map. */
   pubsubOf(map: string): PubsubPort | undefined
 }
@@ -136,7 +142,7 @@ export class HostedMap implements DaemonMap {
         ...parts,
         memory: host.memory,
         changed: (keys, position) => {
-          this.#watchers.changed(keys, position)
+          this.#watchers.notify(keys, position)
           for (const listener of this.#listeners) listener(keys)
         },
         onEngineReplaced: () => {
@@ -188,7 +194,7 @@ export class HostedMap implements DaemonMap {
   async start(): Promise<void> {
     const { transport, options } = this.#parts
     await transport.start(
-      networkEvents({
+      createTransportHandlers({
         driver: this.driver,
         transport,
         hash: options.hash,
@@ -226,13 +232,13 @@ export class HostedMap implements DaemonMap {
   }
 
   write(operations: readonly Operation[], stream?: object): Promise<Written[]> {
-    if (this.#host.isStopping()) return Promise.reject(stopping())
+    if (this.#host.isStopping()) return Promise.reject(stoppingError())
     const { limits } = this.#parts.options.settings
     return writeAll(this.driver, operations, limits, this.waits, stream)
   }
 
   writeBlock(operations: readonly Operation[], stream?: object): Promise<BlockWritten> {
-    if (this.#host.isStopping()) return Promise.reject(stopping())
+    if (this.#host.isStopping()) return Promise.reject(stoppingError())
     const { limits } = this.#parts.options.settings
     return writeBlock(this.driver, operations, limits, this.waits, stream)
   }
@@ -291,15 +297,15 @@ export class HostedMap implements DaemonMap {
   async status(): Promise<Status> {
     const { driver, health } = this
     const own = { driver, health, checker: this.#checker, watchers: this.#watchers.count }
-    const status = await statusOf({ ...this.#host, ...this.#parts, ...own })
-    const ofDaemon = this.#host.ownStatus(this.name)
+    const status = await buildStatus({ ...this.#host, ...this.#parts, ...own })
+    const ofDaemon = this.#host.daemonStatusFields(this.name)
     const hasMaps = (ofDaemon.leaf ?? ofDaemon.leaves) !== undefined
     const map = hasMaps && { map: this.#mapStatus() }
     return { ...status, ...this.expiredOnArrival(), ...ofDaemon, ...map }
   }
 
   /** What the health model reads. It is cheap enough to ask it of a thousand maps. */
-  vitals(): MapHealth {
+  healthSnapshot(): MapHealth {
     const { driver } = this
     const { view } = driver
     const { rolledBack, dotsLost } = view
@@ -309,13 +315,13 @@ export class HostedMap implements DaemonMap {
       completeness: view.completeness(now),
       order: view.order(now),
       clock: view.clock(now),
-      doubts: doubtsView(view.doubts()),
+      doubts: toDoubtsView(view.doubts()),
       counters: view.counters(),
       context: { dotsLost },
       memory: driver.room,
       store: {
         ...storeState(driver),
-        ...lossView(driver.loss, view.lossAt),
+        ...dataLossStatus(driver.loss, view.lossAt),
         ...(check && { check }),
         ...(rolledBack && { rolledBack }),
       },
@@ -331,7 +337,7 @@ export class HostedMap implements DaemonMap {
     if (arrivals.length === 0) return {}
     const members = this.#parts.options.members
     const expiredOnArrival = arrivals.map(({ peerHash, count, at }) => {
-      const writer = this.#host.views.writerOf(peerHash)
+      const writer = this.#host.views.peerIdOfHash(peerHash)
       const { record, isLeaf = false } = members?.get(writer) ?? {}
       return { writer, ...(record?.name && { name: record.name }), isLeaf, count, at }
     })
@@ -350,7 +356,7 @@ export class HostedMap implements DaemonMap {
   }
 
   peers(): PeerStatus[] {
-    return this.health.samplePeerTimes(peersOf(this.driver, this.#parts.transport))
+    return this.health.samplePeerTimes(peerStatuses(this.driver, this.#parts.transport))
   }
 
   async repair(peer?: PeerId): Promise<RepairReceipt[]> {
@@ -361,14 +367,14 @@ export class HostedMap implements DaemonMap {
     }
     const receipts: RepairReceipt[] = []
     for (const one of peer === undefined ? linked : [peer]) {
-      const { receipt } = await this.driver.ask({ type: 'repair', peer: one })
+      const { receipt } = await this.driver.submitQuery({ type: 'repair', peer: one })
       receipts.push(toRepairReceipt(one, receipt))
     }
     return receipts
   }
 
   removals(): HeldRemovals {
-    return removalsView(this.driver.view, readSystemClocks())
+    return toHeldRemovalsView(this.driver.view, readSystemClocks())
   }
 
   decideRemovals(decision: RemovalDecision): number {
@@ -390,7 +396,7 @@ export class HostedMap implements DaemonMap {
   async #saveDropped(items: readonly Item[]): Promise<string | undefined> {
     const { log } = this.#parts
     try {
-      const file = await saveKeys(this, items, this.#host.exportedLines)
+      const file = await exportKeysToFile(this, items, this.#host.exportedLines)
       const message =
         'a resync drops values that the members lack. If they are still wanted, run "hearsay import" with this file on a member'
       log.warn({ code: 'RESYNC_DROPS', values: items.length, file }, message)
@@ -410,7 +416,7 @@ export class HostedMap implements DaemonMap {
     const { name, data, options, bytesMax } = this.#parts
     const { role } = this
     await this.driver.sync()
-    yield* snapshot(data.store, options.hash, {
+    yield* streamSnapshot(data.store, options.hash, {
       version: VERSION,
       name: config.name,
       peerId: options.peerId,
@@ -428,13 +434,13 @@ export class HostedMap implements DaemonMap {
   }
 
   /** Ends the check of the store, for which a client may wait. */
-  stopChecks(): Promise<void> {
+  stopStoreChecks(): Promise<void> {
     return this.#checker.stop()
   }
 
   /** Ends the watches, commits the work in progress, and closes the transport and the store. `imageBy`: the deadline of an image, if one is wanted. */
   async close(imageBy?: number): Promise<void> {
-    await this.stopChecks()
+    await this.stopStoreChecks()
     this.#watchers.close()
     this.views.closeAll()
     await this.membership.stop()

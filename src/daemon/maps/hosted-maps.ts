@@ -8,7 +8,7 @@ import { DEFAULT_MAP, OWN_MAP } from '../../api/maps.ts'
 import type { MapRole } from '../../api/maps.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
-import { stopping } from '../engine/core-driver.ts'
+import { stoppingError } from '../engine/core-driver.ts'
 import { HostedMap } from './hosted-map.ts'
 import type { MapHost, MapParts } from './hosted-map.ts'
 import { ALL_MAPS, OpeningWaits } from './opening-waits.ts'
@@ -20,7 +20,7 @@ const PARALLEL_MAX = 8
 /** Which maps a daemon must hold, and how to open them. */
 export interface MapSource {
   /** The maps that it must hold, with `default` if it is one of them. */
-  wanted(): ReadonlyMap<string, { role: MapRole }>
+  wantedMaps(): ReadonlyMap<string, { role: MapRole }>
   /** The own map of a leaf. */
   ownMap(): string | undefined
   /** Why the daemon does not hold a map. */
@@ -28,7 +28,7 @@ export interface MapSource {
   /** Reads a named map from its store, or creates it empty. */
   open(name: string, role: MapRole): Promise<MapParts>
   /** Deletes the stores of dropped maps. They are closed. */
-  sweep(): Promise<void>
+  removeDroppedMaps(): Promise<void>
 }
 
 export class HostedMaps {
@@ -56,15 +56,15 @@ export class HostedMaps {
     this.#source = source
     this.#host = host
     this.#log = log
-    this.#holdsDefault = source.wanted().has(DEFAULT_MAP)
+    this.#holdsDefault = source.wantedMaps().has(DEFAULT_MAP)
   }
 
   find(asked: string): HostedMap | undefined {
     if (asked === DEFAULT_MAP && this.#holdsDefault) return this.default
-    return this.#named.get(this.#nameOf(asked))
+    return this.#named.get(this.#resolveName(asked))
   }
 
-  #nameOf(asked: string): string {
+  #resolveName(asked: string): string {
     return asked === OWN_MAP ? (this.#source.ownMap() ?? asked) : asked
   }
 
@@ -72,7 +72,7 @@ export class HostedMaps {
   get(asked: string): HostedMap {
     const map = this.find(asked)
     if (map !== undefined) return map
-    throw this.#notHeldError(this.#nameOf(asked))
+    throw this.#notHeldError(this.#resolveName(asked))
   }
 
   /** `default` first if it is held, the others in the order of their names. */
@@ -92,7 +92,7 @@ export class HostedMaps {
 
   /** The named maps that are being opened, or could not be. */
   unopenedNames(): string[] {
-    const wanted = [...this.#source.wanted().keys()]
+    const wanted = [...this.#source.wantedMaps().keys()]
     return wanted.filter((name) => name !== DEFAULT_MAP && !this.#named.has(name))
   }
 
@@ -102,15 +102,15 @@ export class HostedMaps {
    * STOPPING.
    */
   opening(asked = ALL_MAPS): Promise<void> | undefined {
-    const name = this.#nameOf(asked)
+    const name = this.#resolveName(asked)
     if (!this.#isOpening(name)) return undefined
-    return this.#isFrozen ? Promise.reject(stopping()) : this.#waits.waitFor(name)
+    return this.#isFrozen ? Promise.reject(stoppingError()) : this.#waits.waitFor(name)
   }
 
   #isOpening(name: string): boolean {
     if (name === ALL_MAPS) return !this.#hasStarted
     if (name === DEFAULT_MAP || this.#named.has(name) || this.#failures.has(name)) return false
-    return this.#source.wanted().has(name)
+    return this.#source.wantedMaps().has(name)
   }
 
   /** The maps that could not be opened, with the reasons. */
@@ -125,7 +125,7 @@ export class HostedMaps {
   }
 
   /** Resolves when the daemon holds what the source gives now. */
-  update(): Promise<void> {
+  reconcile(): Promise<void> {
     return (this.#nextUpdate ??= this.runExclusively(() => {
       this.#nextUpdate = undefined
       return this.#reconcileMaps()
@@ -143,13 +143,13 @@ export class HostedMaps {
   async freeze(): Promise<void> {
     this.#isFrozen = true
     clearTimeout(this.#retry)
-    for (const name of this.#waits.awaitedNames()) this.#waits.end(name, stopping())
+    for (const name of this.#waits.awaitedNames()) this.#waits.settle(name, stoppingError())
     await this.#steps
   }
 
   /** Call it after `freeze`. */
   async closeNamed(imageBy?: number): Promise<void> {
-    await Promise.all([...this.#named.values()].map((map) => this.#closeLogged(map, imageBy)))
+    await Promise.all([...this.#named.values()].map((map) => this.#closeOrLogError(map, imageBy)))
   }
 
   /**
@@ -158,11 +158,11 @@ export class HostedMaps {
    */
   bootstrapMap(name: string): Promise<void> {
     return this.runExclusively(async () => {
-      if (this.#isFrozen) throw stopping()
+      if (this.#isFrozen) throw stoppingError()
       const running = this.#named.get(name)
       const map = running ?? this.#createHostedMap(await this.#source.open(name, 'member'))
       try {
-        if ((await map.driver.ask({ type: 'found' })).isComplete) return
+        if ((await map.driver.submitQuery({ type: 'found' })).isComplete) return
         const message = `the map ${name} is still being copied, or its disk has failed: see "hearsay --map ${name} status"`
         throw new HearsayError('NOT_READY', message)
       } finally {
@@ -172,7 +172,7 @@ export class HostedMaps {
   }
 
   async #reconcileMaps(): Promise<void> {
-    const wanted = this.#source.wanted()
+    const wanted = this.#source.wantedMaps()
     this.#host.memory.resize()
     if (wanted.has(DEFAULT_MAP) !== this.#holdsDefault) {
       this.#holdsDefault = !this.#holdsDefault
@@ -183,21 +183,22 @@ export class HostedMaps {
     const outdated = [...this.#named.values()].filter(
       ({ name, role }) => wanted.get(name)?.role !== role,
     )
-    await this.#inParallel(outdated.values(), (map) => this.#close(map))
+    await this.#runInParallel(outdated.values(), (map) => this.#close(map))
     const missing = [...wanted].filter(([name]) => name !== DEFAULT_MAP && !this.#named.has(name))
-    await this.#inParallel(this.#awaitedFirst(new Map(missing)), ([name, { role }]) =>
+    await this.#runInParallel(this.#takeAwaitedFirst(new Map(missing)), ([name, { role }]) =>
       this.#open(name, role),
     )
     this.#hasStarted ||= !this.#isFrozen
-    for (const name of this.#waits.awaitedNames()) if (!this.#isOpening(name)) this.#waits.end(name)
-    await this.#source.sweep().catch((err: unknown) => {
+    for (const name of this.#waits.awaitedNames())
+      if (!this.#isOpening(name)) this.#waits.settle(name)
+    await this.#source.removeDroppedMaps().catch((err: unknown) => {
       this.#log.warn({ err }, 'the store of a dropped map could not be deleted')
     })
     this.#retryLater()
   }
 
   /** Takes the maps out of `missing` one by one. Those that a request waits for come first. */
-  *#awaitedFirst<T>(missing: Map<string, T>): Generator<[string, T]> {
+  *#takeAwaitedFirst<T>(missing: Map<string, T>): Generator<[string, T]> {
     while (missing.size > 0) {
       const [first] = missing.keys()
       const name = this.#waits.awaitedNames().find((awaited) => missing.has(awaited)) ?? first!
@@ -207,7 +208,10 @@ export class HostedMaps {
     }
   }
 
-  async #inParallel<T>(todo: IterableIterator<T>, step: (one: T) => Promise<void>): Promise<void> {
+  async #runInParallel<T>(
+    todo: IterableIterator<T>,
+    step: (one: T) => Promise<void>,
+  ): Promise<void> {
     const work = async (): Promise<void> => {
       for (const one of todo) if (!this.#isFrozen) await step(one)
     }
@@ -228,17 +232,17 @@ export class HostedMaps {
         this.#log.error({ code, map: name }, message)
       this.#failures.set(name, new HearsayError('STORE_FAILED', message, { cause }))
     }
-    this.#waits.end(name)
+    this.#waits.settle(name)
   }
 
   async #close(map: HostedMap): Promise<void> {
     this.#named.delete(map.name)
     map.endWatches(this.#notHeldError(map.name))
     this.#notifyChanged(map.name)
-    await this.#closeLogged(map)
+    await this.#closeOrLogError(map)
   }
 
-  #closeLogged(map: HostedMap, imageBy?: number): Promise<void> {
+  #closeOrLogError(map: HostedMap, imageBy?: number): Promise<void> {
     return map.close(imageBy).catch((err: unknown) => {
       this.#log.error({ err, map: map.name }, 'the map could not be closed')
     })
@@ -268,7 +272,7 @@ export class HostedMaps {
   #retryLater(): void {
     clearTimeout(this.#retry)
     if (this.#failures.size > 0 && !this.#isFrozen)
-      this.#retry = setTimeout(() => void this.update(), RETRY_MS)
+      this.#retry = setTimeout(() => void this.reconcile(), RETRY_MS)
   }
 
   #notHeldError(name: string): HearsayError {

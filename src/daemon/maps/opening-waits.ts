@@ -28,7 +28,7 @@ export class OpeningWaits {
     return promise
   }
 
-  end(name: string, error?: Error): void {
+  settle(name: string, error?: Error): void {
     this.#waits.get(name)?.end(error)
     this.#waits.delete(name)
   }

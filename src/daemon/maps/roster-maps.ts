@@ -17,10 +17,10 @@ import type { FleetRoster, WantedMap } from '../../roster/fleet-roster.ts'
 import {
   mapPath,
   openMapDirectory,
-  readMapNote,
+  readMapMetadata,
   removeMapDirectories,
-  restoredMaps,
-  writeMapNote,
+  findRestoredMaps,
+  writeMapMetadata,
 } from '../../store/map-directory.ts'
 import { readRestoredAt } from '../../store/restored-at.ts'
 import { StoreBudget } from '../../store/store-budget.ts'
@@ -71,7 +71,7 @@ export class RosterMaps implements MapSource {
       // The first leaf or map makes the format final (L3 leaf-prerequisites).
       maps.default.driver.handle({ type: 'tick' })
       this.recheckHolders()
-      void maps.update()
+      void maps.reconcile()
     })
   }
 
@@ -80,7 +80,7 @@ export class RosterMaps implements MapSource {
     for (const { membership } of this.#maps?.all() ?? []) membership.recheck?.()
   }
 
-  wanted(): ReadonlyMap<string, WantedMap> {
+  wantedMaps(): ReadonlyMap<string, WantedMap> {
     const all = this.#parts.roster.maps()
     if (this.#wanted?.all !== all)
       this.#wanted = { all, byName: new Map(all.map((map) => [map.name, map])) }
@@ -89,7 +89,7 @@ export class RosterMaps implements MapSource {
 
   /** The size of a named map. One that is not in the roster is being created or dropped. */
   sizeOf(name: string): number {
-    return this.wanted().get(name)?.bytesMax ?? MAP_BYTES.least
+    return this.wantedMaps().get(name)?.bytesMax ?? MAP_BYTES.least
   }
 
   ownMap(): string | undefined {
@@ -104,7 +104,7 @@ export class RosterMaps implements MapSource {
       return 'this daemon has no own map: only a leaf that was invited with --own-map has one'
     const quoted = JSON.stringify(name)
     if (roster.droppedMaps().has(name)) return `the map ${quoted} was dropped`
-    if (this.wanted().has(name)) return `the map ${quoted} is being opened: try again`
+    if (this.wantedMaps().has(name)) return `the map ${quoted} is being opened: try again`
     if (!roster.isLeaf) return `there is no map ${quoted}: "hearsay map list" shows all`
     const own = roster.ownMap() === undefined ? '' : `, and --map ${OWN_MAP} chooses its own`
     return `this leaf has no grant for the map ${quoted}: "hearsay map list" shows those that it holds${own}`
@@ -119,7 +119,7 @@ export class RosterMaps implements MapSource {
     const data = await openMapDirectory(mapPath(this.#parts.data, map), takeShare)
     const transport = network.transportOf(name)
     try {
-      await this.takeRole(data, name, role)
+      await this.applyRole(data, name, role)
       const members = role === 'reader' ? undefined : this.#membersOf(name, transport)
       const options = {
         ...namedMapOptions(this.#parts.options, { map, role, members: members?.list }),
@@ -139,16 +139,16 @@ export class RosterMaps implements MapSource {
    * Notes the role in which a store is opened. A reader that may write now begins with an empty store, and a former writer owes a
    * resync (L9 fixed-role).
    */
-  async takeRole(data: StoreDirectory, name: string, role: MapRole): Promise<void> {
-    const before = await readMapNote(data.path)
+  async applyRole(data: StoreDirectory, name: string, role: MapRole): Promise<void> {
+    const before = await readMapMetadata(data.path)
     if (before?.role === role) return
     if (before === undefined || before.role === 'reader') await data.setNew(true)
     if (before?.role === 'reader') await data.replaceStore([], 'store.replaced')
-    const resyncs = before === undefined ? (this.wanted().get(name)?.resyncs ?? 0) : -1
-    await writeMapNote(data.path, { name, role, resyncs })
+    const resyncs = before === undefined ? (this.wantedMaps().get(name)?.resyncs ?? 0) : -1
+    await writeMapMetadata(data.path, { name, role, resyncs })
   }
 
-  async sweep(): Promise<void> {
+  async removeDroppedMaps(): Promise<void> {
     const { roster, cluster, data } = this.#parts
     const dropped = [...roster.droppedMaps()]
     // A map that was dropped a moment ago is closed by the next update.
@@ -163,7 +163,7 @@ export class RosterMaps implements MapSource {
   }
 
   /** The restored maps of this fleet that its roster does not know. */
-  async unlisted(): Promise<RosterMap[]> {
+  async findUnlistedMaps(): Promise<RosterMap[]> {
     const { roster, cluster, data } = this.#parts
     return (await this.#findUnservedRestoredMaps())
       .filter(({ at, name }) => at === mapPath(data, mapId(cluster.id, name)))
@@ -171,11 +171,11 @@ export class RosterMaps implements MapSource {
       .map(({ name, bytesMax }) => ({ name, bytesMax }))
   }
 
-  #findUnservedRestoredMaps(): ReturnType<typeof restoredMaps> {
+  #findUnservedRestoredMaps(): ReturnType<typeof findRestoredMaps> {
     const { cluster, data } = this.#parts
-    return restoredMaps(
+    return findRestoredMaps(
       data,
-      Array.from(this.wanted().keys(), (name) => mapId(cluster.id, name)),
+      Array.from(this.wantedMaps().keys(), (name) => mapId(cluster.id, name)),
     )
   }
 

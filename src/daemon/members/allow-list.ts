@@ -21,7 +21,7 @@ import type { AllowChange } from '../../api/requests.ts'
 import { HearsayError } from '../../errors.ts'
 import { isPeerId } from '../../net/address/addresses.ts'
 import type { PeerId } from '../../net/transport.ts'
-import { accessAdvice, isRefused } from '../../store/durable-files.ts'
+import { accessAdvice, isPermissionError } from '../../store/durable-files.ts'
 import { StateFile } from '../../store/state-file.ts'
 
 /** Peers in the file: more than any fleet has, and about 250 KiB on disk. */
@@ -74,12 +74,12 @@ export class AllowList {
     return new AllowList(file, configured, changes ?? NO_CHANGES)
   }
 
-  get inForce(): boolean {
+  get isInForce(): boolean {
     return this.#configured !== undefined || this.#changes.inForce
   }
 
   allows(peer: PeerId): boolean {
-    return !this.inForce || this.#isListed(peer)
+    return !this.isInForce || this.#isListed(peer)
   }
 
   #isListed(peer: PeerId): boolean {
@@ -93,7 +93,7 @@ export class AllowList {
     const configured = [...(this.#configured ?? [])]
     const named = [...new Set([...configured, ...added])].filter((peer) => this.#isListed(peer))
     return {
-      inForce: this.inForce,
+      inForce: this.isInForce,
       peers: named.map((peer) => ({
         peer,
         from: this.#configured?.has(peer) === true ? 'configuration' : 'command',
@@ -143,12 +143,12 @@ export class AllowList {
       // Also if the configuration does not name it now: a later one may.
       removed.add(peer)
     }
-    if (!this.inForce) this.#assertMayBegin(added, linked, change)
+    if (!this.isInForce) this.#assertMayEnable(added, linked, change)
     return { inForce: true, added, removed }
   }
 
   /** The first entry of a list shuts out all other peers. A person who adds one peer does not want that. */
-  #assertMayBegin(
+  #assertMayEnable(
     added: ReadonlySet<PeerId>,
     linked: readonly PeerId[],
     change: { add?: PeerId[]; addLinked?: true; force?: true },
@@ -201,7 +201,7 @@ function checksumOf({ version, inForce, added, removed }: AllowFileContent): str
 }
 
 function badFileError(file: string, cause: unknown): HearsayError {
-  if (isRefused(cause)) {
+  if (isPermissionError(cause)) {
     const message = `the allow list ${file} cannot be read: permission denied. ${accessAdvice()}`
     return new HearsayError('BAD_ALLOW_LIST', message, { cause })
   }

@@ -63,11 +63,11 @@ export class FleetAdmin implements Membership, MapMembership {
   /** Begins to track the members. The transport must run until `stop`. */
   start(
     driver: Pick<CoreDriver, 'peers' | 'dotCount' | 'handle'>,
-    health: Pick<Health, 'timesOf'>,
+    health: Pick<Health, 'peerTimes'>,
   ): void {
     const { members, allow, transport, bootstrap } = this.#parts
     this.#changed = () => driver.handle({ type: 'tick' })
-    members.list.describe({ secrets: transport.labels() })
+    members.list.describe({ secrets: transport.secretLabels() })
     members.start({
       transport,
       bootstrap,
@@ -81,8 +81,8 @@ export class FleetAdmin implements Membership, MapMembership {
   }
 
   /** The drain begins. `leaves`: it announces that it leaves the fleet for good. */
-  stopping(leaves: boolean): void {
-    this.#parts.members.stopping(leaves)
+  onStopping(leaves: boolean): void {
+    this.#parts.members.onStopping(leaves)
   }
 
   silent(): Member[] {
@@ -155,9 +155,9 @@ export class FleetAdmin implements Membership, MapMembership {
     })
     return {
       ...(others.length === 0 ? {} : { others }),
-      labels: transport.labels(),
+      labels: transport.secretLabels(),
       peers: this.#linkedPeers().map((peer) => {
-        const labels = transport.labelsOf(peer)
+        const labels = transport.secretLabelsOf(peer)
         return labels === undefined ? { peer } : { peer, labels }
       }),
     }
@@ -180,10 +180,10 @@ export class FleetAdmin implements Membership, MapMembership {
           'of secrets may differ from what the daemon was started with',
       )
     }
-    const hungUp = transport.admit(secrets)
-    members.list.describe({ secrets: transport.labels() })
+    const hungUp = transport.replaceSecrets(secrets)
+    members.list.describe({ secrets: transport.secretLabels() })
     this.#changed()
-    log.info({ labels: transport.labels(), hungUp }, 'network key reloaded')
+    log.info({ labels: transport.secretLabels(), hungUp }, 'network key reloaded')
     return { ...this.networkKey(), hungUp }
   }
 
@@ -195,16 +195,16 @@ export class FleetAdmin implements Membership, MapMembership {
 export function linkedMembers(
   transport: Pick<Transport, 'neighbours'>,
   driver: Pick<CoreDriver, 'peers'>,
-  health: Pick<Health, 'timesOf'>,
+  health: Pick<Health, 'peerTimes'>,
 ): LinkedMember[] {
   const peers = driver.peers()
   return transport
     .neighbours()
-    .flatMap((one) => linkedMember(one, peers.get(one.peer), health.timesOf(one.peer)))
+    .flatMap((one) => toLinkedMember(one, peers.get(one.peer), health.peerTimes(one.peer)))
 }
 
 /** Empty unless the neighbour has said hello: until then it may still be refused. */
-function linkedMember(
+function toLinkedMember(
   neighbour: Neighbour,
   peer: PeerState | undefined,
   times: PeerTimes,

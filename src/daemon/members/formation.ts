@@ -15,7 +15,7 @@ const CHECK_MS = 200
 const NAMED_MAX = 100
 
 /** What a new fleet still waits for. `entries` is the member list, with this daemon. */
-export function formationOf(
+export function formationProgress(
   expected: number,
   entries: readonly MemberEntry[],
   endpoints: readonly Endpoint[],
@@ -34,7 +34,7 @@ export function formationOf(
 }
 
 /** Whether nothing is known of an existing fleet. */
-export function isFounding(entries: readonly MemberEntry[]): boolean {
+export function isNewFleet(entries: readonly MemberEntry[]): boolean {
   return existingMembers(entries).length === 0
 }
 

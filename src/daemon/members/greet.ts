@@ -6,13 +6,15 @@ import type { CoreDriver } from '../engine/core-driver.ts'
 
 /** Resolves when a linked peer was greeted. Throws CONNECT_FAILED with the reason why the two refuse each other. */
 export async function awaitHandshake(
-  driver: Pick<CoreDriver, 'ask'>,
-  transport: Pick<FleetTransport, 'failures'>,
+  driver: Pick<CoreDriver, 'submitQuery'>,
+  transport: Pick<FleetTransport, 'dialFailures'>,
   peer: PeerId,
 ): Promise<void> {
-  const { isLinked } = await driver.ask({ type: 'greet', peer })
+  const { isLinked } = await driver.submitQuery({ type: 'greet', peer })
   if (isLinked) return
-  const failure = transport.failures().find((one) => one.peer === peer && one.kind === 'refused')
+  const failure = transport
+    .dialFailures()
+    .find((one) => one.peer === peer && one.kind === 'refused')
   const reason =
     failure?.reason ?? 'the connection was closed at once; see the logs of both daemons'
   throw new HearsayError(

@@ -13,7 +13,7 @@ import type { Health } from '../health/health.ts'
 import { readSystemClocks } from '../now.ts'
 import { linkedMembers } from './fleet-admin.ts'
 import type { Driver, MapMembership } from './map-membership.ts'
-import { membersOf } from './member-states.ts'
+import { buildMemberList } from './member-states.ts'
 
 export interface MapMembersOptions extends Omit<MemberListOptions, 'keeps'> {
   /** That of the map. */
@@ -28,7 +28,7 @@ export interface MapMembersOptions extends Omit<MemberListOptions, 'keeps'> {
 export class MapMembers implements MapMembership {
   readonly list: MemberList
   readonly #options: MapMembersOptions
-  #running: { driver: Driver; health: Pick<Health, 'timesOf'> } | undefined
+  #running: { driver: Driver; health: Pick<Health, 'peerTimes'> } | undefined
 
   constructor(options: MapMembersOptions) {
     this.#options = options
@@ -36,7 +36,7 @@ export class MapMembers implements MapMembership {
     this.recheck()
   }
 
-  start(driver: Driver, health: Pick<Health, 'timesOf'>): void {
+  start(driver: Driver, health: Pick<Health, 'peerTimes'>): void {
     this.#running = { driver, health }
     driver.handle({ type: 'tick' })
   }
@@ -57,7 +57,7 @@ export class MapMembers implements MapMembership {
     const { self, transport } = this.#options
     // A reader has a link too, but is no peer of the engine.
     const linked = linkedMembers(transport, driver, health)
-    return membersOf({
+    return buildMemberList({
       self: self.peer,
       addresses: transport.addresses(),
       now: readSystemClocks(),
@@ -82,7 +82,7 @@ export class MapMembers implements MapMembership {
     return this.list.expectsMembers
   }
 
-  stopping(leaves: boolean): void {
+  onStopping(leaves: boolean): void {
     if (leaves) this.list.describe({ isGone: true })
   }
 

@@ -8,7 +8,7 @@ export type Driver = Pick<CoreDriver, 'peers' | 'dotCount' | 'handle'>
 /** Who else holds a map. */
 export interface MapMembership {
   /** Called when the transport runs. */
-  start(driver: Driver, health: Pick<Health, 'timesOf'>): void
+  start(driver: Driver, health: Pick<Health, 'peerTimes'>): void
   members(): Member[]
   /** Members that are not listed, although nobody has said that they are gone. */
   silent(): Member[]
@@ -17,7 +17,7 @@ export interface MapMembership {
   /** The roster has changed, or a member is gone. */
   recheck?(): void
   /** The drain begins. `leaves`: it announces that it leaves the fleet for good. */
-  stopping(leaves: boolean): void
+  onStopping(leaves: boolean): void
   stop(): Promise<void>
 }
 
@@ -27,6 +27,6 @@ export const NO_MEMBERS: MapMembership = {
   members: () => [],
   silent: () => [],
   expectsPeers: () => true,
-  stopping: () => undefined,
+  onStopping: () => undefined,
   stop: () => Promise.resolve(),
 }

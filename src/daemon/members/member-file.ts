@@ -53,7 +53,7 @@ export interface MemberLists {
   silent: readonly SavedMember[]
 }
 
-export function memberFile(path: string, log: Log): CacheFile<MemberLists> {
+export function createMemberFile(path: string, log: Log): CacheFile<MemberLists> {
   return new CacheFile(path, 'the list of members', { decode, encode }, log)
 }
 

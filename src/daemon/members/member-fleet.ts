@@ -14,11 +14,11 @@ import type { DaemonConfig } from '../../config/config.ts'
 import { hasDeparted } from '../../core/members/member-list.ts'
 import type { MemberEntry } from '../../core/members/member-list.ts'
 import { HearsayError } from '../../errors.ts'
-import { readAddress } from '../../net/address/address-text.ts'
+import { parseToMultiaddr } from '../../net/address/address-text.ts'
 import type { Impairment } from '../../net/channels/messages.ts'
 import type { FleetTransport } from '../../net/fleet-transport.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
-import { everySecond } from '../every-second.ts'
+import { runEverySecond } from '../every-second.ts'
 import type { Fleet, FleetHost } from '../fleet.ts'
 import { listLeaves, summariseProblems } from '../leaves/leaf-list.ts'
 import type { LeafSources } from '../leaves/leaf-list.ts'
@@ -28,12 +28,12 @@ import type { HostedMap } from '../maps/hosted-map.ts'
 import type { MapSource } from '../maps/hosted-maps.ts'
 import type { RosterMaps } from '../maps/roster-maps.ts'
 import type { FleetAdmin } from './fleet-admin.ts'
-import { awaitFormation, formationOf } from './formation.ts'
+import { awaitFormation, formationProgress } from './formation.ts'
 import { awaitHandshake } from './greet.ts'
 import { awaitBootstrapDials } from './search.ts'
 import { networkTuning } from '../network-tuning.ts'
 
-type FollowedMaps = MapSource & Pick<RosterMaps, 'follow' | 'recheckHolders' | 'unlisted'>
+type FollowedMaps = MapSource & Pick<RosterMaps, 'follow' | 'recheckHolders' | 'findUnlistedMaps'>
 
 export interface MemberFleetParts {
   config: DaemonConfig
@@ -75,14 +75,14 @@ export class MemberFleet implements Fleet {
       transport: this.#transport,
       members: { all: () => this.membership.members() },
       createMap: (name) => maps.bootstrapMap(name),
-      restoredMaps: () => this.maps.unlisted(),
-      leavesSeen: () => this.#leavesSeen(),
-      applied: () => maps.update(),
-      assertMapsOffered: () => this.#assertMapsOffered(),
+      restoredMaps: () => this.maps.findUnlistedMaps(),
+      leavesSeen: () => this.#leafPresence(),
+      applied: () => maps.reconcile(),
+      assertMapsOffered: () => this.#assertMapSupport(),
     })
   }
 
-  stopping(): void {
+  onStopping(): void {
     this.#endSearch()
     this.#stopPolling()
   }
@@ -95,7 +95,7 @@ export class MemberFleet implements Fleet {
   /** Tracks the leaves. A member that has left `default` has left every map (N3 holder-list). */
   #watchFleet(): void {
     let known = ''
-    this.#stopPolling = everySecond(() => {
+    this.#stopPolling = runEverySecond(() => {
       if (!this.hasMaps()) return
       this.#tracker.poll()
       const gone = this.membership.entries().filter(hasDeparted)
@@ -105,7 +105,7 @@ export class MemberFleet implements Fleet {
     })
   }
 
-  #leavesSeen(): Map<PeerId, Pick<RosterLeaf, 'connected' | 'lastSeen'>> {
+  #leafPresence(): Map<PeerId, Pick<RosterLeaf, 'connected' | 'lastSeen'>> {
     const seen = this.leaves().leaves.map(({ peer, lastSeen }) => {
       const here = this.#tracker.isConnectedHere(peer) && { connected: true }
       return [peer, here || (lastSeen === undefined ? {} : { lastSeen })] as const
@@ -114,10 +114,10 @@ export class MemberFleet implements Fleet {
   }
 
   leaves(filter?: LeafFilter): LeafList {
-    return this.#list(this.membership.roster?.leaves() ?? [], filter)
+    return this.#listLeaves(this.membership.roster?.leaves() ?? [], filter)
   }
 
-  #list(listed: LeafSources['listed'], filter?: LeafFilter): LeafList {
+  #listLeaves(listed: LeafSources['listed'], filter?: LeafFilter): LeafList {
     const tracker = this.#tracker
     const sources: LeafSources = {
       listed,
@@ -152,7 +152,7 @@ export class MemberFleet implements Fleet {
   /** The listed members that have not offered maps, each with its record if one has arrived. */
   #membersWithoutMapSupport(): (NamedPeer & { record: MemberEntry['record'] | undefined })[] {
     const records = new Map(this.membership.entries().map(({ record }) => [record.peer, record]))
-    return (this.membership.roster?.listed() ?? []).flatMap(({ peer, name }) => {
+    return (this.membership.roster?.listedMembers() ?? []).flatMap(({ peer, name }) => {
       const record = records.get(peer)
       const { holdsMaps = false, format = 1, isGone = false } = record ?? {}
       return isGone || (holdsMaps && format >= 2) ? [] : [{ peer, name, record }]
@@ -163,7 +163,7 @@ export class MemberFleet implements Fleet {
    * An older member would neither hold the maps nor serve the leaves (L3 leaf-prerequisites).
    * Throws NEEDS_UPGRADE.
    */
-  #assertMapsOffered(): void {
+  #assertMapSupport(): void {
     const older = this.#membersWithoutMapSupport()
     if (older.length === 0) return
     const names = formatFirstNames(older.map(({ name }) => name))
@@ -173,7 +173,7 @@ export class MemberFleet implements Fleet {
     )
   }
 
-  search(): void {
+  startPeerSearch(): void {
     const { bootstrap, bootstrapExpect } = this.#config
     const searched = (): void => this.#default.driver.handle({ type: 'searched' })
     this.#endSearch =
@@ -185,7 +185,7 @@ export class MemberFleet implements Fleet {
   async connect(address: string): Promise<PeerId> {
     const { driver } = this.#default
     driver.handle({ type: 'joining' })
-    const peer = await this.#transport.connect(readAddress(address))
+    const peer = await this.#transport.connect(parseToMultiaddr(address))
     await awaitHandshake(driver, this.#transport, peer)
     return peer
   }
@@ -206,7 +206,7 @@ export class MemberFleet implements Fleet {
     const holders = all.filter(({ peer }) => peers?.has(peer) ?? true)
     return {
       listed: all.length,
-      problems: summariseProblems(this.#list(holders).leaves),
+      problems: summariseProblems(this.#listLeaves(holders).leaves),
       connected: this.#transport.leaves().length,
       connectedMax: networkTuning(this.#config).leavesMax,
       olderMembers: this.#membersWithoutMapSupport().flatMap(({ record, ...member }) =>
@@ -220,6 +220,6 @@ export class MemberFleet implements Fleet {
     if (bootstrapExpect === undefined || this.#default.completeness().state !== 'syncing')
       return undefined
     const endpoints = this.#transport.bootstrapEndpoints()
-    return formationOf(bootstrapExpect, this.membership.entries(), endpoints)
+    return formationProgress(bootstrapExpect, this.membership.entries(), endpoints)
   }
 }

@@ -43,7 +43,7 @@ export interface MemberSources {
 const REROUTE_MS = 2_000
 
 /** The state of every member: missing ones first, then by name. */
-export function membersOf(sources: MemberSources): Member[] {
+export function buildMemberList(sources: MemberSources): Member[] {
   const { self, linked, book, addresses } = sources
   const entries = new Map(sources.entries.map((entry) => [entry.record.peer, entry]))
   const failures = failuresByPeer(sources)
@@ -67,8 +67,8 @@ export function membersOf(sources: MemberSources): Member[] {
     ),
     ...neverConnectedAddresses(sources, new Set([...shown, ...departedPeers(sources)])),
   ]
-  return withReplaced(members, entries).sort(
-    (a, b) => +isMissing(b) - +isMissing(a) || nameOf(a).localeCompare(nameOf(b)),
+  return markReplacedMembers(members, entries).sort(
+    (a, b) => +isMissing(b) - +isMissing(a) || displayName(a).localeCompare(displayName(b)),
   )
 }
 
@@ -95,14 +95,14 @@ export function isMissing({ state }: Member): boolean {
 const NAMED_MAX = 100
 
 /** `hasKinds`: the map has counters, hashes or sets. */
-export function summaryOf(
+export function summariseMembers(
   members: readonly Member[],
   hasKinds: boolean,
   silent: readonly Member[] = [],
 ): MemberSummary {
   const missing = members.filter(isMissing)
   const known = members.filter(({ state }) => state !== 'replaced')
-  const tooOld = hasKinds ? known.filter(isOfFirstRelease).slice(0, NAMED_MAX) : []
+  const tooOld = hasKinds ? known.filter(isRunningFirstRelease).slice(0, NAMED_MAX) : []
   return {
     known: known.length,
     missing: missing.length,
@@ -113,11 +113,12 @@ export function summaryOf(
 }
 
 /** Whether the member runs 0.1.0. Every later release reports its version with its name. */
-function isOfFirstRelease({ name, release }: Member): boolean {
+function isRunningFirstRelease({ name, release }: Member): boolean {
   return name !== undefined && release === undefined
 }
 
-const nameOf = ({ name, peer, addresses }: Member): string => name ?? peer ?? addresses[0] ?? ''
+const displayName = ({ name, peer, addresses }: Member): string =>
+  name ?? peer ?? addresses[0] ?? ''
 
 interface Evidence {
   /** Absent for a peer of which only the address is known. */
@@ -220,7 +221,7 @@ function neverConnectedAddresses(
  * Marks as replaced each missing daemon whose name a later one has: its disk or its pod was replaced. If a third daemon has had that name in its
  * lifetime or since, as those of one machine do by default, the successor must have its address, too.
  */
-function withReplaced(
+function markReplacedMembers(
   members: readonly Member[],
   entries: ReadonlyMap<PeerId, MemberEntry>,
 ): Member[] {
@@ -232,7 +233,7 @@ function withReplaced(
     if (!isMissing(member) || name === undefined || lastSeen === undefined) return member
     const namesakes = present.filter((other) => other.name === name)
     if (namesakes.length === 0) return member
-    const isShared = namesakes.length > 1 || hadNamesake(member, entries)
+    const isShared = namesakes.length > 1 || wasNameShared(member, entries)
     const successor = namesakes.find(
       ({ peer = '', addresses }) =>
         (entries.get(peer)?.firstSeen ?? 0) > lastSeen &&
@@ -244,7 +245,7 @@ function withReplaced(
 }
 
 /** Whether a daemon that is unreachable now had the name of this member, and was no predecessor of it. */
-function hadNamesake(
+function wasNameShared(
   { peer = '', name }: Member,
   entries: ReadonlyMap<PeerId, MemberEntry>,
 ): boolean {

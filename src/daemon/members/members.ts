@@ -10,9 +10,9 @@ import type { About, FleetTransport, MemberView } from '../../net/fleet-transpor
 import type { Log } from '../../log.ts'
 import type { PeerId } from '../../net/transport.ts'
 import type { CacheFile } from '../../store/state-file.ts'
-import { memberFile } from './member-file.ts'
+import { createMemberFile } from './member-file.ts'
 import type { MemberLists, LocalNotes, SavedMember } from './member-file.ts'
-import { nameAndReleaseOf, isHidden, membersOf, summaryOf } from './member-states.ts'
+import { nameAndReleaseOf, isHidden, buildMemberList, summariseMembers } from './member-states.ts'
 import type { LinkedMember } from './member-states.ts'
 import { readSystemClocks } from '../now.ts'
 
@@ -38,8 +38,8 @@ export interface MembersHost {
 
 /** Who is a member by the roster. Without one, nobody is. */
 export interface RosterListing {
-  listed(): NamedPeer[]
-  lists(peer: PeerId): boolean
+  listedMembers(): NamedPeer[]
+  isListedMember(peer: PeerId): boolean
 }
 
 export interface MembersOptions extends Omit<MemberListOptions, 'keeps'> {
@@ -73,14 +73,14 @@ export class Members implements MemberView {
     this.#roster = roster
     // The roster does not say who has left, so the list must.
     const keeps = (peer: PeerId, dismissed: boolean): boolean =>
-      (keepsRoster || dismissed) && roster?.lists(peer) === true
+      (keepsRoster || dismissed) && roster?.isListedMember(peer) === true
     this.list = new MemberList({ ...options, keeps }, stored, readSystemClocks())
     for (const { peer, dots, configuredAt } of stored) this.#notes.set(peer, { dots, configuredAt })
     this.#saved = { revision: -1, at: performance.now() }
   }
 
   static async open(path: string, options: MembersOptions, log: Log): Promise<Members> {
-    const file = memberFile(path, log)
+    const file = createMemberFile(path, log)
     const { listed = [], hidden = [], silent = [] } = (await file.load()) ?? {}
     const stored = [...listed, ...hidden, ...silent.map((one) => ({ ...one, isSilent: true }))]
     return new Members(file, options, stored)
@@ -97,7 +97,7 @@ export class Members implements MemberView {
   }
 
   /** The drain begins. `leaves`: it announces that it leaves the fleet for good. */
-  stopping(leaves: boolean): void {
+  onStopping(leaves: boolean): void {
     this.#isStopping = true
     if (leaves) this.list.describe({ isGone: true })
   }
@@ -111,7 +111,7 @@ export class Members implements MemberView {
     await this.#file.flush()
   }
 
-  about(peer: PeerId): About {
+  nameAndRelease(peer: PeerId): About {
     const entry = this.list.get(peer)
     return entry === undefined ? {} : nameAndReleaseOf(entry)
   }
@@ -125,7 +125,7 @@ export class Members implements MemberView {
   }
 
   /** Whether other members are expected, and no path leads to any of them. */
-  isCutOff(): boolean {
+  isPartitioned(): boolean {
     const others = [...this.list.entries()].filter((entry) => entry !== this.list.self)
     return this.hasFleet() && !others.some(({ isReachable }) => isReachable)
   }
@@ -144,13 +144,13 @@ export class Members implements MemberView {
       ({ peer, state }) => peer !== undefined && state !== 'self' && state !== 'replaced',
     )
     const hasBootstrap = (this.#host?.bootstrap.length ?? 0) > 0
-    return isListed || this.hasFleet() || (hasBootstrap && !this.isLast())
+    return isListed || this.hasFleet() || (hasBootstrap && !this.isLastMember())
   }
 
   /** Members that are not listed, although nobody has said that they are gone. */
   silent(): Member[] {
     const silent = new Map<PeerId, Pick<Member, 'name' | 'release' | 'lastSeen'>>()
-    for (const { peer, name } of this.#roster?.listed() ?? []) {
+    for (const { peer, name } of this.#roster?.listedMembers() ?? []) {
       if (this.list.get(peer) === undefined) silent.set(peer, { name })
     }
     for (const one of this.list.silent()) {
@@ -173,7 +173,7 @@ export class Members implements MemberView {
    * Whether this daemon is the whole fleet, and not partitioned from it. After a restart others may have returned, so then the
    * bootstrap addresses must lead only here.
    */
-  isLast(): boolean {
+  isLastMember(): boolean {
     const transport = this.#host?.transport
     if (transport === undefined || this.#hasOthers || transport.neighbours().length > 0)
       return false
@@ -191,11 +191,11 @@ export class Members implements MemberView {
     this.list.reportLegacy(legacy.running)
     this.#updateNotes(host, linked)
     this.#retireRemoved(host)
-    this.#reportIfLast(host)
+    this.#reportIfLastMember(host)
     this.#purgeAddresses(transport, linked)
     // After the purge: a member that was forgotten only here makes no survivor when its record expires.
     this.#hadOthers = this.#hasOthers
-    const members = membersOf({
+    const members = buildMemberList({
       self: transport.self,
       addresses: transport.addresses(),
       now: readSystemClocks(),
@@ -204,7 +204,7 @@ export class Members implements MemberView {
       notes: this.#notes,
       linked,
       lost: legacy.lost,
-      failures: transport.failures(),
+      failures: transport.dialFailures(),
       book: new Map(transport.known().map((entry) => [entry.peer, entry])),
       allows: (peer) => host.allows(peer),
     })
@@ -223,7 +223,7 @@ export class Members implements MemberView {
     const members = this.all()
     const listed = new Set(members.map(({ peer }) => peer))
     const silent = this.silent().filter(({ peer }) => !listed.has(peer))
-    return summaryOf(members, hasKinds, silent)
+    return summariseMembers(members, hasKinds, silent)
   }
 
   /** Forgets a member here, or in the whole fleet. Its configured addresses count as missing again only in the first case. */
@@ -264,9 +264,9 @@ export class Members implements MemberView {
     }
   }
 
-  #reportIfLast(host: MembersHost): void {
+  #reportIfLastMember(host: MembersHost): void {
     this.#isSurvivor = !this.#hasOthers && (this.#isSurvivor || this.#hadOthers)
-    const isLast = this.isLast()
+    const isLast = this.isLastMember()
     // Repeated, because a store that is opened again brings a new engine.
     if (isLast || this.#wasLast) host.last(isLast)
     this.#wasLast = isLast

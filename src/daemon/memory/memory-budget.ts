@@ -78,7 +78,7 @@ export class MemoryBudget {
       },
       onWriteRefused: () => {
         refused = { at: performance.now(), size: map.bytesMax?.() }
-        if (!isAtSize()) monitor.collect()
+        if (!isAtSize()) monitor.collectGarbageIfDue()
       },
       stop: () => {
         if (!this.#maps.delete(map) || this.#maps.size > 0) return

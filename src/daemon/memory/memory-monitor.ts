@@ -14,7 +14,7 @@
 import type { MemoryBounds } from '../../core/map/memory-bound.ts'
 import type { FreeMemory } from '../../core/map/request-memory.ts'
 import type { MapRoom } from '../../api/daemon.ts'
-import { everySecond } from '../every-second.ts'
+import { runEverySecond } from '../every-second.ts'
 import { processMemory } from './process-memory.ts'
 import type { ProcessMemory } from './process-memory.ts'
 
@@ -87,7 +87,7 @@ export class MemoryMonitor {
       if (collections.includes('full')) this.#measure(true)
       if (collections.includes('young')) this.#busyAt = performance.now()
     })
-    this.#stopPolling = everySecond(() => {
+    this.#stopPolling = runEverySecond(() => {
       this.#measure(false)
       this.#collectIfIdle()
     })
@@ -107,11 +107,11 @@ export class MemoryMonitor {
   /** Measures now, for a map that was loaded. If there is no room, collects garbage. */
   measure(): void {
     this.#measure(false)
-    if (this.#bounds.writes <= this.#host.mapBytes()) this.collect()
+    if (this.#bounds.writes <= this.#host.mapBytes()) this.collectGarbageIfDue()
   }
 
   /** Checks whether a garbage collection makes room, unless that was tried a moment ago. */
-  collect(): void {
+  collectGarbageIfDue(): void {
     const now = performance.now()
     const map = this.#host.mapBytes()
     const hasShrunk = map < SHRUNK_SHARE * this.#mapAtCollection
@@ -150,14 +150,14 @@ export class MemoryMonitor {
    * V8 sweeps dead buffers concurrently, and counts them until its next collection begins. A young
    * collection promotes live objects, so none is forced while the heap is the tighter limit.
    */
-  #sweepIfBinding(): void {
+  #collectYoungIfNeeded(): void {
     const allowed = this.#limit - this.#memory.external()
     if (allowed < WRITES_SHARE * this.#memory.heapLimit()) this.#memory.collect('young')
   }
 
   #measure(collected: boolean): void {
     const heap = this.#memory.heapUsed()
-    if (collected) this.#sweepIfBinding()
+    if (collected) this.#collectYoungIfNeeded()
     const all = heap + this.#memory.external()
     const map = this.#host.mapBytes()
     const ofHeap = (share: number): number => share * this.#memory.heapLimit() - heap

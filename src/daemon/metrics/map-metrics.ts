@@ -11,14 +11,14 @@ interface MapMetric {
   read: (status: Status, leaves: readonly Leaf[]) => Sample[]
 }
 
-const one = (value: number | undefined): Sample[] =>
+const singleSample = (value: number | undefined): Sample[] =>
   value === undefined ? [] : [{ labels: {}, value }]
 
 export const MAP_METRICS: readonly MapMetric[] = [
   {
     name: 'hearsay_maps',
     help: 'Maps that this daemon holds, with default.',
-    read: ({ maps }) => one(maps?.held),
+    read: ({ maps }) => singleSample(maps?.held),
   },
   {
     name: 'hearsay_maps_with_problem',
@@ -33,17 +33,17 @@ export const MAP_METRICS: readonly MapMetric[] = [
   {
     name: 'hearsay_leaves',
     help: 'Leaves in the roster.',
-    read: ({ leaves }) => one(leaves?.listed),
+    read: ({ leaves }) => singleSample(leaves?.listed),
   },
   {
     name: 'hearsay_leaves_connected',
     help: 'Leaves that are connected to this member.',
-    read: ({ leaves }) => one(leaves?.connected),
+    read: ({ leaves }) => singleSample(leaves?.connected),
   },
   {
     name: 'hearsay_leaves_limit',
     help: 'The setting connections.leaves.',
-    read: ({ leaves }) => one(leaves?.connectedMax),
+    read: ({ leaves }) => singleSample(leaves?.connectedMax),
   },
   {
     name: 'hearsay_leaves_with_problem',
@@ -78,6 +78,6 @@ export const MAP_METRICS: readonly MapMetric[] = [
   {
     name: 'hearsay_leaf_connected',
     help: '1 if this leaf has a member; absent on a member.',
-    read: ({ leaf }) => one(leaf && +(leaf.member !== undefined)),
+    read: ({ leaf }) => singleSample(leaf && +(leaf.member !== undefined)),
   },
 ]

@@ -34,7 +34,7 @@ export class Metrics {
   constructor() {
     collectDefaultMetrics({ register: this.#registry })
     this.#setters = [
-      this.#buildInfo(),
+      this.#registerBuildInfo(),
       ...this.#registerGauges(),
       ...this.#registerCounters(),
       ...MAP_METRICS.map((metric) =>
@@ -64,7 +64,7 @@ export class Metrics {
 
   #render(status: Status, leaves: readonly Leaf[]): Promise<string> {
     for (const set of this.#setters) set(status, leaves)
-    this.#setUndescribed(status)
+    this.#setUndescribedCounters(status)
     return this.#registry.metrics()
   }
 
@@ -76,7 +76,7 @@ export class Metrics {
     return new Counter({ name, help, labelNames, registers: [this.#registry] })
   }
 
-  #buildInfo(): Setter {
+  #registerBuildInfo(): Setter {
     const info = this.#createGauge('hearsay_build_info', 'Always 1; the label has the version.', [
       'version',
     ])
@@ -143,9 +143,9 @@ export class Metrics {
     return (status, leaves) => (values = read(status, leaves))
   }
 
-  #setUndescribed(status: Status): void {
+  #setUndescribedCounters(status: Status): void {
     for (const counter of this.#undescribed.values()) counter.reset()
-    const counts = sourcesOf(status).filter((source) => !this.#described.has(source))
+    const counts = counterSourcesOf(status).filter((source) => !this.#described.has(source))
     for (const source of counts) {
       if (source === 'counters.watchers') continue
       let counter = this.#undescribed.get(source)
@@ -165,7 +165,7 @@ function readCounter(status: Status, source: CounterSource): number {
   return (counts as Record<string, number>)[name.join('.')] ?? 0
 }
 
-export function sourcesOf(status: Pick<Status, 'counters' | 'transport'>): CounterSource[] {
+export function counterSourcesOf(status: Pick<Status, 'counters' | 'transport'>): CounterSource[] {
   return [
     ...Object.keys(status.counters).map((name): CounterSource => `counters.${name}`),
     ...Object.keys(status.transport).map((name): CounterSource => `transport.${name}`),

@@ -19,7 +19,7 @@ export interface RedisMetric {
   read: (redis: RedisStatus) => Sample[]
 }
 
-const one = (value: number): Sample[] => [{ labels: {}, value }]
+const singleSample = (value: number): Sample[] => [{ labels: {}, value }]
 const LATENCY = 'hearsay_redis_latency_seconds'
 
 export const REDIS_METRICS: readonly RedisMetric[] = [
@@ -27,19 +27,19 @@ export const REDIS_METRICS: readonly RedisMetric[] = [
     name: 'hearsay_redis_clients',
     type: 'gauge',
     help: 'Connected Redis clients.',
-    read: ({ clients }) => one(clients),
+    read: ({ clients }) => singleSample(clients),
   },
   {
     name: 'hearsay_redis_connections_total',
     type: 'counter',
     help: 'Accepted connections of Redis clients.',
-    read: ({ connections }) => one(connections),
+    read: ({ connections }) => singleSample(connections),
   },
   {
     name: 'hearsay_redis_connections_rejected_total',
     type: 'counter',
     help: 'Connections rejected because too many Redis clients were connected.',
-    read: ({ rejectedConnections }) => one(rejectedConnections),
+    read: ({ rejectedConnections }) => singleSample(rejectedConnections),
   },
   {
     name: 'hearsay_redis_commands_total',
@@ -93,6 +93,6 @@ export const REDIS_METRICS: readonly RedisMetric[] = [
     name: 'hearsay_redis_nx_conflicts_total',
     type: 'counter',
     help: 'Successful SET NX that met a different concurrent value: a lock had two holders.',
-    read: ({ nxConflicts }) => one(nxConflicts.count),
+    read: ({ nxConflicts }) => singleSample(nxConflicts.count),
   },
 ]

@@ -10,7 +10,7 @@ import { ProtocolFault, RequestParser } from '../../redis/resp/parser.ts'
 import { Failure } from '../../redis/resp/reply.ts'
 import { BadLine } from '../file-key.ts'
 import type { Chunks } from '../text.ts'
-import { isRedisWrite, stepOf } from './steps.ts'
+import { isRedisWrite, parseStep } from './steps.ts'
 import type { Step } from './steps.ts'
 
 export const IN_PROTOCOL = 'Redis commands in the Redis protocol'
@@ -53,19 +53,21 @@ export async function readCommands(
     else if (name === 'exec' || name === 'discard') {
       const steps = name === 'exec' ? (transaction?.steps ?? []) : []
       transaction = undefined
-      for (const one of steps) atLine(one.line, () => run(one.step, one.line))
+      for (const one of steps) withLineInFailure(one.line, () => run(one.step, one.line))
     } else {
-      const step = atLine(line, () => stepOf(words, now))
-      if (step === undefined) throw new BadLine(line, unknownCommand(words, form))
-      if (transaction === undefined) atLine(line, () => run(step, line))
+      const step = withLineInFailure(line, () => parseStep(words, now))
+      if (step === undefined) throw new BadLine(line, unknownCommandMessage(words, form))
+      if (transaction === undefined) withLineInFailure(line, () => run(step, line))
       else transaction.steps.push({ step, line })
     }
   }
-  const cutOff = await (form === TYPED ? readTyped(chunks, take) : readProtocol(chunks, take))
+  const cutOff = await (form === TYPED
+    ? readInlineCommands(chunks, take)
+    : readRespCommands(chunks, take))
   return transaction === undefined ? cutOff : { what: 'transaction', line: transaction.line }
 }
 
-function atLine<T>(line: number, task: () => T): T {
+function withLineInFailure<T>(line: number, task: () => T): T {
   try {
     return task()
   } catch (error) {
@@ -75,7 +77,7 @@ function atLine<T>(line: number, task: () => T): T {
 }
 
 /** A typed line may be the rest of a secret value, so its first word is not shown. */
-function unknownCommand(words: readonly Uint8Array[], form: CommandForm): string {
+function unknownCommandMessage(words: readonly Uint8Array[], form: CommandForm): string {
   if (form === TYPED) return 'import does not know this command'
   const [first = '', second = ''] = words.slice(0, 2).map((word) => latin1Of(word).toUpperCase())
   const name = first === 'CLUSTER' ? `${first} ${second}` : first
@@ -83,7 +85,10 @@ function unknownCommand(words: readonly Uint8Array[], form: CommandForm): string
   return `import does not know ${shown}: start a server on this file, and import from that server`
 }
 
-async function readTyped(chunks: Chunks, take: (command: Command) => void): Promise<undefined> {
+async function readInlineCommands(
+  chunks: Chunks,
+  take: (command: Command) => void,
+): Promise<undefined> {
   const splitter = new LineSplitter(LINE_BYTES_MAX)
   const read = (lines: ReturnType<LineSplitter['push']>): void => {
     for (const { number: line, text, fault } of lines) {
@@ -107,7 +112,7 @@ const FAULTS = {
   'no-memory': 'too long for the memory',
 }
 
-async function readProtocol(
+async function readRespCommands(
   chunks: Chunks,
   take: (command: Command) => void,
 ): Promise<Unfinished | undefined> {

@@ -4,10 +4,10 @@ import { readFileSync, rmSync, statSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 
-import { reasonOf } from '../../config/yaml-file.ts'
+import { describeFileError } from '../../config/yaml-file.ts'
 import { HearsayError } from '../../errors.ts'
 import { splitInline } from '../../redis/resp/inline.ts'
-import { badFile } from '../file-key.ts'
+import { badFileError } from '../file-key.ts'
 import type { FileKeys, LeftOut, ReadOptions } from '../file-key.ts'
 import type { Chunks } from '../text.ts'
 import { beginsWithRdb, loadFiles } from './load.ts'
@@ -34,11 +34,11 @@ export async function readPipedSnapshot(
   leftOut: LeftOut,
   options: ReadOptions,
 ): Promise<FileKeys> {
-  const file = { fd: inTemporaryDirectory(openNameless), size: 0 }
+  const file = { fd: withTempFileError(openUnlinkedTempFile), size: 0 }
   try {
     for await (const chunk of chunks) {
       for (let at = 0; at < chunk.length;) {
-        at += inTemporaryDirectory(() => writeSync(file.fd, chunk, at))
+        at += withTempFileError(() => writeSync(file.fd, chunk, at))
       }
       file.size += chunk.length
     }
@@ -50,7 +50,7 @@ export async function readPipedSnapshot(
 }
 
 /** The file has no name, so nothing of it remains, however the process ends. */
-function openNameless(): number {
+function openUnlinkedTempFile(): number {
   const directory = mkdtempSync(path.join(tmpdir(), 'hearsay-import-'))
   try {
     return openSync(path.join(directory, 'snapshot'), 'wx+', 0o600)
@@ -59,11 +59,11 @@ function openNameless(): number {
   }
 }
 
-function inTemporaryDirectory<T>(task: () => T): T {
+function withTempFileError<T>(task: () => T): T {
   try {
     return task()
   } catch (cause) {
-    const message = `cannot copy the snapshot to ${tmpdir()}: ${reasonOf(cause)}. Set TMPDIR, or import the unpacked file by its name`
+    const message = `cannot copy the snapshot to ${tmpdir()}: ${describeFileError(cause)}. Set TMPDIR, or import the unpacked file by its name`
     throw new HearsayError('BAD_REQUEST', message, { cause })
   }
 }
@@ -82,7 +82,7 @@ export function findAofManifest(directory: string): string | undefined {
     throw new HearsayError('BAD_REQUEST', `is a directory: import ${paths.join(' or ')}`)
   }
   if (!names.some(isAppendOnlyPart)) return undefined
-  throw badFile('its manifest is missing, which says what the current files are')
+  throw badFileError('its manifest is missing, which says what the current files are')
 }
 
 /** Whether Redis gave it this name as one of several files. */
@@ -102,7 +102,7 @@ export async function readAppendOnlyDirectory(
       files.push({ ...open(path.join(path.dirname(manifest), name)), name })
     } catch (error) {
       close(files)
-      throw badFile(`${name}, which the manifest lists: ${reasonOf(error)}`)
+      throw badFileError(`${name}, which the manifest lists: ${describeFileError(error)}`)
     }
   }
   return { ...(await load(files, leftOut, options)), form: 'a Redis append-only directory' }
@@ -112,13 +112,13 @@ export async function readAppendOnlyDirectory(
 function aofFilesInOrder(manifest: string): string[] {
   const own = path.basename(manifest)
   if (statSync(manifest).size > MANIFEST_BYTES_MAX) {
-    throw badFile(`${own} is larger than ${MANIFEST_BYTES_MAX} bytes, so it is no manifest`)
+    throw badFileError(`${own} is larger than ${MANIFEST_BYTES_MAX} bytes, so it is no manifest`)
   }
   const files: Record<'b' | 'i' | 'h', string[]> = { b: [], i: [], h: [] }
   let lastSequence = 0
   for (const [at, line] of readFileSync(manifest, 'latin1').split('\n').entries()) {
     if (/^\s*(?:#|$)/.test(line)) continue
-    const bad = (reason: string) => badFile(`${own}: line ${at + 1}: ${reason}`)
+    const bad = (reason: string) => badFileError(`${own}: line ${at + 1}: ${reason}`)
     const words = splitInline(line.trim()) ?? []
     const field = (name: string): string =>
       words.find((_, index) => index % 2 === 1 && words[index - 1] === name) ?? ''
@@ -133,7 +133,7 @@ function aofFilesInOrder(manifest: string): string[] {
     if (type === 'i') lastSequence = sequence
     files[type].push(name)
   }
-  if (files.b.length + files.i.length === 0) throw badFile(`${own} lists no file`)
+  if (files.b.length + files.i.length === 0) throw badFileError(`${own} lists no file`)
   return [...files.b, ...files.i]
 }
 

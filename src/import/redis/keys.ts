@@ -1,7 +1,7 @@
 /** A key of Redis, whichever way it was read, and the part of it that hearsay can hold. */
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../api/limits.ts'
-import { partOf } from '../../control/format/parts.ts'
-import { restoreOperations } from '../../control/format/restore-operations.ts'
+import { makePart } from '../../control/format/parts.ts'
+import { buildRestoreOperations } from '../../control/format/restore-operations.ts'
 import { isCell } from '../../core/data-types/cells/cells.ts'
 import { DATABASE_COUNT, databasePrefix } from '../../core/data-types/cells/databases.ts'
 import { COLLECTIONS } from '../../api/data-types.ts'
@@ -9,7 +9,7 @@ import type { Collection, CollectionType } from '../../api/data-types.ts'
 import { lengthForKeyLimit } from '../../core/map/key-length.ts'
 import { bytesOfLatin1, latin1Of } from '../../util/latin1.ts'
 import type { FileKey, LeftOut, ReadOptions } from '../file-key.ts'
-import { cellBytes } from '../sizes.ts'
+import { partKeyOverheadBytes } from '../sizes.ts'
 
 /** Why a key is left out, in the words of `LeftOut`. */
 export interface Skipped {
@@ -99,8 +99,13 @@ export class Converter {
     let continued = false
     const type = COLLECTIONS[value.type]
     for (const part of this.#splitIntoBatches(this.#fullName(redisKey), type, value.entries)) {
-      const parts = part.map((entry) => partOf(type, entry.name, entry.value))
-      const operations = restoreOperations(key, { kind: value.type, ...sibling, parts, continued })!
+      const parts = part.map((entry) => makePart(type, entry.name, entry.value))
+      const operations = buildRestoreOperations(key, {
+        kind: value.type,
+        ...sibling,
+        parts,
+        continued,
+      })!
       yield {
         line,
         key: { key, siblings: [sibling], operations, ...(continued ? { continued } : {}) },
@@ -136,7 +141,7 @@ export class Converter {
     type: CollectionType,
     entries: Iterable<Entry>,
   ): Generator<Entry[]> {
-    const nameBytesMax = KEY_BYTES_MAX - cellBytes(key, type)
+    const nameBytesMax = KEY_BYTES_MAX - partKeyOverheadBytes(key, type)
     let part: Entry[] = []
     let bytes = 0
     for (const entry of entries) {

@@ -14,7 +14,7 @@ import { oldGenerationLimit } from '../../daemon/memory/heap-limit.ts'
 import { HearsayError } from '../../errors.ts'
 import { latin1Of } from '../../util/latin1.ts'
 import { formatByteSize } from '../../text/quantities.ts'
-import { BadLine, badFile } from '../file-key.ts'
+import { BadLine, badFileError } from '../file-key.ts'
 import type { FileKey, FileKeys, LeftOut, ReadOptions } from '../file-key.ts'
 import type { Chunks } from '../text.ts'
 import { IN_PROTOCOL, readCommands } from './command-file.ts'
@@ -48,7 +48,7 @@ export async function loadCommands(
   options: ReadOptions,
 ): Promise<FileKeys> {
   const replay = new Replay()
-  countUnfinished(
+  countTruncatedTail(
     await readCommands(withMemoryCheck(chunks), form, createStepRunner(replay, leftOut)),
     leftOut,
   )
@@ -60,7 +60,7 @@ export async function loadCommands(
 }
 
 export function beginsWithRdb(file: OpenFile): boolean {
-  return isRdb(bytesAt(file, 0, RDB_HEADER_BYTES))
+  return isRdb(readBytesAt(file, 0, RDB_HEADER_BYTES))
 }
 
 /** Files in the order in which Redis loads them. The first may begin with a snapshot. */
@@ -79,19 +79,19 @@ export async function loadFiles(
   const named = new Set<string>()
   const replay = new Replay()
   if (snapshot !== undefined) {
-    await readLogs(logs, (step) => {
+    await readAofFiles(logs, (step) => {
       for (const key of keysOf(step)) named.add(latin1Of(key))
     })
     if (named.size > 0) await restoreSnapshot(snapshot, named, replay)
   }
-  countUnfinished(await readLogs(logs, createStepRunner(replay, leftOut)), leftOut)
+  countTruncatedTail(await readAofFiles(logs, createStepRunner(replay, leftOut)), leftOut)
 
   const converter = new Converter(leftOut, options)
   async function* keys(): AsyncGenerator<FileKey> {
     let position = 0
-    for (const key of snapshot === undefined ? [] : keysOfSnapshot(snapshot)) {
+    for (const key of snapshot === undefined ? [] : readSnapshotKeys(snapshot)) {
       if (++position % KEYS_PER_TURN === 0) await setImmediate()
-      const database = named.has(key.name) ? undefined : replay.databaseOf(key.database)
+      const database = named.has(key.name) ? undefined : replay.currentDatabaseOf(key.database)
       if (database === undefined) continue
       for (const one of converter.convert({ ...key, database }, position)) yield one
     }
@@ -103,7 +103,7 @@ export async function loadFiles(
 }
 
 /** Reads a snapshot that has passed `verifySnapshot`, so the checksum is skipped. */
-function keysOfSnapshot(file: OpenFile): Generator<RedisKey> {
+function readSnapshotKeys(file: OpenFile): Generator<RedisKey> {
   return new RdbParser(file, { checksum: false }).keys()
 }
 
@@ -118,7 +118,7 @@ async function verifySnapshot(file: OpenFile, leftOut: LeftOut, { onChecked }: R
   }
   if (parser.functions > 0) leftOut.add('script', '', parser.functions)
   const end = parser.position
-  const rest = bytesAt(file, end, 41).toString('latin1')
+  const rest = readBytesAt(file, end, 41).toString('latin1')
   // `redis-cli --rdb -` cannot remove the mark that ends a transfer.
   if (/^(?:[0-9a-f]{40})?$/.test(rest)) return { size, commandsFrom: file.size }
   if (parser.isPreamble || /^[*#]/.test(rest)) return { size, commandsFrom: end }
@@ -132,7 +132,7 @@ async function restoreSnapshot(
   replay: Replay,
 ): Promise<void> {
   let position = 0
-  for (const key of keysOfSnapshot(file)) {
+  for (const key of readSnapshotKeys(file)) {
     if (named.has(key.name)) replay.restore(key)
     if (++position % KEYS_PER_TURN !== 0) continue
     checkMemory()
@@ -148,7 +148,7 @@ function createStepRunner(replay: Replay, leftOut: LeftOut): (step: Step, line: 
 }
 
 /** Each file begins in database 0. Only the last one may end early. */
-async function readLogs(
+async function readAofFiles(
   logs: readonly { file: RedisFile; from: number }[],
   run: (step: Step, line: number) => void,
 ): Promise<Unfinished | undefined> {
@@ -165,7 +165,7 @@ async function readLogs(
   return unfinished
 }
 
-function countUnfinished(unfinished: Unfinished | undefined, leftOut: LeftOut): void {
+function countTruncatedTail(unfinished: Unfinished | undefined, leftOut: LeftOut): void {
   if (unfinished !== undefined)
     leftOut.add(unfinished.what, ' that is truncated at the end of the file')
 }
@@ -182,7 +182,7 @@ async function withErrorLocation<T>(
     if (!(error instanceof HearsayError)) throw error
     const after = from === 0 ? '' : ` after byte ${from}`
     const line = error instanceof BadLine ? `line ${error.line}${after}` : undefined
-    throw badFile([name, line, error.message].filter((part) => part !== undefined).join(': '))
+    throw badFileError([name, line, error.message].filter((part) => part !== undefined).join(': '))
   }
 }
 
@@ -199,13 +199,13 @@ function checkMemory(): void {
   const used = getHeapStatistics().used_heap_size - (young?.space_used_size ?? 0)
   const limit = oldGenerationLimit()
   if (used <= HEAP_SHARE_MAX * limit) return
-  throw badFile(
+  throw badFileError(
     `the keys that its commands name do not fit into a heap of ${formatByteSize(limit)}. ` +
       'Import a snapshot or the running server, or raise the limit with NODE_OPTIONS=--max-old-space-size=MEGABYTES',
   )
 }
 
-function bytesAt({ fd, size }: OpenFile, from: number, count: number): Buffer {
+function readBytesAt({ fd, size }: OpenFile, from: number, count: number): Buffer {
   const bytes = Buffer.alloc(Math.min(count, size - from))
   return bytes.subarray(0, readSync(fd, bytes, 0, bytes.length, from))
 }

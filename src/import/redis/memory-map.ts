@@ -25,11 +25,11 @@ import type { Entry, RedisKey } from './keys.ts'
 
 /** Hashes are for anti-entropy, and this map has no peers. */
 const NO_HASH = new Uint8Array(32)
-const hash = (): Uint8Array => NO_HASH
-const ignore = (): void => undefined
+const dummyHash = (): Uint8Array => NO_HASH
+const noop = (): void => undefined
 
 export class MemoryMap {
-  readonly #replica = new Replica(hash)
+  readonly #replica = new Replica(dummyHash)
   readonly #view = committedView(this.#replica, 0)
   readonly #writer = { actor: 'import'.padEnd(16), head: 0 }
 
@@ -39,7 +39,7 @@ export class MemoryMap {
 
   /** Throws a `Failure` where the command itself finds the fault. */
   write(command: WriteCommand, words: readonly Uint8Array[]): WriteRejection | undefined {
-    const write = command.prepare(new Arguments(words, 0), ignore)
+    const write = command.prepare(new Arguments(words, 0), noop)
     for (;;) {
       const change = new Change(this.#replica)
       const host = {
@@ -48,7 +48,7 @@ export class MemoryMap {
         wall: 0,
         latestWall: 0,
         clockInDoubt: false,
-        hash,
+        hash: dummyHash,
         limits: { valueBytes: VALUE_BYTES_MAX, siblings: 1 },
         isWhole: false,
       }

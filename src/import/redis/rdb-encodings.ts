@@ -5,7 +5,7 @@ export class Malformed extends Error {}
 /** Three bytes of LZF stand for at most 264. */
 const LZF_RATIO_MAX = 88
 
-export function unpackLzf(packed: Buffer, length: number): Buffer {
+export function decompressLzf(packed: Buffer, length: number): Buffer {
   const invalid = (): Malformed => new Malformed('a compressed string is invalid')
   if (length > packed.length * LZF_RATIO_MAX) throw invalid()
   const out = Buffer.allocUnsafe(length)
@@ -76,7 +76,7 @@ export function decodeListpack(bytes: Buffer): Buffer[] {
   const elements: Buffer[] = []
   for (let first = cursor.readByte(); first !== END; first = cursor.readByte()) {
     const start = cursor.at - 1
-    elements.push(listpackElement(cursor, first))
+    elements.push(readListpackElement(cursor, first))
     skipBackLength(cursor, cursor.at - start)
   }
   cursor.check(header.readUInt32LE(0) === bytes.length && cursor.at === bytes.length)
@@ -86,7 +86,7 @@ export function decodeListpack(bytes: Buffer): Buffer[] {
 
 const LISTPACK_WIDTHS: Readonly<Record<number, number>> = { 0xf1: 2, 0xf2: 3, 0xf3: 4, 0xf4: 8 }
 
-function listpackElement(cursor: Cursor, first: number): Buffer {
+function readListpackElement(cursor: Cursor, first: number): Buffer {
   if (first < 0x80) return numberToBuffer(first)
   if (first < 0xc0) return cursor.readBytes(first & 0x3f)
   // A signed integer of 13 bits.
@@ -115,7 +115,7 @@ export function decodeZiplist(bytes: Buffer): Buffer[] {
   // Each element begins with the length of the one before it, in one byte or in five.
   for (let before = cursor.readByte(); before !== END; before = cursor.readByte()) {
     if (before === 0xfe) cursor.readBytes(4)
-    elements.push(ziplistElement(cursor, cursor.readByte()))
+    elements.push(readZiplistElement(cursor, cursor.readByte()))
   }
   cursor.check(header.readUInt32LE(0) === bytes.length && cursor.at === bytes.length)
   cursor.check([UNCOUNTED, elements.length].includes(header.readUInt16LE(8)))
@@ -130,7 +130,7 @@ const ZIPLIST_WIDTHS: Readonly<Record<number, number>> = {
   0xe0: 8,
 }
 
-function ziplistElement(cursor: Cursor, first: number): Buffer {
+function readZiplistElement(cursor: Cursor, first: number): Buffer {
   if (first < 0x40) return cursor.readBytes(first)
   if (first < 0x80) return cursor.readBytes(((first & 0x3f) << 8) | cursor.readByte())
   if (first === 0x80) return cursor.readBytes(cursor.readBytes(4).readUInt32BE())

@@ -6,8 +6,8 @@ import { readSync } from 'node:fs'
 
 import { VALUE_BYTES_MAX } from '../../api/limits.ts'
 import type { HearsayError } from '../../errors.ts'
-import { badFile } from '../file-key.ts'
-import { Malformed, unpackLzf } from './rdb-encodings.ts'
+import { badFileError } from '../file-key.ts'
+import { Malformed, decompressLzf } from './rdb-encodings.ts'
 
 /** An open file, as far as it was written when it was opened. */
 export interface OpenFile {
@@ -40,8 +40,8 @@ export class RdbReader {
     return this.#start + this.#at
   }
 
-  damaged(reason: string, at = this.position): HearsayError {
-    return badFile(`the snapshot is damaged at byte ${at}: ${reason}`)
+  corruptionError(reason: string, at = this.position): HearsayError {
+    return badFileError(`the snapshot is damaged at byte ${at}: ${reason}`)
   }
 
   readByte(): number {
@@ -67,7 +67,7 @@ export class RdbReader {
     if (first < 0x80) return ((first & 0x3f) << 8) | this.readByte()
     if (first === 0x80) return this.readBytes(4).readUInt32BE()
     if (first === 0x81) return Number(this.readBytes(8).readBigUInt64BE())
-    throw this.damaged('a length is invalid', this.position - 1)
+    throw this.corruptionError('a length is invalid', this.position - 1)
   }
 
   /** The number of elements that follow. Each takes at least one byte. */
@@ -92,19 +92,21 @@ export class RdbReader {
     const at = this.position
     const bytes = this.#readStringUpTo(PACKED_BYTES_MAX)
     if (bytes === undefined) {
-      throw badFile(`the value at byte ${at} is packed into more than ${PACKED_BYTES_MAX} bytes`)
+      throw badFileError(
+        `the value at byte ${at} is packed into more than ${PACKED_BYTES_MAX} bytes`,
+      )
     }
     return this.#decodeOrThrow(at, () => decode(bytes))
   }
 
   /** Reads the checksum that ends the snapshot. Zero means that the server had `rdbchecksum no`. */
-  verify(): void {
+  verifyChecksum(): void {
     const at = this.position
     this.#fillBuffer(8)
     const computed = this.#crc?.value
     const stored = this.readBytes(8).readBigUInt64LE()
     if (computed === undefined || stored === 0n || stored === computed) return
-    throw badFile(`the snapshot is damaged before byte ${at}: its checksum does not match`)
+    throw badFileError(`the snapshot is damaged before byte ${at}: its checksum does not match`)
   }
 
   /** Skips a string of more than `bytesMax` bytes, and returns undefined. */
@@ -122,14 +124,14 @@ export class RdbReader {
       return undefined
     }
     const bytes = this.readBytes(stored)
-    return isCompressed ? this.#decodeOrThrow(at, () => unpackLzf(bytes, length)) : bytes
+    return isCompressed ? this.#decodeOrThrow(at, () => decompressLzf(bytes, length)) : bytes
   }
 
   #decodeOrThrow<T>(at: number, decode: () => T): T {
     try {
       return decode()
     } catch (error) {
-      throw error instanceof Malformed ? this.damaged(error.message, at) : error
+      throw error instanceof Malformed ? this.corruptionError(error.message, at) : error
     }
   }
 
@@ -138,7 +140,7 @@ export class RdbReader {
   }
 
   #truncatedError(): HearsayError {
-    return badFile(
+    return badFileError(
       `the snapshot is incomplete or damaged at byte ${this.position}: what begins there does not fit into its ${this.#file.size} bytes`,
     )
   }

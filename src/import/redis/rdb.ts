@@ -3,7 +3,7 @@
  * of every type is here, also of those that import only skips.
  */
 import { parseScoreText, formatScore } from '../../api/data-types.ts'
-import { badFile } from '../file-key.ts'
+import { badFileError } from '../file-key.ts'
 import { ARRAY, elementEntry, FIELD_TTL, MODULE_VALUE, STREAM, stringValue } from './keys.ts'
 import type { Entry, RedisKey, RedisValue, Skipped } from './keys.ts'
 import { decodeIntset, decodeListpack, decodeZiplist } from './rdb-encodings.ts'
@@ -73,7 +73,7 @@ export class RdbParser {
         expiresAt = undefined
       }
     }
-    if (Number(redis ?? valkey) >= CHECKSUM_VERSION) reader.verify()
+    if (Number(redis ?? valkey) >= CHECKSUM_VERSION) reader.verifyChecksum()
   }
 
   /** Reads a record that is no key. False if `opcode` is the type of a key. */
@@ -112,11 +112,11 @@ const RETIRED_TYPES: Readonly<Record<number, string>> = {
 function unknownTypeError(type: number, header: string, at: number): Error {
   const retired = header.startsWith('REDIS') ? RETIRED_TYPES[type] : undefined
   if (retired !== undefined) {
-    return badFile(
+    return badFileError(
       `the snapshot (${header}) is too old: at byte ${at} it has ${retired}. Start a server on it, and import from that server`,
     )
   }
-  return badFile(
+  return badFileError(
     `the snapshot (${header}) has the unknown type ${type} at byte ${at}: it is damaged, or from a newer server. ` +
       'If a server can load it, import from that server',
   )
@@ -127,28 +127,28 @@ type Types = Readonly<Record<number, ReadValue>>
 
 const SHARED_TYPES: Types = {
   0: (reader) => stringValue(reader.readString()),
-  1: (reader) => list(reader, () => [reader.readString()]),
+  1: (reader) => readList(reader, () => [reader.readString()]),
   2: (reader) => ({ type: 'set', entries: readPlainEntries(reader, 'set') }),
   3: (reader) => ({ type: 'zset', entries: readScoredEntries(reader, readTextScore) }),
   4: (reader) => ({ type: 'hash', entries: readPlainEntries(reader, 'hash') }),
   5: (reader) => ({ type: 'zset', entries: readScoredEntries(reader, readBinaryScore) }),
   7: createSkipper(MODULE_VALUE, skipModuleValue),
   10: (reader) => ({ type: 'list', entries: reader.readPacked(decodeZiplist).map(elementEntry) }),
-  11: (reader) => packedSet(reader.readPacked(decodeIntset)),
-  12: (reader) => packedScores(reader, reader.readPacked(decodeZiplist)),
-  13: (reader) => packedHash(reader, reader.readPacked(decodeZiplist), 2),
-  14: (reader) => list(reader, () => reader.readPacked(decodeZiplist)),
+  11: (reader) => setFromElements(reader.readPacked(decodeIntset)),
+  12: (reader) => zsetFromElements(reader, reader.readPacked(decodeZiplist)),
+  13: (reader) => hashFromElements(reader, reader.readPacked(decodeZiplist), 2),
+  14: (reader) => readList(reader, () => reader.readPacked(decodeZiplist)),
   15: createSkipper(STREAM, (reader) => skipStream(reader, 1)),
-  16: (reader) => packedHash(reader, reader.readPacked(decodeListpack), 2),
-  17: (reader) => packedScores(reader, reader.readPacked(decodeListpack)),
+  16: (reader) => hashFromElements(reader, reader.readPacked(decodeListpack), 2),
+  17: (reader) => zsetFromElements(reader, reader.readPacked(decodeListpack)),
   18: (reader) =>
-    list(reader, () =>
+    readList(reader, () =>
       reader.readLength() === PLAIN_NODE
         ? [reader.readString()]
         : reader.readPacked(decodeListpack),
     ),
   19: createSkipper(STREAM, (reader) => skipStream(reader, 2)),
-  20: (reader) => packedSet(reader.readPacked(decodeListpack)),
+  20: (reader) => setFromElements(reader.readPacked(decodeListpack)),
   21: createSkipper(STREAM, (reader) => skipStream(reader, 3)),
 }
 
@@ -167,7 +167,7 @@ const REDIS_TYPES: Types = {
     reader.skip(8)
     const elements = reader.readPacked(decodeListpack)
     const hasTtl = elements.some((element, at) => at % 3 === 2 && String(element) !== '0')
-    return hasTtl ? FIELD_TTL : packedHash(reader, elements, 3)
+    return hasTtl ? FIELD_TTL : hashFromElements(reader, elements, 3)
   },
   26: createSkipper(STREAM, (reader) => skipStream(reader, 4)),
   27: createSkipper(STREAM, (reader) => skipStream(reader, 5)),
@@ -190,13 +190,14 @@ function* readPlainEntries(reader: RdbReader, type: 'hash' | 'set'): Generator<E
   }
 }
 
-function packedSet(members: Buffer[]): RedisValue {
+function setFromElements(members: Buffer[]): RedisValue {
   return { type: 'set', entries: members.map((name) => ({ name })) }
 }
 
 /** `step`: elements for each field. The first two are its name and its value. */
-function packedHash(reader: RdbReader, elements: Buffer[], step: number): RedisValue {
-  if (elements.length % step !== 0) throw reader.damaged('a hash ends with a field without value')
+function hashFromElements(reader: RdbReader, elements: Buffer[], step: number): RedisValue {
+  if (elements.length % step !== 0)
+    throw reader.corruptionError('a hash ends with a field without value')
   const entries: Entry[] = []
   for (let at = 0; at < elements.length; at += step) {
     entries.push({ name: elements[at]!, value: elements[at + 1]! })
@@ -208,7 +209,7 @@ function packedHash(reader: RdbReader, elements: Buffer[], step: number): RedisV
 const PLAIN_NODE = 1
 
 /** A count, then so many nodes with elements. */
-function list(reader: RdbReader, node: () => Buffer[]): RedisValue {
+function readList(reader: RdbReader, node: () => Buffer[]): RedisValue {
   function* entries(): Generator<Entry> {
     for (let left = reader.readCount(); left > 0; left--) yield* node().map(elementEntry)
   }
@@ -224,7 +225,7 @@ function* readScoredEntries(
   }
 }
 
-function packedScores(reader: RdbReader, elements: Buffer[]): RedisValue {
+function zsetFromElements(reader: RdbReader, elements: Buffer[]): RedisValue {
   const entries: Entry[] = []
   for (let at = 0; at < elements.length; at += 2) {
     entries.push(toScoredEntry(reader, elements[at]!, String(elements[at + 1])))
@@ -233,7 +234,7 @@ function packedScores(reader: RdbReader, elements: Buffer[]): RedisValue {
 }
 
 function toScoredEntry(reader: RdbReader, name: Buffer, score: string): Entry {
-  if (parseScoreText(score) === undefined) throw reader.damaged('a score is no number')
+  if (parseScoreText(score) === undefined) throw reader.corruptionError('a score is no number')
   return { name, value: Buffer.from(score) }
 }
 
@@ -323,6 +324,6 @@ function skipModuleFields(reader: RdbReader): void {
     if (tag <= 2) reader.readLength()
     else if (tag <= 4) reader.skip(tag === 3 ? 4 : 8)
     else if (tag === 5) reader.skipString()
-    else throw reader.damaged('the data of a module is invalid')
+    else throw reader.corruptionError('the data of a module is invalid')
   }
 }

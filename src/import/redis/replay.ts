@@ -10,7 +10,7 @@
 import { COLLECTIONS, parseScoreText, formatScore } from '../../api/data-types.ts'
 import { bytesOfLatin1, latin1Of } from '../../util/latin1.ts'
 import type { ReadCommand, WriteCommand } from '../../redis/commands/command.ts'
-import { failureOf } from '../../redis/connection/failures.ts'
+import { toFailure } from '../../redis/connection/failures.ts'
 import { Failure } from '../../redis/resp/reply.ts'
 import { COMMANDS } from '../../redis/commands/table.ts'
 import { skippedValue, TOO_LARGE } from './keys.ts'
@@ -59,7 +59,7 @@ export class Replay {
   restore({ database, name, expiresAt, value }: RedisKey): void {
     this.#selected = database
     const key = bytesOfLatin1(name)
-    if (value.type === 'skipped') return this.#skip(this.#getOrCreateSlot(key), value)
+    if (value.type === 'skipped') return this.#markSkipped(this.#getOrCreateSlot(key), value)
     if (value.type === 'string') this.#write(makeCall('set', key, value.bytes))
     else {
       const words: Uint8Array[] = []
@@ -81,14 +81,14 @@ export class Replay {
     this.#line = line
     switch (step.is) {
       case 'write':
-        if (this.#isAllowed(step.calls, step.condition)) {
+        if (this.#checkCondition(step.calls, step.condition)) {
           for (const one of step.calls) this.#write(one)
         }
         return
       case 'transfer':
-        return this.#transfer(step)
+        return this.#copyOrRename(step)
       case 'skip':
-        for (const key of step.keys) this.#skip(this.#getOrCreateSlot(key), step.value)
+        for (const key of step.keys) this.#markSkipped(this.#getOrCreateSlot(key), step.value)
         return
       case 'select':
         this.#selected = step.database
@@ -111,7 +111,7 @@ export class Replay {
   }
 
   /** Where the keys of a snapshot's database are now, if no command named them; undefined if they were flushed. */
-  databaseOf(origin: number): number | undefined {
+  currentDatabaseOf(origin: number): number | undefined {
     for (const [number, database] of this.#databases) if (database.origin === origin) return number
     return this.#isFlushed || this.#databases.has(origin) ? undefined : origin
   }
@@ -170,13 +170,13 @@ export class Replay {
   }
 
   /** Deletes a key, and marks it as skipped. An earlier reason stays. */
-  #skip(slot: Slot, value: Skipped): void {
+  #markSkipped(slot: Slot, value: Skipped): void {
     if (slot.skipped === undefined) this.#delete(slot)
     slot.skipped ??= value
   }
 
   #delete(slot: Slot): void {
-    if (this.#map.has(slot.alias)) this.#run(makeCall('del', slot.alias))
+    if (this.#map.has(slot.alias)) this.#executeWrite(makeCall('del', slot.alias))
     slot.skipped = undefined
     slot.expiresAt = undefined
   }
@@ -187,7 +187,7 @@ export class Replay {
     database.origin = undefined
   }
 
-  #isAllowed(calls: readonly Call[], condition: Condition | undefined): boolean {
+  #checkCondition(calls: readonly Call[], condition: Condition | undefined): boolean {
     if (condition === undefined) return true
     const slots = this.#slotsOf(condition)
     const unknown = firstSkipped(slots)
@@ -195,7 +195,7 @@ export class Replay {
       const { words } = this.#aliasLongNames(condition, slots)
       return condition.holds(this.#map.read(COMMANDS[condition.name] as ReadCommand, words))
     }
-    for (const slot of calls.flatMap((one) => this.#slotsOf(one))) this.#skip(slot, unknown)
+    for (const slot of calls.flatMap((one) => this.#slotsOf(one))) this.#markSkipped(slot, unknown)
     return false
   }
 
@@ -206,19 +206,19 @@ export class Replay {
     }
     const isStore = one.name.endsWith('store')
     const targets = isStore ? slots.slice(0, 1) : slots
-    const unknown = overwrites(one) ? undefined : firstSkipped(isStore ? slots.slice(1) : slots)
+    const unknown = isBlindWrite(one) ? undefined : firstSkipped(isStore ? slots.slice(1) : slots)
     const reason =
       unknown ??
       checkLongMember(one) ??
-      this.#run(this.#toDoubleArithmetic(this.#aliasLongNames(one, slots)))
+      this.#executeWrite(this.#toDoubleArithmetic(this.#aliasLongNames(one, slots)))
     for (const slot of targets) {
       slot.line = this.#line
       if (reason === undefined) slot.skipped = undefined
-      else this.#skip(slot, reason)
+      else this.#markSkipped(slot, reason)
       if (slot.expiresAt === undefined || (!isStore && this.#map.isCollection(slot.alias))) continue
       // The collection is gone.
       if (hasOption(one, /^KEEPTTL$/i))
-        this.#run(makeCall('pexpireat', slot.alias, String(slot.expiresAt)))
+        this.#executeWrite(makeCall('pexpireat', slot.alias, String(slot.expiresAt)))
       slot.expiresAt = undefined
     }
     if (one.name !== 'del' && one.name !== 'unlink') return
@@ -252,8 +252,8 @@ export class Replay {
   /** Runs the command on a string that has the TTL of the collection. */
   #changeTtl({ name, words }: Call, slot: Slot): void {
     const ttl = slot.expiresAt === undefined ? [] : ['PXAT', String(slot.expiresAt)]
-    this.#run(makeCall('set', STAND_IN, '', ...ttl))
-    this.#run(makeCall(name, STAND_IN, ...words.slice(2)))
+    this.#executeWrite(makeCall('set', STAND_IN, '', ...ttl))
+    this.#executeWrite(makeCall(name, STAND_IN, ...words.slice(2)))
     const result = this.#map.get(STAND_IN)
     if (result === undefined) this.#delete(slot)
     else slot.expiresAt = result.expiresAt
@@ -261,30 +261,31 @@ export class Replay {
   }
 
   /** A missing source changes nothing. */
-  #transfer({ keys, database, replaces, keepsSource }: Step & { is: 'transfer' }): void {
+  #copyOrRename({ keys, database, replaces, keepsSource }: Step & { is: 'transfer' }): void {
     const [from, to] = [this.#getOrCreateSlot(keys[0]), this.#getOrCreateSlot(keys[1], database)]
     if (from === to || (from.skipped === undefined && !this.#map.has(from.alias))) return
     if (!replaces && this.#map.has(to.alias)) return
     if (!replaces && to.skipped !== undefined) {
       // A skipped key may be gone, such as a list after its last LMOVE.
-      if (!keepsSource) this.#skip(from, to.skipped)
+      if (!keepsSource) this.#markSkipped(from, to.skipped)
       return
     }
     this.#delete(to)
     to.line = this.#line
     to.skipped =
-      from.skipped ?? this.#run(makeCall(keepsSource ? 'copy' : 'rename', from.alias, to.alias))
+      from.skipped ??
+      this.#executeWrite(makeCall(keepsSource ? 'copy' : 'rename', from.alias, to.alias))
     to.expiresAt = from.expiresAt
     if (!keepsSource) this.#delete(from)
   }
 
   /** Returns why hearsay cannot hold the result, if it cannot. */
-  #run({ name, words }: Call): Skipped | undefined {
+  #executeWrite({ name, words }: Call): Skipped | undefined {
     try {
       const refusal = this.#map.write(COMMANDS[name] as WriteCommand, words)
       if (refusal === undefined) return undefined
       if (refusal.code === 'VALUE_TOO_LARGE') return TOO_LARGE
-      throw failureOf(refusal)
+      throw toFailure(refusal)
     } catch (error) {
       if (error instanceof Failure && error.message.includes('maximum allowed size'))
         return TOO_LARGE
@@ -294,7 +295,9 @@ export class Replay {
 
   #aliasLongNames(one: Call, slots: readonly Slot[]): Call {
     const words = one.words.map((word, at) =>
-      word.length > NAME_BYTES_MAX && isEntryName(one.name, at) ? this.#nameAlias(word) : word,
+      word.length > NAME_BYTES_MAX && isFieldOrMemberArg(one.name, at)
+        ? this.#getOrCreateAlias(word)
+        : word,
     )
     for (const [index, at] of keyPositions(one).entries()) {
       words[at] = bytesOfLatin1(slots[index]!.alias)
@@ -302,7 +305,7 @@ export class Replay {
     return { name: one.name, words }
   }
 
-  #nameAlias(word: Uint8Array): Uint8Array {
+  #getOrCreateAlias(word: Uint8Array): Uint8Array {
     const name = latin1Of(word)
     let alias = this.#longNameAliases.get(name)
     if (alias === undefined) {
@@ -341,7 +344,7 @@ function checkLongMember({ name, words }: Call): Skipped | undefined {
 const OVERWRITING = new Set(['del', 'unlink', 'getdel', 'getset', 'mset'])
 
 /** Whether the result is the same, whatever the keys were before. */
-function overwrites(one: Call): boolean {
+function isBlindWrite(one: Call): boolean {
   return one.name === 'set' ? !hasOption(one, /^(?:NX|XX|KEEPTTL)$/i) : OVERWRITING.has(one.name)
 }
 
@@ -351,7 +354,7 @@ function hasOption({ name, words }: Call, option: RegExp): boolean {
 }
 
 /** Whether this word of a command is a field of a hash or a member of a set. */
-function isEntryName(command: string, at: number): boolean {
+function isFieldOrMemberArg(command: string, at: number): boolean {
   if (/^(?:hdel|hmget|sadd|srem|smove)$/.test(command)) return at >= 2
   return command.startsWith('h') && at >= 2 && at % 2 === 0
 }

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
 
-import { reasonOf } from '../../config/yaml-file.ts'
+import { describeFileError } from '../../config/yaml-file.ts'
 import { HearsayError } from '../../errors.ts'
 import { trustAnchorOptions } from '../../util/outbound.ts'
 
@@ -34,14 +34,14 @@ export function isServerUrl(text: string): boolean {
 }
 
 /** `source` is a URL or the path of a unix socket. Throws BAD_ARGUMENT. */
-export function serverAddress(source: string, flags: ServerFlags): ServerAddress {
-  const address = isServerUrl(source) ? addressOfUrl(source) : { path: source }
+export function parseServerAddress(source: string, flags: ServerFlags): ServerAddress {
+  const address = isServerUrl(source) ? parseServerUrl(source) : { path: source }
   const { user, passwordFile, tlsCa, tlsCert, tlsKey } = flags
   if (user !== undefined) address.username = user
   const password =
     passwordFile === undefined
       ? process.env['REDISCLI_AUTH']
-      : readPassword(read(passwordFile, '--password-file'))
+      : parsePasswordFile(readFlagFile(passwordFile, '--password-file'))
   if (password !== undefined && password !== '') address.password = password
   if ((tlsCa ?? tlsCert ?? tlsKey) === undefined) return address
   if (address.tls === undefined)
@@ -49,13 +49,14 @@ export function serverAddress(source: string, flags: ServerFlags): ServerAddress
   if ((tlsCert === undefined) !== (tlsKey === undefined)) {
     throw badArgumentError('give --tls-cert and --tls-key together')
   }
-  if (tlsCa !== undefined) Object.assign(address.tls, trustAnchorOptions(read(tlsCa, '--tls-ca')))
-  if (tlsCert !== undefined) address.tls.cert = read(tlsCert, '--tls-cert')
-  if (tlsKey !== undefined) address.tls.key = read(tlsKey, '--tls-key')
+  if (tlsCa !== undefined)
+    Object.assign(address.tls, trustAnchorOptions(readFlagFile(tlsCa, '--tls-ca')))
+  if (tlsCert !== undefined) address.tls.cert = readFlagFile(tlsCert, '--tls-cert')
+  if (tlsKey !== undefined) address.tls.key = readFlagFile(tlsKey, '--tls-key')
   return address
 }
 
-function addressOfUrl(text: string): ServerAddress {
+function parseServerUrl(text: string): ServerAddress {
   const invalid = badArgumentError(
     'expected redis://[USER@]HOST[:PORT][/DATABASE], rediss://… or unix:///PATH',
   )
@@ -91,18 +92,18 @@ function addressOfUrl(text: string): ServerAddress {
   }
 }
 
-function readPassword(content: string): string {
+function parsePasswordFile(content: string): string {
   const password = content.replace(/^\uFEFF/, '').replace(/\r?\n$/, '')
   if (password === '') throw badArgumentError('--password-file: the file is empty')
   return password
 }
 
 /** Reads the file of a flag. An error omits the path, because people give the password in its place. */
-function read(file: string, flag: string): string {
+function readFlagFile(file: string, flag: string): string {
   try {
     return readFileSync(file, 'utf8')
   } catch (error) {
-    throw badArgumentError(`${flag}: ${reasonOf(error)}`)
+    throw badArgumentError(`${flag}: ${describeFileError(error)}`)
   }
 }
 

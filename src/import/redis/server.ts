@@ -82,7 +82,7 @@ class Server {
   /** Returns the number of keys of each database that has any. */
   async connect({ onWarning }: ReadOptions): Promise<Map<number, number>> {
     await this.#client.connect().catch((error: unknown) => {
-      throw this.#explainError(error)
+      throw this.#toRequestError(error)
     })
     const info = String(await this.#sendCommand('INFO'))
     if (/^loading:1/m.test(info))
@@ -130,7 +130,7 @@ class Server {
   async #readValue(key: Buffer): Promise<RedisValue | undefined> {
     const type = String(await this.#sendCommand('TYPE', key))
     if (type === 'none') return undefined
-    if (type === 'list') return this.#list(key)
+    if (type === 'list') return this.#readList(key)
     if (type === 'hash' || type === 'set' || type === 'zset') return this.#readCollection(key, type)
     if (type !== 'string') return OTHER_TYPES.get(type) ?? MODULE_VALUE
     if (Number(await this.#sendCommand('STRLEN', key)) > VALUE_BYTES_MAX) return TOO_LARGE
@@ -143,7 +143,7 @@ class Server {
     const entries: Entry[] = []
     for await (const words of this.#scan(SCAN_ENTRIES, SCANS[type], key)) {
       const names = type === 'set' ? words : words.filter((_, at) => at % 2 === 0)
-      if (type === 'hash' && (await this.#checkTtls(key, names))) return FIELD_TTL
+      if (type === 'hash' && (await this.#hasAnyFieldTtl(key, names))) return FIELD_TTL
       for (const [at, name] of names.entries()) {
         entries.push(type === 'set' ? { name } : { name, value: words[2 * at + 1]! })
       }
@@ -152,12 +152,12 @@ class Server {
   }
 
   /** Reads a list in one command: between two, a push would shift the indexes. */
-  async #list(key: Buffer): Promise<RedisValue> {
+  async #readList(key: Buffer): Promise<RedisValue> {
     const elements = (await this.#sendCommand('LRANGE', key, 0, -1)) as Buffer[]
     return { type: 'list', entries: elements.map(elementEntry) }
   }
 
-  async #checkTtls(key: Buffer, fields: readonly Buffer[]): Promise<boolean> {
+  async #hasAnyFieldTtl(key: Buffer, fields: readonly Buffer[]): Promise<boolean> {
     if (!this.#hasFieldTtl || fields.length === 0) return false
     const times = await this.#sendCommand('HPEXPIRETIME', key, 'FIELDS', fields.length, ...fields)
     return (times as number[]).some((time) => time !== -1)
@@ -185,11 +185,11 @@ class Server {
     try {
       return await this.#client.callBuffer(command, args)
     } catch (error) {
-      throw this.#explainError(error)
+      throw this.#toRequestError(error)
     }
   }
 
-  #explainError(error: unknown): HearsayError {
+  #toRequestError(error: unknown): HearsayError {
     const cause = this.#cause ?? (error as Error)
     const { code = '' } = cause as NodeJS.ErrnoException
     const reason = cause.message.trim().replace(/\.$/, '') || code

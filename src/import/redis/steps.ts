@@ -3,11 +3,11 @@
  * rest only the keys that they write are known, and these keys are left out.
  */
 import { bytesOfLatin1, latin1Of } from '../../util/latin1.ts'
-import { Arguments, SYNTAX, wrongArity } from '../../redis/commands/arguments.ts'
-import { copyOptions } from '../../redis/commands/copying.ts'
+import { Arguments, SYNTAX, wrongArityError } from '../../redis/commands/arguments.ts'
+import { parseCopyOptions } from '../../redis/commands/copying.ts'
 import { Failure } from '../../redis/resp/reply.ts'
 import type { Reply } from '../../redis/resp/reply.ts'
-import { COMMANDS, commandOf } from '../../redis/commands/table.ts'
+import { COMMANDS, lookupCommand } from '../../redis/commands/table.ts'
 import { ARRAY, FIELD_TTL, HYPERLOGLOG, MODULE_VALUE } from './keys.ts'
 import { skippedValue, STREAM } from './keys.ts'
 import type { Skipped } from './keys.ts'
@@ -72,30 +72,30 @@ export function isRedisWrite(word: string): boolean {
  *
  * @param now relative TTLs count from here
  */
-export function stepOf(words: readonly Uint8Array[], now: number): Step | undefined {
+export function parseStep(words: readonly Uint8Array[], now: number): Step | undefined {
   const args = new Arguments(words, 0)
   const name = args.text(0).toLowerCase()
   const rule = RULES.get(name)
   if (rule !== undefined) {
-    if (words.length < rule.wordsMin) throw wrongArity(name)
+    if (words.length < rule.wordsMin) throw wrongArityError(name)
     return rule.step(args, now)
   }
   if (name === 'reset') return { is: 'select', database: 0 }
   if (/^ft\.(?!sug)/.test(name)) {
-    const deletesDocuments = name.includes('drop') && optionAt(args, 2, ['DD']) !== -1
+    const deletesDocuments = name.includes('drop') && findOptionIndex(args, 2, ['DD']) !== -1
     return HARMLESS_SEARCH.test(name) && !deletesDocuments ? NOTHING : undefined
   }
   // Commands of modules have a dot in their names. They write only values of their own types.
   if (/^\w+\.\w+$/.test(name) && !Object.hasOwn(COMMANDS, name)) {
-    return skipStep(MODULE_VALUE, words.slice(1, 2))
+    return makeSkipStep(MODULE_VALUE, words.slice(1, 2))
   }
-  const found = commandOf(words)
+  const found = lookupCommand(words)
   if (found instanceof Failure) return undefined
   const { arity, does } = found.command
-  if (words.length < Math.abs(arity)) throw wrongArity(name)
+  if (words.length < Math.abs(arity)) throw wrongArityError(name)
   if (does === 'read' || does === 'scan') return NOTHING
-  if (does !== 'write') return isHarmless(name, args) ? NOTHING : undefined
-  if (arity > 0 && words.length > arity) throw wrongArity(name)
+  if (does !== 'write') return leavesKeysUnchanged(name, args) ? NOTHING : undefined
+  if (arity > 0 && words.length > arity) throw wrongArityError(name)
   return { is: 'write', calls: [withAbsoluteTtl({ name, words }, now)] }
 }
 
@@ -110,15 +110,15 @@ const HARMLESS_CLUSTER = /^(?:INFO|NODES|SLOTS|SHARDS|MYID|KEYSLOT)$/
 const HARMLESS_SEARCH =
   /^ft\._?(?:create|alter|alias|config|dict|syn|dropindex|dropifx|internal|search|aggregate|explain|info|list)/
 
-function isHarmless(name: string, args: Arguments): boolean {
+function leavesKeysUnchanged(name: string, args: Arguments): boolean {
   return name === 'cluster' ? HARMLESS_CLUSTER.test(args.upperCase(1)) : HARMLESS.has(name)
 }
 
-function skipStep(value: Skipped, keys: readonly Uint8Array[]): Step {
+function makeSkipStep(value: Skipped, keys: readonly Uint8Array[]): Step {
   return { is: 'skip', keys, value }
 }
 
-function skippedAsWrittenBy(args: Arguments): Skipped {
+function skipReasonForCommand(args: Arguments): Skipped {
   return skippedValue('key', ` written by ${args.upperCase(0)}`)
 }
 
@@ -156,7 +156,7 @@ function withAbsoluteTtl(original: Call, now: number): Call {
 }
 
 /** The position of the first of these options at or after `from`; -1 if there is none. */
-function optionAt(args: Arguments, from: number, options: readonly string[]): number {
+function findOptionIndex(args: Arguments, from: number, options: readonly string[]): number {
   for (let at = from; at < args.length; at++) if (options.includes(args.upperCase(at))) return at
   return -1
 }
@@ -170,7 +170,7 @@ function withValueCondition(
 ) {
   const key = args.bytes(1)
   if (value === undefined) throw new Failure(SYNTAX)
-  if (option !== 'IFEQ' && option !== 'IFNE') return skipStep(skippedAsWrittenBy(args), [key])
+  if (option !== 'IFEQ' && option !== 'IFNE') return makeSkipStep(skipReasonForCommand(args), [key])
   const holds = (reply: Reply): boolean =>
     (reply instanceof Uint8Array && Buffer.compare(reply, value) === 0) === (option === 'IFEQ')
   return {
@@ -180,8 +180,8 @@ function withValueCondition(
   } satisfies Step
 }
 
-function setStep(args: Arguments, now: number): Step {
-  const at = optionAt(args, 3, ['IFEQ', 'IFNE', 'IFDEQ', 'IFDNE'])
+function parseSetStep(args: Arguments, now: number): Step {
+  const at = findOptionIndex(args, 3, ['IFEQ', 'IFNE', 'IFDEQ', 'IFDNE'])
   const words = at === -1 ? args.all : args.all.toSpliced(at, 2)
   const write = withAbsoluteTtl({ name: 'set', words }, now)
   if (at === -1) return { is: 'write', calls: [write] }
@@ -189,11 +189,11 @@ function setStep(args: Arguments, now: number): Step {
 }
 
 /** MSETEX count key value ... [NX | XX] [TTL] */
-function msetexStep(args: Arguments, now: number): Step {
+function parseMsetexStep(args: Arguments, now: number): Step {
   const count = args.integer(1)
   const end = 2 + 2 * count
   if (count < 1 || end > args.length) throw new Failure(SYNTAX)
-  const conditionAt = optionAt(args, end, ['NX', 'XX'])
+  const conditionAt = findOptionIndex(args, end, ['NX', 'XX'])
   const ttl = args.all.filter((_, at) => at >= end && at !== conditionAt)
   const keys = args.all.filter((_, at) => at >= 2 && at < end && at % 2 === 0)
   const calls = keys.map((key, index) =>
@@ -206,62 +206,62 @@ function msetexStep(args: Arguments, now: number): Step {
 }
 
 /** HSETEX key [options] FIELDS count field value ... Without a TTL it is an HSET: Redis 8 logs HINCRBYFLOAT this way. */
-function hsetexStep(args: Arguments): Step {
+function parseHsetexStep(args: Arguments): Step {
   const key = args.bytes(1)
-  const fieldsAt = optionAt(args, 2, ['FIELDS'])
+  const fieldsAt = findOptionIndex(args, 2, ['FIELDS'])
   if (fieldsAt === -1) throw new Failure(SYNTAX)
   const end = fieldsAt + 2 + 2 * args.integer(fieldsAt + 1)
   const pairs = args.all.slice(fieldsAt + 2, end)
   const options = [...args.all.slice(2, fieldsAt), ...args.all.slice(end)]
     .map((option) => latin1Of(option).toUpperCase())
     .filter((option) => option !== 'KEEPTTL')
-  if (options.some((option) => /^[EP]X(?:AT)?$/.test(option))) return skipStep(FIELD_TTL, [key])
+  if (options.some((option) => /^[EP]X(?:AT)?$/.test(option))) return makeSkipStep(FIELD_TTL, [key])
   const calls = [{ name: 'hset', words: [args.bytes(0), key, ...pairs] }]
   const option = options.join(' ')
   if (option === '') return { is: 'write', calls }
-  if (option !== 'FNX' && option !== 'FXX') return skipStep(skippedAsWrittenBy(args), [key])
+  if (option !== 'FNX' && option !== 'FXX') return makeSkipStep(skipReasonForCommand(args), [key])
   const words = [args.bytes(0), key, ...pairs.filter((_, at) => at % 2 === 0)]
   const holds = (values: Reply): boolean =>
     (values as Reply[]).every((value) => (value === null) === (option === 'FNX'))
   return { is: 'write', calls, condition: { name: 'hmget', words, holds } }
 }
 
-function databaseAt(args: Arguments, at: number): number {
+function parseDatabaseIndex(args: Arguments, at: number): number {
   const database = args.integer(at)
   if (database < 0) throw new Failure('ERR DB index is out of range')
   return database
 }
 
-function transferStep(args: Arguments, replaces: boolean): Step & { is: 'transfer' } {
+function parseRenameStep(args: Arguments, replaces: boolean): Step & { is: 'transfer' } {
   return { is: 'transfer', keys: [args.bytes(1), args.bytes(2)], replaces, keepsSource: false }
 }
 
-function copyStep(args: Arguments): Step {
+function parseCopyStep(args: Arguments): Step {
   let target = {}
-  const { replaces } = copyOptions(args, (at) => {
-    target = { database: databaseAt(args, at) }
+  const { replaces } = parseCopyOptions(args, (at) => {
+    target = { database: parseDatabaseIndex(args, at) }
     return 0
   })
-  return { ...transferStep(args, replaces), ...target, keepsSource: true }
+  return { ...parseRenameStep(args, replaces), ...target, keepsSource: true }
 }
 
 /** The keys that follow STORE. */
-function storeOptionStep(args: Arguments): Step {
+function parseStoreOptionStep(args: Arguments): Step {
   const isTarget = (at: number) => at > 2 && /^STORE(?:DIST)?$/.test(args.upperCase(at - 1))
-  return skipStep(
-    skippedAsWrittenBy(args),
+  return makeSkipStep(
+    skipReasonForCommand(args),
     args.all.filter((_, at) => isTarget(at)),
   )
 }
 
 /** The keys that follow their number, which is at this position. */
-function countedKeysStep(at: number): Rule['step'] {
+function createNumkeysParser(at: number): Rule['step'] {
   return (args) =>
-    skipStep(skippedAsWrittenBy(args), args.all.slice(at + 1, at + 1 + args.integer(at)))
+    makeSkipStep(skipReasonForCommand(args), args.all.slice(at + 1, at + 1 + args.integer(at)))
 }
 
 /** The script is not run, so the keys that it declares are unknown afterwards. */
-function scriptStep(args: Arguments): Step {
+function parseScriptStep(args: Arguments): Step {
   const declares = /^(?:EVAL|FCALL)/.test(args.upperCase(0)) && args.length > 2
   const keys = declares ? args.all.slice(3, 3 + args.integer(2)) : []
   return { is: 'skip', keys, value: skippedValue('key', ' written by a script'), isScript: true }
@@ -279,7 +279,7 @@ function defineRules(names: string, wordsMin: number, step: Rule['step']): [stri
 /** The key at this position is left out. Without `value`, it is counted by the name of the command. */
 function defineSkipRules(names: string, value?: Skipped, at = 1): [string, Rule][] {
   return defineRules(names, at + 1, (args) =>
-    skipStep(value ?? skippedAsWrittenBy(args), [args.bytes(at)]),
+    makeSkipStep(value ?? skipReasonForCommand(args), [args.bytes(at)]),
   )
 }
 
@@ -290,25 +290,25 @@ const SCRIPT_COMMANDS = ['eval', 'evalsha', 'fcall', 'function', 'script']
  * a server on the file.
  */
 const RULES = new Map<string, Rule>([
-  ...defineRules('select', 2, (args) => ({ is: 'select', database: databaseAt(args, 1) })),
+  ...defineRules('select', 2, (args) => ({ is: 'select', database: parseDatabaseIndex(args, 1) })),
   ...defineRules('swapdb', 3, (args) => ({
     is: 'swapdb',
-    databases: [databaseAt(args, 1), databaseAt(args, 2)],
+    databases: [parseDatabaseIndex(args, 1), parseDatabaseIndex(args, 2)],
   })),
   ...defineRules('flushdb', 1, () => ({ is: 'flushdb' })),
   ...defineRules('flushall', 1, () => ({ is: 'flushall' })),
-  ...defineRules('rename', 3, (args) => transferStep(args, true)),
-  ...defineRules('renamenx', 3, (args) => transferStep(args, false)),
-  ...defineRules('copy', 3, copyStep),
+  ...defineRules('rename', 3, (args) => parseRenameStep(args, true)),
+  ...defineRules('renamenx', 3, (args) => parseRenameStep(args, false)),
+  ...defineRules('copy', 3, parseCopyStep),
   ...defineRules('move', 3, (args) => ({
-    ...transferStep(args, false),
+    ...parseRenameStep(args, false),
     keys: [args.bytes(1), args.bytes(1)],
-    database: databaseAt(args, 2),
+    database: parseDatabaseIndex(args, 2),
   })),
 
-  ...defineRules('set', 3, setStep),
-  ...defineRules('msetex', 4, msetexStep),
-  ...defineRules('hsetex', 6, hsetexStep),
+  ...defineRules('set', 3, parseSetStep),
+  ...defineRules('msetex', 4, parseMsetexStep),
+  ...defineRules('hsetex', 6, parseHsetexStep),
   ...defineRules('hgetdel', 5, (args) => ({
     is: 'write',
     calls: [{ name: 'hdel', words: args.all.toSpliced(2, 2) }],
@@ -327,21 +327,21 @@ const RULES = new Map<string, Rule>([
   ...defineSkipRules('hexpire hexpireat hpexpire hpexpireat hgetex', FIELD_TTL),
   ...defineSkipRules('lset linsert geoadd geosearchstore zunionstore zinterstore zdiffstore'),
   ...defineRules('lmove blmove rpoplpush brpoplpush', 3, (args) =>
-    skipStep(skippedAsWrittenBy(args), args.all.slice(1, 3)),
+    makeSkipStep(skipReasonForCommand(args), args.all.slice(1, 3)),
   ),
   // Redis logs these as plain pops.
   ...defineRules('blpop brpop bzpopmin bzpopmax', 3, (args) =>
-    skipStep(skippedAsWrittenBy(args), args.all.slice(1, -1)),
+    makeSkipStep(skipReasonForCommand(args), args.all.slice(1, -1)),
   ),
-  ...defineRules('lmpop zmpop', 4, countedKeysStep(1)),
-  ...defineRules('blmpop bzmpop', 5, countedKeysStep(2)),
-  ...defineRules('sort georadius georadiusbymember', 2, storeOptionStep),
+  ...defineRules('lmpop zmpop', 4, createNumkeysParser(1)),
+  ...defineRules('blmpop bzmpop', 5, createNumkeysParser(2)),
+  ...defineRules('sort georadius georadiusbymember', 2, parseStoreOptionStep),
   ...defineSkipRules('xadd', STREAM),
   ...defineSkipRules('xgroup', STREAM, 2),
   ...defineSkipRules('pfadd pfmerge pfcount', HYPERLOGLOG),
   ...defineSkipRules('arset armset arinsert arring', ARRAY),
   ...defineSkipRules('vadd', MODULE_VALUE),
-  ...defineRules(SCRIPT_COMMANDS.join(' '), 2, scriptStep),
+  ...defineRules(SCRIPT_COMMANDS.join(' '), 2, parseScriptStep),
 
   // These change only keys that are left out already.
   ...defineRules(

@@ -3,7 +3,7 @@
  * or a multiaddr. Each may end with /p2p/PEERID. Every address from outside goes through here, and is a multiaddr after that.
  */
 import { isIP, isIPv6 } from 'node:net'
-import { badAddress, parseAddress } from './addresses.ts'
+import { badAddressError, parseAddress } from './addresses.ts'
 
 /** The port of an address that names none. All examples use it. */
 const PORT = 4001
@@ -17,37 +17,39 @@ const DIGITS = /^[\d.]+$/
 export const ZONE = /:[\da-f]*%\w|^\/ip6zone\//i
 
 /** The multiaddr for `text`. Throws BAD_ADDRESS, with a proposal if the mistake can be guessed. */
-export function readAddress(text: string): string {
+export function parseToMultiaddr(text: string): string {
   const trimmed = text.trim()
   if (ZONE.test(trimmed)) {
-    throw badAddress(
+    throw badAddressError(
       text,
       'zones are not supported',
       'an address of that machine that is not link-local',
     )
   }
-  const address = trimmed.startsWith('/') ? trimmed : (fromUrl(trimmed) ?? fromHostAndPort(trimmed))
+  const address = trimmed.startsWith('/')
+    ? trimmed
+    : (multiaddrFromUrl(trimmed) ?? multiaddrFromHostPort(trimmed))
   if (address === undefined)
-    throw badAddress(text, 'it is not a host with a port', suggestedAddress(text))
+    throw badAddressError(text, 'it is not a host with a port', suggestedAddress(text))
   try {
     parseAddress(address)
   } catch (error) {
     const meant = suggestedAddress(text)
     if (meant === undefined) throw error
-    throw badAddress(text, 'it is not a multiaddr', meant)
+    throw badAddressError(text, 'it is not a multiaddr', meant)
   }
   return address
 }
 
-function fromUrl(text: string): string | undefined {
+function multiaddrFromUrl(text: string): string | undefined {
   const [, scheme, authority = '', path = '', peer = ''] = WEBSOCKET_URL.exec(text) ?? []
-  const tcp = fromHostAndPort(authority, scheme === 'wss' ? 443 : 80)
+  const tcp = multiaddrFromHostPort(authority, scheme === 'wss' ? 443 : 80)
   if (tcp === undefined) return undefined
   const httpPath = path === '' ? '' : `/http-path/${encodeURIComponent(path)}`
   return `${tcp}${scheme === 'wss' ? '/tls' : ''}/ws${httpPath}${peer}`
 }
 
-function fromHostAndPort(text: string, usualPort = PORT): string | undefined {
+function multiaddrFromHostPort(text: string, usualPort = PORT): string | undefined {
   const [, v6, other = '', port = String(usualPort), peer = ''] = HOST_AND_PORT.exec(text) ?? []
   if (Number(port) > 65_535) return undefined
   const end = `/tcp/${Number(port)}${peer}`
@@ -63,7 +65,7 @@ export function suggestedAddress(text: string): string | undefined {
     .trim()
     .replace(/^https:/, 'wss:')
     .replace(/[?#].*/, '')
-  if (fromUrl(webSocket) !== undefined && webSocket !== text.trim()) return webSocket
+  if (multiaddrFromUrl(webSocket) !== undefined && webSocket !== text.trim()) return webSocket
   const bare = text
     .trim()
     .replace(/^\w+:\/\//, '')
@@ -76,5 +78,5 @@ export function suggestedAddress(text: string): string | undefined {
   }
   const [, host, port] = /^(.+?)(?:[\s:/]+|\/tcp[:/])(\d+)$/.exec(bare) ?? []
   const guesses = [`${host}:${port}`, `${bare}:${PORT}`]
-  return guesses.find((guess) => fromHostAndPort(guess) !== undefined)
+  return guesses.find((guess) => multiaddrFromHostPort(guess) !== undefined)
 }

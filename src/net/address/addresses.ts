@@ -26,15 +26,15 @@ export function parseAddress(text: string): Address {
   try {
     address = multiaddr(text)
   } catch (cause) {
-    throw badAddress(text, 'it is not a multiaddr', undefined, cause)
+    throw badAddressError(text, 'it is not a multiaddr', undefined, cause)
   }
   const [host, port, ...rest] = address.getComponents()
   if (host === undefined || !HOSTS.has(host.name) || port?.name !== 'tcp') {
-    throw badAddress(text, 'it does not name a TCP port')
+    throw badAddressError(text, 'it does not name a TCP port')
   }
   const above = ABOVE_TCP.exec(rest.map(({ name }) => `/${name}`).join(''))
   if (above === null) {
-    throw badAddress(text, 'only /ws or /tls/ws, and a peer id, may follow the TCP port')
+    throw badAddressError(text, 'only /ws or /tls/ws, and a peer id, may follow the TCP port')
   }
   const valueOf = (wanted: string) => rest.find(({ name }) => name === wanted)?.value
   const parsed: Address = { multiaddr: address, endpoint: address, peer: undefined }
@@ -42,7 +42,8 @@ export function parseAddress(text: string): Address {
   if (webSocket !== undefined) {
     const name = host.name === 'ip6' ? `[${host.value}]` : host.value
     const url = URL.parse(`${webSocket === 'ws' ? 'ws' : 'wss'}://${name}:${port.value}`)
-    if (url === null || url.href !== `${url.origin}/`) throw badAddress(text, 'its host is wrong')
+    if (url === null || url.href !== `${url.origin}/`)
+      throw badAddressError(text, 'its host is wrong')
     url.pathname = valueOf('http-path') ?? '/'
     parsed.url = url
   }
@@ -52,11 +53,11 @@ export function parseAddress(text: string): Address {
     const peer = peerIdFromString(id).toString()
     return { ...parsed, endpoint: address.decapsulateCode(CODE_P2P), peer }
   } catch (cause) {
-    throw badAddress(text, 'the peer id in it is wrong', undefined, cause)
+    throw badAddressError(text, 'the peer id in it is wrong', undefined, cause)
   }
 }
 
-export function badAddress(
+export function badAddressError(
   text: string,
   what: string,
   meant = '10.0.0.5:4001 or /ip4/10.0.0.5/tcp/4001, with /p2p/PEERID at the end if the peer id is known',
@@ -79,7 +80,7 @@ export function endpointOf(address: string): string {
 }
 
 /** Whether this daemon can dial the address. */
-export function isUsable(address: string): boolean {
+export function isDialable(address: string): boolean {
   try {
     parseAddress(address)
     return true

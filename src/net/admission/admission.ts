@@ -76,7 +76,7 @@ export type HandshakeListener = (handshake: {
 
 export type HandshakeRoster = Pick<
   RosterPort,
-  'isInForce' | 'exchangeInHandshake' | 'joinEncrypter'
+  'hasRoster' | 'exchangeInHandshake' | 'joinEncrypter'
 > & { leafEncrypter?: ((components: NoiseComponents) => ConnectionEncrypter) | undefined }
 
 interface Handshake {
@@ -87,7 +87,7 @@ interface Handshake {
 
 export function handshakeOf(secret: AdmissionSecret): Handshake {
   return {
-    protocol: PROTOCOL_PREFIX + labelOf(secret),
+    protocol: PROTOCOL_PREFIX + secretLabelOf(secret),
     prologue: hmac(secret, 'hearsay/1 admission prologue'),
   }
 }
@@ -100,7 +100,7 @@ function hmac(secret: AdmissionSecret, purpose: string): Buffer {
 }
 
 /** The public name of a secret: 16 hexadecimal digits that reveal nothing about it. */
-export function labelOf(secret: AdmissionSecret): string {
+export function secretLabelOf(secret: AdmissionSecret): string {
   return hmac(secret, 'hearsay/1 admission label').subarray(0, LABEL_BYTES).toString('hex')
 }
 
@@ -117,7 +117,7 @@ export function admissionEncrypters(
       : secrets.map(handshakeOf)
   const encrypter = (admission: Handshake) => (components: NoiseComponents) =>
     new AdmissionEncrypter(components, admission, nonce, onHandshake)
-  if (roster?.isInForce !== true) return admissions.map(encrypter)
+  if (roster?.hasRoster !== true) return admissions.map(encrypter)
   const both = admissions.flatMap((plain) => [
     { ...plain, protocol: plain.protocol + ROSTER_SUFFIX, roster },
     plain,
@@ -163,12 +163,12 @@ export class Admission {
   }
 
   /** The labels of the secrets, in their order; empty without a network key. */
-  labels(): string[] {
-    return this.#secrets.map(labelOf)
+  secretLabels(): string[] {
+    return this.#secrets.map(secretLabelOf)
   }
 
   /** Replaces the list for every handshake that begins from now on. */
-  replace(secrets: readonly AdmissionSecret[]): void {
+  replaceSecrets(secrets: readonly AdmissionSecret[]): void {
     const components = this.#components
     if (components === undefined) throw new TypeError('the node was not made yet')
     const made = admissionEncrypters(secrets, this.#nonce, this.#onHandshake, this.#roster).map(
@@ -185,7 +185,7 @@ export class Admission {
   /** Begins to offer the handshake with a roster, if one has come into force. */
   offerRoster(): void {
     const isOffered = [...this.#protocols].some((protocol) => protocol.endsWith(ROSTER_SUFFIX))
-    if (this.#roster?.isInForce === true && !isOffered) this.replace(this.#secrets)
+    if (this.#roster?.hasRoster === true && !isOffered) this.replaceSecrets(this.#secrets)
   }
 
   /** Whether a connection with the encryption `protocol` would be accepted now. */

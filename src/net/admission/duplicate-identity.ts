@@ -62,7 +62,7 @@ export class DuplicateIdentity {
   onConnectionOpened(connection: Connection): void {
     const peer = connection.remotePeer.toString()
     this.#processes.onConnectionOpened(connection)
-    if (this.#othersOf(peer, connection).length === 0) this.#host.take(peer, connection)
+    if (this.#duplicateConnections(peer, connection).length === 0) this.#host.take(peer, connection)
     else void this.#resolveDuplicate(peer, connection)
   }
 
@@ -78,7 +78,7 @@ export class DuplicateIdentity {
   }
 
   /** Open connections of other processes with this peer id. */
-  #othersOf(peer: PeerId, connection: Connection): Connection[] {
+  #duplicateConnections(peer: PeerId, connection: Connection): Connection[] {
     return this.#processes.connectionsToOtherProcesses(connection, this.#host.open(peer))
   }
 
@@ -87,7 +87,7 @@ export class DuplicateIdentity {
     let hold!: (stream: Stream) => void
     const stream = new Promise<Stream>((resolve) => (hold = resolve))
     for (;;) {
-      const linked = this.#othersOf(peer, connection)
+      const linked = this.#duplicateConnections(peer, connection)
       if (linked.length === 0) break
       this.#quarantined.set(connection, hold)
       const isCopy = await answersPing(linked)
@@ -95,8 +95,8 @@ export class DuplicateIdentity {
       if (isCopy) {
         const address = String(connection.remoteAddr)
         this.#host.log.warn({ peer, address }, 'two processes run with the identity of this peer')
-        if (this.#processes.isLater(connection, linked[0]!)) {
-          return this.#dismissDuplicate(peer, connection, stream)
+        if (this.#processes.wasStartedLater(connection, linked[0]!)) {
+          return this.#rejectDuplicate(peer, connection, stream)
         }
         this.#host.send(peer, duplicateRejectionMessage(peer))
       }
@@ -109,7 +109,7 @@ export class DuplicateIdentity {
   }
 
   /** Tells a copy that it must not run. The link to the first process stays. */
-  #dismissDuplicate(peer: PeerId, connection: Connection, stream: Promise<Stream>): void {
+  #rejectDuplicate(peer: PeerId, connection: Connection, stream: Promise<Stream>): void {
     const reason = 'it is a copy of the peer'
     const end = (): void => connection.abort(new Error(reason))
     const link: Link = this.#host.linkOn(connection, {
@@ -156,7 +156,7 @@ class Processes {
   }
 
   /** Whether the process behind `connection` was started later than the one behind `other`. */
-  isLater(connection: Connection, other: Connection): boolean {
+  wasStartedLater(connection: Connection, other: Connection): boolean {
     return (this.#nonces.get(connection) ?? '') > (this.#nonces.get(other) ?? '')
   }
 }

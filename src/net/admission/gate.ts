@@ -41,8 +41,8 @@ export class FleetGate {
     return this.#admission.encrypters()
   }
 
-  labels(): string[] {
-    return this.#admission.labels()
+  secretLabels(): string[] {
+    return this.#admission.secretLabels()
   }
 
   allows(peer: PeerId): boolean {
@@ -75,7 +75,7 @@ export class FleetGate {
   /** Accepts exactly these secrets from now on. Returns the peers whose connections were closed. */
   replaceSecrets(secrets: AdmissionSecret[]): PeerId[] {
     assertListenAllowed(secrets, this.#options.listen)
-    this.#admission.replace(secrets)
+    this.#admission.replaceSecrets(secrets)
     return this.#endConnections(
       ({ encryption }) => !this.#admission.accepts(encryption),
       'its admission secret is no longer accepted',
@@ -108,8 +108,8 @@ export class FleetGate {
 
 function withStallDetection(roster: HandshakeRoster, host: GateHost): HandshakeRoster {
   return {
-    get isInForce() {
-      return roster.isInForce
+    get hasRoster() {
+      return roster.hasRoster
     },
     exchangeInHandshake: (stream, peer, signal) =>
       host.detectStall(peer, roster.exchangeInHandshake(stream, peer, signal)),

@@ -17,7 +17,7 @@ import { MESSAGE_BYTES_MAX } from '../transport.ts'
 import type { Lane, Neighbour, PeerId, TransportCounters } from '../transport.ts'
 import { LEAF_LIMITS, leafMessageBytesMax } from './leaf-limits.ts'
 import {
-  channelOf,
+  peekChannelId,
   decodeChannelMessage,
   encodeChannelMessage,
   ENVELOPE_BYTES_MAX,
@@ -51,7 +51,7 @@ export interface ChannelHost {
   /** The channel has ended, or its offer. May be called during any call of the link. */
   down(channel: Channel, reason: string, silentMs: number): void
   message(channel: Channel, bytes: Uint8Array): void
-  gossip(channel: Channel, payload: Payload): void
+  onGossip(channel: Channel, payload: Payload): void
   notify(channel: Channel, event: 'progress' | 'gossipSkipped'): void
 }
 
@@ -158,7 +158,7 @@ export class ChannelLink {
     }
     if (!isMessage) channel.unsent++
     const bytes = payload.bytes.byteLength + PAYLOAD_OVERHEAD_BYTES
-    if (this.#link.admitsGossip({ bytes, isMessage, send })) send()
+    if (this.#link.admitOrQueueGossip({ bytes, isMessage, send })) send()
   }
 
   sendRoster(bytes: Uint8Array): void {
@@ -169,7 +169,7 @@ export class ChannelLink {
     this.#sendOrClose({ kind: 'status', channel: 0, ...status })
   }
 
-  sendRun(run: Run): void {
+  sendRunInfo(run: Run): void {
     this.#sendOrClose({ kind: 'run', channel: 0, ...run })
   }
 
@@ -226,7 +226,7 @@ export class ChannelLink {
       throw protocolViolationError('a message on a channel that is not open')
     }
     if (message.kind === 'gossip' || message.kind === 'pubsub')
-      return this.#host.gossip(channel, message)
+      return this.#host.onGossip(channel, message)
     if (message.kind !== 'message') throw protocolViolationError('a second acceptance')
     if (this.isPeerLeaf && bytes.byteLength > this.#messageBytesMax(channel)) {
       throw protocolViolationError('a message that is larger than its map')
@@ -268,7 +268,7 @@ export class ChannelLink {
 
   #reportProgress(): void {
     const { arriving, leaving } = this.#link.inFlight()
-    for (const id of new Set([...arriving.map(channelOf), ...leaving])) {
+    for (const id of new Set([...arriving.map(peekChannelId), ...leaving])) {
       const channel = this.#byId.get(id ?? 0)
       if (channel !== undefined) this.#host.notify(channel, 'progress')
     }

@@ -92,7 +92,7 @@ export class Channels implements ChannelHost {
   }
 
   /** Call it regularly. */
-  sweep(): void {
+  pruneSeenCache(): void {
     this.#seen.prune()
   }
 
@@ -126,7 +126,7 @@ export class Channels implements ChannelHost {
     this.#maps.get(channel.map)?.onMessage(channel, bytes)
   }
 
-  gossip(channel: Channel, payload: Payload): void {
+  onGossip(channel: Channel, payload: Payload): void {
     this.#maps.get(channel.map)?.onGossip(channel, payload)
   }
 

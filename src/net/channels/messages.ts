@@ -111,16 +111,16 @@ function encodeMessageBody(message: ChannelMessage): Uint8Array[] {
   }
   const { impairment, isDuplicate = false } = message
   const flags = (impairment === undefined ? 0 : IMPAIRED) | (isDuplicate ? DUPLICATE : 0)
-  return [Uint8Array.of(flags, rankOf(impairment))]
+  return [Uint8Array.of(flags, impairmentRank(impairment))]
 }
 
 /** 0 for a healthy member. */
-export function rankOf(impairment: Impairment | undefined): number {
+export function impairmentRank(impairment: Impairment | undefined): number {
   return impairment === undefined ? 0 : IMPAIRMENTS.indexOf(impairment) + 1
 }
 
 /** The channel of a message, from its first bytes. Undefined if they are malformed. */
-export function channelOf(bytes: Uint8Array): number | undefined {
+export function peekChannelId(bytes: Uint8Array): number | undefined {
   try {
     return varint.decode(bytes, 1)
   } catch {
@@ -130,7 +130,7 @@ export function channelOf(bytes: Uint8Array): number | undefined {
 
 /** Undefined for a kind or a role of a later release. The result shares memory with `bytes`. Throws PROTOCOL_VIOLATION. */
 export function decodeChannelMessage(bytes: Uint8Array): ChannelMessage | undefined {
-  const channel = channelOf(bytes)
+  const channel = peekChannelId(bytes)
   if (channel === undefined || !Number.isSafeInteger(channel) || channel < 0) {
     throw protocolViolationError('a message without a channel')
   }
@@ -151,7 +151,7 @@ export function decodeChannelMessage(bytes: Uint8Array): ChannelMessage | undefi
     case 'report':
       return { kind, channel, bytes: rest }
     case 'run':
-      return { kind, channel, ...decodeRun(rest) }
+      return { kind, channel, ...decodeRunInfo(rest) }
     case 'gossip':
     case 'pubsub':
       return { kind, channel, ...decodePayload(rest) }
@@ -167,7 +167,7 @@ function decodeStatus([flags = 0, rank = 1]: Uint8Array): MemberStatus {
   return { impairment, isDuplicate: (flags & DUPLICATE) !== 0 }
 }
 
-function decodeRun(rest: Uint8Array): Run {
+function decodeRunInfo(rest: Uint8Array): Run {
   try {
     return { id: rest.subarray(0, RUN_ID_BYTES), upMs: varint.decode(rest, RUN_ID_BYTES) }
   } catch {

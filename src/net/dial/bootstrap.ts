@@ -8,7 +8,7 @@
 import { isIPv6 } from 'node:net'
 import { multiaddr } from '@multiformats/multiaddr'
 import { parseAddress } from '../address/addresses.ts'
-import { failureOf } from './connect-errors.ts'
+import { classifyDialError } from './connect-errors.ts'
 import type { Failure } from './dial-failures.ts'
 import type { DialTuning } from './dialler.ts'
 import type { Log } from '../../log.ts'
@@ -108,7 +108,7 @@ export class Bootstrap {
   }
 
   /** Names at which no daemon answers. One dead address among others is no failure: names list pods that are starting. */
-  failedNames(): Failure[] {
+  dnsNameFailures(): Failure[] {
     return this.#sources.flatMap((source) => {
       const failures = this.#endpointsOf(source).flatMap((one) => (one.isOwn ? [] : [one.failure]))
       if (!source.isName || failures.includes(undefined)) return []
@@ -141,7 +141,7 @@ export class Bootstrap {
     const { configured } = source
     source.timer = undefined
     try {
-      source.addresses = await addressesOfName(configured, this.#resolve)
+      source.addresses = await resolveDnsAddress(configured, this.#resolve)
       source.failure = undefined
     } catch (error) {
       const isFirst = source.failure === undefined
@@ -168,7 +168,7 @@ export class Bootstrap {
 }
 
 /** Resolves a name to multiaddrs. `/dns4` and `/dns6` take the other family only if the name has none of their own. */
-async function addressesOfName(configured: string, resolve: Resolve): Promise<string[]> {
+async function resolveDnsAddress(configured: string, resolve: Resolve): Promise<string[]> {
   const [, protocol = '', name = '', ...port] = configured.split('/')
   const found = await resolve(name)
   const preferred = found.filter(({ family }) => protocol === `dns${family}`)
@@ -180,5 +180,5 @@ async function addressesOfName(configured: string, resolve: Resolve): Promise<st
 }
 
 function timestampedFailure(error: unknown): Failure {
-  return { ...failureOf(error), at: Date.now(), mono: performance.now() }
+  return { ...classifyDialError(error), at: Date.now(), mono: performance.now() }
 }

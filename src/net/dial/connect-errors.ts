@@ -85,15 +85,15 @@ const ELSEWHERE = /expected remote identity|dial self/
 
 /** CONNECT_FAILED for a dial to `address` that ended with `error`. */
 export function connectFailedError(address: string, error: unknown): HearsayError {
-  const { reason } = failureOf(error)
+  const { reason } = classifyDialError(error)
   return new HearsayError('CONNECT_FAILED', `cannot connect to ${address}: ${reason}`, {
     cause: error,
   })
 }
 
 /** The probable cause of a failed attempt to connect. */
-export function failureOf(error: unknown): FailureCause {
-  const messages = messagesOf(error)
+export function classifyDialError(error: unknown): FailureCause {
+  const messages = errorMessagesOf(error)
   // A peer may have many addresses, and some lead to other machines, as those of containers do. They are not the reason why
   // it cannot be reached.
   const relevant = messages.filter((message) => !ELSEWHERE.test(message))
@@ -112,17 +112,17 @@ export function failureOf(error: unknown): FailureCause {
 
 /** The peers that answered a dial in place of the one that it named. */
 export function unexpectedPeers(error: unknown): string[] {
-  return messagesOf(error)
+  return errorMessagesOf(error)
     .flatMap((message) => /identity key (\w+) does not match expected/.exec(message)?.[1] ?? [])
     .filter(isPeerId)
 }
 
-export function messagesOf(error: unknown): string[] {
-  if (error instanceof AggregateError) return error.errors.flatMap(messagesOf)
+export function errorMessagesOf(error: unknown): string[] {
+  if (error instanceof AggregateError) return error.errors.flatMap(errorMessagesOf)
   if (!(error instanceof Error)) return [String(error)]
   return [
     `${error.name}: ${error.message}`,
-    ...(error.cause === undefined ? [] : messagesOf(error.cause)),
+    ...(error.cause === undefined ? [] : errorMessagesOf(error.cause)),
   ]
 }
 

@@ -4,7 +4,7 @@
  * This is for diagnostics and for the list of members. The dialler itself decides whom it dials next.
  */
 import { parseAddress } from '../address/addresses.ts'
-import { failureOf, HANDSHAKE_STALLED } from './connect-errors.ts'
+import { classifyDialError, HANDSHAKE_STALLED } from './connect-errors.ts'
 import type { FailureCause, FailureKind } from './connect-errors.ts'
 import type { PeerId } from '../transport.ts'
 
@@ -50,7 +50,7 @@ export class DialFailures {
     this.#record(peer ?? address, {
       ...(peer === undefined ? {} : { peer }),
       address,
-      ...failureOf(error),
+      ...classifyDialError(error),
     })
   }
 
@@ -65,7 +65,7 @@ export class DialFailures {
     } catch (cause) {
       if (performance.now() - beganAt < stallMs) throw cause
       const error = new Error(HANDSHAKE_STALLED, { cause })
-      this.#record(peer, { peer, ...failureOf(error) })
+      this.#record(peer, { peer, ...classifyDialError(error) })
       throw error
     }
   }

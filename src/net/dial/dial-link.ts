@@ -43,7 +43,7 @@ async function connect(
   closing: AbortSignal,
 ): Promise<Connection> {
   const named = parseAddress(addresses[0] ?? '').peer
-  const open = named === undefined ? undefined : openConnection(node, named)
+  const open = named === undefined ? undefined : findOpenConnection(node, named)
   if (open !== undefined) return open
   const { signal, clear } = timeoutSignal(timeoutMs, closing)
   const dial = node.services.rawTransport.dial
@@ -52,6 +52,6 @@ async function connect(
   return connection
 }
 
-function openConnection(node: Node, peer: PeerId): Connection | undefined {
+function findOpenConnection(node: Node, peer: PeerId): Connection | undefined {
   return node.getConnections(peerIdFromString(peer)).find(({ status }) => status === 'open')
 }

@@ -13,7 +13,7 @@
  */
 import type { AddressBook } from '../address/address-book.ts'
 import { endpointOf, parseAddress } from '../address/addresses.ts'
-import { failureOf, unexpectedPeers } from './connect-errors.ts'
+import { classifyDialError, unexpectedPeers } from './connect-errors.ts'
 import type { Log } from '../../log.ts'
 import { shuffled, selectPeersToDial } from '../discovery/neighbourhood.ts'
 import type { RosterPort } from '../roster-port.ts'
@@ -76,7 +76,7 @@ export interface DiallerDeps {
   isGone?: (peer: PeerId) => boolean
   /** Whether each bootstrap address is dialled until it has answered, even if there are enough links. */
   needsAllBootstrap?: () => boolean
-  roster?: Pick<RosterPort, 'isInForce' | 'isRemoved'> | undefined
+  roster?: Pick<RosterPort, 'hasRoster' | 'isRemoved'> | undefined
   /** The addresses for one round, each of another peer or of none. */
   fallback?: ((isAlone: boolean) => string[]) | undefined
   book: AddressBook
@@ -129,7 +129,7 @@ export class Dialler {
 
   start(): void {
     this.#running = true
-    this.#scheduleExploring()
+    this.#scheduleExploratoryDial()
     this.#scheduleFallback()
     this.#tick()
   }
@@ -165,11 +165,11 @@ export class Dialler {
 
   /** A peer was announced on the network. */
   onPeerDiscovered(peer: PeerId, addresses: string[]): void {
-    this.#discover(peer, addresses)
+    this.#addDiscovered(peer, addresses)
     this.#tick()
   }
 
-  #discover(peer: PeerId, addresses: string[]): void {
+  #addDiscovered(peer: PeerId, addresses: string[]): void {
     const known = this.#discovered.delete(peer)
     if (!known && this.#discovered.size >= DISCOVERED_MAX) return
     this.#discovered.set(peer, { addresses, until: performance.now() + DISCOVERED_FOR_MS })
@@ -213,11 +213,11 @@ export class Dialler {
     if (!this.#running) return
     clearTimeout(this.#timer)
     const now = performance.now()
-    this.#expire(now)
+    this.#pruneExpired(now)
     const exploring = now >= this.#exploreAt
-    if (exploring) this.#scheduleExploring()
+    if (exploring) this.#scheduleExploratoryDial()
     let next = Math.min(this.#exploreAt, this.#dialFallback(now))
-    for (const target of this.#targets(exploring)) {
+    for (const target of this.#targetsByPriority(exploring)) {
       const dueAt = Math.max(target.dueAt, this.#paused.get(target.peer ?? '') ?? 0)
       if (dueAt > now) next = Math.min(next, dueAt)
       else if (this.#dialling < PARALLEL_DIALS_MAX) this.#dial(target)
@@ -228,7 +228,7 @@ export class Dialler {
   /** Begins a round of fallback addresses if one is due. Returns when the next one is. */
   #dialFallback(now: number): number {
     const { fallback, roster, linked, dial } = this.#deps
-    if (fallback === undefined || roster?.isInForce !== true) return Infinity
+    if (fallback === undefined || roster?.hasRoster !== true) return Infinity
     const isAlone = linked().size === 0
     const { endedAt, pauseMs } = this.#fallback
     const dueAt = endedAt + (isAlone ? pauseMs : FALLBACK_LINKED_MS)
@@ -255,7 +255,7 @@ export class Dialler {
     this.#fallback.endedAt = performance.now()
   }
 
-  #expire(now: number): void {
+  #pruneExpired(now: number): void {
     for (const [peer, until] of this.#paused) if (until <= now) this.#paused.delete(peer)
     for (const [peer, { until }] of this.#discovered) {
       if (until <= now) this.#discovered.delete(peer)
@@ -267,7 +267,7 @@ export class Dialler {
   }
 
   /** What should be dialled now or later, the most urgent first. */
-  *#targets(exploring: boolean): Generator<Target> {
+  *#targetsByPriority(exploring: boolean): Generator<Target> {
     const { self, linked, tuning } = this.#deps
     const up = linked()
     const busy = new Set<PeerId>(up)
@@ -292,8 +292,8 @@ export class Dialler {
       yield target
     }
     const unlinked = this.#unlinkedPeers(busy)
-    const likely = unlinked.filter((peer) => this.#isLikely(peer))
-    const unlikely = unlinked.filter((peer) => !this.#isLikely(peer))
+    const likely = unlinked.filter((peer) => this.#isLikelyReachable(peer))
+    const unlikely = unlinked.filter((peer) => !this.#isLikelyReachable(peer))
     // A neighbour that is being dialled is still a neighbour. Without it, the next one would be dialled in its place.
     const { ring, others } = selectPeersToDial(
       { self, linked: busy, likely, unlikely },
@@ -332,13 +332,13 @@ export class Dialler {
     return [...peers].filter((peer) => !busy.has(peer) && this.#deps.allows(peer))
   }
 
-  #isLikely(peer: PeerId): boolean {
+  #isLikelyReachable(peer: PeerId): boolean {
     const target = this.#byPeer.get(peer)
     if (target === undefined || target.failures <= LIKELY_FAILURES_MAX) return true
     return performance.now() - target.dueAt > UNLIKELY_FOR_MS
   }
 
-  #scheduleExploring(): void {
+  #scheduleExploratoryDial(): void {
     this.#exploreAt =
       performance.now() + this.#deps.tuning.exploreIntervalMs * (0.5 + Math.random())
   }
@@ -397,10 +397,10 @@ export class Dialler {
   #onDialFailed(target: Attempts, addresses: string[], error: unknown): void {
     const { self, roster, linked } = this.#deps
     if (!this.#running) return
-    this.#logFailure(target, addresses, failureOf(error).reason)
-    if (roster?.isInForce !== true) return
+    this.#logFailure(target, addresses, classifyDialError(error).reason)
+    if (roster?.hasRoster !== true) return
     for (const peer of unexpectedPeers(error)) {
-      if (peer !== self && !linked().has(peer)) this.#discover(peer, addresses.map(endpointOf))
+      if (peer !== self && !linked().has(peer)) this.#addDiscovered(peer, addresses.map(endpointOf))
     }
   }
 
@@ -414,7 +414,7 @@ export class Dialler {
       return log.warn({ address: bootstrap, reason }, 'bootstrap peer not reached; retrying')
     }
     const reasons = this.#cutOffReasons
-    const isCutOff = bootstrap === undefined && roster?.isInForce === true && linked().size === 0
+    const isCutOff = bootstrap === undefined && roster?.hasRoster === true && linked().size === 0
     const isNews = !reasons.has(reason) && reasons.size < CUT_OFF_REASONS_MAX
     if (isCutOff && isNews && failures >= CUT_OFF_FAILURES) {
       reasons.add(reason)

@@ -3,7 +3,7 @@
  * in the receipts of the roster. The dial loop tries a few of them in each round.
  */
 import type { AddressBook } from '../address/address-book.ts'
-import { isLoopback, isUsable } from '../address/addresses.ts'
+import { isLoopback, isDialable } from '../address/addresses.ts'
 import { shuffled } from '../discovery/neighbourhood.ts'
 import type { RosterPort } from '../roster-port.ts'
 import type { PeerId } from '../transport.ts'
@@ -40,7 +40,7 @@ export function fallbackAddresses(host: FallbackHost, isAlone: boolean): string[
     .filter(({ peer }) => !known.has(peer) && !host.isAccountedFor(peer))
     .flatMap(({ peer, addresses }) =>
       addresses
-        .filter((address) => isUsable(address) && (isLocal || !isLoopback(address)))
+        .filter((address) => isDialable(address) && (isLocal || !isLoopback(address)))
         .map((address) => `${address}/p2p/${peer}`),
     )
   const some = (all: string[], most: number): string[] =>

@@ -115,14 +115,14 @@ export function dialAny(
       return dial(multiaddr(address), { signal: own, onProgress, host })
     }
     // A WebSocket may go through a proxy, which resolves the name.
-    const hosts = isWebSocket(address) ? [hostOf(address)] : await hostsOf(address, resolve)
+    const hosts = isWebSocket(address) ? [hostOf(address)] : await resolveHosts(address, resolve)
     return { address, connection: await happyEyeballs(hosts, to, until, answered) }
   }
   return happyEyeballs(addresses, toAddress, signal)
 }
 
 /** The IP addresses of a multiaddr. IPv4 first for `/dns4`, and IPv6 first for `/dns6`. But the others, too, because some names have only those. */
-export async function hostsOf(address: string, resolve: Resolve): Promise<string[]> {
+export async function resolveHosts(address: string, resolve: Resolve): Promise<string[]> {
   const [, protocol = '', name = ''] = address.split('/')
   if (!protocol.startsWith('dns')) return [name]
   const found = await resolve(name)

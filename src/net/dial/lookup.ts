@@ -30,7 +30,7 @@ type Answer = { id: number } & (
   { found: LookupAddress[]; error: null } | { error: { message: string; code?: string } }
 )
 
-const inProcess: Resolve = (name) => lookup(name, { all: true })
+const resolveInProcess: Resolve = (name) => lookup(name, { all: true })
 
 class LookupProcess {
   readonly #pending = new Map<number, (answer: Answer | undefined) => void>()
@@ -41,13 +41,13 @@ class LookupProcess {
   /** If the child cannot be started, or is killed, this process does the lookup. */
   readonly resolve: Resolve = async (name) => {
     const answer = await this.#requestLookup(name).catch(() => undefined)
-    if (answer === undefined) return inProcess(name)
+    if (answer === undefined) return resolveInProcess(name)
     if (answer.error === null) return answer.found
     throw Object.assign(new Error(answer.error.message), answer.error)
   }
 
   /** Lookups that are running, and later ones, never settle: in this process they would delay its exit. */
-  async end(): Promise<void> {
+  async stop(): Promise<void> {
     this.#isEnded = true
     this.#pending.clear()
     const child = this.#child
@@ -89,15 +89,15 @@ class LookupProcess {
   }
 }
 
-let resolver = inProcess
+let resolver = resolveInProcess
 
 export const resolveName: Resolve = (name) => resolver(name)
 
 /** For a program that ends with `process.exit`. The child begins with the first lookup. Returns the function that ends it. */
-export function lookUpInChildProcess(): () => Promise<void> {
+export function useChildProcessResolver(): () => Promise<void> {
   const lookups = new LookupProcess()
   resolver = lookups.resolve
   // A fatal error exits at once. The child is then killed, but not waited for.
-  process.once('exit', () => void lookups.end())
-  return () => lookups.end()
+  process.once('exit', () => void lookups.stop())
+  return () => lookups.stop()
 }

@@ -14,11 +14,11 @@ import type { MulticastDNSComponents } from '@libp2p/mdns'
 import type { PeerInfo, Startable } from '@libp2p/interface'
 import type { Packet } from 'dns-packet'
 import { BOOK_ADDRESSES_PER_PEER_MAX } from '../address/address-book.ts'
-import { endpointOf, isLoopback, isUsable } from '../address/addresses.ts'
+import { endpointOf, isLoopback, isDialable } from '../address/addresses.ts'
 import type { Log } from '../../log.ts'
 import { Multicast } from './multicast.ts'
 import type { Node } from '../libp2p/node.ts'
-import { sendThrough } from '../libp2p/patches/mdns.ts'
+import { overrideMdnsSend } from '../libp2p/patches/mdns.ts'
 import type { PeerId } from '../transport.ts'
 
 export interface Discovery {
@@ -69,7 +69,7 @@ export function createMdnsDiscovery(
         log.warn({ err: error }, 'daemons on the local network are not searched for')
         return
       }
-      sendThrough(announcer, serviceTag, send)
+      overrideMdnsSend(announcer, serviceTag, send)
     },
     stop: async () => {
       announcer.removeEventListener('peer', onPeer)
@@ -83,7 +83,7 @@ export function createMdnsDiscovery(
 
 /** The loopback address of another machine is useless here. A daemon with only that one runs on this machine. */
 function filterUsableAddresses(announced: readonly string[]): string[] {
-  const addresses = announced.filter(isUsable).map(endpointOf)
+  const addresses = announced.filter(isDialable).map(endpointOf)
   const elsewhere = addresses.filter((address) => !isLoopback(address))
   return (elsewhere.length > 0 ? elsewhere : addresses).slice(0, BOOK_ADDRESSES_PER_PEER_MAX)
 }

@@ -26,15 +26,16 @@ export class Multicast {
   async send(packet: Packet): Promise<void> {
     const bytes = encode(packet)
     const addresses = ownAddresses()
-    for (const address of this.#sockets.keys()) if (!addresses.includes(address)) this.#end(address)
+    for (const address of this.#sockets.keys())
+      if (!addresses.includes(address)) this.#closeSocket(address)
     await Promise.any(addresses.map((address) => this.#sendFrom(address, bytes)))
   }
 
   close(): void {
-    for (const address of this.#sockets.keys()) this.#end(address)
+    for (const address of this.#sockets.keys()) this.#closeSocket(address)
   }
 
-  #end(address: string): void {
+  #closeSocket(address: string): void {
     this.#sockets.get(address)?.close()
     this.#sockets.delete(address)
   }

@@ -20,7 +20,13 @@ import type { Connection, Stream } from '@libp2p/interface'
 import * as z from 'zod'
 import { ADVERTISED_ADDRESSES_MAX } from '../address/address-book.ts'
 import type { AddressBook } from '../address/address-book.ts'
-import { endpointOf, isLoopback, isPeerId, isSameMachine, isUsable } from '../address/addresses.ts'
+import {
+  endpointOf,
+  isLoopback,
+  isPeerId,
+  isSameMachine,
+  isDialable,
+} from '../address/addresses.ts'
 import type { About, MemberView } from '../fleet-transport.ts'
 import { LegacyPeers, LOST_MAX } from './legacy-peers.ts'
 import type { Report } from './legacy-peers.ts'
@@ -78,7 +84,7 @@ export interface ExchangeDeps {
   /** Labels of the secrets that are accepted here. */
   accepts: () => string[]
   allows: (peer: PeerId) => boolean
-  about: (peer: PeerId) => About
+  nameAndRelease: (peer: PeerId) => About
   members?: MemberView | undefined
   /** The book has new information about these peers. */
   learned: (peers: PeerId[]) => void
@@ -104,12 +110,12 @@ export class PeerExchange {
     })
   }
 
-  linksOf(peer: PeerId): number | undefined {
+  linkCountOf(peer: PeerId): number | undefined {
     return this.#reports.get(peer)?.links
   }
 
   /** The labels of the secrets that a peer accepts. Undefined until it has sent a message. */
-  acceptedBy(peer: PeerId): string[] | undefined {
+  secretLabelsOf(peer: PeerId): string[] | undefined {
     return this.#reports.get(peer)?.accepts
   }
 
@@ -128,13 +134,13 @@ export class PeerExchange {
     const connection = this.#deps.connectionTo(peer)
     if (connection === undefined) return
     const neighbours = this.#deps.neighbours()
-    this.#dropUnlinked()
+    this.#pruneUnlinkedReports()
     const sent = this.#sent.get(peer) ?? { addresses: new Map<PeerId, string>(), fields: '' }
     this.#sent.set(peer, sent)
     const isDelta = this.#reports.get(peer)?.isDelta === true
     const isNews = (one: ExchangeMessage['peers'][number]): boolean =>
       one.addresses.length > 0 && sent.addresses.get(one.peer) !== joinSortedAddresses(one)
-    const all = this.#peersFor(peer, neighbours, connection)
+    const all = this.#peersToAdvertise(peer, neighbours, connection)
     const peers = (isDelta ? all.filter(isNews) : all).slice(0, PEERS_MAX)
     const fields = {
       links: neighbours.length,
@@ -145,7 +151,7 @@ export class PeerExchange {
     }
     const fieldsText = JSON.stringify(fields)
     if (isDelta && peers.length === 0 && sent.fields === fieldsText) return
-    await write(connection, { ...fields, peers })
+    await writeExchangeMessage(connection, { ...fields, peers })
     const linked = new Set(neighbours)
     for (const other of sent.addresses.keys()) if (!linked.has(other)) sent.addresses.delete(other)
     for (const one of peers) sent.addresses.set(one.peer, joinSortedAddresses(one))
@@ -153,7 +159,7 @@ export class PeerExchange {
   }
 
   /** Drops the messages of peers whose link never came up. */
-  #dropUnlinked(): void {
+  #pruneUnlinkedReports(): void {
     for (const [peer, { at }] of this.#reports) {
       const isOld = performance.now() - at > LINK_EXPECTED_MS
       if (isOld && this.#deps.connectionTo(peer) === undefined) this.#reports.delete(peer)
@@ -164,8 +170,12 @@ export class PeerExchange {
    * In a large fleet each message has another part of the peers. A peer that cannot be dialled is named as well, because it
    * is there.
    */
-  #peersFor(peer: PeerId, neighbours: PeerId[], connection: Connection): ExchangeMessage['peers'] {
-    const { about, allows, book } = this.#deps
+  #peersToAdvertise(
+    peer: PeerId,
+    neighbours: PeerId[],
+    connection: Connection,
+  ): ExchangeMessage['peers'] {
+    const { nameAndRelease: about, allows, book } = this.#deps
     const local = isSameMachine(String(connection.remoteAddr))
     const list = neighbours
       .filter((other) => other !== peer && allows(other))
@@ -192,7 +202,7 @@ export class PeerExchange {
     }
     const news: PeerId[] = []
     for (const { peer, addresses } of message.peers) {
-      const usable = addresses.filter(isUsable).map(endpointOf)
+      const usable = addresses.filter(isDialable).map(endpointOf)
       if (peer === this.#deps.self || usable.length === 0 || !isPeerId(peer)) continue
       if (this.#deps.allows(peer) && this.#deps.book.addReported(peer, usable)) news.push(peer)
     }
@@ -215,7 +225,10 @@ function truncateFields({ name, release }: About): About {
   }
 }
 
-async function write(connection: Connection, message: ExchangeMessage): Promise<void> {
+async function writeExchangeMessage(
+  connection: Connection,
+  message: ExchangeMessage,
+): Promise<void> {
   const bytes = new TextEncoder().encode(JSON.stringify(message))
   const signal = AbortSignal.timeout(DEADLINE_MS)
   const stream = await connection.newStream(PEERS_PROTOCOL, { signal })

@@ -7,7 +7,7 @@
  * *Dead*: nothing at all has arrived for twice `pingAfterMs`, although the peer was pinged. Any frame or gossip counts
  * as a heartbeat, so a transfer of any length keeps its link.
  */
-import { awakeTimeout } from '../deadlines.ts'
+import { setPauseAwareTimeout } from '../deadlines.ts'
 
 /** Gossip goes around a broken path after twice this time at the latest. */
 const PROBE_MS = 3_000
@@ -65,7 +65,7 @@ export class FailureDetector {
     const probe = {
       position: this.#host.ping(),
       isLate: false,
-      cancel: awakeTimeout(PROBE_MS, () => {
+      cancel: setPauseAwareTimeout(PROBE_MS, () => {
         probe.isLate = true
         this.#host.suspect(true)
       }),

@@ -4,7 +4,7 @@ import type { PrivateKey } from '@libp2p/interface'
 
 const SEED_BYTES = 32
 
-export function withKeyObject(privateKey: PrivateKey): PrivateKey {
+export function withNativeSigning(privateKey: PrivateKey): PrivateKey {
   if (privateKey.type !== 'Ed25519') return privateKey
   const d = Buffer.from(privateKey.raw.subarray(0, SEED_BYTES)).toString('base64url')
   const x = Buffer.from(privateKey.publicKey.raw).toString('base64url')

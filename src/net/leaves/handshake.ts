@@ -15,7 +15,7 @@ import { coalesceWrites } from '../libp2p/patches/write-coalescing.ts'
 const LEAF_SUFFIX = '/leaf/1'
 
 /** It negotiates no muxer: the frames of one link follow directly. */
-export function leafEncrypter(
+export function createLeafEncrypter(
   fingerprintKey: Uint8Array,
   components: NoiseComponents,
 ): ConnectionEncrypter {

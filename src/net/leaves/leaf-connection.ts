@@ -3,7 +3,7 @@ import type { MessageStream } from '@libp2p/interface'
 import { ChannelLink } from '../channels/channel-link.ts'
 import type { Channels } from '../channels/channels.ts'
 import type { Impairment } from '../channels/messages.ts'
-import { awakeTimeout } from '../deadlines.ts'
+import { setPauseAwareTimeout } from '../deadlines.ts'
 import { protocolViolationError } from '../link/frames.ts'
 import type { LeafRosterPort, RosterSession } from '../roster-port.ts'
 import { zeroCounters } from '../transport.ts'
@@ -105,14 +105,14 @@ export class LeafConnection implements LeafLink {
   }
 
   /** Resolves when the leaf has named its process, or has had the time for that. */
-  async awaitRun(): Promise<void> {
-    if (this.run === undefined) await this.#waitBriefly()
+  async awaitRunInfo(): Promise<void> {
+    if (this.run === undefined) await this.#waitForLeafOrTimeout()
   }
 
   /** The leaf hangs up when it has read the status. A reset from this side could destroy that. */
-  async expel(): Promise<void> {
+  async evictAsDuplicate(): Promise<void> {
     this.link.sendStatus({ impairment: 'cut-off', isDuplicate: true })
-    await this.#waitBriefly()
+    await this.#waitForLeafOrTimeout()
     this.link.end('another process has its identity')
   }
 
@@ -120,12 +120,12 @@ export class LeafConnection implements LeafLink {
     return Math.min(PING_MS, this.#host.tuning.addressDialTimeoutMs / 4)
   }
 
-  async #waitBriefly(): Promise<void> {
+  async #waitForLeafOrTimeout(): Promise<void> {
     if (!this.link.isUp) return
     let cancel = (): void => undefined
     await new Promise<void>((resolve) => {
       this.#wake = resolve
-      cancel = awakeTimeout(this.#pingMs, resolve)
+      cancel = setPauseAwareTimeout(this.#pingMs, resolve)
     })
     cancel()
   }

@@ -14,13 +14,13 @@ import { createLibp2p } from 'libp2p'
 import type { Libp2p } from 'libp2p'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
-import { isUsable, parseAddress } from '../address/addresses.ts'
+import { isDialable, parseAddress } from '../address/addresses.ts'
 import { ChannelLink } from '../channels/channel-link.ts'
 import { Channels } from '../channels/channels.ts'
-import { rankOf, RUN_ID_BYTES } from '../channels/messages.ts'
+import { impairmentRank, RUN_ID_BYTES } from '../channels/messages.ts'
 import type { Impairment } from '../channels/messages.ts'
 import { timeoutSignal } from '../deadlines.ts'
-import { failureOf } from '../dial/connect-errors.ts'
+import { classifyDialError } from '../dial/connect-errors.ts'
 import { dialAny } from '../dial/happy-eyeballs.ts'
 import { shuffled } from '../discovery/neighbourhood.ts'
 import { CHECKS_PER_SILENCE } from '../failure-detection/keep-alive.ts'
@@ -34,7 +34,7 @@ import { TUNING_DEFAULTS } from '../tuning.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
 import { webSockets } from '../websocket/transport.ts'
 import type { WebSocketTls } from '../websocket/settings.ts'
-import { leafEncrypter } from './handshake.ts'
+import { createLeafEncrypter } from './handshake.ts'
 
 /** Members, and other addresses, that one search tries. A roster may have thousands. */
 const CANDIDATES_MAX = 4
@@ -203,7 +203,7 @@ class Leaf implements LeafNetwork {
   }
 
   #createEncrypter(components: NoiseComponents): ConnectionEncrypter {
-    const encrypter = leafEncrypter(this.#options.fingerprintKey, components)
+    const encrypter = createLeafEncrypter(this.#options.fingerprintKey, components)
     return {
       ...encrypter,
       secureOutbound: async (connection, options) => {
@@ -243,9 +243,9 @@ class Leaf implements LeafNetwork {
         const isBetter =
           current === undefined ||
           found.impairment === undefined ||
-          rankOf(found.impairment) < rankOf(current.impairment)
+          impairmentRank(found.impairment) < impairmentRank(current.impairment)
         if (isBetter && found.link.isUp && !this.#closing.signal.aborted)
-          return this.#adoptUplink(found)
+          return this.#switchUplink(found)
         found.link.end('it is no better')
       } catch (error) {
         this.#counters.dialsFailed++
@@ -265,9 +265,9 @@ class Leaf implements LeafNetwork {
     const members = roster
       .memberAddresses()
       .filter(({ peer }) => peer !== this.#current?.link.peer)
-      .map(({ peer, addresses }) => addresses.map((one) => `${one}/p2p/${peer}`).filter(isUsable))
+      .map(({ peer, addresses }) => addresses.map((one) => `${one}/p2p/${peer}`).filter(isDialable))
       .filter(({ length }) => length > 0)
-    const others = [...new Set([...bootstrap, ...roster.ticketAddresses()])].filter(isUsable)
+    const others = [...new Set([...bootstrap, ...roster.ticketAddresses()])].filter(isDialable)
     return [members, others.map((address) => [address])].flatMap((all) =>
       shuffled(all, Math.random).slice(0, CANDIDATES_MAX),
     )
@@ -303,7 +303,7 @@ class Leaf implements LeafNetwork {
 
   #openUplink(peer: PeerId, address: string, stream: MessageStream): Promise<Uplink> {
     return new Promise((resolve, reject) => {
-      const roster = this.#options.roster.follow(peer, {
+      const roster = this.#options.roster.openSessionWithMember(peer, {
         stream,
         send: (bytes) => link.sendRoster(bytes),
         end: (reason) => link.end(reason),
@@ -326,23 +326,23 @@ class Leaf implements LeafNetwork {
             return this.#handlers?.duplicateIdentity(peer)
           }
           uplink.impairment = impairment
-          if (this.#current === uplink) this.#onChange(uplink)
+          if (this.#current === uplink) this.#onUplinkChanged(uplink)
           resolve(uplink)
         },
         down: (reason, isViolation) => {
           this.#channels.remove(link)
           roster.close()
           if (isViolation) this.#counters.protocolViolations++
-          if (this.#current === uplink) this.#onLost(uplink, reason)
+          if (this.#current === uplink) this.#onUplinkLost(uplink, reason)
           reject(new DialError(REFUSED))
         },
       })
       const uplink: Uplink = { link, impairment: undefined, upAt: performance.now() }
-      link.sendRun({ id: this.#run.id, upMs: Math.round(uplink.upAt - this.#run.startedAt) })
+      link.sendRunInfo({ id: this.#run.id, upMs: Math.round(uplink.upAt - this.#run.startedAt) })
     })
   }
 
-  #adoptUplink(found: Uplink): void {
+  #switchUplink(found: Uplink): void {
     this.#current?.link.end('this leaf moves to another member')
     this.#current = found
     this.#hasWarned = false
@@ -352,14 +352,14 @@ class Leaf implements LeafNetwork {
     this.#channels.add(found.link)
   }
 
-  #onLost(uplink: Uplink, reason: string): void {
+  #onUplinkLost(uplink: Uplink, reason: string): void {
     this.#current = undefined
     this.#failure = `the link to its member has ended: ${reason}`
     this.#options.log.info({ peer: uplink.link.peer, reason }, 'member disconnected')
-    this.#onChange(uplink)
+    this.#onUplinkChanged(uplink)
   }
 
-  #onChange({ upAt }: Uplink): void {
+  #onUplinkChanged({ upAt }: Uplink): void {
     if (performance.now() - upAt >= LINK_STABLE_MS) this.#attempts = 0
     this.#scheduleSearch()
   }
@@ -370,7 +370,7 @@ const REFUSED =
 
 function describeDialError(error: unknown): string {
   if (error instanceof DialError) return error.message
-  const { kind, reason } = failureOf(error)
+  const { kind, reason } = classifyDialError(error)
   return kind === 'network-key'
     ? 'it accepts no leaves of this fleet: it belongs to another one, has no roster, or runs an older version.'
     : reason

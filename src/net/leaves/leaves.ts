@@ -9,11 +9,11 @@ import type { Log } from '../../log.ts'
 import type { Channels } from '../channels/channels.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import type { LeavesOptions } from '../fleet-transport.ts'
-import { handOver } from '../libp2p/hand-over.ts'
+import { takeOverConnection } from '../libp2p/hand-over.ts'
 import { refuseEmptyPackets } from '../libp2p/patches/empty-packets.ts'
 import type { Neighbour, PeerId, TransportCounters } from '../transport.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
-import { leafEncrypter } from './handshake.ts'
+import { createLeafEncrypter } from './handshake.ts'
 import { LeafConnection } from './leaf-connection.ts'
 import type { LeafConnectionHost } from './leaf-connection.ts'
 
@@ -54,7 +54,7 @@ export class Leaves {
   }
 
   createEncrypter(components: NoiseComponents): ConnectionEncrypter {
-    const encrypter = leafEncrypter(this.#options.fingerprintKey, components)
+    const encrypter = createLeafEncrypter(this.#options.fingerprintKey, components)
     return {
       protocol: encrypter.protocol,
       secureInbound: (connection) => {
@@ -62,7 +62,7 @@ export class Leaves {
           return Promise.reject(new Error('no leaf is accepted now'))
         }
         void this.#admit(connection, encrypter)
-        return Promise.reject(handOver(connection))
+        return Promise.reject(takeOverConnection(connection))
       },
       // A member offers this last, to a peer that has none of its secrets.
       secureOutbound: () => Promise.reject(new Error('could not negotiate /noise')),
@@ -114,11 +114,11 @@ export class Leaves {
       const { roster, impairments } = this.#options
       const incumbent = this.#connections.get(peer)
       const isContested = incumbent !== undefined && (await incumbent.ping())
-      const accepts = (): boolean => this.#accepts(peer)
+      const accepts = (): boolean => this.#checkAdmission(peer)
       const isAccepted = await roster.exchangeInHandshake(secured.connection, peer, accepts, signal)
       if (!isAccepted) throw new Error(`${peer} is refused`)
       const newcomer = new LeafConnection(this.#connectionHost, peer, address, secured.connection)
-      if (isContested) await this.#expelDuplicate(incumbent, newcomer)
+      if (isContested) await this.#evictDuplicate(incumbent, newcomer)
       if (!newcomer.link.isUp || this.#isClosed || !accepts()) throw new Error(`${peer} is refused`)
       this.#connections.get(peer)?.link.end('the leaf connected again')
       this.#connections.set(peer, newcomer)
@@ -138,7 +138,7 @@ export class Leaves {
   }
 
   /** Counts a refusal. */
-  #accepts(peer: PeerId): boolean {
+  #checkAdmission(peer: PeerId): boolean {
     const { tuning, counters, log } = this.#host
     const hasRoom = this.#connections.has(peer) || this.#connections.size < tuning.leavesMax
     if (hasRoom && this.#isAllowed(peer)) return true
@@ -154,13 +154,13 @@ export class Leaves {
    * Two processes have one identity. The younger one must stop; in doubt, the newcomer
    * (L11 younger-leaf-stops).
    */
-  async #expelDuplicate(incumbent: LeafConnection, newcomer: LeafConnection): Promise<void> {
-    await newcomer.awaitRun()
+  async #evictDuplicate(incumbent: LeafConnection, newcomer: LeafConnection): Promise<void> {
+    await newcomer.awaitRunInfo()
     const [held, offered] = [incumbent.run, newcomer.run]
     const isSameProcess = held !== undefined && held.id === offered?.id
     if (isSameProcess || !incumbent.link.isUp || !newcomer.link.isUp) return
     const copy = held && offered && offered.startedAt < held.startedAt ? incumbent : newcomer
     this.#options.observer?.onDuplicateLeaf(copy.link.peer, copy.neighbour.address)
-    await copy.expel()
+    await copy.evictAsDuplicate()
   }
 }

@@ -9,7 +9,7 @@ export interface LeafLink {
   /** Whether it answers a ping now. */
   ping(): Promise<boolean>
   /** Tells it that it is a duplicate, and ends the link (L11 younger-leaf-stops). */
-  expel(): Promise<void>
+  evictAsDuplicate(): Promise<void>
 }
 
 export interface ReportSession {

@@ -9,12 +9,14 @@ import type { MessageStream, Transport, Upgrader } from '@libp2p/interface'
 const taken = new WeakSet<MessageStream>()
 
 /** An encrypter rejects with the result, and must close the connection itself. */
-export function handOver(connection: MessageStream): Error {
+export function takeOverConnection(connection: MessageStream): Error {
   taken.add(connection)
   return new Error('the connection was handed over')
 }
 
-export function withHandOver<Components>(make: (components: Components) => Transport): typeof make {
+export function withConnectionTakeover<Components>(
+  make: (components: Components) => Transport,
+): typeof make {
   return (components) => {
     const transport = make(components)
     const create = transport.createListener.bind(transport)

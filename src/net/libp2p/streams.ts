@@ -7,7 +7,7 @@
 import type { MessageStream, Stream, StreamCloseEvent, StreamMessageEvent } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { HearsayError } from '../../errors.ts'
-import { awakeTimeout } from '../deadlines.ts'
+import { setPauseAwareTimeout } from '../deadlines.ts'
 
 /** A stream of a muxer, or an encrypted connection. That has the two states too, although its type does not say so. */
 export type Duplex = MessageStream &
@@ -44,7 +44,7 @@ function waitForDrain(stream: Duplex, stallMs: number): Promise<void> {
     const onDrain = (): void => finish()
     const onClose = (event: StreamCloseEvent): void =>
       finish(event.error ?? new Error('the stream closed'))
-    const cancel = awakeTimeout(stallMs, () =>
+    const cancel = setPauseAwareTimeout(stallMs, () =>
       finish(new HearsayError('TIMEOUT', `the peer took nothing for ${stallMs / 1000} seconds`)),
     )
     stream.addEventListener('drain', onDrain)

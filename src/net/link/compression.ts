@@ -40,7 +40,7 @@ interface History {
   skipBytes: number
 }
 
-export function plainPiece(message: Uint8Array, offset: number, pieceBytes: number): Piece {
+export function uncompressedPiece(message: Uint8Array, offset: number, pieceBytes: number): Piece {
   const end = Math.min(offset + pieceBytes, message.byteLength)
   return { bytes: message.subarray(offset, end), end, isDeflated: false }
 }
@@ -59,7 +59,7 @@ export class Compressor {
 
   /** The piece that begins at `offset`. It has about `pieceBytes` on the wire. */
   compressPiece(flow: number, message: Uint8Array, offset: number, pieceBytes: number): Piece {
-    const plain = plainPiece(message, offset, pieceBytes)
+    const plain = uncompressedPiece(message, offset, pieceBytes)
     if (message.byteLength < MESSAGE_BYTES_MIN) return plain
     const history = this.#historyOf(flow)
     if (history.skipBytes > 0) {

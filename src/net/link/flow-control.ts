@@ -84,7 +84,7 @@ export class FlowControl {
   }
 
   /** Returns whether an acknowledgement is due. */
-  received(bytes: number): boolean {
+  recordReceived(bytes: number): boolean {
     this.#received += bytes
     return this.#received - this.#ackedToPeer >= ACK_EVERY_BYTES
   }

@@ -169,7 +169,7 @@ export class FrameAssembler {
     const isCopied = (header & LAST_BIT) === 0 && piece.buffer.byteLength > 4 * piece.byteLength
     unfinished.pieces.push(isCopied ? new Uint8Array(piece) : piece)
     unfinished.size += piece.byteLength
-    return (header & LAST_BIT) === 0 ? undefined : this.#finish(lane)
+    return (header & LAST_BIT) === 0 ? undefined : this.#assembleMessage(lane)
   }
 
   #inflate(deflated: Uint8Array, earlier: readonly Uint8Array[]): Uint8Array {
@@ -181,7 +181,7 @@ export class FrameAssembler {
     return piece
   }
 
-  #finish(lane: Lane): Message {
+  #assembleMessage(lane: Lane): Message {
     const { pieces, size } = this.#unfinished[lane]
     const bytes = new Uint8Array(size)
     let offset = 0

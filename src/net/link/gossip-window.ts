@@ -36,7 +36,7 @@ export interface GossipWindowHost {
   ping(): number
   /** Whether no message waits for the link. */
   isIdle(): boolean
-  /** Whether gossip that was sent still waits in a queue, where a ping would overtake it. Call `sendWaiting` when it shrinks. */
+  /** Whether gossip that was sent still waits in a queue, where a ping would overtake it. Call `flushQueue` when it shrinks. */
   isQueued?(): boolean
   dropped(payloads: number): void
   /** Deltas were dropped, and the link has room for a pull now. */
@@ -81,7 +81,7 @@ export class GossipWindow {
     }
     this.#waiting.push({ ...payload, since: now })
     this.#waitingBytes += payload.bytes
-    this.#sendWaiting(now)
+    this.#flushQueue(now)
     return false
   }
 
@@ -93,11 +93,11 @@ export class GossipWindow {
       this.#recent.add(sent - this.#confirmed, now)
       this.#confirmed = sent
     }
-    this.sendWaiting()
+    this.flushQueue()
   }
 
-  sendWaiting(): void {
-    if (this.#waiting.length > 0) this.#sendWaiting(performance.now())
+  flushQueue(): void {
+    if (this.#waiting.length > 0) this.#flushQueue(performance.now())
   }
 
   #windowBytes(now: number): number {
@@ -108,8 +108,8 @@ export class GossipWindow {
     return this.#sent - this.#confirmed < this.#windowBytes(now) && this.#host.isQueued?.() !== true
   }
 
-  #sendWaiting(now: number): void {
-    this.#dropLate(now)
+  #flushQueue(now: number): void {
+    this.#dropOverdue(now)
     while (this.#waiting.length > 0 && this.#hasRoom(now)) {
       const payload = this.#waiting.shift()!
       this.#waitingBytes -= payload.bytes
@@ -128,7 +128,7 @@ export class GossipWindow {
     this.#pings.push({ position: this.#host.ping(), sent: this.#sent })
   }
 
-  #dropLate(now: number): void {
+  #dropOverdue(now: number): void {
     const [oldest] = this.#waiting
     const isFull = this.#waitingBytes > this.#waitingBytesMax
     const waitMs = this.#behind === undefined ? WAIT_MS_MAX : MESSAGE_WAIT_MS_MAX
@@ -141,17 +141,17 @@ export class GossipWindow {
     )
     this.#waitingBytes = this.#waiting.reduce((sum, { bytes }) => sum + bytes, 0)
     this.#host.dropped(before.length - this.#waiting.length)
-    if (this.#behind === undefined) this.#fallBehind(now)
+    if (this.#behind === undefined) this.#startBackoff(now)
   }
 
-  #fallBehind(now: number): void {
+  #startBackoff(now: number): void {
     const isAgain = now - this.#resumedAt < RETRY_MS_MAX
     this.#retryMs = isAgain ? Math.min(2 * this.#retryMs, RETRY_MS_MAX) : WAIT_MS_MAX
-    const timer = setInterval(() => this.#checkBehind(), CHECK_MS).unref()
+    const timer = setInterval(() => this.#resumeIfCaughtUp(), CHECK_MS).unref()
     this.#behind = { timer, retryAt: now + this.#retryMs, offered: Infinity, needsPull: true }
   }
 
-  #checkBehind(): void {
+  #resumeIfCaughtUp(): void {
     const behind = this.#behind!
     const now = performance.now()
     const isCalm = behind.offered < CALM_BYTES

@@ -30,7 +30,7 @@ import {
   protocolViolationError as badFrame,
 } from './frames.ts'
 import type { Ack } from './frames.ts'
-import { timeoutSignal, awakeTimeout } from '../deadlines.ts'
+import { timeoutSignal, setPauseAwareTimeout } from '../deadlines.ts'
 import { pacedFrames, PACKET_COST_BYTES } from './pacer.ts'
 import { SendQueue } from './send-queue.ts'
 import { read, send } from '../libp2p/streams.ts'
@@ -156,7 +156,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#tuning = tuning
     this.#counters = counters
     this.#events = events
-    this.#cancelWait = awakeTimeout(tuning.linkSetupMs, () =>
+    this.#cancelWait = setPauseAwareTimeout(tuning.linkSetupMs, () =>
       this.end('the peer did not open its side of the link'),
     )
   }
@@ -260,7 +260,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   #start(received: ReturnType<typeof read>, isAcked: boolean): void {
     this.#cancelWait()
     this.#state = 'up'
-    if (isAcked) this.#beginAcks()
+    if (isAcked) this.#initAckTracking()
     this.#upAt = performance.now()
     this.#connectedAt = Date.now()
     this.#events.up()
@@ -269,7 +269,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     })
   }
 
-  #beginAcks(): void {
+  #initAckTracking(): void {
     const { pingAfterMs } = this.#tuning
     const flow = new FlowControl()
     const detector = new FailureDetector(pingAfterMs, {
@@ -337,7 +337,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   #trackAcks(frame: Uint8ArrayList, ack: Ack | undefined, { flow, detector, gossip }: Acks): void {
-    if (flow.received(frame.byteLength) || (ack?.pingAfterMs ?? 0) > 0) this.#sendAck(flow, 0)
+    if (flow.recordReceived(frame.byteLength) || (ack?.pingAfterMs ?? 0) > 0) this.#sendAck(flow, 0)
     if (ack === undefined) return
     if (ack.inflates === true && this.#offersCompression)
       this.#compressor ??= new Compressor(PIECE_BYTES)
@@ -404,7 +404,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
         this.#pings.delete(ping)
         resolve(isAnswered)
       }
-      const cancel = awakeTimeout(withinMs, () => settle(false))
+      const cancel = setPauseAwareTimeout(withinMs, () => settle(false))
       const ping = { position: Infinity, settle }
       this.#pings.add(ping)
       ping.position = this.#sendAck(flow, this.#tuning.pingAfterMs)
@@ -412,7 +412,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   /** Whether a gossip payload may be sent now. If not, `GossipWindow` sends it later or drops it. A link without acknowledgements admits all. */
-  admitsGossip(payload: GossipPayload): boolean {
+  admitOrQueueGossip(payload: GossipPayload): boolean {
     return this.#state !== 'up' || this.#acks?.gossip.admitOrQueue(payload) !== false
   }
 
@@ -448,7 +448,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
       await send(stream, chunk.bytes, stallMs)
       this.#counters.messagesSent += chunk.messages
       this.#counters.bytesSent += chunk.payloadBytes
-      if (this.#carriesGossip && this.#state === 'up') this.#acks?.gossip.sendWaiting()
+      if (this.#carriesGossip && this.#state === 'up') this.#acks?.gossip.flushQueue()
       const deflated = this.#compressor?.processedBytes ?? 0
       if (deflated < this.#deflatedAtYield + ZLIB_BYTES_PER_TURN) continue
       this.#deflatedAtYield = deflated
@@ -463,7 +463,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   closeGracefully(reason: string, withinMs: number, left: () => void): void {
     this.#state = 'leaving'
     this.#left = left
-    this.#cancelWait = awakeTimeout(withinMs, () => this.end(reason))
+    this.#cancelWait = setPauseAwareTimeout(withinMs, () => this.end(reason))
     this.#acks?.detector.stop()
     this.#acks?.gossip.stop()
     this.#startWriting()

@@ -13,7 +13,7 @@ import { PING_PROTOCOL } from '../failure-detection/keep-alive.ts'
 import { Link, LINK_PROTOCOLS } from './link.ts'
 import type { LinkTuning } from './link.ts'
 import type { Log } from '../../log.ts'
-import { awakeTimeout } from '../deadlines.ts'
+import { setPauseAwareTimeout } from '../deadlines.ts'
 import type { Lane, PeerId, TransportCounters } from '../transport.ts'
 import type { GossipPayload } from './gossip-window.ts'
 
@@ -136,8 +136,8 @@ export class Links {
   }
 
   /** Whether a gossip payload may be sent to a peer now (`GossipWindow`). */
-  admitsGossip(peer: PeerId, payload: GossipPayload): boolean {
-    return this.#peers.get(peer)?.link?.admitsGossip(payload) ?? true
+  admitOrQueueGossip(peer: PeerId, payload: GossipPayload): boolean {
+    return this.#peers.get(peer)?.link?.admitOrQueueGossip(payload) ?? true
   }
 
   checkLiveness(stepMs: number): void {
@@ -169,7 +169,7 @@ export class Links {
           reject(error)
         },
       }
-      const cancel = awakeTimeout(this.#tuning.linkSetupMs, () => {
+      const cancel = setPauseAwareTimeout(this.#tuning.linkSetupMs, () => {
         state.waiters.delete(waiter)
         reject(new Error(`no link within ${this.#tuning.linkSetupMs / 1000} seconds`))
       })
@@ -211,7 +211,7 @@ export class Links {
       this.#events.onConnectionsChanged(peer)
       return
     }
-    this.#forget(peer, state, 'the connection closed')
+    this.#removePeer(peer, state, 'the connection closed')
   }
 
   onStreamOpened(stream: Stream, connection: Connection): void {
@@ -237,7 +237,7 @@ export class Links {
    * Ends the link and every connection to a peer. The peer still reads the messages that were sent in this turn, such as
    * the reason.
    */
-  hangUp(peer: PeerId, reason: string): void {
+  disconnect(peer: PeerId, reason: string): void {
     // A connection that is quarantined belongs to another process.
     const connections = this.#connections(peer).filter(
       (one) => !this.#duplicates.isQuarantined(one),
@@ -273,7 +273,7 @@ export class Links {
     this.#closed = true
     for (const [peer, state] of this.#peers) {
       state.link?.end('closing')
-      this.#forget(peer, state, 'the transport is closing')
+      this.#removePeer(peer, state, 'the transport is closing')
     }
   }
 
@@ -305,7 +305,7 @@ export class Links {
     return state
   }
 
-  #forget(peer: PeerId, state: PeerState, reason: string): void {
+  #removePeer(peer: PeerId, state: PeerState, reason: string): void {
     state.cancelWait()
     clearTimeout(state.settleTimer)
     this.#peers.delete(peer)
@@ -375,7 +375,7 @@ export class Links {
     state.cancelWait()
     // Longer than the leader's last backoff.
     const delayMs = this.#tuning.linkSetupMs + this.#tuning.reopenMs * 2 ** REOPEN_ATTEMPTS_MAX
-    state.cancelWait = awakeTimeout(delayMs, () => {
+    state.cancelWait = setPauseAwareTimeout(delayMs, () => {
       if (state.link === undefined) this.abortConnections(peer, 'the peer opened no link')
     })
   }

@@ -20,7 +20,7 @@ export function pacedFrames(
 ): AsyncIterable<Uint8ArrayList> {
   /** Monotonic time when all that was read is paid for. */
   let paidAt = -Infinity
-  async function* paced<T>(parts: AsyncIterable<T>, costOf: (part: T) => number) {
+  async function* throttle<T>(parts: AsyncIterable<T>, costOf: (part: T) => number) {
     for await (const part of parts) {
       yield part
       const bytes = costOf(part)
@@ -29,9 +29,9 @@ export function pacedFrames(
       if (paidAt > now + BURST_MS) await sleep(paidAt - now - BURST_MS / 2)
     }
   }
-  const frames = splitFrames(paced(packets, () => PACKET_COST_BYTES))
+  const frames = splitFrames(throttle(packets, () => PACKET_COST_BYTES))
   let paidInflatedBytes = 0
-  return paced(frames, (frame) => {
+  return throttle(frames, (frame) => {
     const inflated = reader.inflatedBytes - paidInflatedBytes
     paidInflatedBytes = reader.inflatedBytes
     return FRAME_COST_BYTES + Math.max(frame.byteLength, inflated)

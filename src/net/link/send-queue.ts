@@ -10,7 +10,7 @@
  * must not wait for zlib, and a hub would compress one gossip payload again for each of its leaves.
  */
 import { Uint8ArrayList } from 'uint8arraylist'
-import { plainPiece } from './compression.ts'
+import { uncompressedPiece } from './compression.ts'
 import type { Compressor } from './compression.ts'
 import { encodeFrame, FRAME_BYTES_MAX, HEADER_BYTES, PIECE_BYTES } from './frames.ts'
 import { SEND_QUEUE_BYTES_MAX } from '../transport.ts'
@@ -113,7 +113,7 @@ export class SendQueue {
     const { bytes, end, isDeflated } =
       lane === 'bulk' && compressor !== undefined
         ? compressor.compressPiece(flows.firstFlow, message, flows.offset, pieceBytes)
-        : plainPiece(message, flows.offset, pieceBytes)
+        : uncompressedPiece(message, flows.offset, pieceBytes)
     const last = end === message.byteLength
     chunk.bytes.append(encodeFrame(lane, last, bytes, isDeflated))
     chunk.payloadBytes += end - flows.offset

@@ -28,7 +28,7 @@ export function pruneSurplus(
   const views = [...links.entries()].map(([peer, { upAt }]) => ({
     peer,
     upAt,
-    links: exchange.linksOf(peer),
+    links: exchange.linkCountOf(peer),
   }))
   const bounds = { wanted, max, graceMs }
   const pruned = selectLinksToPrune(self, views, bounds, performance.now(), Math.random)
@@ -36,7 +36,7 @@ export function pruneSurplus(
     dialler.pause(peer, PRUNE_BACKOFF_MS)
     void exchangeSchedule.sendTo(peer, true).then(() => {
       dialFailures.recordPruned(peer)
-      links.hangUp(peer, 'there are enough links')
+      links.disconnect(peer, 'there are enough links')
     })
   }
   return pruned.length

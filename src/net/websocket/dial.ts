@@ -11,7 +11,7 @@ import { timeoutSignal } from '../deadlines.ts'
 import { WebSocketError } from '../dial/connect-errors.ts'
 import { WEBSOCKET_OPTIONS, WebSocketConnection } from './connection.ts'
 import { openSocket, withConnectError } from './open-socket.ts'
-import { RATE_LIMITED, statusOf, TOO_MANY_REQUESTS } from './proxy.ts'
+import { RATE_LIMITED, formatHttpStatus, TOO_MANY_REQUESTS } from './proxy.ts'
 import type { DialSettings } from './settings.ts'
 
 /** For all steps together. It is shorter than the deadline of a whole dial, whose error would not name the step. */
@@ -26,7 +26,7 @@ export async function dial(
   options.signal.throwIfAborted()
   const url = parseAddress(String(remoteAddr)).url!
   const { signal, clear } = timeoutSignal(OPEN_MS, options.signal)
-  const { webSocket, socket } = await open(url, settings, signal).finally(clear)
+  const { webSocket, socket } = await openWebSocket(url, settings, signal).finally(clear)
   const init = { remoteAddr, direction: 'outbound', log } as const
   const connection = new WebSocketConnection(webSocket, socket, init)
   socket.setTimeout(settings.silenceMs ?? 0, () => connection.abort(new Error('timed out')))
@@ -38,7 +38,7 @@ export async function dial(
   }
 }
 
-async function open(
+async function openWebSocket(
   url: URL,
   settings: DialSettings,
   signal: AbortSignal,
@@ -86,5 +86,5 @@ function describeUpgradeFailure(response: IncomingMessage): string {
     (statusCode >= 500
       ? 'Is the daemon behind it running?'
       : 'Check the scheme and the path of the address, and the settings of that server.')
-  return `the web server answered ${statusOf(response)} instead of opening a WebSocket. ${advice}`
+  return `the web server answered ${formatHttpStatus(response)} instead of opening a WebSocket. ${advice}`
 }

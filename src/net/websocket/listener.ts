@@ -11,7 +11,7 @@ import { multiaddr } from '@multiformats/multiaddr'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { WebSocketServer } from 'ws'
 import { parseAddress } from '../address/addresses.ts'
-import { awakeTimeout } from '../deadlines.ts'
+import { setPauseAwareTimeout } from '../deadlines.ts'
 import { WEBSOCKET_OPTIONS, WebSocketConnection } from './connection.ts'
 import type { ListenSettings } from './settings.ts'
 
@@ -61,7 +61,7 @@ export class WebSocketListener extends TypedEventEmitter<ListenerEvents> impleme
   }
 
   #accept(socket: Socket): void {
-    const cancel = awakeTimeout(this.#settings.requestTimeoutMs, () => socket.destroy())
+    const cancel = setPauseAwareTimeout(this.#settings.requestTimeoutMs, () => socket.destroy())
     this.#cancelDeadline.set(socket, cancel)
     socket.once('close', cancel)
     this.#http.emit('connection', socket)

@@ -2,7 +2,7 @@
 import { BlockList, isIP } from 'node:net'
 
 /** `host` has no brackets. A name is not resolved, so ranges match only an IP address. */
-export function isExempt(list: string, host: string, port: number): boolean {
+export function matchesNoProxy(list: string, host: string, port: number): boolean {
   return list
     .toLowerCase()
     .split(/[,\s]+/)

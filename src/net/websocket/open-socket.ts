@@ -4,10 +4,10 @@ import { connect, isIP } from 'node:net'
 import type { Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { trustAnchorOptions } from '../../util/outbound.ts'
-import { codeOf } from '../../store/durable-files.ts'
+import { errorCodeOf } from '../../store/durable-files.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import { WebSocketError } from '../dial/connect-errors.ts'
-import { happyEyeballs, hostsOf } from '../dial/happy-eyeballs.ts'
+import { happyEyeballs, resolveHosts } from '../dial/happy-eyeballs.ts'
 import { resolveName } from '../dial/lookup.ts'
 import { authorityOf, hostOf, isSecure, portOf, proxyFor, openTunnel } from './proxy.ts'
 
@@ -73,7 +73,7 @@ class Opening {
       }
     }
     const host = hostOf(url)
-    const hosts = isIP(host) === 0 ? await hostsOf(`/dns/${host}`, resolveName) : [host]
+    const hosts = isIP(host) === 0 ? await resolveHosts(`/dns/${host}`, resolveName) : [host]
     return happyEyeballs(hosts, attempt, this.#signal)
   }
 
@@ -112,12 +112,14 @@ export async function withConnectError<T>(
     return await work
   } catch (error) {
     if (error instanceof WebSocketError) throw error
-    throw new WebSocketError(`${failure}: ${causeOf(error)}.${advice(codeOf(error) ?? '')}`)
+    throw new WebSocketError(
+      `${failure}: ${describeConnectError(error)}.${advice(errorCodeOf(error) ?? '')}`,
+    )
   }
 }
 
-export function causeOf(error: unknown): string {
-  if (error instanceof AggregateError) return causeOf(error.errors[0])
+export function describeConnectError(error: unknown): string {
+  if (error instanceof AggregateError) return describeConnectError(error.errors[0])
   // The message of OpenSSL has its source file and line. `reason` is the part for people.
   const { name, message, reason = message } = error as Error & { reason?: string }
   return name === 'AbortError' || name === 'TimeoutError' ? 'no answer in time' : reason.trim()

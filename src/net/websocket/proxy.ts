@@ -7,7 +7,7 @@ import { unescape } from 'node:querystring'
 import { USER_AGENT } from '../../util/outbound.ts'
 import { WebSocketError } from '../dial/connect-errors.ts'
 import { isLoopbackHost } from '../../text/addresses.ts'
-import { isExempt } from './no-proxy.ts'
+import { matchesNoProxy } from './no-proxy.ts'
 
 const PROXY_AUTHENTICATION_REQUIRED = 407
 export const TOO_MANY_REQUESTS = 429
@@ -24,7 +24,8 @@ function readEnvVariable(name: string): string | undefined {
 export function proxyFor(target: URL): URL | undefined {
   const found = readEnvVariable('HTTPS_PROXY') ?? readEnvVariable('ALL_PROXY')
   if (found === undefined || isLoopbackHost(target.hostname)) return undefined
-  if (isExempt(readEnvVariable('NO_PROXY') ?? '', hostOf(target), portOf(target))) return undefined
+  if (matchesNoProxy(readEnvVariable('NO_PROXY') ?? '', hostOf(target), portOf(target)))
+    return undefined
   const proxy = URL.parse(found.includes('://') ? found : `http://${found}`)
   if (proxy !== null && /^https?:\/\/[^/]+\/$/.test(proxy.href)) return proxy
   throw new WebSocketError(
@@ -50,7 +51,7 @@ export function authorityOf(url: URL): string {
 }
 
 /** `404 Not Found`. The server's own words are not repeated, because they could be anything. */
-export function statusOf({ statusCode = 0 }: IncomingMessage): string {
+export function formatHttpStatus({ statusCode = 0 }: IncomingMessage): string {
   return `${statusCode} ${STATUS_CODES[statusCode] ?? ''}`.trim()
 }
 
@@ -77,7 +78,7 @@ export async function openTunnel(
   const { statusCode = 0 } = response
   if (statusCode >= 200 && statusCode < 300) return
   throw new WebSocketError(
-    `the proxy ${authorityOf(proxy)} answered ${statusOf(response)} for ${path}. ${adviceForProxyStatus(response)}`,
+    `the proxy ${authorityOf(proxy)} answered ${formatHttpStatus(response)} for ${path}. ${adviceForProxyStatus(response)}`,
   )
 }
 

@@ -1,6 +1,6 @@
 /** Commands for operators and monitors: CONFIG, SLOWLOG, LATENCY and MODULE LIST. */
 import { DATABASE_COUNT } from '../../core/data-types/index.ts'
-import { Arguments, wrongArity } from './arguments.ts'
+import { Arguments, wrongArityError } from './arguments.ts'
 import { connectionCommand } from './command.ts'
 import type { Caller, Commands, Shared } from './command.ts'
 import { compileGlob } from '../resp/glob.ts'
@@ -89,11 +89,11 @@ function configSet({ shared }: Caller, args: Arguments): Reply {
 }
 
 function slowlogGet({ shared }: Caller, args: Arguments): Reply {
-  if (args.length > 3) throw wrongArity('slowlog|get')
+  if (args.length > 3) throw wrongArityError('slowlog|get')
   const wrong = 'ERR count should be greater than or equal to -1'
   const count = args.length === 2 ? 10 : args.integer(2, wrong)
   if (count < -1) throw new Failure(wrong)
-  return shared.stats.byCommand.slow.toReversed().slice(0, count === -1 ? undefined : count)
+  return shared.stats.byCommand.slowLog.toReversed().slice(0, count === -1 ? undefined : count)
 }
 
 /** For each command, how many calls took at most 1, 2, 4… microseconds. */
@@ -122,11 +122,11 @@ export const ADMINISTRATION: Commands = {
   'config|get': connectionCommand(-3, configGet),
   'config|set': connectionCommand(-4, configSet),
   'slowlog|get': connectionCommand(-2, slowlogGet, WAITS),
-  'slowlog|len': connectionCommand(2, ({ shared }) => shared.stats.byCommand.slow.length, WAITS),
+  'slowlog|len': connectionCommand(2, ({ shared }) => shared.stats.byCommand.slowLog.length, WAITS),
   'slowlog|reset': connectionCommand(
     2,
     ({ shared }) => {
-      shared.stats.byCommand.slow.length = 0
+      shared.stats.byCommand.slowLog.length = 0
       return OK
     },
     WAITS,

@@ -9,7 +9,7 @@ export const SYNTAX = 'ERR syntax error'
 export const NOT_AN_INTEGER = 'ERR value is not an integer or out of range'
 export const NOT_A_FLOAT = 'ERR value is not a valid float'
 
-export function wrongArity(command: string): Failure {
+export function wrongArityError(command: string): Failure {
   return new Failure(`ERR wrong number of arguments for '${command}' command`)
 }
 
@@ -64,7 +64,7 @@ export class Arguments {
     return this.#mapArgumentsFrom(from, (at) => this.key(at))
   }
 
-  targets(from = 1): string[] {
+  keysToWrite(from = 1): string[] {
     return this.#mapArgumentsFrom(from, (at) => this.keyToWrite(at))
   }
 
@@ -85,7 +85,7 @@ export class Arguments {
   }
 
   /** An integer argument of at least `least`. `message` is also the error for a word that is no number. */
-  atLeast(at: number, least: number, message: string): number {
+  integerAtLeast(at: number, least: number, message: string): number {
     const number = this.integer(at, message)
     if (number < least) throw new Failure(message)
     return number

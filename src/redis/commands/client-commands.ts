@@ -11,7 +11,7 @@ type Filter = (client: Caller) => boolean
 const SPECIAL = /[^!-~]/
 const NO_SPECIAL = 'cannot contain spaces, newlines or special characters.'
 
-export function checkedName(name: string): string {
+export function validateClientName(name: string): string {
   if (SPECIAL.test(name)) throw new Failure(`ERR Client names ${NO_SPECIAL}`)
   return name
 }
@@ -30,7 +30,17 @@ function setInfo(client: Caller, args: Arguments): Reply {
 }
 
 function formatClientInfo(client: Caller): string {
-  const { id, address, name, since, database, queued, lastCommand, protocol, subscribedTo } = client
+  const {
+    id,
+    address,
+    name,
+    since,
+    database,
+    queuedCommandCount: queued,
+    lastCommand,
+    protocol,
+    subscribedTo,
+  } = client
   const fields = {
     id,
     addr: address,
@@ -60,7 +70,7 @@ function filterByClientType(type: string): Filter {
   return ({ subscriptionCount }) => subscriptionCount > 0 === (name === 'pubsub')
 }
 
-function list({ shared }: Caller, args: Arguments): Reply {
+function listClients({ shared }: Caller, args: Arguments): Reply {
   let clients = [...shared.clients.values()]
   if (args.length === 4 && args.upperCase(2) === 'TYPE')
     clients = clients.filter(filterByClientType(args.text(3)))
@@ -71,7 +81,7 @@ function list({ shared }: Caller, args: Arguments): Reply {
   return aggregateReply('text', [clients.map(formatClientInfo).join('')])
 }
 
-function filterAt(args: Arguments, at: number): Filter {
+function parseKillFilter(args: Arguments, at: number): Filter {
   const [word, value] = [args.upperCase(at), args.text(at + 1)]
   if (word === 'ADDR') return ({ address }) => address === value
   if (word === 'LADDR') return ({ localAddress }) => localAddress === value
@@ -93,7 +103,7 @@ function killClients(caller: Caller, args: Arguments): Reply {
   const filters: Filter[] = isOldForm ? [({ address }) => address === args.text(2)] : []
   let skipsCaller = !isOldForm
   for (let at = 2; at + 1 < args.length; at += 2) {
-    if (args.upperCase(at) !== 'SKIPME') filters.push(filterAt(args, at))
+    if (args.upperCase(at) !== 'SKIPME') filters.push(parseKillFilter(args, at))
     else if (['YES', 'NO'].includes(args.upperCase(at + 1)))
       skipsCaller = args.upperCase(at + 1) === 'YES'
     else throw new Failure(SYNTAX)
@@ -112,7 +122,7 @@ function killClients(caller: Caller, args: Arguments): Reply {
 function setReplyMode(client: Caller, args: Arguments): Reply {
   const mode = args.upperCase(2)
   if (mode !== 'ON' && mode !== 'OFF' && mode !== 'SKIP') throw new Failure(SYNTAX)
-  client.setReplies(mode)
+  client.setReplyMode(mode)
   return OK
 }
 
@@ -120,14 +130,14 @@ export const CLIENT_COMMANDS: Commands = {
   'client|id': connectionCommand(2, (client) => client.id),
   'client|getname': connectionCommand(2, (client) => (client.name === '' ? null : client.name)),
   'client|setname': connectionCommand(3, (client, args) => {
-    client.name = checkedName(args.text(2))
+    client.name = validateClientName(args.text(2))
     return OK
   }),
   'client|setinfo': connectionCommand(4, setInfo),
   'client|info': connectionCommand(2, (client) =>
     aggregateReply('text', [formatClientInfo(client)]),
   ),
-  'client|list': connectionCommand(-2, list),
+  'client|list': connectionCommand(-2, listClients),
   'client|kill': connectionCommand(-3, killClients),
   // In a transaction it would leave a hole in the reply to EXEC.
   'client|reply': connectionCommand(3, setReplyMode, { isRefusedInMulti: true }),

@@ -4,9 +4,9 @@ import type { PartTag } from '../../api/data-types.ts'
 import { removePart } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { NOT_AN_INTEGER, SYNTAX } from './arguments.ts'
-import { read, write } from './command.ts'
+import { readCommand, writeCommand } from './command.ts'
 import type { ReadCommand, WriteCommand } from './command.ts'
-import { sizeIn } from '../db/read-view.ts'
+import { countElements } from '../db/read-view.ts'
 import type { ReadView } from '../db/read-view.ts'
 import type { Cursors } from '../db/cursors.ts'
 import { compileGlob } from '../resp/glob.ts'
@@ -19,12 +19,12 @@ import { COUNT_OUT_OF_RANGE, pageOfEntries, randomEntries } from '../db/results.
 export type { Entry }
 
 export function collectionSizeAt(view: ReadView, key: string, tag: PartTag): number {
-  return existsWithType(view, key, BY_TAG[tag].kind) ? sizeIn(view, key, tag) : 0
+  return existsWithType(view, key, BY_TAG[tag].kind) ? countElements(view, key, tag) : 0
 }
 
 /** HDEL and SREM. */
 export function removeElementsCommand(tag: PartTag, event: string): WriteCommand {
-  return write(-3, (args, notify) => {
+  return writeCommand(-3, (args, notify) => {
     const key = args.keyToWrite(1)
     const fields = args.texts(2)
     return (txn) => {
@@ -46,7 +46,11 @@ export interface ScanOptions {
   type: string | undefined
 }
 
-export function scanOptions(args: Arguments, from: number, { hasType = false } = {}): ScanOptions {
+export function parseScanOptions(
+  args: Arguments,
+  from: number,
+  { hasType = false } = {},
+): ScanOptions {
   const options: ScanOptions = { count: 10, matches: () => true, pattern: '', type: undefined }
   for (let at = from; at < args.length; at += 2) {
     const word = args.upperCase(at)
@@ -81,7 +85,7 @@ export function scanEntries(
   const key = args.key(1)
   const of = `${tag}${key}`
   const cursor = parseCursorArgument(args, 2)
-  const { count, matches } = scanOptions(args, 3)
+  const { count, matches } = parseScanOptions(args, 3)
   if (!existsWithType(view, key, BY_TAG[tag].kind)) return ['0', []]
   const after = cursors.after(cursor, of)
   const { found, last } = pageOfEntries(view, key, tag, { after, count }, matches)
@@ -94,7 +98,7 @@ export function randomElementCommand(
   show: (chosen: Entry[], args: Arguments) => Reply,
   countsMax: number,
 ): ReadCommand {
-  return read(-2, (view, args) => {
+  return readCommand(-2, (view, args) => {
     if (args.length === 2) {
       const [one] = randomEntries(view, args.key(1), tag, 1)
       return one?.field ?? null

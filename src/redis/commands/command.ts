@@ -60,7 +60,7 @@ export interface Caller {
   readonly since: number
   readonly lastCommand: string
   /** Commands that wait for EXEC; undefined outside of a transaction. */
-  readonly queued: number | undefined
+  readonly queuedCommandCount: number | undefined
   readonly subscribedTo: Readonly<Record<SubscriptionKind, Set<string>>>
   readonly subscriptionCount: number
   /** Whether it is in a command that waits for other daemons. */
@@ -81,7 +81,7 @@ export interface Caller {
   exec(): Reply | Promise<Reply>
   discard(): void
   /** Whether it sends nothing more, or is gone. */
-  readonly isLeaving: boolean
+  readonly isDisconnecting: boolean
   /** How many other daemons have its writes on their disks, when so many have or the time is over. A transaction does not wait. */
   waitForReplicas(daemons: number, withinMs: number): number | Promise<number>
   reset(): void
@@ -90,7 +90,7 @@ export interface Caller {
   /** Ends the connection at once. */
   kill(): void
   /** CLIENT REPLY. */
-  setReplies(mode: 'ON' | 'OFF' | 'SKIP'): void
+  setReplyMode(mode: 'ON' | 'OFF' | 'SKIP'): void
 }
 
 interface Common extends KeySpec {
@@ -153,7 +153,7 @@ export function withKeyCount<T extends Command>(keyCountAt: number, command: T):
   return { ...command, keyCountAt }
 }
 
-export function read(
+export function readCommand(
   arity: number,
   run: ReadCommand['run'],
   keys: Common['keys'] = ONE_KEY,
@@ -169,7 +169,7 @@ export function scanCommand(
   return { does: 'scan', arity, keys, run }
 }
 
-export function write(
+export function writeCommand(
   arity: number,
   prepare: WriteCommand['prepare'],
   keys: Common['keys'] = ONE_KEY,

@@ -3,7 +3,7 @@ import { makeReplaceCommand, makeTransferCommand } from '../../core/data-types/i
 import type { Command, NewCollection } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
-import { write } from './command.ts'
+import { writeCommand } from './command.ts'
 import type { Commands, Write } from './command.ts'
 import { coreKey } from '../db/databases.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
@@ -44,7 +44,7 @@ function renameWrite(args: Arguments, notify: Notify, isRenamed: Reply, needsNew
 }
 
 /** The options of COPY. The caller says which numbers are databases. */
-export function copyOptions(
+export function parseCopyOptions(
   args: Arguments,
   databaseAt: (at: number) => number,
 ): { database: number; replaces: boolean } {
@@ -60,7 +60,7 @@ export function copyOptions(
 }
 
 function copyWrite(args: Arguments, notify: Notify): Write {
-  const { database, replaces } = copyOptions(args, (at) => args.databaseAt(at))
+  const { database, replaces } = parseCopyOptions(args, (at) => args.databaseAt(at))
   args.keyToWrite(2)
   const [from, to] = [args.keyToWrite(1), coreKey(database, args.text(2))]
   if (from === to) throw new Failure('ERR source and destination objects are the same')
@@ -79,7 +79,7 @@ function copyWrite(args: Arguments, notify: Notify): Write {
 const BOTH = [1, 2, 1] as const
 
 export const COPYING: Commands = {
-  rename: write(3, (args, notify) => renameWrite(args, notify, OK, false), BOTH),
-  renamenx: write(3, (args, notify) => renameWrite(args, notify, 1, true), BOTH),
-  copy: write(-3, copyWrite, BOTH),
+  rename: writeCommand(3, (args, notify) => renameWrite(args, notify, OK, false), BOTH),
+  renamenx: writeCommand(3, (args, notify) => renameWrite(args, notify, 1, true), BOTH),
+  copy: writeCommand(-3, copyWrite, BOTH),
 }

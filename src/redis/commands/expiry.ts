@@ -2,7 +2,7 @@
 import { removeKey, setExpiry } from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
-import { read, write } from './command.ts'
+import { readCommand, writeCommand } from './command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
@@ -43,13 +43,13 @@ export function parseDeadline(
 ): Deadline {
   const number = args.bigint(at)
   if (number <= 0n || number > INT64_MAX / unit.ms) throw invalidExpireTimeError(command)
-  const end = expiryAfter(number, unit, command)
+  const end = toDeadline(number, unit, command)
   // A time that is too late is refused, whatever else the command finds.
   end(Date.now())
   return end
 }
 
-function expiryAfter(number: bigint, { ms, isMoment }: Unit, command: string): Deadline {
+function toDeadline(number: bigint, { ms, isMoment }: Unit, command: string): Deadline {
   return (wall) => {
     const end = number * ms + (isMoment ? 0n : BigInt(Math.floor(wall)))
     if (end > INT64_MAX) throw invalidExpireTimeError(command)
@@ -81,7 +81,7 @@ function parseExpireConditions(args: Arguments): Set<string> {
 }
 
 /** Whether NX, XX, GT and LT allow a change of the expiry. A key without one counts as infinite. */
-function isMet(conditions: Set<string>, before: number, after: number): boolean {
+function meetsExpireConditions(conditions: Set<string>, before: number, after: number): boolean {
   if (conditions.has('NX') && before !== 0) return false
   if (conditions.has('XX') && before === 0) return false
   if (conditions.has('GT') && (before === 0 || after <= before)) return false
@@ -89,7 +89,7 @@ function isMet(conditions: Set<string>, before: number, after: number): boolean 
 }
 
 /** The arguments of EXPIRE and similar commands: the new expiry for a key with this one, unless a condition forbids it. */
-export function readExpire(
+export function parseExpireArguments(
   args: Arguments,
   name: string,
   unit: Unit,
@@ -99,17 +99,17 @@ export function readExpire(
   const number = args.bigint(2)
   if (number > INT64_MAX / unit.ms || number < -INT64_MAX / unit.ms)
     throw invalidExpireTimeError(name)
-  const expiryOn = expiryAfter(number, unit, name)
+  const expiryOn = toDeadline(number, unit, name)
   return (before, wall) => {
     const end = expiryOn(wall)
-    return isMet(conditions, before, end) ? end : undefined
+    return meetsExpireConditions(conditions, before, end) ? end : undefined
   }
 }
 
-function expire(name: string, unit: Unit): WriteCommand {
-  return write(-3, (args, notify) => {
+function expireCommand(name: string, unit: Unit): WriteCommand {
+  return writeCommand(-3, (args, notify) => {
     const key = args.keyToWrite(1)
-    const expiryFor = readExpire(args, name, unit)
+    const expiryFor = parseExpireArguments(args, name, unit)
     let continuation: Write | undefined
     return (txn) => {
       if (continuation !== undefined) return continuation(txn)
@@ -145,7 +145,7 @@ function setExpiryWrite(key: string, end: number, notify: Notify): Write {
 }
 
 /** EXPIRE, PERSIST as part of another command. */
-export function changeExpiry(key: string, end: Deadline | undefined, notify: Notify): Write {
+export function changeExpiryWrite(key: string, end: Deadline | undefined, notify: Notify): Write {
   let continuation: Write | undefined
   return (txn) => {
     if (continuation === undefined) {
@@ -160,7 +160,7 @@ export function changeExpiry(key: string, end: Deadline | undefined, notify: Not
 
 /** TTL and similar commands: -2 if the key does not exist, -1 if it has no expiry. */
 function ttlCommand(show: (end: number, wall: number) => number): ReadCommand {
-  return read(2, (view: ReadView, args) => {
+  return readCommand(2, (view: ReadView, args) => {
     const key = args.key(1)
     if (!keyExists(view, key)) return -2
     const end = expiryAt(view, key)
@@ -169,17 +169,17 @@ function ttlCommand(show: (end: number, wall: number) => number): ReadCommand {
 }
 
 export const EXPIRY: Commands = {
-  expire: expire('expire', UNITS['EX']!),
-  pexpire: expire('pexpire', UNITS['PX']!),
-  expireat: expire('expireat', UNITS['EXAT']!),
-  pexpireat: expire('pexpireat', UNITS['PXAT']!),
+  expire: expireCommand('expire', UNITS['EX']!),
+  pexpire: expireCommand('pexpire', UNITS['PX']!),
+  expireat: expireCommand('expireat', UNITS['EXAT']!),
+  pexpireat: expireCommand('pexpireat', UNITS['PXAT']!),
   ttl: ttlCommand((end, wall) => Math.floor((end - Math.floor(wall) + 500) / 1000)),
   pttl: ttlCommand((end, wall) => end - Math.floor(wall)),
   expiretime: ttlCommand((end) => Math.floor((end + 500) / 1000)),
   pexpiretime: ttlCommand((end) => end),
-  persist: write(2, (args, notify) => {
+  persist: writeCommand(2, (args, notify) => {
     const key = args.keyToWrite(1)
-    const persist = changeExpiry(key, undefined, notify)
+    const persist = changeExpiryWrite(key, undefined, notify)
     return (txn: WriteTransaction) => (keyExists(txn, key) ? persist(txn) : 0)
   }),
 }

@@ -4,7 +4,7 @@ import { cellName, readVisibleCellValues } from '../../core/data-types/index.ts'
 import { unexpiredCellItems } from '../../core/expiry/expiring.ts'
 import { pollUntilConverged } from '../../api/ask-until.ts'
 import type { Arguments } from './arguments.ts'
-import { read, connectionCommand } from './command.ts'
+import { readCommand, connectionCommand } from './command.ts'
 import type { Caller, Commands } from './command.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, aggregateReply } from '../resp/reply.ts'
@@ -36,7 +36,7 @@ async function convergedReply(client: Caller, args: Arguments): Promise<Reply> {
     const leftMs = Math.max(1, Math.ceil(deadline - performance.now()))
     return client.shared.fleet.waits.converged({ timeoutMs: Math.min(mostMs, leftMs) })
   }
-  const isOver = () => client.isLeaving
+  const isOver = () => client.isDisconnecting
   const answer = await pollUntilConverged({ withinMs, firstMs: CONVERGED_TIMEOUT_MS, isOver }, ask)
   return answer.converged ? 1 : 0
 }
@@ -58,5 +58,5 @@ export const FLEET: Commands = {
     isRefusedInMulti: true,
     waitsForWrites: true,
   }),
-  'hearsay.siblings': read(-2, siblingsReply),
+  'hearsay.siblings': readCommand(-2, siblingsReply),
 }

@@ -4,13 +4,18 @@ import type { WriteTransaction } from '../../core/data-types/index.ts'
 import { stringAt } from '../db/values.ts'
 import { Failure } from '../resp/reply.ts'
 import { NOT_A_FLOAT } from './arguments.ts'
-import { write } from './command.ts'
+import { writeCommand } from './command.ts'
 import type { Commands } from './command.ts'
 
 const INFINITE = /^[+-]?inf(?:inity)?$/i
 const NOT_FINITE = 'ERR increment would produce NaN or Infinity'
 
-function add(txn: WriteTransaction, key: string, by: string, field?: string): string {
+function incrementFloatOrFail(
+  txn: WriteTransaction,
+  key: string,
+  by: string,
+  field?: string,
+): string {
   try {
     return incrementFloat(txn, key, by, field)
   } catch (error) {
@@ -22,7 +27,7 @@ function add(txn: WriteTransaction, key: string, by: string, field?: string): st
 }
 
 export const FLOATS: Commands = {
-  incrbyfloat: write(3, (args, notify) => {
+  incrbyfloat: writeCommand(3, (args, notify) => {
     const [key, by] = [args.keyToWrite(1), args.text(2)]
     return (txn) => {
       if (INFINITE.test(by)) {
@@ -30,17 +35,17 @@ export const FLOATS: Commands = {
         stringAt(txn, key)
         throw new Failure(NOT_FINITE)
       }
-      const sum = add(txn, key, by)
+      const sum = incrementFloatOrFail(txn, key, by)
       notify('incrbyfloat', key)
       return sum
     }
   }),
-  hincrbyfloat: write(4, (args, notify) => {
+  hincrbyfloat: writeCommand(4, (args, notify) => {
     const [key, field, by] = [args.keyToWrite(1), args.text(2), args.text(3)]
     if (INFINITE.test(by)) throw new Failure('ERR value is NaN or Infinity')
     if (parseDecimal(by) === undefined) throw new Failure(NOT_A_FLOAT)
     return (txn) => {
-      const sum = add(txn, key, by, field)
+      const sum = incrementFloatOrFail(txn, key, by, field)
       notify('hincrbyfloat', key)
       return sum
     }

@@ -3,13 +3,13 @@ import {
   cellValueBytes,
   cellName,
   increment,
-  readCellOf,
+  readUnexpiredCell,
   RefusedWrite,
   setField,
 } from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
-import { SYNTAX, wrongArity } from './arguments.ts'
+import { SYNTAX, wrongArityError } from './arguments.ts'
 import {
   randomElementCommand,
   removeElementsCommand,
@@ -17,23 +17,23 @@ import {
   collectionSizeAt,
 } from './collections.ts'
 import type { Entry } from './collections.ts'
-import { read, scanCommand, write } from './command.ts'
+import { readCommand, scanCommand, writeCommand } from './command.ts'
 import type { Commands, Write } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, OK, aggregateReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { existsWithType } from '../db/values.ts'
-import { entriesAt, namesAt } from '../db/results.ts'
+import { entriesAt, elementNamesAt } from '../db/results.ts'
 
-function fieldAt(view: ReadView, key: string, field: string): Uint8Array | null {
+function readHashField(view: ReadView, key: string, field: string): Uint8Array | null {
   if (!existsWithType(view, key, 'hash')) return null
-  const value = readCellOf(view, key, cellName(key, 'f', field), view.wall)
+  const value = readUnexpiredCell(view, key, cellName(key, 'f', field), view.wall)
   return value === undefined ? null : cellValueBytes(value)
 }
 
-function setFields(args: Arguments, notify: Notify, name: string, reply?: Reply): Write {
-  if (args.length % 2 !== 0) throw wrongArity(name)
+function setFieldsWrite(args: Arguments, notify: Notify, name: string, reply?: Reply): Write {
+  if (args.length % 2 !== 0) throw wrongArityError(name)
   const key = args.keyToWrite(1)
   let at = 2
   let added = 0
@@ -55,21 +55,21 @@ function incrementField(txn: WriteTransaction, key: string, by: bigint, field: s
   }
 }
 
-const pair = ({ field, value }: Entry): Reply[] => [field, cellValueBytes(value)]
+const fieldValueReply = ({ field, value }: Entry): Reply[] => [field, cellValueBytes(value)]
 
 export const HASHES: Commands = {
-  hset: write(-4, (args, notify) => setFields(args, notify, 'hset')),
-  hmset: write(-4, (args, notify) => setFields(args, notify, 'hmset', OK)),
-  hsetnx: write(4, (args, notify) => {
+  hset: writeCommand(-4, (args, notify) => setFieldsWrite(args, notify, 'hset')),
+  hmset: writeCommand(-4, (args, notify) => setFieldsWrite(args, notify, 'hmset', OK)),
+  hsetnx: writeCommand(4, (args, notify) => {
     const [key, field, value] = [args.keyToWrite(1), args.text(2), args.bytes(3)]
     return (txn) => {
-      if (fieldAt(txn, key, field) !== null) return 0
+      if (readHashField(txn, key, field) !== null) return 0
       setField(txn, key, field, value)
       notify('hset', key)
       return 1
     }
   }),
-  hincrby: write(4, (args, notify) => {
+  hincrby: writeCommand(4, (args, notify) => {
     const [key, field, by] = [args.keyToWrite(1), args.text(2), args.bigint(3)]
     return (txn) => {
       const sum = incrementField(txn, key, by, field)
@@ -78,31 +78,36 @@ export const HASHES: Commands = {
     }
   }),
   hdel: removeElementsCommand('f', 'hdel'),
-  hget: read(3, (view, args) => fieldAt(view, args.key(1), args.text(2))),
-  hmget: read(-3, (view, args) => {
+  hget: readCommand(3, (view, args) => readHashField(view, args.key(1), args.text(2))),
+  hmget: readCommand(-3, (view, args) => {
     const key = args.key(1)
-    return args.texts(2).map((field) => fieldAt(view, key, field))
+    return args.texts(2).map((field) => readHashField(view, key, field))
   }),
-  hexists: read(3, (view, args) => (fieldAt(view, args.key(1), args.text(2)) === null ? 0 : 1)),
-  hstrlen: read(3, (view, args) => fieldAt(view, args.key(1), args.text(2))?.length ?? 0),
-  hlen: read(2, (view, args) => collectionSizeAt(view, args.key(1), 'f')),
-  hgetall: read(2, (view, args) =>
-    aggregateReply('map', Array.from(entriesAt(view, args.key(1), 'f'), pair).flat()),
+  hexists: readCommand(3, (view, args) =>
+    readHashField(view, args.key(1), args.text(2)) === null ? 0 : 1,
   ),
-  hkeys: read(2, (view, args) => namesAt(view, args.key(1), 'f')),
-  hvals: read(2, (view, args) =>
+  hstrlen: readCommand(
+    3,
+    (view, args) => readHashField(view, args.key(1), args.text(2))?.length ?? 0,
+  ),
+  hlen: readCommand(2, (view, args) => collectionSizeAt(view, args.key(1), 'f')),
+  hgetall: readCommand(2, (view, args) =>
+    aggregateReply('map', Array.from(entriesAt(view, args.key(1), 'f'), fieldValueReply).flat()),
+  ),
+  hkeys: readCommand(2, (view, args) => elementNamesAt(view, args.key(1), 'f')),
+  hvals: readCommand(2, (view, args) =>
     Array.from(entriesAt(view, args.key(1), 'f'), ({ value }) => cellValueBytes(value)),
   ),
   // oxlint-disable-next-line require-yield -- one page is one step
   hscan: scanCommand(-3, function* (view, args, cursors) {
-    return scanEntries(view, args, cursors, 'f', pair)
+    return scanEntries(view, args, cursors, 'f', fieldValueReply)
   }),
   hrandfield: randomElementCommand(
     'f',
     (chosen, args) => {
       if (args.length === 3) return chosen.map(({ field }) => field)
       if (args.upperCase(3) !== 'WITHVALUES') throw new Failure(SYNTAX)
-      return aggregateReply('pairs', chosen.flatMap(pair))
+      return aggregateReply('pairs', chosen.flatMap(fieldValueReply))
     },
     4,
   ),

@@ -4,7 +4,7 @@ import type { Command } from './command.ts'
 import { COPYING } from './copying.ts'
 import { EXPIRY } from './expiry.ts'
 import { HASHES } from './hashes.ts'
-import { flagsOfZadd, SORTED_SETS } from './ordered/sorted-sets.ts'
+import { parseZaddFlags, SORTED_SETS } from './ordered/sorted-sets.ts'
 import { STRINGS } from './strings.ts'
 
 type Condition = (args: Arguments) => boolean
@@ -16,10 +16,10 @@ function hasOption(args: Arguments, option: string): boolean {
 }
 
 const always: Condition = () => true
-const withNx: Condition = (args) => hasOption(args, 'NX')
+const hasNxOption: Condition = (args) => hasOption(args, 'NX')
 
 const OF_STRINGS = new Map<Command | undefined, Condition>([
-  [STRINGS['set'], withNx],
+  [STRINGS['set'], hasNxOption],
   [STRINGS['setnx'], always],
   [STRINGS['msetnx'], always],
 ])
@@ -27,10 +27,10 @@ const OF_STRINGS = new Map<Command | undefined, Condition>([
 const ALL = new Map<Command | undefined, Condition>([
   ...OF_STRINGS,
   [HASHES['hsetnx'], always],
-  [SORTED_SETS['zadd'], (args) => flagsOfZadd(args).includes('NX')],
+  [SORTED_SETS['zadd'], (args) => parseZaddFlags(args).includes('NX')],
   [COPYING['renamenx'], always],
   [COPYING['copy'], (args) => !hasOption(args, 'REPLACE')],
-  ...Object.values(EXPIRY).map((command) => [command, withNx] as const),
+  ...Object.values(EXPIRY).map((command) => [command, hasNxOption] as const),
 ])
 
 export function isWriteIfAbsent(command: Command, args: Arguments): boolean {

@@ -13,14 +13,14 @@ import { estimateItemBytes } from '../../core/map/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
-import { parseCursorArgument, scanOptions } from './collections.ts'
-import { ALL_KEYS, NO_KEYS, read, scanCommand, write } from './command.ts'
+import { parseCursorArgument, parseScanOptions } from './collections.ts'
+import { ALL_KEYS, NO_KEYS, readCommand, scanCommand, writeCommand } from './command.ts'
 import type { Commands, Write } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView, IndexedView } from '../db/read-view.ts'
 import { userKey } from '../db/databases.ts'
-import { compileGlob, literalStart } from '../resp/glob.ts'
-import { sizeIn, transactionView } from '../db/read-view.ts'
+import { compileGlob, literalPrefix } from '../resp/glob.ts'
+import { countElements, transactionView } from '../db/read-view.ts'
 import { Failure, OK, Status } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { sampleKey } from '../db/sampling.ts'
@@ -37,7 +37,7 @@ function typeAt(view: ReadView, key: string): string {
 }
 
 function deleteKeysWrite(args: Arguments, notify: Notify): Write {
-  const keys = args.targets()
+  const keys = args.keysToWrite()
   let at = 0
   let removed = 0
   let wasThere = false
@@ -60,15 +60,15 @@ function countExistingKeys(view: ReadView, args: Arguments): number {
 
 function keys(view: IndexedView, args: Arguments): Generator<void, Reply> {
   const pattern = args.text(1)
-  return matchingKeys(view, args.database, literalStart(pattern), compileGlob(pattern))
+  return matchingKeys(view, args.database, literalPrefix(pattern), compileGlob(pattern))
 }
 
 // oxlint-disable-next-line require-yield -- one page is one step
 function* scan(view: IndexedView, args: Arguments, cursors: Cursors): Generator<void, Reply> {
   const cursor = parseCursorArgument(args, 1)
-  const { pattern, matches, count, type } = scanOptions(args, 2, { hasType: true })
+  const { pattern, matches, count, type } = parseScanOptions(args, 2, { hasType: true })
   const of = `k${args.database}`
-  const range = { start: literalStart(pattern), after: cursors.after(cursor, of), count }
+  const range = { start: literalPrefix(pattern), after: cursors.after(cursor, of), count }
   const { found, last } = pageOfKeys(view, args.database, range, (name, key) => {
     const shown = typeAt(view, key)
     return (type === undefined ? shown !== 'none' : shown === type) && matches(name)
@@ -121,7 +121,7 @@ function createKeyCollector(
 
 const DATABASES = Array.from({ length: DATABASE_COUNT }, (_, database) => database)
 
-function flush(args: Arguments, notify: Notify, databases = [args.database]): Write {
+function flushDatabasesWrite(args: Arguments, notify: Notify, databases = [args.database]): Write {
   const mode = args.length === 1 ? 'SYNC' : args.upperCase(1)
   if (args.length > 2 || (mode !== 'SYNC' && mode !== 'ASYNC')) throw new Failure(SYNTAX)
   const found: string[] = []
@@ -152,7 +152,7 @@ function encodingAt(view: ReadView, key: string): string | null {
 }
 
 /** Approximate memory of the key's items in the core. As in Redis, that of a large collection is estimated from some of its parts. */
-function memoryAt(view: ReadView, key: string): number | null {
+function estimateKeyMemory(view: ReadView, key: string): number | null {
   if (!keyExists(view, key)) return null
   const bytesIn = (name: string): number =>
     view.siblings(name).reduce((sum, item) => sum + estimateItemBytes(item), 0)
@@ -161,23 +161,27 @@ function memoryAt(view: ReadView, key: string): number | null {
     const sample: number[] = []
     for (const name of view.cells(key, tag)) if (sample.push(bytesIn(name)) === SAMPLES_MAX) break
     const sum = sample.reduce((all, one) => all + one, 0)
-    bytes += sample.length < SAMPLES_MAX ? sum : (sum / SAMPLES_MAX) * sizeIn(view, key, tag)
+    bytes += sample.length < SAMPLES_MAX ? sum : (sum / SAMPLES_MAX) * countElements(view, key, tag)
   }
   return Math.round(bytes)
 }
 
 export const KEYSPACE: Commands = {
-  del: write(-2, deleteKeysWrite, ALL_KEYS),
-  unlink: write(-2, deleteKeysWrite, ALL_KEYS),
-  exists: read(-2, countExistingKeys, ALL_KEYS),
-  touch: read(-2, countExistingKeys, ALL_KEYS),
-  type: read(2, (view, args) => new Status(typeAt(view, args.key(1)))),
-  randomkey: read(1, randomKey, NO_KEYS),
+  del: writeCommand(-2, deleteKeysWrite, ALL_KEYS),
+  unlink: writeCommand(-2, deleteKeysWrite, ALL_KEYS),
+  exists: readCommand(-2, countExistingKeys, ALL_KEYS),
+  touch: readCommand(-2, countExistingKeys, ALL_KEYS),
+  type: readCommand(2, (view, args) => new Status(typeAt(view, args.key(1)))),
+  randomkey: readCommand(1, randomKey, NO_KEYS),
   keys: scanCommand(2, keys, NO_KEYS),
-  dbsize: read(1, (view, { database }) => view.keyCount(database), NO_KEYS),
+  dbsize: readCommand(1, (view, { database }) => view.keyCount(database), NO_KEYS),
   scan: scanCommand(-2, scan, NO_KEYS),
-  flushdb: write(-1, flush, NO_KEYS),
-  flushall: write(-1, (args, notify) => flush(args, notify, DATABASES), NO_KEYS),
-  'object|encoding': read(3, (view, args) => encodingAt(view, args.key(2)), [2, 2, 1]),
-  'memory|usage': read(-3, (view, args) => memoryAt(view, args.key(2)), [2, 2, 1]),
+  flushdb: writeCommand(-1, flushDatabasesWrite, NO_KEYS),
+  flushall: writeCommand(
+    -1,
+    (args, notify) => flushDatabasesWrite(args, notify, DATABASES),
+    NO_KEYS,
+  ),
+  'object|encoding': readCommand(3, (view, args) => encodingAt(view, args.key(2)), [2, 2, 1]),
+  'memory|usage': readCommand(-3, (view, args) => estimateKeyMemory(view, args.key(2)), [2, 2, 1]),
 }

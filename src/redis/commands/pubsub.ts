@@ -71,7 +71,7 @@ function publishCommand(kind: ChannelKind): ConnectionCommand {
 
 function fleetSubscriptionCounts({ shared }: Caller, of: SubscriptionKind): Map<string, number> {
   const all = new Map(shared.subscriptions[of])
-  for (const [name, count] of shared.messages.remoteCounts(of))
+  for (const [name, count] of shared.messages.remoteSubscriberCounts(of))
     all.set(name, (all.get(name) ?? 0) + count)
   return all
 }

@@ -1,7 +1,7 @@
 /** What a client reports about itself, and asks about the daemon. */
 import type { Arguments } from './arguments.ts'
-import { SYNTAX, wrongArity } from './arguments.ts'
-import { checkedName } from './client-commands.ts'
+import { SYNTAX, wrongArityError } from './arguments.ts'
+import { validateClientName } from './client-commands.ts'
 import { ALL_KEYS, IN_SCRIPT, connectionCommand } from './command.ts'
 import type { Caller, Command, Commands } from './command.ts'
 import { info, REDIS_VERSION } from './info.ts'
@@ -44,7 +44,7 @@ function hello(client: Caller, args: Arguments): Reply {
   for (let at = 2; at < args.length; at++) {
     const word = args.upperCase(at)
     if (word === 'AUTH' && at + 2 < args.length) login = [args.text(++at), args.text(++at)]
-    else if (word === 'SETNAME' && at + 1 < args.length) name = checkedName(args.text(++at))
+    else if (word === 'SETNAME' && at + 1 < args.length) name = validateClientName(args.text(++at))
     else throw new Failure(`ERR Syntax error in HELLO option '${args.text(at)}'`)
   }
   if (login !== undefined) authenticate(client, ...login)
@@ -103,14 +103,14 @@ function timeReply(): Reply {
   return [String(Math.floor(ms / 1000)), String((ms % 1000) * 1000)]
 }
 
-const namesOf = ({ shared }: Caller): string[] =>
+const commandNames = ({ shared }: Caller): string[] =>
   Object.keys(shared.commands).filter((name) => !name.includes('|'))
 
 export const SESSION: Commands = {
   ping: connectionCommand(
     -1,
     (client, args) => {
-      if (args.length > 2) throw wrongArity('ping')
+      if (args.length > 2) throw wrongArityError('ping')
       if (client.subscriptionCount > 0 && client.protocol === 2) {
         return ['pong', args.length === 2 ? args.bytes(1) : '']
       }
@@ -130,10 +130,10 @@ export const SESSION: Commands = {
   time: connectionCommand(1, timeReply, IN_SCRIPT),
   wait: connectionCommand(3, wait, { waitsForWrites: true }),
   info: connectionCommand(-1, info, { waitsForWrites: true, inScript: true }),
-  command: connectionCommand(-1, (client) => commandInfo(client, namesOf(client))),
-  'command|count': connectionCommand(2, (client) => namesOf(client).length),
+  command: connectionCommand(-1, (client) => commandInfo(client, commandNames(client))),
+  'command|count': connectionCommand(2, (client) => commandNames(client).length),
   'command|info': connectionCommand(-2, (client, args) =>
-    commandInfo(client, args.length === 2 ? namesOf(client) : args.texts(2)),
+    commandInfo(client, args.length === 2 ? commandNames(client) : args.texts(2)),
   ),
   'command|docs': connectionCommand(-2, () => aggregateReply('map', [])),
   // Clients for clusters ask, and give up when they read this.
@@ -142,13 +142,14 @@ export const SESSION: Commands = {
     () => new Refusal('ERR This instance has cluster support disabled'),
   ),
   multi: connectionCommand(1, (client) => {
-    if (client.queued !== undefined) throw new Failure('ERR MULTI calls can not be nested')
+    if (client.queuedCommandCount !== undefined)
+      throw new Failure('ERR MULTI calls can not be nested')
     client.multi()
     return OK
   }),
   exec: connectionCommand(1, (client) => client.exec()),
   discard: connectionCommand(1, (client) => {
-    if (client.queued === undefined) throw new Failure('ERR DISCARD without MULTI')
+    if (client.queuedCommandCount === undefined) throw new Failure('ERR DISCARD without MULTI')
     client.discard()
     return OK
   }),
@@ -156,7 +157,7 @@ export const SESSION: Commands = {
     ...connectionCommand(
       -2,
       (client, args) => {
-        if (client.queued !== undefined) {
+        if (client.queuedCommandCount !== undefined) {
           throw new Failure('ERR WATCH inside MULTI is not allowed')
         }
         client.watch(args.keys())

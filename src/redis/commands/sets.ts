@@ -3,7 +3,7 @@ import {
   addMember,
   cellName,
   entriesInOrder,
-  readCellOf,
+  readUnexpiredCell,
   removePart,
 } from '../../core/data-types/index.ts'
 import type { NewCollection } from '../../core/data-types/index.ts'
@@ -15,7 +15,14 @@ import {
   scanEntries,
   collectionSizeAt,
 } from './collections.ts'
-import { ALL_KEYS, NO_KEYS, read, scanCommand, withKeyCount, write } from './command.ts'
+import {
+  ALL_KEYS,
+  NO_KEYS,
+  readCommand,
+  scanCommand,
+  withKeyCount,
+  writeCommand,
+} from './command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
 import { storeResultWrite as storingResult } from './copying.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
@@ -23,10 +30,10 @@ import type { ReadView } from '../db/read-view.ts'
 import { Failure, aggregateReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { existsWithType, keyExists } from '../db/values.ts'
-import { collectMembers, namesAt, randomEntries, snapshotOfMembers } from '../db/results.ts'
+import { collectMembers, elementNamesAt, randomEntries, snapshotOfMembers } from '../db/results.ts'
 
 function hasMember(view: ReadView, key: string, member: string): number {
-  return readCellOf(view, key, cellName(key, 'm', member), view.wall) === undefined ? 0 : 1
+  return readUnexpiredCell(view, key, cellName(key, 'm', member), view.wall) === undefined ? 0 : 1
 }
 
 /** Makes one set of several. Later writes do not change the result. */
@@ -54,7 +61,7 @@ function setsAt(view: ReadView, keys: readonly string[]): Members[] {
 }
 
 function combineCommand(combine: Combine): ReadCommand {
-  return read(
+  return readCommand(
     -2,
     (view, args) => aggregateReply('set', [...combine(view, setsAt(view, args.keys()))]),
     ALL_KEYS,
@@ -62,7 +69,7 @@ function combineCommand(combine: Combine): ReadCommand {
 }
 
 function combineAndStoreCommand(combine: Combine, event: string): WriteCommand {
-  return write(
+  return writeCommand(
     -3,
     (args, notify) => {
       const [target, keys] = [args.keyToWrite(1), args.keys(2)]
@@ -98,7 +105,7 @@ const difference: Combine = (view, sets) => collectMembers(view, subtractSets(se
 const union: Combine = (_view, sets) => uniteSets(sets.map((set) => set.snapshot()))
 
 /** SINTERCARD. */
-function countCommon(view: ReadView, args: Arguments): Reply {
+function sintercard(view: ReadView, args: Arguments): Reply {
   const count = args.integer(1, 'ERR numkeys should be greater than 0')
   if (count < 1) throw new Failure('ERR numkeys should be greater than 0')
   if (count > args.length - 2) {
@@ -151,7 +158,7 @@ function spop(args: Arguments, notify: Notify): Write {
 }
 
 export const SETS: Commands = {
-  sadd: write(-3, (args, notify) => {
+  sadd: writeCommand(-3, (args, notify) => {
     const key = args.keyToWrite(1)
     const members = args.texts(2)
     let at = 0
@@ -163,29 +170,31 @@ export const SETS: Commands = {
     }
   }),
   srem: removeElementsCommand('m', 'srem'),
-  spop: write(-2, spop),
-  smembers: read(2, (view, args) => aggregateReply('set', namesAt(view, args.key(1), 'm'))),
-  sismember: read(3, (view, args) => {
+  spop: writeCommand(-2, spop),
+  smembers: readCommand(2, (view, args) =>
+    aggregateReply('set', elementNamesAt(view, args.key(1), 'm')),
+  ),
+  sismember: readCommand(3, (view, args) => {
     const key = args.key(1)
     return existsWithType(view, key, 'set') ? hasMember(view, key, args.text(2)) : 0
   }),
-  smismember: read(-3, (view, args) => {
+  smismember: readCommand(-3, (view, args) => {
     const key = args.key(1)
     const isSet = existsWithType(view, key, 'set')
     return args.texts(2).map((member) => (isSet ? hasMember(view, key, member) : 0))
   }),
-  scard: read(2, (view, args) => collectionSizeAt(view, args.key(1), 'm')),
+  scard: readCommand(2, (view, args) => collectionSizeAt(view, args.key(1), 'm')),
   // oxlint-disable-next-line require-yield -- one page is one step
   sscan: scanCommand(-3, function* (view, args, cursors) {
     return scanEntries(view, args, cursors, 'm', ({ field }) => [field])
   }),
   srandmember: randomElementCommand('m', (chosen) => chosen.map(({ field }) => field), 3),
-  smove: write(4, smove, [1, 2, 1]),
+  smove: writeCommand(4, smove, [1, 2, 1]),
   sinter: combineCommand(intersection),
   sdiff: combineCommand(difference),
   sunion: combineCommand(union),
   sinterstore: combineAndStoreCommand(intersection, 'sinterstore'),
   sdiffstore: combineAndStoreCommand(difference, 'sdiffstore'),
   sunionstore: combineAndStoreCommand(union, 'sunionstore'),
-  sintercard: withKeyCount(1, read(-3, countCommon, NO_KEYS)),
+  sintercard: withKeyCount(1, readCommand(-3, sintercard, NO_KEYS)),
 }

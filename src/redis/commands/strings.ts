@@ -3,11 +3,11 @@ import { increment, removeKey, setString } from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import { VALUE_BYTES_MAX } from '../../api/limits.ts'
 import type { Arguments } from './arguments.ts'
-import { SYNTAX, wrongArity } from './arguments.ts'
-import { ALL_KEYS, read, write } from './command.ts'
+import { SYNTAX, wrongArityError } from './arguments.ts'
+import { ALL_KEYS, readCommand, writeCommand } from './command.ts'
 import type { Commands, Write, WriteCommand } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
-import { changeExpiry, parseDeadline, UNITS } from './expiry.ts'
+import { changeExpiryWrite, parseDeadline, UNITS } from './expiry.ts'
 import type { Deadline, ExpiryOption } from './expiry.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Refusal } from '../monitoring/refusals.ts'
@@ -28,7 +28,7 @@ export interface SetOptions {
 }
 
 /** Parses the options of SET. */
-export function setOptions(args: Arguments): SetOptions {
+export function parseSetOptions(args: Arguments): SetOptions {
   const options: SetOptions = {}
   let end: ExpiryOption | undefined
   for (let at = 3; at < args.length; at++) {
@@ -49,7 +49,7 @@ export function setOptions(args: Arguments): SetOptions {
 }
 
 /** Prepares SET and its variants. NX, XX, GET and the deadline are evaluated only in the first step. */
-function setCommand(
+function setStringWrite(
   key: string,
   value: Uint8Array,
   { deadline, keepsTtl, onlyIf, returnsOld }: SetOptions,
@@ -74,10 +74,10 @@ function setCommand(
   }
 }
 
-function setWithExpiry(name: string, unit: 'EX' | 'PX'): WriteCommand {
-  return write(4, (args, notify) => {
+function setexCommand(name: string, unit: 'EX' | 'PX'): WriteCommand {
+  return writeCommand(4, (args, notify) => {
     const deadline = parseDeadline(args, { unit: UNITS[unit]!, at: 2 }, name)
-    return setCommand(args.keyToWrite(1), args.bytes(3), { deadline }, notify)
+    return setStringWrite(args.keyToWrite(1), args.bytes(3), { deadline }, notify)
   })
 }
 
@@ -88,7 +88,7 @@ function incrementAndNotify(txn: WriteTransaction, key: string, by: bigint, noti
 }
 
 function incrCommand(by: (args: Arguments) => bigint, arity: number): WriteCommand {
-  return write(arity, (args, notify) => {
+  return writeCommand(arity, (args, notify) => {
     const key = args.keyToWrite(1)
     const step = by(args)
     return (txn) => incrementAndNotify(txn, key, step, notify)
@@ -116,10 +116,10 @@ function parseDecrement(args: Arguments): bigint {
 }
 
 function mset(args: Arguments, notify: Notify, name = 'mset'): Write {
-  if (args.length % 2 === 0) throw wrongArity(name)
+  if (args.length % 2 === 0) throw wrongArityError(name)
   const writes: Write[] = []
   for (let at = 1; at < args.length; at += 2) {
-    writes.push(setCommand(args.keyToWrite(at), args.bytes(at + 1), {}, notify))
+    writes.push(setStringWrite(args.keyToWrite(at), args.bytes(at + 1), {}, notify))
   }
   let at = 0
   return (txn) => {
@@ -156,7 +156,7 @@ export function overwriteRange(old: Uint8Array, from: number, part: Uint8Array):
 }
 
 /** Replaces a string by what is made of it, unless that is the string itself. Keeps its TTL. */
-function editCommand(
+function editStringWrite(
   key: string,
   change: (old: Uint8Array) => Uint8Array,
   event: string,
@@ -179,7 +179,7 @@ function editCommand(
 
 function setrange(args: Arguments, notify: Notify): Write {
   const [key, from, part] = [args.keyToWrite(1), parseOffsetArgument(args, 2), args.bytes(3)]
-  return editCommand(key, (old) => overwriteRange(old, from, part), 'setrange', notify)
+  return editStringWrite(key, (old) => overwriteRange(old, from, part), 'setrange', notify)
 }
 
 function getex(args: Arguments, notify: Notify): Write {
@@ -196,7 +196,7 @@ function getex(args: Arguments, notify: Notify): Write {
     value ??= bytesAt(txn, key)
     if (value === null || word === undefined) return value
     // Redis looks at the number only if there is a value.
-    change ??= changeExpiry(
+    change ??= changeExpiryWrite(
       key,
       unit && parseDeadline(args, { unit, at: args.length - 1 }, 'getex'),
       notify,
@@ -207,8 +207,8 @@ function getex(args: Arguments, notify: Notify): Write {
 }
 
 export const STRINGS: Commands = {
-  get: read(2, (view, args) => bytesAt(view, args.key(1))),
-  mget: read(
+  get: readCommand(2, (view, args) => bytesAt(view, args.key(1))),
+  mget: readCommand(
     -2,
     (view, args) =>
       args.keys().map((key) => {
@@ -221,22 +221,22 @@ export const STRINGS: Commands = {
       }),
     ALL_KEYS,
   ),
-  strlen: read(2, (view, args) => bytesAt(view, args.key(1))?.length ?? 0),
-  getrange: read(4, getrange),
-  substr: read(4, getrange),
-  set: write(-3, (args, notify) =>
-    setCommand(args.keyToWrite(1), args.bytes(2), setOptions(args), notify),
+  strlen: readCommand(2, (view, args) => bytesAt(view, args.key(1))?.length ?? 0),
+  getrange: readCommand(4, getrange),
+  substr: readCommand(4, getrange),
+  set: writeCommand(-3, (args, notify) =>
+    setStringWrite(args.keyToWrite(1), args.bytes(2), parseSetOptions(args), notify),
   ),
-  setex: setWithExpiry('setex', 'EX'),
-  psetex: setWithExpiry('psetex', 'PX'),
-  setnx: write(3, (args, notify) => {
-    const set = setCommand(args.keyToWrite(1), args.bytes(2), { onlyIf: 'no key' }, notify)
+  setex: setexCommand('setex', 'EX'),
+  psetex: setexCommand('psetex', 'PX'),
+  setnx: writeCommand(3, (args, notify) => {
+    const set = setStringWrite(args.keyToWrite(1), args.bytes(2), { onlyIf: 'no key' }, notify)
     return (txn) => (set(txn) === OK ? 1 : 0)
   }),
-  getset: write(3, (args, notify) =>
-    setCommand(args.keyToWrite(1), args.bytes(2), { returnsOld: true }, notify),
+  getset: writeCommand(3, (args, notify) =>
+    setStringWrite(args.keyToWrite(1), args.bytes(2), { returnsOld: true }, notify),
   ),
-  getdel: write(2, (args, notify) => {
+  getdel: writeCommand(2, (args, notify) => {
     const key = args.keyToWrite(1)
     let value: Uint8Array | null | undefined
     return (txn) => {
@@ -248,14 +248,19 @@ export const STRINGS: Commands = {
       return value
     }
   }),
-  getex: write(-2, getex),
-  mset: write(-3, mset, [1, -1, 2]),
-  msetnx: write(-3, msetnx, [1, -1, 2]),
-  append: write(3, (args, notify) => {
+  getex: writeCommand(-2, getex),
+  mset: writeCommand(-3, mset, [1, -1, 2]),
+  msetnx: writeCommand(-3, msetnx, [1, -1, 2]),
+  append: writeCommand(3, (args, notify) => {
     const more = args.bytes(2)
-    return editCommand(args.keyToWrite(1), (old) => Buffer.concat([old, more]), 'append', notify)
+    return editStringWrite(
+      args.keyToWrite(1),
+      (old) => Buffer.concat([old, more]),
+      'append',
+      notify,
+    )
   }),
-  setrange: write(4, setrange),
+  setrange: writeCommand(4, setrange),
   incr: incrCommand(() => 1n, 2),
   decr: incrCommand(() => -1n, 2),
   incrby: incrCommand((args) => args.bigint(2), 3),

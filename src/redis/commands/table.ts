@@ -2,7 +2,7 @@
 import { toBinary } from '../../core/dots/bytes.ts'
 import { latin1Of } from '../../util/latin1.ts'
 import { ADMINISTRATION } from './administration.ts'
-import { wrongArity } from './arguments.ts'
+import { wrongArityError } from './arguments.ts'
 import { CLIENT_COMMANDS } from './client-commands.ts'
 import type { Command, Commands } from './command.ts'
 import { COPYING } from './copying.ts'
@@ -61,14 +61,14 @@ for (const [name, command] of Object.entries(COMMANDS)) {
 /** How much of an unknown command its error repeats. */
 const SHOWN_MAX = 128
 
-export function commandOf(args: readonly Uint8Array[]): Found | Failure {
+export function lookupCommand(args: readonly Uint8Array[]): Found | Failure {
   const typed = toBinary(args[0]!)
   const found = FOUND.get(typed) ?? FOUND.get(typed.toLowerCase())
   const name = found?.name ?? typed.toLowerCase()
   if (!CONTAINERS.has(name) || (found !== undefined && args.length === 1)) {
     return found ?? unknownCommandError(typed, args)
   }
-  if (args.length === 1) return wrongArity(name)
+  if (args.length === 1) return wrongArityError(name)
   const sub = latin1Of(args[1]!)
   const whole = `${name}|${sub.toLowerCase()}`
   return (

@@ -75,7 +75,7 @@ const WHILE_LOADING = new Set([
   'spublish',
 ])
 
-export function readOnlyRefusal(name: string, { does }: Command): Failure | undefined {
+export function checkReadOnlyAccess(name: string, { does }: Command): Failure | undefined {
   if (does === 'read' || does === 'scan' || does === 'script' || READ_ONLY.has(name))
     return undefined
   return new Refusal(

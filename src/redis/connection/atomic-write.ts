@@ -12,7 +12,7 @@ import type {
 import { info } from '../commands/info.ts'
 import { CreatedKeys } from '../pubsub/created-keys.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
-import { recoverableFailure } from './failures.ts'
+import { toRecoverableFailure } from './failures.ts'
 import { transactionView } from '../db/read-view.ts'
 import type { IndexedView } from '../db/read-view.ts'
 import type { Reply } from '../resp/reply.ts'
@@ -46,7 +46,7 @@ export class AtomicWrite {
 
   /** Runs one command. Throws `RefusedWrite` if nothing may be written; other errors are replies. */
   run(command: ReadCommand | ScanCommand | WriteCommand, args: Arguments): Reply {
-    return orFailure(() => {
+    return catchAsErrorReply(() => {
       if (command.does === 'read') return this.#lookups.read(command, this.#view, args)
       if (command.does === 'scan')
         return runAllSteps(command.run(this.#view, args, this.client.shared.cursors))
@@ -57,7 +57,7 @@ export class AtomicWrite {
   }
 
   /** Runs a command that does not concern the keys, now or after the commit. Returns its replies. */
-  runOnConnection({ run }: ConnectionCommand, args: Arguments): Reply[] {
+  runConnectionCommand({ run }: ConnectionCommand, args: Arguments): Reply[] {
     const { client } = this
     return client.captureReplies(() =>
       run === info ? info(client, args, this.#order) : (run(client, args) as Reply | undefined),
@@ -68,18 +68,18 @@ export class AtomicWrite {
   onCommitted(): void {
     const { stats } = this.client.shared
     stats.commands += this.commands.length
-    for (const name of this.commands) stats.byCommand.of(name).calls++
+    for (const name of this.commands) stats.byCommand.getOrCreate(name).calls++
     this.#createdKeys.emitCreated()
     stats.lookups.add(this.#lookups)
   }
 }
 
 /** Turns an error into a reply, if the commands beside this one can stay. */
-export function orFailure(run: () => Reply): Reply {
+export function catchAsErrorReply(run: () => Reply): Reply {
   try {
     return run()
   } catch (error) {
-    const failure = recoverableFailure(error)
+    const failure = toRecoverableFailure(error)
     if (failure === undefined) throw error
     return failure
   }

@@ -35,14 +35,14 @@ export class Backlog {
   }
 
   /** Adds the bytes without a copy. */
-  keep(bytes: Uint8Array): void {
+  pushWithoutCopy(bytes: Uint8Array): void {
     this.#endPiece()
     this.#append(bytes)
     this.#adjustBytes(bytes.length)
   }
 
   /** Adds a copy of the bytes. Kept as they are, small pieces would each cost more memory than is counted for them. */
-  copy(bytes: Uint8Array): void {
+  pushCopy(bytes: Uint8Array): void {
     for (let at = 0; at < bytes.length;) {
       if (this.#end === this.#block.length) {
         this.#endPiece()

@@ -9,7 +9,7 @@ import type { Reply } from '../resp/reply.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import { evaluate } from '../scripts/evaluation.ts'
 import type { Queued } from './transaction.ts'
-import { orFailure, AtomicWrite } from './atomic-write.ts'
+import { catchAsErrorReply, AtomicWrite } from './atomic-write.ts'
 
 /** Runs the commands that MULTI has queued, unless a watched key has changed. */
 export function exec(client: Client): Reply | Promise<Reply> {
@@ -29,7 +29,7 @@ export function exec(client: Client): Reply | Promise<Reply> {
     write = new AtomicWrite(client, txn, events.notify)
     if (isTouched(txn)) return aggregateReply('none', [])
     return queue.map((one, at) => {
-      const reply = reserveReply(txn, runInWrite(write, one))
+      const reply = reserveReply(txn, runQueuedCommand(write, one))
       effects[at] = write.afterCommit.splice(0)
       return reply
     })
@@ -60,7 +60,7 @@ export async function runScript(
   let reply: Reply = null
   const run = (txn: WriteTransaction): null => {
     write = new AtomicWrite(client, txn, events.notify)
-    reply = orFailure(() => reserveReply(txn, evaluate(write, command, args)))
+    reply = catchAsErrorReply(() => reserveReply(txn, evaluate(write, command, args)))
     return null
   }
   const refusal = await client.writes.runAtomically(run, args.byteLength, () =>
@@ -74,13 +74,13 @@ export async function runScript(
 }
 
 /** Runs a queued command inside the write. One that does not concern the map is left to `runAfterCommit`. */
-function runInWrite(write: AtomicWrite, { name, command, args: words }: Queued): Reply {
+function runQueuedCommand(write: AtomicWrite, { name, command, args: words }: Queued): Reply {
   const { client } = write
   const args = new Arguments(words, client.database)
   write.commands.push(name)
-  if (command.does === 'script') return orFailure(() => evaluate(write, command, args))
+  if (command.does === 'script') return catchAsErrorReply(() => evaluate(write, command, args))
   if (command.does !== 'connection') return write.run(command, args)
-  return command.runsInWrite ? orFailure(() => command.run(client, args) as Reply) : null
+  return command.runsInWrite ? catchAsErrorReply(() => command.run(client, args) as Reply) : null
 }
 
 /** Runs the rest of a transaction, and returns the reply to EXEC. So a failed write has no side effects. */
@@ -96,7 +96,7 @@ function runAfterCommit(
     const replied =
       command.does !== 'connection' || command.runsInWrite
         ? [replies[at]!]
-        : write.runOnConnection(command, new Arguments(args, client.database))
+        : write.runConnectionCommand(command, new Arguments(args, client.database))
     for (const reply of replied) client.countError(name, reply)
     return multiReply(client.protocol, replied)
   })

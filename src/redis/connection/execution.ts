@@ -8,25 +8,25 @@
  * GET has a fast path, which must equal the general one: `test/unit/redis/plain-get.test.ts` compares them.
  */
 import { outOfMemoryMessage, SMALL_BYTES } from '../../core/map/request-memory.ts'
-import { checkLoadingState, readOnlyRefusal } from './access.ts'
-import { Arguments, wrongArity } from '../commands/arguments.ts'
+import { checkLoadingState, checkReadOnlyAccess } from './access.ts'
+import { Arguments, wrongArityError } from '../commands/arguments.ts'
 import { Client } from './client.ts'
 import type { ClientHost } from './client.ts'
 import type { Call } from '../monitoring/command-stats.ts'
 import { hasArity } from '../commands/command.ts'
 import type { Command, ScanCommand } from '../commands/command.ts'
 import type { ServerState } from '../server-state.ts'
-import { failureOrThrow } from './failures.ts'
+import { toFailureOrRethrow } from './failures.ts'
 import { committedView } from '../db/read-view.ts'
 import type { CommittedReadView } from '../db/read-view.ts'
 import { commandFootprint, reserveReply } from '../resp/footprints.ts'
 import { coreKey } from '../db/databases.ts'
 import type { PlainGet, Request } from '../resp/parser.ts'
 import { PendingRead, PendingWrite } from './pending.ts'
-import { flushRefusal, Refusal, UnknownCommand } from '../monitoring/refusals.ts'
+import { checkFlushAllowed, Refusal, UnknownCommand } from '../monitoring/refusals.ts'
 import { Failure, Status } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
-import { commandOf } from '../commands/table.ts'
+import { lookupCommand } from '../commands/table.ts'
 import type { Found } from '../commands/table.ts'
 import { exec, runScript } from './exec.ts'
 
@@ -95,11 +95,11 @@ export class Execution {
     const { client } = this
     client.beginCommand(this.#endedAt ?? performance.now())
     this.#endedAt = undefined
-    const found = commandOf(args)
+    const found = lookupCommand(args)
     const refusal = lacksMemory
       ? outOfMemoryError('command')
-      : this.#reasonToRefuse(found, args, tooLarge)
-    if (refusal !== undefined) return this.#refuse(refusal, found)
+      : this.#validateCommand(found, args, tooLarge)
+    if (refusal !== undefined) return this.#rejectCommand(refusal, found)
     const { name, command } = found as Found
     client.lastCommand = name
     if (client.transaction === undefined || NOT_QUEUED.has(name)) {
@@ -108,11 +108,11 @@ export class Execution {
       if (this.#whenIdle === undefined) this.#endedAt = this.#recordLatency()
       this.#serverState.stats.commands++
     } else if (client.transaction.add(name, command, args)) client.sendReply(QUEUED)
-    else this.#refuse(outOfMemoryError('transaction'), found)
+    else this.#rejectCommand(outOfMemoryError('transaction'), found)
   }
 
   /** Whether nothing would refuse, queue or defer a GET. */
-  get takesPlainGet(): boolean {
+  get canUseGetFastPath(): boolean {
     const { isIdle, isAuthenticated, transaction, subscriptionCount } = this.client
     const isPlain = isIdle && transaction === undefined && subscriptionCount === 0
     return isPlain && isAuthenticated && !this.#serverState.isLoading()
@@ -122,7 +122,7 @@ export class Execution {
    * The fast path of the most common command. It answers GETs while `next` gives one, and returns false if there was none. It does what
    * `execute` would, without the words and the checks. Reading the clock costs as much as a lookup, so the GETs share their time.
    */
-  getAll(next: () => PlainGet | undefined): boolean {
+  runGetFastPath(next: () => PlainGet | undefined): boolean {
     let request = next()
     if (request === undefined) return false
     const { client } = this
@@ -137,7 +137,7 @@ export class Execution {
       try {
         client.sendReply(stats.lookups.get(view, coreKey(client.database, request.key)))
       } catch (error) {
-        client.sendReply(failureOrThrow(error))
+        client.sendReply(toFailureOrRethrow(error))
       }
     }
     this.#endedAt = performance.now()
@@ -147,14 +147,14 @@ export class Execution {
   }
 
   /** Ends a run of commands, before the connection does other work. Their writes go to the core together. */
-  endRun(): void {
+  endCommandBatch(): void {
     this.#view = undefined
     this.#endedAt = undefined
     this.client.writes.submitBatch()
   }
 
   /** Replies with an error to a command that does not begin. This also fails its transaction. */
-  #refuse(refusal: Failure, found: Found | Failure): void {
+  #rejectCommand(refusal: Failure, found: Found | Failure): void {
     const { client } = this
     const name = commandName(found)
     if (name === 'exec') {
@@ -169,7 +169,7 @@ export class Execution {
   }
 
   /** Why a command must not begin, if it must not. */
-  #reasonToRefuse(
+  #validateCommand(
     found: Failure | Found,
     args: readonly Uint8Array[],
     tooLarge: number | undefined,
@@ -182,10 +182,10 @@ export class Execution {
     if (found instanceof Failure) return found
     const { client } = this
     const { name, command } = found
-    if (!hasArity(command, args.length)) return wrongArity(name)
+    if (!hasArity(command, args.length)) return wrongArityError(name)
     if (!client.isAuthenticated && !BEFORE_AUTH.has(name))
       return new Refusal('NOAUTH Authentication required.')
-    const denied = this.#accessRefusal(found)
+    const denied = this.#checkAccess(found)
     if (denied !== undefined) return denied
     if (client.subscriptionCount > 0 && client.protocol === 2 && !FOR_SUBSCRIBERS.has(name)) {
       return new Failure(
@@ -197,7 +197,7 @@ export class Execution {
         `OOM ${outOfMemoryMessage('more subscriptions and watched keys', 'end some')}`,
       )
     }
-    const noFlush = flushRefusal(name, this.#serverState)
+    const noFlush = checkFlushAllowed(name, this.#serverState)
     if (noFlush !== undefined) return noFlush
     if (client.transaction === undefined || DISCARDING.has(name)) return undefined
     if (command.does === 'connection' && command.isRefusedInMulti) {
@@ -208,9 +208,9 @@ export class Execution {
   }
 
   /** The error for a command that a read-only socket or a loading daemon does not allow. */
-  #accessRefusal({ name, command }: Found): Failure | undefined {
+  #checkAccess({ name, command }: Found): Failure | undefined {
     const { isReadOnly, transaction } = this.client
-    const refusal = isReadOnly ? readOnlyRefusal(name, command) : undefined
+    const refusal = isReadOnly ? checkReadOnlyAccess(name, command) : undefined
     if (refusal !== undefined || !this.#serverState.isLoading()) return refusal
     // The first daemon of a fleet syncs again when it meets a peer that has more.
     const queued = name === 'exec' ? (transaction?.queue ?? []) : []
@@ -244,7 +244,7 @@ export class Execution {
       if (waits && !isIdle) this.#whenIdle = run
       else this.#runAndReply(run)
     } catch (error) {
-      client.sendReply(failureOrThrow(error))
+      client.sendReply(toFailureOrRethrow(error))
     }
   }
 
@@ -255,7 +255,7 @@ export class Execution {
       if (reply instanceof Promise) this.#replyLater(reply)
       else if (reply !== undefined) this.client.sendReply(reply)
     } catch (error) {
-      this.client.sendReply(failureOrThrow(error))
+      this.client.sendReply(toFailureOrRethrow(error))
     }
   }
 
@@ -289,7 +289,7 @@ export class Execution {
   #replyLater(reply: Promise<Reply>): void {
     const answer = this.#deferReply()
     this.#isAwaitingReply = true
-    void reply.catch(failureOrThrow).then((value) => {
+    void reply.catch(toFailureOrRethrow).then((value) => {
       this.#isAwaitingReply = false
       answer(value)
     })
@@ -307,7 +307,7 @@ export class Execution {
 
   #readView(): CommittedReadView {
     this.#view ??= committedView(this.#serverState.driver.read(), Date.now())
-    return this.#view.forNextCommand()
+    return this.#view.resetBudget()
   }
 
   /** Returns the reply, or throws a `Refusal` if memory has no room to send it. */
@@ -322,7 +322,7 @@ export class Execution {
     const steps = command.run(view, args, this.#serverState.cursors)
     const first = steps.next()
     if (first.done === true) return this.#reserveReply(view, first.value)
-    return runInTurns(steps, view).then((reply) => this.#reserveReply(view, reply))
+    return runScanIncrementally(steps, view).then((reply) => this.#reserveReply(view, reply))
   }
 }
 
@@ -338,7 +338,10 @@ function commandName(found: Found | Failure): string {
 }
 
 /** Runs the remaining steps of a scan, each in a turn of the event loop. Between them, what it has collected stays charged. */
-async function runInTurns(steps: Generator<void, Reply>, view: CommittedReadView): Promise<Reply> {
+async function runScanIncrementally(
+  steps: Generator<void, Reply>,
+  view: CommittedReadView,
+): Promise<Reply> {
   const { requests } = view.committed.memory
   for (;;) {
     requests.hold(view.budget)

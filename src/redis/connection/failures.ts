@@ -7,7 +7,7 @@ import { Failure } from '../resp/reply.ts'
 import { WRONG_TYPE } from '../db/values.ts'
 
 /** The reply to an error that has changed nothing, so that the rest of a transaction or script can stay; otherwise undefined. */
-export function recoverableFailure(error: unknown): Failure | undefined {
+export function toRecoverableFailure(error: unknown): Failure | undefined {
   if (error instanceof Failure) return error
   const code = error instanceof RefusedWrite ? error.refusal.code : ''
   return REFUSALS[code] === undefined ? undefined : new Failure(REFUSALS[code])
@@ -27,14 +27,14 @@ const FIRST_WORDS: Readonly<Record<string, string>> = {
   STORE_FAILED: 'MISCONF',
 }
 
-export function failureOf({ code, message }: { code: string; message: string }): Failure {
+export function toFailure({ code, message }: { code: string; message: string }): Failure {
   if (REFUSALS[code] !== undefined) return new Failure(REFUSALS[code])
   return new Refusal(`${FIRST_WORDS[code] ?? 'ERR'} ${message}`)
 }
 
-export function failureOrThrow(error: unknown): Failure {
+export function toFailureOrRethrow(error: unknown): Failure {
   if (error instanceof Failure) return error
   // The core refuses questions while it stops, and when its store is opened again.
-  if (error instanceof HearsayError) return failureOf(error)
+  if (error instanceof HearsayError) return toFailure(error)
   throw error
 }

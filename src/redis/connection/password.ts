@@ -26,9 +26,9 @@ export class PasswordFile implements Password {
   }
 
   accepts(given: string): boolean {
-    if (isSame(given, this.#loaded)) return true
+    if (constantTimeEquals(given, this.#loaded)) return true
     try {
-      return isSame(given, readPassword(this.#file))
+      return constantTimeEquals(given, readPassword(this.#file))
     } catch (error) {
       const { code, message } = error as HearsayError
       this.#log.warn(code, { code }, `only the Redis password that was loaded works: ${message}`)
@@ -42,7 +42,7 @@ export class PasswordFile implements Password {
   }
 }
 
-function isSame(a: string, b: string): boolean {
+function constantTimeEquals(a: string, b: string): boolean {
   const digest = (text: string): Buffer => createHash('sha256').update(text, 'latin1').digest()
   return timingSafeEqual(digest(a), digest(b))
 }

@@ -11,7 +11,7 @@ import { reserveReply } from '../resp/footprints.ts'
 import { Failure } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { Lookups } from '../monitoring/stats.ts'
-import { failureOrThrow } from './failures.ts'
+import { toFailureOrRethrow } from './failures.ts'
 import type { Pending } from './writes.ts'
 
 type Answer = (reply: Reply) => void
@@ -98,7 +98,7 @@ export class PendingRead implements Pending {
     try {
       return reserveReply(view, this.#lookups.read(this.#command, view, this.#args))
     } catch (error) {
-      return failureOrThrow(error)
+      return toFailureOrRethrow(error)
     }
   }
 

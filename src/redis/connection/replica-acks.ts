@@ -38,7 +38,7 @@ export class ReplicaAcks {
   }
 
   /** Records that the client has made mutations whose dots are not known. */
-  addUnknown(): void {
+  addUntrackedWrites(): void {
     this.#peers.clear()
     this.#isOverflowed = true
   }
@@ -55,7 +55,7 @@ export class ReplicaAcks {
       const left = Math.max(0, Math.min(by - performance.now(), ASKED_MS_MAX))
       if (this.#peers.size < wanted) {
         const ask = this.#isOverflowed
-          ? peersWithEverything(map, wanted, left)
+          ? findCaughtUpPeers(map, wanted, left)
           : this.#confirmDots(map, wanted, left)
         for (const peer of await ask) this.#peers.add(peer)
       }
@@ -67,23 +67,23 @@ export class ReplicaAcks {
 
   async #confirmDots(map: Questions, peers: number, withinMs: number): Promise<string[]> {
     const target = { dots: this.#dots, gone: this.#gone }
-    return (await map.ask({ type: 'confirm', target, peers, withinMs })).peers
+    return (await map.submitQuery({ type: 'confirm', target, peers, withinMs })).peers
   }
 }
 
 /** Daemons that have everything that this one had when it was asked. If its neighbours are too few, the fleet is asked. */
-async function peersWithEverything(
+async function findCaughtUpPeers(
   map: Questions,
   wanted: number,
   withinMs: number,
 ): Promise<string[]> {
-  const { result } = await map.ask({ type: 'converged', withinMs })
+  const { result } = await map.submitQuery({ type: 'converged', withinMs })
   const near = result.peers
     .filter(({ there }) => there.standing === 'has-all')
     .map(({ peer }) => peer)
   if (near.length >= wanted || near.length === 0) return near
   const leftMs = Math.max(0, withinMs - result.durationMs)
-  const { result: fleet } = await map.ask({ type: 'fleetConverged', withinMs: leftMs })
+  const { result: fleet } = await map.submitQuery({ type: 'fleetConverged', withinMs: leftMs })
   // The first one is this daemon.
   return fleet.converged ? fleet.members.slice(1) : near
 }

@@ -28,7 +28,7 @@ export class ReplyQueue {
   }
 
   /** How many answers are not ready, or wait behind one. */
-  get waiting(): number {
+  get pendingCount(): number {
     return this.#slots.length - this.#first
   }
 
@@ -38,12 +38,12 @@ export class ReplyQueue {
   }
 
   add(reply: Reply, protocol: Protocol): void {
-    if (this.waiting === 0) this.#output.add(reply, protocol)
+    if (this.pendingCount === 0) this.#output.add(reply, protocol)
     else this.#slots.push({ protocol, reply })
   }
 
   addMessage(message: AggregateReply, protocol: Protocol): void {
-    if (this.waiting === 0) return this.#output.add(message, protocol)
+    if (this.pendingCount === 0) return this.#output.add(message, protocol)
     let bytes = MESSAGE_BYTES
     for (const word of message.items) if (typeof word === 'string') bytes += word.length
     this.#slots.push({ protocol, reply: message, bytes })
@@ -56,11 +56,11 @@ export class ReplyQueue {
     this.#slots.push(slot)
     return (reply) => {
       slot.reply = reply
-      this.#writeReady()
+      this.#flushReadyReplies()
     }
   }
 
-  #writeReady(): void {
+  #flushReadyReplies(): void {
     const before = this.#first
     for (let slot = this.#slots[this.#first]; slot?.reply !== undefined;) {
       this.#output.add(slot.reply, slot.protocol)

@@ -9,7 +9,7 @@ import { MUTATION_OVERHEAD_BYTES } from '../../core/work.ts'
 import type { Dot } from '../../core/map/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { HearsayError } from '../../errors.ts'
-import { failureOf, failureOrThrow } from './failures.ts'
+import { toFailure, toFailureOrRethrow } from './failures.ts'
 import type { ReplicaAcks } from './replica-acks.ts'
 import type { MapPort } from '../db/port.ts'
 import type { Failure, Reply } from '../resp/reply.ts'
@@ -66,11 +66,11 @@ export class Writes {
     const outcome = this.#submit((txn) => batch.run(txn), options)
     const number = this.#submitted
     void outcome.then((refusal) => {
-      if (refusal === undefined) return batch.answer()
+      if (refusal === undefined) return batch.sendReplies()
       const { map } = this.#port
-      if (batch.keepDurableReplies(map) > 0) this.#acks.addUnknown()
+      if (batch.keepDurableReplies(map) > 0) this.#acks.addUntrackedWrites()
       // A read must not see a later write of its client.
-      return batch.refuse(refusal, this.#begun > number ? undefined : map)
+      return batch.rejectRemaining(refusal, this.#begun > number ? undefined : map)
     })
   }
 
@@ -85,7 +85,7 @@ export class Writes {
       this.#begun = number
       return run(txn)
     }
-    const outcome = this.#port.command(begin, { bytes, isWhole, keys, stream: this }).then(
+    const outcome = this.#port.submitCommand(begin, { bytes, isWhole, keys, stream: this }).then(
       ({ dots, removed }) => {
         this.#acks.add(dots, removed)
         return undefined
@@ -94,7 +94,7 @@ export class Writes {
         if (!(error instanceof HearsayError)) throw error
         // A full queue refuses at once, while earlier writes still wait in it.
         await earlier
-        return failureOf(error)
+        return toFailure(error)
       },
     )
     this.#ended = outcome
@@ -148,22 +148,22 @@ class WriteBatch {
       if (at > first) txn.step.allowSplit()
       try {
         const reply = runStep(command.run, txn)
-        if (reply === UNFINISHED && at > first) return postpone(command, txn)
+        if (reply === UNFINISHED && at > first) return rollBackForRetry(command, txn)
         txn.savepoint()
         if (reply === UNFINISHED) return UNFINISHED
         this.#replies.push(reply)
       } catch (error) {
-        if (error instanceof NoRequestMemory && at > first) return postpone(command, txn)
+        if (error instanceof NoRequestMemory && at > first) return rollBackForRetry(command, txn)
         txn.rollBack()
         this.#replies.push(
-          error instanceof RefusedWrite ? failureOf(error.refusal) : failureOrThrow(error),
+          error instanceof RefusedWrite ? toFailure(error.refusal) : toFailureOrRethrow(error),
         )
       }
     }
     return undefined
   }
 
-  answer(): void {
+  sendReplies(): void {
     for (const [at, command] of this.#commands.entries()) command.answer(this.#replies[at]!)
   }
 
@@ -176,16 +176,16 @@ class WriteBatch {
   }
 
   /** Answers with `refusal` the writes that have no reply. The reads among them read `map`, or are refused too without it. */
-  refuse(refusal: Failure, map: Replica | undefined): void {
+  rejectRemaining(refusal: Failure, map: Replica | undefined): void {
     for (const command of this.#commands.slice(this.#replies.length)) {
       const reply = map && command.readCommitted?.(map)
       this.#replies.push(reply === undefined ? refusal : reply)
     }
-    this.answer()
+    this.sendReplies()
   }
 }
 
-function postpone(command: Pending, txn: WriteTransaction): typeof UNFINISHED {
+function rollBackForRetry(command: Pending, txn: WriteTransaction): typeof UNFINISHED {
   txn.rollBack()
   command.reset()
   return UNFINISHED

@@ -5,10 +5,10 @@ import {
   keysFrom,
   mergeSortedNames,
   getRankIndex,
-  sizeOfKey,
+  countVisibleElements,
 } from '../../core/data-types/index.ts'
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
-import { isOrdered } from '../../api/data-types.ts'
+import { isOrderedPartTag } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
 import { cellGenerations } from '../../core/expiry/expiring.ts'
 import type { Replica } from '../../core/map/replica.ts'
@@ -16,7 +16,7 @@ import { outOfMemoryMessage } from '../../core/map/request-memory.ts'
 import type { Footprint, RequestMemory } from '../../core/map/request-memory.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import { belongsToDatabase, databasePrefix } from './databases.ts'
-import { growthOf, UncommittedKeys } from './uncommitted.ts'
+import { elementCountDelta, UncommittedKeys } from './uncommitted.ts'
 
 /** The map at one moment: what is committed, or an uncommitted write. */
 export interface ReadView extends MapView {
@@ -61,7 +61,7 @@ export class CommittedReadView extends CommittedView implements IndexedView {
     return this.committed.keyCounts.visible(database, this.wall)
   }
 
-  forNextCommand(): this {
+  resetBudget(): this {
     this.budget.heap = 0
     this.budget.external = 0
     return this
@@ -116,20 +116,20 @@ function createTransactionView(txn: WriteTransaction): IndexedView {
     keysFrom: (database, from = '') =>
       mergeSortedNames(
         keysInDatabase(committed, database, from),
-        uncommitted(database).addedFrom(from),
+        uncommitted(database).addedKeysFrom(from),
       ),
-    keysAdded: (database) => uncommitted(database).addedFrom(''),
+    keysAdded: (database) => uncommitted(database).addedKeysFrom(''),
     keyCount: (database) =>
-      committed.keyCounts.visible(database, wall) + uncommitted(database).growth,
+      committed.keyCounts.visible(database, wall) + uncommitted(database).keyCountDelta,
   }
 }
 
 /** How many parts a collection has. Inside a write, it reads only the cells that differ from the committed ones. */
-export function sizeIn(view: ReadView, key: string, tag: PartTag): number {
+export function countElements(view: ReadView, key: string, tag: PartTag): number {
   const { committed, wall } = view
-  if (isOrdered(tag)) return getRankIndex(view, key, tag, wall).size
-  if (!changesTtl(view, key)) {
-    return sizeOfKey(committed, key, tag, wall) + growthOf(view, key, tag, wall)
+  if (isOrderedPartTag(tag)) return getRankIndex(view, key, tag, wall).size
+  if (!hasUncommittedTtlChange(view, key)) {
+    return countVisibleElements(committed, key, tag, wall) + elementCountDelta(view, key, tag, wall)
   }
   let size = 0
   for (const _ of entriesOf(view, key, tag, wall)) size++
@@ -137,7 +137,7 @@ export function sizeIn(view: ReadView, key: string, tag: PartTag): number {
 }
 
 /** Whether an uncommitted TTL may show or hide cells that have not changed themselves. */
-function changesTtl(view: ReadView, key: string): boolean {
+function hasUncommittedTtlChange(view: ReadView, key: string): boolean {
   if (view.changed(key, 't').some(({ size }) => size > 0)) return true
   const deadlines = new Map(cellGenerations(view, key).map(({ id, deadline }) => [id, deadline]))
   return view.committed.generations

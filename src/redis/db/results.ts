@@ -10,14 +10,14 @@ import { BY_TAG } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
 import { Failure } from '../resp/reply.ts'
 import { databasePrefix, userKey } from './databases.ts'
-import { sizeIn } from './read-view.ts'
+import { countElements } from './read-view.ts'
 import type { IndexedView, ReadView } from './read-view.ts'
 import {
   isWorthSampling,
   sampleEntries,
   sampleRanks,
   sampleWithRepeats,
-  shuffled,
+  partialShuffle,
 } from './sampling.ts'
 import type { Entry } from './sampling.ts'
 import { existsWithType, keyExists } from './values.ts'
@@ -35,7 +35,7 @@ const REPEATS_MAX = 1_000_000
 
 export const COUNT_OUT_OF_RANGE = 'ERR value is out of range'
 
-const replyBytesOf = (tag: PartTag): number =>
+const replyBytesPerEntry = (tag: PartTag): number =>
   BY_TAG[tag].value === undefined ? NAME_BYTES : PAIR_BYTES
 
 /** One page of a scan. `last` is the name at which it has stopped; undefined at the end. */
@@ -96,7 +96,7 @@ export function pageOfEntries(
   let seen = 0
   for (const entry of entriesInOrder(view, key, tag, view.wall, after)) {
     if (matches(entry.field)) {
-      view.budget.reserve(replyBytesOf(tag))
+      view.budget.reserve(replyBytesPerEntry(tag))
       found.push(entry)
     }
     if (++seen >= count) return { found, last: entry.field }
@@ -106,11 +106,11 @@ export function pageOfEntries(
 
 /** The parts of a collection in the order of their names. Throws WRONGTYPE for a key of another type. */
 export function entriesAt(view: ReadView, key: string, tag: PartTag): Generator<Entry> {
-  return entriesWithBudget(view, key, tag, replyBytesOf(tag))
+  return entriesWithBudget(view, key, tag, replyBytesPerEntry(tag))
 }
 
 /** The names of the parts of a collection, in their order. Throws WRONGTYPE for a key of another type. */
-export function namesAt(view: ReadView, key: string, tag: PartTag): string[] {
+export function elementNamesAt(view: ReadView, key: string, tag: PartTag): string[] {
   return Array.from(entriesWithBudget(view, key, tag, NAME_BYTES), ({ field }) => field)
 }
 
@@ -137,17 +137,17 @@ export function collectMembers(view: ReadView, members: Iterable<string>): strin
 
 /** The members that a set has now. Later writes do not change the result. */
 export function snapshotOfMembers(view: ReadView, key: string): Iterable<string> {
-  view.budget.reserve(NAME_BYTES * sizeIn(view, key, 'm'))
+  view.budget.reserve(NAME_BYTES * countElements(view, key, 'm'))
   return snapshotOfSet(view, key, view.wall)
 }
 
 /** A set as a sorted set whose scores are 1. Later writes do not change the result. */
 export function snapshotAsRanked(view: ReadView, key: string): Iterable<Ranked> {
-  view.budget.reserve(PAIR_BYTES * sizeIn(view, key, 'm'))
-  return withScore1(snapshotOfSet(view, key, view.wall))
+  view.budget.reserve(PAIR_BYTES * countElements(view, key, 'm'))
+  return withDefaultScore(snapshotOfSet(view, key, view.wall))
 }
 
-function* withScore1(members: Iterable<string>): Generator<Ranked> {
+function* withDefaultScore(members: Iterable<string>): Generator<Ranked> {
   for (const field of members) yield { field, score: 1 }
 }
 
@@ -165,7 +165,7 @@ export function* partsByRank(view: ReadView, ranks: Ranks): Generator<Ranked> {
 }
 
 /** The parts of a sorted set or a list from rank `start` up to rank `end`, without that one. */
-export function sliceOf(view: ReadView, ranks: Ranks, start: number, end: number): Ranked[] {
+export function readRankRange(view: ReadView, ranks: Ranks, start: number, end: number): Ranked[] {
   view.budget.reserve((end - start) * PAIR_BYTES)
   return ranks.slice(start, end)
 }
@@ -174,15 +174,15 @@ export function sliceOf(view: ReadView, ranks: Ranks, start: number, end: number
 export function randomEntries(view: ReadView, key: string, tag: PartTag, count: number): Entry[] {
   if (!existsWithType(view, key, BY_TAG[tag].kind)) return []
   const size = view.committed.cellCounts.of(key)?.[tag] ?? 0
-  view.budget.reserve(sampleSize(count, size) * replyBytesOf(tag))
+  view.budget.reserve(sampleSize(count, size) * replyBytesPerEntry(tag))
   const wanted = Math.abs(count)
   if (isWorthSampling(view, key, tag, wanted)) {
     view.budget.reserve(wanted * ENTRY_BYTES)
     const sample = sampleEntries(view, key, tag, { count: wanted, mayRepeat: count < 0 })
     if (sample !== undefined) return sample
   }
-  const all = [...entriesWithBudget(view, key, tag, replyBytesOf(tag) + ENTRY_BYTES)]
-  return count < 0 ? sampleWithRepeats(all, wanted) : shuffled(all, wanted)
+  const all = [...entriesWithBudget(view, key, tag, replyBytesPerEntry(tag) + ENTRY_BYTES)]
+  return count < 0 ? sampleWithRepeats(all, wanted) : partialShuffle(all, wanted)
 }
 
 /** Different members of a sorted set at random; with a negative count, ones that may repeat. */

@@ -3,7 +3,7 @@
  * visible. If that keeps failing, few are visible, and the caller reads those.
  */
 import type { PartTag } from '../../api/data-types.ts'
-import { cellPrefix, keyOfCell, readCellOf } from '../../core/data-types/index.ts'
+import { cellPrefix, keyOfCell, readUnexpiredCell } from '../../core/data-types/index.ts'
 import type { CellValue } from '../../core/data-types/index.ts'
 import { belongsToDatabase, databasePrefix } from './databases.ts'
 import type { ReadView } from './read-view.ts'
@@ -25,7 +25,7 @@ interface Ranks {
   count: number
 }
 
-const below = (count: number): number => Math.floor(Math.random() * count)
+const randomIndex = (count: number): number => Math.floor(Math.random() * count)
 
 /** Whether to draw `count` entries of a collection is quicker than to read all. */
 export function isWorthSampling(view: ReadView, key: string, tag: PartTag, count: number): boolean {
@@ -46,7 +46,9 @@ export function sampleEntries(
   for (let misses = 0; entries.length < count;) {
     const name = sampleCellName(view, ranks, view.changed(key, tag))
     const value =
-      name === undefined || drawn.has(name) ? undefined : readCellOf(view, key, name, view.wall)
+      name === undefined || drawn.has(name)
+        ? undefined
+        : readUnexpiredCell(view, key, name, view.wall)
     if (name === undefined || value === undefined) {
       if (++misses > MISSES_MAX + MISSES_EACH * count) return undefined
       continue
@@ -63,7 +65,7 @@ function sampleCellName(
   { first, count }: Ranks,
   changed: readonly ReadonlySet<string>[],
 ): string | undefined {
-  let at = below(changed.reduce((sum, { size }) => sum + size, count))
+  let at = randomIndex(changed.reduce((sum, { size }) => sum + size, count))
   if (at < count) {
     const name = committed.nameAtRank(first + at)
     return at > 0 && name === committed.nameAtRank(first + at - 1) ? undefined : name
@@ -93,11 +95,11 @@ export function sampleKey(view: ReadView, database: number): string | undefined 
   const keys = strings + Math.min(cells.count, committed.cellCounts.keys)
   if (keys === 0) return undefined
   for (let misses = 0; misses < MISSES_MAX; misses++) {
-    const at = below(keys)
+    const at = randomIndex(keys)
     const string = all.first + at
     const rank =
       at >= strings
-        ? cells.first + below(cells.count)
+        ? cells.first + randomIndex(cells.count)
         : string < between.first
           ? string
           : string + between.count
@@ -106,16 +108,16 @@ export function sampleKey(view: ReadView, database: number): string | undefined 
   }
   // Nearly all have expired, as in a cache at rest.
   const { keyCounts } = committed
-  const rank = below(keyCounts.expiring(database, view.wall))
+  const rank = randomIndex(keyCounts.expiring(database, view.wall))
   const key = keyCounts.expiringAt(database, view.wall, rank)?.key
   return key !== undefined && keyExists(view, key) ? key : undefined
 }
 
 /** The first `count` elements of a Fisher-Yates shuffle. Changes the array. */
-export function shuffled<T>(all: T[], count: number): T[] {
+export function partialShuffle<T>(all: T[], count: number): T[] {
   const wanted = Math.min(count, all.length)
   for (let at = 0; at < wanted; at++) {
-    const other = at + below(all.length - at)
+    const other = at + randomIndex(all.length - at)
     const one = all[at]!
     all[at] = all[other]!
     all[other] = one
@@ -124,16 +126,16 @@ export function shuffled<T>(all: T[], count: number): T[] {
 }
 
 export function sampleWithRepeats<T>(all: readonly T[], count: number): T[] {
-  return Array.from({ length: count }, () => all[below(all.length)]!)
+  return Array.from({ length: count }, () => all[randomIndex(all.length)]!)
 }
 
 /** Different ranks below `size`; with a negative count, ones that may repeat. */
 export function sampleRanks(size: number, count: number): number[] {
-  if (count < 0) return Array.from({ length: -count }, () => below(size))
+  if (count < 0) return Array.from({ length: -count }, () => randomIndex(size))
   // A Fisher-Yates shuffle that stores only the ranks that it has moved.
   const moved = new Map<number, number>()
   return Array.from({ length: Math.min(count, size) }, (_, at) => {
-    const other = at + below(size - at)
+    const other = at + randomIndex(size - at)
     const chosen = moved.get(other) ?? other
     moved.set(other, moved.get(at) ?? at)
     return chosen

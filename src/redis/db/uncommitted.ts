@@ -5,7 +5,7 @@
 import {
   visibleKeyType,
   keyOfCell,
-  readCellOf,
+  readUnexpiredCell,
   createCommittedView,
 } from '../../core/data-types/index.ts'
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
@@ -43,19 +43,19 @@ export class UncommittedKeys {
   }
 
   /** How many more keys are visible. */
-  get growth(): number {
-    this.#catchUp()
+  get keyCountDelta(): number {
+    this.#applyNewMutations()
     return this.#differences.sum
   }
 
   /** The added keys in their order. Some may have been deleted again. */
-  *addedFrom(from: string): Generator<string, undefined> {
-    this.#catchUp()
+  *addedKeysFrom(from: string): Generator<string, undefined> {
+    this.#applyNewMutations()
     for (const { key } of this.#added.from((one) => (one.key < from ? -1 : 1))) yield key
     return undefined
   }
 
-  #catchUp(): void {
+  #applyNewMutations(): void {
     const txn = this.#txn
     const names =
       this.#mark === undefined
@@ -80,11 +80,11 @@ interface Parts {
   read: Map<readonly string[], number>
 }
 
-/** What `growthOf` has counted: by view, then by tag and key. */
+/** What `elementCountDelta` has counted: by view, then by tag and key. */
 const PARTS = new WeakMap<MapView, Map<string, Parts>>()
 
 /** How many more parts a collection shows than the committed one, if no TTL hides or shows any. */
-export function growthOf(view: MapView, key: string, tag: PartTag, wall: number): number {
+export function elementCountDelta(view: MapView, key: string, tag: PartTag, wall: number): number {
   const logs = view.logs(key, tag)
   if (logs.length === 0) return 0
   const all = PARTS.get(view) ?? new Map<string, Parts>()
@@ -93,7 +93,7 @@ export function growthOf(view: MapView, key: string, tag: PartTag, wall: number)
   const before = createCommittedView(view.committed)
   for (const log of logs) {
     for (const name of log.slice(parts.read.get(log))) {
-      const shows = (one: MapView): boolean => readCellOf(one, key, name, wall) !== undefined
+      const shows = (one: MapView): boolean => readUnexpiredCell(one, key, name, wall) !== undefined
       parts.differences.set(name, shows(view), shows(before))
     }
     parts.read.set(log, log.length)

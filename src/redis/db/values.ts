@@ -3,7 +3,7 @@ import {
   cellValueBytes,
   keyExpiryTime,
   visibleKeyType,
-  readCellOf,
+  readUnexpiredCell,
 } from '../../core/data-types/index.ts'
 import type { CellValue, KeyKind, WriteTransaction } from '../../core/data-types/index.ts'
 import type { ReadView } from './read-view.ts'
@@ -13,7 +13,7 @@ export const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong k
 
 /** The string of a key; undefined if the key does not exist. Throws WRONGTYPE for a collection. */
 export function stringAt(view: ReadView, key: string): CellValue | undefined {
-  const value = readCellOf(view, key, key, view.wall)
+  const value = readUnexpiredCell(view, key, key, view.wall)
   if (value === undefined && view.hasKinds && visibleKeyType(view, key, view.wall) !== undefined) {
     throw new Failure(WRONG_TYPE)
   }

@@ -40,11 +40,11 @@ export class Claims {
   add(key: string, value: Uint8Array): void {
     if (this.#young.size >= CLAIMS_MAX / 2) [this.#old, this.#young] = [this.#young, new Map()]
     this.#young.set(key, hashOf(value))
-    if (this.#valuesOf(key).length > 1) this.changed([key])
+    if (this.#valuesOf(key).length > 1) this.detectConflicts([key])
   }
 
   /** Names of the core whose visible state may have changed. */
-  changed(names: Iterable<string>): void {
+  detectConflicts(names: Iterable<string>): void {
     if (this.#young.size + this.#old.size === 0) return
     for (const name of names) {
       const own = this.#young.get(name) ?? this.#old.get(name)

@@ -56,7 +56,7 @@ export class UnknownCommand extends Refusal {
 }
 
 /** The error for FLUSHDB and FLUSHALL where they are not allowed, also inside a script. */
-export function flushRefusal(
+export function checkFlushAllowed(
   name: string,
   { allowFlush }: { allowFlush: boolean },
 ): Refusal | undefined {

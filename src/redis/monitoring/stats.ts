@@ -33,7 +33,7 @@ export class Lookups {
     } finally {
       // A value proves that its key exists. That saves the most common read a second lookup.
       if (reply instanceof Uint8Array && reply.length > 0) this.hits++
-      else this.#count(command, view, args)
+      else this.#countHitsAndMisses(command, view, args)
     }
   }
 
@@ -61,7 +61,7 @@ export class Lookups {
     else this.#onMiss(key)
   }
 
-  #count(command: Read, view: IndexedView, args: Arguments): void {
+  #countHitsAndMisses(command: Read, view: IndexedView, args: Arguments): void {
     for (const at of keyPositions(command, args)) {
       const key = args.key(at)
       if (keyExists(view, key)) this.hits++

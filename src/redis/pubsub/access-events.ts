@@ -10,13 +10,13 @@ export class AccessEvents {
     this.#deliver = deliver
   }
 
-  wants(event: 'new' | 'keymiss'): boolean {
+  isEnabled(event: 'new' | 'keymiss'): boolean {
     return this.letters.includes(event === 'new' ? 'n' : 'm')
   }
 
   /** Publishes an event about a key of the core, if it is wanted. */
   emit(event: 'new' | 'keymiss', name: string): void {
-    if (!this.wants(event)) return
+    if (!this.isEnabled(event)) return
     const database = databaseOf(name)
     const key = userKey(database, name)
     if (this.letters.includes('K')) this.#deliver(`__keyspace@${database}__:${key}`, event)

@@ -20,7 +20,7 @@ export class CreatedKeys {
     const needsAbsence = isWriteIfAbsent(command, args)
     if (needsAbsence) this.#host.warnIfSyncing(args.upperCase(0))
     const claims = needsAbsence && isSetIfAbsent(command, args)
-    if (!claims && !this.#host.accessEvents.wants('new')) return write
+    if (!claims && !this.#host.accessEvents.isEnabled('new')) return write
     let absent: number[] | undefined
     return (txn) => {
       absent ??= keyPositions(command, args).filter((at) => !keyExists(txn, args.key(at)))

@@ -16,7 +16,7 @@ const PAYLOADS_PER_AUTHOR = 2
 /** Since the latest fragment. A slow link drops what has waited for this long. */
 const TIMEOUT_MS = 30_000
 
-export function fragmentsOf(payload: Uint8Array<ArrayBuffer>): Fragment[] {
+export function splitIntoFragments(payload: Uint8Array<ArrayBuffer>): Fragment[] {
   const id = randomInt(IDS)
   return Array.from({ length: Math.ceil(payload.length / FRAGMENT_BYTES) }, (_, index) => {
     const data = payload.subarray(index * FRAGMENT_BYTES, (index + 1) * FRAGMENT_BYTES)
@@ -51,7 +51,7 @@ export class Reassembly {
   /** Takes fragments in any order, and duplicates. Returns the payload that one completes. */
   add(author: string, { id, payloadBytes, index, data }: Fragment): Uint8Array | undefined {
     const { buffer, received, timer } =
-      this.#byAuthor.get(author)?.get(id) ?? this.#begin(author, id, payloadBytes)
+      this.#byAuthor.get(author)?.get(id) ?? this.#beginPayload(author, id, payloadBytes)
     timer.refresh()
     if (buffer?.length !== payloadBytes) return undefined
     buffer.set(data, index * FRAGMENT_BYTES)
@@ -65,7 +65,7 @@ export class Reassembly {
       for (const id of ids.keys()) this.#remove(author, id)
   }
 
-  #begin(author: string, id: number, payloadBytes: number): Incomplete {
+  #beginPayload(author: string, id: number, payloadBytes: number): Incomplete {
     const payloads = this.#byAuthor.get(author) ?? new Map<number, Incomplete>()
     if (payloads.size === PAYLOADS_PER_AUTHOR) this.#drop(author, payloads.keys().next().value!)
     const hasRoom = this.#bytes + payloadBytes <= BUFFER_BYTES_MAX

@@ -13,7 +13,7 @@ import {
   keyTtlOf,
   parseCell,
   listEndOf,
-  readCellOf,
+  readUnexpiredCell,
   keyTtlState,
   isInGenerations,
 } from '../../core/data-types/index.ts'
@@ -87,12 +87,12 @@ export class KeyspaceEvents {
     this.#letters = letters
   }
 
-  get #isOn(): boolean {
+  get #isEnabled(): boolean {
     return this.#letters.has('K') || this.#letters.has('E')
   }
 
   begin(): PendingEvents {
-    if (!this.#isOn) return NOBODY
+    if (!this.#isEnabled) return NOBODY
     const events: [event: string | undefined, key: string][] = []
     return {
       notify: (event, key) => {
@@ -115,8 +115,8 @@ export class KeyspaceEvents {
   }
 
   /** Publishes events for names of the core whose visible state may have changed. */
-  changed(names: Iterable<string>, view: () => ReadView): void {
-    if (!this.#isOn) return
+  publishChanges(names: Iterable<string>, view: () => ReadView): void {
+    if (!this.#isEnabled) return
     const now = view()
     const emitted = new Set<string>()
     for (const name of names) {
@@ -179,7 +179,7 @@ function causeOfExpiry(
 }
 
 function eventOfString(view: ReadView, key: string): string | undefined {
-  const value = readCellOf(view, key, key, view.wall)
+  const value = readUnexpiredCell(view, key, key, view.wall)
   if (typeof value?.number === 'string') return 'incrbyfloat'
   if (value !== undefined) return value.number === undefined ? 'set' : 'incrby'
   return keyExists(view, key) ? undefined : 'del'
@@ -190,15 +190,15 @@ function eventOfCell(view: ReadView, name: string, { key, tag, field }: Cell): s
     if (!keyExists(view, key)) return undefined
     return expiryAt(view, key) === 0 ? 'persist' : 'expire'
   }
-  const isHere = readCellOf(view, key, name, view.wall) !== undefined
-  if (!isHere && isLeftOver(view, key, name)) return undefined
+  const isHere = readUnexpiredCell(view, key, name, view.wall) !== undefined
+  if (!isHere && wasAlreadyHidden(view, key, name)) return undefined
   if (isHere && tag === 'list' && listEndOf(field) === 'left') return 'lpush'
   const { add, remove } = BY_TAG[tag]
   return isHere ? add : (remove ?? 'lrem')
 }
 
 /** Whether a changed cell was hidden already, so that readers see no change. */
-function isLeftOver(view: ReadView, key: string, name: string): boolean {
+function wasAlreadyHidden(view: ReadView, key: string, name: string): boolean {
   const items = view.siblings(name)
   if (items.length > 0 && unexpiredCellItems(view, key, name, view.wall).length === 0) return true
   const wasHidden = (item: Item): boolean =>

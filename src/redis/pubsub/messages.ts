@@ -10,10 +10,10 @@ import { Post } from '../../core/wire/messages.ts'
 import type { Audience, Fragment, Said } from '../../core/wire/messages.ts'
 import { compileGlob } from '../resp/glob.ts'
 import type { ChannelKind, Counts, SubscriptionKind } from './subscriptions.ts'
-import { fragmentsOf, isWellFormed, Reassembly } from './fragments.ts'
+import { splitIntoFragments, isWellFormed, Reassembly } from './fragments.ts'
 import { PostQueue } from './post-queue.ts'
 import type { WriteOrder } from './post-queue.ts'
-import { ACTOR_BYTES, isCounter } from '../../core/dots/dot.ts'
+import { ACTOR_BYTES, isValidCounter } from '../../core/dots/dot.ts'
 
 export const MESSAGE_BYTES_MAX = 1024 * 1024
 export const CHANNEL_BYTES_MAX = 60 * 1024
@@ -100,7 +100,7 @@ export class FleetMessages {
     const after = dot && { actor: fromBinary(dot.actor), counter: dot.counter }
     const payload = Post.encode({ said, sharded, ...after })
     if (!isLarge) return this.#host.send?.(payload)
-    for (const fragment of fragmentsOf(payload)) this.#host.send?.(Post.encode({ fragment }))
+    for (const fragment of splitIntoFragments(payload)) this.#host.send?.(Post.encode({ fragment }))
   }
 
   /** Announces the subscriptions here, which a new peer may not know yet. */
@@ -120,7 +120,7 @@ export class FleetMessages {
   #announceSubscriptions(): void {
     this.#announceAt = Infinity
     const audience = localSubscriptionSummary(this.#host)
-    const isEmpty = isNobody(audience)
+    const isEmpty = hasNoSubscribers(audience)
     if (isEmpty && !this.#isRemembered) return
     this.#isRemembered = !isEmpty
     this.#host.send?.(Post.encode({ said: [], audience }))
@@ -144,8 +144,9 @@ export class FleetMessages {
 
   #receivePost(author: string, post: Post, bytes: number): boolean {
     const { actor, counter = 0, said, sharded } = post
-    if (actor !== undefined && (actor.length !== ACTOR_BYTES || !isCounter(counter))) return false
-    if (post.audience !== undefined) this.#recordAudience(author, post.audience)
+    if (actor !== undefined && (actor.length !== ACTOR_BYTES || !isValidCounter(counter)))
+      return false
+    if (post.audience !== undefined) this.#recordSubscriptions(author, post.audience)
     if (said.length + sharded.length === 0) return true
     this.#queue.add(author, {
       dot: actor && { actor: toBinary(actor), counter },
@@ -165,13 +166,13 @@ export class FleetMessages {
     }
   }
 
-  #recordAudience(author: string, audience: Audience): void {
+  #recordSubscriptions(author: string, audience: Audience): void {
     const patterns: Listeners['patterns'] = new Map()
     for (const [pattern, count] of subscriberCounts(audience.patterns)) {
       patterns.set(pattern, { matches: compileGlob(pattern), count })
     }
     this.#daemons.delete(author)
-    if (isNobody(audience)) return
+    if (hasNoSubscribers(audience)) return
     const [channels, shards] = [
       subscriberCounts(audience.channels),
       subscriberCounts(audience.shards),
@@ -203,7 +204,7 @@ export class FleetMessages {
   }
 
   /** Clients of other daemons by the channel, or the pattern, that they have subscribed to. */
-  remoteCounts(of: SubscriptionKind): Counts {
+  remoteSubscriberCounts(of: SubscriptionKind): Counts {
     const all = new Map<string, number>()
     const add = (name: string, count: number): unknown =>
       all.set(name, (all.get(name) ?? 0) + count)
@@ -234,7 +235,7 @@ function decodePost(bytes: Uint8Array): Post | undefined {
 
 const NOBODY: Audience = { channels: [], patterns: [], shards: [] }
 
-function isNobody({ channels, patterns, shards }: Audience): boolean {
+function hasNoSubscribers({ channels, patterns, shards }: Audience): boolean {
   return channels.length + patterns.length + shards.length === 0
 }
 

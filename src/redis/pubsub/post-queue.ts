@@ -40,14 +40,14 @@ export class PostQueue {
 
   add(author: string, post: WaitingPost): void {
     const waiting = this.#byAuthor.get(author)
-    if (waiting === undefined && this.#isDue(post)) return post.deliver()
+    if (waiting === undefined && this.#isDeliverable(post)) return post.deliver()
     if (this.#bytes + estimatePostBytes(post) > BYTES_MAX) return post.drop()
     this.#bytes += estimatePostBytes(post)
     if (waiting === undefined) void this.#drain(author, [post])
     else waiting.push(post)
   }
 
-  #isDue({ dot }: WaitingPost): boolean {
+  #isDeliverable({ dot }: WaitingPost): boolean {
     return dot === undefined || this.#order.isApplied(dot)
   }
 
@@ -56,7 +56,7 @@ export class PostQueue {
     let isAlive = true
     for (let post = waiting.shift(); post !== undefined; post = waiting.shift()) {
       // The question fails if the daemon stops, or its store has failed.
-      if (isAlive && !this.#isDue(post))
+      if (isAlive && !this.#isDeliverable(post))
         isAlive = await this.#order.follow(author, post.dot!).catch(() => false)
       this.#bytes -= estimatePostBytes(post)
       if (isAlive) post.deliver()

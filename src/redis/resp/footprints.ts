@@ -19,16 +19,16 @@ const PIECE_BYTES = 512
 const LUA_ELEMENT_BYTES = 256
 const LARGE_REPLY_BYTES = 1024 * 1024
 
-const onHeap = (length: number): number => (length > HEAP_STRING_BYTES_MAX ? 0 : length)
+const stringHeapBytes = (length: number): number => (length > HEAP_STRING_BYTES_MAX ? 0 : length)
 
 export function argumentFootprint(length: number): Footprint {
-  return { heap: ARGUMENT_BYTES + onHeap(length), external: length }
+  return { heap: ARGUMENT_BYTES + stringHeapBytes(length), external: length }
 }
 
 export function commandFootprint(args: readonly Uint8Array[]): Footprint {
   const footprint = { heap: COMMAND_BYTES, external: 0 }
   for (const { length } of args) {
-    footprint.heap += ARGUMENT_BYTES + onHeap(length)
+    footprint.heap += ARGUMENT_BYTES + stringHeapBytes(length)
     footprint.external += length
   }
   return footprint
@@ -37,7 +37,7 @@ export function commandFootprint(args: readonly Uint8Array[]): Footprint {
 /** What it takes to send a reply to a client. */
 function replyFootprint(reply: Reply): Footprint {
   const footprint = { heap: 0, external: 0 }
-  eachElement(reply, (length, isText) => {
+  forEachElement(reply, (length, isText) => {
     if (length > COPIED_BYTES_MAX) footprint.heap += PIECE_BYTES
     footprint.external += FRAME_BYTES + (isText || length <= COPIED_BYTES_MAX ? length : 0)
   })
@@ -52,7 +52,7 @@ export function reserveReply({ budget }: ReadView, reply: Reply, unreadBytes = 0
 }
 
 /** Runs a command for a script, and throws if memory has no room for its reply. Nothing stays charged: the script takes the reply. */
-export function replyForScript({ budget }: WriteTransaction, run: () => Reply): Reply {
+export function runWithinReplyBudget({ budget }: WriteTransaction, run: () => Reply): Reply {
   return budget.withTemporaryReservation(() => {
     const reply = run()
     const { heap, external } = luaFootprint(reply)
@@ -64,18 +64,18 @@ export function replyForScript({ budget }: WriteTransaction, run: () => Reply): 
 /** What it takes to give a reply to a script. Each value becomes a string, a part of the encoded reply, and a string of Lua. */
 function luaFootprint(reply: Reply): Footprint {
   const footprint = { heap: 0, external: 0 }
-  eachElement(reply, (length) => {
+  forEachElement(reply, (length) => {
     footprint.heap += LUA_ELEMENT_BYTES + length
     footprint.external += 3 * length
   })
   return footprint
 }
 
-function eachElement(reply: Reply, visit: (length: number, isText: boolean) => void): void {
+function forEachElement(reply: Reply, visit: (length: number, isText: boolean) => void): void {
   if (typeof reply === 'string') return visit(reply.length, true)
   if (reply instanceof Uint8Array) return visit(reply.length, false)
   const isObject = typeof reply === 'object' && reply !== null
   const items = isObject && 'items' in reply ? reply.items : reply
   if (!Array.isArray(items)) return visit(0, false)
-  for (const item of items as Reply[]) eachElement(item, visit)
+  for (const item of items as Reply[]) forEachElement(item, visit)
 }

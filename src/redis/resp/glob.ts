@@ -12,7 +12,7 @@ export function compileGlob(pattern: string): (text: string) => boolean {
 }
 
 /** The common prefix of all matches. */
-export function literalStart(pattern: string): string {
+export function literalPrefix(pattern: string): string {
   return /^[^*?[\\]*/.exec(pattern)?.[0] ?? ''
 }
 

@@ -104,13 +104,13 @@ export class Output {
   }
 
   add(reply: Reply, protocol: Protocol): void {
-    if (typeof reply === 'string') this.#bulkText(reply)
+    if (typeof reply === 'string') this.#writeBulkText(reply)
     else if (reply instanceof Uint8Array) this.#writeBulk(reply)
     else if (reply === null) this.#writeText(protocol === 2 ? '$-1\r\n' : '_\r\n')
     else if (typeof reply === 'number' || typeof reply === 'bigint')
       this.#writeText(`:${reply}\r\n`)
     else if (reply instanceof Status) this.#writeText(`+${reply.text}\r\n`)
-    else if (reply instanceof Failure) this.#writeText(`-${oneLine(reply.message)}\r\n`)
+    else if (reply instanceof Failure) this.#writeText(`-${replaceLineBreaks(reply.message)}\r\n`)
     else if (reply instanceof Scalar) this.#writeScalar(reply, protocol)
     else if ('shape' in reply) this.#writeAggregate(reply, protocol)
     else if ('replied' in reply) for (const one of reply.replied) this.add(one, reply.protocol)
@@ -158,17 +158,17 @@ export class Output {
       return this.#writeText('\r\n')
     }
     this.#ensureSpace(length + HEAD_BYTES_MAX + 2)
-    putHead(length)
+    putBulkHeader(length)
     pool.set(bytes, used)
     used += length
     putLineEnd()
   }
 
-  #bulkText(text: string): void {
+  #writeBulkText(text: string): void {
     const { length } = text
     if (length > SHORT_TEXT_MAX) return this.#writeText(`$${length}\r\n${text}\r\n`)
     this.#ensureSpace(length + HEAD_BYTES_MAX + 2)
-    putHead(length)
+    putBulkHeader(length)
     putText(text)
     putLineEnd()
   }
@@ -210,7 +210,7 @@ export class Output {
 }
 
 /** Writes a header such as `$256` digit by digit. To write it as text takes as long as all the rest of a reply. */
-function putHead(length: number): void {
+function putBulkHeader(length: number): void {
   pool[used++] = 0x24
   let unit = 1
   while (unit * 10 <= length) unit *= 10
@@ -232,6 +232,6 @@ function putLineEnd(): void {
   pool[used++] = 0x0a
 }
 
-function oneLine(text: string): string {
+function replaceLineBreaks(text: string): string {
   return text.replaceAll(/[\r\n]/g, ' ')
 }

@@ -42,7 +42,7 @@ export function encodeReplyForLua(reply: Reply, protocol: Protocol): string {
   return encodeReplyForLua(Array.from({ length: items.length / 2 }, pair), protocol)
 }
 
-export function replyOf(tokens: Tokens): Reply {
+export function decodeLuaReply(tokens: Tokens): Reply {
   let at = 0
   const next = (): Reply => {
     const sign = tokens[at++]

@@ -1,18 +1,18 @@
 /** One run of a script. Its commands go into the write transaction of its client, like those of MULTI. */
 import { RefusedWrite } from '../../core/data-types/index.ts'
-import { readOnlyRefusal } from '../connection/access.ts'
+import { checkReadOnlyAccess } from '../connection/access.ts'
 import { Arguments } from '../commands/arguments.ts'
 import { hasArity } from '../commands/command.ts'
 import type { ConnectionCommand, ScriptCommand } from '../commands/command.ts'
-import { flushRefusal, UnknownCommand, UNSUPPORTED_BY_DESIGN } from '../monitoring/refusals.ts'
-import { replyForScript } from '../resp/footprints.ts'
+import { checkFlushAllowed, UnknownCommand, UNSUPPORTED_BY_DESIGN } from '../monitoring/refusals.ts'
+import { runWithinReplyBudget } from '../resp/footprints.ts'
 import { Failure, OK } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
-import { commandOf } from '../commands/table.ts'
+import { lookupCommand } from '../commands/table.ts'
 import type { Found } from '../commands/table.ts'
-import { orFailure } from '../connection/atomic-write.ts'
+import { catchAsErrorReply } from '../connection/atomic-write.ts'
 import type { AtomicWrite } from '../connection/atomic-write.ts'
-import { failureOfScript, replyOf } from './conversions.ts'
+import { failureOfScript, decodeLuaReply } from './conversions.ts'
 import { Stopped } from './engine.ts'
 import type { LuaHost } from './lua.ts'
 import type { Script } from './scripts.ts'
@@ -70,7 +70,7 @@ class Evaluation implements LuaHost {
       const bytesMax = Math.floor(Math.min(client.shared.memory().freeHeap, 2 ** 31))
       const tokens = client.shared.scripts.run(script, { keys, args, bytesMax }, budget, this)
       if (this.#refused !== undefined) throw this.#refused
-      return tokens[0] === 'failed' ? failureOfScript(tokens, script) : replyOf(tokens)
+      return tokens[0] === 'failed' ? failureOfScript(tokens, script) : decodeLuaReply(tokens)
     } catch (error) {
       if (!(error instanceof Stopped)) throw error
       const message = `the script was stopped, and nothing was written: ${error.message}`
@@ -79,7 +79,7 @@ class Evaluation implements LuaHost {
   }
 
   call(words: Uint8Array[]): Reply {
-    return this.#reply(new Arguments(words, this.#database))
+    return this.#dispatchCommand(new Arguments(words, this.#database))
   }
 
   /** Redis logs notices and warnings by default. */
@@ -88,13 +88,13 @@ class Evaluation implements LuaHost {
     this.#write.client.shared.scriptLog.warn(text, {}, `a Lua script says: ${text}`)
   }
 
-  #reply(args: Arguments): Reply {
+  #dispatchCommand(args: Arguments): Reply {
     if (this.#refused !== undefined) return new Failure(`ERR ${this.#refused.message}`)
     if (args.length === 0) {
       return new Failure('ERR Please specify at least one argument for this redis lib call')
     }
     const { client } = this.#write
-    const found = commandOf(args.all)
+    const found = lookupCommand(args.all)
     if (found instanceof UnknownCommand) {
       client.countError(found.command, found)
       if (UNSUPPORTED_BY_DESIGN.has(found.command)) return new Failure(found.message)
@@ -124,38 +124,43 @@ class Evaluation implements LuaHost {
       return new Failure('ERR Write commands are not allowed from read-only scripts.')
     }
     const { isReadOnly, shared } = this.#write.client
-    return (isReadOnly ? readOnlyRefusal(name, command) : undefined) ?? flushRefusal(name, shared)
+    return (
+      (isReadOnly ? checkReadOnlyAccess(name, command) : undefined) ??
+      checkFlushAllowed(name, shared)
+    )
   }
 
   #execute({ name, command }: Found, args: Arguments): Reply {
     this.#write.commands.push(name)
-    if (command.does === 'connection') return this.#connectionCommand(name, command, args)
+    if (command.does === 'connection') return this.#runConnectionCommand(name, command, args)
     if (command.does === 'script') return new Failure(NOT_ALLOWED)
-    const reply = replyForScript(this.#write.txn, () => this.#write.run(command, args))
+    const reply = runWithinReplyBudget(this.#write.txn, () => this.#write.run(command, args))
     if (command.does === 'write') {
-      this.#count(args.byteLength + (GROWING.has(name) && typeof reply === 'number' ? reply : 0))
+      this.#chargeWrittenBytes(
+        args.byteLength + (GROWING.has(name) && typeof reply === 'number' ? reply : 0),
+      )
     }
     return reply
   }
 
-  #connectionCommand(name: string, command: ConnectionCommand, args: Arguments): Reply {
+  #runConnectionCommand(name: string, command: ConnectionCommand, args: Arguments): Reply {
     const { client } = this.#write
-    return orFailure(() => {
+    return catchAsErrorReply(() => {
       if (name === 'select') {
         this.#database = args.databaseAt(1)
         return OK
       }
       if (command.previewReply === undefined) {
-        return this.#write.runOnConnection(command, args)[0] ?? null
+        return this.#write.runConnectionCommand(command, args)[0] ?? null
       }
       const reply = command.previewReply(client, args)
-      this.#count(args.byteLength + COMMAND_BYTES)
+      this.#chargeWrittenBytes(args.byteLength + COMMAND_BYTES)
       this.#write.afterCommit.push(() => command.run(client, args))
       return reply
     })
   }
 
-  #count(bytes: number): void {
+  #chargeWrittenBytes(bytes: number): void {
     this.#writtenBytes += bytes
     if (this.#writtenBytes <= WRITTEN_BYTES_MAX) return
     const message = `a script writes and publishes at most ${WRITTEN_BYTES_MAX} bytes`

@@ -42,7 +42,7 @@ export class Lua {
 
   /** Throws `Stopped`. */
   run({ source, keys, args, runs, bytesMax }: Job, budget: TimeBudget, host: LuaHost): Tokens {
-    const engine = this.#engine ?? start()
+    const engine = this.#engine ?? startEngine()
     // An engine that throws is not used again.
     this.#engine = undefined
     const began = nowMs() - budget.usedMs
@@ -67,7 +67,7 @@ export class Lua {
   }
 }
 
-function start(): Engine {
+function startEngine(): Engine {
   try {
     return new Engine()
   } catch (error) {

@@ -69,7 +69,7 @@ export function injectMetering(wasm: Uint8Array, tick: number): Uint8Array {
   const parts = [reader.readBytes(HEADER_BYTES)]
   let probes: Probes | undefined
   while (!reader.isAtEnd) {
-    const id = reader.byte()
+    const id = reader.readByte()
     const section = new Reader(reader.readBytes(reader.readLeb128()))
     let content: Uint8Array[]
     if (id === GLOBAL_SECTION) {
@@ -80,7 +80,7 @@ export function injectMetering(wasm: Uint8Array, tick: number): Uint8Array {
     } else if (id === CODE_SECTION) {
       const count = section.readLeb128()
       const next = (): Uint8Array =>
-        meteredFunction(section.readBytes(section.readLeb128()), probes!)
+        instrumentFunction(section.readBytes(section.readLeb128()), probes!)
       content = [encodeLeb128(count), ...Array.from({ length: count }, next)]
     } else content = [section.remainingBytes()]
     parts.push(Uint8Array.of(id), withLengthPrefix(content))
@@ -104,7 +104,7 @@ function buildMeteringProbes(left: number, length: number, tick: number): Probes
   }
 }
 
-function meteredFunction(body: Uint8Array, { inLoop, beforeCopy }: Probes): Uint8Array {
+function instrumentFunction(body: Uint8Array, { inLoop, beforeCopy }: Probes): Uint8Array {
   const reader = new Reader(body)
   const parts: Uint8Array[] = []
   let copied = 0
@@ -116,7 +116,7 @@ function meteredFunction(body: Uint8Array, { inLoop, beforeCopy }: Probes): Uint
   reader.skipIntegers(2 * reader.readLeb128())
   while (!reader.isAtEnd) {
     const { at } = reader
-    const opcode = reader.byte()
+    const opcode = reader.readByte()
     const integers = INTEGERS_AFTER[opcode]
     if (integers !== undefined) reader.skipIntegers(integers)
     else if (opcode === BR_TABLE) reader.skipIntegers(reader.readLeb128() + 1)
@@ -161,13 +161,13 @@ class Reader {
     return this.at >= this.#bytes.length
   }
 
-  byte(): number {
+  readByte(): number {
     return this.#bytes[this.at++]!
   }
 
   /** An unsigned LEB128. */
   readLeb128(): number {
-    const byte = this.byte()
+    const byte = this.readByte()
     return byte >= 0x80 ? byte - 0x80 + 0x80 * this.readLeb128() : byte
   }
 

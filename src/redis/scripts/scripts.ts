@@ -119,7 +119,7 @@ export class Scripts {
         `ERR the script has ${bytes.length} bytes, at most ${SCRIPT_BYTES_MAX} are taken`,
       )
     }
-    const script = { sha, ...withoutShebang(latin1Of(bytes)) }
+    const script = { sha, ...parseShebang(latin1Of(bytes)) }
     const job = { source: script.source, keys: [], args: [], runs: false, bytesMax: 0 }
     try {
       const [outcome, problem] = this.#lua.run(job, this.createTimeBudget(), NO_HOST)
@@ -133,7 +133,7 @@ export class Scripts {
 }
 
 /** Splits off a first line such as `#!lua flags=no-writes,allow-stale`. */
-function withoutShebang(text: string): Omit<Script, 'sha'> {
+function parseShebang(text: string): Omit<Script, 'sha'> {
   if (!text.startsWith('#!')) return { source: text, flags: undefined }
   const end = text.indexOf('\n')
   if (end === -1) throw new Failure('ERR Invalid script shebang')

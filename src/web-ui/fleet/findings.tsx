@@ -1,13 +1,13 @@
 /** What `hearsay doctor` says, with what to do. */
-import { usePolled } from '../hooks.ts'
-import { findings } from '../server.ts'
+import { usePolling } from '../hooks.ts'
+import { fetchFindings } from '../server.ts'
 import { Sign } from '../signs.tsx'
 
 const EVERY_MS = 15_000
 const LEVELS = { ok: 'good', note: 'quiet', problem: 'bad' } as const
 
 export function Findings() {
-  const { value: all, again } = usePolled(findings, EVERY_MS)
+  const { value: all, again } = usePolling(fetchFindings, EVERY_MS)
   if (all === undefined) return null
   const problems = all.filter(({ level }) => level === 'problem')
   const notes = all.filter(({ level }) => level === 'note')
@@ -30,7 +30,7 @@ export function Findings() {
   )
 }
 
-function List({ findings: some }: { findings: Awaited<ReturnType<typeof findings>> }) {
+function List({ findings: some }: { findings: Awaited<ReturnType<typeof fetchFindings>> }) {
   return (
     <ul>
       {some.map(({ check, level, text }) => (

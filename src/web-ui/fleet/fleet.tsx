@@ -3,22 +3,22 @@ import { formatByteSize, formatNumber } from '../../text/quantities.ts'
 import type { ConvergedFleet, LastHour, Member, Status } from '../../api/daemon.ts'
 import { Charts } from './charts.tsx'
 import { Findings } from './findings.tsx'
-import { useNow, usePolled } from '../hooks.ts'
+import { useNow, usePolling } from '../hooks.ts'
 import { Members } from './members.tsx'
-import { namesOf } from '../names.ts'
+import { createNameResolver } from '../names.ts'
 import { Roster } from './roster.tsx'
-import { askJson } from '../server.ts'
+import { fetchJson } from '../server.ts'
 import { Sign } from '../signs.tsx'
 import { Time } from '../time.tsx'
-import { sinceOf, verdictOf } from './verdict.ts'
+import { verdictStartTime, verdictOf } from './verdict.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import { describeLeaves } from '../../text/roster.ts'
 
 const FLEET_EVERY_MS = 3_000
 const HOUR_EVERY_MS = 2_000
 
-const askFleet = (): Promise<ConvergedFleet> => askJson('/v1/converged/fleet?timeout=4000')
-const askHour = (): Promise<LastHour> => askJson('/v1/last-hour')
+const askFleet = (): Promise<ConvergedFleet> => fetchJson('/v1/converged/fleet?timeout=4000')
+const askHour = (): Promise<LastHour> => fetchJson('/v1/last-hour')
 
 interface Seen {
   status: Status
@@ -27,13 +27,13 @@ interface Seen {
 
 /** `isOld`: nobody has answered since. */
 export function FleetView({ status, members, isOld }: Seen & { isOld: boolean }) {
-  const fleet = usePolled(askFleet, FLEET_EVERY_MS)
-  const hour = usePolled(askHour, HOUR_EVERY_MS)
+  const fleet = usePolling(askFleet, FLEET_EVERY_MS)
+  const hour = usePolling(askHour, HOUR_EVERY_MS)
   // The daemon samples only `default`.
   const hasHour = (status.map?.name ?? DEFAULT_MAP) === DEFAULT_MAP
   const lastHour = hasHour ? hour.value : undefined
   const now = useNow()
-  const nameOf = namesOf(members)
+  const nameOf = createNameResolver(members)
   const verdict = verdictOf(status, members, fleet.value, nameOf)
   return (
     <>
@@ -71,7 +71,7 @@ function Since({ hour, level, now }: { hour: LastHour | undefined; level: string
   if (hour === undefined || hour.settled !== (level === 'good')) return null
   return (
     <span class="since">
-      Since <Time at={sinceOf(hour)} now={now} />.
+      Since <Time at={verdictStartTime(hour)} now={now} />.
     </span>
   )
 }

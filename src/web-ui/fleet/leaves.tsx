@@ -1,16 +1,16 @@
 /** Every leaf of the fleet, those with problems first. */
 import { useMemo, useState } from 'preact/hooks'
 import type { Leaf, LeafList } from '../../api/daemon.ts'
-import { leafCells, leafProblemText, describeLeafProblem } from '../../text/leaves.ts'
+import { formatLeafRow, formatLeafProblem, describeLeafProblem } from '../../text/leaves.ts'
 import { formatNumber } from '../../text/quantities.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
-import { usePolled } from '../hooks.ts'
-import { askJson } from '../server.ts'
+import { usePolling } from '../hooks.ts'
+import { fetchJson } from '../server.ts'
 import { Sign } from '../signs.tsx'
 
 const EVERY_MS = 3_000
 
-const askLeaves = (): Promise<LeafList> => askJson('/v1/leaves')
+const askLeaves = (): Promise<LeafList> => fetchJson('/v1/leaves')
 
 const COLUMNS = [
   ['member', 'Member'],
@@ -22,7 +22,7 @@ const COLUMNS = [
 ] as const
 
 export function LeavesView() {
-  const { value: list, failure } = usePolled(askLeaves, EVERY_MS)
+  const { value: list, failure } = usePolling(askLeaves, EVERY_MS)
   const [search, setSearch] = useState('')
   // The frame renders every second, and there may be 4,096 rows.
   const rows = useMemo(
@@ -86,7 +86,7 @@ function urgencyOf({ problems, connected }: Leaf): number {
 }
 
 function Row({ leaf }: { leaf: Leaf }) {
-  const cells = leafCells(leaf)
+  const cells = formatLeafRow(leaf)
   const level = leaf.problems.length > 0 ? 'bad' : leaf.connected ? 'good' : 'quiet'
   return (
     <tr class={level}>
@@ -101,7 +101,7 @@ function Row({ leaf }: { leaf: Leaf }) {
       <td class="problems">
         {leaf.problems.map((problem) => (
           <div key={problem.kind}>
-            <strong>{problem.kind}</strong>: {leafProblemText(problem)}
+            <strong>{problem.kind}</strong>: {formatLeafProblem(problem)}
             <small>{describeLeafProblem(problem.kind).advice}</small>
           </div>
         ))}

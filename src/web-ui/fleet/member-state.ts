@@ -39,7 +39,7 @@ export function memberState(
       return { level: 'quiet', state: 'Known', details: 'reached through other daemons' }
     case 'linked':
     default:
-      return linkedState(member, peer, keepsUp)
+      return connectedMemberState(member, peer, keepsUp)
   }
 }
 
@@ -55,7 +55,7 @@ function ownState({ completeness, store }: Status): MemberState {
   return { ...self, level: 'good', details: 'up to date' }
 }
 
-function linkedState(
+function connectedMemberState(
   { behind = 0 }: Member,
   peer: PeerStatus | undefined,
   keepsUp: boolean,

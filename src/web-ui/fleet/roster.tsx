@@ -1,5 +1,5 @@
 /** Who is invited or removed, and who has not confirmed a removal. */
-import { memberState, ticketState } from '../../text/roster.ts'
+import { describeMemberState, describeTicket } from '../../text/roster.ts'
 import { formatCount, formatNumber, formatTimeSpan } from '../../text/quantities.ts'
 import type { RosterSummary } from '../../api/roster.ts'
 import type { Level } from './member-state.ts'
@@ -18,13 +18,13 @@ function rowsOf({ pending, invited, removed }: RosterSummary, now: number): Row[
       name: member.name,
       level: member.unconfirmed > 0 ? 'bad' : 'busy',
       state: member.joined ? 'Not confirmed' : 'Not joined',
-      detail: memberState(member),
+      detail: describeMemberState(member),
     })),
     ...invited.map((ticket): Row => ({
       name: ticket.name,
       level: 'busy',
       state: 'Invited',
-      detail: ticketState(ticket, now),
+      detail: describeTicket(ticket, now),
     })),
     ...removed.map(({ name, at, unconfirmed }): Row => ({
       name,

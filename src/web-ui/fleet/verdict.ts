@@ -81,7 +81,7 @@ function leafVerdict({ leaf, map, completeness, roster }: Status): Verdict {
  * Since when the verdict has held. A daemon calls a fleet settled while changes arrive within moments, but "the same data"
  * cannot be older than the latest lag in the chart.
  */
-export function sinceOf({ settled, since, samples }: LastHour): number {
+export function verdictStartTime({ settled, since, samples }: LastHour): number {
   if (!settled) return since
   const lag = samples.findLast((one) => one.lackedHere + one.lackedElsewhere + one.missing > 0)
   return Math.max(since, lag?.at ?? 0)

@@ -1,7 +1,7 @@
 /** One key: its values with who wrote them and when, and everything that can be done with it. */
 import { useEffect, useState } from 'preact/hooks'
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
-import { counterText } from '../../text/data-types.ts'
+import { formatCounter } from '../../text/data-types.ts'
 import { Failure, useAction } from '../action.tsx'
 import { Confirm } from '../confirm.tsx'
 import { Expiry } from './expiry.tsx'
@@ -10,7 +10,7 @@ import type { NameOf } from '../names.ts'
 import { Parts } from './parts.tsx'
 import type { Sibling, Values } from './sibling.ts'
 import { Siblings } from './siblings.tsx'
-import { askJson, Refused, textOf, write } from '../server.ts'
+import { fetchJson, Refused, formatKey, write } from '../server.ts'
 import { TextValue } from './text-value.tsx'
 import { Time } from '../time.tsx'
 
@@ -30,7 +30,7 @@ export function Entry({ name, version, nameOf, close }: Props) {
   const [reads, setReads] = useState(0)
   useEffect(() => {
     const ended = new AbortController()
-    askJson<Values>(`/key?key=${name}`, ended.signal)
+    fetchJson<Values>(`/key?key=${name}`, ended.signal)
       .then((found) => {
         setEntry(found)
         setFailure(undefined)
@@ -47,7 +47,7 @@ export function Entry({ name, version, nameOf, close }: Props) {
   return (
     <section class="panel entry" aria-label="Selected key">
       <header>
-        <h3 class="mono">{textOf(name)}</h3>
+        <h3 class="mono">{formatKey(name)}</h3>
         {isThere && (
           <button type="button" class="danger writes" onClick={() => setDeleting(true)}>
             Delete
@@ -63,7 +63,7 @@ export function Entry({ name, version, nameOf, close }: Props) {
       {isThere && <Content name={name} entry={entry} nameOf={nameOf} reload={reload} />}
       {isDeleting && (
         <Confirm
-          question={`Delete ${textOf(name)}?`}
+          question={`Delete ${formatKey(name)}?`}
           detail="It is deleted on every daemon."
           verb="Delete"
           close={() => setDeleting(false)}
@@ -152,7 +152,7 @@ function Counter({
   const isNumber = /^\d{1,18}(?:\.\d+)?$/.test(by)
   return (
     <div class="counter">
-      <output>{counterText(sibling.value ?? '')}</output>
+      <output>{formatCounter(sibling.value ?? '')}</output>
       <div class="actions writes">
         <button type="button" disabled={isRunning || !isNumber} onClick={() => add('-')}>
           − Subtract

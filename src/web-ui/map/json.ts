@@ -5,7 +5,7 @@ const DEPTH_MAX = 40
 const TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/g
 
 /** Undefined unless the text is a JSON object or array. */
-export function formattedJson(text: string): string | undefined {
+export function prettyPrintJson(text: string): string | undefined {
   if (!/^\s*[{[]/.test(text) || !isJson(text)) return undefined
   let result = ''
   let depth = 0

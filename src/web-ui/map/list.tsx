@@ -1,11 +1,11 @@
 /** Folders and keys. Only the rows on the screen are in the document, however many there are. */
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
-import { collectionSummary, counterText } from '../../text/data-types.ts'
+import { collectionSummary, formatCounter } from '../../text/data-types.ts'
 import { isCollection } from '../../api/data-types.ts'
 import type { KeyRow, Row } from '../../api/web-ui.ts'
 import { formatByteSize, formatCount, formatNumber } from '../../text/quantities.ts'
 import { RowPages } from './row-pages.ts'
-import { changes, rows, textOf } from '../server.ts'
+import { streamChanges, fetchRows, formatKey } from '../server.ts'
 
 const ROW_PX = 34
 const ROWS_BESIDE = 10
@@ -38,7 +38,7 @@ export function List({ prefix, search, selected, open, up, changed }: Props) {
   const pages = useMemo(
     () =>
       new RowPages(
-        (after) => rows(prefix, search, after, left.signal),
+        (after) => fetchRows(prefix, search, after, left.signal),
         () => draw((n) => n + 1),
       ),
     [left],
@@ -53,7 +53,7 @@ export function List({ prefix, search, selected, open, up, changed }: Props) {
     setActive(0)
     box.current!.scrollTop = 0
   }, [pages])
-  useEffect(() => void pages.show(first, last), [pages, first, last])
+  useEffect(() => void pages.loadRange(first, last), [pages, first, last])
   useEffect(() => {
     const sized = new ResizeObserver(([entry]) => setHeight(entry!.contentRect.height))
     sized.observe(box.current!)
@@ -65,7 +65,7 @@ export function List({ prefix, search, selected, open, up, changed }: Props) {
     for (const key of keys ?? []) marked.current.set(key, until)
     changed(keys)
     const wanted = search.toLowerCase()
-    if (keys?.some((key) => textOf(key).toLowerCase().includes(wanted)) === false) return
+    if (keys?.some((key) => formatKey(key).toLowerCase().includes(wanted)) === false) return
     const began = performance.now()
     await pages.refresh(...shown.current)
     if (search !== '') await pause(SEARCH_REST * (performance.now() - began))
@@ -153,7 +153,7 @@ function Nothing({ pages, prefix, search }: { pages: RowPages; prefix: string; s
   }
   if (!pages.isLoaded) return <p class="empty">Loading…</p>
   if (search !== '') return <p class="empty">No key here contains this text.</p>
-  if (textOf(prefix) === '' && prefix !== '') return <p class="empty">This database is empty.</p>
+  if (formatKey(prefix) === '' && prefix !== '') return <p class="empty">This database is empty.</p>
   if (prefix !== '') return <p class="empty">No key has this prefix.</p>
   return (
     <p class="empty">
@@ -191,7 +191,7 @@ function RowText({ row }: { row: Row }) {
 
 function contentOf({ kind, size = 0, preview, bytes }: KeyRow): string {
   if (isCollection(kind)) return collectionSummary(kind, size)
-  if (kind === 'counter') return counterText(preview)
+  if (kind === 'counter') return formatCounter(preview)
   if (preview === '') return bytes === 0 ? '(empty)' : formatByteSize(bytes)
   return preview
 }
@@ -207,7 +207,7 @@ function useChanges(prefix: string, onChange: (keys: string[] | undefined) => Pr
         // Before it begins, anything may have changed.
         let isFirst = true
         try {
-          for await (const { keys, more, notice } of changes(prefix, signal)) {
+          for await (const { keys, more, notice } of streamChanges(prefix, signal)) {
             const isAny = isFirst || more === true || notice === 'back'
             isFirst = false
             if (keys.length === 0 && !isAny) continue

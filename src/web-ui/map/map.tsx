@@ -1,22 +1,22 @@
 /** The map: folders and keys on one side, the chosen key on the other. */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Row } from '../../api/web-ui.ts'
-import { folderEnds } from '../../text/folders.ts'
+import { folderEndOffsets } from '../../text/folders.ts'
 import { formatNumber } from '../../text/quantities.ts'
 import type { Member, Status } from '../../api/daemon.ts'
 import { DATABASE_NUMBERS, databaseOf, prefixOfDatabase, withoutDatabase } from './databases.ts'
 import { Entry } from './entry.tsx'
-import type { Place } from '../hooks.ts'
+import type { Route } from '../hooks.ts'
 import { List } from './list.tsx'
-import { namesOf } from '../names.ts'
+import { createNameResolver } from '../names.ts'
 import { NewKey } from './new-key.tsx'
-import { bytesOf, encode, encodeText, textOf } from '../server.ts'
+import { percentDecode, percentEncode, percentEncodeText, formatKey } from '../server.ts'
 
 const TYPING_PAUSE_MS = 200
 
 interface Props {
-  place: Place
-  go: (place: Place) => void
+  place: Route
+  go: (place: Route) => void
   status: Status | undefined
   members: readonly Member[]
 }
@@ -34,11 +34,12 @@ export function MapView({ place, go, status, members }: Props) {
   }, [typed])
   // A search reads every name. A prefix is found at once, however large the map is.
   const jump = (): void => {
-    go({ view: 'map', prefix: prefix + encodeText(typed) })
+    go({ view: 'map', prefix: prefix + percentEncodeText(typed) })
     setTyped('')
     setWanted('')
   }
-  const label = textOf(prefix) === '' ? 'Search key names' : `Search key names in ${textOf(prefix)}`
+  const label =
+    formatKey(prefix) === '' ? 'Search key names' : `Search key names in ${formatKey(prefix)}`
   const open = (row: Row): void => {
     setNew(false)
     if ('folder' in row) go({ view: 'map', prefix: row.folder })
@@ -127,7 +128,7 @@ export function MapView({ place, go, status, members }: Props) {
           key={key}
           name={key}
           version={version}
-          nameOf={namesOf(members)}
+          nameOf={createNameResolver(members)}
           close={() => go({ view: 'map', prefix })}
         />
       )}
@@ -137,10 +138,10 @@ export function MapView({ place, go, status, members }: Props) {
 
 /** The folders of a prefix, and what follows the last one. */
 function partsOf(prefix: string): string[] {
-  const bytes = bytesOf(withoutDatabase(prefix))
-  const ends = [...folderEnds(bytes), bytes.length]
+  const bytes = percentDecode(withoutDatabase(prefix))
+  const ends = [...folderEndOffsets(bytes), bytes.length]
   return ends
-    .map((end, i) => encode(bytes.subarray(ends[i - 1] ?? 0, end)))
+    .map((end, i) => percentEncode(bytes.subarray(ends[i - 1] ?? 0, end)))
     .filter((part) => part !== '')
 }
 
@@ -159,7 +160,7 @@ function Crumbs({ prefix, keys }: { prefix: string; keys: number | undefined }) 
       </a>
       {parts.map((part, i) => (
         <a key={i} href={`#map/${root}${parts.slice(0, i + 1).join('')}`}>
-          {textOf(part)}
+          {formatKey(part)}
         </a>
       ))}
     </nav>

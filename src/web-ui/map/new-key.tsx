@@ -13,7 +13,7 @@ import { Failure, useAction } from '../action.tsx'
 import { useFocus } from '../hooks.ts'
 import { databaseOf, prefixOfDatabase } from './databases.ts'
 import { addition } from './parts.tsx'
-import { encodeText, exists, textOf, write } from '../server.ts'
+import { percentEncodeText, exists, formatKey, write } from '../server.ts'
 import type { Change } from '../server.ts'
 
 const KINDS = ['string', 'counter', ...COLLECTION_KINDS] as const
@@ -26,12 +26,12 @@ interface Props {
 }
 
 export function NewKey({ prefix, close, made }: Props) {
-  const [name, setName] = useState(textOf(prefix))
+  const [name, setName] = useState(formatKey(prefix))
   const [kind, setKind] = useState<Kind>('string')
   const [typed, setTyped] = useState<Partial<Record<Column, string>>>({})
   const begin = useFocus<HTMLInputElement>()
   const { run, failure, isRunning } = useAction()
-  const key = prefixOfDatabase(databaseOf(prefix)) + encodeText(name)
+  const key = prefixOfDatabase(databaseOf(prefix)) + percentEncodeText(name)
   const submit = (event: Event): void => {
     event.preventDefault()
     void run(async () => {

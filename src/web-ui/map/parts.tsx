@@ -5,11 +5,11 @@ import type { CollectionType, Column } from '../../api/data-types.ts'
 import { capitalise } from '../../text/data-types.ts'
 import { formatNumber } from '../../text/quantities.ts'
 import { Failure, useAction } from '../action.tsx'
-import { shownValue } from './sibling.ts'
+import { formatSiblingValue } from './sibling.ts'
 import type { Sibling, Values } from './sibling.ts'
 import { useFocus } from '../hooks.ts'
 import type { NameOf } from '../names.ts'
-import { lines, write } from '../server.ts'
+import { streamJsonLines, write } from '../server.ts'
 import type { Change } from '../server.ts'
 
 const STEP = 500
@@ -45,7 +45,7 @@ export function Parts({ name, type, entry, nameOf, reload }: Props) {
       const range = type.order === undefined ? '' : `&reverse=${isReverse}${stop}`
       const wanted = search.toLowerCase()
       const found: Part[] = []
-      for await (const one of lines<Part>(
+      for await (const one of streamJsonLines<Part>(
         `/key?key=${name}&parts=${type.parts}${range}`,
         ended.signal,
       )) {
@@ -226,7 +226,7 @@ function FieldValue({ name, part: { field, siblings = [] }, nameOf, act }: Field
     const isText = shown.kind === 'register' && shown.value?.includes('\r') === false
     return (
       <div class="field">
-        <span>{shownValue(shown)}</span>
+        <span>{formatSiblingValue(shown)}</span>
         {field !== undefined && isText && (
           <button
             type="button"
@@ -244,7 +244,7 @@ function FieldValue({ name, part: { field, siblings = [] }, nameOf, act }: Field
     <ul class="choices">
       {siblings.map((sibling, i) => (
         <li key={i}>
-          {shownValue(sibling)} <small>by {nameOf({ peer: sibling.writer })}</small>{' '}
+          {formatSiblingValue(sibling)} <small>by {nameOf({ peer: sibling.writer })}</small>{' '}
           {field !== undefined && sibling.value !== undefined && (
             <button
               type="button"

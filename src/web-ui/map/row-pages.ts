@@ -34,7 +34,7 @@ export class RowPages {
   }
 
   /** Whether more rows may follow. */
-  get isOpen(): boolean {
+  get mayHaveMore(): boolean {
     return !this.#pages.has(this.#starts.length - 1)
   }
 
@@ -43,10 +43,10 @@ export class RowPages {
   }
 
   /** Loads what is missing between two rows. */
-  async show(first: number, last: number): Promise<void> {
+  async loadRange(first: number, last: number): Promise<void> {
     const [from, to] = pageRange(first, last, this.#starts.length)
     for (let page = from; page <= to; page++) if (!this.#pages.has(page)) await this.#fetch(page)
-    this.#forget(from, to)
+    this.#evictDistantPages(from, to)
   }
 
   /** Loads what is on the screen again. */
@@ -63,7 +63,7 @@ export class RowPages {
       const { rows, next } = await this.#load(this.#starts[page])
       this.failure = undefined
       this.#pages.set(page, rows)
-      if (next === undefined) this.#end(page)
+      if (next === undefined) this.#truncateAfter(page)
       else if (this.#starts[page + 1] !== next) {
         this.#starts[page + 1] = next
         this.#pages.delete(page + 1)
@@ -76,12 +76,12 @@ export class RowPages {
     }
   }
 
-  #end(page: number): void {
+  #truncateAfter(page: number): void {
     this.#starts.length = page + 1
     for (const one of this.#pages.keys()) if (one > page) this.#pages.delete(one)
   }
 
-  #forget(from: number, to: number): void {
+  #evictDistantPages(from: number, to: number): void {
     if (this.#pages.size <= PAGES_KEPT) return
     // The last page says how long the list is.
     const last = this.#starts.length - 1

@@ -3,7 +3,7 @@ import { collectionSummary } from '../../text/data-types.ts'
 import { isCollection } from '../../api/data-types.ts'
 import type { ValueKind } from '../../api/data-types.ts'
 import { formatCount } from '../../text/quantities.ts'
-import { bytesOfBase64 } from '../server.ts'
+import { decodeBase64 } from '../server.ts'
 
 export interface Sibling {
   kind: ValueKind
@@ -24,11 +24,11 @@ export interface Values {
 const HEX_BYTES = 256
 
 /** For display: text as it is, other bytes as hexadecimal digits. */
-export function shownValue(sibling: Sibling): string {
+export function formatSiblingValue(sibling: Sibling): string {
   const { kind, size = 0, valueBase64, value } = sibling
   if (isCollection(kind)) return collectionSummary(kind, size)
   if (valueBase64 === undefined) return value ?? ''
-  const bytes = bytesOfBase64(valueBase64)
+  const bytes = decodeBase64(valueBase64)
   const hex = Array.from(bytes.subarray(0, HEX_BYTES), (byte) => byte.toString(16).padStart(2, '0'))
   const more = bytes.length > HEX_BYTES ? ' …' : ''
   return `${formatCount(bytes.length, 'byte')} of binary data:\n${hex.join(' ')}${more}`

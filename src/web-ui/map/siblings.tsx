@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks'
 import { Failure, useAction } from '../action.tsx'
 import { ValueEditor } from './value-editor.tsx'
-import { shownValue } from './sibling.ts'
+import { formatSiblingValue } from './sibling.ts'
 import type { Sibling, Values } from './sibling.ts'
 import { useNow } from '../hooks.ts'
 import type { NameOf } from '../names.ts'
@@ -82,7 +82,7 @@ export function Siblings({ name, entry, nameOf, reload }: Props) {
               <Time at={sibling.time.ms} now={now} />
               {i === 0 && <span class="tag">shown by reads</span>}
             </p>
-            <pre tabIndex={0}>{shownValue(sibling) || ' '}</pre>
+            <pre tabIndex={0}>{formatSiblingValue(sibling) || ' '}</pre>
             {isText && (
               <button
                 type="button"

@@ -2,8 +2,8 @@
 import { useMemo, useState } from 'preact/hooks'
 import { formatNumber } from '../../text/quantities.ts'
 import { ValueEditor } from './value-editor.tsx'
-import { formattedJson } from './json.ts'
-import { shownValue } from './sibling.ts'
+import { prettyPrintJson } from './json.ts'
+import { formatSiblingValue } from './sibling.ts'
 import type { Sibling } from './sibling.ts'
 
 /** Longer texts make the page slow. */
@@ -21,7 +21,8 @@ export function TextValue({ name, sibling, token, reload }: Props) {
   const { value, expiresAt, fixed } = sibling
   const [isRaw, setRaw] = useState(false)
   const formatted = useMemo(
-    () => (value === undefined || value.length > CHARACTERS_MAX ? undefined : formattedJson(value)),
+    () =>
+      value === undefined || value.length > CHARACTERS_MAX ? undefined : prettyPrintJson(value),
     [value],
   )
   if (isEdited) {
@@ -31,7 +32,7 @@ export function TextValue({ name, sibling, token, reload }: Props) {
     }
     return <ValueEditor {...{ name, token, expiresAt, fixed, close }} text={value ?? ''} />
   }
-  const shown = shownValue(sibling)
+  const shown = formatSiblingValue(sibling)
   const isLong = shown.length > CHARACTERS_MAX
   const raw = isLong ? `${shown.slice(0, CHARACTERS_MAX)}…` : shown || ' '
   return (

@@ -53,7 +53,7 @@ interface Description {
 export async function surfaceOf(root: string, client: ControlClient): Promise<Surface> {
   const load = (file: string): Promise<object> =>
     import(pathToFileURL(path.join(root, 'dist/src', file)).href) as Promise<object>
-  const { knobPaths } = (await load('config/schema.js')) as { knobPaths: () => string[][] }
+  const { settingPaths } = (await load('config/schema.js')) as { settingPaths: () => string[][] }
   const library = await load('index.js')
   const { ERROR_CODES } = library as { ERROR_CODES: string[] }
   const { COMMANDS } = (await load('redis/commands/table.js')) as { COMMANDS: object }
@@ -61,7 +61,7 @@ export async function surfaceOf(root: string, client: ControlClient): Promise<Su
   return {
     commands: commandLines(program()).sort(),
     daemonOptions: await daemonOptions(path.join(root, 'bin/hearsayd')),
-    settings: knobPaths()
+    settings: settingPaths()
       .map((knob) => knob.join('.'))
       .sort(),
     errorCodes: [...ERROR_CODES].sort(),

@@ -5,7 +5,7 @@ import path from 'node:path'
 
 import { EXIT } from '../../../src/cli/exit.ts'
 import { topicText } from '../../../src/cli/topics/index.ts'
-import { knobPaths } from '../../../src/config/schema.ts'
+import { settingPaths } from '../../../src/config/schema.ts'
 import { ERROR_CODES } from '../../../src/errors.ts'
 import { commandNames } from '../../harness/cli.ts'
 import { InProcessHome } from '../../harness/in-process.ts'
@@ -183,7 +183,8 @@ describe('hearsay', function () {
       const exits = await home.ok('help', 'exit-codes')
       for (const code of Object.values(EXIT)) assert.match(exits, new RegExp(`^  ${code} `, 'm'))
       const settings = await home.ok('help', 'config')
-      for (const knob of knobPaths()) assert.match(settings, new RegExp(`^ *${knob.at(-1)}:`, 'm'))
+      for (const knob of settingPaths())
+        assert.match(settings, new RegExp(`^ *${knob.at(-1)}:`, 'm'))
     })
 
     it('can be found by common search terms', async () => {

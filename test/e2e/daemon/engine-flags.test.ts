@@ -11,10 +11,10 @@ const moduleUrl = (file: string): string =>
 const PROGRAM = `
 import { getHeapSpaceStatistics } from 'node:v8'
 import ${moduleUrl('cli/hearsayd/engine-flags.js')}
-import { everySecond } from ${moduleUrl('daemon/every-second.js')}
+import { runEverySecond } from ${moduleUrl('daemon/every-second.js')}
 const alive = setInterval(() => {}, 60_000)
 const retained = []
-everySecond(() => {
+runEverySecond(() => {
   retained.push(...Array.from({ length: 100 }, () => new Array(13_000).fill(0)))
   if (retained.length < 1_000) return
   console.log(getHeapSpaceStatistics().find((one) => one.space_name === 'new_space').space_size)

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { knobPaths } from '../../../src/config/schema.ts'
+import { settingPaths } from '../../../src/config/schema.ts'
 import type { Status } from '../../../src/api/daemon.ts'
 import { bytes, ProcessCluster, freePort, PROJECT_ROOT, until } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
@@ -206,7 +206,7 @@ describe('daemon settings', function () {
 
   it('are each tested here, in another file, or by the simulator', () => {
     const known = { ...EFFECTS, ...ELSEWHERE }
-    const others = knobPaths()
+    const others = settingPaths()
       .map((keys) => keys.join('.'))
       .filter((one) => !(one in known))
     assert.deepEqual(

@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import type { RequestOptions } from 'node:http'
 import { Status } from '../../../src/api/status.ts'
-import { pathInMap } from '../../../src/control/format/map-path.ts'
+import { scopePathToMap } from '../../../src/control/format/map-path.ts'
 import { ControlClient, defaultConfig } from '../../../src/index.ts'
 import { COMMANDS } from '../../../src/redis/commands/table.ts'
 import { until, utf8 } from '../../harness/control.ts'
@@ -140,7 +140,9 @@ for (const [mine, other] of [
         const [leaks, served]: [string[], string[]] = [[], []]
         for (const [route, methods] of routesOf(paths)) {
           const plain = route.replaceAll(/\{.*?\}/g, 'string').replace(/watch$/, 'watch?after=')
-          const inMaps = [mine, 'default', 'own', '*', 'zebr'].map((map) => pathInMap(map, plain))
+          const inMaps = [mine, 'default', 'own', '*', 'zebr'].map((map) =>
+            scopePathToMap(map, plain),
+          )
           for (const path of new Set([plain, ...inMaps])) {
             for (const method of Object.keys(methods)) {
               const { code, head, body } = await ask({ ...via[by], method, path })

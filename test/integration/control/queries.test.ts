@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { Operation, ScanOptions } from '../../../src/api/daemon.ts'
 import { COLLECTIONS } from '../../../src/api/data-types.ts'
 import { Requests } from '../../../src/control/client/requests.ts'
-import { queryOf } from '../../../src/control/format/percent.ts'
+import { formatQueryString } from '../../../src/control/format/percent.ts'
 import { DATABASES, databasePrefix } from '../../../src/core/data-types/index.ts'
 import { fromBinary as bytes, toBinary } from '../../../src/core/dots/bytes.ts'
 import { Replica } from '../../../src/core/map/replica.ts'
@@ -125,7 +125,7 @@ function plainLine(line: Record<string, unknown>): object {
 }
 
 async function ask({ socketPath }: ServedMap, path: string): Promise<Record<string, unknown>[]> {
-  return objectsOf(String(await new Requests({ socketPath }).text({ method: 'GET', path })))
+  return objectsOf(String(await new Requests({ socketPath }).fetchBody({ method: 'GET', path })))
 }
 
 /** A test moves the clock, so each has daemons of its own. */
@@ -175,7 +175,7 @@ function randomQueries(served: ServedMap): void {
         ).map((name) => (query[name] === undefined ? undefined : bytes(query[name])))
         const conditions = where.map((one) => one.join(''))
         const all = { database, prefix, from, before, after, delimiter, limit, reverse }
-        const path = `/v1/keys${queryOf({ ...all, where: conditions })}`
+        const path = `/v1/keys${formatQueryString({ ...all, where: conditions })}`
         const expected = expectedLines(maps[database]!, query)
         const lines = await ask(served, `${path}&fields=true`)
         if (where.length > 0) assert.equal(lines.pop()?.count, expected.length, path)
@@ -184,7 +184,10 @@ function randomQueries(served: ServedMap): void {
         if (n % 4 !== 0) continue
         assert.equal((await ask(served, `${path}&count=true`))[0]?.count, expected.length, path)
         if (database !== 0 || (query.prefix === '' && from === undefined)) continue
-        const exported = await ask(served, `/v1/export${queryOf({ prefix, from, before })}`)
+        const exported = await ask(
+          served,
+          `/v1/export${formatQueryString({ prefix, from, before })}`,
+        )
         assert.deepEqual(
           exported.map((line) => textIn(line, 'key')),
           inRange(maps[0]!, query),
@@ -229,7 +232,7 @@ describeEachMap('queries', (served) => {
           ({ member }) => member,
         ),
         (reverse ? some.reverse() : some).slice(start).map(({ member }) => member),
-        queryOf(range),
+        formatQueryString(range),
       )
     }
   })

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { stoppingError } from '../../../src/control/server/context.ts'
-import { exportedLines, isLong } from '../../../src/control/format/export-lines.ts'
+import { formatExportLines, isLargeCollection } from '../../../src/control/format/export-lines.ts'
 import { CHUNK_BYTES, SCAN_KEYS_MAX } from '../../../src/control/format/limits.ts'
 import { COLLECTIONS } from '../../../src/api/data-types.ts'
-import { partPages, partLines } from '../../../src/control/format/parts.ts'
-import { listingBody, WatchBody, type Pages } from '../../../src/control/server/streams.ts'
+import { paginateParts, streamPartLines } from '../../../src/control/format/parts.ts'
+import { streamListings, WatchBody, type Pages } from '../../../src/control/server/streams.ts'
 import type {
   DaemonMap,
   EntryView,
@@ -51,7 +51,7 @@ describeOneMap('control API: the chunks of a listing', (served) => {
     const line = ({ key, siblings }: EntryView) => [
       text(key).padEnd(siblings[0]!.value.length - 1, '.'),
     ]
-    const chunks = await collect(listingBody(map, { signal, line, ...pages() }))
+    const chunks = await collect(streamListings(map, { signal, line, ...pages() }))
     return { chunks: chunks.map((chunk) => chunk.replaceAll(/\.+/g, '')), limits }
   }
 
@@ -110,7 +110,7 @@ describe('control API: the chunks of a hash or a set', () => {
   const type = COLLECTIONS.set
   const chunksOf = (members: string[], stop = signal): Promise<string[]> =>
     collect(
-      partLines(partPages(withMembers(members).kinds, utf8('k'), type), {
+      streamPartLines(paginateParts(withMembers(members).kinds, utf8('k'), type), {
         type,
         all: false,
         signal: stop,
@@ -140,7 +140,7 @@ describe('control API: the chunks of a hash or a set', () => {
 
 describe('control API: the lines of an export', () => {
   const exported = (map: DaemonMap, view: EntryView): unknown[] =>
-    objectsOf([...exportedLines(map, view)].join(''))
+    objectsOf([...formatExportLines(map, view)].join(''))
   const set = (size: number): EntryView => entry('k', sibling('', { kind: 'set', size }))
   const setLine = (size: number, members: string[]) => ({
     key: 'k',
@@ -188,7 +188,7 @@ describe('control API: the lines of an export', () => {
   })
 
   it('are built incrementally for a key with more than eight elements', () => {
-    assert.deepEqual([entry('k', sibling('a')), set(8), set(9)].filter(isLong), [set(9)])
+    assert.deepEqual([entry('k', sibling('a')), set(8), set(9)].filter(isLargeCollection), [set(9)])
   })
 })
 

@@ -102,10 +102,10 @@ describe('a daemon with one connected peer', () => {
       neighbours: () => [{ ...linkedPeer, peer: 'b' }],
       known: () => ['b', 'c'].map((peer) => ({ peer, addresses: [], lastSeen: 7 })),
       forget: (peer) => peer === 'c',
-      labels: () => ['old', 'new'],
-      labelsOf: () => ['old'],
+      secretLabels: () => ['old', 'new'],
+      secretLabelsOf: () => ['old'],
       legacyReports: () => ({ running: new Map(), lost: new Set() }),
-      failures: () => [],
+      dialFailures: () => [],
       bootstrapEndpoints: () => [],
     }
     membership = new FleetAdmin({
@@ -123,7 +123,7 @@ describe('a daemon with one connected peer', () => {
         peers: () => new Map([['b', state as PeerState]]),
         dotCount: 10,
       },
-      { timesOf: () => ({ aheadMs: 9_000, behindMs: 4_000 }) },
+      { peerTimes: () => ({ aheadMs: 9_000, behindMs: 4_000 }) },
     )
   })
   afterEach(async () => {

@@ -7,7 +7,7 @@ import { mock } from 'node:test'
 import { defaultConfig } from '../../../src/config/config.ts'
 import type { DaemonConfig } from '../../../src/config/config.ts'
 import { AllowList } from '../../../src/daemon/members/allow-list.ts'
-import { clusterOf, peerHash } from '../../../src/daemon/engine/cluster.ts'
+import { deriveCluster, peerHash } from '../../../src/daemon/engine/cluster.ts'
 import { loadEngine } from '../../../src/daemon/engine/load-engine.ts'
 import { Members } from '../../../src/daemon/members/members.ts'
 import { FleetAdmin } from '../../../src/daemon/members/fleet-admin.ts'
@@ -32,14 +32,14 @@ import { MemberFleet } from '../../../src/daemon/members/member-fleet.ts'
 const [KEY, VALUE] = [utf8('k'), utf8('v')]
 
 const ONLY_DEFAULT = {
-  wanted: () => new Map([['default', { role: 'member' as const }]]),
+  wantedMaps: () => new Map([['default', { role: 'member' as const }]]),
   ownMap: () => undefined,
   whyNotHeld: () => 'there is no such map',
   open: () => assert.fail('there is no named map'),
-  sweep: () => Promise.resolve(),
+  removeDroppedMaps: () => Promise.resolve(),
   follow: () => undefined,
   recheckHolders: () => undefined,
-  unlisted: () => Promise.resolve([]),
+  findUnlistedMaps: () => Promise.resolve([]),
 }
 
 describe('a running daemon on an in-memory store', () => {
@@ -63,10 +63,10 @@ describe('a running daemon on an in-memory store', () => {
       close: () => turns().then(() => void (network.isClosed = true)),
       publishPubsub: (bytes) => void pubsubPayloads.push(Buffer.from(bytes).toString()),
       known: () => [],
-      failures: () => [],
+      dialFailures: () => [],
       legacyReports: () => ({ running: new Map(), lost: new Set() }),
       bootstrapEndpoints: () => [],
-      labels: () => [],
+      secretLabels: () => [],
       wasTried: () => false,
     }
     const transport = Object.assign(liveNetwork().transport('a'), additions) as FleetTransport
@@ -100,7 +100,7 @@ describe('a running daemon on an in-memory store', () => {
       servers: SERVERS,
       config,
       options,
-      cluster: clusterOf(undefined),
+      cluster: deriveCluster(undefined),
       fleet: new MemberFleet({ config, transport, membership, maps: ONLY_DEFAULT, tracker }),
     })
     const map = { name: 'default', data, options: engineOptions, loaded, log: log.logger }

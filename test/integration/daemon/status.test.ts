@@ -4,9 +4,9 @@ import { renameSync } from 'node:fs'
 import { emptyRepairResult } from '../../../src/core/anti-entropy/receipt.ts'
 import type { RepairResult } from '../../../src/core/anti-entropy/receipt.ts'
 import type { CoreStatus, PeerState } from '../../../src/core/status.ts'
-import { clusterOf } from '../../../src/daemon/engine/cluster.ts'
+import { deriveCluster } from '../../../src/daemon/engine/cluster.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
-import { statusOf } from '../../../src/daemon/health/status.ts'
+import { buildStatus } from '../../../src/daemon/health/status.ts'
 import type { StatusSources } from '../../../src/daemon/health/status.ts'
 import { defaultConfig } from '../../../src/index.ts'
 import type { Daemon, PeerStatus } from '../../../src/index.ts'
@@ -129,7 +129,7 @@ describe('the status of a daemon', () => {
 describe('the status of an unhealthy daemon', () => {
   const { peerId, transport: counters } = daemonThatIsWell
   const config = { ...defaultConfig('/data'), name: 'sick' }
-  const cluster = clusterOf(undefined)
+  const cluster = deriveCluster(undefined)
   const receipt: RepairResult = { ...emptyRepairResult(), outcome: 'postponed', rounds: 3 }
   const state: PeerState = {
     hello: undefined,
@@ -211,7 +211,7 @@ describe('the status of an unhealthy daemon', () => {
       startedAt: 24,
       watchers: 25,
     }
-    return { link, status: statusOf(sources as unknown as StatusSources) }
+    return { link, status: buildStatus(sources as unknown as StatusSources) }
   }
 
   it('includes every field that its subsystems report', async () => {

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { formatNetworkKey, newNetworkKey } from '../../../src/config/key-file.ts'
 import { ControlClient } from '../../../src/control/client/client.ts'
 import type { Daemon } from '../../../src/api/daemon.ts'
-import { decodeToken, encodeToken } from '../../../src/daemon/data/token.ts'
+import { decodeObservedDots, encodeToken } from '../../../src/daemon/data/token.ts'
 import { defaultConfig } from '../../../src/index.ts'
 import { utf8 } from '../../harness/control.ts'
 import { EmbeddedCluster } from '../../harness/embedded.ts'
@@ -34,7 +34,7 @@ describe('a write with a version token from another daemon', function () {
   it('delays only later writes to its key, and keeps late-arriving values as siblings', async () => {
     const tokenOf = async (key: string) => (await b.put(utf8(key), utf8('of b'))).token
     const [plan, late] = [await tokenOf('plan'), await tokenOf('late')]
-    const madeUp = (key: string) => encodeToken(key, decodeToken('plan', plan))
+    const madeUp = (key: string) => encodeToken(key, decodeObservedDots('plan', plan))
     const order: string[] = []
     const noted = (name: string, write: Promise<unknown>) => write.then(() => order.push(name))
     const client = new ControlClient({ socketPath: daemons.path('a', 'hearsay.sock') })

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { gzipSync } from 'node:zlib'
 import { connect } from '../../../src/client/index.ts'
 import { withDefaultExpiry } from '../../../src/import/default-ttl.ts'
-import { hashOfRow } from '../../../src/import/rows.ts'
+import { rowToHashKey } from '../../../src/import/rows.ts'
 import { utf8 } from '../../harness/control.ts'
 import { describeEachMap } from '../../harness/each-map.ts'
 import { promptAtDaemon, said } from '../../harness/prompt.ts'
@@ -73,7 +73,7 @@ describe('import: the TTL of a collection', () => {
   it('is set again after the last batch, so that no element outlives it', () => {
     const fields = ['a', 'b'].map((name) => ({ field: utf8(name), value: utf8('1') }))
     const { operations } = withDefaultExpiry(
-      hashOfRow(['k'], () => fields),
+      rowToHashKey(['k'], () => fields),
       1,
     )
     assert.equal(operations?.map(({ op }) => op).join(' '), 'delete hset expire hset expire')

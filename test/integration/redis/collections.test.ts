@@ -1,6 +1,6 @@
 /** The commands for hashes and sets. */
 import assert from 'node:assert/strict'
-import { shuffled } from '../../../src/redis/db/sampling.ts'
+import { partialShuffle } from '../../../src/redis/db/sampling.ts'
 import { describeAsInRedis, dialogues, WRONG_TYPE } from '../../harness/redis-dialogues.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 
@@ -122,7 +122,7 @@ describe('Redis hashes and sets', () => {
   it('can return any member, in any order, when sampled', async () => {
     const drawn = await redis.client().say('SADD s a b c; SRANDMEMBER s -200')
     assert.deepEqual(new Set(drawn.match(/[a-z]/g)), new Set('abc'))
-    const pairs = Array.from({ length: 500 }, () => shuffled(['a', 'b', 'c'], 2).join(''))
+    const pairs = Array.from({ length: 500 }, () => partialShuffle(['a', 'b', 'c'], 2).join(''))
     assert.deepEqual(new Set(pairs), new Set(['ab', 'ac', 'ba', 'bc', 'ca', 'cb']))
   })
 })

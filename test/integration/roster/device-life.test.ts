@@ -9,7 +9,7 @@ import { pino } from 'pino'
 import { formatNetworkKey, newNetworkKey } from '../../../src/config/key-file.ts'
 import { defaultConfig } from '../../../src/index.ts'
 import type { Daemon, DaemonConfig } from '../../../src/index.ts'
-import { createJoinEncrypter, askToJoin } from '../../../src/roster/join-protocol.ts'
+import { createJoinEncrypter, requestJoin } from '../../../src/roster/join-protocol.ts'
 import { bytes, freePort } from '../../harness/daemons.ts'
 import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { printed, typingAt } from '../../harness/typing.ts'
@@ -222,7 +222,7 @@ describe('a joining device', () => {
       const addresses = node.getMultiaddrs().map((one) => String(one).replace(/\/p2p\/.*/, ''))
       const ticket = { id, secret, cluster: '', admin: roster.label, peer: hub.peer, addresses }
       try {
-        return await askToJoin(ticket, key)
+        return await requestJoin(ticket, key)
       } finally {
         await node.stop()
       }

@@ -8,12 +8,12 @@ import {
   newNetworkKey,
   readKeyFile,
 } from '../../../src/config/key-file.ts'
-import { assertStoreFits } from '../../../src/daemon/engine/adoption.ts'
+import { assertStoreCanJoin } from '../../../src/daemon/engine/adoption.ts'
 import { defaultConfig } from '../../../src/index.ts'
 import type { Daemon, DaemonConfig, RosterView } from '../../../src/index.ts'
 import { FleetRoster } from '../../../src/roster/fleet-roster.ts'
 import { openRoster } from '../../../src/roster/opening.ts'
-import { rosterViewLines } from '../../../src/cli/output/roster-lines.ts'
+import { formatRosterView } from '../../../src/cli/output/roster-lines.ts'
 import { openDataDirectory } from '../../../src/store/data-dir.ts'
 import { until } from '../../harness/control.ts'
 import { EmbeddedCluster } from '../../harness/embedded.ts'
@@ -53,7 +53,7 @@ describe('a fleet with leaves and maps', function () {
         { ...defaultConfig(data.path), ...settings },
         {
           data,
-          assertStoreFits: (id, isLeaf) => assertStoreFits(data, id, { adopts: false, isLeaf }),
+          assertStoreFits: (id, isLeaf) => assertStoreCanJoin(data, id, { adopts: false, isLeaf }),
           log,
         },
       )
@@ -195,9 +195,9 @@ describe('the status of a fleet with 500 leaves', () => {
       leaves: names.map((name) => ({ name, peer: name, joined: true, ownMap: true })),
       maps: [...names, 'shared'].map((name) => ({ name, bytesMax: 2 ** 20 })),
     }
-    const short = rosterViewLines(view, false, 0)
+    const short = formatRosterView(view, false, 0)
     assert.ok(short.length < 30 && short.some((line) => line.startsWith('shared')))
     assert.ok(short.includes('not shown without --all: 490 leaves, 491 maps'))
-    assert.ok(rosterViewLines(view, true, 0).length > 1_000)
+    assert.ok(formatRosterView(view, true, 0).length > 1_000)
   })
 })

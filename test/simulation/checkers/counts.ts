@@ -5,7 +5,7 @@ import {
   countKeys,
   entriesOf,
   visibleKeyType,
-  sizeOfKey,
+  countVisibleElements,
   createCommittedView,
 } from '../../../src/core/data-types/index.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'
@@ -27,7 +27,7 @@ export function checkCounts(replica: Replica, keys: Iterable<string>, wall: numb
   for (const key of visible) {
     for (const tag of PART_TAGS) {
       const { length } = [...entriesOf(view, key, tag, wall)]
-      same(`the size of ${key}`, sizeOfKey(replica, key, tag, wall), length)
+      same(`the size of ${key}`, countVisibleElements(replica, key, tag, wall), length)
     }
   }
 }

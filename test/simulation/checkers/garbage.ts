@@ -1,5 +1,5 @@
 /** After recovery, what has expired or was deleted must be freed on every node. */
-import { collectEveryMs } from '../../../src/core/pace.ts'
+import { gcIntervalMs } from '../../../src/core/pace.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import { PURGE_INTERVAL_MS } from '../../harness/redis-fleet.ts'
 import type { RedisFleet } from '../../harness/redis-fleet.ts'
@@ -40,7 +40,7 @@ export class GarbageChecker {
       4 *
         Math.max(
           PURGE_INTERVAL_MS,
-          collectEveryMs({ settings: fleet.settings, members: fleet.roster.lists.of(node) }),
+          gcIntervalMs({ settings: fleet.settings, members: fleet.roster.lists.of(node) }),
         ),
     )
     commands.send(node, 'SET fresh * PX 1000')

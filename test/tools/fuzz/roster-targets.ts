@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib'
 import { HearsayError } from '../../../src/errors.ts'
 import { decodeMessage } from '../../../src/roster/exchange.ts'
 import { decodeRequest } from '../../../src/roster/join-protocol.ts'
-import { readReceipt, readRecord } from '../../../src/roster/records.ts'
+import { parseReceipt, parseRecord } from '../../../src/roster/records.ts'
 import { formatTicket, parseTicket } from '../../../src/roster/ticket.ts'
 import { mutateBytes, mutateText } from './mutate.ts'
 
@@ -44,8 +44,8 @@ export function rosterTargets() {
       mutate: mutateText,
       run: accepts((input) => {
         const message = decodeMessage(input)
-        for (const one of message.records) readRecord(one)
-        for (const one of message.receipts) readReceipt(one)
+        for (const one of message.records) parseRecord(one)
+        for (const one of message.receipts) parseReceipt(one)
       }),
     },
     {

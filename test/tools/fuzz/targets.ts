@@ -30,12 +30,12 @@ import {
 import { ZodError } from 'zod'
 import { parseImportedKey } from '../../../src/control/format/import-json.ts'
 import { parseObject } from '../../../src/control/format/json.ts'
-import { mutationOfJson } from '../../../src/control/format/mutation-json.ts'
+import { parseMutationJson } from '../../../src/control/format/mutation-json.ts'
 import { LineSplitter } from '../../../src/control/format/lines.ts'
-import { queryBytes } from '../../../src/control/format/percent.ts'
-import { decodeToken, encodeToken } from '../../../src/daemon/data/token.ts'
+import { queryParamBytes } from '../../../src/control/format/percent.ts'
+import { decodeObservedDots, encodeToken } from '../../../src/daemon/data/token.ts'
 import { HearsayError } from '../../../src/errors.ts'
-import { endpointOf, isPeerId, isUsable } from '../../../src/net/address/addresses.ts'
+import { endpointOf, isPeerId, isDialable } from '../../../src/net/address/addresses.ts'
 import { encodeFrame, FrameAssembler, splitFrames } from '../../../src/net/link/frames.ts'
 import { decodeExchangeMessage } from '../../../src/net/discovery/peer-exchange.ts'
 import { hash } from '../../harness/fleet.ts'
@@ -171,7 +171,7 @@ class LinkUse {
         return this.#digest(message.body)
       case 'pullBuckets': {
         const pull = new PullInitiator(message.body.session, FRESH, this.#replica, SIZES)
-        return pull.narrow(message.body, new Set()) !== 'malformed'
+        return pull.buildBucketRequest(message.body, new Set()) !== 'malformed'
       }
       case 'pullOpen': {
         const pull = new PullInitiator(message.body.session, FRESH, this.#replica, SIZES)
@@ -321,7 +321,7 @@ function textTargets(): Target[] {
         { op: 'put', key: 'k', value: 'v', expiresAt: 2e12, token: 't' },
         { op: 'delete', keyBase64: '/wA=' },
       ],
-      mutationOfJson,
+      parseMutationJson,
     ],
     [
       'import line',
@@ -355,7 +355,7 @@ function tokenTargets(): Target[] {
       name,
       samples: whole.map((bytes) => bytes.subarray(TOKEN_SEAL_BYTES)),
       mutate: mutateBytes,
-      run: (input: Uint8Array) => !refuses(() => decodeToken(KEY, sealed(format, input))),
+      run: (input: Uint8Array) => !refuses(() => decodeObservedDots(KEY, sealed(format, input))),
     }
   })
 }
@@ -435,7 +435,7 @@ function peerExchangeTarget(): Target {
       try {
         for (const told of decodeExchangeMessage(input).peers) {
           isPeerId(told.peer)
-          told.addresses.filter(isUsable).map(endpointOf)
+          told.addresses.filter(isDialable).map(endpointOf)
         }
         return true
       } catch (error) {
@@ -462,7 +462,7 @@ function linesTarget(): Target {
         ...splitter.end(),
       ]
       const held = Math.max(
-        splitter.carriedBytes,
+        splitter.bufferedBytes,
         ...lines.map((line) => Buffer.byteLength(line.text)),
       )
       if (held > LINE_BYTES_MAX) throw new Error(`${held} bytes held of a line`)
@@ -477,7 +477,8 @@ function queryTarget(): Target {
     name: 'query',
     samples: urls.map((url) => Buffer.from(url)),
     mutate: mutateText,
-    run: (input) => !refuses(() => queryBytes(Buffer.from(input).toString('latin1'), 'prefix')),
+    run: (input) =>
+      !refuses(() => queryParamBytes(Buffer.from(input).toString('latin1'), 'prefix')),
   }
 }
 

@@ -134,7 +134,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'a round does not fetch what participants have',
     world,
     file: 'expiry/gc/round.js',
-    find: `this.#getItems(peer, round.by, { itemsOnly: true }, (hasItems) => {`,
+    find: `this.#pullItems(peer, round.by, { itemsOnly: true }, (hasItems) => {`,
     replace: `((done) => done(true))((hasItems) => {`,
   },
   {
@@ -142,7 +142,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'a round does not give participants what the collector has',
     world,
     file: 'expiry/gc/round.js',
-    find: `this.#getItems(peer, round.reportsBy, { itemsOnly: false }, (hasItems) => {`,
+    find: `this.#pullItems(peer, round.reportsBy, { itemsOnly: false }, (hasItems) => {`,
     replace: `((done) => done(true))((hasItems) => {`,
   },
   {

@@ -123,7 +123,7 @@ const MUTATIONS: readonly Mutation[] = [
     name: 'O8 early',
     what: 'a write passes before `order.wait` is over',
     file: 'order/hold-back.js',
-    find: `const waitMs = orderWaitOf(this.#host.settings);`,
+    find: `const waitMs = orderTimeoutMs(this.#host.settings);`,
     replace: `const waitMs = 0;`,
   },
   {
@@ -146,7 +146,7 @@ const MUTATIONS: readonly Mutation[] = [
     features: ['batches', 'never returns', 'loss'],
     what: 'writes that nobody has are waited for for ever',
     file: 'order/order-keeper.js',
-    find: `return this.#writeOff(actor);`,
+    find: `return this.#skipMissingWrites(actor);`,
     replace: `return;`,
   },
   {

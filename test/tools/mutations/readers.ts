@@ -13,14 +13,14 @@ const MUTATIONS: readonly Mutation[] = [
     name: 'L6',
     what: 'a reader writes by itself, as a peer does',
     file: 'engine.js',
-    find: `reader?.earlyRemovals.keep(change);`,
+    find: `reader?.earlyRemovals.deferRemovals(change);`,
     replace: `const policy = { isReadOnly: false };`,
   },
   {
     name: 'L7',
     what: 'a reader removes an expiry record before its values',
     file: 'engine.js',
-    find: `reader?.earlyRemovals.keep(change);`,
+    find: `reader?.earlyRemovals.deferRemovals(change);`,
     replace: `;`,
   },
   {
@@ -28,7 +28,7 @@ const MUTATIONS: readonly Mutation[] = [
     features: ['reader', 'fleet restored'],
     what: 'a reader does not notice dots that its member lacks',
     file: 'anti-entropy/pull/pull-step.js',
-    find: `this.#channel.host.reader?.pulled(this.#view.ahead());`,
+    find: `this.#channel.host.reader?.recordDotsAhead(this.#view.dotsPeerLacks());`,
     replace: `;`,
   },
   {

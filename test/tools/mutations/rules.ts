@@ -74,7 +74,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     also: [
       {
         file: 'anti-entropy/ranges/resolve-step.js',
-        find: ` && this.#view.hadSeen(dot)`,
+        find: ` && this.#view.hadSeenAtSnapshot(dot)`,
         replace: ``,
       },
     ],
@@ -83,7 +83,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R4 initiator',
     what: 'what the list lacks is removed, whether or not the responder has seen it',
     file: 'anti-entropy/pull/pull-step.js',
-    find: `(dot) => pull.covers(dot)`,
+    find: `(dot) => pull.responderCovers(dot)`,
     replace: `() => true`,
   },
   {
@@ -343,7 +343,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     features: ['flipped bit in memory'],
     what: 'what a peer claims since the two compared is believed',
     file: 'anti-entropy/ranges/resolve-step.js',
-    find: ` && this.#view.hadSeen(dot)`,
+    find: ` && this.#view.hadSeenAtSnapshot(dot)`,
     replace: ``,
   },
   {
@@ -386,14 +386,14 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     features: ['poisoned item'],
     what: 'of the pulls of a session only the last tells what the peer has seen',
     file: 'anti-entropy/peer-view.js',
-    find: `this.#pulls.some((pull) => pull.covers(dot))`,
-    replace: `this.#pulls.at(-1).covers(dot)`,
+    find: `this.#pulls.some((pull) => pull.responderCovers(dot))`,
+    replace: `this.#pulls.at(-1).responderCovers(dot)`,
   },
   {
     name: 'R18 peers',
     what: 'digests and answers to pulls do not wait for the sync of what they say',
     file: 'peers/link-sender.js',
-    find: `if (unsynced.any && !SENT_AT_ONCE.has(type))`,
+    find: `if (unsynced.hasAny && !SENT_AT_ONCE.has(type))`,
     replace: `if (false)`,
   },
   {

@@ -4,14 +4,14 @@ import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 
 import { controlFile } from '../../../src/build/packages/deb.ts'
-import { manPages } from '../../../src/build/packages/man-pages.ts'
+import { renderManPages } from '../../../src/build/packages/man-pages.ts'
 import { PROJECT_ROOT } from '../../harness/daemons.ts'
 
 const read = (...names: string[]): string => readFileSync(path.join(PROJECT_ROOT, ...names), 'utf8')
 
 describe('the packages', () => {
   it('have man pages with the flags, the examples and the topics of the help', () => {
-    const pages = manPages('/installed')
+    const pages = renderManPages('/installed')
     const page = (file: string): string => pages.get(file)!.replaceAll('\\-', '-')
     assert.match(page('man1/hearsayd.1'), /^\.TP\n\\fB--join <ticket>\\fR\njoin a fleet/m)
     assert.match(page('man1/hearsay.1'), /^\.SS hearsay fleet invite [^]*--own-map/m)
@@ -39,7 +39,10 @@ describe('the packages', () => {
     }
     const folder = 'src/net/libp2p/patches'
     const patched = readdirSync(path.join(PROJECT_ROOT, folder)).flatMap((file) =>
-      Array.from(read(folder, file).matchAll(/requireMembers\(\s*'([^']+)'/g), (call) => call[1]!),
+      Array.from(
+        read(folder, file).matchAll(/assertHasProperties\(\s*'([^']+)'/g),
+        (call) => call[1]!,
+      ),
     )
     assert.ok(patched.length > 0)
     for (const name of patched) {

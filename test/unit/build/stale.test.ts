@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { removeStale } from '../../../src/build/stale.ts'
+import { removeStaleOutputs } from '../../../src/build/stale.ts'
 
 describe('a build', () => {
   const project = mkdtempSync(path.join(tmpdir(), 'hearsay-build-'))
@@ -17,7 +17,7 @@ describe('a build', () => {
     for (const name of ['here.js', 'gone.js', 'gone.d.ts', 'data.json']) {
       writeFileSync(path.join(dist, 'src', name), '')
     }
-    removeStale(project, dist)
+    removeStaleOutputs(project, dist)
     const left = ['here.js', 'gone.js', 'gone.d.ts', 'data.json'].filter((name) =>
       existsSync(path.join(dist, 'src', name)),
     )

@@ -1,11 +1,11 @@
 /** Parsing of bytes, numbers, durations and peers on the command line, and its errors. */
 import assert from 'node:assert/strict'
 import { parseKey } from '../../../src/cli/options/bytes.ts'
-import type { Form } from '../../../src/cli/options/bytes.ts'
+import type { Encoding } from '../../../src/cli/options/bytes.ts'
 import { parseCount } from '../../../src/cli/options/numbers.ts'
 import { parseDurationFlag } from '../../../src/cli/options/durations.ts'
 import { findPeer } from '../../../src/cli/options/peer-argument.ts'
-import { confirmOptions, readOptions } from '../../../src/cli/options/waiting.ts'
+import { parseConfirmOptions, parseReadOptions } from '../../../src/cli/options/waiting.ts'
 import type { Member } from '../../../src/api/membership.ts'
 
 function refuses(parse: () => unknown, message: string): void {
@@ -14,7 +14,7 @@ function refuses(parse: () => unknown, message: string): void {
 
 describe('CLI arguments:', () => {
   it('bytes are text, hexadecimal in either case, or base64 with or without padding', () => {
-    const forms: [string, Form][] = [
+    const forms: [string, Encoding][] = [
       ['é', 'text'],
       ['C3a9', 'hex'],
       ['w6k=', 'base64'],
@@ -76,17 +76,20 @@ describe('CLI arguments:', () => {
   })
 
   it('a write waits for at most 4096 peers', () => {
-    assert.deepEqual(confirmOptions({ wait: '4096', timeout: '2s' }), {
+    assert.deepEqual(parseConfirmOptions({ wait: '4096', timeout: '2s' }), {
       wait: 4096,
       timeoutMs: 2000,
     })
-    refuses(() => confirmOptions({ wait: '4097' }), '--wait: at most 4096 peers, found 4097')
+    refuses(() => parseConfirmOptions({ wait: '4097' }), '--wait: at most 4096 peers, found 4097')
   })
 
   it('a read accepts --timeout with --after or --max-staleness', () => {
-    assert.deepEqual(readOptions({}), {})
-    assert.deepEqual(readOptions({ after: 'T', timeout: '2s' }), { after: 'T', timeoutMs: 2000 })
-    assert.deepEqual(readOptions({ maxStaleness: '0', timeout: '2s' }), {
+    assert.deepEqual(parseReadOptions({}), {})
+    assert.deepEqual(parseReadOptions({ after: 'T', timeout: '2s' }), {
+      after: 'T',
+      timeoutMs: 2000,
+    })
+    assert.deepEqual(parseReadOptions({ maxStaleness: '0', timeout: '2s' }), {
       staleMs: 0,
       timeoutMs: 2000,
     })

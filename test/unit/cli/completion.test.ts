@@ -3,14 +3,14 @@ import assert from 'node:assert/strict'
 import { Command, Option } from 'commander'
 import { bashCompletion } from '../../../src/cli/completion/bash.ts'
 import { fishCompletion } from '../../../src/cli/completion/fish.ts'
-import { wordsOf } from '../../../src/cli/completion/model.ts'
-import type { CommandWords } from '../../../src/cli/completion/model.ts'
+import { buildCommandModel } from '../../../src/cli/completion/model.ts'
+import type { CommandModel } from '../../../src/cli/completion/model.ts'
 import { zshCompletion } from '../../../src/cli/completion/zsh.ts'
 import { program } from '../../../src/cli/program.ts'
 import { prompt } from '../../harness/prompt.ts'
 
 /** A program with one place of each sort. */
-function small(): CommandWords {
+function small(): CommandModel {
   const root = new Command('hearsay')
     .helpOption(false)
     .helpCommand(false)
@@ -23,7 +23,7 @@ function small(): CommandWords {
     .option('--ttl [time]', 'long')
     .addOption(new Option('--as <form>', 'how').choices(['csv', 'env']))
   root.command('allow').description('who').command('off').description('all')
-  return wordsOf(root)
+  return buildCommandModel(root)
 }
 
 const linesOf = (script: string, pattern: RegExp): string[] =>
@@ -36,14 +36,14 @@ describe('completion', () => {
   const { shows } = prompt()
 
   it('prints the script of the shell that is named', async () => {
-    const words = wordsOf(program())
+    const words = buildCommandModel(program())
     await shows('completion bash', { out: bashCompletion(words) })
     await shows('completion zsh', { out: zshCompletion(words) })
     await shows('completion fish', { out: fishCompletion(words) })
   })
 
   it('offers subcommands, choices, and both commands and topics after help', () => {
-    const commands = new Map(wordsOf(program()).commands.map((one) => [one.name, one]))
+    const commands = new Map(buildCommandModel(program()).commands.map((one) => [one.name, one]))
     assert.deepEqual(
       commands.get('allow')?.commands.map(({ name }) => name),
       ['list', 'add', 'remove', 'off'],

@@ -1,7 +1,7 @@
 /** A command cleans up when a signal ends it. */
 import assert from 'node:assert/strict'
 import { EventEmitter } from 'node:events'
-import { whenInterrupted } from '../../../src/cli/interrupt.ts'
+import { onInterrupt } from '../../../src/cli/interrupt.ts'
 import { useReplacements } from '../../harness/replacements.ts'
 import type { ReplaceTyped } from '../../harness/replacements.ts'
 
@@ -25,7 +25,7 @@ describe('an interrupted command', () => {
   afterEach(() => removers.splice(0).forEach((remove) => remove()))
 
   function add(name: string): () => void {
-    const remove = whenInterrupted(() => events.push(name))
+    const remove = onInterrupt(() => events.push(name))
     removers.push(remove)
     return remove
   }

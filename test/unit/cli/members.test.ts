@@ -1,6 +1,6 @@
 /** How the members of a fleet are shown, and named on the command line. */
 import assert from 'node:assert/strict'
-import { memberLines } from '../../../src/cli/output/member-lines.ts'
+import { formatMemberTable } from '../../../src/cli/output/member-lines.ts'
 import { findPeer } from '../../../src/cli/options/peer-argument.ts'
 import type { Member } from '../../../src/api/membership.ts'
 import { NOW, tagged } from '../../harness/status-fixture.ts'
@@ -35,7 +35,7 @@ describe('members in the CLI', () => {
 
   it('are shown by name, with an id suffix for duplicate names', () => {
     assert.deepEqual(
-      memberLines(members, NOW, (_format, text) => text),
+      formatMemberTable(members, NOW, (_format, text) => text),
       [
         'NAME            STATE                     BEHIND  VERSION  ADDRESS',
         'c               away for 1m               1,204   ?        /ip4/10.0.0.3/tcp/1',
@@ -57,7 +57,7 @@ describe('members in the CLI', () => {
       { peer: X, name: 'old', state: 'replaced', replacedBy: Y, addresses: [] },
       { peer: Y, name: 'new', state: 'linked', release: '0.2.0', addresses: [] },
     ]
-    assert.deepEqual(memberLines(all, NOW, tagged), [
+    assert.deepEqual(formatMemberTable(all, NOW, tagged), [
       '<dim NAME    STATE              BEHIND  VERSION  ADDRESS>',
       '<yellow a       other network key  ?       ?        ?>',
       '<yellow b       refused            ?       ?        ?>',
@@ -67,7 +67,7 @@ describe('members in the CLI', () => {
       '',
       '4 daemons, 3 missing',
     ])
-    assert.equal(memberLines(all.slice(3), NOW, tagged).at(-1), '1 daemon, none is missing')
+    assert.equal(formatMemberTable(all.slice(3), NOW, tagged).at(-1), '1 daemon, none is missing')
   })
 
   it('show their lag as a duration; this daemon shows its lag behind the most advanced member', () => {
@@ -77,7 +77,7 @@ describe('members in the CLI', () => {
       { ...linked, name: 'b', behind: 310, behindMs: 42_000, ahead: 2, aheadMs: 100 },
       { ...linked, name: 'c', behind: 1, behindMs: 300, ahead: 70, aheadMs: 9_000 },
     ]
-    const lines = memberLines(all, NOW, (_format, text) => text).slice(1, 4)
+    const lines = formatMemberTable(all, NOW, (_format, text) => text).slice(1, 4)
     assert.deepEqual(
       lines.map((line) => line.split(/ {2,}/)[2]),
       ['70 (9s)', '310 (42s)', '1'],

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import {
-  endQuietlyWhenNobodyReads,
+  exitOnBrokenPipe,
   LineWriter,
   styleFor,
   formatTable,
@@ -51,7 +51,7 @@ describe('output', () => {
           new PassThrough(),
         )
       }
-      endQuietlyWhenNobodyReads()
+      exitOnBrokenPipe()
       process.stdout.emit('error', error('EPIPE'))
       process.stderr.emit('error', error('EPIPE'))
       assert.throws(() => process.stdout.emit('error', error('ENOSPC')), /ENOSPC/)

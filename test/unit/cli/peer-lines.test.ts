@@ -1,11 +1,12 @@
 /** The table of peers in `hearsay status` and `hearsay peers`. */
 import assert from 'node:assert/strict'
 
-import { peerLines, stateOf } from '../../../src/cli/output/peer-lines.ts'
+import { formatPeerTable, describePeerState } from '../../../src/cli/output/peer-lines.ts'
 import type { PeerStatus } from '../../../src/api/daemon.ts'
 import { differingPeer, newPeer, NOW, peer, tagged } from '../../harness/status-fixture.ts'
 
-const linesOf = (...peers: PeerStatus[]) => peerLines(peers, ({ name = '' }) => name, NOW, tagged)
+const linesOf = (...peers: PeerStatus[]) =>
+  formatPeerTable(peers, ({ name = '' }) => name, NOW, tagged)
 
 describe('the table of peers', () => {
   it('has no header without a peer', () => assert.deepEqual(linesOf(), []))
@@ -69,17 +70,19 @@ describe('the displayed state of a peer', () => {
     ],
   ]
   for (const [changes, words, when] of cases) {
-    it(`is "${words}" if ${when}`, () => assert.equal(stateOf({ ...peer, ...changes }), words))
+    it(`is "${words}" if ${when}`, () =>
+      assert.equal(describePeerState({ ...peer, ...changes }), words))
   }
 
   it('is "no answer" after a delay, overriding any other state', () => {
-    const words = (unansweredMs: number) => stateOf({ ...peer, repairing: true, unansweredMs })
+    const words = (unansweredMs: number) =>
+      describePeerState({ ...peer, repairing: true, unansweredMs })
     assert.equal(words(1_500), 'repairing')
     assert.equal(words(9_400), 'no answer for 9s')
   })
 
   it('is "not compared" before the first digest exchange', () => {
     const { lastDigest: _, ...fresh } = peer
-    assert.equal(stateOf(fresh), 'not compared')
+    assert.equal(describePeerState(fresh), 'not compared')
   })
 })

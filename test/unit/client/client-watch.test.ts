@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { addAbortSignal, PassThrough, Readable } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
 import { Client, type WatchOptions } from '../../../src/client/client.ts'
-import { keyChanges, type KeyChange } from '../../../src/client/watch.ts'
+import { watchKeyChanges, type KeyChange } from '../../../src/client/watch.ts'
 import type {
   ControlClient,
   FollowEvent,
@@ -37,7 +37,7 @@ describe('Node client: watch', () => {
     const control = { follow: () => Promise.resolve(events()) } as unknown as ControlClient
     const seen: string[] = []
     const options = { retryTimeoutMs: 0, signal: undefined }
-    for await (const event of keyChanges(control, utf8(''), options)) {
+    for await (const event of watchKeyChanges(control, utf8(''), options)) {
       const { key, isFirst } = event as KeyChange
       seen.push(`${Buffer.from(key).toString()} ${isFirst ? 'was there' : 'is a change'}`)
     }
@@ -65,7 +65,7 @@ describe('Node client: watch', () => {
       },
     } as unknown as ControlClient
     const options = { retryTimeoutMs: 0, signal: undefined }
-    for await (const event of keyChanges(control, utf8(''), options)) {
+    for await (const event of watchKeyChanges(control, utf8(''), options)) {
       const { key, value } = event as KeyChange
       if (value !== undefined) continue
       assert.equal(Buffer.from(key).toString(), 'b', 'told as deleted')
@@ -92,7 +92,7 @@ describe('Node client: watch', () => {
       get: async (key: Uint8Array) => ({ ...ABSENT, found: Buffer.from('back').equals(key) }),
     } as unknown as ControlClient
     const seen: string[] = []
-    for await (const one of keyChanges(control, utf8(''), {
+    for await (const one of watchKeyChanges(control, utf8(''), {
       retryTimeoutMs: 0,
       signal: undefined,
     })) {

@@ -1,7 +1,7 @@
 /** The writes of a batch of the small client, and the mistakes that a program can make in them. */
 import assert from 'node:assert/strict'
 import { inspect } from 'node:util'
-import { operationOf, type Write } from '../../../src/client/operations.ts'
+import { toOperation, type Write } from '../../../src/client/operations.ts'
 import { utf8 } from '../../harness/control.ts'
 import { NOW } from '../../harness/status-fixture.ts'
 import { useStoppedTime } from '../../harness/stopped-time.ts'
@@ -85,13 +85,13 @@ describe('Node client: batch', () => {
 
   for (const [write, rest] of TAKEN) {
     it(`accepts the operation ${inspect(write)}`, () => {
-      assert.deepEqual(operationOf(write), { op: write.op, key, ...rest })
+      assert.deepEqual(toOperation(write), { op: write.op, key, ...rest })
     })
   }
 
   for (const [what, write, error] of REFUSED) {
     it(`rejects ${what}`, () => {
-      assert.throws(() => operationOf({ key: 'k', ...write } as Write), error)
+      assert.throws(() => toOperation({ key: 'k', ...write } as Write), error)
     })
   }
 })

@@ -9,7 +9,7 @@ import { defaultConfig, defaultDataDir, defaultSocket } from '../../../src/confi
 import type { Surroundings } from '../../../src/config/config.ts'
 import { resolveConfig, envVariableName } from '../../../src/config/resolve.ts'
 import type { Assignment } from '../../../src/config/resolve.ts'
-import { knobPaths } from '../../../src/config/schema.ts'
+import { settingPaths } from '../../../src/config/schema.ts'
 import { formatDuration, formatSize, parseDuration, parseSize } from '../../../src/config/units.ts'
 import { HearsayError } from '../../../src/errors.ts'
 
@@ -109,7 +109,7 @@ describe('config:', () => {
         typeof section === 'object' && section !== null && !Array.isArray(section)
           ? Object.entries(section).flatMap(([key, value]) => mentioned(value, [...at, key]))
           : [at.join('.') + (section === null ? ' (computed)' : '')]
-      const expected = knobPaths()
+      const expected = settingPaths()
         .map((knob) => knob.join('.'))
         .map((knob) => (computed.includes(knob) ? `${knob} (computed)` : knob))
       assert.deepEqual(mentioned(content, []), expected)
@@ -262,7 +262,7 @@ describe('config:', () => {
       }
       assert.deepEqual(
         Object.keys(values),
-        knobPaths().map((knob) => knob.join('.')),
+        settingPaths().map((knob) => knob.join('.')),
         'a knob without a case here',
       )
       for (const [knob, [inFile, inEnv, resolved]] of Object.entries(values)) {

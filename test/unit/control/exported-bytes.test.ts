@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import * as fc from 'fast-check'
 
-import { exportedBytes } from '../../../src/control/client/exported-bytes.ts'
+import { throwOnTrailingError } from '../../../src/control/client/exported-bytes.ts'
 import { collect, utf8 } from '../../harness/control.ts'
 
 describe('exported bytes', () => {
@@ -22,7 +22,7 @@ describe('exported bytes', () => {
         }
         let got = ''
         const read = async (): Promise<void> => {
-          for await (const chunk of exportedBytes(chunks())) {
+          for await (const chunk of throwOnTrailingError(chunks())) {
             assert.ok(chunk.length > 0, 'an empty chunk')
             got += chunk.toString()
           }
@@ -37,7 +37,7 @@ describe('exported bytes', () => {
 
   it('are streamed before their line is complete', async () => {
     const pieces = ['{"key":"a', 'b', 'c"}\n']
-    const given = await collect(exportedBytes(Readable.from(pieces.map(utf8))))
+    const given = await collect(throwOnTrailingError(Readable.from(pieces.map(utf8))))
     assert.deepEqual(given.map(String), pieces)
   })
 })

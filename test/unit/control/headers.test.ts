@@ -1,12 +1,16 @@
 /** The values of headers, and the parts of a URL. */
 import assert from 'node:assert/strict'
 import {
-  completenessHeader,
-  completenessOfHeader,
-  tokenOfIfMatch,
+  formatCompletenessHeader,
+  parseCompletenessHeader,
+  parseIfMatch,
 } from '../../../src/control/format/headers.ts'
-import { pathOf } from '../../../src/control/server/key-path.ts'
-import { percentDecode, queryBytes, queryOf } from '../../../src/control/format/percent.ts'
+import { stripOrigin } from '../../../src/control/server/key-path.ts'
+import {
+  percentDecode,
+  queryParamBytes,
+  formatQueryString,
+} from '../../../src/control/format/percent.ts'
 
 describe('control API: headers', () => {
   it('round-trip each replica state: complete, syncing and complete-as-of', () => {
@@ -15,25 +19,28 @@ describe('control API: headers', () => {
       ['syncing', { state: 'syncing' }],
       ['complete-as-of=17', { state: 'complete-as-of', asOf: 17 }],
     ] as const) {
-      assert.deepEqual([completenessHeader(state), completenessOfHeader(text)], [text, state])
+      assert.deepEqual(
+        [formatCompletenessHeader(state), parseCompletenessHeader(text)],
+        [text, state],
+      )
     }
   })
 
   it('never parse an unknown value as a state', () => {
     for (const text of [undefined, 'partial', 'complete-as-of=soon']) {
-      assert.equal(completenessOfHeader(text), undefined, text)
+      assert.equal(parseCompletenessHeader(text), undefined, text)
     }
   })
 
   it('accept If-Match only with exactly one token, either fully quoted or unquoted', () => {
-    assert.deepEqual(['"abc"', 'W/"abc"', 'abc', undefined].map(tokenOfIfMatch), [
+    assert.deepEqual(['"abc"', 'W/"abc"', 'abc', undefined].map(parseIfMatch), [
       { token: 'abc' },
       { token: 'abc' },
       { token: 'abc' },
       {},
     ])
     for (const text of ['', '""', '"', '"abc', 'abc"', '*', 'a,b', 'a b', 'W/abc']) {
-      assert.throws(() => tokenOfIfMatch(text), { code: 'BAD_TOKEN' }, text)
+      assert.throws(() => parseIfMatch(text), { code: 'BAD_TOKEN' }, text)
     }
   })
 })
@@ -41,14 +48,14 @@ describe('control API: headers', () => {
 describe('control API: URLs', () => {
   it('have the path / if they name only a host', () => {
     const urls = ['http://localhost', 'http://localhost?a=1', 'http://localhost/v1?a=1']
-    assert.deepEqual(urls.map(pathOf), ['/', '/?a=1', '/v1?a=1'])
+    assert.deepEqual(urls.map(stripOrigin), ['/', '/?a=1', '/v1?a=1'])
   })
 
   it('contain only the parameters that are set, with minimal escaping', () => {
-    assert.equal(queryOf({ all: false, wait: undefined }), '')
+    assert.equal(formatQueryString({ all: false, wait: undefined }), '')
     const prefix = Buffer.from('a-/\xff', 'latin1')
     assert.equal(
-      queryOf({ prefix, after: 'a&b', timeout: 0 }),
+      formatQueryString({ prefix, after: 'a&b', timeout: 0 }),
       '?prefix=a-%2F%FF&after=a%26b&timeout=0',
     )
   })
@@ -62,7 +69,7 @@ describe('control API: URLs', () => {
       ['/k&field=a', undefined],
     ] as const) {
       assert.deepEqual(
-        queryBytes(url, 'field'),
+        queryParamBytes(url, 'field'),
         field === undefined ? field : Buffer.from(field),
         url,
       )

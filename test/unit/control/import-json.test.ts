@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { parseImportedKey, isImportable } from '../../../src/control/format/import-json.ts'
 import type { JsonObject } from '../../../src/control/format/json.ts'
-import { restoreOperations } from '../../../src/control/format/restore-operations.ts'
+import { buildRestoreOperations } from '../../../src/control/format/restore-operations.ts'
 import { utf8 } from '../../harness/control.ts'
 
 const [key, a, b, none] = [utf8('k'), utf8('a'), utf8('b'), new Uint8Array(0)]
@@ -160,7 +160,7 @@ describe('the JSON import', () => {
 
   it('restores only the string of a key that has both a string and set members', () => {
     assert.equal(
-      restoreOperations(key, {
+      buildRestoreOperations(key, {
         kind: 'register',
         value: a,
         parts: [{ member: b }],

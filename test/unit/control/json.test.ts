@@ -5,10 +5,14 @@ import { HearsayError } from '../../../src/errors.ts'
 import type { EntryView, KindMutation, Mutation, SiblingView } from '../../../src/api/daemon.ts'
 import * as entryJson from '../../../src/control/format/entry-json.ts'
 import { parseImportedKey } from '../../../src/control/format/import-json.ts'
-import { bytesField, parseObject } from '../../../src/control/format/json.ts'
-import { mutationJson, mutationOfJson } from '../../../src/control/format/mutation-json.ts'
+import { formatBytesField, parseObject } from '../../../src/control/format/json.ts'
+import { formatMutationJson, parseMutationJson } from '../../../src/control/format/mutation-json.ts'
 import { LineSplitter } from '../../../src/control/format/lines.ts'
-import { percentDecode, percentEncode, queryBytes } from '../../../src/control/format/percent.ts'
+import {
+  percentDecode,
+  percentEncode,
+  queryParamBytes,
+} from '../../../src/control/format/percent.ts'
 
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 50 }),
@@ -75,9 +79,9 @@ describe('control API: the JSON encoding', () => {
       }))
     fc.assert(
       fc.property(mutation, (given) => {
-        const line = mutationJson(given)
+        const line = formatMutationJson(given)
         assert.ok(!line.includes('\n'))
-        assert.deepEqual(plain(mutationOfJson(line)), plain(given))
+        assert.deepEqual(plain(parseMutationJson(line)), plain(given))
       }),
     )
   })
@@ -103,7 +107,7 @@ describe('control API: the JSON encoding', () => {
       })
     fc.assert(
       fc.property(operation, (given) => {
-        assert.deepEqual(plain(mutationOfJson(mutationJson(given))), plain(given))
+        assert.deepEqual(plain(parseMutationJson(formatMutationJson(given))), plain(given))
       }),
     )
   })
@@ -112,15 +116,15 @@ describe('control API: the JSON encoding', () => {
     fc.assert(
       fc.property(entry, (given) => {
         const { key, siblings, token } = given
-        const told = [...entryJson.changeJsonPieces({ key, entry: given })].join('')
+        const told = [...entryJson.formatChangeJsonChunks({ key, entry: given })].join('')
         assert.deepEqual(
-          plain(entryJson.entryOfJson(parseObject(told))),
+          plain(entryJson.parseWatchEventJson(parseObject(told))),
           plain({ key, entry: given }),
         )
-        const gone = [...entryJson.changeJsonPieces({ key })].join('')
-        assert.deepEqual(plain(entryJson.entryOfJson(parseObject(gone))), plain({ key }))
+        const gone = [...entryJson.formatChangeJsonChunks({ key })].join('')
+        assert.deepEqual(plain(entryJson.parseWatchEventJson(parseObject(gone))), plain({ key }))
         const read = (text: string) => parseImportedKey(parseObject(text))
-        const imported = read([...entryJson.entryJsonPieces(given)].join(''))
+        const imported = read([...entryJson.formatEntryJsonChunks(given)].join(''))
         assert.ok(same(imported.key, key))
         const contents = siblings.map(({ value, expiresAt, kind }) => ({
           value,
@@ -128,12 +132,17 @@ describe('control API: the JSON encoding', () => {
           ...(kind === 'unknown' ? { unknownKind: true } : {}),
         }))
         assert.deepEqual(plain(imported.siblings), plain(contents))
-        const listed = entryJson.listingLineOfJson(entryJson.listedJson(given, { values: true }))
+        const listed = entryJson.parseListingLine(
+          entryJson.formatListedKeyJson(given, { values: true }),
+        )
         assert.ok('key' in listed)
         assert.equal(listed.token, token)
         assert.equal(listed.siblingCount, siblings.length)
         assert.ok(same(listed.value ?? Buffer.from('none'), siblings[0]?.value ?? Buffer.alloc(0)))
-        assert.deepEqual(read(entryJson.listedJson(given, { values: true })).siblings.length, 1)
+        assert.deepEqual(
+          read(entryJson.formatListedKeyJson(given, { values: true })).siblings.length,
+          1,
+        )
       }),
     )
   })
@@ -147,12 +156,12 @@ describe('control API: the JSON encoding', () => {
       [Buffer.from([0]), '"keyBase64":"AA=="'],
       [Buffer.from([0xed, 0xa0, 0x80]), '"keyBase64":"7aCA"'],
     ]
-    for (const [given, written] of cases) assert.equal(bytesField('key', given), written)
+    for (const [given, written] of cases) assert.equal(formatBytesField('key', given), written)
   })
 
   it('accepts base64 with or without padding and base64url, and rejects everything else', () => {
     for (const text of ['/+8=', '/+8', '_-8', '_-8=']) {
-      const { key } = mutationOfJson(`{"op":"delete","keyBase64":"${text}"}`)
+      const { key } = parseMutationJson(`{"op":"delete","keyBase64":"${text}"}`)
       assert.deepEqual([...key], [0xff, 0xef])
     }
     const bad: [string, RegExp][] = [
@@ -192,7 +201,7 @@ describe('control API: the JSON encoding', () => {
       ['{"op":"delete","key":"a","value":"b"}', /unknown field "value"/],
     ]
     for (const [text, message] of bad) {
-      const error = refusal(text, mutationOfJson)
+      const error = refusal(text, parseMutationJson)
       assert.equal(error.code, 'BAD_REQUEST', text)
       assert.match(error.message, message, text)
     }
@@ -218,9 +227,9 @@ describe('control API: percent-encoding', () => {
         assert.match(percentEncode(a), /^[A-Za-z0-9\-_.~%]*$/)
         assert.ok(same(percentDecode(percentEncode(a), 'key'), a))
         const url = `/v1/keys?prefix=${percentEncode(a)}&after=${percentEncode(b)}`
-        assert.ok(same(queryBytes(url, 'prefix') ?? Buffer.from('none'), a))
-        assert.ok(same(queryBytes(url, 'after') ?? Buffer.from('none'), b))
-        assert.equal(queryBytes(url, 'limit'), undefined)
+        assert.ok(same(queryParamBytes(url, 'prefix') ?? Buffer.from('none'), a))
+        assert.ok(same(queryParamBytes(url, 'after') ?? Buffer.from('none'), b))
+        assert.equal(queryParamBytes(url, 'limit'), undefined)
         assert.ok(
           same(
             percentDecode(encodeURIComponent(Buffer.from(a).toString('base64')), 'key'),
@@ -273,7 +282,7 @@ describe('control API: the line splitter', () => {
       const got = []
       for (let at = 0; at < whole.length; at += size) {
         got.push(...splitter.push(whole.subarray(at, at + size)))
-        assert.ok(splitter.carriedBytes <= 10)
+        assert.ok(splitter.bufferedBytes <= 10)
       }
       got.push(...splitter.end())
       assert.deepEqual(
@@ -311,8 +320,8 @@ describe('control API: the line splitter', () => {
   it('frees the buffer of a line that is dropped midway, and reports the drop', () => {
     const splitter = new LineSplitter(10)
     splitter.push(Buffer.from('abc'))
-    splitter.drop()
-    assert.equal(splitter.carriedBytes, 0)
+    splitter.dropPartialLine()
+    assert.equal(splitter.bufferedBytes, 0)
     assert.deepEqual(splitter.end(), [{ number: 1, text: '', fault: 'dropped' }])
   })
 })

@@ -2,7 +2,10 @@
 import assert from 'node:assert/strict'
 import { checkExpiry } from '../../../src/control/format/json.ts'
 import { LINE_BYTES_MAX } from '../../../src/control/format/limits.ts'
-import { mutationJson, mutationsOfLines } from '../../../src/control/format/mutation-json.ts'
+import {
+  formatMutationJson,
+  parseMutationLines,
+} from '../../../src/control/format/mutation-json.ts'
 import { utf8 } from '../../harness/control.ts'
 import { useStoppedTime } from '../../harness/stopped-time.ts'
 
@@ -11,7 +14,7 @@ const key = utf8('k')
 describe('control API: the lines of a batch', () => {
   it('may have blank lines between them, and no trailing newline', () => {
     const text = '\n{"op":"incr","key":"k","by":-5}\r\n \r\n{"op":"delete","key":"k"}'
-    assert.deepEqual(mutationsOfLines(utf8(text)), [
+    assert.deepEqual(parseMutationLines(utf8(text)), [
       { op: 'incr', key, by: -5n },
       { op: 'delete', key },
     ])
@@ -23,7 +26,7 @@ describe('control API: the lines of a batch', () => {
     ['\n\n\xff\n', 'line 3: not UTF-8; for bytes that are not text, use keyBase64'],
   ] as const) {
     it(`are rejected with the error "${message}" for the input ${JSON.stringify(text)}`, () => {
-      assert.throws(() => mutationsOfLines(Buffer.from(text, 'latin1')), {
+      assert.throws(() => parseMutationLines(Buffer.from(text, 'latin1')), {
         code: 'BAD_REQUEST',
         message,
       })
@@ -32,15 +35,18 @@ describe('control API: the lines of a batch', () => {
 
   it('are rejected with a size error if they are too long', () => {
     const message = `line 1: longer than ${LINE_BYTES_MAX} bytes`
-    assert.throws(() => mutationsOfLines(Buffer.alloc(LINE_BYTES_MAX + 1)), { message })
+    assert.throws(() => parseMutationLines(Buffer.alloc(LINE_BYTES_MAX + 1)), { message })
   })
 
   it('are rejected without a spelling suggestion if the op resembles no known one', () => {
-    assert.throws(() => mutationsOfLines(utf8('{"op":"constructor"}')), /must be one of [a-z, ]+$/)
+    assert.throws(
+      () => parseMutationLines(utf8('{"op":"constructor"}')),
+      /must be one of [a-z, ]+$/,
+    )
   })
 
   it('omit the "beside" option of an hset when it has its default, false', () => {
-    const line = mutationJson({ op: 'hset', key, field: key, value: key, beside: false })
+    const line = formatMutationJson({ op: 'hset', key, field: key, value: key, beside: false })
     assert.equal(line, '{"op":"hset","key":"k","field":"k","value":"k"}')
   })
 })

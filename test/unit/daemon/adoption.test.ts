@@ -11,7 +11,7 @@ import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
 import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import { adoptStore } from '../../../src/daemon/engine/adoption.ts'
 import { loadEngine } from '../../../src/daemon/engine/load-engine.ts'
-import { clusterOf, peerHash } from '../../../src/daemon/engine/cluster.ts'
+import { deriveCluster, peerHash } from '../../../src/daemon/engine/cluster.ts'
 import type { Cluster } from '../../../src/daemon/engine/cluster.ts'
 import { openDataDirectory } from '../../../src/store/data-dir.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
@@ -22,8 +22,8 @@ const LOG = pino({ level: 'silent' })
 const NOW = { wall: 1, mono: 1 }
 
 describe('a store without a network key', () => {
-  const local = clusterOf(undefined)
-  const keyed = clusterOf(newNetworkKey())
+  const local = deriveCluster(undefined)
+  const keyed = deriveCluster(newNetworkKey())
   let directory: string
 
   beforeEach(async () => {
@@ -75,7 +75,7 @@ describe('a store without a network key', () => {
     assert.equal(after.meta.identity, undefined)
     await run(keyed)
     await assert.rejects(run(local), { code: 'STORE_OF_OTHER_CLUSTER' })
-    await assert.rejects(run(clusterOf(newNetworkKey())), { code: 'STORE_OF_OTHER_CLUSTER' })
+    await assert.rejects(run(deriveCluster(newNetworkKey())), { code: 'STORE_OF_OTHER_CLUSTER' })
   })
 
   it('keeps the causal context of its deletes when it is adopted', async () => {

@@ -56,7 +56,7 @@ describe('an allow list', () => {
   it('cannot be enabled without force if that would disconnect a peer', async () => {
     const list = await AllowList.open(file, undefined)
     const linked = (): string[] => [A, B]
-    assert.deepEqual([list.inForce, allowed(list)], [false, [A, B, C]])
+    assert.deepEqual([list.isInForce, allowed(list)], [false, [A, B, C]])
     const refusal = { code: 'ALLOW_LIST_NOT_IN_FORCE' }
     await assert.rejects(list.change({ remove: [C] }, linked), {
       ...refusal,
@@ -64,9 +64,9 @@ describe('an allow list', () => {
     })
     const excluded = { ...refusal, message: new RegExp(`would disconnect ${B}\\.`) }
     await assert.rejects(list.change({ add: [A] }, linked), excluded)
-    assert.deepEqual([list.inForce, allowed(list)], [false, [A, B, C]])
+    assert.deepEqual([list.isInForce, allowed(list)], [false, [A, B, C]])
     await list.change({ addLinked: true }, linked)
-    assert.deepEqual([list.inForce, allowed(list)], [true, [A, B]])
+    assert.deepEqual([list.isInForce, allowed(list)], [true, [A, B]])
     await list.change({ off: true }, linked)
     assert.deepEqual(allowed(await AllowList.open(file, undefined)), [A, B, C])
     await list.change({ add: [A], force: true }, linked)

@@ -30,7 +30,7 @@ describe('the conflict log', () => {
     const before = new Date().toISOString()
     file.add('peer', item('kept'), item('lost', 9))
     file.add('peer', item('kept'), item('lost too'))
-    await file.flushed()
+    await file.waitForFlush()
     const text = await readFile(path.join(directory, 'conflicts.jsonl'), 'utf8')
     const lines = text
       .trimEnd()
@@ -57,7 +57,7 @@ describe('the conflict log', () => {
     await truncate(full, 16 * 1024 * 1024)
     const file = new ConflictFile(directory, log.logger)
     file.add('peer', item('kept'), item('lost'))
-    await file.flushed()
+    await file.waitForFlush()
     assert.deepEqual((await readdir(directory)).sort(), ['conflicts.jsonl', 'conflicts.old.jsonl'])
     assert.ok((await stat(full)).size < 1024)
   })
@@ -65,7 +65,7 @@ describe('the conflict log', () => {
   it('logs an error for a conflict that cannot be written', async () => {
     const file = new ConflictFile(path.join(directory, 'gone'), log.logger)
     file.add('peer', item('kept'), item('lost'))
-    await file.flushed()
+    await file.waitForFlush()
     const { err, actor, counter } = log.take('error', /conflicts\.jsonl cannot be written/)
     assert.equal((err as { code?: string }).code, 'ENOENT')
     assert.deepEqual([actor, counter], [toHex(ACTOR), 7])

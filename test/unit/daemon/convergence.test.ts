@@ -1,7 +1,7 @@
 /** How the response of `converged` reports the daemons that were not queried. */
 import assert from 'node:assert/strict'
 import type { Convergence, FleetConvergence } from '../../../src/core/answers.ts'
-import { convergedFleetView, convergedView } from '../../../src/daemon/data/convergence.ts'
+import { toConvergedFleetView, toConvergedView } from '../../../src/daemon/data/convergence.ts'
 import type { KnownPeer } from '../../../src/api/membership.ts'
 
 const known = (peer: string, linked: boolean): KnownPeer => ({
@@ -19,12 +19,12 @@ describe('the convergence response', () => {
   it("contains the engine's result, and lists known daemons that are not connected", () => {
     const found = { ...alone, peers: [peer] }
     const expected = { converged: true, asOf: 5, durationMs: 7, peers: [peer] }
-    assert.deepEqual(convergedView(found, [known('b', true), known('c', false)], true), {
+    assert.deepEqual(toConvergedView(found, [known('b', true), known('c', false)], true), {
       ...expected,
       unlinked: ['c'],
     })
     const slow = { ...found, converged: false, reason: 'busy' } as Convergence
-    assert.deepEqual(convergedView(slow, [], false), {
+    assert.deepEqual(toConvergedView(slow, [], false), {
       ...expected,
       converged: false,
       unlinked: [],
@@ -33,9 +33,12 @@ describe('the convergence response', () => {
   })
 
   it('is "not converged" for an isolated daemon, unless no other daemon is known or expected', () => {
-    const { converged, reason } = convergedView(alone, [], false)
+    const { converged, reason } = toConvergedView(alone, [], false)
     assert.deepEqual([converged, reason], [true, undefined])
-    const views = [convergedView(alone, [], true), convergedView(alone, [known('b', false)], false)]
+    const views = [
+      toConvergedView(alone, [], true),
+      toConvergedView(alone, [known('b', false)], false),
+    ]
     for (const view of views) assert.deepEqual([view.converged, view.reason], [false, 'alone'])
   })
 })
@@ -54,7 +57,7 @@ describe('the fleet-wide convergence response', () => {
   it("contains the engine's result, and lists known daemons that were not reached", () => {
     const late = [{ peer: 'c', why: 'late', missing: 3 }] as unknown as FleetConvergence['laggards']
     const found = { ...alone, converged: false, count: 2, members: ['a', 'b'], laggards: late }
-    assert.deepEqual(convergedFleetView(found, fleet, true), {
+    assert.deepEqual(toConvergedFleetView(found, fleet, true), {
       ...found,
       asOf: 5,
       unreached: ['d'],
@@ -63,13 +66,13 @@ describe('the fleet-wide convergence response', () => {
 
   it('lists no unreached daemons if the list of reached ones is truncated', () => {
     const found = { ...alone, count: 3, members: ['a', 'b'] }
-    assert.deepEqual(convergedFleetView(found, fleet, true).unreached, [])
+    assert.deepEqual(toConvergedFleetView(found, fleet, true).unreached, [])
   })
 
   it('is "not converged" for an isolated daemon, unless no other daemon is known or expected', () => {
-    const { converged, reason } = convergedFleetView(alone, [], false)
+    const { converged, reason } = toConvergedFleetView(alone, [], false)
     assert.deepEqual([converged, reason], [true, undefined])
-    const views = [convergedFleetView(alone, [], true), convergedFleetView(alone, fleet, false)]
+    const views = [toConvergedFleetView(alone, [], true), toConvergedFleetView(alone, fleet, false)]
     for (const view of views) assert.deepEqual([view.converged, view.reason], [false, 'alone'])
   })
 })

@@ -61,7 +61,7 @@ describe('the engine driver', () => {
     const driver = await drivers.start('a', transport, await drivers.dataDirectory())
     const mistake = new TypeError('a mistake')
     const add = (key: string, fails = false): Promise<unknown> =>
-      driver.command((txn) => {
+      driver.submitCommand((txn) => {
         txn.mutate(binary(key), txn.siblings(binary(key)), {})
         if (fails) throw mistake
       })
@@ -101,8 +101,8 @@ describe('the engine driver', () => {
     const driver = await start(() => undefined)
     const requests = () => [
       writeTo(driver, [{ op: 'put', key: binary('key') }]),
-      driver.command(() => undefined),
-      driver.ask({ type: 'converged', withinMs: 1 }),
+      driver.submitCommand(() => undefined),
+      driver.submitQuery({ type: 'converged', withinMs: 1 }),
     ]
     const stopped = driver.stop()
     const during = requests()

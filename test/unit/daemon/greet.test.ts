@@ -19,7 +19,7 @@ describe('a failed handshake', () => {
       c: 'the connection was closed at once; see the logs of both daemons',
     }
     for (const [peer, reason] of Object.entries(reasons)) {
-      await assert.rejects(awaitHandshake(driver, { failures }, peer), {
+      await assert.rejects(awaitHandshake(driver, { dialFailures: failures }, peer), {
         code: 'CONNECT_FAILED',
         message: `connected to ${peer}, but disconnected again: ${reason}`,
       })

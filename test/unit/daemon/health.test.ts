@@ -102,9 +102,9 @@ describe('the health of a daemon', () => {
     const data = new MemoryData()
     data.store.sizeBytes = () => answers.shift() ?? assert.fail('it asks a disk that hangs')
     const sizes = { sizeBytes: 7, freeBytes: 1_536 }
-    assert.deepEqual(await soon(health.disk(data)), sizes)
+    assert.deepEqual(await soon(health.diskSizes(data)), sizes)
     assert.equal(time.timers(), 0, 'a timer is left')
-    const later = [health.disk(data), health.disk(data)]
+    const later = [health.diskSizes(data), health.diskSizes(data)]
     await time.pass(999)
     assert.equal(await soon(Promise.race(later)), 'waits')
     await time.pass(1)
@@ -120,7 +120,7 @@ describe('the peer monitor', () => {
     const watch = new PeerMonitor()
     const observe = (one: PeerStatus, mono: number) => {
       watch.observe([one], 1, mono)
-      const { linkedMs, ...times } = watch.timesOfPeer(one, mono)
+      const { linkedMs, ...times } = watch.peerTimes(one, mono)
       assert.equal(linkedMs, mono)
       return times
     }
@@ -147,7 +147,7 @@ describe('the peer monitor', () => {
     const watch = new PeerMonitor()
     for (const [second, dots] of [10, 500, 400].entries())
       watch.observe([behind(dots)], 1, second * 1_000)
-    assert.equal(watch.timesOfPeer(peer, 2_000).stuckMs, 0)
+    assert.equal(watch.peerTimes(peer, 2_000).stuckMs, 0)
   })
 
   const compared = (mono: number, dotsSeen: number, dotsAhead: number) =>
@@ -157,7 +157,7 @@ describe('the peer monitor', () => {
     const watch = new PeerMonitor()
     const lagOf = (one: PeerStatus, second: number) => {
       watch.observe([one], 100, second * 1_000)
-      const { aheadMs, aheadStuckMs } = watch.timesOfPeer(one, second * 1_000)
+      const { aheadMs, aheadStuckMs } = watch.peerTimes(one, second * 1_000)
       return [aheadMs, aheadStuckMs]
     }
     watch.observe([], 39, 0)
@@ -176,7 +176,7 @@ describe('the peer monitor', () => {
     for (let second = 0; second < end; second++) watch.observe([], second, second * 1_000)
     const lagOf = (lacks: number) => {
       watch.observe([compared(lacks, end - lacks, lacks)], end, end * 1_000)
-      return watch.timesOfPeer(peer, end * 1_000).aheadMs! / 1_000
+      return watch.peerTimes(peer, end * 1_000).aheadMs! / 1_000
     }
     assert.equal(lagOf(1), 0)
     for (const lacks of [60, 3_600, 18_000]) {
@@ -193,7 +193,7 @@ describe('the peer monitor', () => {
       const stalls = (connectedAt: number, one: PeerStatus) => {
         for (const mono of [0, 22_000])
           watch.observe([{ ...one, connectedAt }], 6, connectedAt + mono)
-        return watch.timesOfPeer(one, connectedAt + 22_000).stalledLinks
+        return watch.peerTimes(one, connectedAt + 22_000).stalledLinks
       }
       assert.deepEqual([stalls(0, waiting), stalls(30_000, waiting)], [1, 2])
       watch.observe([], 6, 55_000)
@@ -209,9 +209,9 @@ describe('the peer monitor', () => {
     watch.observe([behind(1)], 1, 0)
     const again = { ...behind(1), connectedAt: peer.connectedAt + 1 }
     watch.observe([again], 1, 5_000)
-    assert.equal(watch.timesOfPeer(again, 6_000).behindMs, 1_000)
+    assert.equal(watch.peerTimes(again, 6_000).behindMs, 1_000)
     watch.observe([], 1, 7_000)
-    assert.deepEqual(watch.timesOfPeer(again, 8_000), {})
+    assert.deepEqual(watch.peerTimes(again, 8_000), {})
   })
 
   it('reports for how long the map has not changed', () => {

@@ -62,7 +62,8 @@ describe('the tracker of leaves', () => {
       neighbour: { ...neighbour, direction: 'inbound' },
       run: { id, startedAt: Date.now() - upMs },
       ping: () => Promise.resolve(process.isAlive),
-      expel: () => Promise.resolve(session.close()).then(() => void (process.isExpelled = true)),
+      evictAsDuplicate: () =>
+        Promise.resolve(session.close()).then(() => void (process.isExpelled = true)),
     })
     session.receive(encode({ release: '9.9.9', clock: Date.now(), problems: [] }))
     return process

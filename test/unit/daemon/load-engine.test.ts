@@ -4,7 +4,7 @@ import { mock } from 'node:test'
 import { newNetworkKey } from '../../../src/config/key-file.ts'
 import { ITEM, MAP, NO_META } from '../../../src/core/map/records/record-layout.ts'
 import type { EngineOptions } from '../../../src/core/settings.ts'
-import { clusterOf } from '../../../src/daemon/engine/cluster.ts'
+import { deriveCluster } from '../../../src/daemon/engine/cluster.ts'
 import type { Cluster } from '../../../src/daemon/engine/cluster.ts'
 import { loadEngine } from '../../../src/daemon/engine/load-engine.ts'
 import { processMemory } from '../../../src/daemon/memory/process-memory.ts'
@@ -20,8 +20,8 @@ function optionsOf({ map, hash, local }: Cluster): EngineOptions {
 }
 
 describe('loading the map from its store', () => {
-  const local = optionsOf(clusterOf(undefined))
-  const keyed = optionsOf(clusterOf(newNetworkKey()))
+  const local = optionsOf(deriveCluster(undefined))
+  const keyed = optionsOf(deriveCluster(newNetworkKey()))
   let log: CollectedLog
   useStoppedTime()
   beforeEach(() => (log = new CollectedLog()))

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { memberFile } from '../../../src/daemon/members/member-file.ts'
+import { createMemberFile } from '../../../src/daemon/members/member-file.ts'
 import type { SavedMember } from '../../../src/daemon/members/member-file.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
 
@@ -33,10 +33,10 @@ describe('the member file', () => {
   })
   afterEach(() => rm(directory, { recursive: true }))
 
-  const load = (): Promise<unknown> => memberFile(file, log.logger).load()
+  const load = (): Promise<unknown> => createMemberFile(file, log.logger).load()
 
   function save(to: string): Promise<void> {
-    const cache = memberFile(to, log.logger)
+    const cache = createMemberFile(to, log.logger)
     cache.save(LISTS)
     return cache.flush()
   }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { MemberEntry } from '../../../src/core/members/member-list.ts'
 import { emptyMemberFields, makeRecord } from '../../../src/core/members/record.ts'
 import type { MemberFields } from '../../../src/core/members/record.ts'
-import { membersOf, summaryOf } from '../../../src/daemon/members/member-states.ts'
+import { buildMemberList, summariseMembers } from '../../../src/daemon/members/member-states.ts'
 import type { MemberSources, LinkedMember } from '../../../src/daemon/members/member-states.ts'
 import type { Member } from '../../../src/api/membership.ts'
 import type { BookEntry } from '../../../src/net/address/address-book.ts'
@@ -55,7 +55,7 @@ const inBook = (peer: string, address = ADDRESS): [string, BookEntry] => [
 ]
 
 function look(entries: MemberEntry[], changes: Partial<MemberSources> = {}): Member[] {
-  return membersOf({
+  return buildMemberList({
     self: id('self'),
     addresses: [],
     now: { wall: NOW, mono: MONO },
@@ -185,7 +185,7 @@ describe('a member of a fleet', () => {
         replacedBy: Y,
       },
     )
-    assert.deepEqual(summaryOf(later, false), { known: 2, missing: 0, named: [] })
+    assert.deepEqual(summariseMembers(later, false), { known: 2, missing: 0, named: [] })
     assert.equal(stateOfX([x(), successor(Y, { firstSeen: LAST_SEEN - 1 })]), 'away')
     assert.equal(stateOfX([x(), successor(Y, { isReachable: false })]), 'away')
     assert.equal(stateOfX([x(REACHABLE), successor(Y)]), 'known')
@@ -208,10 +208,10 @@ describe('a member of a fleet', () => {
   it('is flagged as too old for counters if it reports a name but no version', () => {
     const all = look([x(REACHABLE), entry(Y, { name: 'y', release: '0.2.0' }, REACHABLE)])
     assert.deepEqual(
-      summaryOf(all, true).tooOld?.map(({ name }) => name),
+      summariseMembers(all, true).tooOld?.map(({ name }) => name),
       ['x'],
     )
-    assert.equal(summaryOf(all, false).tooOld, undefined)
+    assert.equal(summariseMembers(all, false).tooOld, undefined)
   })
 
   it('is "unreached" if its configured address never answered, unless a known member has that address', () => {
@@ -221,7 +221,11 @@ describe('a member of a fleet', () => {
     const why = { reason: unknown.reason, cause: 'unreachable' }
     const [nobody] = look([], none)
     assert.deepEqual(nobody, { addresses: [address], state: 'unreached', ...why })
-    assert.deepEqual(summaryOf(look([], none), false), { known: 2, missing: 1, named: [nobody] })
+    assert.deepEqual(summariseMembers(look([], none), false), {
+      known: 2,
+      missing: 1,
+      named: [nobody],
+    })
     assert.deepEqual(look([], { failures: [{ ...unknown, kind: 'pruned' }] })[0], nobody)
     const [other] = look([], { failures: [{ ...unknown, kind: 'network-key' }] })
     assert.deepEqual([other?.state, other?.cause], ['refused', 'network-key'])

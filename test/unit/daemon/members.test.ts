@@ -63,7 +63,7 @@ describe('the persisted member list', () => {
       addresses: () => [],
       neighbours: () => world.linked,
       legacyReports: () => ({ running: world.reported, lost: new Set(['old']) }),
-      failures: () => [],
+      dialFailures: () => [],
       known: () => [...world.book].map((peer) => ({ peer, addresses: [ADDRESS], lastSeen: 0 })),
       forget: (peer) => world.book.delete(peer),
       bootstrapEndpoints: () =>
@@ -98,8 +98,8 @@ describe('the persisted member list', () => {
     link({ name: 'edge-2', release: '0.2.0', dots: 7 })
     world.reported.set('c', { name: 'edge-3', release: '0.2.1' })
     assert.deepEqual(look(before), ['b linked', 'c known', 'me self'])
-    assert.deepEqual(before.about('c'), { name: 'edge-3', release: '0.2.1' })
-    assert.deepEqual(before.about('nobody'), {})
+    assert.deepEqual(before.nameAndRelease('c'), { name: 'edge-3', release: '0.2.1' })
+    assert.deepEqual(before.nameAndRelease('nobody'), {})
     // What it learns last is kept, too.
     link({ name: 'edge-2', release: '0.2.0', dots: 8 })
     await before.stop()
@@ -190,8 +190,8 @@ describe('the persisted member list', () => {
 
   describe('after a long outage', () => {
     const roster = {
-      listed: () => ['me', 'b'].map((peer) => ({ peer, name: peer })),
-      lists: (peer: string) => ['me', 'b'].includes(peer),
+      listedMembers: () => ['me', 'b'].map((peer) => ({ peer, name: peer })),
+      isListedMember: (peer: string) => ['me', 'b'].includes(peer),
     }
 
     /** It has met `b`, has not heard of it for a month, and was restarted. */
@@ -203,7 +203,7 @@ describe('the persisted member list', () => {
       look(before)
       time.tick(30 * DAY_MS)
       look(before)
-      assert.deepEqual([before.hasFleet(), before.isLast()], [true, false])
+      assert.deepEqual([before.hasFleet(), before.isLastMember()], [true, false])
       await before.stop()
       const members = await start([], more)
       time.tick(MINUTE_MS)
@@ -219,7 +219,7 @@ describe('the persisted member list', () => {
       it(`remembers the fleet, but waits for the absent member only once it has reconnected (${kind})`, async () => {
         const members = await cutOff(more)
         assert.deepEqual(look(members), shown)
-        assert.deepEqual([members.hasFleet(), members.isLast()], [true, false])
+        assert.deepEqual([members.hasFleet(), members.isLastMember()], [true, false])
         assert.deepEqual([members.list.expected(), members.list.size], [[], 1])
         link()
         assert.deepEqual(look(members), ['b linked', 'me self'])
@@ -232,7 +232,7 @@ describe('the persisted member list', () => {
           const members = await cutOff(more)
           look(members)
           members.forget('b', inFleet)
-          assert.deepEqual([look(members), members.isLast()], [['me self'], true])
+          assert.deepEqual([look(members), members.isLastMember()], [['me self'], true])
           time.tick(30 * DAY_MS)
           look(members)
           await members.stop()
@@ -254,7 +254,7 @@ describe('the persisted member list', () => {
       const members = await cutOff({})
       world.removed = 'b'
       look(members)
-      assert.equal(members.isLast(), true)
+      assert.equal(members.isLastMember(), true)
       await members.stop()
     })
 
@@ -290,7 +290,7 @@ describe('the persisted member list', () => {
   it("keeps the addresses of members that leave during this daemon's shutdown", async () => {
     world.book = new Set(['b'])
     const members = await start()
-    members.stopping(true)
+    members.onStopping(true)
     members.forget('b', true)
     await members.stop()
     assert.deepEqual([...world.book], ['b'])

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { encodeGossip } from '../../../src/core/gossip/codec.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
 import type { CoreEvent } from '../../../src/core/events.ts'
-import { networkEvents } from '../../../src/daemon/network-events.ts'
+import { createTransportHandlers } from '../../../src/daemon/network-events.ts'
 import type { NetworkEventsHost } from '../../../src/daemon/network-events.ts'
 import type { TransportHandlers } from '../../../src/net/transport.ts'
 import { binary, hash } from '../../harness/fleet.ts'
@@ -46,7 +46,9 @@ describe('network events', () => {
       }),
       fatal: (error: Error) => void told.push(error.message),
     }
-    return networkEvents(host as unknown as NetworkEventsHost) as Required<TransportHandlers>
+    return createTransportHandlers(
+      host as unknown as NetworkEventsHost,
+    ) as Required<TransportHandlers>
   }
 
   it('reach the engine: connections, messages, and gossip with its author', () => {

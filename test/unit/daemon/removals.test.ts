@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { fromBinary } from '../../../src/core/dots/bytes.ts'
 import { cellName } from '../../../src/core/data-types/cells/cells.ts'
 import type { EngineView } from '../../../src/core/view.ts'
-import { removalsView } from '../../../src/daemon/data/removals.ts'
+import { toHeldRemovalsView } from '../../../src/daemon/data/removals.ts'
 
 describe('the list of removals that are held back', () => {
   it('groups the fields of a hash under its key, with wall-clock times', () => {
@@ -13,12 +13,15 @@ describe('the list of removals that are held back', () => {
       { key: cellName('hash', 'f', 'y'), peer: 'b', since: 300, items: [{}] },
     ]
     const view = { removalsHeld: () => held, doubts: () => ({ removals: 7 }) }
-    assert.deepEqual(removalsView(view as unknown as EngineView, { mono: 500, wall: 9_500 }), {
-      held: 7,
-      keys: [
-        { key: fromBinary('hash'), peer: 'b', since: 9_100, siblings: 3 },
-        { key: fromBinary('plain'), peer: 'c', since: 9_200, siblings: 1 },
-      ],
-    })
+    assert.deepEqual(
+      toHeldRemovalsView(view as unknown as EngineView, { mono: 500, wall: 9_500 }),
+      {
+        held: 7,
+        keys: [
+          { key: fromBinary('hash'), peer: 'b', since: 9_100, siblings: 3 },
+          { key: fromBinary('plain'), peer: 'c', since: 9_200, siblings: 1 },
+        ],
+      },
+    )
   })
 })

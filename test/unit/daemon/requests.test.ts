@@ -70,7 +70,7 @@ describe('requests to the core', () => {
     requests.failQueries(new HearsayError('STORE_FAILED', 'read again'))
     await assert.rejects(late, { code: 'STORE_FAILED' })
     requests.settleQuery(answerOf(2, 30))
-    requests.end(new HearsayError('STOPPING', 'stopped'))
+    requests.failAll(new HearsayError('STOPPING', 'stopped'))
     await assert.rejects(ask(4), { code: 'STOPPING' })
     assert.equal(questions.length, 3)
   })
@@ -79,7 +79,7 @@ describe('requests to the core', () => {
     const { requests, asked } = world()
     const before = requests.submitCommand(() => 'before', {})
     const question = requests.submitQuery({ type: 'converged', withinMs: 1 })
-    requests.end(new HearsayError('STOPPING', 'stopped'))
+    requests.failAll(new HearsayError('STOPPING', 'stopped'))
     answer(requests, asked[0]!.id, 'before')
     for (const request of [before, question]) {
       await assert.rejects(request, { code: 'STOPPING' })

@@ -1,7 +1,7 @@
 /** A snapshot of the store for a backup is complete, or ends with an error. */
 import assert from 'node:assert/strict'
 import { ITEM } from '../../../src/core/map/records/record-layout.ts'
-import { snapshot } from '../../../src/daemon/engine/snapshot.ts'
+import { streamSnapshot } from '../../../src/daemon/engine/snapshot.ts'
 import type { Origin } from '../../../src/daemon/engine/snapshot.ts'
 import { collect } from '../../harness/control.ts'
 import { dataWith } from '../../harness/driver.ts'
@@ -21,7 +21,7 @@ describe('a snapshot of the store', () => {
     const { store, disk } = await dataWith(['a', 'b'])
     let hasWorked = false
     setImmediate(() => (hasWorked = true))
-    const [first, last] = await collect(snapshot(store, hash, ORIGIN))
+    const [first, last] = await collect(streamSnapshot(store, hash, ORIGIN))
     assert.ok(hasWorked)
     assert.deepEqual(first, { records: disk.records() })
     assert.ok(last !== undefined && 'manifest' in last)
@@ -32,7 +32,7 @@ describe('a snapshot of the store', () => {
   it('fails with STORE_DAMAGED if a record is missing', async () => {
     const data = await dataWith(['a', 'b', 'c'])
     data.lose(ITEM)
-    await assert.rejects(collect(snapshot(data.store, hash, ORIGIN)), {
+    await assert.rejects(collect(streamSnapshot(data.store, hash, ORIGIN)), {
       code: 'STORE_DAMAGED',
       message: /2 items are intact, 3 were written.*"hearsay verify"/,
     })
@@ -44,7 +44,7 @@ describe('a snapshot of the store', () => {
       damaged('a bad block')
       yield disk.records()
     }
-    await assert.rejects(snapshot(store, hash, ORIGIN).next(), {
+    await assert.rejects(streamSnapshot(store, hash, ORIGIN).next(), {
       code: 'STORE_DAMAGED',
       message: /\(a bad block\)/,
     })

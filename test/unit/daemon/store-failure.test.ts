@@ -77,7 +77,7 @@ class Failing implements DataDirectory {
     }
   }
 
-  inFormat<T>(_format: number, write: () => Promise<T>): Promise<T> {
+  writeInFormat<T>(_format: number, write: () => Promise<T>): Promise<T> {
     return write()
   }
 
@@ -125,7 +125,7 @@ describe('after a failed commit', function () {
     // There are not so many peers, so this waits until the store is opened again.
     const target = { dots: [dot], gone: [] }
     const question = { type: 'confirm', target, peers: 5, withinMs: BACK_MS_MAX } as const
-    const unanswered = assert.rejects(a.driver.ask(question), { code: 'STORE_FAILED' })
+    const unanswered = assert.rejects(a.driver.submitQuery(question), { code: 'STORE_FAILED' })
 
     const before = a.driver.view
     a.data.failNext = true

@@ -25,9 +25,9 @@ describe('the store writer', () => {
           return data.store
         },
         epoch: data.epoch,
-        inFormat: (format, write) => {
+        writeInFormat: (format, write) => {
           events.push('given')
-          return data.inFormat(format, write)
+          return data.writeInFormat(format, write)
         },
       },
       committed: () => void events.push('committed'),
@@ -77,8 +77,8 @@ describe('the store writer', () => {
       events.push('replaced')
     }
     writer.commit(BATCH, true, 1)
-    void writer.betweenCommits(replace)
-    void writer.betweenCommits(replace)
+    void writer.withCommitsPaused(replace)
+    void writer.withCommitsPaused(replace)
     writer.commit(BATCH, true, 1)
     await turns()
     assert.equal(events.join(' '), 'given committed begun replaced begun replaced given committed')

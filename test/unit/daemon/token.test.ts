@@ -1,7 +1,7 @@
 /** Version tokens: what they name, and that nothing else is accepted as a token. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { decodeToken, encodeToken, readToken } from '../../../src/daemon/data/token.ts'
+import { decodeObservedDots, encodeToken, parseToken } from '../../../src/daemon/data/token.ts'
 
 const dot = (letter: string, counter: number) => ({ actor: letter.repeat(16), counter })
 const OBSERVED = [dot('a', 1), dot('b', 300), dot('c', 2 ** 40)]
@@ -10,8 +10,8 @@ const BAD = { code: 'BAD_TOKEN' }
 describe('a version token', () => {
   it('encodes the dots of the observed values', () => {
     for (const dots of [[], OBSERVED.slice(0, 1), OBSERVED]) {
-      assert.deepEqual(decodeToken('k', encodeToken('k', dots)), dots)
-      assert.deepEqual(readToken('k', encodeToken('k', dots)), {
+      assert.deepEqual(decodeObservedDots('k', encodeToken('k', dots)), dots)
+      assert.deepEqual(parseToken('k', encodeToken('k', dots)), {
         observed: dots,
         made: [],
         gone: [],
@@ -22,7 +22,7 @@ describe('a version token', () => {
   it('encodes only the first 256 dots, so that it fits into a header', () => {
     const dots = Array.from({ length: 300 }, (_, i) => dot('a', 2 ** 40 + i))
     const token = encodeToken('k', dots)
-    assert.deepEqual(decodeToken('k', token), dots.slice(0, 256))
+    assert.deepEqual(decodeObservedDots('k', token), dots.slice(0, 256))
     assert(token.length < 8192)
   })
 
@@ -31,8 +31,8 @@ describe('a version token', () => {
     for (const gone of [[], [dot('e', 8), dot('f', 2 ** 33)]]) {
       for (const observed of [[], OBSERVED]) {
         const token = encodeToken('k', observed, { made, gone })
-        assert.deepEqual(readToken('k', token), { observed, made: [made], gone })
-        assert.deepEqual(decodeToken('k', token), observed)
+        assert.deepEqual(parseToken('k', token), { observed, made: [made], gone })
+        assert.deepEqual(decodeObservedDots('k', token), observed)
       }
     }
   })
@@ -43,19 +43,19 @@ describe('a version token', () => {
       encodeToken('k', OBSERVED, { made: dot('d', 7), gone: [dot('e', 8)] }),
     ]
     for (const token of tokens) {
-      assert.throws(() => readToken('other', token), BAD)
+      assert.throws(() => parseToken('other', token), BAD)
       const bytes = Buffer.from(token, 'base64url')
       for (let length = 0; length < bytes.length; length++) {
-        assert.throws(() => readToken('k', bytes.subarray(0, length).toString('base64url')), BAD)
+        assert.throws(() => parseToken('k', bytes.subarray(0, length).toString('base64url')), BAD)
       }
       for (let at = 1; at < bytes.length; at++) {
         const changed = Buffer.from(bytes)
         changed[at]! ^= 1
-        assert.throws(() => readToken('k', changed.toString('base64url')), BAD)
+        assert.throws(() => parseToken('k', changed.toString('base64url')), BAD)
       }
       const later = Buffer.from(bytes)
       later[0] = 3
-      assert.throws(() => readToken('k', later.toString('base64url')), BAD)
+      assert.throws(() => parseToken('k', later.toString('base64url')), BAD)
     }
   })
 
@@ -67,7 +67,7 @@ describe('a version token', () => {
     const actor = [...Buffer.from('a'.repeat(16))]
     const dots = (count: number): number[] =>
       Array.from({ length: count }, () => [...actor, 1]).flat()
-    assert.equal(readToken('k', sealed(2, [...dots(1), 0x80, 2, ...dots(256)])).gone.length, 256)
+    assert.equal(parseToken('k', sealed(2, [...dots(1), 0x80, 2, ...dots(256)])).gone.length, 256)
     const wrong = {
       'half an actor': sealed(1, actor.slice(8)),
       'half a counter': sealed(1, [...actor, 0x81]),
@@ -81,6 +81,6 @@ describe('a version token', () => {
       'a delete with a byte too many': sealed(2, [...dots(1), 0, 1]),
     }
     for (const [what, token] of Object.entries(wrong))
-      assert.throws(() => readToken('k', token), BAD, what)
+      assert.throws(() => parseToken('k', token), BAD, what)
   })
 })

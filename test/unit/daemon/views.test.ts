@@ -29,7 +29,7 @@ describe('the read API of the map', () => {
       driver,
       ['k', 'k1', 'k2'].map((key) => ({ op: 'put', key })),
     )
-    await driver.command((txn) => {
+    await driver.submitCommand((txn) => {
       for (const name of ['x', 'y', 'z']) {
         setField(txn, 'hash', name, utf8(name.toUpperCase()))
         addMember(txn, 'set', name)

@@ -49,7 +49,7 @@ class Watched {
       after: (changed, _event, effects) => {
         if (changed !== node) return
         for (const effect of effects) {
-          if (effect.type === 'changed') this.watchers.changed(effect.keys, effect.position)
+          if (effect.type === 'changed') this.watchers.notify(effect.keys, effect.position)
         }
       },
     })

@@ -52,7 +52,7 @@ class Numbered {
 
   commit(...keys: string[]): void {
     this.commits.push(keys)
-    this.watchers.changed(keys, this.position())
+    this.watchers.notify(keys, this.position())
   }
 
   watch(prefix: string, after?: string, checkpoints = false): () => Promise<string> {
@@ -272,7 +272,7 @@ describe('watchers', () => {
 
     const reader = begin(never)
     const change = reader.next()
-    watchers.changed(['k'], { state: '1', expiredBefore: boundAt(1, 1) })
+    watchers.notify(['k'], { state: '1', expiredBefore: boundAt(1, 1) })
     assert.equal((await change).done, false)
     await reader.return?.()
     assert.deepEqual(getEventListeners(never, 'abort'), [])

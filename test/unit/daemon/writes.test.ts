@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import type { Question } from '../../../src/core/asking.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
-import { encodeToken, readToken } from '../../../src/daemon/data/token.ts'
-import { dotView, Views } from '../../../src/daemon/data/views.ts'
+import { encodeToken, parseToken } from '../../../src/daemon/data/token.ts'
+import { toDotView, Views } from '../../../src/daemon/data/views.ts'
 import { Waits } from '../../../src/daemon/data/waits.ts'
 import { writeAll } from '../../../src/daemon/data/writes.ts'
 import type { Operation, Written } from '../../../src/api/daemon.ts'
@@ -63,7 +63,7 @@ describe('client writes', () => {
   /** The counters of the changes that peers must confirm, and of the values that they must have removed. */
   async function awaited(written: Written): Promise<{ dots: number[]; gone: number[] }> {
     const all = { dots: [] as number[], gone: [] as number[] }
-    mock.method(driver, 'ask', (question: Question) => {
+    mock.method(driver, 'submitQuery', (question: Question) => {
       assert.ok(question.type === 'confirm')
       for (const part of ['dots', 'gone'] as const)
         all[part].push(...question.target[part].map(({ counter }) => counter))
@@ -80,7 +80,7 @@ describe('client writes', () => {
     it(`return a version token with which a later put overwrites the value (put ${where})`, async () => {
       const written = await write(PUT, ...beside)
       const dot = entry()?.siblings[0]?.dot
-      const token = readToken('k', written.token).observed.map(dotView)
+      const token = parseToken('k', written.token).observed.map(toDotView)
       assert.deepEqual({ ...written, token }, { dot, token: [dot], superseded: 0 })
       await write({ ...PUT, token: written.token }, ...beside)
       assert.equal(entry()?.siblings.length, 1, 'the old value is still there')
@@ -89,7 +89,7 @@ describe('client writes', () => {
     it(`return a version token that lists the removed members when a put overwrites a set (put ${where})`, async () => {
       const added = await write(add('m'))
       const { token } = await write(PUT, ...beside)
-      assert.deepEqual(readToken('k', token).gone.map(dotView), [added.dot])
+      assert.deepEqual(parseToken('k', token).gone.map(toDotView), [added.dot])
     })
 
     it(`return a version token that lists a delete with the removed and remaining values (delete ${where})`, async () => {
@@ -97,9 +97,9 @@ describe('client writes', () => {
       const first = await write(PUT)
       const second = await write({ ...PUT, token })
       const deleted = await write({ ...DELETE, token: first.token }, ...beside)
-      const { made, gone, observed } = readToken('k', deleted.token)
+      const { made, gone, observed } = parseToken('k', deleted.token)
       assert.deepEqual(
-        [made, gone, observed].map((dots) => dots.map(dotView)),
+        [made, gone, observed].map((dots) => dots.map(toDotView)),
         [[deleted.dot], [first.dot], [second.dot]],
       )
     })
@@ -110,16 +110,16 @@ describe('client writes', () => {
     const second = await write(PUT)
     assert.equal(second.token, entry()?.token)
     const { token } = await write(PUT, COUNT)
-    assert.deepEqual(readToken('k', token).gone.map(dotView), [second.dot])
+    assert.deepEqual(parseToken('k', token).gone.map(toDotView), [second.dot])
   })
 
   it('return a version token that identifies the change when a set member is removed', async () => {
     const added = await write(add('m'))
     const remove = { op: 'srem', key, member: utf8('m') } as const
     const { dot, token, ...rest } = await write(remove)
-    const { made, gone } = readToken('k', token)
+    const { made, gone } = parseToken('k', token)
     assert.deepEqual(
-      [made.map(dotView), gone.map(dotView), rest],
+      [made.map(toDotView), gone.map(toDotView), rest],
       [[dot], [added.dot], { superseded: 1 }],
     )
     assert.deepEqual(Object.keys(await write(remove)), ['token', 'superseded'], 'nothing was there')
@@ -182,7 +182,7 @@ describe('client writes', () => {
   })
 
   it('count their full size against the queue, and may span several commits only if not batched', async () => {
-    const command = mock.method(driver, 'command')
+    const command = mock.method(driver, 'submitCommand')
     await write(HSET, { op: 'sadd', key: utf8('a set'), member: utf8('four') })
     await write(COUNT)
     assert.deepEqual(

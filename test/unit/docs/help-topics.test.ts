@@ -4,11 +4,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 
-import { markedSections, writeHelpTopics } from '../../../src/build/help-topics.ts'
+import { extractTopicSections, writeHelpTopics } from '../../../src/build/help-topics.ts'
 
 const MARKED = '## Title\n\n<!-- help: expiry -->\n\n'
 const shown = (...lines: string[]): string[] =>
-  markedSections('page.md', MARKED + lines.join('\n'))[0]!
+  extractTopicSections('page.md', MARKED + lines.join('\n'))[0]!
     .text.split('\n')
     .slice(2)
 
@@ -16,7 +16,7 @@ describe('help topics from the manual', () => {
   it('extend from a help marker to the next heading, and list the pages that they link to', () => {
     const page =
       '# Page\n\nNo.\n\n## Set a TTL\n\n<!-- help: a, b -->\n\nSee [this](../reference/http.md#keys), [it](near.md), [that](../../README.md).\n\n### More\n\nNo.'
-    assert.deepEqual(markedSections('guides/page.md', page), [
+    assert.deepEqual(extractTopicSections('guides/page.md', page), [
       {
         page: 'guides/page.md',
         topics: ['a', 'b'],

@@ -1,6 +1,6 @@
 /** JSON that looks like several formats, or like none: what `import` takes it for. */
 import assert from 'node:assert/strict'
-import { jsonValues } from '../../../src/import/json-values.ts'
+import { splitJsonValues } from '../../../src/import/json-values.ts'
 import { read, refusal } from './reading.ts'
 
 describe('import: the JSON reader', () => {
@@ -169,7 +169,7 @@ describe('import: the JSON reader', () => {
   for (const [name, text, values] of divided) {
     it(`finds the line and column of each value in ${name}`, () => {
       assert.deepEqual(
-        Array.from(jsonValues(text), (one) => `${one.line}:${one.column} ${one.text}`),
+        Array.from(splitJsonValues(text), (one) => `${one.line}:${one.column} ${one.text}`),
         values,
       )
     })

@@ -5,7 +5,7 @@ import * as fc from 'fast-check'
 import { LeftOut } from '../../../src/import/file-key.ts'
 import { hearsay } from '../../../src/import/hearsay.ts'
 import { readLongLine } from '../../../src/import/long-line.ts'
-import { entryJsonPieces } from '../../../src/control/format/entry-json.ts'
+import { formatEntryJsonChunks } from '../../../src/control/format/entry-json.ts'
 import { parseJson } from '../../../src/control/format/json.ts'
 import type { JsonObject } from '../../../src/control/format/json.ts'
 import { LineSplitter } from '../../../src/control/format/lines.ts'
@@ -30,7 +30,7 @@ const entry = fc.record({
 
 const lineOf = ({ key, siblings }: { key: Uint8Array; siblings: { value: Uint8Array }[] }) =>
   [
-    ...entryJsonPieces({
+    ...formatEntryJsonChunks({
       key,
       siblings: siblings.map((sibling, counter) => ({
         kind: 'register',

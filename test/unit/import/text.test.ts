@@ -4,12 +4,12 @@ import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { gzipSync } from 'node:zlib'
-import { utf8Of } from '../../../src/import/text.ts'
+import { decodeToUtf8 } from '../../../src/import/text.ts'
 import type { Chunks } from '../../../src/import/text.ts'
 import { pieces } from './reading.ts'
 
 const textOf = async (chunks: Chunks): Promise<string> =>
-  String(await buffer(Readable.from(utf8Of(chunks))))
+  String(await buffer(Readable.from(decodeToUtf8(chunks))))
 const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le')
 
 describe('import: the text of a file', () => {
@@ -61,7 +61,7 @@ describe('import: the text of a file', () => {
         isClosed = true
       }
     }
-    for await (const _chunk of utf8Of(file())) break
+    for await (const _chunk of decodeToUtf8(file())) break
     assert.ok(isClosed, 'the file is still open')
   })
 })

@@ -1,6 +1,6 @@
 /** Addresses as people write them. */
 import assert from 'node:assert/strict'
-import { readAddress } from '../../../src/net/address/address-text.ts'
+import { parseToMultiaddr } from '../../../src/net/address/address-text.ts'
 import { isPrivate } from '../../../src/net/address/addresses.ts'
 
 const PEER = '12D3KooWHWTKgEDFfMNbMmjg9aGt7cq99qUtnniT8Ru5e5VbjM3j'
@@ -27,7 +27,7 @@ describe('the address parser', () => {
   }
   for (const [text, address] of Object.entries(right)) {
     it(`returns the multiaddr ${address} for "${text}"`, () =>
-      assert.equal(readAddress(text), address))
+      assert.equal(parseToMultiaddr(text), address))
   }
 
   const meant: Record<string, string> = {
@@ -43,7 +43,7 @@ describe('the address parser', () => {
   for (const [text, proposal] of Object.entries(meant)) {
     it(`rejects "${text}", and suggests "${proposal}"`, () => {
       assert.throws(
-        () => readAddress(text),
+        () => parseToMultiaddr(text),
         (error: Error) => error.message.endsWith(` Write ${proposal}.`),
       )
     })
@@ -62,7 +62,7 @@ describe('the address parser', () => {
     '10.0.0.5:1/p2p/x',
   ]) {
     it(`rejects the malformed address ${JSON.stringify(text)}`, () => {
-      assert.throws(() => readAddress(text), {
+      assert.throws(() => parseToMultiaddr(text), {
         code: 'BAD_ADDRESS',
         message: /Write 10\.0\.0\.5:4001 or/,
       })
@@ -83,7 +83,7 @@ describe('the address parser', () => {
   }
   for (const [text, reason] of Object.entries(reasons)) {
     it(`rejects "${text}" because ${reason}`, () => {
-      assert.throws(() => readAddress(text), { message: new RegExp(`": ${reason}\\. Write`) })
+      assert.throws(() => parseToMultiaddr(text), { message: new RegExp(`": ${reason}\\. Write`) })
     })
   }
 
@@ -99,7 +99,7 @@ describe('the address parser', () => {
     ]
     const all = [...inside, '[3fff::1]', 'db1.example', '127.0.0.1']
     assert.deepEqual(
-      all.filter((text) => isPrivate(readAddress(text))),
+      all.filter((text) => isPrivate(parseToMultiaddr(text))),
       inside,
     )
   })

@@ -174,7 +174,11 @@ describe('the assembled transport components', () => {
 
   it('send peer exchange to a new peer at once, and to all peers a second after a burst of changes', async () => {
     await start({
-      members: { about: () => ({ name: 'db' }), isReachable: () => false, isGone: () => false },
+      members: {
+        nameAndRelease: () => ({ name: 'db' }),
+        isReachable: () => false,
+        isGone: () => false,
+      },
     })
     const b = await link(B)
     await link(C)
@@ -324,7 +328,7 @@ describe('the assembled transport components', () => {
         lines.map(({ fate }) => fate),
         ['its admission secret is no longer accepted', 'it is no longer admitted'],
       )
-      assert.match(host.gate.labels().join(), /^[0-9a-f]{16}$/)
+      assert.match(host.gate.secretLabels().join(), /^[0-9a-f]{16}$/)
     })
 
     it('require a secret for a non-loopback address, at startup and later', async () => {

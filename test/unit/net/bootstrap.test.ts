@@ -82,13 +82,13 @@ describe('a bootstrap host name', () => {
 
   it('counts as failed only if no other daemon responds at any of its addresses', async () => {
     const { bootstrap } = await begin([NAME], ['10.0.0.1', '10.0.0.2', '10.0.0.9'])
-    const failed = (): unknown[] => bootstrap.failedNames().map(({ address }) => address)
+    const failed = (): unknown[] => bootstrap.dnsNameFailures().map(({ address }) => address)
     bootstrap.recordFailure(at('10.0.0.1'), REFUSED)
     assert.deepEqual(failed(), [])
     bootstrap.recordFailure(at('10.0.0.2'), REFUSED)
     assert.deepEqual(failed(), [NAME])
     bootstrap.recordSuccess(at('10.0.0.2'), 'b')
     assert.deepEqual(failed(), [])
-    assert.deepEqual((await begin([NAME], ['10.0.0.9'])).bootstrap.failedNames(), [])
+    assert.deepEqual((await begin([NAME], ['10.0.0.9'])).bootstrap.dnsNameFailures(), [])
   })
 })

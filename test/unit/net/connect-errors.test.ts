@@ -1,6 +1,6 @@
 /** What a failed attempt to connect or to listen means: programs and alerts go by its kind, people by its words. */
 import assert from 'node:assert/strict'
-import { failureOf, listenFailedError } from '../../../src/net/dial/connect-errors.ts'
+import { classifyDialError, listenFailedError } from '../../../src/net/dial/connect-errors.ts'
 
 const refused = Object.assign(new Error('connect ECONNREFUSED 10.0.0.5:4001'))
 const elsewhere = new Error('The remote peer does not match expected remote identity')
@@ -53,7 +53,7 @@ describe('a failed dial', () => {
   ]
   for (const [what, error, kind, reason] of cases) {
     it(`is classified as "${kind}" if ${what}`, () => {
-      const failure = failureOf(error)
+      const failure = classifyDialError(error)
       assert.equal(failure.kind, kind)
       assert.match(failure.reason, reason)
     })

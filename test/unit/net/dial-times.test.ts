@@ -177,7 +177,7 @@ describe('the dial loop', () => {
   })
 
   describe('with a roster', () => {
-    const roster = { isInForce: true, isRemoved: (peer: string) => excluded.has(peer) }
+    const roster = { hasRoster: true, isRemoved: (peer: string) => excluded.has(peer) }
     const Q = peerId(2)
 
     it('tries fallback addresses with backoff while it is alone, and rarely while it has a link', async () => {
@@ -192,15 +192,15 @@ describe('the dial loop', () => {
       assert.deepEqual(await timesWithin(1_000), [0, 300, 900])
     })
 
-    for (const isInForce of [true, false]) {
-      it(`${isInForce ? 'dials' : 'does not dial'} an unexpected peer found at a known address if the roster is ${isInForce ? 'in force' : 'not in force'}`, async () => {
+    for (const hasRoster of [true, false]) {
+      it(`${hasRoster ? 'dials' : 'does not dial'} an unexpected peer found at a known address if the roster is ${hasRoster ? 'in force' : 'not in force'}`, async () => {
         know(P)
         linked.add('other')
         const mismatch = `Payload identity key ${Q} does not match expected remote identity key ${P}`
         answer = (peer) => (peer === Q ? accept(Q) : Promise.reject(new Error(mismatch)))
-        start([], {}, { roster: { ...roster, isInForce } })
+        start([], {}, { roster: { ...roster, hasRoster: hasRoster } })
         await time.pass(1_000)
-        assert.equal(linked.has(Q), isInForce)
+        assert.equal(linked.has(Q), hasRoster)
       })
     }
 

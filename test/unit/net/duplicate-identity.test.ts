@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { decodeLink } from '../../../src/core/wire/link.ts'
 import { LINK_PROTOCOL } from '../../../src/net/link/link.ts'
 import { OwnHandshakes } from '../../../src/net/admission/own-handshakes.ts'
-import { startNonce } from '../../../src/net/admission/start-nonce.ts'
+import { createStartNonce } from '../../../src/net/admission/start-nonce.ts'
 import { notingLog } from '../../integration/contract/libp2p-world.ts'
 import type { LogLine } from '../../integration/contract/libp2p-world.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
@@ -96,7 +96,7 @@ for (const role of ROLES) {
 
     it('stays connected when the first process is disconnected', async () => {
       await restart()
-      net.links.hangUp('b', 'no gossip')
+      net.links.disconnect('b', 'no gossip')
       await turns()
       assert.deepEqual(net.fates(), ['no gossip', 'linked'])
     })
@@ -186,8 +186,8 @@ describe('the nonce of a process', () => {
   useTimeAndChance()
 
   it('begins with the start time, and is unique within a millisecond', () => {
-    const nonce = startNonce()
+    const nonce = createStartNonce()
     assert.deepEqual([nonce.length, nonce.readUIntBE(0, 6)], [16, Date.now()])
-    assert.notDeepEqual(startNonce(), nonce)
+    assert.notDeepEqual(createStartNonce(), nonce)
   })
 })

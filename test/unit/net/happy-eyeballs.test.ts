@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import type { Connection } from '@libp2p/interface'
-import { happyEyeballs, hostsOf, dialAny } from '../../../src/net/dial/happy-eyeballs.ts'
+import { happyEyeballs, resolveHosts, dialAny } from '../../../src/net/dial/happy-eyeballs.ts'
 import type { Attempt } from '../../../src/net/dial/happy-eyeballs.ts'
 import type { Resolve } from '../../../src/net/dial/lookup.ts'
 import type { DialOptions, RawTransport } from '../../../src/net/libp2p/raw-transport.ts'
@@ -95,10 +95,10 @@ describe('Happy Eyeballs', () => {
 
   it('uses every address of a name, those of the requested family first', async () => {
     const [v4, v6] = ['192.0.2.1', '3fff::1']
-    assert.deepEqual(await hostsOf('/dns4/a.example/tcp/1', bothFamilies), [v4, v6])
-    assert.deepEqual(await hostsOf('/dns6/a.example/tcp/1', bothFamilies), [v6, v4])
-    assert.deepEqual(await hostsOf('/dns/a.example/tcp/1', bothFamilies), [v6, v4])
-    assert.deepEqual(await hostsOf('/ip4/192.0.2.1/tcp/1', bothFamilies), [v4])
+    assert.deepEqual(await resolveHosts('/dns4/a.example/tcp/1', bothFamilies), [v4, v6])
+    assert.deepEqual(await resolveHosts('/dns6/a.example/tcp/1', bothFamilies), [v6, v4])
+    assert.deepEqual(await resolveHosts('/dns/a.example/tcp/1', bothFamilies), [v6, v4])
+    assert.deepEqual(await resolveHosts('/ip4/192.0.2.1/tcp/1', bothFamilies), [v4])
   })
 
   it('connects to a host whose addresses all take longer than 250 ms', async () => {

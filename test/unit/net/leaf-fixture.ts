@@ -8,7 +8,7 @@ import { endpointOf } from '../../../src/net/address/addresses.ts'
 import { decodeChannelMessage, encodeChannelMessage } from '../../../src/net/channels/messages.ts'
 import type { ChannelMessage, Impairment } from '../../../src/net/channels/messages.ts'
 import type { FleetTransport, Libp2pTransportOptions } from '../../../src/net/fleet-transport.ts'
-import { leafEncrypter } from '../../../src/net/leaves/handshake.ts'
+import { createLeafEncrypter } from '../../../src/net/leaves/handshake.ts'
 import { createLeafNetwork } from '../../../src/net/leaves/leaf-network.ts'
 import type { LeafNetwork, LeafNetworkOptions } from '../../../src/net/leaves/leaf-network.ts'
 import { createLibp2pTransport } from '../../../src/net/libp2p-transport.ts'
@@ -183,8 +183,8 @@ export class LeafFleet {
       privateKey: machine.identity,
       transports: [tcp()],
       connectionEncrypters: [
-        (components: Parameters<typeof leafEncrypter>[1]) => {
-          const encrypter = leafEncrypter(FINGERPRINT_KEY, components)
+        (components: Parameters<typeof createLeafEncrypter>[1]) => {
+          const encrypter = createLeafEncrypter(FINGERPRINT_KEY, components)
           const secureOutbound: typeof encrypter.secureOutbound = async (...given) => {
             const secured = await encrypter.secureOutbound(...given)
             stream = secured.connection
@@ -232,7 +232,7 @@ export class LeafFleet {
       log,
     })
     const grants: Grants = {
-      isLeaf: (peer) => machine.roster.standingOf(peer) === 'leaf',
+      isLeaf: (peer) => machine.roster.membershipOf(peer) === 'leaf',
       accessOf: (leaf, map) => this.#access.get(`${leaf} ${map}`),
       mapsOf: (leaf) =>
         [...this.#access.keys()].flatMap((key) => (key.startsWith(leaf) ? key.split(' ')[1]! : [])),

@@ -5,7 +5,7 @@ import { noise } from '@chainsafe/libp2p-noise'
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { ConnectionEncrypter } from '@libp2p/interface'
-import { labelOf } from '../../../src/net/admission/admission.ts'
+import { secretLabelOf } from '../../../src/net/admission/admission.ts'
 import { encode, linked, refused, useLibp2p } from './libp2p-fixture.ts'
 import { SECRET, until } from '../../integration/contract/libp2p-world.ts'
 import { isUp } from '../../integration/contract/transport.ts'
@@ -103,21 +103,21 @@ describe('libp2p transport: admission', () => {
     const a = await net.fleetPeer('a', options)
     const b = await net.fleetPeer('b', { ...options, bootstrap: [a.address] })
     await linked(a, b)
-    assert.deepEqual(a.transport.admit([other, SECRET]), [])
+    assert.deepEqual(a.transport.replaceSecrets([other, SECRET]), [])
     // Several times, because a message that is being sent at that moment must not fail either.
     for (const list of [[other], [SECRET, other], [SECRET], [other, SECRET], [other]]) {
       const links = [a, b].map(({ events }) => events.length)
-      a.transport.admit(list)
-      b.transport.admit(list)
+      a.transport.replaceSecrets(list)
+      b.transport.replaceSecrets(list)
       if (list.length === 1) {
         await until('a new link', () =>
           [a, b].every(({ events }, i) => events.length >= links[i]! + 2),
         )
       }
       await linked(a, b)
-      assert.equal(a.transport.labels()[0], labelOf(list[0]!))
+      assert.equal(a.transport.secretLabels()[0], secretLabelOf(list[0]!))
     }
-    assert.deepEqual(a.transport.admit([SECRET]), [b.self])
+    assert.deepEqual(a.transport.replaceSecrets([SECRET]), [b.self])
     await until('the loss', () => !isUp(b, a.self))
     await assert.rejects(b.transport.connect(a.address), { code: 'CONNECT_FAILED' })
   })

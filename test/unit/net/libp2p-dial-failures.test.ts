@@ -11,7 +11,7 @@ import { createJoinEncrypter } from '../../../src/roster/join-protocol.ts'
 
 /** A roster that lists everybody, and sends a large message in each handshake. */
 const LARGE_ROSTER: RosterPort = {
-  isInForce: true,
+  hasRoster: true,
   admits: () => true,
   isRemoved: () => false,
   ticketAddresses: () => [],
@@ -38,8 +38,8 @@ describe('libp2p transport (unlinked peers)', () => {
     await late.transport.close()
     const a = await net.fleetPeer('a', { bootstrap: [wrong.address, late.address] })
     const failureAt = (address: string) =>
-      a.transport.failures().find((failure) => failure.address === address)
-    await until('both failures', () => a.transport.failures().length === 2)
+      a.transport.dialFailures().find((failure) => failure.address === address)
+    await until('both failures', () => a.transport.dialFailures().length === 2)
     assert.equal(failureAt(wrong.address)?.kind, 'network-key')
     assert.match(failureAt(wrong.address)?.reason ?? '', /another network key/)
     assert.equal(failureAt(late.address)?.kind, 'unreachable')
@@ -48,7 +48,7 @@ describe('libp2p transport (unlinked peers)', () => {
     await until('the second to be forgotten', () => failureAt(late.address) === undefined)
     await back.transport.close()
     await until('a failure of the peer by name', () =>
-      a.transport.failures().some(({ peer }) => peer === back.self),
+      a.transport.dialFailures().some(({ peer }) => peer === back.self),
     )
   })
 
@@ -64,7 +64,7 @@ describe('libp2p transport (unlinked peers)', () => {
       const bootstrap = [`${path.address}/p2p/${hub.self}`]
       const device = await net.fleetPeer('device', { roster: LARGE_ROSTER, tuning, bootstrap })
       const stallOf = ({ transport }: FleetPeer) =>
-        transport.failures().find(({ reason }) => /stalled.*MTU/.test(reason))
+        transport.dialFailures().find(({ reason }) => /stalled.*MTU/.test(reason))
       await until('both to notice', () => [hub, device].every((one) => stallOf(one) !== undefined))
       assert.deepEqual(
         [hub, device].map((one) => [stallOf(one)?.peer, stallOf(one)?.kind]),
@@ -84,15 +84,15 @@ describe('libp2p transport (unlinked peers)', () => {
     const b = await net.fleetPeer('b', { bootstrap: [a.address] })
     await linked(a, b)
     a.transport.disconnect(b.self, 'WRONG_CLUSTER: another map', 60_000)
-    const [failure] = a.transport.failures()
+    const [failure] = a.transport.dialFailures()
     assert.deepEqual([failure?.peer, failure?.kind], [b.self, 'refused'])
     assert.equal(failure?.reason, 'WRONG_CLUSTER: another map')
   })
 
   it('learns of peers that are linked elsewhere, with their names', async () => {
     const tuning = { exchangePeers: true, linksWanted: 1 }
-    const about = () => ({ name: 'n'.repeat(300), release: '9.9.9' })
-    const members = { about, isReachable: () => false, isGone: () => false }
+    const nameAndRelease = () => ({ name: 'n'.repeat(300), release: '9.9.9' })
+    const members = { nameAndRelease, isReachable: () => false, isGone: () => false }
     const hub = await net.fleetPeer('hub', { tuning, members })
     const a = await net.fleetPeer('a', { tuning, bootstrap: [hub.address] })
     const b = await net.fleetPeer('b', {

@@ -386,7 +386,7 @@ describe('libp2p transport', () => {
       assert.deepEqual([a.transport.known(), a.transport.neighbours()], [[], []])
       assert.equal(a.transport.forget(b.self), false, 'it was forgotten already')
       await until('the end of the link', () => !isUp(a, b.self) && !isUp(b, a.self))
-      assert.deepEqual(a.transport.failures(), [])
+      assert.deepEqual(a.transport.dialFailures(), [])
     })
 
     it('closes the dead connection of a restarted peer', async () => {

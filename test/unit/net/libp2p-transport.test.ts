@@ -7,7 +7,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import { endpointOf } from '../../../src/net/address/addresses.ts'
-import { labelOf } from '../../../src/net/admission/admission.ts'
+import { secretLabelOf } from '../../../src/net/admission/admission.ts'
 import type { FleetTransport, Libp2pTransportOptions } from '../../../src/net/fleet-transport.ts'
 import { createLibp2pTransport } from '../../../src/net/libp2p-transport.ts'
 import { PEERS_PROTOCOL } from '../../../src/net/discovery/peer-exchange.ts'
@@ -84,7 +84,7 @@ describe('a transport without sockets', () => {
   it('forgets a peer and its dial failure, and has saved that by the time it closes', async () => {
     const transport = await start()
     const listed = (): unknown[] =>
-      [...transport.known(), ...transport.failures()].map(({ peer }) => peer)
+      [...transport.known(), ...transport.dialFailures()].map(({ peer }) => peer)
     transport.disconnect(P, 'enough', 0)
     assert.deepEqual(listed(), [P, P])
     assert.deepEqual([transport.forget(P), listed()], [true, []])
@@ -106,7 +106,7 @@ describe('a transport without sockets', () => {
   })
 
   const changes: Record<string, (transport: FleetTransport) => unknown> = {
-    secrets: (transport) => transport.admit([SECRET]),
+    secrets: (transport) => transport.replaceSecrets([SECRET]),
     'allow list': (transport) => transport.recheckAllowed(),
   }
   for (const [what, change] of Object.entries(changes)) {
@@ -245,9 +245,9 @@ describe('a transport on loopback', () => {
     await a.transport.connect(b.address)
     await linked(a, b)
     const secrets = [SECRET, new Uint8Array(32)]
-    a.transport.admit(secrets)
-    await until('both labels', () => b.transport.labelsOf(a.self)?.length === 2)
-    assert.deepEqual(b.transport.labelsOf(a.self), secrets.map(labelOf))
+    a.transport.replaceSecrets(secrets)
+    await until('both labels', () => b.transport.secretLabelsOf(a.self)?.length === 2)
+    assert.deepEqual(b.transport.secretLabelsOf(a.self), secrets.map(secretLabelOf))
   })
 
   it('uses the nonce to decide which of two processes with one peer id started later', async () => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { getEventListeners, once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
-import { timeoutSignal, awakeTimeout } from '../../../src/net/deadlines.ts'
+import { timeoutSignal, setPauseAwareTimeout } from '../../../src/net/deadlines.ts'
 import { Proxy } from './libp2p-support.ts'
 import { libp2pWorld, TEST_TUNING, until } from '../../integration/contract/libp2p-world.ts'
 import type { Libp2pWorld } from '../../integration/contract/libp2p-world.ts'
@@ -17,16 +17,16 @@ function stall(ms: number): void {
 describe('a timeout that allows for event loop stalls', () => {
   it('does not fire early', async () => {
     const begun = performance.now()
-    await new Promise<void>((resolve) => awakeTimeout(60, resolve))
+    await new Promise<void>((resolve) => setPauseAwareTimeout(60, resolve))
     // Timers count whole milliseconds.
     assert.ok(performance.now() - begun >= 59)
   })
 
   it('does not fire after it was cancelled', async () => {
     let expired = false
-    const cancel = awakeTimeout(20, () => (expired = true))
+    const cancel = setPauseAwareTimeout(20, () => (expired = true))
     cancel()
-    await new Promise<void>((resolve) => awakeTimeout(60, resolve))
+    await new Promise<void>((resolve) => setPauseAwareTimeout(60, resolve))
     assert.equal(expired, false)
   })
 
@@ -38,7 +38,7 @@ describe('a timeout that allows for event loop stalls', () => {
     socket.on('data', () => order.push('answer'))
     await once(socket, 'connect')
     const patient = new Promise<void>((resolve) =>
-      awakeTimeout(100, () => {
+      setPauseAwareTimeout(100, () => {
         order.push('patient')
         resolve()
       }),
@@ -57,7 +57,7 @@ describe('a timeout that allows for event loop stalls', () => {
     second.clear()
     await once(first.signal, 'abort')
     assert.equal((first.signal.reason as Error).name, 'TimeoutError')
-    await new Promise<void>((resolve) => awakeTimeout(60, resolve))
+    await new Promise<void>((resolve) => setPauseAwareTimeout(60, resolve))
     assert.equal(second.signal.aborted, false)
   })
 })

@@ -90,7 +90,7 @@ describe('links', () => {
       it('end with the given reason when this daemon disconnects, even if the connection closes slowly', async () => {
         const { line } = await net.link()
         line.abort = () => undefined
-        net.links.hangUp('b', 'enough')
+        net.links.disconnect('b', 'enough')
         assert.deepEqual(net.events, ['down: enough'])
       })
 
@@ -255,14 +255,14 @@ describe('links', () => {
 
     function farewell(): Promise<void> {
       net.links.send('b', 'control', WHY)
-      net.links.hangUp('b', 'enough')
+      net.links.disconnect('b', 'enough')
       return turns()
     }
 
     it('close all connections at once if there is no goodbye message', async () => {
       await net.link()
       net.connect()
-      net.links.hangUp('b', 'enough')
+      net.links.disconnect('b', 'enough')
       assert.deepEqual([net.fates(), net.events[0]], [['enough', 'enough'], 'down: enough'])
     })
 

@@ -56,7 +56,7 @@ describe('an outgoing peer-exchange message', () => {
       book,
       accepts: () => ['label'],
       allows: (peer) => peer !== excluded,
-      about: (peer) => ({ name: `name of ${peer}`, release: 'r'.repeat(300) }),
+      nameAndRelease: (peer) => ({ name: `name of ${peer}`, release: 'r'.repeat(300) }),
       learned: () => undefined,
       leaving: () => undefined,
     })
@@ -150,7 +150,7 @@ describe('an incoming peer-exchange message', () => {
       book,
       accepts: () => [],
       allows: (peer) => peer !== EXCLUDED,
-      about: () => ({}),
+      nameAndRelease: () => ({}),
       learned: (learned) => events.push({ learned }),
       leaving: (leaving) => events.push({ leaving }),
     }
@@ -197,7 +197,10 @@ describe('an incoming peer-exchange message', () => {
   })
 
   it('is kept for as long as its sender is linked', async () => {
-    const known = (peer: string): unknown[] => [exchange.linksOf(peer), exchange.acceptedBy(peer)]
+    const known = (peer: string): unknown[] => [
+      exchange.linkCountOf(peer),
+      exchange.secretLabelsOf(peer),
+    ]
     for (const from of [A, B, X]) await hear(from, {})
     exchange.linkDown(B, true)
     assert.deepEqual([A, B, X].map(known), [
@@ -262,7 +265,7 @@ describe('an incoming peer-exchange message', () => {
       close: () => Promise.resolve(),
     }) as unknown as Stream
     line.newStream = () => Promise.resolve(stream)
-    const members = { about: () => ({}), isReachable: () => true, isGone: () => false }
+    const members = { nameAndRelease: () => ({}), isReachable: () => true, isGone: () => false }
     exchange = new PeerExchange({ ...deps, neighbours: () => [A, B, X], members })
     for (const peer of [A, B, X]) book.markSeen(peer, [FAR])
     await hear(A, { memberList: true })

@@ -84,7 +84,7 @@ describe('keyspace events', () => {
   }
 
   it('cause no reads of the map while they are disabled', () => {
-    redis.serverState.events.changed(['a'], () => assert.fail('the map was read'))
+    redis.serverState.events.publishChanges(['a'], () => assert.fail('the map was read'))
   })
 })
 

@@ -259,8 +259,11 @@ describe('the Pub/Sub payloads of one daemon', () => {
     messages.receive('b', listeners({ news: 1 }, { 'n*': 2 }))
     clock.tick(17_500)
     messages.receive('c', listeners({ news: 4 }, { 'x*': 8 }))
-    assert.deepEqual([...messages.remoteCounts('channels')], [['news', 5]])
-    assert.deepEqual(Object.fromEntries(messages.remoteCounts('patterns')), { 'n*': 2, 'x*': 8 })
+    assert.deepEqual([...messages.remoteSubscriberCounts('channels')], [['news', 5]])
+    assert.deepEqual(Object.fromEntries(messages.remoteSubscriberCounts('patterns')), {
+      'n*': 2,
+      'x*': 8,
+    })
     assert.equal(messages.receiverCount('news'), 7, 'listeners')
     clock.tick(1)
     assert.equal(messages.receiverCount('news'), 4, 'listeners')
@@ -272,6 +275,6 @@ describe('the Pub/Sub payloads of one daemon', () => {
     messages.receive('oldest', listeners({ old: 1 }))
     for (let count = 0; count < 10_000; count++) messages.receive(`daemon ${count}`, news)
     messages.receive('without listeners', listeners({}))
-    assert.deepEqual([...messages.remoteCounts('channels')], [['news', 10_000]])
+    assert.deepEqual([...messages.remoteSubscriberCounts('channels')], [['news', 10_000]])
   })
 })

@@ -50,7 +50,7 @@ describe('Redis commands about the fleet:', () => {
     await client.say('HSET h f early')
     redis.clock.tick(1)
     const value = Buffer.from('late')
-    await redis.driver.command((txn) => txn.mutate(cellName('h', 'f', 'f'), [], { value }))
+    await redis.driver.submitCommand((txn) => txn.mutate(cellName('h', 'f', 'f'), [], { value }))
     assert.equal(await client.say('HGET h f; HEARSAY.SIBLINGS h f'), '"late"; *["late" "early"]')
   })
 

@@ -142,8 +142,8 @@ describe('flow control of a Redis connection', () => {
       const newPort = (): MapPort => ({
         map: driver.map,
         read: () => driver.read(),
-        ask: (question) => driver.ask(question),
-        command: (run, options) => driver.command(run, options),
+        submitQuery: (question) => driver.submitQuery(question),
+        submitCommand: (run, options) => driver.submitCommand(run, options),
       })
       const maps = new ServedMaps(() => ({ driver: newPort(), fleet, onChange: () => () => {} }), {
         about,

@@ -126,8 +126,8 @@ describe('a multi-commit expire operation (data format 1)', () => {
     await redis.client().say(`SADD x ${names('x')}`)
     const write = { op: 'expire', key: Buffer.from('x'), expiresAt: Date.now() - 1 } as const
     const operations = new Operations([{ op: 'typed', key: 'x', write }])
-    const request = operations.request()
-    const [result] = operations.results(await redis.driver.command(request.run, request))
+    const request = operations.toWriteRequest()
+    const [result] = operations.results(await redis.driver.submitCommand(request.run, request))
     assert.notEqual(result!.dot, undefined)
     assert.equal(await redis.client().say('EXISTS x'), ':0')
   })

@@ -49,16 +49,16 @@ describe('the fast path of GET', () => {
       .toString('latin1')
       .replaceAll(/get/gi, 'get')
     const { lookups, byCommand, ...counts } = server.stats
-    const slow = JSON.stringify(byCommand.slow).replaceAll(/gEt/g, name)
+    const slow = JSON.stringify(byCommand.slowLog).replaceAll(/gEt/g, name)
     const events = await listener.received()
     return [replies, events, counts, lookups.hits, lookups.misses, byCommand.all, slow]
   }
 
   it('gives the same replies, events and statistics as the general path', async function () {
     this.timeout(60_000)
-    const { getAll } = Object.getOwnPropertyDescriptors(Execution.prototype)
+    const { runGetFastPath: getAll } = Object.getOwnPropertyDescriptors(Execution.prototype)
     let taken = 0
-    Execution.prototype.getAll = function (next) {
+    Execution.prototype.runGetFastPath = function (next) {
       const hasAnswered = getAll.value!.call(this, next)
       if (hasAnswered) taken++
       return hasAnswered
@@ -71,7 +71,7 @@ describe('the fast path of GET', () => {
     try {
       await fc.assert(fc.asyncProperty(sessions, isSame), { seed: 1, numRuns: 150 })
     } finally {
-      Execution.prototype.getAll = getAll.value!
+      Execution.prototype.runGetFastPath = getAll.value!
     }
     assert.ok(taken > 100, `the fast path was taken ${taken} times`)
   })

@@ -6,7 +6,7 @@ import {
   cellValueBytes,
   entriesOf,
   visibleKeyType,
-  readCellOf,
+  readUnexpiredCell,
   runStep,
   readVisibleValues,
   UNFINISHED,
@@ -85,7 +85,7 @@ for (const [format, cases] of [
       const add = (name: string, value: string): unknown =>
         parts.set(name, [...(parts.get(name) ?? []), value])
       for (const key of keys) {
-        const string = readCellOf(view, key, key, Date.now())
+        const string = readUnexpiredCell(view, key, key, Date.now())
         if (string !== undefined) add('', toBinary(cellValueBytes(string)))
         for (const { kind, tag } of Object.values(COLLECTIONS)) {
           for (const { field, value } of entriesOf(view, key, tag, Date.now())) {
@@ -181,7 +181,7 @@ describe('Redis: a large RENAME that is repeated after a crash', () => {
     )
     const rename = (COMMANDS['rename'] as WriteCommand).prepare(args, () => undefined)
     while ((await say(`${size} a`)) === ':2400') {
-      await redis.driver.command((txn) => assert.equal(runStep(rename, txn), UNFINISHED))
+      await redis.driver.submitCommand((txn) => assert.equal(runStep(rename, txn), UNFINISHED))
     }
     assert.equal(await say('EXISTS a b; DBSIZE'), ':2; :2')
   }

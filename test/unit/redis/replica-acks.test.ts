@@ -27,7 +27,7 @@ describe('WAIT for the writes of a Redis client', () => {
       if (asked.type === 'confirm') return { peers: standing === 'has-all' ? ['b'] : [] }
       return { result: { peers: [{ peer: 'b', there: { standing } }] } }
     }
-    return { core, driver: { ask } as unknown as Pick<CoreDriver, 'ask'> }
+    return { core, driver: { ask } as unknown as Pick<CoreDriver, 'submitQuery'> }
   }
 
   async function outcomeOf(wait: Promise<number>): Promise<unknown> {

@@ -16,10 +16,10 @@ describe('the reply queue', () => {
     answers.add(4, 2)
     second(2)
     first(1)
-    assert.equal(answers.waiting, 2, 'answers that wait')
+    assert.equal(answers.pendingCount, 2, 'answers that wait')
     third(3)
     assert.deepEqual(sent, [':1\r\n:2\r\n', ':3\r\n:4\r\n'])
-    assert.equal(answers.waiting, 0, 'answers that wait')
+    assert.equal(answers.pendingCount, 0, 'answers that wait')
   })
 
   it('accounts for the memory of a message only while it is queued', () => {

@@ -79,9 +79,9 @@ describe('writes of a Redis client', () => {
 
   it('are submitted for commit in batches of 128, with their memory estimate', async () => {
     const { driver } = redis
-    const command = driver.command.bind(driver)
+    const command = driver.submitCommand.bind(driver)
     const sizes: unknown[] = []
-    driver.command = (run, options) => {
+    driver.submitCommand = (run, options) => {
       sizes.push(options?.bytes)
       return command(run, options)
     }
@@ -255,10 +255,10 @@ describe('writes of a Redis client', () => {
         redis.holdDisk()
         await redis.client().say('SET other 1')
         await client.say('SET a 1')
-        const command = driver.command.bind(driver)
-        driver.command = () => Promise.reject(new HearsayError('OVERLOADED', 'full'))
+        const command = driver.submitCommand.bind(driver)
+        driver.submitCommand = () => Promise.reject(new HearsayError('OVERLOADED', 'full'))
         await client.say('SET a 2; GET a')
-        driver.command = command
+        driver.submitCommand = command
         await client.say(later)
         redis.releaseDisk()
         assert.match(await received(client), expected)

@@ -65,7 +65,7 @@ class History {
       await next.roster.mergeRecord(signed)
     this.#outsiders.push(next)
     for (const admin of this.#admins) {
-      if (admin.roster.standingOf(old.peer) !== 'removed') continue
+      if (admin.roster.membershipOf(old.peer) !== 'removed') continue
       await assert.rejects(admin.redeem(this.#tickets.get(old)!, next), { code: 'TICKET_REFUSED' })
     }
   }

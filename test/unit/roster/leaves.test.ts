@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { GrantRequest } from '../../../src/api/requests.ts'
 import { decodeMessage, exchangeRoster } from '../../../src/roster/exchange.ts'
 import {
-  outcomeOf,
+  grantOutcome,
   planCreateMap,
   planDropMap,
   planGrant,
@@ -43,7 +43,7 @@ describe('the roster (leaves, grants and maps)', function () {
 
   it('L1: a leaf is not a member, and uses only the new record types', async () => {
     const shop = await first.add('shop', LEAF)
-    assert.equal(first.roster.standingOf(shop.peer), 'leaf')
+    assert.equal(first.roster.membershipOf(shop.peer), 'leaf')
     assert.deepEqual([first.names(), shop.names()], [['first'], ['first']])
     const types = allOf(first).map(({ body }) => (JSON.parse(body) as Statement).type)
     assert.deepEqual(types, ['member', 'inviteLeaf', 'leaf'])
@@ -57,7 +57,7 @@ describe('the roster (leaves, grants and maps)', function () {
     await second.redeem(await second.ticket('both', LEAF), both)
     await meet(first, second)
     for (const { roster } of [first, second]) {
-      assert.equal(roster.standingOf(both.peer), 'leaf')
+      assert.equal(roster.membershipOf(both.peer), 'leaf')
       assert.equal(roster.members().length, 2)
       assert.equal(roster.receiptOf(both.peer), undefined)
     }
@@ -108,7 +108,7 @@ describe('the roster (leaves, grants and maps)', function () {
     )
     assert.deepEqual(first.roster.maps.writersOf('orders'), [{ peer: one.peer, name: 'shop-1' }])
     await grant(first, { ...all, undo: true })
-    assert.deepEqual(outcomeOf(first.roster, all), { leaves: 2, withAccess: 1, grants: [exact] })
+    assert.deepEqual(grantOutcome(first.roster, all), { leaves: 2, withAccess: 1, grants: [exact] })
     await first.remove(one)
     assert.deepEqual([accessOf(first, one), first.roster.maps.writersOf('orders')], [{}, []])
   })
@@ -200,7 +200,7 @@ describe('the roster (leaves, grants and maps)', function () {
       ...mapsViewOf(roster),
       leaves: new Set(roster.maps.leaves().map((leaf) => ({ ...leaf, joined: false }))),
       access: ['p', 'q', 'r'].map((peer) => roster.maps.accessOf(peer)),
-      resyncs: ['a', 'b', 'c'].map((map) => roster.maps.resyncsOf(map)),
+      resyncs: ['a', 'b', 'c'].map((map) => roster.maps.resyncCount(map)),
     })
     const load = (records: Signed[]) => new Roster(first.admin.publicKey, { records, receipts: [] })
     for (let seed = 1; seed <= 200; seed++) {

@@ -79,7 +79,7 @@ export class Machine {
   }
 
   admits({ peer }: Machine): boolean {
-    return this.roster.standingOf(peer) === 'member'
+    return this.roster.membershipOf(peer) === 'member'
   }
 
   names(): string[] {

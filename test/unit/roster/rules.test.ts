@@ -5,7 +5,7 @@ import { decodeMessage, exchangeRoster } from '../../../src/roster/exchange.ts'
 import { MESSAGE_BYTES_MAX } from '../../../src/roster/limits.ts'
 import { sign } from '../../../src/roster/signed.ts'
 import { formatTicket, parseTicket } from '../../../src/roster/ticket.ts'
-import { openTickets, takeOver } from '../../../src/roster/tickets.ts'
+import { redeemableTickets, takeOverTickets } from '../../../src/roster/tickets.ts'
 import { confirmationsOf } from '../../../src/roster/views.ts'
 import { mutateText } from '../../tools/fuzz/mutate.ts'
 import { Seeded } from '../../harness/seeded.ts'
@@ -114,7 +114,7 @@ describe('the roster (the signed membership list)', function () {
     await first.remove(x)
     await first.ticket('later')
     await assert.rejects(away.roster.mergeRecord(allOf(first).at(-1)!), /before its predecessors/)
-    assert.deepEqual(openTickets(away.roster, 0), [])
+    assert.deepEqual(redeemableTickets(away.roster, 0), [])
   })
 
   it('F6: a single-use join ticket can be redeemed again only by the same peer id', async () => {
@@ -163,7 +163,7 @@ describe('the roster (the signed membership list)', function () {
     await first.redeem(ticket, await first.outsider())
     await second.remove(x)
     await meet(first, second)
-    for (const { roster } of [first, second]) assert.deepEqual(openTickets(roster, 0), [])
+    for (const { roster } of [first, second]) assert.deepEqual(redeemableTickets(roster, 0), [])
   })
 
   it('F6: only one hub may redeem a join ticket, even after two hubs take it over concurrently', async () => {
@@ -172,7 +172,7 @@ describe('the roster (the signed membership list)', function () {
     const redeemers = ({ roster }: Machine) =>
       [first, b, c].filter(({ peer }) => roster.mayRedeem(peer, ticket))
     const take = ({ state, roster, peer, admin }: Machine) =>
-      takeOver(state, { peer, key: admin }, openTickets(roster, 0))
+      takeOverTickets(state, { peer, key: admin }, redeemableTickets(roster, 0))
     assert.deepEqual(redeemers(c), [first])
     await Promise.all([take(b), take(c)])
     assert.equal(b.state.secrets.get(ticket), first.state.secrets.get(ticket))

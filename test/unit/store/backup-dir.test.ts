@@ -6,7 +6,7 @@ import { mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { BackupManifest, SnapshotPart } from '../../../src/api/daemon.ts'
-import { Backup, identityOfBackup, mapsOfBackup } from '../../../src/store/backup-dir.ts'
+import { Backup, readBackupIdentity, readBackupMaps } from '../../../src/store/backup-dir.ts'
 import { writeBackup } from '../../../src/store/backup-writer.ts'
 import { openLevel } from '../../../src/store/level-open.ts'
 import { firstKeys } from '../../../src/store/level-records.ts'
@@ -38,7 +38,7 @@ describe('a backup', () => {
     )
 
   async function read(): Promise<StoreRecord[]> {
-    const backup = await Backup.open((await mapsOfBackup(directory))[0]!)
+    const backup = await Backup.open((await readBackupMaps(directory))[0]!)
     try {
       const records: StoreRecord[] = []
       for await (const some of backup.records()) records.push(...some)
@@ -74,15 +74,15 @@ describe('a backup', () => {
 
   it('stores its manifest and identity key with mode 600', async () => {
     await write(FEW, {}, IDENTITY)
-    assert.deepEqual((await mapsOfBackup(directory))[0]!.manifest, manifestOf(FEW))
-    assert.deepEqual(await identityOfBackup(directory), IDENTITY)
+    assert.deepEqual((await readBackupMaps(directory))[0]!.manifest, manifestOf(FEW))
+    assert.deepEqual(await readBackupIdentity(directory), IDENTITY)
     for (const name of ['manifest.json', 'identity.key']) {
       const { mode } = await stat(path.join(directory, name))
       assert.equal((mode & 0o777).toString(8), '600', name)
     }
     await rm(directory, { recursive: true })
     await write(FEW)
-    assert.equal(await identityOfBackup(directory), undefined)
+    assert.equal(await readBackupIdentity(directory), undefined)
   })
 
   const incomplete: Record<string, [(SnapshotPart | Error)[], RegExp]> = {
@@ -227,6 +227,6 @@ describe('a backup', () => {
     disk.fail(/^readFile backup\/manifest/, 'EIO')
     await assert.rejects(read(), isCode('BAD_ARGUMENT', 'i/o error'))
     disk.fail(/^readFile backup\/identity/, 'EIO')
-    await assert.rejects(identityOfBackup(directory), { code: 'EIO' })
+    await assert.rejects(readBackupIdentity(directory), { code: 'EIO' })
   })
 })

@@ -124,7 +124,7 @@ describe('the resource budget of the stores of named maps', () => {
       'named',
       new StoreBudget(Infinity).createShare(() => MiB),
     )
-    const data = { store, inFormat: <T>(_: number, write: () => Promise<T>) => write() }
+    const data = { store, writeInFormat: <T>(_: number, write: () => Promise<T>) => write() }
     const done = new EventEmitter()
     const writer = new StoreWriter({
       data: data as StoreWriterHost['data'],

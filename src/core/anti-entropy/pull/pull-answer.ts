@@ -130,7 +130,7 @@ export class PullResponder {
   }
 
   /** Plans all chunks at once if the pull is small enough to be atomic. Returns whether it is. */
-  makeAtomic(): boolean {
+  tryPlanAtomic(): boolean {
     if (!this.#isSmall()) return false
     while (this.#todo.length > 0) this.#planned.push(this.#planChunk())
     this.#planned.reverse()
@@ -151,7 +151,7 @@ export class PullResponder {
   }
 
   /** Whether the pull covers all actors, so that the session needs no further pull. */
-  get isWhole(): boolean {
+  get coversAllActors(): boolean {
     return this.#scope.buckets === undefined
   }
 
@@ -299,8 +299,8 @@ class ChunkBuilder {
    * produce several. Otherwise a chunk could make no progress, and would be resent forever.
    */
   #addKey(key: string, cause: Item | Removal): boolean {
-    const named = this.#keys.get(key) ?? this.#promoteLoneItem(key, cause)
-    if (named !== undefined) return this.#addCause(named, cause)
+    const named = this.#keys.get(key) ?? this.#promoteToKeyState(key, cause)
+    if (named !== undefined) return this.#addItemOrRemoval(named, cause)
     const isLone = cause instanceof Item && this.#replica.isAlone(cause)
     const parts = isLone ? cause : this.#buildKeyState(key, cause)
     const bytes =
@@ -319,7 +319,7 @@ class ChunkBuilder {
    * Moves a single-item key from the compact encoding to a full key state, because the chunk must
    * also carry a removal for that key.
    */
-  #promoteLoneItem(key: string, cause: Item | Removal): ChunkKey | undefined {
+  #promoteToKeyState(key: string, cause: Item | Removal): ChunkKey | undefined {
     if (cause instanceof Item) return undefined
     const at = this.#lone.findIndex((item) => item.key === key)
     if (at < 0) return undefined
@@ -329,7 +329,7 @@ class ChunkBuilder {
     return named
   }
 
-  #addCause(named: ChunkKey, cause: Item | Removal): boolean {
+  #addItemOrRemoval(named: ChunkKey, cause: Item | Removal): boolean {
     if (cause instanceof Item) return named.items.includes(cause)
     named.logged.push(toLoggedRemoval(cause))
     this.#bytes += LOGGED_BYTES
@@ -339,14 +339,14 @@ class ChunkBuilder {
   #buildKeyState(key: string, cause: Item | Removal): ChunkKey {
     const held = this.#replica.siblings(key)
     if (!(cause instanceof Item)) {
-      return { key, held, items: this.#takeFitting(held, 0), logged: [toLoggedRemoval(cause)] }
+      return { key, held, items: this.#takeItemsThatFit(held, 0), logged: [toLoggedRemoval(cause)] }
     }
     const others = held.filter((item) => item !== cause)
-    const items = [cause, ...this.#takeFitting(others, cause.envelopeBytes)]
+    const items = [cause, ...this.#takeItemsThatFit(others, cause.envelopeBytes)]
     return { key, held, items, logged: [] }
   }
 
-  #takeFitting(items: readonly Item[], bytesBefore: number): Item[] {
+  #takeItemsThatFit(items: readonly Item[], bytesBefore: number): Item[] {
     let bytes = bytesBefore
     return items.filter((item) => {
       if (!this.#lacks(item) || bytes + item.envelopeBytes > this.#sizes.chunkBytes) return false

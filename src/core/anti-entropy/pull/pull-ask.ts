@@ -63,7 +63,7 @@ export class PullInitiator {
   }
 
   /** Whether `pullOpen` has arrived with the snapshot of the responder's context. */
-  get opened(): boolean {
+  get isOpen(): boolean {
     return this.#open !== undefined
   }
 
@@ -73,7 +73,7 @@ export class PullInitiator {
   }
 
   /** The dots in the request that the responder's context lacks. */
-  *ahead(): Generator<[ActorId, Intervals]> {
+  *dotsPeerLacks(): Generator<[ActorId, Intervals]> {
     for (const [actor, theirs] of this.#open ?? []) {
       const dots = intervals.subtract(this.#reported.get(actor), theirs)
       if (dots.length > 0) yield [actor, dots]
@@ -84,7 +84,7 @@ export class PullInitiator {
    * The initiator's write-order watermarks as sent in the request: only those that cannot be
    * derived from its context.
    */
-  get marks(): Marks {
+  get sentWatermarks(): Marks {
     return this.#order?.marks ?? new Map()
   }
 
@@ -95,11 +95,12 @@ export class PullInitiator {
 
   /** The initiator's `applied` watermark, as the responder derives it from the request. */
   appliedWatermarkOf(actor: ActorId): number {
-    return watermarkOrDefault(this.marks, actor, intervals.head(this.#reported.get(actor))).applied
+    return watermarkOrDefault(this.sentWatermarks, actor, intervals.head(this.#reported.get(actor)))
+      .applied
   }
 
   /** Builds the first request: with the whole context, or with its bucket hashes if it is large. */
-  firstRequest(context: Context): PullRequest {
+  buildFirstRequest(context: Context): PullRequest {
     const inline = this.#reported.actors <= this.#sizes.actorsInline
     return {
       session: this.#session,
@@ -123,7 +124,7 @@ export class PullInitiator {
    * Chooses as many differing buckets as fit into one pull, each at most once per session. Returns
    * the request for them, `none` if all are done, or `malformed` for an invalid response.
    */
-  narrow(wire: PullBuckets, done: Set<number>): PullRequest | 'none' | 'malformed' {
+  buildBucketRequest(wire: PullBuckets, done: Set<number>): PullRequest | 'none' | 'malformed' {
     const buckets = unpackNumbers(wire.buckets, BUCKETS)
     const counts = unpackNumbers(wire.actorCounts, BUCKETS)
     if (buckets === undefined || counts?.length !== buckets.length) return 'malformed'
@@ -174,13 +175,13 @@ export class PullInitiator {
    */
   open(wire: PullOpen): ReadonlyMap<ActorId, Intervals> | 'malformed' {
     const open = decodeContext(wire.context)
-    if (open === undefined || this.opened) return 'malformed'
+    if (open === undefined || this.isOpen) return 'malformed'
     this.#open = open
     return open
   }
 
   /** Whether the responder's context is known to cover a dot. */
-  covers({ actor, counter }: Dot): boolean {
+  responderCovers({ actor, counter }: Dot): boolean {
     return intervals.covers(this.#responderIntervalsOf(actor), counter)
   }
 
@@ -206,7 +207,7 @@ export class PullInitiator {
   }
 
   /** Whether a chunk's range lies within what `pullOpen` announced. If not, the peer is faulty. */
-  admits(range: DotRange): boolean {
+  isRangeAnnounced(range: DotRange): boolean {
     const open = this.#open?.get(range.actor)
     if (open === undefined) return false
     return intervals.countWithin(open, range.from, range.to) === range.to - range.from + 1

@@ -17,7 +17,7 @@ import type { Range } from '../../dots/intervals.ts'
 import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
-import { supersededBy } from '../../order/superseded-log.ts'
+import { findSupersededDots } from '../../order/superseded-log.ts'
 import {
   decodeWatermarks,
   encodeWatermarks,
@@ -65,7 +65,7 @@ export function buildOrderResponse(
   }
   // Omit the superseded dots from a partial pull: the initiator could not apply them
   // (O6 exact-watermarks).
-  const dots = isPartial ? undefined : supersededBy(replica, missing)
+  const dots = isPartial ? undefined : findSupersededDots(replica, missing)
   const superseded = dots && { superseded: { dots: encodeContext(dots), by: [] } }
   return { marks: encodeWatermarks(marks), isVerified, ...superseded }
 }
@@ -82,7 +82,7 @@ function unverifiedWatermarks(
   const lost = replica.tentative.withoutRevoked(gaps)
   for (const actor of gaps.keys()) {
     const exposed = intervals.head(replica.context.get(actor))
-    if (!isOwnRun(replica, peerHash, actor, lost.get(actor)))
+    if (!isIntactLocalActor(replica, peerHash, actor, lost.get(actor)))
       marks.set(actor, { applied: 0, exposed })
   }
   return marks
@@ -92,7 +92,7 @@ function unverifiedWatermarks(
  * Whether an actor is one of this daemon's own runs, with all its writes applied in order. That
  * holds for every run of this daemon, unless the store has lost writes.
  */
-function isOwnRun(
+function isIntactLocalActor(
   { context, watermarks }: Replica,
   peerHash: string,
   actor: ActorId,
@@ -131,7 +131,7 @@ export class PullOrder {
     this.#view = view
     this.#marks = parts.marks
     this.#superseded = parts.superseded
-    for (const actor of [...pull.differing, ...pull.marks.keys(), ...parts.marks.keys()]) {
+    for (const actor of [...pull.differing, ...pull.sentWatermarks.keys(), ...parts.marks.keys()]) {
       const mark = this.#watermarkOf(actor)
       this.theirs.set(actor, mark)
       this.#exposed.set(actor, mark.exposed)
@@ -139,7 +139,7 @@ export class PullOrder {
   }
 
   /** Returns undefined if the answer is malformed. */
-  static of(pull: PullInitiator, view: PeerView, wire: OrderAnswer): PullOrder | undefined {
+  static decode(pull: PullInitiator, view: PeerView, wire: OrderAnswer): PullOrder | undefined {
     const marks = decodeWatermarks(wire.marks)
     const superseded = wire.superseded && decodeContext(wire.superseded.dots)
     if (marks === undefined || (wire.superseded !== undefined && !superseded)) return undefined
@@ -169,7 +169,7 @@ export class PullOrder {
   expose(change: Change): void {
     if (!change.watermarks.isVerified) return
     for (const [actor, counter] of this.#exposed) {
-      if (this.#view.isPlausible(change, actor)) change.watermarks.expose({ actor, counter })
+      if (this.#view.isHeadPlausible(change, actor)) change.watermarks.expose({ actor, counter })
     }
   }
 
@@ -244,7 +244,9 @@ export class PullOrder {
     const marks = new Map(this.#marks)
     for (const [actor, seen] of replica.context) {
       const head = change.head(actor)
-      const applied = isOwnRun(replica, peerHash, actor) ? head : this.#watermarkOf(actor).applied
+      const applied = isIntactLocalActor(replica, peerHash, actor)
+        ? head
+        : this.#watermarkOf(actor).applied
       if (applied !== intervals.head(seen) || marks.has(actor)) {
         marks.set(actor, { applied, exposed: head })
       }

@@ -70,7 +70,9 @@ export class PullScheduler {
     const responders = [...this.#responders()]
     const pulls = responders.filter(({ pulling }) => pulling).length
     const slots = responders.filter(({ holdsSlot }) => holdsSlot).length
-    return slots < this.#sessionsMax && (pulls < OVERDRAWN_PULLS_MAX || this.#budget.has(mono))
+    return (
+      slots < this.#sessionsMax && (pulls < OVERDRAWN_PULLS_MAX || this.#budget.hasTokens(mono))
+    )
   }
 
   /** Records a client request, so that chunks are sent with pauses. */
@@ -80,7 +82,7 @@ export class PullScheduler {
 
   /** Sends the next chunk, if a peer is waiting for one and the rate limit allows it. */
   serve(mono: number): void {
-    const next = this.#budget.has(mono) ? this.#nextReadyResponder() : undefined
+    const next = this.#budget.hasTokens(mono) ? this.#nextReadyResponder() : undefined
     if (next === undefined) return
     next.lastTurn = ++this.#served
     this.#servedAt = mono

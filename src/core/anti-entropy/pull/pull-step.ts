@@ -109,7 +109,7 @@ export class PullStep {
     const { context, memory, bytes } = host.replica
     memory.releaseSkipped(bytes)
     this.#pull = new PullInitiator(id, this.#options, host.replica, host.sizes)
-    this.#channel.ask('pullRequest', this.#pull.firstRequest(context))
+    this.#channel.sendRequest('pullRequest', this.#pull.buildFirstRequest(context))
   }
 
   handle(message: LinkMessage, bytes: number): void {
@@ -117,15 +117,15 @@ export class PullStep {
     if (pull === undefined) return
     this.#bytes += bytes
     if (message.type === 'pullOpen') this.#onOpen(pull, message.body)
-    else if (message.type === 'pullBuckets' && !pull.opened) this.#onBuckets(pull, message.body)
-    else if (message.type === 'chunk' && pull.opened) this.#onChunk(pull, message.body, bytes)
-    else if (message.type === 'pullEnd' && pull.opened) this.#onEnd(pull, message.body.complete)
+    else if (message.type === 'pullBuckets' && !pull.isOpen) this.#onBuckets(pull, message.body)
+    else if (message.type === 'chunk' && pull.isOpen) this.#onChunk(pull, message.body, bytes)
+    else if (message.type === 'pullEnd' && pull.isOpen) this.#onEnd(pull, message.body.complete)
   }
 
   #onBuckets(pull: PullInitiator, wire: PullBuckets): void {
-    const request = pull.narrow(wire, this.#bucketsDone)
-    if (request === 'malformed') return this.#channel.violation('buckets')
-    if (request !== 'none') return this.#channel.ask('pullRequest', request)
+    const request = pull.buildBucketRequest(wire, this.#bucketsDone)
+    if (request === 'malformed') return this.#channel.abortAsMalformed('buckets')
+    if (request !== 'none') return this.#channel.sendRequest('pullRequest', request)
     this.#pull = undefined
     this.#done()
   }
@@ -133,7 +133,7 @@ export class PullStep {
   #onOpen(pull: PullInitiator, wire: PullOpen): void {
     const { host } = this.#channel
     const open = pull.open(wire)
-    if (open === 'malformed') return this.#channel.violation('opening')
+    if (open === 'malformed') return this.#channel.abortAsMalformed('opening')
     for (const [actor, theirs] of open) {
       this.#view.noteContext(actor, theirs)
       const lacking = intervals.subtract(theirs, host.replica.context.get(actor))
@@ -145,8 +145,8 @@ export class PullStep {
       this.#channel.send('credit', { session: this.#channel.id, bytes: 0 })
     }
     if (wire.order === undefined) return
-    this.order = PullOrder.of(pull, this.#view, wire.order)
-    if (this.order === undefined) return this.#channel.violation('opening')
+    this.order = PullOrder.decode(pull, this.#view, wire.order)
+    if (this.order === undefined) return this.#channel.abortAsMalformed('opening')
     const offered = [...this.missing.keys(), ...this.order.ahead(host.replica).keys()]
     host.onWatermarks(this.order.isVerified, offered)
     if (!this.order.isAtomic || host.stagingMs < 0) return
@@ -187,13 +187,14 @@ export class PullStep {
     const { id, host } = this.#channel
     const actors = decodeActors(wire.actors)
     const ranges = actors && decodeRanges(wire.ranges, actors)
-    if (actors === undefined || ranges === undefined) return this.#channel.violation('chunk')
-    if (!ranges.every((range) => pull.admits(range))) return this.#channel.violation('chunk')
+    if (actors === undefined || ranges === undefined) return this.#channel.abortAsMalformed('chunk')
+    if (!ranges.every((range) => pull.isRangeAnnounced(range)))
+      return this.#channel.abortAsMalformed('chunk')
     const states = decodeSingleItemKeys(wire, actors, host.hash)
-    if (states === undefined) return this.#channel.violation('chunk')
+    if (states === undefined) return this.#channel.abortAsMalformed('chunk')
     for (const key of wire.keys) {
       const state = decodeKeyState(key, actors, host.hash)
-      if (state === undefined) return this.#channel.violation('chunk')
+      if (state === undefined) return this.#channel.abortAsMalformed('chunk')
       states.push(state)
     }
     this.order?.recordExposedWatermarks(wire.exposure)
@@ -215,7 +216,7 @@ export class PullStep {
     else this.order.expose(change)
     this.#progress.receivedChanges = true
     const judge = this.#progress.withPlausibilityCheck(change, {
-      isDead: (dot) => pull.covers(dot),
+      isDead: (dot) => pull.responderCovers(dot),
       judgeUnprovenRemovals: () => 'ask',
       catchingUp: false,
       hasExpired: (item) => this.#view.hasExpired(item),
@@ -228,7 +229,7 @@ export class PullStep {
     let unexplained = 0
     for (const range of ranges) {
       const { actor } = range
-      if (!this.#view.isPlausible(change, actor)) continue
+      if (!this.#view.isHeadPlausible(change, actor)) continue
       const reported = intervals.subtract(
         [range.from, range.to],
         missing.get(actor) ?? intervals.EMPTY,
@@ -245,7 +246,7 @@ export class PullStep {
     }
     // Do not count a delete whose effect is known: the chunk lists the dot that it removed, and
     // that dot is in the pull's scope.
-    unexplained -= logged.filter((one) => pull.covers(one.removed)).length
+    unexplained -= logged.filter((one) => pull.responderCovers(one.removed)).length
     if (unexplained <= 0) return
     this.#unexplained += unexplained
     this.#channel.host.countUnexplainedMutations(unexplained)
@@ -285,7 +286,7 @@ export class PullStep {
       this.#pull = undefined
       this.#view.notePull(pull)
       if (pull.moreBuckets) return this.begin()
-      this.#channel.host.reader?.pulled(this.#view.ahead())
+      this.#channel.host.reader?.recordDotsAhead(this.#view.dotsPeerLacks())
       this.#channel.host.onPulled(complete)
       this.#done()
     })

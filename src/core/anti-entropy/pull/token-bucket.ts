@@ -27,7 +27,7 @@ export class TokenBucket {
     this.#at = mono
   }
 
-  has(mono: number): boolean {
+  hasTokens(mono: number): boolean {
     const gained = ((mono - this.#at) / 1000) * this.#perSecond
     this.#bytes = Math.min(this.#bytes + gained, this.#perSecond)
     this.#at = mono

@@ -66,7 +66,7 @@ export class RangeStep {
   }
 
   /** Whether all items were compared, and all differences were found. */
-  get isWhole(): boolean {
+  get isExhaustive(): boolean {
     return this.#scope.isAll && !this.#isTruncated
   }
 
@@ -92,7 +92,10 @@ export class RangeStep {
 
   #sendRangeRequest(claims: readonly RangeClaim[]): void {
     this.#rounds++
-    this.#channel.ask('rangesAsk', encodeRangeClaims(claims, this.#channel.id, this.#scope.clock))
+    this.#channel.sendRequest(
+      'rangesAsk',
+      encodeRangeClaims(claims, this.#channel.id, this.#scope.clock),
+    )
   }
 
   handle(message: LinkMessage): void {
@@ -103,7 +106,7 @@ export class RangeStep {
     const { id, host, receipt } = this.#channel
     const { candidates } = this.#progress
     const answer = decodeRangeClaims(wire)
-    if (answer === undefined) return this.#channel.violation('ranges')
+    if (answer === undefined) return this.#channel.abortAsMalformed('ranges')
     const mayBeRemoved = (dot: Dot): boolean =>
       this.#scope.isAll || this.#view.hasSeen(dot) !== false
     const step = id + this.#steps * STEPS_APART
@@ -121,7 +124,7 @@ export class RangeStep {
     if (next.length > 0) this.#isTruncated = true
     candidates.dots = this.#progress.withoutSkipped(candidates.dots)
     receipt.keysByRangeStep += candidates.keys.size + candidates.dots.length
-    host.reader?.searched(candidates.unmatched ?? [], this.isWhole)
+    host.reader?.recordUnmatchedDots(candidates.unmatched ?? [], this.isExhaustive)
     this.#done()
   }
 }

@@ -99,7 +99,7 @@ export function respondToRanges(
     const mine = fingerprintRange(replica, theirs)
     if (mine.listed) continue
     if (theirs.listed) {
-      if (mine.count <= LIST_HARD_MAX) answer.push(listItems(replica, theirs))
+      if (mine.count <= LIST_HARD_MAX) answer.push(buildItemListClaim(replica, theirs))
       else
         answer.push(
           ...splitRange(replica, theirs, BRANCHES).map((r) => fingerprintRange(replica, r)),
@@ -107,7 +107,7 @@ export function respondToRanges(
       continue
     }
     if (mine.fingerprint === theirs.fingerprint && mine.count === theirs.count) continue
-    if (mine.count <= sizes.listed) answer.push(listItems(replica, theirs))
+    if (mine.count <= sizes.listed) answer.push(buildItemListClaim(replica, theirs))
     else
       answer.push(...splitRange(replica, theirs, BRANCHES).map((r) => fingerprintRange(replica, r)))
   }
@@ -171,7 +171,7 @@ function itemsInRange(replica: Replica, range: Range): Item[] {
   return items
 }
 
-function listItems(replica: Replica, { lower, upper }: Range): RangeClaim {
+function buildItemListClaim(replica: Replica, { lower, upper }: Range): RangeClaim {
   const entries = itemsInRange(replica, { lower, upper }).map((item) => ({
     dot: { actor: item.actor, counter: item.counter },
     hash: hashPrefix(item),

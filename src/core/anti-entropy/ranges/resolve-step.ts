@@ -51,7 +51,7 @@ export class ResolveStep {
     this.#asked = { keys: [...keys].slice(0, count), dots: dots.slice(0, count) }
     const { keys: named, dots: unknown } = this.#asked
     const asOfPull = this.#pull?.isCovered === true
-    this.#channel.ask('resolve', encodeResolve(host.replica, id, named, unknown, asOfPull))
+    this.#channel.sendRequest('resolve', encodeResolve(host.replica, id, named, unknown, asOfPull))
   }
 
   handle(message: LinkMessage): void {
@@ -62,11 +62,12 @@ export class ResolveStep {
     const asked = this.#asked
     if (asked.keys.length + asked.dots.length === 0) return
     const actors = decodeActors(wire.actors)
-    if (actors === undefined || wire.answered === 0) return this.#channel.violation('resolved')
+    if (actors === undefined || wire.answered === 0)
+      return this.#channel.abortAsMalformed('resolved')
     const states: KeyState[] = []
     for (const key of wire.keys) {
       const state = decodeKeyState(key, actors, this.#channel.host.hash)
-      if (state === undefined) return this.#channel.violation('resolved')
+      if (state === undefined) return this.#channel.abortAsMalformed('resolved')
       states.push(state)
     }
     this.#asked = { keys: [], dots: [] }
@@ -115,7 +116,7 @@ export class ResolveStep {
       if (state.hearsay.some((dot) => !removed.has(dotToMapKey(dot))))
         this.#progress.isUndecided = true
       const judge = this.#progress.withPlausibilityCheck(change, {
-        isDead: (dot) => removed.has(dotToMapKey(dot)) && this.#view.hadSeen(dot),
+        isDead: (dot) => removed.has(dotToMapKey(dot)) && this.#view.hadSeenAtSnapshot(dot),
         judgeUnprovenRemovals: (items, vouched) => this.#view.judgeUnprovenRemovals(items, vouched),
         catchingUp,
         hasExpired: (item) => this.#view.hasExpired(item),

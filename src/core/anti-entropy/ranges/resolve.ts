@@ -185,7 +185,7 @@ class AnswerBuilder {
       removed.push(dot)
     }
     const known = new Set(theirs.map(dotToMapKey))
-    const items = this.#takeFitting(held.filter((item) => !known.has(dotToMapKey(item))))
+    const items = this.#takeItemsThatFit(held.filter((item) => !known.has(dotToMapKey(item))))
     this.#push({ key, held, items, removed, logged, hearsay })
   }
 
@@ -209,7 +209,7 @@ class AnswerBuilder {
   #addItem(item: Item): void {
     const held = this.#replica.siblings(item.key)
     const others = held.filter((one) => one !== item)
-    this.#push({ key: item.key, held, items: this.#takeFitting([item, ...others]) })
+    this.#push({ key: item.key, held, items: this.#takeItemsThatFit([item, ...others]) })
   }
 
   #push(parts: KeyStateParts): void {
@@ -221,7 +221,7 @@ class AnswerBuilder {
    * The items that fit into a response; the first always does. A key whose items do not all fit is
    * only partly resolved in this session.
    */
-  #takeFitting(items: readonly Item[]): Item[] {
+  #takeItemsThatFit(items: readonly Item[]): Item[] {
     let bytes = 0
     const { skipped } = this.#state
     const wanted = items.filter(

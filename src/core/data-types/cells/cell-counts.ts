@@ -6,7 +6,7 @@
  * name. Expiry records do not count.
  */
 import type { Dot, Item } from '../../map/item.ts'
-import { isCell, keyOfCell, parseCell, sumByTag, zeroByTag } from './cells.ts'
+import { isCell, keyOfCell, parseCell, sumByTag, emptyCountsByTag } from './cells.ts'
 import type { ByTag } from './cells.ts'
 import { DATABASES } from './databases.ts'
 
@@ -87,8 +87,8 @@ export class CellCounter {
     }
     if (cell.tag === 'e') return undefined
     const known = this.#keys.get(cell.key)
-    if (known !== undefined) noteChange(known, item, item.ms)
-    const counts = known ?? Object.assign(new KeyCells(item), zeroByTag())
+    if (known !== undefined) recordLatestChange(known, item, item.ms)
+    const counts = known ?? Object.assign(new KeyCells(item), emptyCountsByTag())
     if (isFirst) {
       counts[cell.tag]++
       this.#cells++
@@ -124,7 +124,7 @@ export class CellCounter {
   /** Records that a delete, or the tombstone of a counter reset, has removed an item of a cell. */
   removedBy(mutation: Dot, name: string, wallMs: number): void {
     const counts = isCell(name) ? this.#keys.get(keyOfCell(name)) : undefined
-    if (counts !== undefined) noteChange(counts, mutation, wallMs)
+    if (counts !== undefined) recordLatestChange(counts, mutation, wallMs)
   }
 
   /** Records whether a changed cell now has both a tombstone and other items. */
@@ -156,7 +156,7 @@ export class CellCounter {
   }
 }
 
-function noteChange(counts: CellCounts, { actor, counter }: Dot, ms: number): void {
+function recordLatestChange(counts: CellCounts, { actor, counter }: Dot, ms: number): void {
   const known = counts.latest.find((one) => one.actor === actor)
   if (known === undefined) {
     const all = counts.latest.concat({ actor, counter, ms })

@@ -14,13 +14,15 @@ import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
  * Whether a write must treat an item as unexpired. While the local clock is not trusted it may be
  * running fast, so a tombstone that looks expired still counts.
  */
-export function isCurrent(txn: WriteTransaction, item: Item): boolean {
+export function isUnexpiredForWrite(txn: WriteTransaction, item: Item): boolean {
   return isVisible(item, txn.wall) || (txn.clockInDoubt && isTombstone(item))
 }
 
 /** The items of a cell that a write must treat as live. */
 export function liveItemsForWrite(txn: WriteTransaction, key: string, name: string): Item[] {
-  return unexpiredCellItems(txn, key, name, txn.wall).filter((item) => isCurrent(txn, item))
+  return unexpiredCellItems(txn, key, name, txn.wall).filter((item) =>
+    isUnexpiredForWrite(txn, item),
+  )
 }
 
 /**

@@ -127,7 +127,7 @@ export type ByTag = Record<PartTag, number>
 
 const ZEROS = Object.fromEntries(PART_TAGS.map((tag) => [tag, 0])) as ByTag
 
-export function zeroByTag(): ByTag {
+export function emptyCountsByTag(): ByTag {
   return { ...ZEROS }
 }
 

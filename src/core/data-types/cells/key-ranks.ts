@@ -46,7 +46,7 @@ export class KeyRanks {
     while (nth > 0 && this.#surplus.insert({ key, nth })) nth--
     nth = surplus + 1
     while (this.#surplus.delete({ key, nth })) nth++
-    if (strings.some(isUnknown)) this.#unknown.add(key)
+    if (strings.some(isUnknownKind)) this.#unknown.add(key)
     else if (this.hasUnknown) this.#unknown.delete(key)
   }
 
@@ -60,6 +60,6 @@ export class KeyRanks {
   }
 }
 
-function isUnknown({ kind, hasCounts }: Item): boolean {
+function isUnknownKind({ kind, hasCounts }: Item): boolean {
   return kind !== KIND_REGISTER && !(kind === KIND_PART && hasCounts)
 }

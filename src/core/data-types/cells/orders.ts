@@ -4,7 +4,7 @@
  */
 import type { Item } from '../../map/item.ts'
 import { RangeIndex } from '../../map/range-index.ts'
-import { isOrdered } from '../../../api/data-types.ts'
+import { isOrderedPartTag } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import { parseCell, prefixOfCell } from './cells.ts'
 
@@ -124,7 +124,7 @@ export class Orders {
   /** Counts an added (1) or removed (-1) item, and marks its cell as stale. */
   count({ key: name }: Item, by: 1 | -1): void {
     const cell = parseCell(name)
-    if (cell === undefined || !isOrdered(cell.tag)) return
+    if (cell === undefined || !isOrderedPartTag(cell.tag)) return
     const prefix = prefixOfCell(name, cell)
     this.#items += by
     this.touched.set(prefix, { key: cell.key, tag: cell.tag })

@@ -4,7 +4,7 @@ import type { MapView } from './map-view.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellPrefix, isCell, parseCell, sumByTag } from './cells.ts'
 import { getRankIndex } from '../read/ordered.ts'
-import { isOrdered } from '../../../api/data-types.ts'
+import { isOrderedPartTag } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import type { Cell } from './cells.ts'
 import { DATABASES } from './databases.ts'
@@ -202,10 +202,16 @@ function boundBeforeCells(key: string): string {
  * Counts the visible elements of a collection. It scans them only if some may be hidden, because
  * watchers, for example, read the size of a large key after each change.
  */
-export function sizeOfKey(replica: Replica, key: string, tag: PartTag, wallMs: number): number {
+export function countVisibleElements(
+  replica: Replica,
+  key: string,
+  tag: PartTag,
+  wallMs: number,
+): number {
   const counts = replica.cellCounts.of(key)
   if (counts === undefined || counts[tag] === 0) return 0
-  if (isOrdered(tag)) return getRankIndex(createCommittedView(replica), key, tag, wallMs).size
+  if (isOrderedPartTag(tag))
+    return getRankIndex(createCommittedView(replica), key, tag, wallMs).size
   if (wallMs >= counts.endsFrom)
     replica.cellCounts.setEarliestExpiry(key, findEarliestExpiry(replica, key))
   const view = createCommittedView(replica)

@@ -84,12 +84,12 @@ export function compactCell(txn: WriteTransaction, name: string): boolean {
     const joined = isOld
       ? compactShards(own, txn.peer, txn.wall)
       : { plus: counts.plus, minus: mergeShards(counts.minus, ...reset) }
-    renewPart(txn, name, item, joined, expiry)
+    rewriteCounterItem(txn, name, item, joined, expiry)
   }
   return waits
 }
 
-function renewPart(
+function rewriteCounterItem(
   txn: WriteTransaction,
   name: string,
   item: Item,

@@ -91,7 +91,7 @@ export class Compactor {
     for (const item of change.added) {
       const name = item.key
       if (this.#isOwn(item)) {
-        if (item.hasCounts) this.#addUndated(name)
+        if (item.hasCounts) this.#trackUndatedIncrement(name)
         continue
       }
       const cell = isCell(name) ? parseCell(name) : undefined
@@ -168,7 +168,7 @@ export class Compactor {
     return undefined
   }
 
-  #addUndated(name: string): void {
+  #trackUndatedIncrement(name: string): void {
     const undated = this.#undated
     if (undated === undefined || undated.has(name)) return
     if (undated.size >= UNDATED_MAX || this.#undatedBytes >= UNDATED_BYTES_MAX) return

@@ -8,7 +8,7 @@ import { hasOnlyShardsOf } from '../cells/cell-items.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import {
   hasOldShards,
-  isWithinBounds,
+  fitsInt64,
   shardId,
   RETENTION_MS,
   shardsOfPeer,
@@ -58,7 +58,7 @@ export function withIncrement(
   // would lose it. Start a new shard instead.
   const isRecent =
     known?.ms === Infinity || (!clockInDoubt && now - (known?.ms ?? 0) < RETENTION_MS)
-  const isOpen = known !== undefined && isRecent && isWithinBounds(known.sum + by.sum)
+  const isOpen = known !== undefined && isRecent && fitsInt64(known.sum + by.sum)
   const decimal = sumOfDecimals([isOpen ? known.decimal : undefined, by.decimal])
   const shard: Shard = {
     actor,

@@ -12,7 +12,7 @@
  */
 import { KIND_PART } from '../../map/item.ts'
 import type { Item, Lifetime } from '../../map/item.ts'
-import { tombstoneExpiry, isCurrent, hasOnlyShardsOf } from '../cells/cell-items.ts'
+import { tombstoneExpiry, isUnexpiredForWrite, hasOnlyShardsOf } from '../cells/cell-items.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { deadlineOfItem, createUnexpiredFilter } from '../../expiry/expiring.ts'
 import { generationOf } from '../../expiry/generation.ts'
@@ -42,7 +42,7 @@ export function replaceWithTombstones(
   const shown: Item[] = []
   const hidden = new Map<string, Item[]>()
   for (const item of items) {
-    if (!item.hasCounts || !isCurrent(txn, item)) continue
+    if (!item.hasCounts || !isUnexpiredForWrite(txn, item)) continue
     const id = generationOf(item)
     if (isUnexpired(item)) shown.push(item)
     else if (item.generation !== undefined) hidden.set(id, [...(hidden.get(id) ?? []), item])

@@ -3,7 +3,7 @@ import { writer } from 'protons-runtime'
 import type { Writer } from 'protons-runtime'
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
-import { ACTOR_BYTES, isCounter } from '../../dots/dot.ts'
+import { ACTOR_BYTES, isValidCounter } from '../../dots/dot.ts'
 import { Tallies } from '../../wire/messages.ts'
 import type { Shard as WireShard } from '../../wire/messages.ts'
 import { parseDecimal } from './decimals.ts'
@@ -52,19 +52,19 @@ export function decodeCounts(bytes: Uint8Array, actor: ActorId): Counts | undefi
   try {
     const limits = { plus: SHARDS_MAX, minus: SHARDS_MAX }
     const wire = Tallies.decode(bytes, { limits })
-    const plus = fromWire(wire.plus, actor)
-    const minus = fromWire(wire.minus, actor)
+    const plus = decodeShards(wire.plus, actor)
+    const minus = decodeShards(wire.minus, actor)
     return plus && minus && { plus, minus }
   } catch {
     return undefined
   }
 }
 
-function fromWire(decoded: readonly WireShard[], itemActor: ActorId): Shards | undefined {
+function decodeShards(decoded: readonly WireShard[], itemActor: ActorId): Shards | undefined {
   const shards = new Map<string, Shard>()
   for (const { actor: name, start, at, sum, ms, decimal: text } of decoded) {
     const actor = name === undefined ? itemActor : toBinary(name)
-    const isRun = actor.length === ACTOR_BYTES && isCounter(start) && isCounter(at)
+    const isRun = actor.length === ACTOR_BYTES && isValidCounter(start) && isValidCounter(at)
     const isOfPast = actor.length === PEER_BYTES && start === 0 && Number.isSafeInteger(at)
     if (!isRun && !isOfPast) return undefined
     const decimal = text === undefined ? undefined : parseDecimal(text)

@@ -226,7 +226,7 @@ function foldIntoSummaryShard(shards: Shards, peer: string, wallMs: number): Sha
   const old = [...shards.values()].filter((shard) => isSummaryShard(shard) || shard.ms < before)
   if (old.every(isSummaryShard)) return shards
   const sum = old.reduce((all, shard) => all + shard.sum, 0n)
-  if (!isWithinBounds(sum)) return shards
+  if (!fitsInt64(sum)) return shards
   const rest = new Map(shards)
   for (const shard of old) rest.delete(shardId(shard))
   const decimal = sumOfDecimals(old.map((shard) => shard.decimal))
@@ -235,7 +235,7 @@ function foldIntoSummaryShard(shards: Shards, peer: string, wallMs: number): Sha
 }
 
 /** Counters have 64 bits, as in Redis. */
-export function isWithinBounds(sum: bigint): boolean {
+export function fitsInt64(sum: bigint): boolean {
   return sum >= SUM_MIN && sum <= SUM_MAX
 }
 

@@ -29,7 +29,7 @@ import { isTombstone } from '../counter/item-counts.ts'
  * Returns the expiry for a new value of a key. If the key has expired, starts a new generation
  * first.
  */
-export function ttlForWrite(
+export function prepareExpiryForWrite(
   txn: WriteTransaction,
   key: string,
 ): { expiry: number; isNew: boolean } {

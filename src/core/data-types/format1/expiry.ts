@@ -66,8 +66,8 @@ export function findLatestTtl(ends: readonly Item[]): { item: Item; until: numbe
 }
 
 /**
- * The generations that may still have unexpired cells, given the key's TTL items. A generation is
- * live as long as at least one unexpired TTL lists it as live.
+ * The generations that may still have unexpired cells, given the key's TTL items. A generation
+ * survives if at least one unexpired item has it in `goesOn`.
  */
 export function liveGenerations(ends: readonly Item[], wallMs: number): Generations {
   const goesOn: number[] = []

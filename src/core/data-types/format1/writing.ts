@@ -8,7 +8,7 @@
  */
 import { KIND_PART, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
-import { cellsAfter, tombstoneExpiry, isCurrent } from '../cells/cell-items.ts'
+import { cellsAfter, tombstoneExpiry, isUnexpiredForWrite } from '../cells/cell-items.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
@@ -19,7 +19,7 @@ import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
 import {
   removeKeyTtl,
   removeOrphanTtl,
-  ttlForWrite,
+  prepareExpiryForWrite,
   liveGenerationsOfKey,
   writeTtlCell,
 } from './expiry-writes.ts'
@@ -52,7 +52,7 @@ function filterLiveItems(
   name: string,
   items = currentCellItems(txn, name),
 ): Item[] {
-  return items.filter((item) => isCurrent(txn, item))
+  return items.filter((item) => isUnexpiredForWrite(txn, item))
 }
 
 /** Returns the items that an increment adds to, and the expiry of the new item. */
@@ -61,7 +61,7 @@ export function beginIncrement(
   key: string,
   name: string,
 ): { items: Item[]; expiry: number } {
-  const { expiry, isNew } = ttlForWrite(txn, key)
+  const { expiry, isNew } = prepareExpiryForWrite(txn, key)
   const items = isNew ? [] : filterLiveItems(txn, name)
   return { items, expiry: keyTtlOf(txn, key) === undefined ? expiryOfRegister(items) : expiry }
 }
@@ -93,7 +93,7 @@ export function replaceString(
     if (hasTtl) writeTtlCell(txn, key, { until, goesOn: [], over })
     return dot
   }
-  const expiry = pickGenerationExpiry(cellExpiry(txn, until), undefined, over)
+  const expiry = pickGenerationExpiry(paddedCellExpiry(txn, until), undefined, over)
   txn.mutate(key, items, { value, expiry, isFixed, counts })
   writeTtlCell(txn, key, { until, goesOn: [], over }, expiry)
   return dot
@@ -106,7 +106,7 @@ export function setField(
   name: string,
   value: Uint8Array,
 ): boolean {
-  const { expiry } = ttlForWrite(txn, key)
+  const { expiry } = prepareExpiryForWrite(txn, key)
   const shown = filterLiveItems(txn, name)
   const isNew = readCell(shown, txn.wall) === undefined
   const minus = mergeCounts(shown.map(decodeItemCounts)).plus
@@ -120,7 +120,7 @@ export function setField(
  * remove (K8 add-wins). Returns whether the member is new.
  */
 export function addMember(txn: WriteTransaction, key: string, name: string): boolean {
-  const { expiry } = ttlForWrite(txn, key)
+  const { expiry } = prepareExpiryForWrite(txn, key)
   const isNew = readCell(filterLiveItems(txn, name), txn.wall) === undefined
   txn.mutate(name, currentCellItems(txn, name), { expiry })
   return isNew
@@ -202,7 +202,7 @@ export function setExpiry(
   }
   const { goesOn, over } = liveGenerationsOfKey(txn, key)
   // The TTL cell must outlive every other cell.
-  const later = Math.max(progress.expiry ?? cellExpiry(txn, until), ...goesOn)
+  const later = Math.max(progress.expiry ?? paddedCellExpiry(txn, until), ...goesOn)
   const expiry = until === 0 ? 0 : pickGenerationExpiry(later, progress.expiry ?? goesOn[0], over)
   progress.expiry = expiry
   const names = generationIdsOfExpiries([...goesOn, expiry])
@@ -221,7 +221,7 @@ export function setExpiry(
       // crash, compaction renews the remaining cells.
       if (progress.generationsNamed === undefined) writeTtl()
     }
-    renewCells(txn, key, progress, (held) => until !== 0 && isRight(held), beforeYield)
+    rewriteCellExpiries(txn, key, progress, (held) => until !== 0 && isRight(held), beforeYield)
     const named = progress.generationsNamed
     if (named === undefined) {
       writeTtl()
@@ -234,14 +234,14 @@ export function setExpiry(
   // Cells that others wrote between the commits have the old expiry, so make a second pass, unless
   // the TTL has been changed again.
   if (keyTtlOf(txn, key)?.until !== until) return true
-  renewCells(txn, key, progress, (held) => (until === 0 ? held === 0 : isRight(held)))
+  rewriteCellExpiries(txn, key, progress, (held) => (until === 0 ? held === 0 : isRight(held)))
   return true
 }
 
 /**
  * Rewrites the cells of a key with `progress.expiry`, except those whose expiry passes `isRight`.
  */
-function renewCells(
+function rewriteCellExpiries(
   txn: WriteTransaction,
   key: string,
   progress: Format1Progress,
@@ -292,7 +292,7 @@ function expiryOfRegister(items: readonly Item[]): number {
   return items.find(({ kind }) => kind === KIND_REGISTER)?.expiry ?? 0
 }
 
-function cellExpiry(txn: WriteTransaction, until: number): number {
+function paddedCellExpiry(txn: WriteTransaction, until: number): number {
   const later = Math.ceil(until + Math.max(0, until - txn.wall) / 2)
   return Math.min(EXPIRY_MAX, later)
 }

@@ -37,7 +37,7 @@ export function isExemptFromMemoryLimit(item: Item, replaced: () => readonly Ite
  * replica still holds. An increment supersedes neither a register nor other daemons' increments. A
  * counter part is superseded only by items that include all its counts.
  */
-export function isReplaced(own: Item, shown: readonly Item[]): boolean {
+export function isSupersededBy(own: Item, shown: readonly Item[]): boolean {
   if (own.kind === KIND_PART) {
     const known = mergeCounts(shown.map(decodeItemCounts))
     const { plus, minus } = decodeItemCounts(own)

@@ -68,23 +68,23 @@ export class ReplicaIndexes {
   /** Indexes an inserted item. `others` is the number of its siblings that are already indexed. */
   insert(item: Item, others: number): void {
     const { keys } = this
-    this.#countItem(item, 1)
-    if (!isExpiryRecordName(item.key)) this.#addToName(item, others)
-    this.#countKey(item, keys)
+    this.#updateItemTotals(item, 1)
+    if (!isExpiryRecordName(item.key)) this.#countAddedItem(item, others)
+    this.#updateKeyCounts(item, keys)
   }
 
   /** Removes an item from the indexes. `others` is the number of its siblings that remain. */
   remove(item: Item, others: number): void {
     const { keys } = this
-    this.#countItem(item, -1)
-    if (!isExpiryRecordName(item.key)) this.#removeFromName(item, others)
-    this.#countKey(item, keys)
+    this.#updateItemTotals(item, -1)
+    if (!isExpiryRecordName(item.key)) this.#countRemovedItem(item, others)
+    this.#updateKeyCounts(item, keys)
   }
 
   /** Reports the overwrite of a plain string that had no siblings. */
   replace(old: Item, item: Item): void {
-    this.#countItem(old, -1)
-    this.#countItem(item, 1)
+    this.#updateItemTotals(old, -1)
+    this.#updateItemTotals(item, 1)
     if (old.isFixed) this.keyCounts.count(old, 0)
     this.keyCounts.count(item, 0)
   }
@@ -103,7 +103,7 @@ export class ReplicaIndexes {
       if (this.#hasValue(key)) this.#keysWithValueAndCells++
   }
 
-  #countItem(item: Item, by: 1 | -1): void {
+  #updateItemTotals(item: Item, by: 1 | -1): void {
     if (isNonStringItem(item)) this.#itemsOfKinds += by
     if (isTombstone(item)) {
       this.tombstones.items += by
@@ -113,7 +113,7 @@ export class ReplicaIndexes {
     this.orders.count(item, by)
   }
 
-  #addToName(item: Item, others: number): void {
+  #countAddedItem(item: Item, others: number): void {
     const { key: name } = item
     const tombstones = this.#countTombstones(name)
     if (isTombstone(item)) {
@@ -128,7 +128,7 @@ export class ReplicaIndexes {
       this.#keysWithValueAndCells++
   }
 
-  #removeFromName(item: Item, others: number): void {
+  #countRemovedItem(item: Item, others: number): void {
     const { key: name } = item
     const tombstones = this.#countTombstones(name)
     if (isTombstone(item)) {
@@ -143,7 +143,7 @@ export class ReplicaIndexes {
       this.#keysWithValueAndCells--
   }
 
-  #countKey(item: Item, keysBefore: number): void {
+  #updateKeyCounts(item: Item, keysBefore: number): void {
     const { key: name } = item
     this.keyCounts.count(item, this.keys - keysBefore)
     // Have the key's expiry time recomputed: even a plain string affects it, if that string is the

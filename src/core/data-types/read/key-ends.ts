@@ -66,7 +66,7 @@ function visibleUntil(view: MapView, key: string, from: number): number {
   let moment = from
   while (visibleKeyType(view, key, moment) !== undefined) {
     const ttl = keyExpiryTime(view, key, moment) || lastCellExpiry(view, key)
-    const expiry = Math.min(ttl, nextFormat1End(view, key, moment))
+    const expiry = Math.min(ttl, nextFormat1Expiry(view, key, moment))
     if (expiry <= moment || expiry === NEVER) return NEVER
     moment = expiry
   }
@@ -77,7 +77,7 @@ function visibleUntil(view: MapView, key: string, from: number): number {
  * In format 1, concurrent writes can hide a key before its latest TTL: when another of its TTLs
  * ends, or an item of its string expires. Returns the next such time.
  */
-function nextFormat1End(view: MapView, key: string, moment: number): number {
+function nextFormat1Expiry(view: MapView, key: string, moment: number): number {
   if (view.format > 1) return NEVER
   const values = view.siblings(key).filter((item) => !isTombstone(item))
   const ends = [...concurrentTtlDeadlines(view, key), ...values.map(({ expiry }) => expiry)]

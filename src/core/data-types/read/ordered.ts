@@ -51,7 +51,7 @@ export function getRankIndex(view: MapView, key: string, tag: PartTag, wallMs: n
     // Check the index again after the commit: a rejected write may leave the key small.
     if (logs.length > 0) orders.touched.set(prefix, { key, tag })
   } else {
-    markChanged(order, logs)
+    markChangedCellsStale(order, logs)
     for (const name of order.stale) read(order, name)
     order.stale.clear()
   }
@@ -91,7 +91,10 @@ function hasLivenessChanged(
  * Marks cells as stale if their uncommitted changes differ between the index and the view that has
  * these `logs`. Logs are append-only, so of an already indexed log only the tail is new.
  */
-function markChanged({ stale, included }: Order, logs: readonly (readonly string[])[]): void {
+function markChangedCellsStale(
+  { stale, included }: Order,
+  logs: readonly (readonly string[])[],
+): void {
   for (const { log, length } of included) {
     if (!logs.includes(log)) for (let at = 0; at < length; at++) stale.add(log[at]!)
   }

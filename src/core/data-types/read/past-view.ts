@@ -3,7 +3,7 @@
  * a cell, the snapshot saves the cell's items. Reads use them as an overlay on the replica, as they
  * do with an uncommitted write.
  */
-import { isOrdered } from '../../../api/data-types.ts'
+import { isOrderedPartTag } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import { cellGenerations } from '../../expiry/expiring.ts'
 import { CountChanges, generationOf } from '../../expiry/generation.ts'
@@ -15,10 +15,10 @@ import type { Tag } from '../cells/cells.ts'
 import { DATABASES } from '../cells/databases.ts'
 import { findCells, createCommittedView } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
-import { keysIn, mergeSortedNames, sizeOfKey } from '../cells/user-keys.ts'
+import { keysIn, mergeSortedNames, countVisibleElements } from '../cells/user-keys.ts'
 import type { KeyInterval } from '../cells/user-keys.ts'
 import { getRankIndex } from './ordered.ts'
-import { entriesOf, readCellOf } from './reading.ts'
+import { entriesOf, readUnexpiredCell } from './reading.ts'
 
 /** The estimated overhead of a saved cell, besides its name and its items. */
 const CELL_BYTES = 300
@@ -103,7 +103,7 @@ export class SnapshotView implements MapView {
    * changed.
    */
   sizeOf(key: string, tag: PartTag, wallMs: number): number {
-    if (isOrdered(tag)) return getRankIndex(this, key, tag, wallMs).size
+    if (isOrderedPartTag(tag)) return getRankIndex(this, key, tag, wallMs).size
     const now = createCommittedView(this.committed)
     const before = this.#keys.get(key)
     const hidesOthers = cellGenerations(now, key).some(
@@ -115,10 +115,10 @@ export class SnapshotView implements MapView {
       return size
     }
     for (const name of this.#names.namesWithPrefix(cellPrefix(key, tag))) {
-      if (readCellOf(this, key, name, wallMs) !== undefined) size++
-      if (readCellOf(now, key, name, wallMs) !== undefined) size--
+      if (readUnexpiredCell(this, key, name, wallMs) !== undefined) size++
+      if (readUnexpiredCell(now, key, name, wallMs) !== undefined) size--
     }
-    return size + sizeOfKey(this.committed, key, tag, wallMs)
+    return size + countVisibleElements(this.committed, key, tag, wallMs)
   }
 
   /** The keys that may have existed in an interval: the stored ones, and the changed ones. */

@@ -138,7 +138,7 @@ export function parseRedisInteger(value: Uint8Array): bigint | undefined {
 }
 
 /** The visible value of one cell of a key. Undefined also if the key has expired. */
-export function readCellOf(
+export function readUnexpiredCell(
   view: MapView,
   key: string,
   name: string,
@@ -150,12 +150,12 @@ export function readCellOf(
 /** Whether the key's visible value is a string with a fixed TTL (E18 fixed-ttl). */
 export function hasFixedTtl(view: MapView, key: string, wallMs: number): boolean {
   if (!view.siblings(key).some(({ isFixed }) => isFixed)) return false
-  return readCellOf(view, key, key, wallMs)?.register?.isFixed === true
+  return readUnexpiredCell(view, key, key, wallMs)?.register?.isFixed === true
 }
 
 /** The visible type of a key; undefined if the key does not exist. */
 export function visibleKeyType(view: MapView, key: string, wallMs: number): KeyKind | undefined {
-  const string = readCellOf(view, key, key, wallMs)
+  const string = readUnexpiredCell(view, key, key, wallMs)
   if (string !== undefined) return string.number === undefined ? 'string' : 'counter'
   if (!view.hasKinds) return undefined
   const generations = cellGenerations(view, key)
@@ -224,7 +224,9 @@ function findVisibleFormat1Item(view: MapView, key: string, wallMs: number): Ite
 export function keyExpiryTime(view: MapView, key: string, wallMs: number): number {
   if (view.format === 1) {
     if (keyTtlState(view, key, wallMs).isOver) return 0
-    return keyTtlOf(view, key)?.until ?? readCellOf(view, key, key, wallMs)?.register?.expiry ?? 0
+    return (
+      keyTtlOf(view, key)?.until ?? readUnexpiredCell(view, key, key, wallMs)?.register?.expiry ?? 0
+    )
   }
   if (visibleKeyType(view, key, wallMs) === undefined) return 0
   const latest = Math.max(0, ...visibleGenerations(view, key, wallMs).values())
@@ -256,7 +258,7 @@ export function hasVisibleParts(view: MapView, collection: CellsOfKey, wallMs: n
   }
   const prefix = cellPrefix(key, tag)
   if (view.empty?.[tag] === prefix) return false
-  if (findVisiblePart(view, collection, wallMs)) return true
+  if (scanForVisiblePart(view, collection, wallMs)) return true
   if (view.empty !== undefined) view.empty[tag] = prefix
   return false
 }
@@ -274,7 +276,7 @@ export function areAllCellsUnexpired(
   return generations.every(({ deadline }) => deadline > wallMs)
 }
 
-function findVisiblePart(
+function scanForVisiblePart(
   view: MapView,
   { key, tag, generations }: CellsOfKey,
   wallMs: number,

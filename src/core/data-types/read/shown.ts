@@ -23,7 +23,7 @@ import type { SnapshotView } from './past-view.ts'
 import { hasLiveIncrements } from '../counter/shards.ts'
 import { COLLECTION_TYPES } from '../../../api/data-types.ts'
 import type { ValueKind } from '../../../api/data-types.ts'
-import { sizeOfKey } from '../cells/user-keys.ts'
+import { countVisibleElements } from '../cells/user-keys.ts'
 
 export interface VisibleValue {
   kind: ValueKind
@@ -66,7 +66,7 @@ export function readVisibleValues(
   }
   const all = readVisibleCellValues(held, wallMs)
   for (const { tag, kind } of COLLECTION_TYPES) {
-    const size = past?.sizeOf(key, tag, wallMs) ?? sizeOfKey(replica, key, tag, wallMs)
+    const size = past?.sizeOf(key, tag, wallMs) ?? countVisibleElements(replica, key, tag, wallMs)
     const [first] = size === 0 ? [] : entriesInOrder(view, key, tag, wallMs)
     const cell = first && unexpiredCellItems(view, key, cellName(key, tag, first.field), wallMs)
     const item = cell?.find((one) => isVisible(one, wallMs))

@@ -16,7 +16,7 @@ import type { Increment } from '../counter/own-counts.ts'
 import { parseDecimal, sumOfDecimals } from '../counter/decimals.ts'
 import {
   counterFloatPart,
-  isWithinBounds,
+  fitsInt64,
   OWN_SHARDS_MAX,
   mergeCounts,
   counterValue,
@@ -25,7 +25,7 @@ import {
   cellValueBytes,
   parseDecimalBytes,
   parseRedisInteger,
-  readCellOf,
+  readUnexpiredCell,
 } from '../read/reading.ts'
 import { checkKind, refuseIfFixedTtl } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
@@ -40,11 +40,11 @@ export const COUNTER_OPERATIONS: Operations<'incr' | 'incrfloat'> = {
 
 /** INCRBY and HINCRBY. Returns the new value as this replica sees it. */
 export function increment(txn: WriteTransaction, key: string, by: bigint, field?: string): bigint {
-  const fast = field === undefined ? incrementOwnPart(txn, key, by) : undefined
+  const fast = field === undefined ? tryFastIncrement(txn, key, by) : undefined
   if (fast !== undefined) return fast
   const exists = checkKind(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
   const name = field === undefined ? key : cellName(key, 'f', field)
-  const shown = readCellOf(txn, key, name, txn.wall)
+  const shown = readUnexpiredCell(txn, key, name, txn.wall)
   const current =
     shown === undefined ? 0n : (shown.number ?? parseRedisInteger(cellValueBytes(shown)))
   if (typeof current !== 'bigint') {
@@ -52,7 +52,7 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
     throw new RefusedWrite('NOT_AN_INTEGER', `${what} is not a whole number of at most 64 bits`)
   }
   const value = current + by
-  if (!isWithinBounds(value) || !isWithinBounds(by)) {
+  if (!fitsInt64(value) || !fitsInt64(by)) {
     const message = 'the result would need more than 64 bits: nothing was changed'
     throw new RefusedWrite('OUT_OF_RANGE', message)
   }
@@ -65,7 +65,7 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
  * counter that is a single item, with only this daemon's increments and no resets. In every other
  * case, and if the increment must be rejected, it writes nothing and returns undefined.
  */
-function incrementOwnPart(txn: WriteTransaction, key: string, by: bigint): bigint | undefined {
+function tryFastIncrement(txn: WriteTransaction, key: string, by: bigint): bigint | undefined {
   const items = txn.siblings(key)
   const [part] = items
   if (items.length !== 1 || part?.generation === undefined || part.expiry !== 0) return undefined
@@ -75,7 +75,7 @@ function incrementOwnPart(txn: WriteTransaction, key: string, by: bigint): bigin
   const deadline = deadlineOfItem(txn, key, part)
   if (deadline <= txn.wall || cellGenerations(txn, key).length > 0) return undefined
   const value = counterValue(before) + by
-  if (counterFloatPart(before) !== undefined || !isWithinBounds(value) || !isWithinBounds(by))
+  if (counterFloatPart(before) !== undefined || !fitsInt64(value) || !fitsInt64(by))
     return undefined
   const counts = withIncrement(txn, key, before, { sum: by })
   if (counts.plus.size > OWN_SHARDS_MAX) return undefined
@@ -96,7 +96,7 @@ export function incrementFloat(
 ): string {
   const exists = checkKind(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
   const name = field === undefined ? key : cellName(key, 'f', field)
-  const shown = readCellOf(txn, key, name, txn.wall)
+  const shown = readUnexpiredCell(txn, key, name, txn.wall)
   const [current, decimal] = [
     shown === undefined ? '0' : parseDecimalBytes(cellValueBytes(shown)),
     parseDecimal(by),
@@ -113,7 +113,7 @@ export function incrementFloat(
   }
   requireFormat2(txn, 'float counters')
   addToCell(txn, { key, name, exists }, { sum: 0n, decimal })
-  return toBinary(cellValueBytes(readCellOf(txn, key, name, txn.wall)!))
+  return toBinary(cellValueBytes(readUnexpiredCell(txn, key, name, txn.wall)!))
 }
 
 /** Rewrites this daemon's shards with the increment applied. */

@@ -6,7 +6,7 @@
 import { toBinary } from '../../dots/bytes.ts'
 import type { Item, Stamp } from '../../map/item.ts'
 import { cellName } from '../cells/cells.ts'
-import { cellValueBytes, decodeItemCounts, readCellOf } from '../read/reading.ts'
+import { cellValueBytes, decodeItemCounts, readUnexpiredCell } from '../read/reading.ts'
 import { checkKind, removePart } from '../write/key-writes.ts'
 import { inheritedLifetime } from '../write/renewing.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
@@ -21,7 +21,7 @@ export const HASH: CollectionModule = {
 export const HASH_OPERATIONS: Operations<'hset' | 'hdel' | 'hincr' | 'hincrfloat'> = {
   hset: (txn, key, { field, value, beside = false, anySiblings = false }) => ({
     added: beside
-      ? addToField(txn, key, toBinary(field), { value, anySiblings })
+      ? addFieldSibling(txn, key, toBinary(field), { value, anySiblings })
       : setField(txn, key, toBinary(field), value),
   }),
   hdel: (txn, key, { field }) => ({ foundNothing: !removePart(txn, key, 'f', toBinary(field)) }),
@@ -48,14 +48,14 @@ export function setField(
  * Like HSET, but keeps the field's current values as siblings, so that an import can restore them.
  * Returns whether the field is new.
  */
-function addToField(
+function addFieldSibling(
   txn: WriteTransaction,
   key: string,
   field: string,
   { value, anySiblings }: { value: Uint8Array; anySiblings: boolean },
 ): boolean {
   const name = cellName(key, 'f', field)
-  const kept = readCellOf(txn, key, name, txn.wall)?.registers ?? []
+  const kept = readUnexpiredCell(txn, key, name, txn.wall)?.registers ?? []
   if (kept.length >= txn.limits.siblings && !anySiblings) {
     const message = `the field would have more than ${txn.limits.siblings} concurrent values`
     throw new RefusedWrite('TOO_MANY_SIBLINGS', message)

@@ -16,7 +16,7 @@ import { cellName } from '../cells/cells.ts'
 import type { MapView } from '../cells/map-view.ts'
 import type { Ranked, Ranks } from '../cells/orders.ts'
 import { normalizeRankRange, getRankIndex } from '../read/ordered.ts'
-import { cellValueBytes, readCellOf } from '../read/reading.ts'
+import { cellValueBytes, readUnexpiredCell } from '../read/reading.ts'
 import { checkKind, removeElementsByRank } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { checkValueSize, requireFormat2 } from '../write/refusals.ts'
@@ -78,7 +78,7 @@ export function elementAt(
   { field }: Ranked,
   wallMs: number,
 ): Uint8Array | undefined {
-  const cell = readCellOf(view, key, cellName(key, 'list', field), wallMs)
+  const cell = readUnexpiredCell(view, key, cellName(key, 'list', field), wallMs)
   return cell && cellValueBytes(cell)
 }
 

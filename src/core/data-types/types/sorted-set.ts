@@ -10,7 +10,7 @@
 import { toBinary } from '../../dots/bytes.ts'
 import { cellName } from '../cells/cells.ts'
 import type { MapView } from '../cells/map-view.ts'
-import { readCellOf } from '../read/reading.ts'
+import { readUnexpiredCell } from '../read/reading.ts'
 import { encodeScore, mergeScores } from '../read/scores.ts'
 import type { ScorePolicy } from '../read/scores.ts'
 import { formatScore } from '../../../api/data-types.ts'
@@ -47,7 +47,7 @@ export function scoreAt(
   member: string,
   wallMs: number,
 ): number | undefined {
-  const cell = readCellOf(view, key, cellName(key, 'score', member), wallMs)
+  const cell = readUnexpiredCell(view, key, cellName(key, 'score', member), wallMs)
   return cell && mergeScores(cell)
 }
 

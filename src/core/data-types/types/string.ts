@@ -19,9 +19,9 @@ export type Until = number | 'keep' | { fixed: number }
 
 /**
  * SET: writes a register that replaces all of the key's items, including expired ones
- * (E4 delete-includes-expired). The string is written first, so that it hides a large collection
- * while that is being deleted. A string with a TTL is written last: after a crash between commits,
- * the remaining cells would reappear when it expires.
+ * (E4 delete-includes-expired). Deleting a large collection takes several commits. Without a TTL,
+ * the string is written before them, and hides the collection meanwhile. With a TTL it is written
+ * after them: a crash in between would leave cells that reappear when the string expires.
  */
 export function setString(
   txn: WriteTransaction,
@@ -52,13 +52,13 @@ export function replaceString(
   const { rules } = txn
   if (typeof until === 'object') return rules.putFixedString(txn, key, value, until.fixed, observed)
   if (until === 'keep') refuseIfFixedTtl(txn, key)
-  else if (until !== 0 && hasFixedPrefix(txn, key)) {
+  else if (until !== 0 && hasFixedTtlPrefix(txn, key)) {
     return rules.putFixedString(txn, key, value, until, observed)
   }
   return rules.putString(txn, key, value, until, observed)
 }
 
 /** Whether the key matches `expiry.fixedPrefixes`, which makes the TTL of every put fixed. */
-function hasFixedPrefix({ fixedPrefixes }: WriteTransaction, key: string): boolean {
+function hasFixedTtlPrefix({ fixedPrefixes }: WriteTransaction, key: string): boolean {
   return fixedPrefixes?.some((prefix) => stripDatabasePrefix(key).startsWith(prefix)) === true
 }

@@ -68,7 +68,7 @@ export class WriteBudget {
     }
     const isSmall =
       this.#mutations.length <= SMALL_WRITE.mutations && this.itemBytes <= SMALL_WRITE.bytes
-    if (sign < 0 || isSmall || this.#fits) return
+    if (sign < 0 || isSmall || this.#fitsInMemory) return
     throw new NoRequestMemory('a write of this size', 'send several smaller ones')
   }
 
@@ -76,7 +76,7 @@ export class WriteBudget {
   reserve(heap: number, external = 0): void {
     this.#readHeap += heap
     this.#readExternal += external
-    if (this.#readHeap + this.#readExternal <= SMALL_BYTES || this.#fits) return
+    if (this.#readHeap + this.#readExternal <= SMALL_BYTES || this.#fitsInMemory) return
     throw new NoRequestMemory('what this request reads', 'read less at once')
   }
 
@@ -143,7 +143,7 @@ export class WriteBudget {
     this.#change.replica.memory.requests.holdForCommit(this.#footprint)
   }
 
-  get #fits(): boolean {
+  get #fitsInMemory(): boolean {
     return this.#change.replica.memory.requests.fits(this.#footprint)
   }
 

@@ -23,7 +23,7 @@ import { replaceWithTombstones } from '../counter/resets.ts'
 import { itemsToMerge } from '../counter/own-counts.ts'
 import { hasTtlCell } from '../cells/ttl-cell.ts'
 import { convertFormat1Ttl, removeKeyTtl, firstUnhiddenExpiry } from '../format1/index.ts'
-import { hasValue, visibleKeyType, readCellOf, visibleGenerations } from '../read/reading.ts'
+import { hasValue, visibleKeyType, readUnexpiredCell, visibleGenerations } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
 import type { NewItem, WriteTransaction } from './transaction.ts'
@@ -106,7 +106,7 @@ function addPart(
   kind: Collection,
   value?: Uint8Array,
 ): boolean {
-  const isNew = readCellOf(txn, target.key, target.name, txn.wall) === undefined
+  const isNew = readUnexpiredCell(txn, target.key, target.name, txn.wall) === undefined
   if (value !== undefined) checkValueSize(value, txn.limits)
   putElement(txn, target, kind, value)
   return isNew
@@ -263,7 +263,7 @@ function setExpiry(txn: WriteTransaction, key: string, until: number, progress: 
     if (deadline <= txn.wall) progress.isDelete = true
     else {
       for (const generation of visibleGenerations(txn, key, txn.wall).keys()) {
-        writeRecord(txn, key, { generation, deadline })
+        writeExpiryRecord(txn, key, { generation, deadline })
       }
     }
     progress.hasRecords = true
@@ -273,7 +273,7 @@ function setExpiry(txn: WriteTransaction, key: string, until: number, progress: 
   return true
 }
 
-export function writeRecord(txn: WriteTransaction, key: string, lifetime: Lifetime): void {
+export function writeExpiryRecord(txn: WriteTransaction, key: string, lifetime: Lifetime): void {
   const name = expiryRecordName(key, lifetime.generation)
   txn.mutate(name, txn.siblings(name), { kind: KIND_RECORD, lifetime })
 }

@@ -63,7 +63,7 @@ export function requireCapacityForMembers(
     for (const name of members()) {
       needed += each + NAME_COPIES * name.length
       // When a sorted set replaces a set, the old members stay until the result is complete.
-      if (tag !== 'm') needed += memoryOfCell(txn, cellName(key, 'm', name))
+      if (tag !== 'm') needed += cellMemoryBytes(txn, cellName(key, 'm', name))
     }
     return needed - keyMemoryBytes(txn, key)
   })
@@ -75,7 +75,7 @@ export function requireCapacityForMembers(
  * peers. That limit is captured in the first step, because the command's own garbage on the heap
  * lowers it later.
  */
-export function withMemoryToFinish<T>(command: Command<T>): Command<T> {
+export function withMemoryOverdraft<T>(command: Command<T>): Command<T> {
   let capacity: number | undefined
   let total = 0
   return (txn) => {
@@ -96,7 +96,7 @@ export function withMemoryToFinish<T>(command: Command<T>): Command<T> {
  * Allows the small growth from moving one element, even in a full map. `first` is the index of the
  * move's first mutation.
  */
-export function allowMove(txn: WriteTransaction, first: number): void {
+export function exemptMoveFromLimit(txn: WriteTransaction, first: number): void {
   txn.budget.exemptFromMemoryLimit(
     Math.min(MOVE_GROWTH_MAX, netGrowthBytes(txn.mutations.slice(first))),
   )
@@ -104,14 +104,14 @@ export function allowMove(txn: WriteTransaction, first: number): void {
 
 /** The memory of a key in the map. Scans all of its cells. */
 function keyMemoryBytes(txn: WriteTransaction, key: string): number {
-  let bytes = memoryOfCell(txn, key)
+  let bytes = cellMemoryBytes(txn, key)
   for (const tag of PART_TAGS) {
-    for (const name of txn.cells(key, tag)) bytes += memoryOfCell(txn, name, indexBytesOf(tag))
+    for (const name of txn.cells(key, tag)) bytes += cellMemoryBytes(txn, name, indexBytesOf(tag))
   }
   return bytes
 }
 
-function memoryOfCell(txn: WriteTransaction, name: string, indexBytes = 0): number {
+function cellMemoryBytes(txn: WriteTransaction, name: string, indexBytes = 0): number {
   let bytes = 0
   for (const item of txn.siblings(name))
     if (!isTombstone(item)) bytes += estimateItemBytes(item) + indexBytes

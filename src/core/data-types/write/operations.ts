@@ -7,7 +7,7 @@ import { copyDot } from '../../dots/dot.ts'
 import { KEY_BYTES_MAX } from '../../map/item.ts'
 import type { Dot } from '../../map/item.ts'
 import { lengthForKeyLimit, isTooLongForFormat1 } from '../../map/key-length.ts'
-import { valueTooLarge } from '../../map/refusal.ts'
+import { checkValueLimit } from '../../map/refusal.ts'
 import type { WriteRejection, WriteLimits } from '../../map/refusal.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../work.ts'
 import { parseCell } from '../cells/cells.ts'
@@ -60,7 +60,7 @@ export class Operations {
   }
 
   /** The request for the queue of local writes. */
-  request(stream?: object): WriteRequest<void> {
+  toWriteRequest(stream?: object): WriteRequest<void> {
     const all = this.#all
     let bytes = (all.length - 1) * MUTATION_OVERHEAD_BYTES
     for (const one of all) bytes += operationBytes(one)
@@ -168,5 +168,7 @@ function validateOperation(
       'keys with the prefix 00 ff are reserved for fields and members: use another key'
     return { code: 'RESERVED_KEY', message }
   }
-  return operation.op === 'typed' ? undefined : valueTooLarge(operation.value?.length ?? 0, limits)
+  return operation.op === 'typed'
+    ? undefined
+    : checkValueLimit(operation.value?.length ?? 0, limits)
 }

@@ -139,7 +139,7 @@ export class Overlay implements MapView {
     if (!isCell(name)) return
     this.#hasKinds = true
     this.#names.add(name)
-    this.#invalidateEmpty(name)
+    this.#invalidateEmptyCache(name)
   }
 
   /**
@@ -159,7 +159,7 @@ export class Overlay implements MapView {
    * Invalidates the cache of empty collections: a change to an element or to the key's TTL can make
    * a collection visible.
    */
-  #invalidateEmpty(name: string): void {
+  #invalidateEmptyCache(name: string): void {
     const { empty } = this
     for (const tag of PART_TAGS) {
       const prefix = empty[tag]

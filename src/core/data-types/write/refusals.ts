@@ -1,7 +1,7 @@
 /** The error that refuses a write, and the checks that all data types share. */
 import { KEY_BYTES_MAX } from '../../map/item.ts'
-import { lengthForKeyLimit, longNameMessage } from '../../map/key-length.ts'
-import { valueTooLarge } from '../../map/refusal.ts'
+import { lengthForKeyLimit, keyTooLongMessage } from '../../map/key-length.ts'
+import { checkValueLimit } from '../../map/refusal.ts'
 import type { WriteRejection, WriteLimits } from '../../map/refusal.ts'
 import { parseCell } from '../cells/cells.ts'
 import type { MapView } from '../cells/map-view.ts'
@@ -25,7 +25,7 @@ export function requireFormat2(view: MapView, what: string): void {
 }
 
 export function checkValueSize({ length }: Uint8Array, limits: WriteLimits): void {
-  const refusal = valueTooLarge(length, limits)
+  const refusal = checkValueLimit(length, limits)
   if (refusal !== undefined) throw new RefusedWrite(refusal.code, refusal.message)
 }
 
@@ -37,7 +37,7 @@ export function checkLongName(view: MapView, name: string): void {
   const length = lengthForKeyLimit(name)
   if (length > KEY_BYTES_MAX) throw new RefusedWrite('KEY_TOO_LARGE', tooLongMessage(name, length))
   if (view.format > 1) return
-  throw new RefusedWrite('KEY_TOO_LARGE', longNameMessage(view.committed.whyFormat1()))
+  throw new RefusedWrite('KEY_TOO_LARGE', keyTooLongMessage(view.committed.whyFormat1()))
 }
 
 /**

@@ -20,7 +20,7 @@ import { BY_TAG, PART_TAGS } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
 import { PAGE_PARTS, STEP_MUTATIONS_MAX, take } from './step-limit.ts'
-import { requireCapacityForMembers, withMemoryToFinish } from './map-room.ts'
+import { requireCapacityForMembers, withMemoryOverdraft } from './map-room.ts'
 import { requireFormat2 } from './refusals.ts'
 
 /** Maximum cells scanned per commit. */
@@ -52,7 +52,7 @@ export function makeReplaceCommand<T>(
   let rest: Iterator<T>
   let page: T[] = []
   let at = 0
-  return withMemoryToFinish((txn) => {
+  return withMemoryOverdraft((txn) => {
     if (replacement === undefined) {
       txn.step.yieldIfFull()
       let parts = collection.read(txn)
@@ -108,7 +108,7 @@ class Replacement {
     this.#isLarge = this.#mutationsMin > STEP_MUTATIONS_MAX
     this.#prepare = txn.rules.prepareReplacement(txn, key)
     this.#makeRoom =
-      names && this.#makeRemoveCommand((of, name) => isSource(of, tag) && names.has(name))
+      names && this.#makeRemoveCommand((of, name) => canBeStoreInput(of, tag) && names.has(name))
   }
 
   begin(txn: WriteTransaction): void {
@@ -171,7 +171,7 @@ class Replacement {
 }
 
 /** Whether a collection with `tag` can be an input of a STORE whose result has the tag `result`. */
-function isSource(tag: PartTag, result: PartTag): boolean {
+function canBeStoreInput(tag: PartTag, result: PartTag): boolean {
   return tag === result || tag === 'm'
 }
 

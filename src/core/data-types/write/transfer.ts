@@ -15,14 +15,14 @@ import {
   keyExpiryTime,
   hasFixedTtl,
   visibleKeyType,
-  readCellOf,
+  readUnexpiredCell,
 } from '../read/reading.ts'
 import { COLLECTIONS, isCollection } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
 import { MODULES } from '../types/all.ts'
 import { setString } from '../types/string.ts'
 import { removePart, removeKey, setExpiry } from './key-writes.ts'
-import { allowMove, requireCapacityForTransfer, withMemoryToFinish } from './map-room.ts'
+import { exemptMoveFromLimit, requireCapacityForTransfer, withMemoryOverdraft } from './map-room.ts'
 import { PAGE_PARTS, take, Yield } from './step-limit.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
 import { isHalfRenamed, markHalfRenamed, removeRenameMarkers } from './rename-marker.ts'
@@ -39,7 +39,7 @@ export function makeTransferCommand(transfer: Transfer): Command<void> {
   let mustClear: boolean | undefined
   let mutations = 0
   let transferParts: Command<void> | undefined
-  return withMemoryToFinish((txn) => {
+  return withMemoryOverdraft((txn) => {
     if (mustClear === undefined) {
       mustClear = !(isMove && isHalfRenamed(txn, from, to))
       requireCapacityForTransfer(txn, transfer, mustClear)
@@ -60,7 +60,7 @@ export function makeTransferCommand(transfer: Transfer): Command<void> {
 }
 
 function transferString(txn: WriteTransaction, { from, to, isMove }: Transfer): void {
-  const string = readCellOf(txn, from, from, txn.wall)
+  const string = readUnexpiredCell(txn, from, from, txn.wall)
   if (string === undefined) return
   const expiry = keyExpiryTime(txn, from, txn.wall)
   const until = hasFixedTtl(txn, from, txn.wall) ? { fixed: expiry } : expiry
@@ -98,7 +98,7 @@ function makeTransferPartsCommand(
         needsTtl = false
         if (isMove) {
           removePart(txn, from, tag, field)
-          allowMove(txn, first)
+          exemptMoveFromLimit(txn, first)
         }
         after = field
       }

@@ -16,14 +16,14 @@ import type { Dispatched } from '../../life-cycle.ts'
 import type { Change } from '../../map/change.ts'
 import type { RoundHistory } from '../../map/records/record-layout.ts'
 import { boundAt } from '../../map/replica.ts'
-import { collectEveryMs } from '../../pace.ts'
+import { gcIntervalMs } from '../../pace.ts'
 import type { Peer } from '../../peers/peer.ts'
 import type { MapPolicy } from '../../policy.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
 import type { Garbage } from '../generation-index.ts'
 import { generationCreatorDot } from '../generation.ts'
-import { Confirmations, covers } from './confirmations.ts'
+import { Confirmations, confirmsGeneration } from './confirmations.ts'
 import { deleteGenerationsCommand } from './deleting.ts'
 import { Evictor } from './eviction.ts'
 import type { EvictionScope, EvictorHost } from './eviction.ts'
@@ -145,7 +145,7 @@ export class Collector {
       const { peer, name } = record
       if (oldest === undefined || (isReachable && !this.#absent.has(peer))) continue
       const confirmation = this.#confirmations.latestFrom(peer)
-      if (confirmation?.isExact !== true || !covers(confirmation, oldest))
+      if (confirmation?.isExact !== true || !confirmsGeneration(confirmation, oldest))
         waitsFor.push({ peer, name })
     }
     return { ...generations.garbage(wall), waitsFor }
@@ -183,7 +183,7 @@ export class Collector {
 
   /** Dispatches a message. Returns `unknown` if its type does not belong to garbage collection. */
   message(peer: Peer, { type, body }: LinkMessage): Dispatched {
-    if (type === 'roundAsk') return this.#rounds.onAsk(peer, body) ? 'done' : 'malformed'
+    if (type === 'roundAsk') return this.#rounds.onRequest(peer, body) ? 'done' : 'malformed'
     if (type === 'roundReport') this.#rounds.onReport(peer, body)
     else if (type === 'roundFence')
       this.#rounds.propagateFence(toBinary(body.round), body.members, peer)
@@ -266,7 +266,7 @@ export class Collector {
 
   #earlyRoundDeadline(): number {
     if (!this.#wantsEarlyRound) return Infinity
-    return this.#evictor.isWaiting ? this.#pauseUntil : this.#earlyRoundAt
+    return this.#evictor.hasWaitingWrites ? this.#pauseUntil : this.#earlyRoundAt
   }
 
   /** Runs after every event, and begins a round if one is due. */
@@ -281,7 +281,7 @@ export class Collector {
     // A daemon in its initial sync runs no rounds, so it must evict without one.
     if (mono >= this.#evictor.deadline() || !this.#host.isComplete()) this.#evictWithoutRound()
     if (this.#isRunning) return
-    const interval = collectEveryMs(options)
+    const interval = gcIntervalMs(options)
     if (!replica.generations.expires) {
       this.#nextRoundAt = undefined
       this.#returnRoundAt = Infinity
@@ -292,7 +292,7 @@ export class Collector {
     // keys created afterwards be collected without those members.
     this.#nextRoundAt ??=
       mono +
-      (this.#isAnybodyAway() ? Math.min(interval, PAUSE_MS) : interval) *
+      (this.#isAnyMemberUnreachable() ? Math.min(interval, PAUSE_MS) : interval) *
         (0.5 + options.random.float() / 2)
     const isScheduled = mono >= Math.min(this.#nextRoundAt, this.#earlyRoundDeadline())
     if (!isScheduled && mono < this.#returnRoundAt) return
@@ -340,15 +340,15 @@ export class Collector {
     )
   }
 
-  #isAnybodyAway(): boolean {
+  #isAnyMemberUnreachable(): boolean {
     return this.#host.options.members?.expected().some(({ isReachable }) => !isReachable) === true
   }
 
   /** Frees memory without a round, because none is due or the waiting writes have timed out. */
   #evictWithoutRound(): void {
-    if (this.#evictor.isWaiting) this.#evictor.finish(this.#evictionScope())
+    if (this.#evictor.hasWaitingWrites) this.#evictor.evictAndResume(this.#evictionScope())
     else if (this.#host.replica.memory.isSkippingItems)
-      this.#evictor.evictForPeers(this.#evictionScope())
+      this.#evictor.evictForSkippedItems(this.#evictionScope())
   }
 
   #evictionScope(): EvictionScope {
@@ -362,11 +362,11 @@ export class Collector {
   #deferToOtherCollector(): void {
     const { options, replica } = this.#host
     const { mono, wall } = this.#host.now()
-    const interval = Math.max(collectEveryMs(options), this.#minRoundIntervalMs())
+    const interval = Math.max(gcIntervalMs(options), this.#minRoundIntervalMs())
     this.#nextRoundAt = mono + interval * (2 + options.random.float())
     this.#overlapsOtherRound ||= this.#isRunning
     this.#pauseUntil = this.#earlyRoundAt = mono + PAUSE_MS
-    if (!this.#isAnybodyAway()) this.#returnRoundAt = Infinity
+    if (!this.#isAnyMemberUnreachable()) this.#returnRoundAt = Infinity
     this.#leftBytes = replica.generations.garbage(wall).bytes
     this.#revision = options.members?.revision ?? -1
     this.#absent = new Set()
@@ -385,7 +385,7 @@ export class Collector {
     const { options, replica } = this.#host
     const { capacity, isSkippingItems } = replica.memory
     const isFull =
-      isSkippingItems || this.#evictor.isWaiting || replica.bytes >= FULL_SHARE * capacity
+      isSkippingItems || this.#evictor.hasWaitingWrites || replica.bytes >= FULL_SHARE * capacity
     return {
       peer: options.peerId,
       clock: Math.max(0, Math.floor(this.#host.now().wall)),
@@ -453,7 +453,7 @@ export class Collector {
     }
     const isHere = new Set(present.map(({ peer }) => peer))
     this.#absent = new Set([...ids].filter((peer) => !isHere.has(peer)))
-    const members = ids.size === 1 && this.#hasLostFleet() ? Infinity : ids.size
+    const members = ids.size === 1 && this.#mayHaveUnknownMembers() ? Infinity : ids.size
     const isEveryone =
       members === isHere.size && present.every((one) => sameBytes(one.members, hash))
     return {
@@ -466,7 +466,7 @@ export class Collector {
    * Whether other members may exist although this daemon expects none: it was restored from a
    * backup, or the others became unreachable without leaving.
    */
-  #hasLostFleet(): boolean {
+  #mayHaveUnknownMembers(): boolean {
     const { members, hasPeers } = this.#host.options
     const others = [...members!.entries()].filter((entry) => entry !== members!.self)
     const haveLeft = others.every(({ record, isForgotten }) => record.isGone || isForgotten)
@@ -515,7 +515,7 @@ export class Collector {
     // Add jitter: collectors in lockstep would replace each other's fence in every round.
     const delay = this.#overlapsOtherRound ? options.random.float() : 0
     this.#overlapsOtherRound = false
-    this.#nextRoundAt = mono + Math.max(collectEveryMs(options), idleMs) * (1 + delay)
+    this.#nextRoundAt = mono + Math.max(gcIntervalMs(options), idleMs) * (1 + delay)
     // Back off after a round that freed nothing: an immediate retry would free nothing either.
     const pauseMs = peers.size === 0 ? PAUSE_ALONE_MS : PAUSE_MS
     this.#pauseUntil = mono + pauseMs
@@ -523,7 +523,10 @@ export class Collector {
       mono +
       (deleted === 0 && this.#leftBytes > 0 ? Math.max(purgeInterval, 2 * PAUSE_MS) : pauseMs)
     // If all members took part, skip evicting generations: the next round can free them safely.
-    if (this.#evictor.isWaiting || peers.size > 0)
-      this.#evictor.finish(this.#evictionScope(), { deleted, mayEvictGenerations: !isEveryone })
+    if (this.#evictor.hasWaitingWrites || peers.size > 0)
+      this.#evictor.evictAndResume(this.#evictionScope(), {
+        deleted,
+        mayEvictGenerations: !isEveryone,
+      })
   }
 }

@@ -26,7 +26,10 @@ export interface Confirmation {
 /**
  * Whether the confirmation rules out a TTL extension of this generation that the collector lacks.
  */
-export function covers({ version, clock }: Confirmation, generation: Generation): boolean {
+export function confirmsGeneration(
+  { version, clock }: Confirmation,
+  generation: Generation,
+): boolean {
   return (
     generation.changedAt <= version && (generation.values === 0 || generation.deadline <= clock)
   )

@@ -7,8 +7,8 @@ import { cellsAfter } from '../../data-types/cells/cell-items.ts'
 import { isExpiryRecordName, parseCell } from '../../data-types/cells/cells.ts'
 import { restoreTombstonesCommand } from '../../data-types/counter/forgetting.ts'
 import type { Command, WriteTransaction } from '../../data-types/write/transaction.ts'
-import { writeRecord } from '../../data-types/write/format2.ts'
-import { followsGeneration, generationOf, latestDeadline } from '../generation.ts'
+import { writeExpiryRecord } from '../../data-types/write/format2.ts'
+import { expiresWithGeneration, generationOf, latestDeadline } from '../generation.ts'
 import type { Generation } from '../generation-index.ts'
 import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
@@ -39,7 +39,7 @@ export function deleteGenerationsCommand(
         begun === undefined ? generation.changedAt <= version : deadline <= begun.deadline
       if (!isUnchanged || txn.changed(key, 'e').some((names) => names.has(name))) continue
       if (generation.values === 0 && begun === undefined) {
-        count += remove(txn, name, txn.siblings(name))
+        count += deleteEachItem(txn, name, txn.siblings(name))
         continue
       }
       const isWanted = (item: Item): boolean => generation.has(item)
@@ -47,7 +47,7 @@ export function deleteGenerationsCommand(
         generation.cells === undefined ? [key] : cellsAfter(txn, key, begun?.last, isWanted)
       for (const cell of names) {
         if (begun !== undefined) txn.step.yieldIfFull()
-        count += remove(txn, cell, txn.siblings(cell).filter(isWanted))
+        count += deleteEachItem(txn, cell, txn.siblings(cell).filter(isWanted))
         begun = { last: cell, deadline }
       }
     }
@@ -63,7 +63,7 @@ export function deleteItemsCommand(items: readonly Item[]): Command<number> {
     for (; at < items.length; at++) {
       txn.step.yieldIfFull()
       const item = items[at]!
-      if (txn.siblings(item.key).includes(item)) count += remove(txn, item.key, [item])
+      if (txn.siblings(item.key).includes(item)) count += deleteEachItem(txn, item.key, [item])
     }
     return count
   }
@@ -73,7 +73,7 @@ export function deleteItemsCommand(items: readonly Item[]): Command<number> {
  * Uses one dot per item, because a returning member accepts as many removals as it has missed
  * mutations (E10 dot-per-collected-item).
  */
-function remove(txn: WriteTransaction, name: string, items: readonly Item[]): number {
+function deleteEachItem(txn: WriteTransaction, name: string, items: readonly Item[]): number {
   for (const item of items) txn.mutate(name, [item])
   return items.length
 }
@@ -108,7 +108,7 @@ function rewriteExpiryRecordsCommand(change: Change): Command<void> | undefined 
   return (txn) => {
     for (const [name, records] of lost) {
       const { key, field: generation } = parseCell(name)!
-      writeRecord(txn, key, { generation, deadline: latestDeadline(records) })
+      writeExpiryRecord(txn, key, { generation, deadline: latestDeadline(records) })
     }
   }
 }
@@ -119,12 +119,12 @@ export function* findPrematurelyRemovedExpiryRecords(change: Change): Generator<
     const { key: name } = item
     if (!isExpiryRecordName(name) || change.siblings(name).length > 0) continue
     const { key, field } = parseCell(name)!
-    if (hasValues(change, key, field)) yield item
+    if (generationHasValues(change, key, field)) yield item
   }
 }
 
-function hasValues(change: Change, key: string, id: string): boolean {
-  if (change.siblings(key).some((item) => followsGeneration(item) && generationOf(item) === id))
+function generationHasValues(change: Change, key: string, id: string): boolean {
+  if (change.siblings(key).some((item) => expiresWithGeneration(item) && generationOf(item) === id))
     return true
   const all = [change.replica.generations.get(key, id)?.cells, change.cells.counts.of(key)?.get(id)]
   return (

@@ -58,7 +58,7 @@ export class Evictor {
   #waitsUntil: number | undefined
   /** Monotonic time until which writes are rejected without waiting. */
   #backoffUntil = -Infinity
-  /** Monotonic time before which `evictForPeers` does not try again. */
+  /** Monotonic time before which `evictForSkippedItems` does not try again. */
   #retryForPeersAt = -Infinity
   #isEvicting = false
 
@@ -68,7 +68,7 @@ export class Evictor {
     this.tombstones = new TombstoneLimit(host)
   }
 
-  get isWaiting(): boolean {
+  get hasWaitingWrites(): boolean {
     return this.#waitsUntil !== undefined
   }
 
@@ -96,24 +96,24 @@ export class Evictor {
    * Evicts to make room for peers' values that were skipped for lack of memory. Used when no
    * collection round is due.
    */
-  evictForPeers(scope: EvictionScope): void {
+  evictForSkippedItems(scope: EvictionScope): void {
     if (this.#host.now().mono < this.#retryForPeersAt) return
-    this.finish(scope, { deleted: 0, mayEvictGenerations: false })
+    this.evictAndResume(scope, { deleted: 0, mayEvictGenerations: false })
   }
 
   /** Ends the wait for a round: evicts if memory is still short, and then resumes the writes. */
-  finish(
+  evictAndResume(
     scope: EvictionScope,
     { deleted, mayEvictGenerations } = { deleted: 0, mayEvictGenerations: true },
   ): void {
     if (this.#isEvicting) return
     if (!this.#needsMemory()) return this.#resumeWrites(false)
     this.#isEvicting = true
-    const stages = scope === 'none' ? [] : [this.#evictFixed.bind(this)]
+    const stages = scope === 'none' ? [] : [this.#evictFixedTtlItems.bind(this)]
     if (mayEvictGenerations) stages.push(this.#evictGenerations.bind(this))
     stages.push(
       (_, done) => this.tombstones.evictTombstones(this.#bytesToFree(), 'own', done),
-      this.#evictResets.bind(this),
+      this.#evictAnyTombstones.bind(this),
     )
     const next = (count: number): void => {
       const stage = this.#needsMemory() ? stages.shift() : undefined
@@ -128,7 +128,7 @@ export class Evictor {
    * Whether the waiting writes do not fit or, if none waits, values from peers are being skipped.
    */
   #needsMemory(): boolean {
-    if (this.isWaiting) return this.#lacksRoom(this.#host.queuedBytes())
+    if (this.hasWaitingWrites) return this.#lacksRoom(this.#host.queuedBytes())
     return this.#host.replica.memory.isSkippingItems && this.#bytesToFree() > 0
   }
 
@@ -148,7 +148,7 @@ export class Evictor {
     return bytes + this.#host.queuedBytes() - (1 - FREED_SHARE) * memory.capacity
   }
 
-  #creatorFor(scope: EvictionScope): string | undefined {
+  #creatorFilterFor(scope: EvictionScope): string | undefined {
     return scope === 'own' ? toBinary(this.#host.options.peerHash) : undefined
   }
 
@@ -156,11 +156,11 @@ export class Evictor {
    * Evicts strings whose fixed TTL has expired. If the clock is trusted, they would soon be deleted
    * anyway, so the eviction is not logged.
    */
-  #evictFixed(scope: EvictionScope, done: (count: number) => void): void {
+  #evictFixedTtlItems(scope: EvictionScope, done: (count: number) => void): void {
     const now = this.#host.now()
     const { doubt } = this.#host.clock.state(now)
-    const creator = doubt ? this.#creatorFor(scope) : undefined
-    const items = fixedToEvict(this.#host.replica, now.wall, this.#bytesToFree(), creator)
+    const creator = doubt ? this.#creatorFilterFor(scope) : undefined
+    const items = selectFixedTtlToEvict(this.#host.replica, now.wall, this.#bytesToFree(), creator)
     if (items.length === 0) return done(0)
     this.#evict(deleteItemsCommand(items), items.at(-1)!.expiry, (count = 0) => {
       if (doubt && count > 0) this.#logEviction(count, [])
@@ -171,11 +171,11 @@ export class Evictor {
   #evictGenerations(scope: EvictionScope, done: (count: number) => void): void {
     const { replica } = this.#host
     if (scope === 'none') return done(0)
-    const evicted = generationsToEvict(
+    const evicted = selectGenerationsToEvict(
       replica,
       this.#host.now().wall,
       this.#bytesToFree(),
-      this.#creatorFor(scope),
+      this.#creatorFilterFor(scope),
     )
     if (evicted.length === 0) return done(0)
     const keys = evicted.filter(({ values }) => values > 0).length
@@ -207,7 +207,7 @@ export class Evictor {
    * The last resort: deletes the tombstones of all daemons, if they are large enough to help
    * (K18 tombstone-limit).
    */
-  #evictResets(_scope: EvictionScope, done: (count: number) => void): void {
+  #evictAnyTombstones(_scope: EvictionScope, done: (count: number) => void): void {
     const { tombstones, memory } = this.#host.replica
     if (tombstones.bytes < FREED_SHARE * memory.capacity) return done(0)
     this.tombstones.evictTombstones(this.#bytesToFree(), 'all', done)
@@ -240,7 +240,7 @@ export class Evictor {
  * because absent members are least likely to have them. `creator` restricts the selection to the
  * generations that one daemon created.
  */
-function generationsToEvict(
+function selectGenerationsToEvict(
   replica: Replica,
   wall: number,
   bytes: number,
@@ -263,7 +263,7 @@ function generationsToEvict(
  * Selects about `bytes` of strings whose fixed TTL has expired. A fixed TTL cannot be extended, so
  * the oldest go first (E18 fixed-ttl).
  */
-function fixedToEvict(
+function selectFixedTtlToEvict(
   replica: Replica,
   wall: number,
   bytes: number,

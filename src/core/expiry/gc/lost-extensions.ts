@@ -11,7 +11,7 @@
 import { fromBinary } from '../../dots/bytes.ts'
 import type { CoreEffect } from '../../events.ts'
 import { isExpiryRecordName } from '../../data-types/cells/cells.ts'
-import { isReplaced } from '../../data-types/hooks/item-rules.ts'
+import { isSupersededBy } from '../../data-types/hooks/item-rules.ts'
 import type { Change } from '../../map/change.ts'
 import { isTombstone } from '../../data-types/counter/item-counts.ts'
 
@@ -48,7 +48,7 @@ export class LostExtensions {
       const successors = change
         .siblings(item.key)
         .filter((one) => !isTombstone(one) || change.added.has(one))
-      if (isReplaced(item, successors)) continue
+      if (isSupersededBy(item, successors)) continue
       if (this.#counted.size >= REMEMBERED_MAX) this.#counted.clear()
       this.#counted.add(generation.name)
       keys.add(generation.key)

@@ -95,11 +95,13 @@ export class Rounds {
    * the store has failed.
    */
   begin(id: string, sparesMetered: boolean, finish: Round['finish']): void {
-    this.#queryChildren(this.#add({ id, parent: undefined, sparesMetered, finish }, ROUND_MS))
+    this.#queryChildren(
+      this.#createRound({ id, parent: undefined, sparesMetered, finish }, ROUND_MS),
+    )
   }
 
   /** False if the message is malformed. */
-  onAsk(peer: Peer, wire: LinkBodies['roundAsk']): boolean {
+  onRequest(peer: Peer, wire: LinkBodies['roundAsk']): boolean {
     if (wire.round.length !== ECHO_ID_BYTES) return false
     const id = toBinary(wire.round)
     const report = (participants: Participant[]): void =>
@@ -109,10 +111,10 @@ export class Rounds {
       return true
     }
     const asked = { id, parent: peer, sparesMetered: wire.sparesMetered === true, finish: report }
-    const round = this.#add(asked, Math.min(wire.withinMs, ROUND_MS))
+    const round = this.#createRound(asked, Math.min(wire.withinMs, ROUND_MS))
     this.#usedAt.set(peer, round.startedAt)
     this.#host.onOtherRound()
-    this.#getItems(peer, round.reportsBy, { itemsOnly: false }, (hasItems) => {
+    this.#pullItems(peer, round.reportsBy, { itemsOnly: false }, (hasItems) => {
       if (hasItems) this.#queryChildren(round)
       else report([])
     })
@@ -139,7 +141,7 @@ export class Rounds {
     round?.echo?.onReport(peer, (done) => {
       // Pull only the child's items, not its removals: a stale expiry record at the collector only
       // delays deletion.
-      this.#getItems(peer, round.by, { itemsOnly: true }, (hasItems) => {
+      this.#pullItems(peer, round.by, { itemsOnly: true }, (hasItems) => {
         if (hasItems) {
           round.children.push(peer)
           const room = MEMBERS_MAX - round.participants.length
@@ -177,25 +179,28 @@ export class Rounds {
     return deadline
   }
 
-  #getItems(
+  #pullItems(
     peer: Peer,
     by: number,
     what: { itemsOnly: boolean },
     done: (hasItems: boolean) => void,
   ): void {
-    this.#host.proofs.want(peer, by, (outcome) => done(this.#hasItems(outcome)), what)
+    this.#host.proofs.request(peer, by, (outcome) => done(this.#isPullSufficient(outcome)), what)
   }
 
   /**
    * Whether the outcome of a pull is good enough for a collection round. A full daemon may stay
    * behind: it skips values, but accepts every expiry record (E11 collect-then-evict).
    */
-  #hasItems(outcome: ProofOutcome): boolean {
+  #isPullSufficient(outcome: ProofOutcome): boolean {
     if (outcome === 'behind') return this.#host.isSkippingItems()
     return outcome !== 'late' && outcome !== 'link-lost'
   }
 
-  #add(fields: Pick<Round, 'id' | 'parent' | 'sparesMetered' | 'finish'>, withinMs: number): Round {
+  #createRound(
+    fields: Pick<Round, 'id' | 'parent' | 'sparesMetered' | 'finish'>,
+    withinMs: number,
+  ): Round {
     const { mono } = this.#host.now()
     const round: Round = {
       ...fields,

@@ -11,7 +11,7 @@ import type { CoreSettings } from '../../settings.ts'
 import type { Participant } from '../../wire/messages.ts'
 import type { Generation } from '../generation-index.ts'
 import { generationCreatorDot } from '../generation.ts'
-import { covers } from './confirmations.ts'
+import { confirmsGeneration } from './confirmations.ts'
 import type { Confirmation } from './confirmations.ts'
 
 /**
@@ -109,7 +109,7 @@ export function selectDeletable(
     if (generation.values > 0 && since > earliest) continue
     let [votes, exact] = [0, 0]
     for (const confirmation of confirmations) {
-      if (!covers(confirmation, generation)) continue
+      if (!confirmsGeneration(confirmation, generation)) continue
       votes++
       if (confirmation.isExact) exact++
     }

@@ -93,7 +93,7 @@ function orderChanges(change: Changed): { added: CellMutation[]; gone: Map<strin
 }
 
 /** Number of added dots that precede the deleted key at `index`. `places` is section 5. */
-export function deletePosition(places: string, index: number): number {
+export function positionOfDelete(places: string, index: number): number {
   const at = index * LENGTH_BYTES
   return at < places.length ? decodeLength(places, at) : Infinity
 }
@@ -144,7 +144,7 @@ export function parseEntrySections(entry: string): string[][] {
  * Extracts the commit's entry in the log of superseded dots. Undefined if a release without write
  * ordering wrote the entry.
  */
-export function extractSupersededEntry(entry: string): Uint8Array | undefined {
+export function extractSupersededDots(entry: string): Uint8Array | undefined {
   const [first] = splitEntryFields(entry)
   return first?.startsWith(NO_ACTOR) === true ? fromBinary(first.slice(ACTOR_BYTES)) : undefined
 }

@@ -28,19 +28,19 @@ import { rangesOf } from '../../dots/intervals.ts'
 import {
   decodeDotFields,
   encodeEntry,
-  deletePosition,
+  positionOfDelete,
   parseEntryRenewals,
   parseEntrySections,
   stateIdAfter,
   stateIdBefore,
   STATE_BYTES,
-  extractSupersededEntry,
+  extractSupersededDots,
 } from './change-entry.ts'
 import type { Changed } from './change-entry.ts'
 import type { Item } from '../item.ts'
 import { readHashLane, writeHashLane } from '../item.ts'
 import type { RawBatch, RawRecord } from '../records/raw-batch.ts'
-import { addLast } from '../write-order.ts'
+import { addOrMoveToEnd } from '../write-order.ts'
 import { RenewalIndex } from './renewals.ts'
 import type { Dots, Renewal } from './renewals.ts'
 
@@ -134,7 +134,7 @@ export class ChangeLog {
       const slot = this.#wrapSlot(this.#slot - count + oldest)
       if (slot !== this.#slot) batch.deletes.push(recordKey(slot))
     }
-    batch.puts.push(recordOf(this.#slot, this.#pending))
+    batch.puts.push(encodeSlotRecord(this.#slot, this.#pending))
   }
 
   /** Appends the pending entry, once its batch is in the store. */
@@ -157,7 +157,7 @@ export class ChangeLog {
   *records(): Generator<RawRecord> {
     const { length } = this.#entries
     for (let at = this.#evicted; at < length; at++) {
-      yield recordOf(this.#wrapSlot(this.#slot - length + at), this.#entries[at]!)
+      yield encodeSlotRecord(this.#wrapSlot(this.#slot - length + at), this.#entries[at]!)
     }
   }
 
@@ -180,7 +180,7 @@ export class ChangeLog {
     const end = Math.min(entries.length, at + ENTRIES_PER_STEP)
     const reached = new Set<Renewal>()
     for (; at < end && keys.size < wanted; at++) {
-      for (const key of this.#keysChangedBy(entries[at]!, held, reached)) addLast(keys, key)
+      for (const key of this.#keysChangedBy(entries[at]!, held, reached)) addOrMoveToEnd(keys, key)
     }
     return { keys, state: stateIdAfter(entries[at - 1]!) }
   }
@@ -191,7 +191,7 @@ export class ChangeLog {
    */
   *supersededLatestFirst(): Generator<Uint8Array | undefined, undefined> {
     for (let at = this.#entries.length - 1; at >= this.#evicted; at--) {
-      yield extractSupersededEntry(this.#entries[at]!)
+      yield extractSupersededDots(this.#entries[at]!)
     }
   }
 
@@ -218,7 +218,7 @@ export class ChangeLog {
     const dots = decodeDotFields(added!)
     let next = 0
     for (const { key, place } of resolveKeys(dots, held)) {
-      while (deletePosition(places, next) <= place) yield gone[next++]!
+      while (positionOfDelete(places, next) <= place) yield gone[next++]!
       yield key
     }
     yield* gone.slice(next)
@@ -248,7 +248,7 @@ export class ChangeLog {
  * Whether a store record of type `h` holds a change log entry or auxiliary data (`sideRecord`), and
  * not the hearsay dots of an actor.
  */
-export function isEntry({ key }: RawRecord): boolean {
+export function isChangeLogRecord({ key }: RawRecord): boolean {
   return key.length === KEY_BYTES && key.subarray(1, 1 + ZEROS).every((byte) => byte === 0)
 }
 
@@ -256,12 +256,12 @@ export function isEntry({ key }: RawRecord): boolean {
  * Encodes auxiliary data, such as the watermarks, in the record layout of a change log entry, so
  * that older releases ignore it too. `slot` must lie outside the log's ring buffer.
  */
-export function makeSideRecord(slot: number, bytes: Uint8Array): RawRecord {
-  return recordOf(slot, toBinary(bytes))
+export function encodeAuxRecord(slot: number, bytes: Uint8Array): RawRecord {
+  return encodeSlotRecord(slot, toBinary(bytes))
 }
 
 /** Decodes a record made by `sideRecord`. Returns undefined unless its slot is in `from`..`to`. */
-export function decodeSideRecord(
+export function decodeAuxRecord(
   { key, value }: RawRecord,
   from: number,
   to = from,
@@ -271,13 +271,13 @@ export function decodeSideRecord(
   return { slot, bytes: fromBinary(decodeBase64(value) ?? '') }
 }
 
-export function watermarksRecord(bytes: Uint8Array): RawRecord {
-  return makeSideRecord(WATERMARKS_SLOT, bytes)
+export function encodeWatermarksRecord(bytes: Uint8Array): RawRecord {
+  return encodeAuxRecord(WATERMARKS_SLOT, bytes)
 }
 
 /** The encoded watermarks, or undefined if this is not the watermarks record. */
-export function extractWatermarks(record: RawRecord): Uint8Array | undefined {
-  return decodeSideRecord(record, WATERMARKS_SLOT)?.bytes
+export function decodeWatermarksRecord(record: RawRecord): Uint8Array | undefined {
+  return decodeAuxRecord(record, WATERMARKS_SLOT)?.bytes
 }
 
 function slotOfRecordKey(key: Uint8Array): number {
@@ -298,7 +298,7 @@ function* resolveKeys(dots: Dots, held: HeldItems): Generator<{ key: string; pla
   }
 }
 
-function recordOf(slot: number, entry: string): RawRecord {
+function encodeSlotRecord(slot: number, entry: string): RawRecord {
   return { key: recordKey(slot), value: fromBinary(btoa(entry)) }
 }
 

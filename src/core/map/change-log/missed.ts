@@ -19,7 +19,7 @@ export interface WatchPosition {
  * Finds the keys whose TTL ended in a time range. The returned `until` is where the scan stopped.
  */
 interface KeyDeadlines {
-  between(from: number, until: number): { keys: ReadonlySet<string>; until: number }
+  keysExpiredBetween(from: number, until: number): { keys: ReadonlySet<string>; until: number }
 }
 
 export interface Missed {
@@ -48,7 +48,7 @@ export function findMissedKeys(
     return { keys, position: { ...position, state }, isAll: false }
   }
   const latest = now.expiredBefore.ms - 1
-  const ended = keyDeadlines.between(position.expiredBefore.ms - 1, latest)
+  const ended = keyDeadlines.keysExpiredBetween(position.expiredBefore.ms - 1, latest)
   const until = ended.until === latest ? now.expiredBefore : boundAt(1, ended.until + 1)
   const expired = advanceExpiryCursor(replica, position.expiredBefore, until)
   for (const key of [...ended.keys, ...expired.keys]) keys.add(key)

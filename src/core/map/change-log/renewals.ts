@@ -48,7 +48,7 @@ export class RenewalIndex {
   *findTransitiveRenewals(dots: Dots, reached: Set<Renewal>): Generator<Renewal> {
     const known = [dots]
     for (const some of known) {
-      for (const renewal of this.#findReplacing(some)) {
+      for (const renewal of this.#findDirectRenewals(some)) {
         if (reached.has(renewal)) continue
         reached.add(renewal)
         known.push(renewal.fresh)
@@ -57,12 +57,12 @@ export class RenewalIndex {
     }
   }
 
-  *#findReplacing(dots: Dots): Generator<Renewal> {
+  *#findDirectRenewals(dots: Dots): Generator<Renewal> {
     for (const [actor, intervals] of dots) {
       const replaced = this.#byActor.get(actor)
       if (replaced === undefined) continue
       for (const { from, to } of rangesOf(intervals)) {
-        for (let at = countUpTo(replaced, to) - 1; at >= 0; at--) {
+        for (let at = upperBound(replaced, to) - 1; at >= 0; at--) {
           const one = replaced[at]!
           if (one.reach < from) break
           if (one.to >= from) yield one.renewal
@@ -73,7 +73,7 @@ export class RenewalIndex {
 }
 
 /** How many of the ranges begin at `counter` or below. */
-function countUpTo(ranges: readonly Range[], counter: number): number {
+function upperBound(ranges: readonly Range[], counter: number): number {
   let low = 0
   let high = ranges.length
   while (low < high) {

@@ -6,19 +6,19 @@
 import { toBinary, toHex } from '../../dots/bytes.ts'
 import { groupRangesByActor, dotToRange } from '../../dots/codec.ts'
 import { covers, decodeIntervals, EMPTY } from '../../dots/intervals.ts'
-import { isEntry, extractWatermarks } from '../change-log/change-log.ts'
+import { isChangeLogRecord, decodeWatermarksRecord } from '../change-log/change-log.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { compareDots, lanesToBytes } from '../item.ts'
 import type { Format, Hash, Item } from '../item.ts'
 import { readImageBlock, readImageLabel } from './image.ts'
 import type { RawRecord } from './raw-batch.ts'
 import {
-  addItem,
+  addItemToSum,
   CONTEXT,
   decodeMeta,
   formatOf,
-  hasHash,
-  hasKey,
+  matchesStoredHash,
+  matchesRecordKey,
   HEARSAY,
   ITEM,
   decodeStoredItem,
@@ -131,7 +131,7 @@ export class Loader {
   /** Whether the added items match the count and checksum of the store's last commit. */
   get hasAllItems(): boolean {
     const sums = this.#meta?.sums
-    return sums?.count === this.#intact && sameSum(sums.items, this.#sum)
+    return sums?.count === this.#intact && areSumsEqual(sums.items, this.#sum)
   }
 
   /** The memory that `finish` will take in its first step. */
@@ -172,8 +172,8 @@ export class Loader {
     const [own, other] = [this.sums, computeChecksums(replica)]
     return (
       own.count === other.count &&
-      sameSum(own.items, other.items) &&
-      sameSum(own.context, other.context)
+      areSumsEqual(own.items, other.items) &&
+      areSumsEqual(own.context, other.context)
     )
   }
 
@@ -192,7 +192,7 @@ export class Loader {
 
   /** Verifies the checksums, and returns all faults. Call it after adding all records. */
   check(): readonly string[] {
-    if (this.#records > 0) this.#checkSums()
+    if (this.#records > 0) this.#verifyChecksums()
     const more = this.#damagedMore === 0 ? [] : [`and ${this.#damagedMore} more`]
     return [...this.#damage, ...more]
   }
@@ -229,17 +229,17 @@ export class Loader {
     return this.#identity === undefined ? meta : { ...meta, identity: this.#identity }
   }
 
-  #checkSums(): void {
+  #verifyChecksums(): void {
     if (this.#map === undefined) this.damaged('the record of the map is missing')
     if (this.#meta === undefined) return this.damaged('the metadata record is missing')
     const { sums } = this.#meta
     if (sums.count !== this.#intact) {
       this.damaged(`${this.#intact} items are intact, ${sums.count} were written`)
     }
-    if (!sameSum(this.#sum, sums.items)) {
+    if (!areSumsEqual(this.#sum, sums.items)) {
       this.damaged('the sum of the item hashes differs from the one written')
     }
-    if (!sameSum(hashToSum(this.#replica.context.hash()), sums.context)) {
+    if (!areSumsEqual(hashToSum(this.#replica.context.hash()), sums.context)) {
       this.damaged('the context differs from the one written')
     }
   }
@@ -275,9 +275,9 @@ export class Loader {
   }
 
   #addHearsay(record: RawRecord): boolean {
-    if (isEntry(record)) {
+    if (isChangeLogRecord(record)) {
       if (this.#replica.tentative.load(record)) return true
-      const watermarks = extractWatermarks(record)
+      const watermarks = decodeWatermarksRecord(record)
       if (watermarks !== undefined) this.#replica.watermarks.load(watermarks)
       else if (this.#keepsItems) this.#replica.changes.load(record)
       return true
@@ -293,8 +293,8 @@ export class Loader {
     const item = decodeStoredItem(value, this.#hash)
     if (
       item === undefined ||
-      !hasHash(item, value) ||
-      !hasKey(item, key) ||
+      !matchesStoredHash(item, value) ||
+      !matchesRecordKey(item, key) ||
       !this.#acceptItem(item)
     ) {
       this.#unreadable++
@@ -313,7 +313,7 @@ export class Loader {
     else this.#seen = this.#replica.context.get(item.actor)
     this.#last = item
     this.#intact++
-    addItem(this.#sum, item, 1)
+    addItemToSum(this.#sum, item, 1)
     if (this.#keepsItems) {
       // The copy lets the record be freed.
       item.moveTo(this.#replica.slabs)
@@ -331,6 +331,6 @@ export class Loader {
   }
 }
 
-function sameSum(a: Sum, b: Sum): boolean {
+function areSumsEqual(a: Sum, b: Sum): boolean {
   return a.every((value, index) => value === b[index])
 }

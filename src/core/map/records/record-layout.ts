@@ -40,7 +40,7 @@ import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { decodeItem, readHashLane, writeHashLane } from '../item.ts'
 import type { Format, Hash, Item } from '../item.ts'
 import type { RawRecord } from './raw-batch.ts'
-import { pooledBytes } from '../../../util/latin1.ts'
+import { allocPooledBytes } from '../../../util/latin1.ts'
 
 /** Record types: the first byte of a record's key. */
 export const CONTEXT = 0x63
@@ -166,7 +166,7 @@ export function decodeMeta(bytes: Uint8Array, hash: Hash): { meta: Meta; sums: S
   return { sums: { count: at(1), items: sum(2), context: sum(6) }, meta }
 }
 
-export function actorKey(kind: number, actor: ActorId): Uint8Array {
+export function encodeActorKey(kind: number, actor: ActorId): Uint8Array {
   const key = new Uint8Array(1 + ACTOR_BYTES)
   key[0] = kind
   key.set(fromBinary(actor), 1)
@@ -174,10 +174,10 @@ export function actorKey(kind: number, actor: ActorId): Uint8Array {
 }
 
 /**
- * The store key of an item. Like `itemValue`, it avoids temporary arrays, because it runs for every
+ * The store key of an item. Like `encodeItemValue`, it avoids temporary arrays, because it runs for every
  * committed item.
  */
-export function itemKey({ actor, counter }: Item): Uint8Array {
+export function encodeItemKey({ actor, counter }: Item): Uint8Array {
   const key = new Uint8Array(1 + ACTOR_BYTES + 8)
   key[0] = ITEM
   for (let i = 0; i < ACTOR_BYTES; i++) key[1 + i] = actor.charCodeAt(i)
@@ -186,8 +186,8 @@ export function itemKey({ actor, counter }: Item): Uint8Array {
   return key
 }
 
-export function itemValue(item: Item): Uint8Array {
-  const value = pooledBytes(HASH_BYTES + item.envelopeBytes)
+export function encodeItemValue(item: Item): Uint8Array {
+  const value = allocPooledBytes(HASH_BYTES + item.envelopeBytes)
   writeItemValue(item, value, 0)
   return value
 }
@@ -201,10 +201,10 @@ export function writeItemValue(item: Item, into: Uint8Array, at: number): void {
 }
 
 /**
- * Whether a record's stored hash matches the item. Allocates nothing, like `hasKey`, because it
+ * Whether a record's stored hash matches the item. Allocates nothing, like `matchesRecordKey`, because it
  * runs for every item at startup.
  */
-export function hasHash(item: Item, value: Uint8Array): boolean {
+export function matchesStoredHash(item: Item, value: Uint8Array): boolean {
   return (
     readHashLane(value, 0) === item.lane0 &&
     readHashLane(value, 4) === item.lane1 &&
@@ -213,7 +213,7 @@ export function hasHash(item: Item, value: Uint8Array): boolean {
   )
 }
 
-export function hasKey(item: Item, key: Uint8Array): boolean {
+export function matchesRecordKey(item: Item, key: Uint8Array): boolean {
   if (key.length !== 1 + ACTOR_BYTES + 8) return false
   for (let i = 0; i < ACTOR_BYTES; i++) {
     if (key[1 + i] !== item.actor.charCodeAt(i)) return false
@@ -222,11 +222,11 @@ export function hasKey(item: Item, key: Uint8Array): boolean {
   return high * 2 ** 32 + (readHashLane(key, 5 + ACTOR_BYTES) >>> 0) === item.counter
 }
 
-export function isIdentity({ key, value }: RawRecord): boolean {
+export function isIdentityRecord({ key, value }: RawRecord): boolean {
   return key[0] === CONTEXT && value.length === 0
 }
 
-export function addItem(sum: Sum, item: Item, sign: 1 | -1): void {
+export function addItemToSum(sum: Sum, item: Item, sign: 1 | -1): void {
   addLanes(sum, [item.lane0, item.lane1, item.lane2, item.lane3], sign)
 }
 

@@ -10,14 +10,14 @@ import type { Change } from '../change.ts'
 import type { Hash } from '../item.ts'
 import type { RawBatch, RawRecord } from './raw-batch.ts'
 import {
-  actorKey,
-  addItem,
+  encodeActorKey,
+  addItemToSum,
   addLanes,
   CONTEXT,
   encodeMeta,
   HEARSAY,
-  itemKey,
-  itemValue,
+  encodeItemKey,
+  encodeItemValue,
   MAP,
   META,
   NO_META,
@@ -25,7 +25,7 @@ import {
 } from './record-layout.ts'
 import type { Meta, Sums } from './record-layout.ts'
 import type { Replica } from '../replica.ts'
-import { watermarksRecord } from '../change-log/change-log.ts'
+import { encodeWatermarksRecord } from '../change-log/change-log.ts'
 import { encodeOrderState } from '../../order/watermarks.ts'
 
 /** Maximum records per batch when rewriting a store. */
@@ -41,32 +41,32 @@ export function encodeBatch(change: Change, meta: Meta, hash: Hash): RawBatch {
   const puts: RawRecord[] = []
   const deletes: Uint8Array[] = []
   for (const item of change.removed) {
-    addItem(sums.items, item, -1)
-    deletes.push(itemKey(item))
+    addItemToSum(sums.items, item, -1)
+    deletes.push(encodeItemKey(item))
   }
   for (const item of change.added) {
-    addItem(sums.items, item, 1)
-    puts.push({ key: itemKey(item), value: itemValue(item) })
+    addItemToSum(sums.items, item, 1)
+    puts.push({ key: encodeItemKey(item), value: encodeItemValue(item) })
   }
   const { context } = replica
   for (const [actor, after] of change.seenAfter) {
     const before = context.get(actor)
     if (before.length > 0) addLanes(sums.context, hashToSum(context.encode(actor, before).hash), -1)
     if (after.length === 0) {
-      deletes.push(actorKey(CONTEXT, actor))
+      deletes.push(encodeActorKey(CONTEXT, actor))
       continue
     }
     const encoded = context.encode(actor, after)
     addLanes(sums.context, hashToSum(encoded.hash), 1)
-    puts.push({ key: actorKey(CONTEXT, actor), value: encoded.bytes })
+    puts.push({ key: encodeActorKey(CONTEXT, actor), value: encoded.bytes })
   }
   for (const [actor, dots] of change.hearsay) {
     const value = encodeIntervals(replica.hearsay.with(actor, dots))
-    puts.push({ key: actorKey(HEARSAY, actor), value })
+    puts.push({ key: encodeActorKey(HEARSAY, actor), value })
   }
   change.tentative.write({ puts, deletes })
   const { watermarks } = change
-  if (watermarks.needsRecord) puts.push(watermarksRecord(encodeOrderState(watermarks.after)))
+  if (watermarks.needsRecord) puts.push(encodeWatermarksRecord(encodeOrderState(watermarks.after)))
   puts.push({ key: Uint8Array.of(META), value: encodeMeta(meta, sums, hash) })
   return { puts, deletes }
 }
@@ -107,21 +107,25 @@ export function encodeBirth(map: Uint8Array, hash: Hash, identity?: string): Raw
 }
 
 /** Adds a change of the map's identity to a batch. */
-export function encodeIdentity(batch: RawBatch, before: string | undefined, after?: string): void {
+export function addIdentityChange(
+  batch: RawBatch,
+  before: string | undefined,
+  after?: string,
+): void {
   batch.deletes.push(...identityRecords(before).map(({ key }) => key))
   batch.puts.push(...identityRecords(after))
 }
 
 function identityRecords(identity: string | undefined): RawRecord[] {
   if (identity === undefined) return []
-  return [{ key: actorKey(CONTEXT, identity), value: encodeIntervals(EMPTY) }]
+  return [{ key: encodeActorKey(CONTEXT, identity), value: encodeIntervals(EMPTY) }]
 }
 
 /**
  * Encodes a whole replica as batches for an empty store. The store is valid only after the last
  * batch. The replica must not change during iteration.
  */
-export function* encodeAll(
+export function* encodeReplica(
   replica: Replica,
   meta: Meta,
   map: Uint8Array,
@@ -130,12 +134,12 @@ export function* encodeAll(
   let puts: RawRecord[] = [
     { key: Uint8Array.of(MAP), value: map },
     ...identityRecords(meta.identity),
-    watermarksRecord(encodeOrderState(replica.watermarks.state)),
+    encodeWatermarksRecord(encodeOrderState(replica.watermarks.state)),
     ...replica.tentative.records(),
   ]
   let bytes = 0
   for (const [actor, dots] of replica.hearsay) {
-    puts.push({ key: actorKey(HEARSAY, actor), value: encodeIntervals(dots) })
+    puts.push({ key: encodeActorKey(HEARSAY, actor), value: encodeIntervals(dots) })
   }
   for (const entry of replica.changes.records()) {
     puts.push(entry)
@@ -144,13 +148,13 @@ export function* encodeAll(
     puts = []
   }
   for (const [actor, seen] of replica.context) {
-    puts.push({ key: actorKey(CONTEXT, actor), value: encodeIntervals(seen) })
+    puts.push({ key: encodeActorKey(CONTEXT, actor), value: encodeIntervals(seen) })
     if (puts.length < REWRITE_BATCH_RECORDS) continue
     yield { puts, deletes: [] }
     puts = []
   }
   for (const item of replica.fromDot('', 0)) {
-    puts.push({ key: itemKey(item), value: itemValue(item) })
+    puts.push({ key: encodeItemKey(item), value: encodeItemValue(item) })
     bytes += item.envelopeBytes
     if (puts.length < REWRITE_BATCH_RECORDS && bytes < REWRITE_BATCH_BYTES) continue
     yield { puts, deletes: [] }

@@ -6,10 +6,10 @@ import type { RawBatch, RawRecord } from './raw-batch.ts'
 import {
   decodeMeta,
   encodeMeta,
-  isIdentity,
+  isIdentityRecord,
   ITEM,
   decodeStoredItem,
-  itemValue,
+  encodeItemValue,
   MAP,
   META,
 } from './record-layout.ts'
@@ -42,7 +42,7 @@ export class Rehash {
     for (const record of records) {
       const { key, value } = record
       if (key[0] === META) this.#meta = decodeMeta(value, this.#from)?.meta
-      else if (isIdentity(record)) deletes.push(key)
+      else if (isIdentityRecord(record)) deletes.push(key)
       else if (key[0] !== MAP) puts.push(key[0] === ITEM ? this.#rehashItem(record) : record)
     }
     this.#written.add(puts)
@@ -53,7 +53,7 @@ export class Rehash {
    * Returns the final batch, after all records were added. Throws if the metadata record was
    * missing.
    */
-  end(map: Uint8Array): RawBatch {
+  finish(map: Uint8Array): RawBatch {
     if (this.#meta === undefined) throw new Error('the metadata record cannot be read')
     const meta = { ...this.#meta, completeAsOf: 0 }
     const puts = [
@@ -66,6 +66,6 @@ export class Rehash {
   #rehashItem({ key, value }: RawRecord): RawRecord {
     const item = decodeStoredItem(value, this.#to)
     if (item === undefined) throw new Error(`item ${toHex(toBinary(key))} cannot be read`)
-    return { key, value: itemValue(item) }
+    return { key, value: encodeItemValue(item) }
   }
 }

@@ -4,11 +4,11 @@
  */
 import type { MessageStream } from '@libp2p/interface'
 import type { AbstractMessageStream } from '@libp2p/utils'
-import { requireMembers } from './private-members.ts'
+import { assertHasProperties } from './private-members.ts'
 
 /** Throws INCOMPATIBLE_DEPENDENCY. */
 export function refuseEmptyPackets(encrypted: MessageStream): void {
-  requireMembers('@chainsafe/libp2p-noise', encrypted, { onData: 'function' })
+  assertHasProperties('@chainsafe/libp2p-noise', encrypted, { onData: 'function' })
   const stream = encrypted as AbstractMessageStream
   const onData = stream.onData.bind(stream)
   stream.onData = (data) => {

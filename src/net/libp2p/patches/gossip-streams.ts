@@ -61,7 +61,7 @@ export class GossipStreams {
   }
 
   /** Resets the stream that the peer may still take for open. */
-  #resetLeftovers(peer: string, connections: readonly Connection[]): void {
+  #resetStaleStreams(peer: string, connections: readonly Connection[]): void {
     if (this.#gossipsub.streamsInbound.get(peer)?.rawStream.status === 'open') return
     for (const stream of connections.flatMap((connection) => connection.streams)) {
       const isGossip = stream.protocol.startsWith(GOSSIP_PROTOCOL_PREFIX)
@@ -90,7 +90,7 @@ export class GossipStreams {
         peersToReconnect.push(peer)
         continue
       }
-      this.#resetLeftovers(peer, connections)
+      this.#resetStaleStreams(peer, connections)
       if (this.reopen(peer)) reopened++
     }
     return { reopened, peersToReconnect }

@@ -12,7 +12,7 @@
  */
 import type { GossipSub } from '@chainsafe/libp2p-gossipsub'
 import type { GossipSubStreams } from './gossip-streams.ts'
-import { requireMembers } from './private-members.ts'
+import { assertHasProperties } from './private-members.ts'
 import type { Members } from './private-members.ts'
 import { SeenCache } from './seen-cache.ts'
 
@@ -74,7 +74,7 @@ export class PatchedGossipsub {
 
   /** Throws INCOMPATIBLE_DEPENDENCY. `onDuplicate` is called for each further copy of a payload. */
   constructor(service: GossipSub, onDuplicate: () => void) {
-    requireMembers('@libp2p/gossipsub', service, MEMBERS)
+    assertHasProperties('@libp2p/gossipsub', service, MEMBERS)
     const internals = service as GossipSub & Internals
     const { seenTTL } = internals.opts
     internals.fastMsgIdCache = new CountingCache(seenTTL, onDuplicate)
@@ -123,11 +123,11 @@ export class PatchedGossipsub {
   }
 
   /** Turns IDONTWANT messages on or off. gossipsub takes that option only at its start. */
-  sendIdontwant(isOn: boolean): void {
+  setIdontwantEnabled(isOn: boolean): void {
     this.#internals.opts.idontwantMinDataSize = isOn ? IDONTWANT_BYTES_MIN : Infinity
   }
 
-  endBackoffsAfter(latest: number): void {
+  clearBackoffsBeyond(latest: number): void {
     for (const peers of this.#internals.backoff.values()) {
       for (const [peer, until] of peers) if (until > latest) peers.delete(peer)
     }

@@ -15,7 +15,7 @@ export interface LastPorts {
 
 const ANY_PORT = /\/tcp\/0(?=$|\/)/
 
-export function onLastPorts<Components>(
+export function withLastPortReuse<Components>(
   make: (components: Components) => Transport,
   ports: LastPorts,
 ): typeof make {
@@ -28,7 +28,7 @@ export function onLastPorts<Components>(
       listener.listen = async (address) => {
         const text = String(address)
         if (!ANY_PORT.test(text)) return listen(address)
-        await listenAgain(listen, address, ports.lastPort(text))
+        await listenPreferringLastPort(listen, address, ports.lastPort(text))
         const port = portOf(listener.getAddrs()[0])
         if (port !== undefined) ports.rememberPort(text, port)
       }
@@ -38,7 +38,7 @@ export function onLastPorts<Components>(
   }
 }
 
-async function listenAgain(
+async function listenPreferringLastPort(
   listen: (address: Multiaddr) => Promise<void>,
   address: Multiaddr,
   last: number | undefined,

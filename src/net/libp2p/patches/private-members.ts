@@ -10,7 +10,7 @@ import { HearsayError } from '../../../errors.ts'
 export type Members = Record<string, 'function' | 'number' | 'object'>
 
 /** Throws INCOMPATIBLE_DEPENDENCY. */
-export function requireMembers(packageName: string, object: object, members: Members): void {
+export function assertHasProperties(packageName: string, object: object, members: Members): void {
   const missing = Object.keys(members).filter((path) => {
     const value = path
       .split('.')

@@ -3,19 +3,19 @@ import {
   cellName,
   compareRanked,
   visibleKeyType,
-  readCellOf,
+  readUnexpiredCell,
 } from '../../../core/data-types/index.ts'
 import type { Ranked } from '../../../core/data-types/index.ts'
 import type { ReadView } from '../../db/read-view.ts'
-import { membersAsRanked, partsByRank, sliceOf, snapshotAsRanked } from '../../db/results.ts'
+import { membersAsRanked, partsByRank, readRankRange, snapshotAsRanked } from '../../db/results.ts'
 import { Failure } from '../../resp/reply.ts'
 import { SYNTAX } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
 import { collectionSizeAt } from '../collections.ts'
-import { NO_KEYS, read, withKeyCount, write } from '../command.ts'
+import { NO_KEYS, readCommand, withKeyCount, writeCommand } from '../command.ts'
 import type { Commands } from '../command.ts'
-import { ranksAt } from './ranks.ts'
-import { membersReply, scoreArgument, storeSortedSetWrite } from './scores.ts'
+import { rankIndexAt } from './ranks.ts'
+import { membersReply, parseScoreArgument, storeSortedSetWrite } from './scores.ts'
 
 /** A key that is read only as far as needed. */
 interface Input {
@@ -27,31 +27,31 @@ interface Input {
   snapshot(): Iterable<Ranked>
 }
 
-function inputAt(view: ReadView, key: string): Input {
+function readCombinationInput(view: ReadView, key: string): Input {
   if (visibleKeyType(view, key, view.wall) === 'set') {
     return {
       size: collectionSizeAt(view, key, 'm'),
       weight: 1,
-      scoreOf: (member) => readCellOf(view, key, cellName(key, 'm', member), view.wall) && 1,
+      scoreOf: (member) => readUnexpiredCell(view, key, cellName(key, 'm', member), view.wall) && 1,
       members: () => membersAsRanked(view, key),
       snapshot: () => snapshotAsRanked(view, key),
     }
   }
-  const ranks = ranksAt(view, key, 'zset')
+  const ranks = rankIndexAt(view, key, 'zset')
   return {
     size: ranks.size,
     weight: 1,
     scoreOf: (member) => ranks.get(member)?.score,
     members: () => partsByRank(view, ranks),
-    snapshot: () => sliceOf(view, ranks, 0, ranks.size),
+    snapshot: () => readRankRange(view, ranks, 0, ranks.size),
   }
 }
 
 type Aggregate = (total: number, score: number) => number
 
 /** Redis takes 0 for what is not a number: infinity times 0, or minus infinity. */
-const orZero = (score: number): number => score || 0
-const sum: Aggregate = (total, score) => orZero(total + score)
+const nanToZero = (score: number): number => score || 0
+const sum: Aggregate = (total, score) => nanToZero(total + score)
 const AGGREGATES = new Map<string, Aggregate>([
   ['SUM', sum],
   ['MIN', (total, score) => (score < total ? score : total)],
@@ -69,15 +69,14 @@ interface Combination {
 type Combine = (combination: Combination) => Iterable<Ranked>
 
 /** Redis adds in this order, too, and a sum of doubles depends on it. */
-const smallestFirst = (inputs: readonly Input[]): Input[] =>
-  inputs.toSorted((a, b) => a.size - b.size)
+const sortBySize = (inputs: readonly Input[]): Input[] => inputs.toSorted((a, b) => a.size - b.size)
 
 function union({ inputs, aggregate }: Combination): Iterable<Ranked> {
-  const others = smallestFirst(inputs)
+  const others = sortBySize(inputs)
   const largest = others.pop()!
   const totals = new Map<string, number>()
   const totalWith = ({ field, score }: Ranked, { weight }: Input): number => {
-    const [total, weighted] = [totals.get(field), orZero(score * weight)]
+    const [total, weighted] = [totals.get(field), nanToZero(score * weight)]
     return total === undefined ? weighted : aggregate(total, weighted)
   }
   for (const input of others) {
@@ -95,10 +94,10 @@ function union({ inputs, aggregate }: Combination): Iterable<Ranked> {
 }
 
 function intersection({ inputs, aggregate, limit }: Combination): Ranked[] {
-  const [smallest, ...others] = smallestFirst(inputs) as [Input, ...Input[]]
+  const [smallest, ...others] = sortBySize(inputs) as [Input, ...Input[]]
   const found: Ranked[] = []
   for (const { field, score } of smallest.members()) {
-    let total = orZero(score * smallest.weight)
+    let total = nanToZero(score * smallest.weight)
     const isInAll = others.every((input) => {
       const other = input.scoreOf(field)
       if (other !== undefined) total = aggregate(total, other * input.weight)
@@ -134,7 +133,9 @@ function parseAndCombine(
   const count = args.integer(countAt)
   if (count < 1) throw new Failure(`ERR at least 1 input key is needed for '${name}' command`)
   if (countAt + count >= args.length) throw new Failure(SYNTAX)
-  const inputs = Array.from({ length: count }, (_, at) => inputAt(view, args.key(countAt + 1 + at)))
+  const inputs = Array.from({ length: count }, (_, at) =>
+    readCombinationInput(view, args.key(countAt + 1 + at)),
+  )
   let aggregate: Aggregate | undefined = sum
   let withScores = false
   let limit = 0
@@ -143,10 +144,10 @@ function parseAndCombine(
     const left = args.length - at - 1
     if (word === 'WEIGHTS' && left >= count) {
       for (const input of inputs)
-        input.weight = scoreArgument(args, ++at, 'ERR weight value is not a float')
+        input.weight = parseScoreArgument(args, ++at, 'ERR weight value is not a float')
     } else if (word === 'AGGREGATE' && left > 0) aggregate = AGGREGATES.get(args.upperCase(++at))
     else if (word === 'LIMIT' && left > 0)
-      limit = args.atLeast(++at, 0, "ERR LIMIT can't be negative")
+      limit = args.integerAtLeast(++at, 0, "ERR LIMIT can't be negative")
     else if (word === 'WITHSCORES') withScores = true
     else throw new Failure(SYNTAX)
     if (aggregate === undefined) throw new Failure(SYNTAX)
@@ -158,7 +159,7 @@ function parseAndCombine(
 function combinationCommands(name: string, combine: Combine, options: readonly Option[]): Commands {
   const replied: Form = { name, combine, countAt: 1, options: [...options, 'WITHSCORES'] }
   const stored: Form = { name: `${name}store`, combine, countAt: 2, options }
-  const replying = read(
+  const replying = readCommand(
     -3,
     (view, args) => {
       const { members, withScores } = parseAndCombine(view, args, replied)
@@ -166,7 +167,7 @@ function combinationCommands(name: string, combine: Combine, options: readonly O
     },
     NO_KEYS,
   )
-  const storing = write(-4, (args, notify) =>
+  const storing = writeCommand(-4, (args, notify) =>
     storeSortedSetWrite(
       args.keyToWrite(1),
       (txn) => parseAndCombine(txn, args, stored).members,
@@ -185,6 +186,10 @@ export const COMBINATIONS: Commands = {
   ...combinationCommands('zdiff', difference, []),
   zintercard: withKeyCount(
     1,
-    read(-3, (view, args) => [...parseAndCombine(view, args, COUNTED).members].length, NO_KEYS),
+    readCommand(
+      -3,
+      (view, args) => [...parseAndCombine(view, args, COUNTED).members].length,
+      NO_KEYS,
+    ),
   ),
 }

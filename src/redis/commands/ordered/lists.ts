@@ -10,24 +10,40 @@ import type { End, Ranked } from '../../../core/data-types/index.ts'
 import { sameBytes } from '../../../core/dots/bytes.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { existsWithType } from '../../db/values.ts'
-import { sliceOf } from '../../db/results.ts'
+import { readRankRange } from '../../db/results.ts'
 import { aggregateReply, Failure, OK } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
-import { SYNTAX, wrongArity } from '../arguments.ts'
+import { SYNTAX, wrongArityError } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
-import { read, write } from '../command.ts'
+import { readCommand, writeCommand } from '../command.ts'
 import type { Commands, WriteCommand } from '../command.ts'
-import { notifyRemoval, popCount, createPopStep, multiPopCommand, ranksAt } from './ranks.ts'
+import {
+  notifyRemoval,
+  parsePopCount,
+  createPopStep,
+  multiPopCommand,
+  rankIndexAt,
+} from './ranks.ts'
 import type { PopEnd } from './ranks.ts'
 
-const valueOf = (view: ReadView, key: string, part: Ranked): Uint8Array =>
+const readListElement = (view: ReadView, key: string, part: Ranked): Uint8Array =>
   elementAt(view, key, part, view.wall)!
 
-const HEAD: PopEnd<Uint8Array> = { kind: 'list', isLast: false, event: 'lpop', read: valueOf }
-const TAIL: PopEnd<Uint8Array> = { kind: 'list', isLast: true, event: 'rpop', read: valueOf }
+const HEAD: PopEnd<Uint8Array> = {
+  kind: 'list',
+  isLast: false,
+  event: 'lpop',
+  read: readListElement,
+}
+const TAIL: PopEnd<Uint8Array> = {
+  kind: 'list',
+  isLast: true,
+  event: 'rpop',
+  read: readListElement,
+}
 
-function push(end: End, { needsKey = false } = {}): WriteCommand {
-  return write(-3, (args, notify) => {
+function pushCommand(end: End, { needsKey = false } = {}): WriteCommand {
+  return writeCommand(-3, (args, notify) => {
     const key = args.keyToWrite(1)
     return (txn) => {
       if (needsKey && !existsWithType(txn, key, 'list')) return 0
@@ -38,10 +54,10 @@ function push(end: End, { needsKey = false } = {}): WriteCommand {
   })
 }
 
-function pop(end: PopEnd<Uint8Array>): WriteCommand {
-  return write(-2, (args, notify) => {
-    if (args.length > 3) throw wrongArity(end.event)
-    const [key, count] = [args.keyToWrite(1), popCount(args)]
+function popCommand(end: PopEnd<Uint8Array>): WriteCommand {
+  return writeCommand(-2, (args, notify) => {
+    if (args.length > 3) throw wrongArityError(end.event)
+    const [key, count] = [args.keyToWrite(1), parsePopCount(args)]
     const take = createPopStep(end, key, count ?? 1, notify)
     return (txn) => {
       const values = take(txn)
@@ -56,15 +72,15 @@ function pop(end: PopEnd<Uint8Array>): WriteCommand {
 const ZERO_RANK =
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list"
 
-function lposOptions(args: Arguments): { rank: number; count?: number; maxLength: number } {
-  const options: ReturnType<typeof lposOptions> = { rank: 1, maxLength: 0 }
+function parseLposOptions(args: Arguments): { rank: number; count?: number; maxLength: number } {
+  const options: ReturnType<typeof parseLposOptions> = { rank: 1, maxLength: 0 }
   for (let at = 3; at < args.length; at += 2) {
     const word = at + 1 < args.length ? args.upperCase(at) : ''
     if (word === 'RANK') options.rank = args.integer(at + 1)
     else if (word === 'COUNT')
-      options.count = args.atLeast(at + 1, 0, "ERR COUNT can't be negative")
+      options.count = args.integerAtLeast(at + 1, 0, "ERR COUNT can't be negative")
     else if (word === 'MAXLEN')
-      options.maxLength = args.atLeast(at + 1, 0, "ERR MAXLEN can't be negative")
+      options.maxLength = args.integerAtLeast(at + 1, 0, "ERR MAXLEN can't be negative")
     else throw new Failure(SYNTAX)
     if (options.rank === 0) throw new Failure(ZERO_RANK)
   }
@@ -72,47 +88,47 @@ function lposOptions(args: Arguments): { rank: number; count?: number; maxLength
 }
 
 function lpos(view: ReadView, args: Arguments): Reply {
-  const { rank, count, maxLength } = lposOptions(args)
+  const { rank, count, maxLength } = parseLposOptions(args)
   const key = args.key(1)
-  const ranks = ranksAt(view, key, 'list')
+  const ranks = rankIndexAt(view, key, 'list')
   const wanted = (count ?? 1) || Infinity
   const searched = Math.min(ranks.size, maxLength || Infinity)
   const found: number[] = []
   for (let seen = 0, matches = 0; seen < searched && found.length < wanted; seen++) {
     const index = rank < 0 ? ranks.size - 1 - seen : seen
-    const isMatch = sameBytes(valueOf(view, key, ranks.at(index)!), args.bytes(2))
+    const isMatch = sameBytes(readListElement(view, key, ranks.at(index)!), args.bytes(2))
     if (isMatch && ++matches >= Math.abs(rank)) found.push(index)
   }
   return count === undefined ? (found[0] ?? null) : found
 }
 
 export const LISTS: Commands = {
-  lpush: push('left'),
-  rpush: push('right'),
-  lpushx: push('left', { needsKey: true }),
-  rpushx: push('right', { needsKey: true }),
-  lpop: pop(HEAD),
-  rpop: pop(TAIL),
+  lpush: pushCommand('left'),
+  rpush: pushCommand('right'),
+  lpushx: pushCommand('left', { needsKey: true }),
+  rpushx: pushCommand('right', { needsKey: true }),
+  lpop: popCommand(HEAD),
+  rpop: popCommand(TAIL),
   lmpop: multiPopCommand(new Map(Object.entries({ LEFT: HEAD, RIGHT: TAIL }))),
-  llen: read(2, (view, args) => ranksAt(view, args.key(1), 'list').size),
-  lpos: read(-3, lpos),
-  lrange: read(4, (view, args) => {
+  llen: readCommand(2, (view, args) => rankIndexAt(view, args.key(1), 'list').size),
+  lpos: readCommand(-3, lpos),
+  lrange: readCommand(4, (view, args) => {
     const [key, start, stop] = [args.key(1), args.integer(2), args.integer(3)]
-    const ranks = ranksAt(view, key, 'list')
-    return sliceOf(view, ranks, ...normalizeRankRange(ranks.size, start, stop)).map((part) =>
-      valueOf(view, key, part),
+    const ranks = rankIndexAt(view, key, 'list')
+    return readRankRange(view, ranks, ...normalizeRankRange(ranks.size, start, stop)).map((part) =>
+      readListElement(view, key, part),
     )
   }),
-  lindex: read(3, (view, args) => {
+  lindex: readCommand(3, (view, args) => {
     const key = args.key(1)
-    const ranks = ranksAt(view, key, 'list')
+    const ranks = rankIndexAt(view, key, 'list')
     // Redis looks at the number only if there is a list.
     if (ranks.size === 0) return null
     const index = args.integer(2)
     const rank = index < 0 ? ranks.size + index : index
-    return rank >= 0 && rank < ranks.size ? valueOf(view, key, ranks.at(rank)!) : null
+    return rank >= 0 && rank < ranks.size ? readListElement(view, key, ranks.at(rank)!) : null
   }),
-  ltrim: write(4, (args, notify) => {
+  ltrim: writeCommand(4, (args, notify) => {
     const [key, start, stop] = [args.keyToWrite(1), args.integer(2), args.integer(3)]
     const progress = {}
     let wasThere: boolean | undefined
@@ -123,7 +139,7 @@ export const LISTS: Commands = {
       return OK
     }
   }),
-  lrem: write(4, (args, notify) => {
+  lrem: writeCommand(4, (args, notify) => {
     const [key, count] = [args.keyToWrite(1), args.integer(2)]
     const progress = {}
     return (txn) => {

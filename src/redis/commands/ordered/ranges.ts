@@ -3,13 +3,13 @@ import { normalizeRankRange, removeElementsByRank } from '../../../core/data-typ
 import type { Ranked, Ranks } from '../../../core/data-types/index.ts'
 import { parseScoreText } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
-import { sliceOf } from '../../db/results.ts'
+import { readRankRange } from '../../db/results.ts'
 import { Failure } from '../../resp/reply.ts'
 import { SYNTAX } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
-import { read, write } from '../command.ts'
+import { readCommand, writeCommand } from '../command.ts'
 import type { Commands, ReadCommand, WriteCommand } from '../command.ts'
-import { notifyRemoval, ranksAt } from './ranks.ts'
+import { notifyRemoval, rankIndexAt } from './ranks.ts'
 import { membersReply, storeSortedSetWrite } from './scores.ts'
 
 type By = 'rank' | 'score' | 'lex'
@@ -93,34 +93,34 @@ function parseRangeQuery(args: Arguments, { by, isReverse, stores = false }: For
   const range = parseRangeAt(args, keyAt + 1, by, isReverse)
   const skipped = by === 'rank' ? 0 : offset
   const members = (view: ReadView): Ranked[] => {
-    const ranks = ranksAt(view, args.key(keyAt), 'zset')
+    const ranks = rankIndexAt(view, args.key(keyAt), 'zset')
     const [start, end] = range(ranks)
     const count = Math.min(end - start - skipped, limit < 0 ? Infinity : limit)
     if (skipped < 0 || count <= 0) return []
     const first = isReverse === true ? end - skipped - count : start + skipped
-    const found = sliceOf(view, ranks, first, first + count)
+    const found = readRankRange(view, ranks, first, first + count)
     return isReverse === true ? found.reverse() : found
   }
   return { withScores, members }
 }
 
 function rangeReadCommand(form: Form): ReadCommand {
-  return read(-4, (view, args) => {
+  return readCommand(-4, (view, args) => {
     const { members, withScores } = parseRangeQuery(args, form)
     return membersReply(members(view), withScores)
   })
 }
 
 function rangeCountCommand(by: By): ReadCommand {
-  return read(4, (view, args) => {
+  return readCommand(4, (view, args) => {
     const range = parseRangeAt(args, 2, by)
-    const [start, end] = range(ranksAt(view, args.key(1), 'zset'))
+    const [start, end] = range(rankIndexAt(view, args.key(1), 'zset'))
     return end - start
   })
 }
 
 function rangeRemoveCommand(by: By): WriteCommand {
-  return write(4, (args, notify) => {
+  return writeCommand(4, (args, notify) => {
     const [key, range] = [args.keyToWrite(1), parseRangeAt(args, 2, by)]
     const progress = {}
     return (txn) => {
@@ -140,7 +140,7 @@ export const RANGES: Commands = {
   zrevrangebyscore: rangeReadCommand({ by: 'score', isReverse: true }),
   zrangebylex: rangeReadCommand({ by: 'lex', isReverse: false }),
   zrevrangebylex: rangeReadCommand({ by: 'lex', isReverse: true }),
-  zrangestore: write(
+  zrangestore: writeCommand(
     -5,
     (args, notify) =>
       storeSortedSetWrite(

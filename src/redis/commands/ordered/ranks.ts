@@ -10,13 +10,13 @@ import type { Ranked, Ranks, WriteTransaction } from '../../../core/data-types/i
 import { COLLECTIONS } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { existsWithType, keyExists } from '../../db/values.ts'
-import { sliceOf } from '../../db/results.ts'
+import { readRankRange } from '../../db/results.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
 import { aggregateReply, Failure } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
 import { SYNTAX } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
-import { NO_KEYS, withKeyCount, write } from '../command.ts'
+import { NO_KEYS, withKeyCount, writeCommand } from '../command.ts'
 import type { WriteCommand } from '../command.ts'
 
 type Ordered = 'zset' | 'list'
@@ -37,7 +37,7 @@ const EMPTY: Ranks = {
 }
 
 /** Empty if the key does not exist. Throws WRONGTYPE for a key of another type. */
-export function ranksAt(view: ReadView, key: string, kind: Ordered): Ranks {
+export function rankIndexAt(view: ReadView, key: string, kind: Ordered): Ranks {
   return existsWithType(view, key, kind)
     ? getRankIndex(view, key, COLLECTIONS[kind].tag, view.wall)
     : EMPTY
@@ -70,14 +70,14 @@ export function createPopStep<T>(
   return (txn) => {
     // An error in a later step would lose what was taken.
     while (popped.length === 0 || visibleKeyType(txn, key, txn.wall) === kind) {
-      const ranks = ranksAt(txn, key, kind)
+      const ranks = rankIndexAt(txn, key, kind)
       const { size } = ranks
       const left = Math.min(count - popped.length, size)
       isLarge ||= left > STEP
       txn.step.expect(popped.length + left)
       const some = isLarge ? Math.min(left, SHORT_STEP) : left
       const first = isLast ? size - some : 0
-      const parts = sliceOf(txn, ranks, first, first + some)
+      const parts = readRankRange(txn, ranks, first, first + some)
       for (const part of isLast ? parts.reverse() : parts) {
         popped.push(read(txn, key, part))
         clearCell(txn, key, cellName(key, COLLECTIONS[kind].tag, part.field))
@@ -91,22 +91,24 @@ export function createPopStep<T>(
 }
 
 /** The optional count of a pop. */
-export function popCount(args: Arguments): number | undefined {
+export function parsePopCount(args: Arguments): number | undefined {
   return args.length > 2
-    ? args.atLeast(2, 0, 'ERR value is out of range, must be positive')
+    ? args.integerAtLeast(2, 0, 'ERR value is out of range, must be positive')
     : undefined
 }
 
 /** ZMPOP and LMPOP: from the first key that exists. `ends` has them by their words. */
 export function multiPopCommand(ends: ReadonlyMap<string, PopEnd<Reply>>): WriteCommand {
-  const command = write(
+  const command = writeCommand(
     -4,
     (args, notify) => {
-      const endAt = 2 + args.atLeast(1, 1, 'ERR numkeys should be greater than 0')
+      const endAt = 2 + args.integerAtLeast(1, 1, 'ERR numkeys should be greater than 0')
       const end = endAt < args.length ? ends.get(args.upperCase(endAt)) : undefined
       if (end === undefined) throw new Failure(SYNTAX)
       const hasCount = endAt + 2 < args.length && args.upperCase(endAt + 1) === 'COUNT'
-      const count = hasCount ? args.atLeast(endAt + 2, 1, 'ERR count should be greater than 0') : 1
+      const count = hasCount
+        ? args.integerAtLeast(endAt + 2, 1, 'ERR count should be greater than 0')
+        : 1
       if (args.length !== endAt + (hasCount ? 3 : 1)) throw new Failure(SYNTAX)
       let at = 2
       let pop: ((txn: WriteTransaction) => Reply) | undefined

@@ -10,7 +10,7 @@ import type { Arguments } from '../arguments.ts'
 import type { Write } from '../command.ts'
 import { storeResultWrite } from '../copying.ts'
 
-export function scoreArgument(args: Arguments, at: number, message = NOT_A_FLOAT): number {
+export function parseScoreArgument(args: Arguments, at: number, message = NOT_A_FLOAT): number {
   const score = parseScoreText(args.text(at))
   const isUnderflow = score === 0 && /^[^e]*[1-9]/i.test(args.text(at))
   if (score === undefined || isUnderflow) throw new Failure(message)
@@ -21,13 +21,13 @@ export function scoreReply(score: number | undefined): Reply {
   return score === undefined ? null : new Scalar(',', formatScore(score))
 }
 
-export function pairOf({ field, score }: Ranked): Reply[] {
+export function memberScoreReply({ field, score }: Ranked): Reply[] {
   return [field, scoreReply(score)]
 }
 
 export function membersReply(members: readonly Ranked[], withScores: boolean): Reply {
   return withScores
-    ? aggregateReply('pairs', members.flatMap(pairOf))
+    ? aggregateReply('pairs', members.flatMap(memberScoreReply))
     : members.map(({ field }) => field)
 }
 

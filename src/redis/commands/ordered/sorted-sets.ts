@@ -17,11 +17,17 @@ import type { Reply } from '../../resp/reply.ts'
 import { SYNTAX } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
 import { scanEntries } from '../collections.ts'
-import { read, scanCommand, write } from '../command.ts'
+import { readCommand, scanCommand, writeCommand } from '../command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from '../command.ts'
-import { notifyRemoval, popCount, createPopStep, multiPopCommand, ranksAt } from './ranks.ts'
+import {
+  notifyRemoval,
+  parsePopCount,
+  createPopStep,
+  multiPopCommand,
+  rankIndexAt,
+} from './ranks.ts'
 import type { PopEnd } from './ranks.ts'
-import { membersReply, pairOf, scoreArgument, scoreReply } from './scores.ts'
+import { membersReply, memberScoreReply, parseScoreArgument, scoreReply } from './scores.ts'
 
 const FLAGS = new Set(['NX', 'XX', 'GT', 'LT', 'CH', 'INCR'])
 
@@ -31,7 +37,7 @@ interface Addition {
 }
 
 /** The flags between the key and the first score. */
-export function flagsOfZadd(args: Arguments): string[] {
+export function parseZaddFlags(args: Arguments): string[] {
   const flags: string[] = []
   for (let at = 2; at < args.length && FLAGS.has(args.upperCase(at)); at++)
     flags.push(args.upperCase(at))
@@ -39,7 +45,7 @@ export function flagsOfZadd(args: Arguments): string[] {
 }
 
 function parseZaddArguments(args: Arguments, ...implied: string[]): Addition {
-  const given = flagsOfZadd(args)
+  const given = parseZaddFlags(args)
   const flags = new Set([...implied, ...given])
   let at = 2 + given.length
   const words = args.length - at
@@ -55,7 +61,7 @@ function parseZaddArguments(args: Arguments, ...implied: string[]): Addition {
   }
   const members: Ranked[] = []
   for (; at < args.length; at += 2)
-    members.push({ field: args.text(at + 1), score: scoreArgument(args, at) })
+    members.push({ field: args.text(at + 1), score: parseScoreArgument(args, at) })
   return { flags, members }
 }
 
@@ -98,7 +104,7 @@ function incrementScoreWrite(key: string, { flags, members }: Addition, notify: 
 }
 
 function zadd(arity: number, ...implied: string[]): WriteCommand {
-  return write(arity, (args, notify) => {
+  return writeCommand(arity, (args, notify) => {
     const [key, addition] = [args.keyToWrite(1), parseZaddArguments(args, ...implied)]
     return (addition.flags.has('INCR') ? incrementScoreWrite : addMembersWrite)(
       key,
@@ -120,22 +126,33 @@ function zrem(args: Arguments, notify: Notify): Write {
 }
 
 function rankCommand({ isReverse }: { isReverse: boolean }): ReadCommand {
-  return read(3, (view, args) => {
-    const ranks = ranksAt(view, args.key(1), 'zset')
+  return readCommand(3, (view, args) => {
+    const ranks = rankIndexAt(view, args.key(1), 'zset')
     const found = ranks.rankOf(args.text(2))
     if (found === undefined) return null
     return isReverse ? ranks.size - 1 - found : found
   })
 }
 
-const readPair = (_view: ReadView, _key: string, member: Ranked): Reply[] => pairOf(member)
-const MIN: PopEnd<Reply[]> = { kind: 'zset', isLast: false, event: 'zpopmin', read: readPair }
-const MAX: PopEnd<Reply[]> = { kind: 'zset', isLast: true, event: 'zpopmax', read: readPair }
+const readMemberAndScore = (_view: ReadView, _key: string, member: Ranked): Reply[] =>
+  memberScoreReply(member)
+const MIN: PopEnd<Reply[]> = {
+  kind: 'zset',
+  isLast: false,
+  event: 'zpopmin',
+  read: readMemberAndScore,
+}
+const MAX: PopEnd<Reply[]> = {
+  kind: 'zset',
+  isLast: true,
+  event: 'zpopmax',
+  read: readMemberAndScore,
+}
 
-function pop(end: PopEnd<Reply[]>): WriteCommand {
-  return write(-2, (args, notify) => {
+function popCommand(end: PopEnd<Reply[]>): WriteCommand {
+  return writeCommand(-2, (args, notify) => {
     if (args.length > 3) throw new Failure(SYNTAX)
-    const [key, count] = [args.keyToWrite(1), popCount(args)]
+    const [key, count] = [args.keyToWrite(1), parsePopCount(args)]
     const take = createPopStep(end, key, count ?? 1, notify)
     return (txn) => {
       // `flat` takes several times as long.
@@ -151,26 +168,26 @@ function zrandmember(view: ReadView, args: Arguments): Reply {
   const withScores = args.length > 3
   if (args.length > 4 || (withScores && args.upperCase(3) !== 'WITHSCORES'))
     throw new Failure(SYNTAX)
-  const chosen = randomRanked(view, ranksAt(view, args.key(1), 'zset'), count ?? 1)
+  const chosen = randomRanked(view, rankIndexAt(view, args.key(1), 'zset'), count ?? 1)
   return count === undefined ? (chosen[0]?.field ?? null) : membersReply(chosen, withScores)
 }
 
 export const SORTED_SETS: Commands = {
   zadd: zadd(-4),
   zincrby: zadd(4, 'INCR'),
-  zrem: write(-3, zrem),
-  zcard: read(2, (view, args) => ranksAt(view, args.key(1), 'zset').size),
-  zscore: read(3, (view, args) => scoreReply(readScore(view, args.key(1), args.text(2)))),
-  zmscore: read(-3, (view, args) => {
-    const ranks = ranksAt(view, args.key(1), 'zset')
+  zrem: writeCommand(-3, zrem),
+  zcard: readCommand(2, (view, args) => rankIndexAt(view, args.key(1), 'zset').size),
+  zscore: readCommand(3, (view, args) => scoreReply(readScore(view, args.key(1), args.text(2)))),
+  zmscore: readCommand(-3, (view, args) => {
+    const ranks = rankIndexAt(view, args.key(1), 'zset')
     return args.texts(2).map((member) => scoreReply(ranks.get(member)?.score))
   }),
   zrank: rankCommand({ isReverse: false }),
   zrevrank: rankCommand({ isReverse: true }),
-  zpopmin: pop(MIN),
-  zpopmax: pop(MAX),
+  zpopmin: popCommand(MIN),
+  zpopmax: popCommand(MAX),
   zmpop: multiPopCommand(new Map(Object.entries({ MIN, MAX }))),
-  zrandmember: read(-2, zrandmember),
+  zrandmember: readCommand(-2, zrandmember),
   // oxlint-disable-next-line require-yield -- one page is one step
   zscan: scanCommand(-3, function* (view, args, cursors) {
     return scanEntries(view, args, cursors, 'score', ({ field, value }) => [

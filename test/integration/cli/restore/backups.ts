@@ -2,13 +2,13 @@
 import { encodeIntervals } from '../../../../src/core/dots/intervals.ts'
 import { KIND_REGISTER, makeItem } from '../../../../src/core/map/item.ts'
 import {
-  actorKey,
+  encodeActorKey,
   CONTEXT,
-  itemKey,
-  itemValue,
+  encodeItemKey,
+  encodeItemValue,
   MAP,
 } from '../../../../src/core/map/records/record-layout.ts'
-import { clusterOf } from '../../../../src/daemon/engine/cluster.ts'
+import { deriveCluster } from '../../../../src/daemon/engine/cluster.ts'
 import type { BackupManifest, DaemonMap, SnapshotPart } from '../../../../src/api/daemon.ts'
 import type { StoreRecord } from '../../../../src/store/store.ts'
 import { manifestOf, sent } from '../../../unit/store/snapshots.ts'
@@ -24,9 +24,9 @@ export function snapshotOf(
   writes: Write[],
   manifest: Partial<BackupManifest> = {},
 ): AsyncGenerator<SnapshotPart> {
-  const { hash } = clusterOf(undefined)
+  const { hash } = deriveCluster(undefined)
   const records: StoreRecord[] = [
-    { key: actorKey(CONTEXT, ACTOR), value: encodeIntervals([1, writes.length]) },
+    { key: encodeActorKey(CONTEXT, ACTOR), value: encodeIntervals([1, writes.length]) },
   ]
   for (const [i, write] of writes.entries()) {
     if (write === null) continue
@@ -37,7 +37,7 @@ export function snapshotOf(
     } = typeof write === 'string' ? { key: write } : write
     const stamp = { actor: ACTOR, counter: i + 1, ms: i + 1, tick: 0 }
     const item = makeItem(kind, { ...stamp, key, expiry, value: Buffer.from(`${i + 1}`) }, hash)
-    records.push({ key: itemKey(item), value: itemValue(item) })
+    records.push({ key: encodeItemKey(item), value: encodeItemValue(item) })
   }
   records.push({ key: Uint8Array.of(MAP), value: new Uint8Array(16) })
   return sent(

@@ -8,8 +8,8 @@
  * - A write without an answer may have happened or not.
  */
 import { toBinary } from '../../../../src/core/dots/bytes.ts'
-import { readToken } from '../../../../src/daemon/data/token.ts'
-import { dotView } from '../../../../src/daemon/data/views.ts'
+import { parseToken } from '../../../../src/daemon/data/token.ts'
+import { toDotView } from '../../../../src/daemon/data/views.ts'
 import type { DotView, Operation, Written } from '../../../../src/api/daemon.ts'
 import { HearsayError } from '../../../../src/errors.ts'
 import type { TestDaemon } from '../../../harness/daemons.ts'
@@ -86,9 +86,9 @@ export class Account {
   }
 
   #note(attempt: Attempt, { dot, token, value }: Written): void {
-    const { gone } = readToken(toBinary(attempt.operation.key), token)
+    const { gone } = parseToken(toBinary(attempt.operation.key), token)
     attempt.dot = dot
-    attempt.gone = gone.map(dotView)
+    attempt.gone = gone.map(toDotView)
     attempt.told = value
     if (dot !== undefined && !this.#runs.has(dot.actor)) this.#runs.set(dot.actor, this.#runs.size)
   }

@@ -2,9 +2,9 @@
 import path from 'node:path'
 import type { Completeness, OrderState, Status } from '../../../../src/api/daemon.ts'
 import type { ControlClient } from '../../../../src/control/client/client.ts'
-import { bodyLines, readBody } from '../../../../src/control/client/http.ts'
-import { completenessOf, Requests } from '../../../../src/control/client/requests.ts'
-import { queryOf } from '../../../../src/control/format/percent.ts'
+import { readBodyLines, readBody } from '../../../../src/control/client/http.ts'
+import { parseCompleteness, Requests } from '../../../../src/control/client/requests.ts'
+import { formatQueryString } from '../../../../src/control/format/percent.ts'
 import { HearsayError } from '../../../../src/errors.ts'
 import { within } from '../../../harness/daemons.ts'
 import { WireClient } from '../../../harness/redis.ts'
@@ -120,13 +120,17 @@ export class Client {
     const query = { timeout, after: wait?.after?.token, 'max-staleness': wait?.isFresh && 0 }
     const answer = await unless(
       wait === undefined ? [] : ['NOT_HERE_YET', 'TOO_STALE'],
-      this.#requests.open({ method: 'GET', path: `/v1/keys/zset${queryOf(query)}`, accept: [404] }),
+      this.#requests.open({
+        method: 'GET',
+        path: `/v1/keys/zset${formatQueryString(query)}`,
+        accept: [404],
+      }),
     )
     if (answer === undefined) return
     const zset: string[] = []
     if (answer.status === 404) await readBody(answer)
     else
-      for await (const line of bodyLines(answer))
+      for await (const line of readBodyLines(answer))
         zset.push((JSON.parse(line) as { member: string }).member)
     const read: FieldsOf<'read'> = {
       ...this.replica,
@@ -134,7 +138,7 @@ export class Client {
       via: 'HTTP',
       view: { places: { zset } },
       order: answer.header('hearsay-order') as OrderState,
-      completeness: onHistoryClock(completenessOf(answer)),
+      completeness: onHistoryClock(parseCompleteness(answer)),
     }
     this.#history.add('read', read, start)
   }

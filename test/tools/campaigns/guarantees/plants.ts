@@ -96,7 +96,7 @@ export const PLANTS: Record<string, { foundBy: CheckerName; install(): void }> =
     install: () =>
       wrap(
         Watchers,
-        'changed',
+        'notify',
         (changed) => (keys, position) => changed([...keys].reverse(), position),
       ),
   },

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 
-import { statusText } from '../../../../src/cli/health/status-text.ts'
+import { formatStatus } from '../../../../src/cli/health/status-text.ts'
 import { formatByteSize, formatTimeSpan } from '../../../../src/text/quantities.ts'
 import type { PeerStatus, Status } from '../../../../src/api/daemon.ts'
 import type { Member } from '../../../../src/api/membership.ts'
@@ -14,7 +14,7 @@ import {
 } from '../../../harness/status-fixture.ts'
 
 const plain = (changes: Partial<Status> = {}) =>
-  statusText({ ...status, ...changes }, NOW, (_format, text) => text)
+  formatStatus({ ...status, ...changes }, NOW, (_format, text) => text)
 
 /** A member that is missing. */
 const gone: Member = {
@@ -185,7 +185,7 @@ All is well: complete, and the connected peer agrees.
     it('no missing daemons, if the daemon is version 0.1.0 and does not report them', () => {
       const { members: _, ...old } = status
       assert.match(
-        statusText(old, NOW, (_format, text) => text),
+        formatStatus(old, NOW, (_format, text) => text),
         /\n\nAll is well/,
       )
     })
@@ -320,7 +320,7 @@ All is well: complete, and the connected peer agrees.
   })
 
   it('colours the verdict and the state of each peer', () => {
-    const marked = statusText(status, NOW, (_format, text) => `<${text}>`)
+    const marked = formatStatus(status, NOW, (_format, text) => `<${text}>`)
     assert.match(marked, /<All is well.*>/)
     assert.match(marked, / <agrees> /)
   })

@@ -1,6 +1,6 @@
 /** Each flag of `hearsayd` changes the configuration that the daemon gets. */
 import assert from 'node:assert/strict'
-import { daemonCommand, settingsOf } from '../../../../src/cli/hearsayd/daemon-flags.ts'
+import { daemonCommand, resolveSettings } from '../../../../src/cli/hearsayd/daemon-flags.ts'
 import type { Flags } from '../../../../src/cli/hearsayd/daemon-flags.ts'
 
 const VALUES: Record<string, string[]> = {
@@ -24,7 +24,9 @@ const OTHERS = ['--config', '--service', '--version', '--help']
 
 describe('the hearsayd flag', () => {
   const config = (...args: string[]): string =>
-    JSON.stringify(settingsOf(daemonCommand().parse(args, { from: 'user' }).opts<Flags>()).config)
+    JSON.stringify(
+      resolveSettings(daemonCommand().parse(args, { from: 'user' }).opts<Flags>()).config,
+    )
 
   for (const { long } of daemonCommand().options) {
     if (long === undefined || OTHERS.includes(long)) continue

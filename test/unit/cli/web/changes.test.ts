@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 
 import type { Changes } from '../../../../src/api/web-ui.ts'
-import { changesOf } from '../../../../src/cli/web/changes.ts'
+import { streamChanges } from '../../../../src/cli/web/changes.ts'
 import type { ControlClient, FollowOptions } from '../../../../src/control/client/client.ts'
 import { useStoppedTime } from '../../../harness/stopped-time.ts'
 
@@ -20,7 +20,7 @@ describe('the change feed of the web UI', () => {
       signal?.addEventListener('abort', () => events.end())
       return Promise.resolve(events)
     }
-    return changesOf({ follow } as unknown as ControlClient, new Uint8Array(), page.signal)
+    return streamChanges({ follow } as unknown as ControlClient, new Uint8Array(), page.signal)
   }
 
   async function read(into: typeof told): Promise<void> {

@@ -1,6 +1,6 @@
 /** The folders of `hearsay web`: the pages together have each folder and each key exactly once, in order. */
 import assert from 'node:assert/strict'
-import { matchingRows, rowsOf } from '../../../../src/cli/web/rows.ts'
+import { searchRows, listRows } from '../../../../src/cli/web/rows.ts'
 import type { Row } from '../../../../src/api/web-ui.ts'
 import type { ListOptions } from '../../../../src/control/client/client.ts'
 import type { ListedKey } from '../../../../src/control/format/entry-json.ts'
@@ -45,7 +45,7 @@ async function allRows(map: ReturnType<typeof mapOf>, prefix = ''): Promise<Row[
   const all: Row[] = []
   let after: Uint8Array | undefined
   for (;;) {
-    const { rows, next } = await rowsOf(map, Buffer.from(prefix, 'latin1'), after)
+    const { rows, next } = await listRows(map, Buffer.from(prefix, 'latin1'), after)
     all.push(...rows)
     if (next === undefined) return all
     after = percentDecode(next, 'next')
@@ -126,8 +126,8 @@ describe('the folder listing of the web UI', () => {
     )
     const map = mapOf([...names, 'mail'])
     const search = { text: 'mAI', signal: new AbortController().signal }
-    const first = await matchingRows(map, Buffer.from('a/'), undefined, search)
-    const second = await matchingRows(
+    const first = await searchRows(map, Buffer.from('a/'), undefined, search)
+    const second = await searchRows(
       map,
       Buffer.from('a/'),
       percentDecode(first.next!, 'next'),
@@ -139,7 +139,7 @@ describe('the folder listing of the web UI', () => {
       names.filter((name) => name.endsWith('Mail')).map((name) => [name.slice(2), name]),
     )
     const left = { text: 'x', signal: AbortSignal.abort() }
-    await assert.rejects(matchingRows(map, new Uint8Array(), undefined, left), {
+    await assert.rejects(searchRows(map, new Uint8Array(), undefined, left), {
       name: 'AbortError',
     })
   })
@@ -154,7 +154,7 @@ describe('the folder listing of the web UI', () => {
   it('returns 200 rows a page, with a fetch size that grows again after a large folder', async () => {
     const numbered = (start: string) => Array.from({ length: 300 }, (_, i) => `${start}${101 + i}`)
     const map = mapOf([...numbered('a/'), ...numbered('k')])
-    const { rows, next } = await rowsOf(map, new Uint8Array(), undefined)
+    const { rows, next } = await listRows(map, new Uint8Array(), undefined)
     assert.deepEqual(
       { rows: rows.length, next, limits: map.limits },
       { rows: 200, next: 'k299', limits: [200, 8, 16, 32, 64, 79] },

@@ -97,7 +97,7 @@ function begun(): {
   side.replica.insert(first)
   side.replica.context.add(one!, [2, 2])
   const ask = new PullInitiator(7, { fresh: true, isPaused: false }, initiator, SIZES)
-  const [answer] = side.answer(ask.firstRequest(context))
+  const [answer] = side.answer(ask.buildFirstRequest(context))
   assert.ok(answer?.type === 'pullBuckets')
   return { side, ask, differing: answer.body, first, second }
 }
@@ -106,7 +106,7 @@ describe('core: the responder of a bucketed pull', () => {
   it('does not report a write as removed if it was overwritten after the bucket comparison (R5, seed 5024499)', () => {
     const { side, ask, differing, first, second } = begun()
     side.replace(first, second)
-    const request = ask.narrow(differing, new Set())
+    const request = ask.buildBucketRequest(differing, new Set())
     assert.ok(typeof request === 'object')
     for (const message of side.answer(request)) {
       if (message.type !== 'chunk') continue
@@ -120,7 +120,7 @@ describe('core: the responder of a bucketed pull', () => {
     const { side, ask, differing, first, second } = begun()
     side.mono = timeoutMs + 1
     side.replace(first, second)
-    const request = ask.narrow(differing, new Set())
+    const request = ask.buildBucketRequest(differing, new Set())
     assert.ok(typeof request === 'object')
     const [only] = side.answer(request)
     assert.ok(only?.type === 'sessionEnd')

@@ -14,10 +14,10 @@ function newBudget(): TokenBucket {
 describe('core: the token bucket of repair', () => {
   it('allows a burst of at most one second of tokens', () => {
     const budget = newBudget()
-    assert.ok(budget.has(60_000))
+    assert.ok(budget.hasTokens(60_000))
     budget.spend(PER_SECOND)
-    assert.ok(!budget.has(60_000))
-    assert.ok(budget.has(60_001))
+    assert.ok(!budget.hasTokens(60_000))
+    assert.ok(budget.hasTokens(60_001))
   })
 
   it('is ready again once its debt is refilled', () => {
@@ -25,8 +25,8 @@ describe('core: the token bucket of repair', () => {
     budget.spend(3 * PER_SECOND)
     const at = budget.readyAt()
     assert.equal(at, 2_001)
-    assert.ok(!budget.has(2_000))
-    assert.ok(budget.has(at))
+    assert.ok(!budget.hasTokens(2_000))
+    assert.ok(budget.hasTokens(at))
   })
 
   it('caps the wait at a third of the session timeout, however large the debt (R16, seed 608606)', () => {
@@ -34,7 +34,7 @@ describe('core: the token bucket of repair', () => {
     budget.spend(1_000_000)
     budget.spend(1_000_000)
     assert.ok(budget.readyAt() <= TIMEOUT_MS / 3 + 1)
-    assert.ok(!budget.has(TIMEOUT_MS / 3))
-    assert.ok(budget.has(TIMEOUT_MS / 3 + 1))
+    assert.ok(!budget.hasTokens(TIMEOUT_MS / 3))
+    assert.ok(budget.hasTokens(TIMEOUT_MS / 3 + 1))
   })
 })

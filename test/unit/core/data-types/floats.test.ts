@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
 import {
   cellValueBytes,
-  readCellOf,
+  readUnexpiredCell,
   removePart,
   removeKey,
   setString,
@@ -44,7 +44,7 @@ function after({ before = () => undefined, one, other, isOld = false }: Race): [
 function valueAfter(race: Race): string {
   const [node, wall] = after(race)
   return toBinary(
-    cellValueBytes(readCellOf(createCommittedView(node.live.replica), 'k', 'k', wall)!),
+    cellValueBytes(readUnexpiredCell(createCommittedView(node.live.replica), 'k', 'k', wall)!),
   )
 }
 

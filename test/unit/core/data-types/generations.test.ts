@@ -10,7 +10,7 @@ import {
   cellValueBytes,
   entriesOf,
   visibleKeyType,
-  readCellOf,
+  readUnexpiredCell,
   createCommittedView,
 } from '../../../../src/core/data-types/read/reading.ts'
 import { readVisibleValues } from '../../../../src/core/data-types/read/shown.ts'
@@ -163,7 +163,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
         fleet.pass(40 * MINUTE_MS)
         for (const node of [a, b]) {
           const { wall: now } = fleet.now(node)
-          const shown = readCellOf(createCommittedView(node.live.replica), KEY, KEY, now)
+          const shown = readUnexpiredCell(createCommittedView(node.live.replica), KEY, KEY, now)
           assert.deepEqual(shown && cellValueBytes(shown), new Uint8Array(value))
         }
       })
@@ -241,7 +241,10 @@ describe('a key that expires on one side of a partition, and is extended on the 
     agree(fleet)
     for (const node of [a, b]) {
       const { wall: now } = fleet.now(node)
-      assert.equal(readCellOf(createCommittedView(node.live.replica), KEY, KEY, now)?.number, 7n)
+      assert.equal(
+        readUnexpiredCell(createCommittedView(node.live.replica), KEY, KEY, now)?.number,
+        7n,
+      )
     }
   })
 
@@ -318,7 +321,7 @@ describe('a key that has expired', () => {
       fleet.pass(1.1 * MINUTE_MS)
       const put = { op: 'put', key: KEY, value: Buffer.from('x') } as const
       const write = new Operations([observed ? { ...put, observed } : put])
-      fleet.command(node, write.request().run)
+      fleet.command(node, write.toWriteRequest().run)
       fleet.pass(1_000)
       const [{ actor, counter }] = node.live.replica.siblings(KEY) as [Item]
       assert.deepEqual(write.results({ dots: [], removed: [] })[0]?.dot, { actor, counter })
@@ -349,7 +352,7 @@ describe('a key that has expired', () => {
     fleet.command(node, (txn) => setString(txn, KEY, Buffer.from('x'), until, {}))
     fleet.pass(1_000)
     const observed = node.live.replica.siblings(KEY)
-    fleet.command(node, new Operations([{ op: 'delete', key: KEY, observed }]).request().run)
+    fleet.command(node, new Operations([{ op: 'delete', key: KEY, observed }]).toWriteRequest().run)
     fleet.command(node, (txn) => addMember(txn, KEY, 'new'))
     fleet.pass(2 * MINUTE_MS)
     assert.deepEqual(membersOf(fleet, node), ['new'])

@@ -8,12 +8,12 @@ import {
   entriesOf,
   isTombstone,
   visibleKeyType,
-  readCellOf,
+  readUnexpiredCell,
   createCommittedView,
 } from '../../../../src/core/data-types/read/reading.ts'
 import { readVisibleValues } from '../../../../src/core/data-types/read/shown.ts'
 import { DATABASES } from '../../../../src/core/data-types/cells/databases.ts'
-import { keysFrom, sizeOfKey } from '../../../../src/core/data-types/cells/user-keys.ts'
+import { keysFrom, countVisibleElements } from '../../../../src/core/data-types/cells/user-keys.ts'
 import {
   addMember,
   increment,
@@ -59,7 +59,7 @@ class UserKeysFixture {
 
 /** As who reads all cells finds it. */
 function naiveKind(txn: WriteTransaction, key: string): KeyKind | undefined {
-  const value = readCellOf(txn, key, key, NOW)
+  const value = readUnexpiredCell(txn, key, key, NOW)
   if (value !== undefined) return value.number === undefined ? 'string' : 'counter'
   if ([...entriesOf(txn, key, 'f', NOW)].length > 0) return 'hash'
   return [...entriesOf(txn, key, 'm', NOW)].length > 0 ? 'set' : undefined
@@ -121,7 +121,11 @@ describe('user keys', () => {
           for (const tag of ['f', 'm'] as const) {
             for (const wall of [NOW, NOW + 1_499, NOW + 1_500, NOW + RETENTION_MS, NOW]) {
               const entries = [...entriesOf(createCommittedView(replica), key, tag, wall)]
-              assert.equal(sizeOfKey(replica, key, tag, wall), entries.length, `seed ${seed}`)
+              assert.equal(
+                countVisibleElements(replica, key, tag, wall),
+                entries.length,
+                `seed ${seed}`,
+              )
             }
           }
         }
@@ -143,8 +147,8 @@ describe('user keys', () => {
       reads++
       return siblings(key)
     }
-    assert.equal(sizeOfKey(world.replica, 's', 'm', NOW), 100)
-    assert.equal(sizeOfKey(world.replica, 'h', 'f', NOW), 100)
+    assert.equal(countVisibleElements(world.replica, 's', 'm', NOW), 100)
+    assert.equal(countVisibleElements(world.replica, 'h', 'f', NOW), 100)
     assert.ok(reads < 10, `${reads} cells were read`)
   })
 

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { Change } from '../../../../src/core/map/change.ts'
 import {
   ChangeLog,
-  isEntry,
-  extractWatermarks,
+  isChangeLogRecord,
+  decodeWatermarksRecord,
 } from '../../../../src/core/map/change-log/change-log.ts'
 import { makeRegister } from '../../../../src/core/map/item.ts'
 import {
-  encodeAll,
+  encodeReplica,
   encodeBatch,
   stateIdAfterBatch,
   currentStateId,
@@ -39,7 +39,7 @@ class Written {
   /** Without limits, the log is the replica's own. */
   constructor(limits?: typeof SMALL) {
     this.#limits = limits
-    for (const batch of encodeAll(this.replica, this.#meta, new Uint8Array(16), hash)) {
+    for (const batch of encodeReplica(this.replica, this.#meta, new Uint8Array(16), hash)) {
       this.disk.write(batch)
     }
     this.#begin()
@@ -59,8 +59,10 @@ class Written {
   }
 
   entries(): RawRecord[] {
-    const records = this.disk.records().filter((one) => one.key[0] === HEARSAY && isEntry(one))
-    return records.filter((one) => extractWatermarks(one) === undefined)
+    const records = this.disk
+      .records()
+      .filter((one) => one.key[0] === HEARSAY && isChangeLogRecord(one))
+    return records.filter((one) => decodeWatermarksRecord(one) === undefined)
   }
 
   commit(run: (change: Change) => void, renewed = new Set<string>()): void {
@@ -268,7 +270,7 @@ describe('the change log', () => {
     map.put('a')
     map.put('b')
     const meta = { completeAsOf: 0, clock: 2, lossAt: 0 }
-    const batches = [...encodeAll(map.replica, meta, new Uint8Array(16), hash)]
+    const batches = [...encodeReplica(map.replica, meta, new Uint8Array(16), hash)]
     map.disk.restore(new Map())
     for (const batch of batches) map.disk.write(batch)
     map.restart()

@@ -10,10 +10,10 @@ import { fromRanges } from '../../../../src/core/dots/intervals.ts'
 import { makeRegister } from '../../../../src/core/map/item.ts'
 import type { Hash } from '../../../../src/core/map/item.ts'
 import {
-  encodeAll,
+  encodeReplica,
   encodeBatch,
   encodeBirth,
-  encodeIdentity,
+  addIdentityChange,
 } from '../../../../src/core/map/records/records.ts'
 import { Loader } from '../../../../src/core/map/records/loader.ts'
 import { NO_META } from '../../../../src/core/map/records/record-layout.ts'
@@ -23,7 +23,7 @@ import type { RawRecord } from '../../../../src/core/map/records/raw-batch.ts'
 import { boundAt, Replica } from '../../../../src/core/map/replica.ts'
 import { hash } from '../../../harness/fleet.ts'
 import { SimDisk } from '../../../harness/sim-disk.ts'
-import { isEntry } from '../../../../src/core/map/change-log/change-log.ts'
+import { isChangeLogRecord } from '../../../../src/core/map/change-log/change-log.ts'
 
 const MAP = new Uint8Array(16).fill(9)
 const ACTORS = ['a', 'b', 'c'].map((letter) => letter.repeat(16))
@@ -73,7 +73,7 @@ function write(steps: readonly (readonly Step[])[], onBatch?: (written: Written)
 
 /** Without the watermarks. They are no part of the map, and a replica that lacks them claims no order. */
 function inSums(disk: SimDisk): RawRecord[] {
-  return disk.records().filter((record) => !isEntry(record))
+  return disk.records().filter((record) => !isChangeLogRecord(record))
 }
 
 function load(records: readonly RawRecord[]): Loaded {
@@ -139,18 +139,18 @@ describe('store records', function () {
     const change = new Change(replica)
     change.forceCommit()
     const batch = encodeBatch(change, NO_META, hash)
-    encodeIdentity(batch, ACTORS[0], ACTORS[1])
+    addIdentityChange(batch, ACTORS[0], ACTORS[1])
     disk.write(batch)
     assert.equal(named(), ACTORS[1])
     const { damage, replica: loaded } = load(disk.records())
     assert.deepEqual([damage, loaded.context.actors], [[], 0])
     disk.restore(new Map())
-    for (const one of encodeAll(replica, { ...NO_META, identity: ACTORS[2]! }, MAP, hash)) {
+    for (const one of encodeReplica(replica, { ...NO_META, identity: ACTORS[2]! }, MAP, hash)) {
       disk.write(one)
     }
     assert.equal(named(), ACTORS[2])
     const rehash = new Rehash(hash, hash)
-    const adopted = [rehash.add(disk.records()), rehash.end(MAP)]
+    const adopted = [rehash.add(disk.records()), rehash.finish(MAP)]
     disk.restore(new Map())
     for (const one of adopted) disk.write(one)
     assert.equal(named(), undefined)
@@ -172,7 +172,7 @@ describe('store records', function () {
         const other = new SimDisk()
         const all = disk.records()
         while (all.length > 0) other.write(rehash.add(all.splice(0, slice)))
-        other.write(rehash.end(theirMap))
+        other.write(rehash.finish(theirMap))
         other.sync()
         const loader = new Loader(theirs)
         loader.add(other.records())
@@ -290,7 +290,7 @@ describe('store records', function () {
     const dots = Array.from({ length: 500_000 }, (_, i) => ({ from: 2 * i + 2, to: 2 * i + 2 }))
     replica.context.add(ACTORS[0]!, fromRanges(dots))
     const disk = new SimDisk()
-    for (const batch of encodeAll(replica, { ...NO_META }, MAP, hash)) disk.write(batch)
+    for (const batch of encodeReplica(replica, { ...NO_META }, MAP, hash)) disk.write(batch)
     disk.sync()
     const { replica: loaded } = load(disk.records())
     assert.equal(loaded.context.dots, 500_000)
@@ -304,7 +304,7 @@ describe('store records', function () {
         const { replica } = write(steps)
         const disk = new SimDisk()
         const meta = { completeAsOf: 7, clock: 8, lossAt: 9 }
-        for (const batch of encodeAll(replica, meta, MAP, hash)) disk.write(batch)
+        for (const batch of encodeReplica(replica, meta, MAP, hash)) disk.write(batch)
         disk.sync()
         const loaded = load(disk.records())
         assert.deepEqual(loaded.damage, [])

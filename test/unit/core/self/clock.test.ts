@@ -19,13 +19,13 @@ describe('core: the wall clock', () => {
   it('is untrusted after a start until a peer agrees with it', () => {
     const watch = watchOf()
     assert.ok(watch.state(after(HOUR)).doubt)
-    watch.peerClock('a', SKEW)
+    watch.recordPeerOffset('a', SKEW)
     assert.ok(!watch.state(after(HOUR)).doubt)
   })
 
   it('is untrusted once its accumulated drift exceeds the skew, however slowly', () => {
     const watch = watchOf()
-    watch.peerClock('a', 0)
+    watch.recordPeerOffset('a', 0)
     const step = SKEW / 10
     for (let i = 1; i <= 10; i++) watch.observe(after(i * HOUR, i * step))
     assert.ok(!watch.state(after(11 * HOUR)).doubt)
@@ -37,29 +37,29 @@ describe('core: the wall clock', () => {
 
   it('stays trusted when its drift cancels out', () => {
     const watch = watchOf()
-    watch.peerClock('a', 0)
+    watch.recordPeerOffset('a', 0)
     for (let i = 1; i <= 100; i++) watch.observe(after(i * HOUR, i % 2 === 0 ? SKEW : -SKEW))
     assert.ok(!watch.state(after(101 * HOUR)).doubt)
   })
 
   it('is trusted again after a jump only once a peer confirms the new time', () => {
     const watch = watchOf()
-    watch.peerClock('a', 0)
+    watch.recordPeerOffset('a', 0)
     watch.observe(after(1, HOUR))
     assert.ok(watch.state(after(1)).doubt)
-    watch.peerClock('a', -HOUR)
+    watch.recordPeerOffset('a', -HOUR)
     assert.ok(watch.state(after(2)).doubt)
     watch.observe(after(3, 0))
-    watch.peerClock('a', 0)
+    watch.recordPeerOffset('a', 0)
     assert.ok(!watch.state(after(4)).doubt)
   })
 
   it('is untrusted when more than half of the reporting peers disagree', () => {
     const watch = watchOf()
-    watch.peerClock('a', 0)
-    watch.peerClock('b', HOUR)
+    watch.recordPeerOffset('a', 0)
+    watch.recordPeerOffset('b', HOUR)
     assert.ok(!watch.state(after(1)).doubt)
-    watch.peerClock('c', HOUR)
+    watch.recordPeerOffset('c', HOUR)
     assert.ok(watch.state(after(1)).doubt)
     assert.equal(watch.state(after(1)).reason, '2 of 3 peers have another time')
   })
@@ -78,22 +78,22 @@ describe('core: the wall clock', () => {
 
   it('is reported as wrong only on evidence: disagreeing peers, a jump, or a commit with a later time', () => {
     const watch = watchOf()
-    assert.equal(watch.objection(after(HOUR)), undefined)
-    watch.peerClock('a', 2 * HOUR)
-    assert.match(watch.objection(after(HOUR)) ?? '', /1 of 1 peers have another time/)
-    watch.peerClock('a', 0)
-    assert.equal(watch.objection(after(HOUR)), undefined)
+    assert.equal(watch.skewWarning(after(HOUR)), undefined)
+    watch.recordPeerOffset('a', 2 * HOUR)
+    assert.match(watch.skewWarning(after(HOUR)) ?? '', /1 of 1 peers have another time/)
+    watch.recordPeerOffset('a', 0)
+    assert.equal(watch.skewWarning(after(HOUR)), undefined)
     watch.observe(after(HOUR, -HOUR))
-    assert.match(watch.objection(after(HOUR, -HOUR)) ?? '', /moved by -3600 s/)
+    assert.match(watch.skewWarning(after(HOUR, -HOUR)) ?? '', /moved by -3600 s/)
     const behindStore = watchOf({ configured: false, committedAt: START.wall + HOUR })
-    assert.match(behindStore.objection(after(0)) ?? '', /earlier than the latest commit/)
+    assert.match(behindStore.skewWarning(after(0)) ?? '', /earlier than the latest commit/)
   })
 
   it('is not reported as wrong after a machine without peers is suspended', () => {
     const alone = watchOf({ configured: false })
     assert.ok(alone.observe(after(1, 8 * HOUR)))
     assert.ok(alone.state(after(1, 8 * HOUR)).doubt)
-    assert.equal(alone.objection(after(1, 8 * HOUR)), undefined)
+    assert.equal(alone.skewWarning(after(1, 8 * HOUR)), undefined)
   })
 
   it('distinguishes even a short suspend from slight drift', () => {
@@ -107,8 +107,8 @@ describe('core: the wall clock', () => {
 
   it('stays trusted when the peers that agreed have left', () => {
     const watch = watchOf()
-    watch.peerClock('a', 0)
-    watch.peerGone('a')
+    watch.recordPeerOffset('a', 0)
+    watch.removePeer('a')
     assert.ok(!watch.state(after(HOUR)).doubt)
   })
 })

@@ -16,15 +16,15 @@ describe('a store that was rolled back', () => {
       [theirs, [1, 9]],
     ])
     assert.equal(watch.detect(lacked, ours('c'), NOW), true)
-    assert.deepEqual(watch.found, { at: NOW, dots: 4 })
+    assert.deepEqual(watch.detectedRollback, { at: NOW, dots: 4 })
     assert.equal(watch.detect(lacked, ours('c'), NOW + 1), false)
-    assert.deepEqual(watch.found, { at: NOW, dots: 4 })
+    assert.deepEqual(watch.detectedRollback, { at: NOW, dots: 4 })
   })
 
   it('is not inferred from writes of other daemons or of the current run', () => {
     const watch = new RollbackDetector(OWN)
     assert.equal(watch.detect(new Map([[theirs, [1, 9]]]), undefined, NOW), false)
     assert.equal(watch.detect(new Map([[ours('c'), [1, 2]]]), ours('c'), NOW), false)
-    assert.equal(watch.found, undefined)
+    assert.equal(watch.detectedRollback, undefined)
   })
 })

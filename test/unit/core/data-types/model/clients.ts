@@ -124,7 +124,9 @@ export class Clients {
     const mutation = random.chance(0.7)
       ? { op: 'put' as const, ...target, value }
       : { op: 'delete' as const, ...target }
-    if (unlessRefused(() => site.write(new Operations([mutation]).request().run)) !== undefined) {
+    if (
+      unlessRefused(() => site.write(new Operations([mutation]).toWriteRequest().run)) !== undefined
+    ) {
       this.#say(site, `${mutation.op} ${value.toString()} with a token`)
     }
     const held = site.replica.siblings(COUNTER)

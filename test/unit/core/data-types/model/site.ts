@@ -4,7 +4,10 @@ import type { Delta } from '../../../../../src/core/map/delta.ts'
 import type { WriteTransaction } from '../../../../../src/core/data-types/write/transaction.ts'
 import { beginTransaction } from '../../../../../src/core/data-types/write/attempt.ts'
 import { keyOfCell } from '../../../../../src/core/data-types/cells/cells.ts'
-import { readCellOf, createCommittedView } from '../../../../../src/core/data-types/read/reading.ts'
+import {
+  readUnexpiredCell,
+  createCommittedView,
+} from '../../../../../src/core/data-types/read/reading.ts'
 import { mergeScores } from '../../../../../src/core/data-types/read/scores.ts'
 import { isKeyTtlExpired, keyTtlOf } from '../../../../../src/core/data-types/cells/ttl-cell.ts'
 import { RETENTION_MS } from '../../../../../src/core/data-types/counter/shards.ts'
@@ -184,7 +187,12 @@ export class Site {
 
   /** What a reader sees at a place: the number, or, for a member, that it exists. */
   value(place: Place): string | undefined {
-    const cell = readCellOf(createCommittedView(this.replica), place.key, nameOf(place), this.wall)
+    const cell = readUnexpiredCell(
+      createCommittedView(this.replica),
+      place.key,
+      nameOf(place),
+      this.wall,
+    )
     if (cell === undefined) return undefined
     if (place === SCORE) return String(mergeScores(cell))
     if (cell.number !== undefined) return String(cell.number)
