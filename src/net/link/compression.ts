@@ -8,7 +8,10 @@ import { deflateRawSync, inflateRawSync } from 'node:zlib'
 
 /** The window of deflate. */
 const DICTIONARY_BYTES = 32 * 1024
-/** On JSON it saves 6 % more than level 1, and zlib remains a small part of the CPU time of a pull. */
+/**
+ * On JSON it saves 6 % more than level 3. zlib is most of the sender's CPU time in a pull, but the
+ * receiver is the bottleneck, so a lower level does not make a first sync faster.
+ */
 const LEVEL = 6
 /** Below the default, zlib makes shorter blocks. The binary lists at the end of a chunk then get their own Huffman codes: 2 % less. */
 const MEM_LEVEL = 6
