@@ -18,7 +18,7 @@ import type { RawBatch, RawRecord } from './records/raw-batch.ts'
 
 /**
  * The first record number of this log. Its records share the layout of the change log's
- * (`sideRecord`), so their numbers lie outside that log's ring buffer.
+ * (`encodeAuxRecord`), so their numbers lie outside that log's ring buffer.
  */
 const FIRST_SLOT = 2 ** 31
 /** An entry takes no more dots once it has this size, because each append rewrites it on disk. */

@@ -144,7 +144,7 @@ describe('health reporting for leaves and named maps', () => {
   it('counts the maps with each problem, and reports a lag only if it persists', () => {
     const mapOf = (name: string, isWell: boolean) => ({
       name,
-      vitals: () => ({
+      healthSnapshot: () => ({
         ...plain,
         completeness: { state: isWell ? 'complete' : 'syncing' },
         peers: [{ role: 'writer', behindMs: LASTING_MS }],

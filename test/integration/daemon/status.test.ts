@@ -197,7 +197,7 @@ describe('the status of an unhealthy daemon', () => {
     const health = {
       view: () => ({ upMs: 18, quietMs: 19, memory: { rssBytes: 20 }, eventLoop: { stalls: 21 } }),
       counters: () => ({ eventLoopStalls: 21 }),
-      disk: () => Promise.resolve({ sizeBytes: 23, freeBytes: 28 }),
+      diskSizes: () => Promise.resolve({ sizeBytes: 23, freeBytes: 28 }),
       samplePeerTimes: (peers: PeerStatus[]) => peers.map((peer) => ({ ...peer, linkedMs: 22 })),
     }
     const sources = {

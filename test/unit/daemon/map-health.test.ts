@@ -45,7 +45,7 @@ describe('the health of a map', () => {
   const time = useStoppedTime()
 
   function surveyOf(changes: Partial<Status>, reopenedAt = -Infinity): MapSurvey {
-    const map = { name: 'm', reopenedAt, vitals: () => ({ ...well, ...changes }) }
+    const map = { name: 'm', reopenedAt, healthSnapshot: () => ({ ...well, ...changes }) }
     return new MapSurvey({ held: () => [map], failures: new Map() } as unknown as HostedMaps)
   }
   const kindsOf = (survey: MapSurvey): string[] => survey.problems().map(({ kind }) => kind)

@@ -33,12 +33,12 @@ function world(
   } = {},
 ): WaitsFixture {
   const asked: Question[] = []
-  const ask = (question: Question): Promise<Answer> => {
+  const submitQuery = (question: Question): Promise<Answer> => {
     asked.push(question)
     return Promise.resolve(answer(question) as Answer)
   }
   const waits = new Waits({
-    driver: () => ({ ask }) as unknown as CoreDriver,
+    driver: () => ({ submitQuery }) as unknown as CoreDriver,
     members: () => [
       ...away.map((peer) => member(peer, 'away')),
       ...far.map((peer) => member(peer, 'known')),

@@ -47,7 +47,7 @@ describe('the periodic maintenance of a transport', () => {
       links: {
         entries: () => linked.entries(),
         isUp: (peer: string) => linked.has(peer),
-        hangUp: (peer: string) => done.hungUp.push(peer),
+        disconnect: (peer: string) => done.hungUp.push(peer),
       },
       gossip: {
         watch: (peers: Map<string, object[]>) => {

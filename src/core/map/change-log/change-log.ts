@@ -245,7 +245,7 @@ export class ChangeLog {
 }
 
 /**
- * Whether a store record of type `h` holds a change log entry or auxiliary data (`sideRecord`), and
+ * Whether a store record of type `h` holds a change log entry or auxiliary data (`encodeAuxRecord`), and
  * not the hearsay dots of an actor.
  */
 export function isChangeLogRecord({ key }: RawRecord): boolean {
@@ -260,7 +260,7 @@ export function encodeAuxRecord(slot: number, bytes: Uint8Array): RawRecord {
   return encodeSlotRecord(slot, toBinary(bytes))
 }
 
-/** Decodes a record made by `sideRecord`. Returns undefined unless its slot is in `from`..`to`. */
+/** Decodes a record made by `encodeAuxRecord`. Returns undefined unless its slot is in `from`..`to`. */
 export function decodeAuxRecord(
   { key, value }: RawRecord,
   from: number,
