@@ -29,7 +29,7 @@ export function wholeNumbers(least: number): (text: string) => number[] {
 }
 
 /** For `Command.option`; of a list with commas, each one of `known`, in capitals or not. */
-export function createPeerNamer(known: readonly string[]): (text: string) => string[] {
+export function choicesOf(known: readonly string[]): (text: string) => string[] {
   return (text) =>
     text.split(',').map((part) => {
       const wanted = part.trim().toLowerCase()

@@ -12,7 +12,7 @@ import '../../src/util/with-resolvers.ts'
 import { availableParallelism } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { createPeerNamer, program, wholeNumber, wholeNumbers } from '../harness/program.ts'
+import { choicesOf, program, wholeNumber, wholeNumbers } from '../harness/program.ts'
 import type { Failure } from './batch.ts'
 import { challenge } from './challenge.ts'
 import { FEATURES } from './coverage.ts'
@@ -50,7 +50,7 @@ function optionsOf(): Options {
     .option(
       '--with <features>',
       'skip the seeds that lack one, such as "reader,full map"',
-      createPeerNamer(FEATURES),
+      choicesOf(FEATURES),
       [],
     )
     .option('--jobs <j>', 'threads', wholeNumber(1), availableParallelism())

@@ -23,7 +23,18 @@ import { homedir, tmpdir } from 'node:os'
 import path from 'node:path'
 import { freePort, PROJECT_ROOT, until } from '../../harness/daemons.ts'
 import { Postgres } from '../../harness/postgres.ts'
+import { program } from '../../harness/program.ts'
 import { WireClient } from '../../harness/redis.ts'
+
+const [debianRoot] = program(
+  'npm run campaign -- package-check',
+  'Installs and uses the npm package, the archive and the .deb.',
+)
+  .argument(
+    '[root]',
+    'a Debian root of debootstrap, in which the .deb is installed too; needs root',
+  )
+  .parse().args
 
 const work = mkdtempSync(path.join(tmpdir(), 'hearsay-package-'))
 const prefix = path.join(work, 'prefix')
@@ -298,7 +309,7 @@ try {
   const tarball = pack()
   await globally(tarball)
   asLibrary(tarball)
-  await forMachines(process.argv[2] === undefined ? undefined : path.resolve(process.argv[2]))
+  await forMachines(debianRoot === undefined ? undefined : path.resolve(debianRoot))
   step('all is well')
 } finally {
   for (const child of running) child.kill('SIGKILL')

@@ -40,7 +40,7 @@ import {
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { format, resolveConfig } from 'prettier'
-import { createPeerNamer, program, wholeNumber } from '../../harness/program.ts'
+import { choicesOf, program, wholeNumber } from '../../harness/program.ts'
 import { Bench, summarise } from './bench-run.ts'
 import type { Summary, Workload } from './bench-run.ts'
 import { latencyPlot } from './latency-plot.ts'
@@ -134,7 +134,7 @@ function optionsOf(): Options {
     'Real daemons against goals, and against redis, etcd and NATS where they are installed.',
   )
     .option('--quick', 'small counts, hearsay alone, not pinned', false)
-    .option('--only <names>', 'of the workloads', createPeerNamer(ids), ids)
+    .option('--only <names>', 'of the workloads', choicesOf(ids), ids)
     .option('--repetitions <n>', 'in which the systems take turns', wholeNumber(1), REPETITIONS)
     .option('--rivals', 'the others too, also with --quick')
     .option('--no-rivals', 'hearsay alone')
@@ -155,7 +155,7 @@ function optionsOf(): Options {
     .option(
       '--profile <names>',
       'instead, profile these workloads of hearsay alone, once, in the last daemon of each fleet',
-      createPeerNamer(ids),
+      choicesOf(ids),
     )
     .option('--profile-dir <dir>', 'where the profiles go')
     .parse()

@@ -8,7 +8,7 @@ import { VERSION } from '../../../src/version.ts'
 import { VERSIONS } from '../../compat/released/releases.ts'
 import { PROJECT_ROOT } from '../../harness/daemons.ts'
 import type { ProcessCluster } from '../../harness/daemons.ts'
-import { createPeerNamer, program } from '../../harness/program.ts'
+import { choicesOf, program } from '../../harness/program.ts'
 import { campaign, withFleet } from './campaign.ts'
 import { built } from './upgrade/builds.ts'
 import { arm64 } from './vm/arm64.ts'
@@ -61,7 +61,7 @@ const options = program('npm run campaign -- vm', 'Deploys the packages in a vir
     path.join(tmpdir(), 'hearsay-vm'),
   )
   .option('--packages <dir>', 'use what "npm run packages" has built, instead of building it')
-  .option('--steps <names>', `only these of ${STEPS.join(',')}`, createPeerNamer(STEPS))
+  .option('--steps <names>', `only these of ${STEPS.join(',')}`, choicesOf(STEPS))
   .parse()
   .opts<{ cache: string; packages?: string; steps?: string[] }>()
 const cache = path.resolve(options.cache)

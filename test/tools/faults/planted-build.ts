@@ -8,8 +8,8 @@ import { plant } from './plant.ts'
 import type { Fault } from './plant.ts'
 import { sandboxed } from './sandbox.ts'
 
-/** The core has `npm run mutations`, the page runs in a browser, and the build is not shipped. */
-const NOT_SHELL = /^src\/(core|page|build)\//
+/** The core has `npm run mutations`, the web UI runs in a browser, and the build is not shipped. */
+const NOT_SHELL = /^src\/(core|web-ui|build)\//
 const NOT_OF_SHELL =
   /^test\/(unit\/core|harness|simulation|tools\/(fuzz|mutations|faults)|integration\/net\/dissemination)/
 

@@ -8,7 +8,7 @@
  */
 import { availableParallelism } from 'node:os'
 import path from 'node:path'
-import { createPeerNamer, program, wholeNumber } from '../../harness/program.ts'
+import { choicesOf, program, wholeNumber } from '../../harness/program.ts'
 import { codeHash, fragment, StretchLedger } from '../../harness/stretch-ledger.ts'
 import type { Stretch } from '../../harness/stretch-ledger.ts'
 import { corpusOf, keep, writeCorpus } from './corpus.ts'
@@ -47,7 +47,7 @@ function optionsOf(): Options {
       wholeNumber(1),
       100_000,
     )
-    .option('--only <names>', 'of the decoders', createPeerNamer(names), names)
+    .option('--only <names>', 'of the decoders', choicesOf(names), names)
     .option('--ledger <file>', 'keep what passed in a file, and go on from there')
     .option('--minutes <m>', 'stop after so long', wholeNumber(1))
     .option('--jobs <j>', 'threads', wholeNumber(1), availableParallelism())

@@ -11,7 +11,7 @@ import { availableParallelism } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Failure } from '../../simulation/batch.ts'
-import { createPeerNamer, program, wholeNumber } from '../../harness/program.ts'
+import { choicesOf, program, wholeNumber } from '../../harness/program.ts'
 import { makeMutant, removeMutant } from './mutant.ts'
 import { randomMutations } from './random.ts'
 import { EXPIRY_MUTATIONS } from './expiry.ts'
@@ -58,7 +58,7 @@ function optionsOf(): Options {
     .option(
       '--only <rules>',
       'rules or mutants, such as "R5,R8 context"',
-      createPeerNamer([...rules, ...MUTATIONS.map(({ name }) => name)]),
+      choicesOf([...rules, ...MUTATIONS.map(({ name }) => name)]),
       rules,
     )
     .option('--random <n>', 'instead so many small changes drawn at random', wholeNumber(0), 0)
