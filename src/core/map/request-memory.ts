@@ -40,13 +40,23 @@ export function outOfMemoryMessage(what: string, advice: string): string {
 
 export class RequestMemory {
   #spare = (): FreeMemory => ({ heap: Infinity, all: Infinity })
+  /** The reservations of this map. */
   readonly #held: Footprint = { heap: 0, external: 0 }
+  /** The reservations of all maps that share the free memory. It includes `#held`. */
+  #total: Footprint = { heap: 0, external: 0 }
   #commit: Footprint = { heap: 0, external: 0 }
   #peak = 0
 
   /** Sets the callback that reports free memory. */
   setFreeMemoryProbe(spare: () => FreeMemory): void {
     this.#spare = spare
+  }
+
+  /** Counts this map's reservations in `total`, which the maps of a daemon share. */
+  shareTotal(total: Footprint): void {
+    if (total === this.#total) return
+    add(total, this.#held, 1)
+    this.#total = total
   }
 
   /** Whether `footprint` fits in addition to all current reservations. */
@@ -76,7 +86,7 @@ export class RequestMemory {
 
   get freeHeap(): number {
     const { heap, all } = this.#spare()
-    return Math.max(SMALL_BYTES, Math.min(heap, all - this.#held.external) - this.#held.heap)
+    return Math.max(SMALL_BYTES, Math.min(heap, all - this.#total.external) - this.#total.heap)
   }
 
   /**
@@ -86,21 +96,20 @@ export class RequestMemory {
     return !this.#fitsInShare({ heap: 0, external: 0 }, WAITING_SHARE)
   }
 
-  hold({ heap, external }: Footprint): void {
-    this.#held.heap += heap
-    this.#held.external += external
+  hold(footprint: Footprint): void {
+    add(this.#held, footprint, 1)
+    add(this.#total, footprint, 1)
   }
 
-  release({ heap, external }: Footprint): void {
-    this.#held.heap -= heap
-    this.#held.external -= external
+  release(footprint: Footprint): void {
+    add(this.#held, footprint, -1)
+    add(this.#total, footprint, -1)
   }
 
   /** Holds a footprint until `commitEnded`. */
   holdForCommit(footprint: Footprint): void {
     this.hold(footprint)
-    this.#commit.heap += footprint.heap
-    this.#commit.external += footprint.external
+    add(this.#commit, footprint, 1)
   }
 
   commitEnded(): void {
@@ -110,10 +119,15 @@ export class RequestMemory {
 
   #fitsInShare({ heap, external }: Footprint, share: number): boolean {
     const spare = this.#spare()
-    const onHeap = this.#held.heap + heap
-    const all = onHeap + this.#held.external + external
+    const onHeap = this.#total.heap + heap
+    const all = onHeap + this.#total.external + external
     return onHeap <= share * spare.heap && all <= share * spare.all
   }
+}
+
+function add(sum: Footprint, { heap, external }: Footprint, sign: 1 | -1): void {
+  sum.heap += sign * heap
+  sum.external += sign * external
 }
 
 /** The memory reserved for one request while it is being received. */

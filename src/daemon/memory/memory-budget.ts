@@ -110,11 +110,14 @@ export class MemoryBudget {
   }
 
   #divideBudget({ writes, peers }: MemoryBounds, total: number, spare: () => FreeMemory): void {
+    // Each measurement sums the reservations anew, so those of a closed map do not stay in it.
+    const reserved = { heap: 0, external: 0 }
     this.#setBounds = (map) => {
       const { bytes, memory } = map.replica()
       const others = total - bytes
       const size = map.bytesMax?.()
       memory.requests.setFreeMemoryProbe(spare)
+      memory.requests.shareTotal(reserved)
       if (size === undefined) memory.set({ writes: writes - others, peers: peers - others })
       else {
         memory.set({

@@ -165,6 +165,24 @@ describe('the memory monitor', () => {
     assert.equal(watch.room().mapBytesMax, before - 3_500, 'it has stayed')
   })
 
+  it('gives the requests of all maps one budget', () => {
+    const MIB = 1024 * 1024
+    memory.limit = memory.machine = 1_000 * MIB
+    start()
+    const named = { bytes: 0, memory: new MemoryBound() }
+    const share = budget.createShare({ replica: () => named, bytesMax: () => MIB })
+    const large = { heap: 0.75 * requests.freeHeap, external: 0 }
+    assert.equal(named.memory.requests.fits(large), true)
+    requests.hold(large)
+    assert.equal(named.memory.requests.fits(large), false)
+    memory.report?.(['full'])
+    budget.resize()
+    assert.equal(named.memory.requests.fits(large), false, 'after a measurement')
+    requests.release(large)
+    assert.equal(named.memory.requests.fits(large), true)
+    share.stop()
+  })
+
   it('accepts writes at once although startup has left the heap full of garbage', () => {
     memory.garbage = 6_000
     start()
