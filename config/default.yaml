@@ -202,10 +202,10 @@ repair:
   # with 2MiB, which is all that a connection carries. More helps only if the disk of the receiving daemon is slow.
   # From 64KiB to 16MiB.
   windowBytes: 1MiB
-  # How many peers this daemon answers at a time, besides those on slow links. The next one is told "busy", and tries again
-  # later. From 1 to 64.
+  # How many peers this daemon answers at a time in each map, besides those on slow links. The next one is told "busy", and
+  # tries again later. From 1 to 64.
   sessionsMax: 4
-  # Rate limit for all peers that pull from this daemon together, to keep the latency of clients low. From 64KiB to
+  # Rate limit for all peers that pull one map from this daemon, to keep the latency of clients low. From 64KiB to
   # 1024MiB. While programs read or write, it also sends at most 10,000 keys a second.
   bytesPerSecond: 64MiB
   # Protects against a daemon that lost data without noticing: it would tell its peers that the keys were deleted. If peers report
@@ -252,13 +252,13 @@ limits:
   memory:
   # How many changed keys may wait for a slow reader of "watch". After that the reader must read the keys again.
   watchKeys: 10000
-  # Largest number of readers of "watch". Needs memory for up to this times watchKeys keys.
+  # Largest number of readers of "watch" in each map. Needs memory for up to this times watchKeys keys.
   watchersMax: 256
 
 # An expired value is hidden at once. It is deleted when all members have confirmed that none of them has extended its TTL
 # (docs/concepts/expiry.md).
 expiry:
-  # Largest normal clock skew in the fleet. If a peer differs by more, "hearsay peers" shows it. A member
+  # Largest normal clock skew in the fleet. "hearsay peers" shows each peer that differs by 30s or more. A member
   # whose clock is further behind counts as absent when expired values are deleted.
   skew: 1m
   # How long after its deadline a key is kept that an absent member may have extended. After that a quorum deletes it, and the

@@ -154,8 +154,8 @@ const normalizeName = (text: string) => text.toLowerCase().replace(/[_-]/g, '')
  * elsewhere.
  */
 function suggestSetting(at: readonly string[], key: string): string {
-  if (at[0] === 'extraSockets') return '; known here: path, protocol, access, mode, group'
-  if (at[0] === 'http' && at[1] === 'tokens') return '; known here: file, access'
+  if (at[0] === 'extraSockets') return '; known here: path, protocol, access, map, mode, group'
+  if (at[0] === 'http' && at[1] === 'tokens') return '; known here: file, access, map'
   const settings = settingPaths()
   const siblings = new Set(
     settings

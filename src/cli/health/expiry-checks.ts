@@ -41,7 +41,9 @@ export const expired: Check = {
     if (garbage === undefined || garbage.waitsFor.length === 0) return undefined
     const isShort = memory.nearlyFull === true || (counters['writesRefusedForMemory'] ?? 0) > 0
     if (!isShort || garbage.bytes < GARBAGE_SHARE * (memory.mapBytesMax ?? 0)) return undefined
-    const gone = leaf ? '' : ' If one is gone for good: "hearsay remove NAME".'
+    const gone = leaf
+      ? ''
+      : ' If one is gone for good: "hearsay remove NAME", for a leaf with --revoke.'
     return (
       `Memory is short, and ${formatByteSize(garbage.bytes)} of expired data cannot be freed without ${nameList(garbage.waitsFor)}, ` +
       `which may have extended these TTLs. Bring them back.${gone} To delete such data rather than refuse writes, set expiry.evict to all.`

@@ -20,7 +20,10 @@ export const clock: Check = {
   },
   fine: ({ clock: { doubt }, peers }) => {
     if (doubt) return 'not trusted yet: it must be compared for longer'
-    return peers.length === 0 ? 'no jump was seen' : 'agrees with the clocks of peers'
+    if (peers.length === 0) return 'no jump was seen'
+    const skewed = peers.filter((peer) => isClockSkewed(peer.clockOffsetMs)).length
+    if (skewed === 0) return 'agrees with the clocks of peers'
+    return `trusted, but differs from ${skewed} of ${peers.length} peers ("hearsay peers", CLOCK)`
   },
 }
 

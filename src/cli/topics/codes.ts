@@ -146,7 +146,7 @@ const LOGGED: Record<string, string> = {
   RESYNC_DROPS:
     'A resync has dropped values that only this reader had. They are in the file that the log names: "hearsay --map NAME import FILE" on a member brings them back.',
   DOT_CONFLICT:
-    'A change has two different contents: a data directory was copied, or replaced by an older copy. All daemons keep the same content; the other one is in conflicts.jsonl in the data directory.',
+    'A change has two different contents: a running daemon was cloned, or restored from a memory snapshot. All daemons keep the same content; the other one is in conflicts.jsonl in the data directory.',
   EVENT_LOOP_STALLED:
     'The event loop stalled for a second or more. The message says why: it was busy, or it got no CPU time.',
   NOTIFY_FAILED:

@@ -155,7 +155,7 @@ export class MemoryBound {
     const message = `${cause} ("hearsay doctor" says how). Reads, deletes and other writes still work`
     const absent = this.waitsFor().slice(0, LISTED_MEMBERS_MAX).join(', ')
     if (absent === '') return { code: 'MEMORY_FULL', message }
-    const advice = `Expired keys cannot be freed without ${absent}: bring them back, run "hearsay remove NAME", or set expiry.evict to all`
+    const advice = `Expired keys cannot be freed without ${absent}: bring them back, run "hearsay remove NAME" (for a leaf with --revoke), or set expiry.evict to all`
     return { code: 'MEMORY_FULL', message: `${message}. ${advice}` }
   }
 

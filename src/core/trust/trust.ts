@@ -173,7 +173,7 @@ export class Trust {
     const dot = `${toHex(kept.actor)}:${kept.counter}`
     this.#host.emit({ type: 'twin', peer, kept, lost })
     this.#logRateLimited('error', 'DOT_CONFLICT', { peer, dot }, [
-      'a change has two different contents: a data directory was copied, or replaced by an older copy. One content is',
+      'a change has two different contents: a running daemon was cloned, or restored from a memory snapshot. One content is',
       'kept everywhere; the other one is in conflicts.jsonl',
     ])
   }

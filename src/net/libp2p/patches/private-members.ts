@@ -1,5 +1,5 @@
 /**
- * This folder has every change that hearsay makes to an object of libp2p; docs/internals/dependencies.md lists them.
+ * This folder has the patches that hearsay applies to objects of libp2p; docs/internals/dependencies.md lists them.
  *
  * Some use private members, which any release may rename. So package.json pins those packages. A program that embeds a daemon
  * can still override the version, and then the daemon must not start: it would lose messages or memory without an error.

@@ -100,6 +100,11 @@ describe('the passing health check', () => {
     ['agreement', {}, 'no peer has had different data for long'],
     ['agreement', alone, 'no peer is connected'],
     ['clock', {}, 'agrees with the clocks of peers'],
+    [
+      'clock',
+      { peers: [peer, peer, { ...peer, clockOffsetMs: 60 * MINUTE_MS }] },
+      'trusted, but differs from 1 of 3 peers ("hearsay peers", CLOCK)',
+    ],
     ['clock', alone, 'no jump was seen'],
     ['clock', { clock: { doubt: true } }, 'not trusted yet: it must be compared for longer'],
     ['gossip', {}, 'works with every peer'],
