@@ -6,8 +6,11 @@ import type { MemoryBound } from '../map/memory-bound.ts'
 import { ATOMIC } from '../anti-entropy/sizes.ts'
 import type { RepairSizes } from '../anti-entropy/sizes.ts'
 
-/** The lower and upper bounds of the staging limit, as multiples of the largest atomic pull. */
-const SHARE_MIN = 1 / 8
+/**
+ * The lower and upper bounds of the staging limit, as multiples of the largest atomic pull. The
+ * lower one holds the largest write, of 10,000 changes, if its values are small.
+ */
+const SHARE_MIN = 1 / 4
 const SHARE_MAX = 2
 
 export class Staging {
@@ -22,12 +25,13 @@ export class Staging {
   }
 
   /**
-   * The memory limit for changes that cannot be applied yet. It scales with `MemoryBound.logBytes`,
-   * so a daemon with little memory buffers less.
+   * The memory limit for changes that cannot be applied yet. In `default` it scales with the
+   * daemon's memory. A named map may stage its whole size, because one write may fill it.
    */
   get bytesMax(): number {
-    const least = Math.max(this.#memory.logBytes, SHARE_MIN * this.#pullBytesMax)
-    return Math.min(least, SHARE_MAX * this.#pullBytesMax, this.#memory.bufferBytes)
+    const { isConfined, bufferBytes, logBytes } = this.#memory
+    const wanted = isConfined ? bufferBytes : Math.max(logBytes, SHARE_MIN * this.#pullBytesMax)
+    return Math.min(wanted, SHARE_MAX * this.#pullBytesMax)
   }
 
   get isFull(): boolean {
