@@ -423,7 +423,7 @@ describe('a pull that skips recent writes because gossip will deliver them', () 
         // Every key is put twice. Its second put has seen the first.
         const [actor] = context
         const seen =
-          actor === undefined ? 0 : keys.filter((_, i) => covers(actor[1], happyEyeballs(i))).length
+          actor === undefined ? 0 : keys.filter((_, i) => covers(actor[1], firstCounterOf(i))).length
         assert.equal(size, seen, 'a put is dead here before what replaced it has come')
       },
     })
@@ -433,7 +433,7 @@ describe('a pull that skips recent writes because gossip will deliver them', () 
     }
     // Number i is put, and half a delay later number i - 3 is put again.
     const order: string[] = []
-    const happyEyeballs = (i: number): number => order.indexOf(keys[i]!) + 1
+    const firstCounterOf = (i: number): number => order.indexOf(keys[i]!) + 1
     for (let i = 0; i < keys.length + 3; i++) {
       for (const key of [keys[i], keys[i - 3]]) {
         if (key !== undefined) {
