@@ -8,6 +8,7 @@ import { VERSION } from '../../../src/version.ts'
 import { coded, utf8, type Raw } from '../../harness/control.ts'
 import { describeOneMap, watcherCount } from '../../harness/each-map.ts'
 import type { ControlSocket, ServedMap } from '../../harness/each-map.ts'
+import { SCALE } from '../../harness/scale.ts'
 import { until } from '../../harness/waits.ts'
 
 /** Whether a small put is refused. If it is, the code must be OVERLOADED. */
@@ -47,7 +48,7 @@ function bounds(served: ServedMap): void {
   it('reject an oversized value with 413, whether chunked or with Content-Length', async () => {
     const body = Buffer.alloc(16 * 1024 * 1024 + 1)
     // Many times: the refusal comes while the body is still being sent. It must not be lost when that connection breaks.
-    for (let i = 0; i < 40; i++) {
+    for (let i = 0; i < 4 * SCALE; i++) {
       await assert.rejects(control.client.put(utf8('k'), body), coded('VALUE_TOO_LARGE'))
     }
     const chunked = await control.raw('PUT', '/v1/keys/k', {

@@ -8,6 +8,7 @@ import { readKeys } from '../../../src/import/read-file.ts'
 import type { Mutation } from '../../../src/api/daemon.ts'
 import { collect } from '../../harness/control.ts'
 import { clear, describeEachMap } from '../../harness/each-map.ts'
+import { SCALE } from '../../harness/scale.ts'
 
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 20 }),
@@ -60,7 +61,7 @@ describeEachMap('export, then import', (served) => {
         assert.deepEqual([...leftOut.counts], [])
         assert.deepEqual(await exported(), lines)
       }),
-      { seed: 26, numRuns: 40 },
+      { seed: 26, numRuns: 8 * SCALE },
     )
   })
 })

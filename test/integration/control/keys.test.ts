@@ -8,6 +8,7 @@ import { coded, collect, plain, utf8 } from '../../harness/control.ts'
 import { clear, describeEachMap } from '../../harness/each-map.ts'
 import { useReplacements } from '../../harness/replacements.ts'
 import type { ReplaceTyped } from '../../harness/replacements.ts'
+import { SCALE } from '../../harness/scale.ts'
 
 describeEachMap('control API: the key endpoint', (control) => {
   const replace: ReplaceTyped = useReplacements()
@@ -190,7 +191,7 @@ describeEachMap('control API: the key endpoint', (control) => {
           await client.delete(name)
           assert.equal(control.map.get(name), undefined)
         }),
-        { numRuns: 100 },
+        { numRuns: 15 * SCALE },
       )
     })
 

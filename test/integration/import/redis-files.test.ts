@@ -10,6 +10,7 @@ import { HearsayError } from '../../../src/errors.ts'
 import { describeEachMap } from '../../harness/each-map.ts'
 import { ended, useFileCommands } from '../../harness/file-commands.ts'
 import { encodeCommand } from '../../harness/redis.ts'
+import { SCALE } from '../../harness/scale.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { pieces, readRedis } from '../../unit/import/reading.ts'
 import { SAMPLE, SNAPSHOTS } from './snapshot-sample.ts'
@@ -94,7 +95,7 @@ describe('import of Redis RDB files', () => {
       assert.match(error.message, /byte \d+/)
       return true
     }
-    for (let run = 0; run < 600; run++) {
+    for (let run = 0; run < 60 * SCALE; run++) {
       const bytes = Buffer.from(random.pick(files))
       const at = random.int(9, bytes.length - 1)
       const extreme = random.pick([0, 0x80, 0x81, 0xc3, 0xf0, 0xff])

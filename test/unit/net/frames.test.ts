@@ -6,6 +6,7 @@ import { FrameAssembler, PIECE_BYTES, splitFrames } from '../../../src/net/link/
 import type { Message } from '../../../src/net/link/frames.ts'
 import { CONTROL_RESERVE_BYTES, SendQueue } from '../../../src/net/link/send-queue.ts'
 import { MESSAGE_BYTES_MAX, SEND_QUEUE_BYTES_MAX } from '../../../src/net/transport.ts'
+import { SCALE } from '../../harness/scale.ts'
 import { pattern } from '../../integration/contract/transport.ts'
 
 const lane = fc.constantFrom('control' as const, 'bulk' as const)
@@ -69,7 +70,7 @@ describe('link frames', () => {
           }
         },
       ),
-      { numRuns: 100 },
+      { numRuns: 20 * SCALE },
     )
   })
 
@@ -95,7 +96,7 @@ describe('link frames', () => {
           }
         },
       ),
-      { numRuns: 300 },
+      { numRuns: 30 * SCALE },
     )
   })
 

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { RedisWorld, shown } from '../../harness/redis.ts'
+import { SCALE } from '../../harness/scale.ts'
 import { Seeded } from '../../harness/seeded.ts'
 
 const TOO_LONG = 'k'.repeat(1100)
@@ -35,7 +36,7 @@ describe('random writes of many clients', () => {
           [['EXEC'], done],
         ]
       }
-      for (let round = 0; round < 10; round++) {
+      for (let round = 0; round < 3 * SCALE; round++) {
         const steps = Array.from({ length: random.int(1, 10) }, draw).flat()
         const replies = await client.all(steps.map(([command]) => command))
         for (const [at, [, answer]] of steps.entries()) assert.match(shown(replies[at]!), answer)
