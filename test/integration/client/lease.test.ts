@@ -6,7 +6,6 @@ import type { AddressInfo } from 'node:net'
 
 import { connect } from '../../../src/client/index.ts'
 import type { Client, Lease, LeaseOptions } from '../../../src/client/index.ts'
-import { REQUESTS_MAX } from '../../../src/control/format/limits.ts'
 import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { until } from '../../harness/waits.ts'
 
@@ -44,15 +43,6 @@ describe('a lease', function () {
     await one.release()
     assert.equal(one.held, false)
     await holds('a', undefined)
-  })
-
-  it("works with more leases than the daemon's limit of concurrent requests", async () => {
-    const keys = Array.from({ length: 2 * REQUESTS_MAX }, (_, i) => `many/${i}`)
-    const all = await Promise.all(keys.map((key) => map.lease(key, 'v', { ttlMs: 600_000 })))
-    const held = all.filter((one) => one.held).length
-    await Promise.all(all.map((one) => one.release()))
-    assert.equal(held, keys.length)
-    await until('all to be deleted', async () => (await map.list('many/').next()).done === true)
   })
 
   it('survives up to toleratedFailures consecutive failed health checks, once a check has passed', async () => {

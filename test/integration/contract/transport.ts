@@ -1,5 +1,6 @@
 /**
- * What every transport must do: one suite, run by `transport.test.ts` against each implementation.
+ * What every transport must do: one suite, run against each implementation by `transport.test.ts`
+ * and `transport.slow.test.ts`.
  */
 import assert from 'node:assert/strict'
 import { HearsayError } from '../../../src/errors.ts'

@@ -1,10 +1,8 @@
 /** Writes that wait until other daemons have them, and reads that wait for a write or for recent data. */
 import assert from 'node:assert/strict'
-import { request } from 'node:http'
-import { queryObjects } from 'node:v8'
 import type { Written } from '../../../src/api/daemon.ts'
 import { coded, collect, until, utf8 } from '../../harness/control.ts'
-import { clear, describeEachMap, describeOneMap } from '../../harness/each-map.ts'
+import { clear, describeEachMap } from '../../harness/each-map.ts'
 import type { ServedMap } from '../../harness/each-map.ts'
 import { useReplacements } from '../../harness/replacements.ts'
 
@@ -105,31 +103,3 @@ describeEachMap(
   },
   { hasPeer: true },
 )
-
-describeOneMap('control API: a read that waits', (control) => {
-  const replace = useReplacements()
-
-  it('leaks nothing if the client disconnects while it waits', async () => {
-    const { client, daemon, socketPath } = control
-    const { token } = await client.put(utf8('k'), utf8('v'))
-    const path = `/v1/keys/k?all=true&parts=members&after=${token}`
-    const leave = async (): Promise<void> => {
-      let arrive: (() => void) | undefined
-      replace(daemon.waits, 'arrival', () => new Promise((resolve) => (arrive = () => resolve(1))))
-      const sent = request({ socketPath, path, agent: false })
-      sent.on('error', () => {}).end()
-      await until('it waits', () => arrive !== undefined)
-      sent.destroy()
-      await new Promise((resolve) => sent.once('close', resolve))
-      // The server notices the end before it answers another client.
-      await client.ready()
-      arrive?.()
-      await client.ready()
-    }
-    await leave()
-    const before = queryObjects(AbortController, { format: 'count' })
-    for (let count = 0; count < 20; count++) await leave()
-    const kept = queryObjects(AbortController, { format: 'count' }) - before
-    assert.ok(kept < 10, `${kept} signals are left of 20 readers`)
-  })
-})

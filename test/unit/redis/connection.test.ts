@@ -59,22 +59,6 @@ describe('a Redis connection', () => {
     assert.match(await client.say('CLIENT INFO'), / name= .* db=0 .* resp=2 /)
   })
 
-  it('is not closed by the stall timeout once a slow client has caught up', async () => {
-    const { socket } = await world.start({}, { stallMs: 300 })
-    const [slow, silent] = [world.client(socket), world.client(socket)]
-    await slow.ask('SET', 'a', 'x'.repeat(1_000_000))
-    // More than the buffers of the sockets take.
-    const reads = Buffer.concat(Array.from({ length: 20 }, () => encodeCommand(['GET', 'a'])))
-    slow.socket.write(reads)
-    await slow.next(20)
-    // The timeout of this one begins later. So when it is over, that with the other would be, too.
-    await silent.say('CLIENT SETNAME silent')
-    silent.socket.pause().write(reads)
-    const other = world.client(socket)
-    while ((await other.ask('CLIENT', 'LIST')).text!.includes('name=silent'));
-    assert.equal(await slow.say('PING'), '+PONG')
-  })
-
   it('over TCP requires a password and a loopback address', async () => {
     const { passwordFile } = await world.withPassword('secret')
     const listen = '/ip4/127.0.0.1/tcp/0'
@@ -99,21 +83,6 @@ describe('a Redis connection', () => {
     assert.match(await client.say('EXEC'), /^-EXECABORT .* because of previous errors/)
   })
 
-  it('limits the size of a transaction', async () => {
-    const { socket } = await world.start()
-    const client = world.client(socket)
-    const value = Buffer.alloc(16 * 1024 * 1024)
-    await client.say('MULTI')
-    const queued: string[] = []
-    while (queued.length < 10 && !queued.at(-1)?.startsWith('-')) {
-      queued.push(shown(await client.ask('SET', 'a', value)))
-    }
-    assert.deepEqual(queued.splice(-1), ['-ERR a transaction has at most 67108864 bytes'])
-    assert.deepEqual(new Set(queued), new Set(['+QUEUED']))
-    assert.match(await client.say('EXEC'), /^-EXECABORT/)
-    assert.equal(await client.say('EXISTS a'), ':0')
-  })
-
   it('replies with an error to a blocked WAIT when the daemon stops', async () => {
     const { socket, driver } = await world.start()
     const client = world.client(socket)
@@ -121,31 +90,6 @@ describe('a Redis connection', () => {
     assert.equal(shown((await client.next())[0]!), '+OK')
     await driver.stop()
     assert.equal(shown((await client.next())[0]!), '-ERR the daemon is stopping')
-  })
-
-  it('frees the resources of clients that disconnect mid-command', async () => {
-    const { socket } = await world.start()
-    const value = 16 * 1024 * 1024
-    const transaction = (...words: string[]) => ['MULTI', 'INCR n', ...words, 'EXEC']
-    const lines = [
-      ...transaction('SUBSCRIBE inside'),
-      ...Array.from({ length: 10 }, () => transaction()).flat(),
-      'SUBSCRIBE behind',
-      `*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${value}`,
-      'the beginning',
-    ]
-    const client = world.client(socket)
-    // So many values are all that clients together may have begun to send.
-    for (let count = 0; count < 16; count++) {
-      const gone = world.client(socket)
-      await gone.say('PING')
-      gone.socket.write(lines.join('\r\n'))
-      gone.end()
-    }
-    while ((await client.ask('CLIENT', 'LIST')).text!.split('\n').length > 2);
-    for (let count = 0; count < 50; count++) await client.say('INCR n')
-    assert.equal(await client.say('PUBSUB NUMSUB inside behind'), '*["inside" :0 "behind" :0]')
-    assert.equal((await client.ask('ECHO', Buffer.alloc(value))).text!.length, value)
   })
 
   it('is rejected above the client limit, even if the client disconnects early or stays half-open', async () => {

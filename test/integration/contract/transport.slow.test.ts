@@ -1,0 +1,7 @@
+/** The contract over real connections, where messages of the largest size take seconds. */
+import { libp2pWorld } from './libp2p-world.ts'
+import { transportContract } from './transport.ts'
+import { namedMapWorld } from './named-map-world.ts'
+
+transportContract('libp2p', libp2pWorld)
+transportContract('channel of a named map', namedMapWorld, { hasChannels: true })
