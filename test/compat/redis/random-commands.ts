@@ -1,4 +1,4 @@
-/** The random commands of `commands.test.ts`. */
+/** The random commands of `commands.slow.test.ts`. */
 import type { Seeded } from '../../harness/seeded.ts'
 
 type Pick = <T>(...of: readonly T[]) => T

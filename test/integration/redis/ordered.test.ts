@@ -1,4 +1,4 @@
-/** Sorted sets, lists and float counters. `test/compat/redis/commands.test.ts` tries their options on redis-server. */
+/** Sorted sets, lists and float counters. `test/compat/redis/commands.slow.test.ts` tries their options on redis-server. */
 import assert from 'node:assert/strict'
 import { describeAsInRedis, dialogues, WRONG_TYPE } from '../../harness/redis-dialogues.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'

@@ -1,5 +1,5 @@
 /**
- * Runs each command once and checks its reply. `test/compat/redis/commands.test.ts` also compares the standard
+ * Runs each command once and checks its reply. `test/compat/redis/commands.slow.test.ts` also compares the standard
  * commands with redis-server.
  */
 import assert from 'node:assert/strict'
