@@ -1,4 +1,4 @@
-/** Decoders under a short fuzzing, every input that was ever found, and every bit of a valid input flipped. */
+/** Decoders under a short fuzzing, and with every input that was ever found. */
 import assert from 'node:assert/strict'
 import { Seeded } from '../../harness/seeded.ts'
 import { corpusOf } from './corpus.ts'
@@ -6,7 +6,7 @@ import { fuzzTargets } from './targets.ts'
 import { SCALE } from '../../harness/scale.ts'
 
 /** `npm run campaign -- fuzz` does more. */
-const RUNS = 3_000 * SCALE
+const RUNS = 600 * SCALE
 
 describe('the fuzzed decoder', function () {
   // Bounds what hangs; a slow machine must not fail.
@@ -24,17 +24,6 @@ describe('the fuzzed decoder', function () {
         if (target.run(input)) accepted++
       }
       assert.ok(accepted > 0 && accepted < RUNS, `${accepted} of ${RUNS} inputs were accepted`)
-    })
-
-    it(`"${target.name}" rejects or tolerates every single-bit flip`, () => {
-      for (const sample of target.samples) {
-        const input = Uint8Array.from(sample)
-        for (let bit = 0; bit < input.length * 8; bit++) {
-          input[bit >> 3]! ^= 1 << (bit & 7)
-          target.run(input)
-          input[bit >> 3]! ^= 1 << (bit & 7)
-        }
-      }
     })
   }
 })

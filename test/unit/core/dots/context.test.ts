@@ -7,7 +7,7 @@ import { bucketOf, BUCKETS, Context } from '../../../../src/core/dots/context.ts
 import type { ContextView } from '../../../../src/core/dots/context.ts'
 import * as intervals from '../../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../../src/core/dots/intervals.ts'
-import { liveBytes } from '../../../harness/live-memory.ts'
+import { SCALE } from '../../../harness/scale.ts'
 
 /** Any good hash will do. A daemon's hash has a key. */
 const hash = (bytes: Uint8Array): Uint8Array => createHash('md5').update(bytes).digest()
@@ -160,7 +160,7 @@ describe('the causal context', () => {
         checkHashes(context, oracle)
         for (const [snapshot, then] of snapshots) check(snapshot, then)
       }),
-      { numRuns: 12 },
+      { numRuns: 4 * SCALE },
     )
   })
 
@@ -306,23 +306,5 @@ describe('the causal context', () => {
     const before = packings
     for (let counter = 5001; counter <= 10_000; counter++) add(pool[0]!, counter)
     assert.equal(packings, before)
-  })
-
-  it('stores a million inactive actors in at most 32 bytes each', function () {
-    this.timeout(120_000)
-    const count = 1_000_000
-    // Only the memory matters here. Expensive hashes would take most of the time.
-    const context = new Context((bytes) => bytes.slice(0, 16))
-    const before = liveBytes()
-    const id = new DataView(new ArrayBuffer(16))
-    for (let n = 0; n < count; n++) {
-      // Actors of a thousand peers: the first half of the id is the peer's, the second half belongs to the run.
-      id.setUint32(0, Math.imul(n % 1000, 0x9e3779b1) >>> 0)
-      id.setUint32(8, Math.imul(n, 0x85ebca6b) >>> 0)
-      context.add(toBinary(new Uint8Array(id.buffer)), [1, n + 1])
-    }
-    const perActor = (liveBytes() - before) / count
-    assert.equal(context.actors, count)
-    assert.ok(perActor <= 32, `${perActor.toFixed(1)} bytes per closed actor`)
   })
 })

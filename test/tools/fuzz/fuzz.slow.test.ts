@@ -1,0 +1,20 @@
+/** Decoders with every bit of a valid input flipped. */
+import { fuzzTargets } from './targets.ts'
+
+describe('the fuzzed decoder', function () {
+  // Bounds what hangs; a slow machine must not fail.
+  this.timeout(120_000)
+
+  for (const target of fuzzTargets()) {
+    it(`"${target.name}" rejects or tolerates every single-bit flip`, () => {
+      for (const sample of target.samples) {
+        const input = Uint8Array.from(sample)
+        for (let bit = 0; bit < input.length * 8; bit++) {
+          input[bit >> 3]! ^= 1 << (bit & 7)
+          target.run(input)
+          input[bit >> 3]! ^= 1 << (bit & 7)
+        }
+      }
+    })
+  }
+})
