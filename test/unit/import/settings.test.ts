@@ -83,7 +83,11 @@ note: |
     assert.deepEqual((await read('key: a\nvalue=1', 9, { format: 'env' })).keys, keys)
   })
 
-  const laughs = Array.from({ length: 30 }, (_, n) => `a${n + 1}: &a${n + 1} [*a${n}, *a${n}]`)
+  // Few wide levels, because each level copies the text. Line 5 exceeds the limit only with the lines before it.
+  const laughs = Array.from(
+    { length: 9 },
+    (_, n) => `a${n + 1}: &a${n + 1} [${Array<string>(10).fill(`*a${n}`).join(', ')}]`,
+  )
   const refused: [what: string, text: string, line: number, message: RegExp][] = [
     [
       'two JSON paths that flatten to the same key',
@@ -113,8 +117,8 @@ note: |
     ],
     [
       'a YAML alias bomb (billion laughs)',
-      [`a0: &a0 ${'x'.repeat(20_000)}`, ...laughs].join('\n'),
-      14,
+      [`a0: &a0 ${'x'.repeat(25_000)}`, ...laughs].join('\n'),
+      5,
       /expand to more than/,
     ],
   ]
