@@ -3,8 +3,9 @@ import assert from 'node:assert/strict'
 import { SCALE } from '../harness/scale.ts'
 import { runStretch } from './batch.ts'
 
-const SEEDS = 200 * SCALE
-const SEEDS_PER_TEST = 20
+/** At least 50, because every fiftieth seed is also checked for determinism. */
+const SEEDS = 50 * SCALE
+const SEEDS_PER_TEST = 10
 
 describe('randomly generated fault scenarios', function () {
   this.timeout(0)

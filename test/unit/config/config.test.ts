@@ -12,6 +12,7 @@ import type { Assignment } from '../../../src/config/resolve.ts'
 import { settingPaths } from '../../../src/config/schema.ts'
 import { formatDuration, formatSize, parseDuration, parseSize } from '../../../src/config/units.ts'
 import { HearsayError } from '../../../src/errors.ts'
+import { SCALE } from '../../harness/scale.ts'
 
 const user: Surroundings = {
   env: {},
@@ -491,7 +492,7 @@ describe('config:', () => {
             assert(error instanceof HearsayError && error.code === 'BAD_CONFIG', String(error))
           }
         }),
-        { numRuns: 500 },
+        { numRuns: 100 * SCALE },
       )
     })
   })

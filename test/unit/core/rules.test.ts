@@ -7,6 +7,7 @@ import type { LocalMutation } from '../../../src/core/data-types/write/put-delet
 import { binary, SimCluster, hash, SETTINGS, START_WALL_MS } from '../../harness/fleet.ts'
 import { summaryOf } from '../../harness/fleet-text.ts'
 import type { SimNode } from '../../harness/fleet.ts'
+import { SCALE } from '../../harness/scale.ts'
 
 const KEY = binary('key')
 
@@ -208,7 +209,7 @@ describe('protocol rule', function () {
     it('purges many items in bounded batches', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
       fleet.startAll()
-      const keys = 25_000
+      const keys = 3_000 * SCALE
       const writes = Array.from({ length: keys }, (_, i): LocalMutation => ({
         op: 'put',
         key: binary(`key${i}`),

@@ -7,9 +7,11 @@ import { crc32c } from '@node-rs/crc32'
 import { ClassicLevel } from 'classic-level'
 import { maskCrc } from '../../../src/store/level-format.ts'
 import { parseManifestTables } from '../../../src/store/level-manifest.ts'
+import { SCALE } from '../../harness/scale.ts'
 
 const KiB = 1024
-const FLUSHES = 60
+/** The manifest must fill more than two blocks. The time of the tests grows with the square of its size. */
+const FLUSHES = 20 + 4 * SCALE
 const LAST_KEY = '\u{7f}'
 /** A prime number, so that every position in a header is tried. */
 const STEP = 61

@@ -15,11 +15,13 @@ import type { Chunk } from '../../../../src/core/wire/messages.ts'
 import { hash } from '../../../harness/fleet.ts'
 import { Seeded } from '../../../harness/seeded.ts'
 import { drawSizes } from '../../../harness/small-sizes.ts'
+import { SCALE } from '../../../harness/scale.ts'
 
 const [WRITER, OTHER] = ['w'.repeat(16), 'o'.repeat(16)]
 /** Two of them are more than one chunk. */
 const BYTES = 40_000
 const CHUNKS_MAX = 10
+const SEEDS = 50 * SCALE
 
 function item(actor: string, counter: number, key: string, bytes = BYTES): Item {
   const value = new Uint8Array(bytes)
@@ -78,7 +80,7 @@ function dotsOf(chunk: Chunk): { told: string[]; carried: Set<string> } {
 
 describe('core: pull responses', () => {
   it('list each dot that the initiator lacks exactly once, with its item if it has one', () => {
-    for (let seed = 1; seed <= 300; seed++) {
+    for (let seed = 1; seed <= SEEDS; seed++) {
       const random = new Seeded(seed, 'pull answers')
       const replica = randomReplica(random)
       const theirs = randomContext(random)
@@ -110,7 +112,7 @@ describe('core: pull responses', () => {
   })
 
   it('skip a dot whose item was removed during the pull, and list all others once', () => {
-    for (let seed = 1; seed <= 300; seed++) {
+    for (let seed = 1; seed <= SEEDS; seed++) {
       const random = new Seeded(seed, 'removed meanwhile')
       const replica = randomReplica(random)
       const theirs = randomContext(random)

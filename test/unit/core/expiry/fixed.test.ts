@@ -7,6 +7,7 @@ import { REFUSED } from '../../../harness/redis-model.ts'
 import type { Answer } from '../../../harness/redis-model.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { Seeded } from '../../../harness/seeded.ts'
+import { SCALE } from '../../../harness/scale.ts'
 import { HOUR_MS, ROUNDS_MS, ExpiryFixture } from './world.ts'
 
 function worldOf(nodes: number, shape: Partial<FleetShape> = {}): ExpiryFixture {
@@ -124,7 +125,7 @@ describe('a key with a fixed (unchangeable) TTL', () => {
       'RENAME f g',
       'RENAME g f',
     ]
-    for (let seed = 1; seed <= 15; seed++) {
+    for (let seed = 1; seed <= 2 * SCALE; seed++) {
       const random = new Seeded(seed, 'fixed')
       const world = worldOf(3, { seed })
       const { fleet } = world

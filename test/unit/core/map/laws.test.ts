@@ -14,6 +14,7 @@ import type { LocalMutation } from '../../../../src/core/data-types/write/put-de
 import type { Writer } from '../../../../src/core/dots/writer.ts'
 import { hash } from '../../../harness/fleet.ts'
 import { Naive, textOf, textOfReplica } from '../../../harness/naive.ts'
+import { SCALE } from '../../../harness/scale.ts'
 
 const KEYS = ['k', 'l']
 const LIMITS = { valueBytes: 100, siblings: 4 }
@@ -165,7 +166,7 @@ describe('CRDT laws of the map:', function () {
   it('writes, deltas and key states in any order match a naive model', () => {
     fc.assert(
       fc.property(history, (steps) => new ReplicaSet().run(steps)),
-      { numRuns: 1000 },
+      { numRuns: 200 * SCALE },
     )
   })
 
@@ -235,7 +236,7 @@ describe('CRDT laws of the map:', function () {
           assert.deepEqual(set, [1, made[actor]], 'all deltas of an actor leave no hole')
         }
       }),
-      { numRuns: 300 },
+      { numRuns: 100 * SCALE },
     )
   })
 

@@ -9,6 +9,7 @@ import type { EngineOptions } from '../../../../src/core/settings.ts'
 import { binary, SimCluster, hash } from '../../../harness/fleet.ts'
 import { stateOf } from '../../../harness/fleet-text.ts'
 import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
+import { SCALE } from '../../../harness/scale.ts'
 
 const MAP = new Uint8Array(16).fill(7)
 const identityOf = (node: SimNode): string | undefined => node.live.meta.identity
@@ -82,7 +83,7 @@ describe('the identity of a map without a network key', function () {
   })
 
   it('is the same in the whole fleet, in whatever order it starts', () => {
-    for (let seed = 1; seed <= 20; seed++) {
+    for (let seed = 1; seed <= 5 * SCALE; seed++) {
       const founders = seed % 3 === 0 ? [] : [seed % 5]
       const fleet = keyless(5, { seed, founders, faults: { commitTime: [0, 2_000] } })
       const order = [...fleet.nodes].sort(() => fleet.random.float() - 0.5)
@@ -142,7 +143,7 @@ describe('the identity of a map without a network key', function () {
   })
 
   it('is durable before it is announced, whenever a daemon crashes', () => {
-    for (let seed = 1; seed <= 100; seed++) {
+    for (let seed = 1; seed <= 20 * SCALE; seed++) {
       const fleet = keyless(3, { seed, faults: { commitTime: [0, 300] } })
       const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
       for (const node of fleet.nodes) fleet.start(node)

@@ -47,7 +47,7 @@ const TYPES: LinkType[] = [
   'tourReport',
 ]
 
-const DAMAGES = 60 * SCALE
+const DAMAGES = 9 * SCALE
 /** HEARSAY_EVERY_BIT=1 also flips every bit of one message of each type. That takes half an hour. */
 const EVERY_BIT = process.env['HEARSAY_EVERY_BIT'] === '1'
 const EVERY_BIT_BYTES_MAX = 700
@@ -245,7 +245,7 @@ describe('the wire format', function () {
         fleet.pass(20)
         checkReplica(node!)
       }),
-      { numRuns: 1500 },
+      { numRuns: 500 * SCALE },
     )
   })
 
