@@ -27,7 +27,7 @@ export async function checkAll(ledger: Ledger, daemons: readonly TestDaemon[]): 
 }
 
 export function agreesAfterWrites(count: number, fleet: () => ProcessCluster): void {
-  it(`of ${count} converges after concurrent writes, and keeps every acknowledged write`, async () => {
+  it(`converges after concurrent writes on ${count} daemons, and keeps every acknowledged write`, async () => {
     const daemons = await fleet().startMany(count)
     const ledger = new Ledger()
     await writeEverywhere(ledger, daemons, WRITES_EACH)

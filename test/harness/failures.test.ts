@@ -34,7 +34,7 @@ describe('a failed assertion', () => {
     assert.match(error.message, /1n !== 5n/)
   })
 
-  it('keeps a message of its own', () => {
+  it('keeps a custom message', () => {
     assert.match(
       messageOf(() => assert.equal(peers.length, 5, 'peers are missing')),
       /^peers are missing/,

@@ -72,7 +72,7 @@ describe('the table of concurrent commands', () => {
   it('has at least 40 rows', () => assert.ok(rows.length >= 40))
 
   for (const [before = '', one = '', other = '', value = '', ttl = '', later = ''] of rows) {
-    it(`correctly predicts ${value} for ${one} concurrent with ${other} (setup: ${before})`, () => {
+    it(`correctly predicts ${value} (setup: ${before}; node A: ${one}; node B, concurrently: ${other})`, () => {
       const values = new Set<string>()
       for (const trial of [new Trial(before, one, other), new Trial(before, other, one)]) {
         const now = trial.outcome()

@@ -21,7 +21,7 @@ async function switched(...daemons: TestDaemon[]): Promise<void> {
   }
 }
 
-describe('storage format upgrades', function () {
+describe('storage format upgrades:', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
@@ -67,7 +67,7 @@ describe('storage format upgrades', function () {
     assert.deepEqual([removed?.dot, deleted.dot, deleted.superseded], [undefined, undefined, 0])
   })
 
-  it('TTLs survive a restore, and expired keys are purged only once an absent member is forgotten', async () => {
+  it('TTLs survive a restore, and expired keys are purged only after an offline member is forgotten', async () => {
     const settings = { expiry: { purgeInterval: '200ms' } }
     const [a, b] = (await fleet().startMany(2, settings)) as [TestDaemon, TestDaemon]
     await switched(a, b)

@@ -26,7 +26,7 @@ describe('replacing the program files of a running daemon', function () {
     rmSync(installed, { recursive: true })
   })
 
-  it('keeps it running, and requests that need a removed file fail with PROGRAM_REPLACED', async () => {
+  it('does not stop the daemon, but fails requests that need a removed file with PROGRAM_REPLACED', async () => {
     const program = path.join(installed, 'bin', 'hearsayd')
     const daemon = await fleet.start({ program })
     rmSync(path.join(installed, bundle), { recursive: true })

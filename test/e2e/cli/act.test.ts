@@ -61,7 +61,7 @@ describe('CLI automation:', function () {
   }
 
   describe('watch --exec', () => {
-    it('runs the command at startup, once per batch, and not for TTL renewals', async () => {
+    it('runs the command at startup and once per batch of changes, but not if only a TTL changes', async () => {
       const watch = start('watch', 'w/', '--debounce', '500ms', '--exec', '--', 'cat')
       await watch.prints('[]\n')
       const keys = Array.from({ length: 20 }, (_, i) => `w/${i + 10}`)
@@ -91,7 +91,7 @@ describe('CLI automation:', function () {
       assert.equal(existsSync(home.path('x')), false)
     })
 
-    it('exits when the reader of its pipe has gone', async () => {
+    it('exits when its output pipe is closed', async () => {
       const program = path.join(PROJECT_ROOT, 'bin/hearsay')
       const line = '"$0" --socket "$1" watch --debounce 0s --exec -- cat | head -1'
       const shell = spawn('sh', ['-c', line, program, home.path('s')], { stdio: 'ignore' })
@@ -203,7 +203,7 @@ describe('CLI automation:', function () {
       assert.match(render.seen.err, /sh was ended after 200 ?ms/)
     })
 
-    it('--watch retries a failed command after a restart', async () => {
+    it('--watch reruns the command when restarted after a failure, although the file is unchanged', async () => {
       writeFileSync(home.path('t'), 'text')
       const failing = start('render', 't', 'out', '--watch', '--', 'false')
       await failing.says('it will run again')
@@ -303,7 +303,7 @@ describe('CLI automation:', function () {
       server.close()
     })
 
-    it('keeps the key only while the health check passes and its command is alive', async () => {
+    it('keeps the key only while the health check passes and the child process is alive', async () => {
       let status = 200
       const server = createServer((_request, response) => response.writeHead(status).end())
       await once(server.listen(0, '127.0.0.1').unref(), 'listening')

@@ -83,7 +83,7 @@ describe('hearsay forward into PostgreSQL', function () {
     assert.deepEqual(rows, [{ value_bytes: bytes('🌍') }])
   })
 
-  it('deduplicates rows in the documented partitioned table, and keeps a key whose row violates a constraint', async () => {
+  it('deduplicates rows in the documented partitioned table, and does not delete a key whose row violates a constraint', async () => {
     const [, schema] = /```sql\n(create table readings[^]*?)```/.exec(
       read('docs/guides/forward.md'),
     )!
@@ -138,7 +138,7 @@ describe('hearsay forward into PostgreSQL', function () {
     ])
   })
 
-  it('loses nothing if a server with async commit crashes (run as in the systemd unit)', async () => {
+  it('loses no value if PostgreSQL crashes with synchronous_commit=off (command line of the systemd unit)', async () => {
     await postgres.stop()
     const unit = read('config/hearsay-forward@.service')
     const [, line] = /^ExecStart=hearsay (.*)$/m.exec(unit)!

@@ -116,7 +116,7 @@ describe('hearsay', function () {
       assert.equal(await home.ok('help', 'put'), await home.ok('put', '--help'))
     })
 
-    it('says how to get the exact value, for each command that prints values line by line', async () => {
+    it('of get, hgetall, list and watch points to --json for the exact value', async () => {
       for (const name of ['get', 'hgetall', 'list', 'watch']) {
         assert.match(await home.ok('help', name), /In a pipe, .*\n--json has the exact value/, name)
       }
@@ -206,7 +206,7 @@ describe('hearsay', function () {
       assert.equal(await home.ok('help', 'no_daemon'), topicText('NO_DAEMON'))
     })
 
-    it('cause a usage error with suggestions if the topic is unknown', async () => {
+    it('are suggested in the usage error for an unknown topic', async () => {
       const { code, out, err } = await home.hearsay('help', 'byzantine')
       assert.deepEqual([code, out], [2, ''])
       assert.match(err, /no command and no topic byzantine; topics: consistency, siblings/)

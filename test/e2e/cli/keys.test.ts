@@ -101,7 +101,7 @@ describe('CLI key commands:', function () {
       )
     })
 
-    it('show concurrent values, and resolve them with their version token', async () => {
+    it('show siblings, and resolve them with --version-token', async () => {
       await putSiblings('contested', 'one', 'two')
       const one = await home.hearsay('get', 'contested')
       assert(['one', 'two'].includes(one.out))

@@ -42,7 +42,7 @@ describe('CLI status commands:', function () {
       assert.equal(repair.code, 1)
     })
 
-    it('show that two daemons agree, and a put on one appears in a watch on the other', async () => {
+    it('show two daemons as connected and in sync, and a watch on one sees a put on the other', async () => {
       const other = new InProcessHome()
       try {
         await home.ok('put', 'shared', 'old')

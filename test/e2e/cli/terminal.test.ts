@@ -67,7 +67,7 @@ describe('command line on a terminal', function () {
     assert.equal(await said('list lines --values'), "lines\t$'a\\nb'\n")
   })
 
-  it('reports that it is waiting while the daemon is paused', async () => {
+  it('prints a waiting notice while the daemon is suspended by SIGSTOP', async () => {
     await home.ok('put', 'k', 'v')
     daemon().child.kill('SIGSTOP')
     const terminal = type('get k')

@@ -84,7 +84,7 @@ describe('hearsay web', function () {
       await tab.close()
     })
 
-    it('with --read-only shows every type of value, and offers no change', async () => {
+    it('with --read-only shows every type of value, and has no edit controls', async () => {
       const { client } = stage.daemons[0]!
       const [field, value] = [bytes('f'), bytes('v')]
       const operations = [
@@ -113,7 +113,7 @@ describe('hearsay web', function () {
       }
     })
 
-    it('has no access in a browser that has not opened the link', async () => {
+    it('shows "Access denied" to a new session with a wrong access token', async () => {
       const outsider = await browser!.newPage()
       await outsider.goto(new URL('/?token=wrong', link).href)
       await outsider.getByText('Access denied').waitFor()
@@ -197,7 +197,7 @@ describe('hearsay web', function () {
       await open('#map/')
     })
 
-    it('never shows a convergence time earlier than the last replication lag in its chart', async () => {
+    it('shows the fleet as converged only since the last chart sample with replication lag', async () => {
       const now = Date.now()
       const samples = [7, 0].map((lackedElsewhere, i) => {
         const at = now - 20_000 + i * 10_000
@@ -242,7 +242,7 @@ describe('hearsay web', function () {
       await page.getByRole('option', { name: 'ranks/ 2 keys' }).waitFor()
     })
 
-    it('edits a field in place in another database, and keeps a concurrent value as a sibling', async () => {
+    it('edits a hash field in a non-default Redis database, and keeps a concurrent write as a sibling', async () => {
       const { client } = stage.daemons[0]!
       const key = Buffer.from(`${databasePrefix(10)}cart`, 'latin1')
       const hset = (value: string) =>
@@ -306,7 +306,7 @@ describe('hearsay web', function () {
       return answer.statusCode
     }
 
-    it('requests without the token of the link', async () => {
+    it('requests without the access token', async () => {
       assert.equal(await statusOf('/v1/status'), 200)
       assert.equal(await statusOf('/v1/status', { authorization: '' }), 403)
       assert.equal(await statusOf('/v1/status', { authorization: 'Bearer wrong' }), 403)

@@ -178,7 +178,7 @@ describe('behind nginx', function () {
     assert.match(await answer.text(), /"superseded":1/)
   })
 
-  it('under a path prefix, a key that nginx normalizes is rejected, and no other key is written', async () => {
+  it('a put is rejected if nginx normalizes the key in its URL, and the normalized key is not written', async () => {
     const nginx = await startNginx('location /kv/ { proxy_pass http://127.0.0.1:7480/; }')
     const client = new ControlClient({ url: `${nginx.url}/kv`, tokenFile })
     for (const key of ['/below/a', 'below//a', 'x/../below/a']) {
@@ -203,7 +203,7 @@ describe('behind nginx', function () {
     assert.match(err, /imported 1 key/)
   })
 
-  it('every write is repeated after 429, and is applied once', async () => {
+  it('a write is retried after HTTP 429, and is applied exactly once', async () => {
     const zone = 'limit_req_zone $server_port zone=all:1m rate=5r/s; limit_req_status 429;'
     const nginx = await startNginx(`location / { limit_req zone=all; ${PASS} }`, zone)
     const access = { url: nginx.url, tokenFile }

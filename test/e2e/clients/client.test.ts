@@ -175,7 +175,7 @@ describe('the lightweight Node client', function () {
     await seen.end()
   })
 
-  it('a watch reports missing keys as deleted when the daemon restarts with different data', async () => {
+  it('reports lost keys as deleted in a watch when the daemon restarts with a new data directory', async () => {
     const daemon = await fleet().start()
     const map = await open(daemon)
     await map.put('w/a', '1')
@@ -190,7 +190,7 @@ describe('the lightweight Node client', function () {
     await seen.end()
   })
 
-  it('a watch reports no false deletes while a daemon with an empty disk is still syncing', async () => {
+  it('reports no false deletes in a watch while a daemon that restarted empty is still syncing', async () => {
     const [a, b] = (await fleet().startMany(2)) as [TestDaemon, TestDaemon]
     const map = await open(b)
     for (const key of ['w/a', 'w/b']) await map.put(key, '1', { wait: 1 })
@@ -212,7 +212,7 @@ describe('the lightweight Node client', function () {
     await seen.end()
   })
 
-  it('a watch can skip existing keys, and ends on abort or when its loop exits', async () => {
+  it('can skip existing keys in a watch, and ends the watch on abort or when its loop exits', async () => {
     const map = await open(await fleet().start())
     await map.put('w/a', '1')
     const seen = new Seen(map, { changesOnly: true })

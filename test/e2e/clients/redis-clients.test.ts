@@ -34,7 +34,7 @@ function hearsay(socket: string, ...args: string[]) {
   return run(process.execPath, [program, '--socket', socket, ...args])
 }
 
-describe('Redis clients on three machines (after a partition and a daemon kill)', function () {
+describe('Redis clients on three machines (after a partition and a daemon kill):', function () {
   this.timeout(180_000)
   const fleet = new ProcessCluster()
   const world = new RedisWorld()
@@ -131,7 +131,7 @@ describe('Redis clients on three machines (after a partition and a daemon kill)'
     await client.close()
   })
 
-  it('the CLI and HTTP list another Redis database only on request', async () => {
+  it('the CLI and HTTP list the keys of a non-default Redis database only if it is selected', async () => {
     const { socket } = daemons[0]!
     const said = await hearsay(socket, 'list', 'by', '--database', '2', '--after', 'by 0')
     assert.equal(said.stdout, 'by 1\nby 2\n')

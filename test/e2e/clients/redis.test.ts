@@ -63,7 +63,7 @@ describe('Redis clients of a fleet', function () {
     assert.deepEqual(listed.sort(), ['h', 'n', 's'])
   })
 
-  it('have their Lua increments merged after a partition, and conflicting SET NX locks reported', async () => {
+  it('lose no Lua increment in a partition, and doctor reports their conflicting SET NX locks', async () => {
     const network = await Relays.create(fleet())
     const daemons = await fleet().startMany(2, PARTITION_SETTINGS, (i) => network.options(i))
     const clients = daemons.map(clientOf)
@@ -107,7 +107,7 @@ describe('Redis clients of a fleet', function () {
     }
   })
 
-  it('publish to shard channels on other machines, bypassing pattern subscriptions', async () => {
+  it('receive SPUBLISH messages from other machines through SSUBSCRIBE, but not through PSUBSCRIBE', async () => {
     const daemons = await fleet().startMany(2)
     const [sender, listener] = daemons.map(clientOf) as [WireClient, WireClient]
     await listener.all([

@@ -4,11 +4,11 @@ import { bytes, until, useFleet } from '../../harness/daemons.ts'
 import { hearsay } from '../../harness/in-process.ts'
 import type { Written } from '../../../src/api/daemon.ts'
 
-describe('waiting for replication between real daemon processes', function () {
+describe('waiting for replication between real daemon processes:', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('a write waits for replicas, and names those that confirmed if they are too few', async () => {
+  it('put --wait waits for acknowledgements, and lists the peers that sent one if too few did', async () => {
     const [a, b, c] = await fleet().startMany(3)
     const put = await hearsay(a!, 'put', 'k', '1', '--wait', '2', '--json')
     assert.equal(put.code, 0, put.err)
@@ -28,7 +28,7 @@ describe('waiting for replication between real daemon processes', function () {
     for (const one of [b!, c!]) assert.equal((await hearsay(one, 'get', 'k')).code, 3)
   })
 
-  it('a token lets a client read its own write on another daemon', async () => {
+  it('a version token lets a client read its own write on another daemon', async () => {
     // Without gossip, a write arrives only when it is fetched.
     const quiet = { gossip: { enabled: false }, repair: { interval: '1h' } }
     const [a, b] = await fleet().startMany(2, quiet)

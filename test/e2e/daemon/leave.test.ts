@@ -69,7 +69,7 @@ describe('a daemon that shuts down', function () {
     assert.equal((await hearsay(b, 'get', 'k', '--max-staleness', '0')).code, 0)
   })
 
-  it('makes `leave` exit with 5 if no peer receives its writes', async () => {
+  it('on `leave` makes that command exit with 5 if no peer has received the last writes', async () => {
     const [a, b] = await two()
     await a.kill()
     await b.client.put(bytes('k'), bytes('v'))

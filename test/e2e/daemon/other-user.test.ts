@@ -79,7 +79,7 @@ describe('hearsayd run by a user who does not own its files', function () {
   })
 })
 
-describe('as root, in the data directory of another user', function () {
+describe('run as root in the data directory of another user,', function () {
   this.timeout(120_000)
   let home: Home
 
@@ -117,7 +117,7 @@ describe('as root, in the data directory of another user', function () {
     assert.deepEqual(filesOfRoot(), [])
   })
 
-  it('hearsayd stays root for a root-owned key file, and chowns its files on exit', async () => {
+  it('hearsayd stays root if only root can read the network key file, and chowns its files on exit', async () => {
     writeFileSync(home.path('fleet.key'), await home.ok('network-key'), { mode: 0o600 })
     const daemon = await RunningDaemon.start(home, ['--network-key', home.path('fleet.key')])
     assert.equal(await daemon.stop(), 0)

@@ -190,7 +190,7 @@ describe('a daemon on a copied data directory', function () {
     daemon.unexpectedExits.length = 0
   }
 
-  it('refuses to run in a cluster of three if it started after the original', async () => {
+  it('refuses to run if the original daemon is already running in a cluster of three', async () => {
     const daemons = await fleet().startMany(3)
     const [a, b, c] = daemons
     assert.ok(a !== undefined && b !== undefined && c !== undefined)
@@ -207,7 +207,7 @@ describe('a daemon on a copied data directory', function () {
     assert.ok((await b.client.get(bytes('k2'))).found)
   })
 
-  it('refuses to run if it dials the original directly, and the original continues', async () => {
+  it('refuses to run when it dials the original daemon, which keeps running', async () => {
     const original = await fleet().start()
     await original.client.put(bytes('k'), bytes('v'))
     const data = await copyOf(original)

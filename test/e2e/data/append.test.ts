@@ -45,7 +45,7 @@ describe('append with real daemon processes', function () {
     return relay
   }
 
-  it('stores each line once and in order while the daemon is killed again and again', async () => {
+  it('stores each line once and in order while the daemon is killed repeatedly', async () => {
     const daemon = await fleet().start()
     const lines = numbered(12_000)
     const { child, done } = spawn(daemon.socket, 'append', 'out/')
@@ -62,7 +62,7 @@ describe('append with real daemon processes', function () {
     assert.equal(await receiptsIn(daemon.client), 0)
   })
 
-  it('does not repeat a batch whose ack was lost in a crash, though a consumer has deleted it', async () => {
+  it('deduplicates a batch that is resent after a crash, even if a consumer has already deleted its keys', async () => {
     const daemon = await fleet().start()
     const relay = await losingFirstAck(daemon)
     const { child, done } = spawn(relay.socket, 'append', 'out/', '--json')
@@ -82,7 +82,7 @@ describe('append with real daemon processes', function () {
     assert.deepEqual(await valuesIn(daemon.client), ['c'])
   })
 
-  it('the Node client retries across a crash, and the CLI reports unacknowledged lines when it gives up', async () => {
+  it('retries across a crash in the Node client, and reports unacknowledged lines when the CLI gives up', async () => {
     const daemon = await fleet().start()
     const relay = await losingFirstAck(daemon)
     const { child, done } = spawn(relay.socket, 'append', 'cli/', '--retry-timeout', '100ms')
@@ -103,7 +103,7 @@ describe('append with real daemon processes', function () {
     assert.deepEqual(await valuesIn(daemon.client), ['x', 'y'])
   })
 
-  it('keeps the order when the clock restarts in 1970, and repeats no key', async () => {
+  it('generates unique, ascending keys even if the clock is reset to 1970', async () => {
     const file = path.join(fleet().dir, 'clock')
     const preload = path.join(PROJECT_ROOT, 'dist/test/harness/moved-clock.js')
     const daemon = await fleet().start({
@@ -124,7 +124,7 @@ describe('append with real daemon processes', function () {
     assert.equal(await receiptsIn(daemon.client), 0)
   })
 
-  it('rpush with "-" warns only if input is piped, and reads that input with --stdin', async () => {
+  it('to a list (rpush "-") reads piped input only with --stdin, and warns if it ignores the input', async () => {
     const daemon = await fleet().start()
     const piped = async (...args: string[]) => {
       const { child, done } = spawn(daemon.socket, ...args)

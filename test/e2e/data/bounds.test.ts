@@ -99,7 +99,7 @@ describe('the limits of a real daemon', function () {
     assert.ok(found.found && found.value.length === VALUE_BYTES_MAX, 'the largest value travels')
   })
 
-  it(`bound memory while watch readers stall and ${KEYS_CHANGED} keys change`, async () => {
+  it(`cap its memory use while watch clients stop reading and ${KEYS_CHANGED} keys change`, async () => {
     const daemon = await fleet().start({
       wrap: ['env', `NODE_OPTIONS=${HEAP_OPTIONS}`],
       settings: { limits: { watchKeys: WATCH_KEYS } },

@@ -82,7 +82,7 @@ describe('counters, hashes and sets on real daemon processes', function () {
     assert.equal(await ok(a, 'incr', 'visits'), '1\n')
   })
 
-  it('can be overwritten by a string, which then keeps concurrent values as usual', async () => {
+  it('can be overwritten by a string, whose concurrent writes then become siblings as usual', async () => {
     const a = await fleet().start()
     await ok(a, 'incr', 'k', '5')
     const tokenOf = async (): Promise<string> =>
@@ -173,7 +173,7 @@ describe('counters, hashes and sets on real daemon processes', function () {
     }
   })
 
-  it('appear in a watch on another daemon as one key, also when they expire', async () => {
+  it('are reported as whole keys by a watch on a peer, both when written and when they expire', async () => {
     const [a, b] = (await fleet().startMany(2)) as [TestDaemon, TestDaemon]
     const ending = new AbortController()
     const changes = await b.client.watch(bytes('h'), { signal: ending.signal })
@@ -190,7 +190,7 @@ describe('counters, hashes and sets on real daemon processes', function () {
     assert.ok(told.length <= 4, told.join())
   })
 
-  it('--wait replicates all changes of a write, and --after waits for them on a peer', async () => {
+  it('are replicated with all their elements when --wait returns, and support read-your-writes with --after', async () => {
     const [a, b] = (await fleet().startMany(2)) as [TestDaemon, TestDaemon]
     const members = Array.from({ length: MANY }, (_, i) => bytes(`m${i}`))
     const adding = members.map((member) => ({ op: 'sadd' as const, key: bytes('s'), member }))

@@ -70,7 +70,7 @@ describe('a daemon with little memory', function () {
     redis.end()
   })
 
-  it('rejects writes that grow the map, accepts other writes, and can restart', async () => {
+  it('rejects new keys when its heap is full, accepts overwrites and deletes, and can restart', async () => {
     const daemon = await fleet().start(SMALL)
     const { client } = daemon
     const outcomes = await write(daemon, 'put', 0, KEYS)
@@ -104,7 +104,7 @@ describe('a daemon with little memory', function () {
     assert.match(await client.metrics(), /^hearsay_memory_nearly_full 1$/m)
   })
 
-  it('skips replicated writes when it is full, and converges after the peer deletes them', async () => {
+  it('skips replicated keys while its memory is full, and converges after the peer deletes them', async () => {
     const [large, small] = await fleet().startMany(2, {}, (i) => (i === 0 ? {} : SMALL))
     assert.ok(large !== undefined && small !== undefined)
     assert.deepEqual([...(await write(large, 'put', 0, KEYS)).keys()], ['done'])

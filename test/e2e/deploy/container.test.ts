@@ -124,7 +124,7 @@ describe('the container image', function () {
     }
   })
 
-  it('"hearsay restore" asks for TMPDIR if no temporary directory can be created', async () => {
+  it('makes "hearsay restore" ask for TMPDIR if no temporary directory can be created', async () => {
     await start(4242)
     const backup = at('run/hearsay/backup')
     assert.deepEqual(await once(run(4242, 'hearsay', 'backup', backup), 'exit'), [0, null])

@@ -70,7 +70,7 @@ describe('under a service manager', function () {
     await until('a sign of life again', () => notifySocket.count('WATCHDOG=1') > before)
   })
 
-  it('a leaf reports that its own map cannot be written, and stays live for reads', async function () {
+  it('a leaf daemon with a full disk reports the store failure and fails /healthz, but passes /livez', async function () {
     const disk = smallDisk(fleet())
     if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
     await hubs.found()

@@ -21,7 +21,7 @@ describe('the demo', function () {
 
   const start = (...args: string[]): Running => (started = new Running(...args))
 
-  it('verifies every claim that it prints, and prints plain text', async () => {
+  it('checks every statement that it prints, and prints plain text', async () => {
     const { code, out } = await run()
     assert.equal(code, 0, out)
     const lines = out.trimEnd().split('\n')

@@ -56,7 +56,7 @@ describe('the nginx recipe', function () {
     return end
   }
 
-  it('tracks the backends, and does not reload for TTL renewals', async function () {
+  it('updates the upstream servers, and does not reload nginx if only a TTL is refreshed', async function () {
     for (const program of ['nginx', 'python3']) {
       const { status } = spawnSync('sh', ['-c', `command -v ${program}`], { env: { PATH } })
       if (status !== 0) skipBecause(this, `needs ${program}`)

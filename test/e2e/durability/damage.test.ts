@@ -63,7 +63,7 @@ describe('a damaged store', () => {
     await converged(daemons)
   })
 
-  it('is not reported as fully synced until peers have sent back the lost data', async function () {
+  it('keeps its daemon in the state "syncing" until peers have sent back the lost data', async function () {
     this.timeout(120_000)
     const [a, b] = await fleet().startMany(2)
     assert.ok(a !== undefined && b !== undefined)
@@ -140,7 +140,7 @@ describe('a damaged store', () => {
     assert.equal((await a.client.status()).store.rolledBack, undefined)
   })
 
-  it('logs STORE_MISSING only at the start that finds it missing', async function () {
+  it('is logged as STORE_MISSING at the first start after its deletion, but not at later starts', async function () {
     this.timeout(60_000)
     const a = await fleet().start({})
     await a.restart()
@@ -152,7 +152,7 @@ describe('a damaged store', () => {
     assert.equal(a.logged('STORE_MISSING').length, 1)
   })
 
-  it('is reported without peers, too, and the daemon continues with what is left', async function () {
+  it('is also reported by a daemon without peers, which keeps serving the remaining keys', async function () {
     this.timeout(60_000)
     const a = await fleet().start({})
     for (let i = 0; i < KEYS; i++) await a.client.put(Buffer.from(`key-${i}`), randomBytes(200))
@@ -179,7 +179,7 @@ describe('damage to any file of a data directory', () => {
   // One sixth of the kinds of damage. `npm run campaign -- damage` tries all of them.
   const SEEDS = [0, 6, 11, 19, 25, 76]
 
-  it('is repaired, or fails the start with a one-line remedy, and no daemon loses data', async function () {
+  it('loses no data: the daemon repairs it, or refuses to start and prints a one-line remedy', async function () {
     this.timeout(300_000)
     const world = await Damaged.start(fleet())
     for (const seed of SEEDS) {

@@ -42,7 +42,7 @@ describe('a full disk', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('keeps acknowledged writes readable, rejects writes with STORE_FAILED, and recovers', async function () {
+  it('fails writes with STORE_FAILED until space is freed, and leaves acknowledged writes readable', async function () {
     const disk = smallDisk(fleet())
     if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
     const a = await fleet().start({ data: path.join(disk.dir, 'data') })
@@ -120,7 +120,7 @@ describe('a full disk', function () {
     assert.deepEqual([keys, store.loss], [LARGE + 1, undefined])
   })
 
-  it('lets a daemon restart repeatedly on its reserved space, and serve reads', async function () {
+  it('still lets a daemon restart repeatedly and serve reads, by using its reserved disk space', async function () {
     const disk = smallDisk(fleet())
     if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
     const a = await fleet().start({ data: path.join(disk.dir, 'data') })

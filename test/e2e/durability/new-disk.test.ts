@@ -24,7 +24,7 @@ describe('a daemon with the setting `first`', function () {
     await until('it to be complete', () => isComplete(first), { waitMs: 15_000 })
   })
 
-  it('is not reported as fully synced on an empty disk until it has copied the map', async () => {
+  it('that restarts with an empty disk reports itself as synced only after it has copied the data', async () => {
     const other = await fleet().create()
     const first = await fleet().create({ settings: { first: true, bootstrap: [other.address] } })
     await Promise.all([first.start(), other.start({ bootstrap: [first.address] })])
@@ -44,7 +44,7 @@ describe('a daemon that knows no peer', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('is ready alone, but returns to syncing on an empty disk when a peer with data connects', async () => {
+  it('starts as ready with an empty disk, but changes to "syncing" when a peer with data connects', async () => {
     const port = await freePort()
     const settings = { networkKey: fleet().networkKey().file }
     const before = await fleet().start({ port, settings })

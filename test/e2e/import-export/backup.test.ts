@@ -51,7 +51,7 @@ describe('backup and restore', function () {
     return entry?.siblings.map(({ value }) => Buffer.from(value).toString()) ?? []
   }
 
-  it('a backup is a consistent snapshot under concurrent writes', async () => {
+  it('capture a consistent snapshot under concurrent writes', async () => {
     const a = await fleet().start()
     const ledger = new Ledger()
     const end = new AbortController()
@@ -81,7 +81,7 @@ describe('backup and restore', function () {
     assert.deepEqual([...(await contents(b.client)).keys()].sort(), expected.sort())
   })
 
-  it('a backup contains the private key only with --with-identity', async () => {
+  it('include the private key only with --with-identity', async () => {
     const a = await fleet().start()
     await a.client.put(bytes('k'), bytes('v'))
     const { dir } = await backup(a, 'b', '--with-identity')
@@ -135,7 +135,7 @@ describe('backup and restore', function () {
     assert.equal((await a.client.status()).keys, KEYS)
   })
 
-  it('restore --revive brings back deleted values on all daemons', async () => {
+  it('bring back deleted values on all daemons with --revive', async () => {
     const [a, b] = await fleet().startMany(2)
     assert.ok(a !== undefined && b !== undefined)
     for (let i = 0; i < KEYS; i++) await a.client.put(bytes(`key-${i}`), bytes(`value ${i}`))
@@ -182,7 +182,7 @@ describe('backup and restore', function () {
     assert.deepEqual(await valuesOf(b, 'changed'), ['then'])
   })
 
-  it('restore rebuilds a fleet from backups of different ages', async () => {
+  it('rebuild a fleet from backups of different ages', async () => {
     const [a, b] = await fleet().startMany(2)
     assert.ok(a !== undefined && b !== undefined)
     const ledger = new Ledger()

@@ -19,7 +19,7 @@ describe('import', function () {
     return name
   }
 
-  it('skips expired values, and keeps the live value of their key', async () => {
+  it('skips an expired value, and does not overwrite the current value of that key', async () => {
     await home.ok('put', 'lease/x', 'held now', '--ttl', '1h')
     const night = file(
       'night.ndjson',

@@ -82,7 +82,7 @@ describe('member tracking', function () {
     assert.match(await run(a, 'members'), /^2 daemons, none is missing$/m)
   })
 
-  it('reports when a member fell silent, not when that was detected', async () => {
+  it('reports the last contact with a failed member as its last-seen time, not the time of detection', async () => {
     const [a, b] = (await fleet().startMany(2, { connections: { pingAfter: '3s' } })) as [
       TestDaemon,
       TestDaemon,
@@ -132,7 +132,7 @@ describe('member tracking', function () {
     )
   })
 
-  it('keeps dialling a bootstrap address after its daemon was forgotten, and warns of that', async () => {
+  it('keeps dialling the bootstrap address of a forgotten member, and `forget` warns about it', async () => {
     const b = await fleet().start()
     const a = await fleet().start({ settings: { bootstrap: [b.address] } })
     await seen(a, b.peerId, { state: 'linked', name: b.name })

@@ -108,7 +108,7 @@ describe('membership', function () {
     }
   })
 
-  it('keeps its secrets if the key file is of another fleet, malformed or empty', async () => {
+  it('keeps the current network key if the reloaded key file is malformed, empty or from another fleet', async () => {
     const [key, [a, b]] = (await startWithKey(2)) as [string, [TestDaemon, TestDaemon]]
     const before = await labelsOf(a)
     for (const text of [formatNetworkKey(newNetworkKey()), 'nonsense: true\n', '']) {
@@ -123,7 +123,7 @@ describe('membership', function () {
     await linked([a, b])
   })
 
-  it('closes connections of a removed secret, and peers without the new one cannot connect', async () => {
+  it('closes connections that use a retired network key, and rejects peers until they have the new key', async () => {
     const [key, [a, b]] = (await startWithKey(2)) as [string, [TestDaemon, TestDaemon]]
     for (let step = 1; step <= 3; step++) await rotateKeyFile(key)
     copyFileSync(key, keyOf(a))
@@ -140,7 +140,7 @@ describe('membership', function () {
     await linked([a, b])
   })
 
-  it('disconnects a disallowed peer during gossip, keeps it out across a restart, and readmits it', async () => {
+  it('disconnects a peer that is removed from the allow list, and rejects it across restarts until it is re-added', async () => {
     const [, daemons] = await startWithKey(3)
     const [a, b, out] = daemons as [TestDaemon, TestDaemon, TestDaemon]
     // It would disconnect the others because of one name, so it is refused. With the names of all connected peers it is
@@ -193,7 +193,7 @@ describe('membership', function () {
     await ledger.check(a.client, a.name)
   })
 
-  it('ignores relayed gossip of a disallowed peer, but gets its writes from the relay by anti-entropy', async () => {
+  it('ignores relayed gossip from a peer outside the allow list, but gets the same writes by anti-entropy with the relay', async () => {
     const [, [a, middle, far]] = (await startWithKey(3)) as [
       string,
       [TestDaemon, TestDaemon, TestDaemon],
@@ -234,7 +234,7 @@ describe('membership', function () {
     }
   })
 
-  it('moves a store created without a network key into the cluster, once and only on request', async () => {
+  it('lets a store created without a network key join a cluster only with --adopt, and never a second cluster', async () => {
     const [key, [a, b]] = (await startWithKey(2)) as [string, [TestDaemon, TestDaemon]]
     await a.client.put(bytes('shared'), bytes('of the fleet'))
     await converged([a, b])

@@ -110,7 +110,7 @@ describe(`hearsay fleet${lack}`, function () {
     return daemon
   }
 
-  it('joins and removes machines, also behind NAT', async function () {
+  it('adds machines to the cluster and removes them, including machines behind NAT', async function () {
     const refusal = connectMachines()
     if (refusal !== undefined) skipBecause(this, refusal)
     const keyless = await run('machine1', 'hearsayd')

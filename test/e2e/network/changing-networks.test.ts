@@ -21,7 +21,7 @@ describe('a fleet on real networks', function () {
   const has = async ({ client }: TestDaemon, key: string): Promise<boolean> =>
     (await client.get(bytes(key))).found
 
-  it('transfers a value that takes longer than every timeout, without blocking a small write', async function () {
+  it('completes a slow transfer that outlasts the session and ping timeouts, without blocking a small write', async function () {
     const timeouts = { repair: { sessionTimeout: '5s' }, connections: { pingAfter: '3s' } }
     const { network, daemons } = await start(this, 2, timeouts)
     const [a, b] = daemons

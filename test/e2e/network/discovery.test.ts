@@ -82,7 +82,7 @@ describe('discovery on the local network', function () {
     }
   })
 
-  it('works on a network without a default route, also if another interface has one', async function () {
+  it('works on an interface without a default route, even if another interface has the default route', async function () {
     const network = lan(this, 2, { secluded: true })
     const [, , , machine = ''] = network.options(0).wrap ?? []
     for (const command of [

@@ -98,7 +98,7 @@ describe('a peer of the fleet that sends garbage', function () {
     return [a, b]
   }
 
-  it('has its invalid frames, oversized frames and endless messages counted, and does no harm', async () => {
+  it('does no harm with invalid frames, oversized frames or endless messages, which count as protocol violations', async () => {
     const [a, b] = await honest()
     const raw = await rawPeer()
     const rssBefore = (await a.client.status()).memory.rssBytes
@@ -193,7 +193,7 @@ describe('a peer of the fleet that sends garbage', function () {
     await othersAreWell([a, b])
   })
 
-  it('changes no key with valid gossip that it sends without a handshake', async () => {
+  it('cannot change a key by sending well-formed gossip without a handshake', async () => {
     const [a, b] = await honest()
     const publish = await gossiper(a)
     let sent = 0

@@ -32,7 +32,7 @@ describe('joining', function () {
     return [first, ...others]
   }
 
-  it(`${COUNT} daemons form a mesh from one address, outlive the bootstrap daemon, and find a moved peer`, async () => {
+  it(`through one bootstrap daemon forms a mesh of ${COUNT} that outlives that daemon and finds a peer at its new address`, async () => {
     const daemons = await startFromOne(COUNT)
     await linked(daemons)
     await daemons[3]!.client.put(bytes('greeting'), bytes('hello'))

@@ -114,7 +114,7 @@ describe('unauthenticated clients', function () {
     return { address, received: () => Buffer.concat(received) }
   }
 
-  it('learn at most the public label of the network key, and nothing about the data', async () => {
+  it('learn at most the public identifier of the network key, and nothing about the data', async () => {
     const label = `/noise/hearsay/${secretLabelOf(key.secrets[0])}`
     const asked = [
       '/noise',
@@ -142,7 +142,7 @@ describe('unauthenticated clients', function () {
     assert.ok(transport.connectionsInbound > answers.length)
   })
 
-  it("get only one handshake message if they know the key's label but not its secret", async () => {
+  it("get only one handshake message if they know the network key's public identifier but not its secret", async () => {
     const { address, received } = await wiretap()
     const outsider = await createNode({
       privateKey: await generateKeyPair('Ed25519'),

@@ -9,7 +9,7 @@ import { hearsay } from '../../harness/hearsay.ts'
 
 const HOUR_MS = 3_600_000
 
-describe('clocks', function () {
+describe('wall clocks:', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
@@ -30,7 +30,7 @@ describe('clocks', function () {
     return { daemon, set }
   }
 
-  it('a TTL set on a slow clock causes a warning on every write path', async () => {
+  it('every write path warns if a TTL is set on a daemon whose clock is behind', async () => {
     const a = await fleet().start()
     const { daemon: slow } = await withClock(-2 * HOUR_MS, a.bootstrap)
     await linked([a, slow])

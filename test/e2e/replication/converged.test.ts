@@ -100,7 +100,7 @@ describe('hearsay converged with real daemon processes', function () {
     }
   })
 
-  it('answers yes without peers only if no peers are expected', async () => {
+  it('answers yes on a daemon without connected peers only if it knows of no other daemon', async () => {
     const alone = await fleet().start()
     const { code, out } = await hearsay(alone, 'converged')
     assert.equal(code, 0)

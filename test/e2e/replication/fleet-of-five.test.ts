@@ -2,7 +2,7 @@
 import { agreesAfterWrites } from '../../harness/agreement.ts'
 import { useFleet } from '../../harness/daemons.ts'
 
-describe('a larger fleet of processes', function () {
+describe('a larger fleet of daemon processes', function () {
   this.timeout(120_000)
   agreesAfterWrites(5, useFleet())
 })

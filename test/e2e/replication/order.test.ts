@@ -88,7 +88,7 @@ describe('write ordering across replicas', function () {
     }
   })
 
-  it('is reported in the hearsay-order header of each read', async () => {
+  it('is reported as "kept" in the hearsay-order header of each HTTP read', async () => {
     const { peer } = await pair()
     const socketPath = peer.socket
     for (const route of ['/v1/keys/live', '/v1/keys/absent', '/v1/keys']) {

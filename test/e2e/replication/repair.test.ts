@@ -61,7 +61,7 @@ describe('repair without gossip', function () {
     assert.equal((await keysOf(a)).length, 40)
   })
 
-  it('finds deletes that are no longer in any log, by range reconciliation', async () => {
+  it('uses range reconciliation to find deletes that the change log no longer holds', async () => {
     const [a, b] = await fleet().startMany(2, NO_GOSSIP)
     assert.ok(a !== undefined && b !== undefined)
     await put(a, 500)

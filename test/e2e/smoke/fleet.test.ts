@@ -15,7 +15,7 @@ describe('a fleet of processes', function () {
 
   agreesAfterWrites(3, fleet)
 
-  it('accepts a new daemon while it is written to', async () => {
+  it('lets a new daemon join under write load', async () => {
     const daemons = await fleet().startMany(2)
     const ledger = new Ledger()
     await writeEverywhere(ledger, daemons, WRITES_EACH)

@@ -57,7 +57,7 @@ describeOneMap('a flag given as an option value', (served) => {
     })
   }
 
-  it('is accepted as text after = and after --', async () => {
+  it('is taken literally in the form --option=VALUE, and after "--"', async () => {
     await hearsay('put -- --ttl --json')
     await hearsay('put -- --dry-run 1')
     assert.equal((await hearsay('del --prefix=--dry-run')).code, 0)

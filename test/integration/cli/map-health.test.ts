@@ -108,7 +108,7 @@ describe('health reporting for leaves and named maps', () => {
     await shows('pump', 'leave', 5, /of the map pump may be/)
   })
 
-  it('reports a full map, and serves each map to the web UI', async () => {
+  it('reports a map at its size limit, and serves each map to the web UI', async () => {
     const hub = await fleet.found()
     await fleet.admin.createMap({ name: 'small', bytesMax: 1024 * 1024 })
     const small = hub.map('small')
@@ -141,7 +141,7 @@ describe('health reporting for leaves and named maps', () => {
     }
   })
 
-  it('counts the maps with each problem, and reports a lag only if it persists', () => {
+  it('counts the affected maps per problem, and reports an unsynced map only if it stays unsynced', () => {
     const mapOf = (name: string, isWell: boolean) => ({
       name,
       healthSnapshot: () => ({
@@ -172,7 +172,7 @@ describe('health reporting for leaves and named maps', () => {
     )
   })
 
-  it('reports a diverged read-only leaf, and a member that rejects leaves', () => {
+  it('reports a diverged read-only leaf, and a member that is too old to serve leaves', () => {
     const divergence = { since: 0, changesAhead: 2, itemsMissing: 1 }
     const reader: Status = {
       ...plain,

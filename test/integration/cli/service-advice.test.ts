@@ -16,7 +16,7 @@ describe('operator advice for a daemon that runs as a service', function () {
   const launch = { systemd: true, settingsFile: '/etc/h.yaml', overridden }
   afterEach(() => daemons.end())
 
-  it('is adapted to systemd in the roster commands and the health checks', async () => {
+  it('is adapted to systemd in "fleet init", "fleet invite" and the health checks', async () => {
     const networkKey = daemons.path('fleet.key')
     writeFileSync(networkKey, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
     const log = pino({ level: 'silent' })

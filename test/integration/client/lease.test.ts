@@ -57,14 +57,14 @@ describe('a lease', function () {
     assert.deepEqual(held.slice(1, 9), [false, true, true, true, true, true, true, false])
   })
 
-  it('does not delete a value that another client has written since, when it is released', async () => {
+  it('does not delete its key on release if another write has replaced the value', async () => {
     const one = await lease('b', { ttlMs: 600_000 })
     await map.put('b', 'successor')
     await one.release()
     assert.equal(await map.get('b'), 'successor')
   })
 
-  it('is rewritten after a delete, and after the daemon was down for longer than the TTL', async () => {
+  it('recreates its key after a delete, and after a daemon outage longer than the TTL', async () => {
     const one = await lease('c', { ttlMs: 300 })
     await map.delete('c')
     await holds('c', 'v')

@@ -154,7 +154,7 @@ describe('simulated network', () => {
     assert.notEqual(await run(8), first)
   })
 
-  it('keeps the message order within a priority lane, however the delay varies', async () => {
+  it('keeps messages of the same priority in order, however the delay varies', async () => {
     const [a, b] = await pair(world)
     world.network.faults.linkDelay = [0, 500]
     for (let i = 0; i < 200; i++) {

@@ -226,7 +226,7 @@ export function transportContract(
       assert.ok(isUp(a, b.self))
     })
 
-    it('preserves message order within each priority lane', async () => {
+    it('keeps messages of the same priority in order', async () => {
       const [a, b] = await pair()
       const count = 300
       for (let i = 0; i < count; i++) {

@@ -225,7 +225,7 @@ describeOneMap('control API: streaming write', (served) => {
     assert.equal(lines.filter(({ written }) => written !== undefined).length, 20_000)
   }).timeout(60_000)
 
-  it('stops reading from a sender whose unread answers fill the backlog', async () => {
+  it('applies backpressure to a client that does not read its responses', async () => {
     // Long answers fill it with few lines.
     const token = 't'.repeat(CHUNK_BYTES / 4)
     let begun = 0

@@ -133,7 +133,7 @@ for (const [mine, other] of [
     })
 
     for (const by of ['socket', 'token'] as const) {
-      it(`sees no data of other maps on any route through its ${by}`, async () => {
+      it(`by its ${by} sees no data of other maps on any route`, async () => {
         const { paths } = JSON.parse(await get(by, '/v1/openapi.json')) as {
           paths: Record<string, object>
         }
@@ -155,7 +155,7 @@ for (const [mine, other] of [
         assert.ok(served.includes('/v1/export') && served.includes('/v1/members'))
       })
 
-      it(`gets every status field except "maps" through its ${by}`, async () => {
+      it(`by its ${by} gets every status field except "maps"`, async () => {
         const whole = Object.keys(await fleet.hub.map(mine).status())
         const status = Status.parse(JSON.parse(await get(by, '/v1/status')))
         assert.deepEqual(Object.keys(status).sort(), whole.sort())
@@ -169,7 +169,7 @@ for (const [mine, other] of [
         assert.doesNotMatch(await get('main', `/v1/maps/${mine}/status`), /zebra-lock/)
       })
 
-      it(`gets the statistics of its own map through its ${by}`, async () => {
+      it(`by its ${by} gets the statistics of that map`, async () => {
         const { keys } = await fleet.hub.map(mine).status()
         const [metrics] = await Promise.all([get(by, '/v1/metrics'), get('main', '/v1/metrics')])
         assert.match(metrics, new RegExp(`^hearsay_keys ${keys}$`, 'm'))
@@ -220,11 +220,11 @@ for (const [mine, other] of [
   })
 }
 
-describe('a client of the default map (on a leaf without that map)', () => {
+describe('a client confined to the default map, on a leaf daemon that does not hold that map,', () => {
   const fleet = new MapFleet()
   after(() => fleet.end())
 
-  it("sees the upstream connection, but nothing of the leaf's own map", async () => {
+  it("sees the leaf's connection to its hub, but nothing of the map that the leaf writes", async () => {
     await fleet.found()
     const socketPath = fleet.path('default.sock')
     const leaf = await fleet.join(

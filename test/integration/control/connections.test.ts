@@ -109,7 +109,7 @@ function serverSuite(served: ServedMap): void {
     for (const caller of [put, stream]) assert.deepEqual(caller.state, ['200', 'open'])
   })
 
-  it('reserves the maximum value size in memory for a body of unknown length, until it has responded', async () => {
+  it('counts a chunked request body at the maximum value size against its memory limit until the response is sent', async () => {
     const begin = (request: string, bytes: number): Promise<Caller> =>
       call(`${head(request, `content-length: ${bytes}`)}v`)
     const status = async (request: string, bytes: number): Promise<string | undefined> =>
@@ -184,7 +184,7 @@ function serverSuite(served: ServedMap): void {
     assert.deepEqual(stalled.state, ['closed'])
   })
 
-  it('keeps sending a snapshot while it makes progress, and ends it with STOPPING', async () => {
+  it('does not time out a slow snapshot stream that makes progress, and ends it with STOPPING on shutdown', async () => {
     let parts = 0
     replace(served.map, 'snapshot', async function* () {
       while (++parts < 5) {

@@ -48,7 +48,7 @@ describeEachMap('a key count', (served) => {
     )
   })
 
-  it('counts the keys of the snapshot in a read view, ignoring later writes', async () => {
+  it('in a snapshot read ignores later writes', async () => {
     const view = await client().openView()
     await client().put(utf8('c'), value)
     assert.deepEqual([(await view.client.count()).count, (await client().count()).count], [4, 5])

@@ -67,7 +67,7 @@ describeEachMap('control API: a large hash and a large set', (world) => {
     }
   })
 
-  it('are exported completely, each element once, in lines with a continuation flag', async () => {
+  it('are exported completely, each element once, over several lines that are marked as continued', async () => {
     const lines = (await collect(await client.export())).map((line) => JSON.parse(line) as Exported)
     const [hashes, sets] = ['hash', 'set'].map((name) => lines.filter(({ key }) => key === name))
     const fields = hashes!.flatMap((line) => line.fields ?? [])

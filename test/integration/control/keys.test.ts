@@ -100,7 +100,7 @@ describeEachMap('control API: the key endpoint', (control) => {
     }
   })
 
-  it('warns about a suspect clock on a write with an expiry, even if its wait times out', async () => {
+  it('warns of clock skew on a write with a TTL, even if the wait for replication times out', async () => {
     const { client, map, raw } = control
     const put = map.put.bind(map)
     const clockDoubt = 'peers are an hour ahead'

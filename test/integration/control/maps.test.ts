@@ -33,7 +33,7 @@ describe('selecting a map', () => {
   })
   after(() => fleet.end())
 
-  it('writes, reads and exports in the chosen map, and in no other', async () => {
+  it('directs writes, reads and exports to that map only', async () => {
     const client = await connect({ socket })
     await client.map('orders').put('a/b', 'order')
     await collect(fleet.client('hub', 'orders').write([{ op: 'delete', key: utf8('none') }]))
@@ -54,7 +54,7 @@ describe('selecting a map', () => {
   })
 
   for (const by of ['socket', 'token']) {
-    it(`confines a ${by} to its map`, async () => {
+    it(`for a ${by} confines its clients to that map`, async () => {
       const url = (await fleet.hub.status()).http!.url
       const client = new ControlClient(
         by === 'socket'
@@ -74,7 +74,7 @@ describe('selecting a map', () => {
     })
   }
 
-  it('serves Redis clients of a map only while the daemon holds it', async () => {
+  it('for a Redis socket serves clients only while that map exists on the daemon', async () => {
     const say = (command: string) => new WireClient(fleet.path('jobs.sock')).say(command)
     assert.match(await say('SET job 1'), /^-ERR NO_SUCH_MAP: there is no map "jobs"/)
     const { problems } = (await fleet.hub.status()).maps!
@@ -92,7 +92,7 @@ describe('selecting a map', () => {
     assert.match(await say('GET job'), /was dropped/)
   })
 
-  it("lets the main sockets serve a map other than default, such as a leaf's own map", async () => {
+  it("with socket.map switches the main HTTP and Redis sockets to that map, such as a leaf's own map", async () => {
     const main = { ...defaultConfig(fleet.path('wind')).socket, map: 'own' }
     const wind = await fleet.join({ name: 'wind', leaf: true, ownMap: true }, { socket: main })
     await new ControlClient({ socketPath: main.path }).put(utf8('http'), utf8('1'))
@@ -102,7 +102,7 @@ describe('selecting a map', () => {
     assert.equal(textOf(wind.map('wind'), 'http'), '2')
   })
 
-  it('lists and watches all maps of a pattern, also one that is created later', async () => {
+  it('by a glob pattern lists and watches all matching maps, including a map created later', async () => {
     const put = (map: string, key: string) => fleet.hub.map(map).put(utf8(key), utf8('v'))
     await Promise.all([put('pump-1', 't/1'), put('pump-1', 't/2'), put('pump-ä', 't/1')])
     const pumps = fleet.client('hub', 'pump-*')

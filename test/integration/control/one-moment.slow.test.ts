@@ -35,7 +35,7 @@ async function copyUnderWrites(writer: Client, reader: Client): Promise<void> {
 describeEachMap('a consistent snapshot', oneMoment, { hasPeer: true })
 
 function oneMoment(served: ServedMap): void {
-  it('is kept by a watching client after each batch of changes, while a peer writes continuously', async () => {
+  it('results from applying each batch of a watch, while a peer writes continuously', async () => {
     const { socket } = await served.peer.daemon.status()
     await copyUnderWrites(
       await connect({ socket: socket!, map: served.map.name }),
@@ -43,7 +43,7 @@ function oneMoment(served: ServedMap): void {
     )
   })
 
-  it('can be read through a read view, which is invalid once closed', async () => {
+  it('can be read through a handle (read view) until the handle is closed', async () => {
     const view = await served.client.openView()
     const { token } = await served.peer.map.put(utf8('k'), utf8('v'))
     assert.ok((await served.client.get(utf8('k'), { after: token })).found)
@@ -78,12 +78,12 @@ describe('a consistent snapshot of a named map with a read-only leaf', () => {
   })
   after(() => fleet.end())
 
-  it('is kept by a watching client on the leaf after each batch of changes, under continuous writes', async () => {
+  it('results from applying each batch of a watch on the leaf, while the hub writes continuously', async () => {
     const [hub, shop] = [await clientOf('hub'), await clientOf('shop')]
     await copyUnderWrites(hub, shop)
   })
 
-  it('is labelled with its map name when a watch covers a pattern of maps', async () => {
+  it('is marked by a checkpoint event with the map name if a watch selects maps by glob pattern', async () => {
     for await (const event of await fleet
       .client('hub', 's*')
       .watch(utf8('none'), { checkpoints: true })) {
@@ -92,7 +92,7 @@ describe('a consistent snapshot of a named map with a read-only leaf', () => {
     }
   })
 
-  it('can be read through a read view, which is invalid in other maps and once closed', async () => {
+  it('can be read through a handle (read view), but not in another map or after the handle is closed', async () => {
     const view = await fleet.client('shop', 'site').openView()
     const { token } = await fleet.client('hub', 'site').put(utf8('k'), utf8('v'))
     assert.ok((await fleet.client('shop', 'site').get(utf8('k'), { after: token })).found)

@@ -119,7 +119,7 @@ function ordinaryClients(served: ServedMap): void {
       }
     })
 
-    it('get pages capped in items and bytes by default, but an uncapped count', async () => {
+    it('get pages of limited item count and size by default, but a count of all matching keys', async () => {
       await served.map.write(Array.from({ length: 1001 }, (_, n) => put(`many/${n}`)))
       for (const key of 'abc') await served.map.write([put(`huge/${key}`, 'x'.repeat(3_000_000))])
       const sizes = async (query: string) =>

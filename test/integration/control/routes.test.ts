@@ -102,7 +102,7 @@ const REFUSED: [what: string, request: string, status: number, message: string |
   ['a misspelt body field', 'POST /v1/allow {"ad":[]}', 400, 'unknown field ad; did you mean add?'],
   ['an empty peer id', 'DELETE /v1/peers/', 400, 'peer: expected one text, found nothing'],
   [
-    'false for a field that can only be true',
+    '"force": false, since only true is allowed',
     'POST /v1/allow {"force":false}',
     400,
     'force: expected true, found false',
@@ -271,7 +271,7 @@ describeOneMap('control API: routes with a stubbed daemon', (control) => {
   }
   const echoed = (...given: unknown[]) => [{ code: 'BUSY', message: JSON.stringify(given) }]
 
-  it('report the sync state as it is after a read has waited, not before', async () => {
+  it('report the sync state at the end of a blocking read, not at its start', async () => {
     await control.map.put(key, utf8('v'))
     let now: Completeness = { state: 'syncing' }
     replace(control.map, 'completeness', () => now)
@@ -291,7 +291,7 @@ describeOneMap('control API: routes with a stubbed daemon', (control) => {
     )
   })
 
-  it('pass the prefix and cursor of a watch to the daemon, and return its notices', async () => {
+  it('pass the prefix and cursor of a watch to the daemon, and relay its "caught-up" event', async () => {
     replace(control.map, 'watch', async function* (prefix, _signal, cursor = 'none') {
       yield { key: prefix, cursor }
       yield { key: utf8(''), notice: 'caught-up' }
@@ -302,7 +302,7 @@ describeOneMap('control API: routes with a stubbed daemon', (control) => {
     ])
   })
 
-  it('wait for the last write of a batch that changed something', async () => {
+  it('wait for peers to acknowledge the last write of a batch, ignoring no-op writes', async () => {
     const nothing = { token: 'TOKEN', superseded: 0 }
     const done = [{ ...nothing, dot: STAMP.dot }, { ...nothing, dot: STAMP.dot }, nothing]
     replace(control.map, 'write', () => Promise.resolve(done))

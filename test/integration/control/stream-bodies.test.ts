@@ -63,7 +63,7 @@ describeOneMap('control API: the chunks of a listing', (served) => {
     assert.deepEqual(chunks, ['a2\na3\n'])
   })
 
-  it('end at the size limit, and size the next scan at twice the keys that fitted', async () => {
+  it('end at the size limit, and the next scan reads twice as many keys as the last chunk held', async () => {
     assert.deepEqual(await list({ a: CHUNK_BYTES / 2, b: CHUNK_BYTES / 2, c: CHUNK_BYTES }), {
       chunks: ['a\nb\n', 'c\n'],
       limits: [SCAN_KEYS_MAX, 4, 2],
@@ -80,7 +80,7 @@ describeOneMap('control API: the chunks of a listing', (served) => {
     )
   })
 
-  it('hold a key with a long output line in a separate chunk', async () => {
+  it('isolate a key whose output line is long', async () => {
     const { chunks } = await list({ a: 0, b: 0 }, () => ({
       isLong: ({ key }) => text(key) === 'b',
     }))
@@ -148,7 +148,7 @@ describe('control API: the lines of an export', () => {
     members: members.map((member) => ({ member })),
   })
 
-  it('contain the visible value and concurrent strings, but no hidden values of other types', () => {
+  it('contain the winning value of a key and its string siblings, but no losing siblings of other types', () => {
     const view = entry(
       'k',
       sibling('5', { kind: 'counter' }),
@@ -179,7 +179,7 @@ describe('control API: the lines of an export', () => {
     assert.deepEqual(exported(withMembers(all), set(all.length)), [setLine(all.length, all)])
   })
 
-  it('continue in the next line when a chunk is full', () => {
+  it('split a set over several lines once the chunk size limit is reached', () => {
     const full = (letter: string): string => letter.repeat(CHUNK_BYTES - '{"member":""}'.length)
     assert.deepEqual(exported(withMembers([full('a'), full('b')]), set(2)), [
       setLine(2, [full('a')]),

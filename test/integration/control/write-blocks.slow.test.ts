@@ -87,7 +87,7 @@ describeEachMap('bulk writes', (served) => {
     await fc.assert(property, { numRuns: 15 })
   })
 
-  it('get one response for each run of accepted lines, and count blank lines in line numbers', async () => {
+  it('get one response for each block of consecutive accepted lines, and count blank lines in line numbers', async () => {
     const line = (key: string) => `{"op":"put","key":"${key}","value":"v"}\n`
     const body = `${line('a')}\n${line('b')}nonsense\n${line('c')}${line('')}${line('d')}{"op":"delete","key":"e"}\n`
     const answer = await rawRequest(served.socketPath, 'POST', '/v1/write?blocks=true', { body })
@@ -111,7 +111,7 @@ describeEachMap('bulk writes', (served) => {
     assert.equal(status, 400)
   })
 
-  it('keep their order around a large value, and a delete that takes several commits', async () => {
+  it('stay in order even if they include a large value or a delete that takes several commits', async () => {
     const key = utf8('large')
     const members = times(2500, (n): Operation => ({ op: 'sadd', key, member: utf8(`${n}`) }))
     assert.equal((await summary(client().writeBlocks(members))).changed, members.length)
@@ -130,7 +130,7 @@ describe('bulk writes', () => {
   const fleet = new MapFleet()
   afterEach(() => fleet.end())
 
-  it('persist across a restart, for puts over the HTTP port and a prefix delete', async () => {
+  it('survive a restart (puts over the HTTP port, then a delete by prefix)', async () => {
     const tokenFile = fleet.path('token')
     writeFileSync(tokenFile, 't'.repeat(43), { mode: 0o600 })
     const tokens = [{ file: tokenFile, access: 'write' as const }]
@@ -186,7 +186,7 @@ describe('bulk writes', () => {
 describe('bulk writes to a daemon of version 0.4.0', () => {
   const daemon = new ScriptedSocket()
 
-  it('accept one response per line in place of one per block', async () => {
+  it('work although that version responds to each line separately', async () => {
     const answers = collect(daemon.client.writeBlocks([put('a'), remove('b')]))
     const { request, response } = await daemon.next()
     response.flushHeaders()

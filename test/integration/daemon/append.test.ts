@@ -238,7 +238,7 @@ describe('append', () => {
     const send = (producer: string, sequence: number, value = 'v') =>
       control.append(utf8('out/'), [utf8(value)], { producer, sequence })
 
-    it('make a retry idempotent, even a concurrent one, and reject an earlier batch', async () => {
+    it('make even a concurrent retry idempotent, and reject a batch older than the last one stored', async () => {
       const [first, retry] = await Promise.all([send('p', 1, 'a'), send('p', 1, 'a')])
       assert.deepEqual(retry, first)
       await send('p', 2, 'b')

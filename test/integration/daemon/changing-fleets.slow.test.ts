@@ -64,7 +64,7 @@ describe('a cluster', function () {
       return { hub, a, b }
     }
 
-    it('confirms writes and fresh reads across the hub, and names only the absent member in errors', async () => {
+    it('relays write acknowledgements and zero-staleness reads through the hub, and names only the offline member in TOO_STALE', async () => {
       const { hub, a, b } = await star()
       const on = await a.waits.confirm(KEY, await a.put(KEY, VALUE), { peers: 2, ...TIMEOUT })
       assert.deepEqual(on.sort(), [hub.peerId, b.peerId].sort())
@@ -206,7 +206,7 @@ describe('a cluster', function () {
       await sees(b, 'b self', 'c linked')
     })
 
-    it('serves fresh reads on the sole remaining member, but not after a restart without its bootstrap peer', async () => {
+    it('serves zero-staleness reads on the last member, until that member restarts and cannot reach its bootstrap peer', async () => {
       const a = await daemons.start('a', { repair: QUICK })
       const settings = { repair: QUICK, bootstrap: (await a.status()).addresses }
       const b = await daemons.start('b', settings)

@@ -53,7 +53,7 @@ describe('a running daemon', () => {
     }
   })
 
-  it('rejects a key reload if the file is of another fleet, or if it runs without a key', async () => {
+  it('refuses to reload the network key if the key file belongs to another fleet, or if the daemon started without a key', async () => {
     const { membership } = await start('a')
     const { labels } = membership.networkKey()
     const own = readKeyFile(file)
@@ -147,7 +147,7 @@ describe('a daemon with one connected peer', () => {
     assert.deepEqual(membership.members()[0], { ...b, behind: 0 })
   })
 
-  it('reports which peers are connected, and which key secrets they accept', () => {
+  it('reports which peers are connected, and which secrets of the network key they accept', () => {
     assert.deepEqual(membership.known(), [
       { peer: 'b', addresses: [], lastSeen: 7, linked: true },
       { peer: 'c', addresses: [], lastSeen: 7, linked: false },

@@ -13,7 +13,7 @@ const { connections } = defaultConfig('')
 /** So every leaf is connected to `hub`. */
 const NO_LEAVES = { connections: { ...connections, dialBackoffMax: 1_000, leaves: 0 } }
 
-describe('leaf daemons connected to another member', () => {
+describe('leaf daemons, seen from a member other than their hub,', () => {
   const fleet = new MapFleet()
   let second: Daemon
   const socketOf = (name: string): string => defaultConfig(fleet.path(name)).socket.path
@@ -45,7 +45,7 @@ describe('leaf daemons connected to another member', () => {
   })
   afterEach(() => fleet.end())
 
-  it('are listed with their problems, also after a restart without that member', async () => {
+  it('are listed with their problems, even after the member restarts while the hub is down', async () => {
     const [, full, silent] = [await pump('well'), await pump('full'), await pump('silent')]
     await assert.rejects(
       async () => {

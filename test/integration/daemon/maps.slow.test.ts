@@ -66,7 +66,7 @@ describe('a cluster with named maps and leaves', () => {
     assert.throws(() => shop.get(utf8('price')), noSuchMap)
   })
 
-  it('syncs the offline writes of a leaf, and enforces the size limit of its own map', async () => {
+  it('syncs the offline writes of a leaf, and enforces the size limit of the per-leaf map', async () => {
     const hub = await fleet.found()
     const pump = await fleet.join({ name: 'pump', leaf: true, ownMap: true, bytesMax: 2 ** 16 })
     assert.deepEqual(pump.maps.names(), ['pump'])

@@ -47,7 +47,7 @@ describe('a version token', function () {
 
   const addressOf = async (daemon: Daemon): Promise<string> => (await daemon.status()).addresses[0]!
 
-  it('from another daemon makes a read with `after` wait, also for collections and no-op writes', async () => {
+  it('from another daemon blocks a read with `after` until the write arrives, also for collections and no-op writes', async () => {
     const changes = Object.entries(CHANGES).map(([key, of]) => [key, ...of(utf8(key))] as const)
     const writer = await daemons.start('writer', SETTINGS)
     await writer.write(changes.flatMap(([, first]) => first))
@@ -91,7 +91,7 @@ describe('a version token', function () {
     }
   })
 
-  it('of a set or of a no-op delete does not let a put overwrite a later string value', async () => {
+  it('from reading a set, or from a no-op delete, does not let a put overwrite a string written later', async () => {
     const [daemon, key] = [await daemons.start('alone', SETTINGS), utf8('k')]
     await daemon.write([{ op: 'sadd', key, member }])
     const ofSet = daemon.get(key)!.token

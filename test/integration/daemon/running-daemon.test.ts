@@ -171,7 +171,7 @@ describe('a running daemon on an in-memory store', () => {
     })
   }
 
-  it('serves a zero-staleness read alone only if no bootstrap peer is configured', async () => {
+  it('serves a zero-staleness read without peers, unless a bootstrap peer is configured', async () => {
     const options = { staleMs: 0, timeoutMs: 1 }
     assert.deepEqual(await (await started()).daemon.waits.freshen(options), { ageMs: 0 })
     const { daemon } = await started({ bootstrap: ['/memory/b'] })
@@ -209,7 +209,7 @@ describe('a running daemon on an in-memory store', () => {
     assert.deepEqual(open(), [])
   })
 
-  it('stops and calls onFatal when it meets an older process with its identity', async () => {
+  it('stops and calls onFatal when it detects an older process with the same identity', async () => {
     const { meetCopy, fatal, log, open } = await started()
     meetCopy()
     assert.equal(log.take('fatal', /another process/)['code'], 'DUPLICATE_IDENTITY')
@@ -217,7 +217,7 @@ describe('a running daemon on an in-memory store', () => {
     assert.deepEqual([fatal, open()], [['DUPLICATE_IDENTITY'], []])
   })
 
-  it('fails to start, and leaves nothing open, if it meets its duplicate during startup', async () => {
+  it('fails to start, and leaves nothing open, if it detects another process with the same identity during startup', async () => {
     const { start, meetCopy, fatal, open, files } = await assemble()
     const starting = start()
     meetCopy()

@@ -36,7 +36,7 @@ describe('the start of a daemon', () => {
     })
   }
 
-  it('joins a cluster with data written in standalone mode only if `adopt` is set', async () => {
+  it('requires `adopt` to bring data written in standalone mode into a cluster', async () => {
     await (await daemons.start('a')).put(utf8('k'), utf8('v'))
     await daemons.stop()
     const networkKey = keyFile()
@@ -55,7 +55,7 @@ describe('the start of a daemon', () => {
     assert.notEqual((await daemons.start('b')).completeness().state, 'complete')
   })
 
-  it('with the setting `first` reports "syncing" until all bootstrap addresses have been tried', async () => {
+  it('with the setting `first` (founding node) reports "syncing" until all bootstrap addresses have been tried', async () => {
     const bootstrap = [`127.0.0.1:${await freePort()}`]
     const daemon = await daemons.start('a', { bootstrap, first: true })
     daemon.get(utf8('k'))

@@ -116,7 +116,7 @@ describe('the status of a daemon', () => {
     assert.equal((await daemon.status()).store.failing, undefined)
   })
 
-  it("marks the last hour's history as settled only when all daemons agree", async () => {
+  it("sets `settled` in the statistics of the last hour only if no daemon is missing or lagging", async () => {
     await until('b is settled', () => b.lastHour().settled)
     const { since, intervalMs } = b.lastHour()
     assert.ok(since >= startedAfter && since <= Date.now(), `since ${since}`)
@@ -271,7 +271,7 @@ describe('the status of an unhealthy daemon', () => {
     })
   })
 
-  it('reports whether lost data has been recovered, also for a loss of an earlier run', async () => {
+  it('reports whether lost data has been recovered, even if the loss occurred before the last restart', async () => {
     const lossOf = async (loss: CoreDriver['loss'], lossAt: number) =>
       (await statusFrom({ loss }, lossAt).status).store.loss
     const found = { at: 10, items: undefined, damage: ['a record'] }

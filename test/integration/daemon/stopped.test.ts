@@ -133,7 +133,7 @@ describe('a daemon that has stopped', function () {
     assert.deepEqual(resources.left, [])
   })
 
-  it('leaks nothing of operations that were in flight', async () => {
+  it('leaks no resources although operations were in flight', async () => {
     await once(mute.listen(0, '127.0.0.1'), 'listening')
     const { port } = mute.address() as AddressInfo
     const a = await daemons.start('a')

@@ -254,7 +254,7 @@ describe('the integrity check of a running store', () => {
     ['missing its latest commits', () => emptyLog()],
     ['gone', () => rm(path.join(directory, 'store'), { recursive: true })],
   ] as const) {
-    it(`rebuilds the store from memory if a reopen after a failed commit finds it ${what}`, async () => {
+    it(`reopens the store after a failed commit, and rebuilds it from memory if it is ${what}`, async () => {
       await write('lately')
       const fail = (): Promise<void> => Promise.reject(new Error('the disk said no'))
       data.store.commit = fail satisfies Store['commit']

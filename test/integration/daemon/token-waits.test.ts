@@ -31,7 +31,7 @@ describe('a write with a version token from another daemon', function () {
     assert.ok((await a.waits.converged({ timeoutMs: 30_000 })).converged)
   }
 
-  it('delays only later writes to its key, and keeps late-arriving values as siblings', async () => {
+  it('blocks only later writes to the same key while it waits, and keeps values that arrive too late as siblings', async () => {
     const tokenOf = async (key: string) => (await b.put(utf8(key), utf8('of b'))).token
     const [plan, late] = [await tokenOf('plan'), await tokenOf('late')]
     const madeUp = (key: string) => encodeToken(key, decodeObservedDots('plan', plan))

@@ -86,7 +86,7 @@ describeEachMap('hearsay import', (served) => {
     ['list', 'k'.repeat(986), { elements: [{ value: 'v' }] }],
   ]
   for (const [kind, key, parts] of exported) {
-    it(`reports with --dry-run that key and element of an exported ${kind} exceed the key size limit`, async () => {
+    it(`reports with --dry-run that the key of an exported ${kind} plus one element exceeds the key size limit`, async () => {
       const line = { key, siblings: [{ kind, value: '' }], ...parts }
       writeFileSync(disk.at('file'), `${JSON.stringify(line)}\n`)
       const { code, err } = await hearsay('import --dry-run ~/file')

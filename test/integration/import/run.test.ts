@@ -111,7 +111,7 @@ describeEachMap('an import', (served) => {
     })
   }
 
-  it('reports the first error if the daemon rejects a key twice', async () => {
+  it('reports the first error if the daemon rejects two writes of one imported key', async () => {
     await assert.rejects(run(inParts(1, [EMPTY, 'k'.repeat(2000)])), { code: 'EMPTY_KEY' })
   })
 

@@ -63,7 +63,7 @@ describeOneMap('the limits of the HTTP port', (served) => {
     return raw
   }
 
-  it('evict unauthenticated connections of the address that has the most', async () => {
+  it('evict unauthenticated connections from the IP address with the most connections', async () => {
     const client = await start({ connectionsMax: 4 })
     const watch = (await client.watch(utf8('')))[Symbol.asyncIterator]()
     const slow = await open()

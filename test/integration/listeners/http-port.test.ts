@@ -79,7 +79,7 @@ describe('the HTTP port', function () {
     assert.match(await daemon.metrics(), /^hearsay_http_unauthorized_total [1-9]/m)
   })
 
-  it('lets a token read or write the map, and requires the socket for administration', async () => {
+  it('allows reads or writes with a bearer token, but leaves administration to the Unix socket', async () => {
     const { paths, components } = (await (await ask(READ, 'GET /v1/openapi.json')).json()) as {
       paths: Record<string, object>
       components: { securitySchemes: { bearer: { scheme: string } } }
@@ -179,7 +179,7 @@ describe('the HTTP port', function () {
     assert.equal((await new ControlClient().id()).peerId, daemon.peerId)
   })
 
-  it('has clients that never send a token unencrypted by default, or show it in errors', () => {
+  it('has a client library that by default refuses to send a token unencrypted, and omits the token from errors', () => {
     const tokenFile = daemons.path('write')
     const refuses = (options: object, message: RegExp) =>
       assert.throws(

@@ -75,7 +75,7 @@ describe('a daemon that is still syncing', function () {
     assert.deepEqual([isReady, await map.get('blocked')], [true, 'secret-value'])
   })
 
-  it('accepts SETNX by default although it cannot reach its fleet, and keeps both values', async () => {
+  it('accepts SETNX by default although it cannot reach its fleet, and later keeps the conflicting value as a sibling', async () => {
     const { sync } = await start()
     const client = world.client(redisSocket())
     assert.equal(await client.say('SETNX blocked mine'), ':1')
@@ -130,7 +130,7 @@ describe('a daemon that is still syncing', function () {
 })
 
 describe('the metrics port', () => {
-  it('is unready but alive during a drain, and unhealthy while the store fails', async () => {
+  it('reports not ready but live during shutdown, and unhealthy while the store fails', async () => {
     const port = await freePort()
     let ailment: string | undefined = undefined
     const server = await startMetricsPort({

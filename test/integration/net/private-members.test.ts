@@ -92,7 +92,7 @@ describe('the libp2p internals that hearsay patches', () => {
     assert.deepEqual(lan.open(), [])
   })
 
-  it('belong to packages of which npm installs exactly one version', async () => {
+  it('belong to packages that are pinned to an exact version', async () => {
     const manifest = await readFile(path.join(PROJECT_ROOT, 'package.json'), 'utf8')
     const { dependencies } = JSON.parse(manifest) as { dependencies: Record<string, string> }
     for (const name of [

@@ -90,7 +90,7 @@ describe('a device', function () {
     await joining
   })
 
-  it("joins through the replacement of the inviting hub, which keeps the ticket's use count (F6)", async () => {
+  it("joins through a new hub that replaced the ticket's issuer, and the ticket keeps its use count (F6)", async () => {
     const join = await ticket('pump --leaf --uses 2')
     await device('first', { join })
     copy('successor', 'admin.key', 'roster.json')
@@ -106,7 +106,7 @@ describe('a device', function () {
     await assert.rejects(device('third', { join }), /used already, 2 times/)
   })
 
-  it('joins a hub restored from a roster older than its ticket, after --keep-tickets (F6)', async () => {
+  it('joins a hub restored from a roster backup that predates the ticket, once the old hub is removed with --keep-tickets (F6)', async () => {
     copy('successor', 'admin.key', 'roster.json')
     const join = await ticket('pump --leaf --uses 3')
     await device('first', { join })
@@ -201,7 +201,7 @@ describe('a device', function () {
 })
 
 describe('a joining device', () => {
-  it('rejects an inviter that knows the ticket secret, unless the roster names that inviter and lists the device (F6)', async function () {
+  it('requires a roster that lists the device and authorizes the inviter, even if the inviter knows the ticket secret (F6)', async function () {
     this.timeout(60_000)
     const hub = await Machine.found()
     const id = await hub.ticket('pump', { uses: 9 })

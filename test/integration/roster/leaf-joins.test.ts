@@ -104,7 +104,7 @@ describe('a fleet with leaves and maps', function () {
     assert.match((await hearsay('fleet invite pump --leaf --own-map')).err, /the map pump exists/)
   })
 
-  it('rejects a leaf with local data or member settings, without consuming the ticket', async () => {
+  it('rejects a leaf with existing data or member-only settings, without consuming the ticket', async () => {
     const join = await ticket('shop --leaf')
     const local = await daemons.start('local', { listen })
     await local.put(Buffer.from('k'), Buffer.from('v'))
@@ -137,7 +137,7 @@ describe('a fleet with leaves and maps', function () {
     assert.equal(read('late', 'format'), 'hearsay-data 4\n')
   })
 
-  it('changes maps and grants by commands, and keeps them under a new admin key', async () => {
+  it('manages maps and access grants through the CLI, and keeps them when the admin key is replaced', async () => {
     await open('shop', { join: await ticket('shop-1 --leaf') })
     const says = async (line: string, out: string, err = ''): Promise<void> =>
       assert.deepEqual(await hearsay(line), { code: 0, out: `${out}\n`, err })

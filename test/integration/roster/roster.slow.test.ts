@@ -62,7 +62,7 @@ describe('a fleet with a roster', function () {
     return start(name, { join: ticket, ...settings })
   }
 
-  it('rejects a removed machine, also at a member that was offline, and keeps its writes (F3, F4, F8)', async () => {
+  it('keeps the writes of a removed machine but rejects its connections, even on a member that was offline during the removal (F3, F4, F8)', async () => {
     const a = await found()
     let away = await add(a, 'away')
     let x = await add(a, 'x')
@@ -104,7 +104,7 @@ describe('a fleet with a roster', function () {
     )
   })
 
-  it('rejects an ambiguous name in a removal, and otherwise removes only the named member or tickets', async () => {
+  it('refuses to remove a name shared by a member and a ticket, and removes only the one that is then specified', async () => {
     const a = await found()
     const [away, x] = [await add(a, 'away'), await add(a, 'x')]
     await Promise.all([away.stop(), x.stop()])
@@ -228,7 +228,7 @@ describe('a fleet with a roster', function () {
     await arrives(a, 'local')
   })
 
-  it('migrates an existing fleet one daemon at a time, and trusts no admin key from a peer (F7)', async () => {
+  it('can be migrated from a fleet without a roster one daemon at a time, and trusts no admin key sent by a peer (F7)', async () => {
     const networkKey = keyFile()
     const a = await start('a', { networkKey })
     const old = { networkKey, bootstrap: [await addressOf(a)] }
@@ -275,7 +275,7 @@ describe('a fleet with a roster', function () {
     assert.deepEqual([rosterOf(b).view()!.admin, names(b)], [made.admin, ['a', 'b']])
   })
 
-  it('does not let a member start that has lost its roster, until a ticket restores it (F7)', async () => {
+  it('refuses to start a member whose roster file is lost, until the member rejoins with a ticket (F7)', async () => {
     const a = await found()
     const { ticket } = await rosterOf(a).invite({ name: 'b' })
     const b = await start('b', { join: ticket })
@@ -291,7 +291,7 @@ describe('a fleet with a roster', function () {
     assert.deepEqual(names(await add(a, 'b')), ['a', 'b'])
   })
 
-  it('needs the admin key only for changes, finds members without an address book, and replaces a lost key', async () => {
+  it('needs the admin key only for roster changes, reconnects after address books are lost, and can replace the admin key', async () => {
     const a = await found()
     const { ticket } = await rosterOf(a).invite({ name: 'b' })
     let b = await start('b', { join: ticket })
@@ -400,7 +400,7 @@ describe('a fleet with a roster', function () {
       return { device, old: hub.peerId, replace }
     }
 
-    it('reconnects a device behind NAT, which first logs that no member is reachable', async () => {
+    it('reconnects a device behind NAT that has logged that no member is reachable', async () => {
       const { device, replace } = await withDeadHub()
       await until('the log', () => /nothing listens.*no member is reached/.test(warnings.join()))
       await replace()
@@ -461,7 +461,7 @@ describe('a fleet with a roster', function () {
     })
   }
 
-  it('overwrites an admin key only with newKey, and never a key file', async () => {
+  it('overwrites the admin key file only with newKey, and never overwrites the network key file', async () => {
     const a = await start('a')
     const file = daemons.path('a', 'admin.key')
     writeFileSync(file, 'cut short', { mode: 0o600 })

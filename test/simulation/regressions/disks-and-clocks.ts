@@ -30,7 +30,7 @@ export const DISKS_AND_CLOCKS: Regression[] = [
     ]),
   ],
   [
-    'changes that a failed commit left on the disk arrive after the store was opened again',
+    'changes that reached the disk in a failed commit are replicated after the store is reopened',
     scenario(
       25024469,
       {

@@ -13,7 +13,7 @@ export const FALSE_CLAIMS: Regression[] = [
     ]),
   ],
   [
-    'a flipped bit in a peer’s causal context does not delete a write that its author already reported',
+    'a flipped bit in a peer’s causal context does not delete a write that its origin node has already announced',
     scenario(693, { nodes: 4, endMs: 40_000, faults: { linkDelay: [1, 1_000], gossipLoss: 1 } }, [
       [8, 264, write(0, put(1, 4))],
       [9, 12_636, { do: 'flipContext', node: 1, bit: 40, ms: 271_241 }],
@@ -21,7 +21,7 @@ export const FALSE_CLAIMS: Regression[] = [
     ]),
   ],
   [
-    'a flipped bit in a peer’s causal context does not delete a write that a later one overtook',
+    'a flipped bit in a peer’s causal context does not delete a write that arrives out of order',
     scenario(
       2139,
       {

@@ -5,7 +5,7 @@ import type { Regression } from './history.ts'
 
 export const HEARSAY: Regression[] = [
   [
-    'a daemon eventually stops waiting for changes lost with a disk, and forwards second-hand removals (R5, R16)',
+    'a daemon eventually stops waiting for changes lost with a disk, and then forwards removals learned from peers (R5, R16)',
     scenario(
       9_060_571,
       {
@@ -72,7 +72,7 @@ export const HEARSAY: Regression[] = [
     ),
   ],
   [
-    'a daemon that restarts during a sync does not forward unverified second-hand removals (R5)',
+    'a daemon that restarts during a sync does not forward unverified removals learned from peers (R5)',
     scenario(
       12_035_920,
       {

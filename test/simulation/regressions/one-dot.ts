@@ -28,7 +28,7 @@ export const ONE_DOT: Regression[] = [
     ),
   ],
   [
-    'two values with the same change id and their removal do not circulate in a ring for ever (R14)',
+    'nodes in a ring do not endlessly exchange and remove two values that share a change id (R14)',
     scenario(
       600_666,
       {
@@ -68,7 +68,7 @@ export const ONE_DOT: Regression[] = [
     ),
   ],
   [
-    'the loser of a change id conflict learns of it, even if the winning value was removed (R14)',
+    'a daemon whose value loses a change id conflict detects the conflict, even if the winning value was removed (R14)',
     scenario(
       21_040_504,
       {

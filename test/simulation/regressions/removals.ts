@@ -78,7 +78,7 @@ export const REMOVALS: Regression[] = [
     ),
   ],
   [
-    'a key is not emptied on the word of a peer that still holds a locally removed value (R5)',
+    'a daemon does not remove the last value of a key based on a peer that still holds an obsolete value of that key (R5)',
     scenario(
       788_028,
       {
@@ -106,7 +106,7 @@ export const REMOVALS: Regression[] = [
     ),
   ],
   [
-    'a daemon does not empty a key while a peer whose sync is postponed may have its new value (R5)',
+    'a daemon does not remove the last value of a key while a postponed sync may still bring the replacement (R5)',
     scenario(
       24044968,
       {

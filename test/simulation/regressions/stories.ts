@@ -25,7 +25,7 @@ export const STORIES: readonly Story[] = [
       '0: INCRBY k 1; PEXPIRE k 20000 | pass 500 | 0: DEL k | 1: INCRBY k 4 | pass 500 | expect k 4 | pass 20000 | expect k nil',
   },
   {
-    name: 'an overwritten count does not return when the new value expires',
+    name: 'increments overwritten by SET do not reappear when the SET value expires',
     nodes: 2,
     steps:
       '1: INCRBY k 1 | pass 500 | split 0 | 0: SET k 16 PX 2000 | 1: INCRBY k 4 | pass 500 | heal | pass 60000 | expect k 4',
@@ -92,7 +92,7 @@ export const STORIES: readonly Story[] = [
     steps: '0: INCRBY k 1073741824 | pass 100 | expect k 1073741824',
   },
   {
-    name: 'the last member frees what expired before its restart, once the others are forgotten',
+    name: 'the last member garbage-collects keys that expired before its restart, once the other members are forgotten',
     nodes: 2,
     steps: '0: SET k 1 PX 1000 | pass 100 | leave 1 | crash 0 | start 0 | forget 1',
   },
@@ -103,7 +103,7 @@ export const STORIES: readonly Story[] = [
       'split 0 | 0: INCRBY k 1; PEXPIRE k 20000 | 1: INCRBY k 4; PEXPIRE k 60000 | pass 100 | heal | expect k 5 | split 0 | 0: INCRBY k 16 | pass 21000 | 1: DEL k | pass 100 | heal | expect k 16',
   },
   {
-    name: 'PERSIST on one of two concurrently created counters keeps only the increments of that one',
+    name: 'if two nodes create a counter concurrently, PERSIST preserves only the increments of the version that it saw',
     nodes: 3,
     steps:
       '0: INCRBY k 1; PEXPIRE k 20000 | split 1 | 1: INCRBY k 4; PEXPIRE k 60000 | pass 100 | split 2 | 2: PERSIST k | pass 100 | crash 2 | heal | expect k 5 | 0: INCRBY k 16 | pass 100 | start 2 | pass 70000 | expect k 1',
@@ -122,7 +122,7 @@ export const STORIES: readonly Story[] = [
       '0: SET a 1 PX 1000; SET b 1 PX 1000; SET c 1 PX 1000; SET d 1 PX 1000 | pass 1100 | memory 1000 | 0: SET k 1 | pass 6000 | expect k 1',
   },
   {
-    name: 'watchers are notified when a key disappears because an expiry record is removed',
+    name: 'watchers are notified when a key disappears because the record of its TTL change is removed',
     seed: 301,
     nodes: 3,
     steps:
@@ -155,7 +155,7 @@ export const STORIES: readonly Story[] = [
       '0: SET k 1 | pass 500 | gossip 1 | 1: PEXPIRE k 1000 | pass 10000 | 2: PEXPIRE k 600000 | pass 20000',
   },
   {
-    name: 'a hash field written by a returning member stays expired with its key',
+    name: 'a field of an expired hash does not reappear when the member that wrote it reconnects',
     nodes: 3,
     ...HOLD,
     steps:
@@ -179,7 +179,7 @@ export const STORIES: readonly Story[] = [
     steps: 'crash 2 | upgrade 0 | pass 5000 | upgrade 1 | pass 120000',
   },
   {
-    name: 'garbage collection keeps the expiry record of a key that is deleted while it runs',
+    name: 'garbage collection keeps the TTL record of a key that is deleted during the collection',
     nodes: 2,
     steps:
       '0: HSET k a 1; PEXPIRE k 600000 | pass 500 | gossip 1 | delay 1500 | 0: SET early 1 PX 100 | pass 20000 | 0: PEXPIRE k 60000; DEL k | pass 10 | 1: HSET k b 4 | pass 20000',
@@ -192,26 +192,26 @@ export const STORIES: readonly Story[] = [
       '0: SET k 1 PX 3000 | pass 500 | only 0 | pass 30000 | only 0 1 | pass 4000 | only 0 | pass 11000 | only 0 2 | pass 4000 | only 0 | pass 11000 | only 0 3 | pass 4000 | freed 0',
   },
   {
-    name: 'an expired key is garbage-collected once a quorum has confirmed it, one member at a time',
+    name: 'an expired key is garbage-collected once a quorum has agreed, even if its members connect one at a time',
     nodes: 5,
     ...HOLD,
     steps:
       '0: SET k 1 PX 3000 | pass 500 | only 0 | pass 30000 | only 0 1 | pass 15000 | only 0 2 | pass 15000 | freed 0',
   },
   {
-    name: 'consent to garbage collection does not cover a TTL shortened without the member knowing',
+    name: 'a member that agreed to garbage collection has not agreed for a key whose TTL was shortened without its knowledge',
     nodes: 3,
     steps:
       '0: SET k 1 PX 600000; SET warm 1 PX 1000 | pass 500 | only 0 | 1: PEXPIRE k 2000 | pass 15000 | only 0 2 | pass 5000 | only 0 | pass 15000 | only 0 1 | pass 5000 | 2: PERSIST k | pass 100 | heal | expect k 1',
   },
   {
-    name: 'consent to garbage collection does not cover keys that expire later',
+    name: 'a member that agreed to garbage collection has not agreed for keys that expire later',
     nodes: 3,
     steps:
       '0: SET k 1 PX 40000; SET warm 1 PX 1000 | pass 500 | only 0 | pass 15000 | only 0 2 | pass 5000 | only 0 | 2: PERSIST k | pass 30000 | only 0 1 | pass 5000 | heal | expect k 1',
   },
   {
-    name: 'a member with a fast clock cannot consent to garbage collection of unexpired keys',
+    name: 'a member with a fast clock cannot agree to garbage collection of unexpired keys',
     nodes: 3,
     steps:
       '0: SET k 1 PX 60000; SET warm 1 PX 1000 | pass 500 | clock 2 3600000 | only 0 | pass 15000 | only 0 2 | pass 5000 | only 0 | clock 2 0 | 2: PERSIST k | pass 60000 | only 0 1 | pass 5000 | heal | expect k 1',
@@ -222,7 +222,7 @@ export const STORIES: readonly Story[] = [
     steps: `${EXTENDED_BY_1} | pass 3000 | ignore 1 0 | pass 60000 | heal | expect k 1`,
   },
   {
-    name: 'a TTL extension survives if a leaving member hands it to one that already consented to deletion',
+    name: 'a TTL extension handed over by a leaving member survives, even if the recipient had agreed to garbage-collect the key',
     nodes: 3,
     steps: `${EXTENDED_BY_1} | only 0 | pass 15000 | only 0 2 | pass 5000 | only 1 2 | pass 5000 | leave 1 | pass 3000 | forget 1 | pass 60000 | heal | expect k 1`,
   },
@@ -245,7 +245,7 @@ export const STORIES: readonly Story[] = [
     steps: `${EXTENDED_BY_1} | pass 60000 | crash 0 | crash 2 | start 0 | start 2 | heal | expect k nil`,
   },
   {
-    name: 'a TTL extension that is lost to a gossiped eviction is reported',
+    name: 'the loss of a TTL extension is reported when a peer evicts the key and gossips the eviction',
     seed: 6,
     nodes: 2,
     steps: `${EXTENDED_BY_1} | pass 6000 | crash 0 | start 0 | delay 3000 | heal | pass 1000 | room 0 800 | 0: SET other 1 | pass 20000`,
@@ -272,7 +272,7 @@ export const STORIES: readonly Story[] = [
     steps: '0: INCRBY k 1 | pass 100 | memory 1 | 0: DEL k | pass 100 | expect k nil',
   },
   {
-    name: 'a deleted count does not return when its tombstone is dropped to free memory',
+    name: 'deleted increments do not reappear when the counter tombstone is dropped to free memory',
     nodes: 2,
     steps:
       '0: INCRBY k 1 | pass 500 | split 0 | 1: DEL k | 0: INCRBY k 4 | pass 100 | heal | expect k 4 | room 0 2000 | pass 1000 | expect k 4',
@@ -345,7 +345,7 @@ export const STORIES: readonly Story[] = [
     steps: '0: RPUSH k # # # | 1: RPUSH k # # # | pass 500',
   },
   {
-    name: 'in the old data format, a string may expire before the TTL of its key',
+    name: 'in the old data format, a string sibling may expire earlier than the TTL reported for its key',
     seed: 4894,
     nodes: 3,
     isOld: true,
@@ -353,7 +353,7 @@ export const STORIES: readonly Story[] = [
       '1: INCRBY quota * | pass 1526 | 0: SET quota * PX 18000 | pass 48 | 0: INCRBY quota * | pass 395 | 2: SET quota * PX 1000 | 0: PEXPIRE quota 5000 LT',
   },
   {
-    name: 'the tombstone of an expired counter is garbage-collected with it while an absent member increments',
+    name: 'an expired counter and its tombstone are garbage-collected together while a partitioned member still increments the counter',
     seed: 8175,
     nodes: 3,
     isStar: true,
@@ -375,7 +375,7 @@ export const STORIES: readonly Story[] = [
       'split 2 | 2: HSET k a 1 | 0: RPUSH k # # | pass 500 | split 0 | 0: LTRIM k 1 0 | 1: RPUSH k # | pass 500 | heal | expect k a=1 | 0: HDEL k a | pass 500 | expect k e3',
   },
   {
-    name: 'a read-only leaf notifies watchers when dropping an expiry record makes a value visible again',
+    name: 'a read-only leaf notifies watchers when dropping the record of a TTL change makes a value visible again',
     seed: 2131,
     nodes: 3,
     isStar: true,
@@ -405,7 +405,7 @@ export const STORIES: readonly Story[] = [
       'only 0 4 | 0: INCRBY limiter *; PEXPIRE limiter 1000 NX | pass 12000 | 4: SET sensor2 * PX 2000 | pass 12 | 3: SET sensor2 * PX 5000',
   },
   {
-    name: 'a quorum garbage-collects an old expiry record as soon as its values are overwritten',
+    name: 'a quorum garbage-collects an old TTL record as soon as the values that it applies to are overwritten',
     seed: 2309,
     nodes: 3,
     writers: 1,
@@ -425,7 +425,7 @@ export const STORIES: readonly Story[] = [
       '1: ZREMRANGEBYSCORE window 0 5000; ZADD window * b; PEXPIRE window 175000 | pass 355 | move 1 - | 1: ZREMRANGEBYSCORE window 0 5000; ZADD window * b; PEXPIRE window 116000 | 0: ZREMRANGEBYSCORE window 0 5000; ZADD window * a; PEXPIRE window 173000 | pass 15152 | 0: PEXPIRE window 4000 | pass 30000 | move 1 0 | pass 5464 | 1: PERSIST window',
   },
   {
-    name: 'a lost TTL extension may be reported after a read-only leaf has seen the loss',
+    name: 'a read-only leaf may see a key disappear before the loss of its TTL extension is reported',
     seed: 7935,
     nodes: 2,
     readers: 1,

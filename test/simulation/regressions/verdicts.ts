@@ -48,13 +48,13 @@ export const VERDICTS: readonly Story[] = [
       'put 0 1 1 4 | pass 500 | split 1 | put 0 100 60 8000 | pass 50 | nologs 1 | heal | pass 8000 | put 0 2 1 4 | pass 50 | ask 0 wait | pass 5000',
   },
   {
-    name: 'a read-only leaf does not report fresher data than its partitioned member (L10)',
+    name: 'a read-only leaf does not report fresher data than the partitioned member that it replicates from (L10)',
     nodes: 2,
     readers: 1,
     steps: 'split 1 | 1: SET price 4 | pass 240000',
   },
   {
-    name: 'a partitioned member and its writing leaf do not confirm each other as up to date (L10)',
+    name: 'a partitioned member and a writable leaf connected to it do not confirm each other as up to date (L10)',
     nodes: 3,
     writers: 1,
     steps: 'split 1 | 1: SET price 4 | pass 420000',
@@ -66,7 +66,7 @@ export const VERDICTS: readonly Story[] = [
     steps: 'only 0 2 | 0: SET price 4 | pass 500 | crash 0 | heal | move 2 1 | pass 720000',
   },
   {
-    name: 'a replica that skips the SET of a SET-and-DEL transaction for lack of memory is out of order (O6)',
+    name: 'a replica reports a loss of write order if it has no memory for the SET of a SET-and-DEL transaction (O6)',
     nodes: 2,
     steps: `0: SET k 1 | pass 500 | room 1 600 | 0: SET k ${'4'.repeat(2_000)}; DEL k | pass 500`,
   },
@@ -76,7 +76,7 @@ export const VERDICTS: readonly Story[] = [
     steps: 'room 1 4000 | put 0 1 60 8000 | pass 500',
   },
   {
-    name: 'a write to a sole replica right after it lost its logs counts as applied in order (O9)',
+    name: 'a sole replica that has just lost its change logs still counts a new write as applied in order (O9)',
     nodes: 1,
     writers: 0,
     steps: '0: SET k 1 | pass 500 | nologs 0 | 0: SET k 4',
@@ -123,13 +123,13 @@ export const VERDICTS: readonly Story[] = [
       'gossip 1 | line 1 40000 | put 0 1 60 8000 | pass 50 | ask 0 wait | pass 2000 | put 0 60 1 4 | pass 20000',
   },
   {
-    name: 'set reconciliation does not copy a part of a write that is made while it runs (O7)',
+    name: 'set reconciliation does not copy only some keys of a concurrent multi-key write (O7)',
     nodes: 2,
     isPatient: true,
     steps: `gossip 1 | delay 100 | put 0 1 4 4 | pass 50 | ask 1 converged | ${'put 0 1 4 4 | pass 30 | '.repeat(40)}pass 500`,
   },
   {
-    name: 'a read-only leaf keeps an expiry record that anti-entropy removes before its values (L6, L7)',
+    name: 'a read-only leaf keeps the TTL record of a hash if anti-entropy removes that record before the fields (L6, L7)',
     nodes: 2,
     readers: 1,
     world: { logBytes: 0, sizes: { ...SIZES, candidates: 1 } },
@@ -142,13 +142,13 @@ export const VERDICTS: readonly Story[] = [
     steps: 'put 0 1 1 4 | pass 500 | room 1 600 | put 0 1 1 20000 | pass 500',
   },
   {
-    name: 'a daemon does not repeatedly garbage-collect the expiry record of a value it has no memory for (E11)',
+    name: 'a daemon with no memory for a value does not repeatedly garbage-collect the TTL record of that value (E11)',
     nodes: 2,
     repair: { interval: 5_000 },
     steps: 'put 0 1 2 4000 | pass 500 | room 0 600 | 1: HSET k a 1; PEXPIRE k 9000000 | pass 500',
   },
   {
-    name: 'anti-entropy applies the delete of a key that has expired only by the fast clock of the peer (O9)',
+    name: 'anti-entropy replicates a delete even if the sender has a fast clock and considers the key expired (O9)',
     nodes: 2,
     isOld: true,
     world: { logBytes: 0 },
@@ -156,14 +156,14 @@ export const VERDICTS: readonly Story[] = [
       '0: SET k 1 PX 600000 | pass 500 | split 0 | 0: DEL k | pass 50 | put 0 1 1 4 | pass 50 | stop 0 | clock 0 86400000 | start 0 | heal | pass 20000',
   },
   {
-    name: 'evictions by a leaf whose clock is still fast when it reconnects delete nothing on its hub (E19)',
+    name: 'a hub keeps unexpired keys that an offline leaf evicted, if the leaf reconnects with its clock still fast (E19)',
     nodes: 2,
     writers: 1,
     steps:
       '1: SET k 1 PX 7200000 | pass 500 | split 1 | crash 1 | clock 1 86400000 | start 1 | room 1 100 | 1: SET other 1 | pass 6000 | heal | pass 60000 | clock 1 0 | room 1 0 | expect k 1',
   },
   {
-    name: 'evictions by a leaf whose clock was fast while offline delete nothing on its hub (E19)',
+    name: 'a hub keeps unexpired keys that an offline leaf evicted, if the leaf reconnects with its fast clock corrected (E19)',
     nodes: 2,
     writers: 1,
     steps:

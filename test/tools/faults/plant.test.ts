@@ -40,7 +40,7 @@ const CASES: Record<string, Record<string, unknown>> = {
 
 describe('injected faults', () => {
   for (const [body, results] of Object.entries(CASES)) {
-    it(`give the expected result, each when switched on, in the code "${body}"`, async () =>
+    it(`give the expected results when enabled one at a time in the code "${body}"`, async () =>
       assert.deepEqual(await resultsOf(body), results))
   }
 

@@ -29,7 +29,7 @@ describe('a test run against an injected fault', () => {
     assert.deepEqual(await verdictIf(() => true), { passed: [] })
   })
 
-  it('runs a test after the earlier ones if it cannot run alone', async () => {
+  it('also runs the preceding tests if a test cannot run in isolation', async () => {
     const verdict = await verdictIf(({ titles }) => titles![0] !== 'first')
     assert.deepEqual(verdict, { passed: ['v:0', 'v:1'] })
   })

@@ -21,7 +21,7 @@ describe('the output of "hearsay converged"', () => {
       ['  b: missing there: 2 changes, the first one missing for 3s'],
     ],
     [
-      'has removals that are held back here',
+      'has deletions that await approval on this daemon',
       { standing: 'held-removals', lacking: 1 },
       { standing: 'not-asked' },
       ['  b: missing here: removals are held back, see "hearsay removals"; 1 change'],
@@ -70,7 +70,7 @@ describe('the output of "hearsay converged"', () => {
       (peer) => (peer === 'b' ? 'near' : peer),
     )
 
-  it('states which peers were checked if converged, and the reason if not', () => {
+  it('says which peers were checked on success, and gives the reason on failure', () => {
     const of = (answer: Partial<Converged>) =>
       formatConverged({ ...yes, peers: [], unlinked: [], ...answer }, nameOf)
     assert.deepEqual(of({}), [`yes: no other daemon is known (as of ${moment})`])
@@ -81,7 +81,7 @@ describe('the output of "hearsay converged"', () => {
     assert.deepEqual(of({ converged: false, reason: 'alone' }), [`no, as of ${moment}`, alone])
   })
 
-  it('with --fleet, states which daemons were checked if converged, and the reason if not', () => {
+  it('with --fleet says how many daemons were checked on success, and gives the reason on failure', () => {
     assert.deepEqual(ofFleet({}), [`yes: no other daemon is known (as of ${moment})`])
     assert.deepEqual(ofFleet({ count: 3 }), [
       `yes: everything written before ${moment} is on all 3 daemons that can be reached`,

@@ -70,7 +70,7 @@ describe('members in the CLI', () => {
     assert.equal(formatMemberTable(all.slice(3), NOW, tagged).at(-1), '1 daemon, none is missing')
   })
 
-  it('show their lag as a duration; this daemon shows its lag behind the most advanced member', () => {
+  it('show their replication lag as a duration, measured for the local daemon against the most advanced member', () => {
     const linked = { state: 'linked' as const, addresses: [] }
     const all: Member[] = [
       { name: 'a', state: 'self', addresses: [], behind: 0 },

@@ -42,7 +42,7 @@ describe('a progress bar', () => {
     for (const total of [undefined, 0]) assert.match(shown(total), /copying {2}1,234 keys/)
   })
 
-  it('stays at 100 %, because the last keys are written after the file is read', () => {
+  it('remains visible at 100 %, because an import still writes keys after it has read the file', () => {
     assert.ok(
       !drawn(5, (progress) => progress.update(5, 1)).includes(SHOW_CURSOR),
       'it has stopped',

@@ -44,7 +44,7 @@ describe('the hint when no daemon answers', () => {
   const hint = (socket: string, where = at()) =>
     startHint(socket, where, 'hearsayd').replace(KEY, '')
 
-  it("uses the default sockets: the user's and the system's, or for root only the system's", () => {
+  it("considers the user socket and the system socket by default, but only the system socket for root", () => {
     const [own, system] = [path.join(home, 'hearsay.sock'), systemSocket(at())]
     const found = findSocket(at({ XDG_RUNTIME_DIR: home }), undefined)
     assert.deepEqual([found.path, ...found.others].sort(), [own, system].sort())
@@ -132,7 +132,7 @@ describe('the hint when no daemon answers', () => {
     assert.doesNotMatch(hint(systemSocket(at())), /systemctl/)
   })
 
-  it('prefers the data directory that holds the socket to an empty one in the settings', () => {
+  it('suggests the data directory that contains the socket if the configured data directory is empty', () => {
     const data = makeMap('a')
     const socket = path.join(data, 'hearsay.sock')
     writeFileSync(socket, '')

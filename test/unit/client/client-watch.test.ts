@@ -43,7 +43,7 @@ describe('Node client: watch', () => {
     }
     assert.deepEqual(seen, ['there was there', 'changed is a change', 'later is a change'])
   })
-  it('after a switch to another map, re-reads only the keys that its listing lacks', async () => {
+  it('rechecks only the known keys that are missing from a full relisting', async () => {
     const sibling = { value: utf8('v'), kind: 'register' }
     const there = (key: string) => ({ key: utf8(key), entry: { siblings: [sibling] } })
     const notice = (name: string) => ({ notice: name })
@@ -165,7 +165,7 @@ describe('Node client: iterating a watch', () => {
     assert.equal(await send('anew a=1 b=1 caught-up anew a=2 caught-up'), 'a=2 -b')
   })
 
-  it('reports a key as deleted only if the replica is complete and lacks it', async () => {
+  it('reports a key as deleted only if it is missing from a fully synced replica', async () => {
     const { daemon, send } = watching()
     await send('anew early=1 late=1 copied=1 arriving=1 gone=1 caught-up')
     daemon.get = away

@@ -44,7 +44,7 @@ describe('the socket path of a command', () => {
     assert.equal(systemSocket({ ...user, platform: 'darwin' }), `/var${SYSTEM}`)
   })
 
-  it('may end with a space only if it exists', () => {
+  it('may end with a space only if a file with that exact name exists', () => {
     pretendFiles(replace, { '/there ': true, '/absent ': false })
     assert.equal(found({ HEARSAY_SOCKET: '/there ' }), '/there ')
     assert.throws(() => found({ HEARSAY_SOCKET: '/absent ' }), {

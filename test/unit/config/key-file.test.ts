@@ -164,7 +164,7 @@ describe('key file', () => {
       )
     })
 
-    it('no secret, or too many', () => {
+    it('a list with no secret or with more than four', () => {
       write(`${good.slice(0, 3).join('\n')}\nsecrets: []`)
       assert.match(refusal(), /^net\.key:4: secrets: expected a list of 1 to 4 secrets$/)
       write(`${good.join('\n')}\n${`  - ${A.repeat(4)}\n`.repeat(4)}`)

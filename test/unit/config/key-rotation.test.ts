@@ -111,7 +111,7 @@ describe('rotation of a key file', () => {
     }
   })
 
-  it('rejects a file whose rotation step is unclear, and does not change it', async () => {
+  it('rejects a file whose number of secrets contradicts its "rotation" field, and does not change it', async () => {
     const good = readFileSync(file, 'utf8')
     const more = `  - ${'ab'.repeat(32)}\n`
     for (const text of [

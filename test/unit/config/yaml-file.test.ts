@@ -35,7 +35,7 @@ describe('a YAML file', () => {
     assert.deepEqual(read(Buffer.from('\ufeffa: é', 'utf16le').swap16()).content, { a: 'é' })
   })
 
-  it('locates a key that comes from an alias at the line of the alias', () => {
+  it('reports the line of the alias as the position of an aliased key', () => {
     assert.equal(read('a: &one {k: 1}\n\nb: *one').whereKey(['b'], 'k'), 'x:3')
   })
 

@@ -18,7 +18,7 @@ describe('polling until converged', () => {
     return { asked, ask }
   }
 
-  it('polls until the answer is yes, with a growing timeout up to a limit', async () => {
+  it('doubles the timeout of each request, up to a limit, until the fleet has converged', async () => {
     const { asked, ask } = fleet(false, false, true)
     const firstMs = WAIT_MS_MAX / 2 - 1
     const [answer] = await Promise.all([

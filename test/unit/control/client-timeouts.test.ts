@@ -20,7 +20,7 @@ const CALLS: [
 ][] = [
   ['a status request', (c) => c.status(), 30, 30],
   ['a read', (c) => c.get(key), 40, 40],
-  ['a write that peers confirm', (c) => c.put(key, key, { wait: 1, timeoutMs }), 35, 35],
+  ['a write that waits for replication', (c) => c.put(key, key, { wait: 1, timeoutMs }), 35, 35],
   ['a write', (c) => c.put(key, key), 40, 40],
   ['the removal of a member', (c) => c.removeMember({ member: 'x' }), 40, 40],
   ['a repair', (c) => c.repair(), 600, 600],
@@ -28,7 +28,7 @@ const CALLS: [
   ['an export', (c) => c.exportBytes().then(collect), 30, FOR_EVER],
   ['a stream of writes', (c) => collect(c.write([])), 30, FOR_EVER],
   [
-    'a stream that peers confirm',
+    'a write stream that waits for replication',
     (c) => collect(c.write([], { wait: 1, timeoutMs })),
     35,
     FOR_EVER,

@@ -6,13 +6,13 @@ import * as fc from 'fast-check'
 import { throwOnTrailingError } from '../../../src/control/client/exported-bytes.ts'
 import { collect, utf8 } from '../../harness/control.ts'
 
-describe('exported bytes', () => {
+describe('the byte stream of an export', () => {
   const lines = fc.array(fc.constantFrom('{"key":"a"}\n', '{"key":"{\\"error\\":"}\n', '{"e\n'), {
     maxLength: 5,
   })
   const failure = '{"error":{"code":"STOPPING","message":"the daemon stops"}}\n'
 
-  it('are yielded in full however they are chunked, and a trailing error line is thrown', async () => {
+  it('is passed on intact however it is chunked, and throws if its last line is an error', async () => {
     await fc.assert(
       fc.asyncProperty(lines, fc.nat(20), fc.boolean(), async (all, size, fails) => {
         const text = all.join('')
@@ -35,7 +35,7 @@ describe('exported bytes', () => {
     )
   })
 
-  it('are streamed before their line is complete', async () => {
+  it('is passed on without waiting for the end of a line', async () => {
     const pieces = ['{"key":"a', 'b', 'c"}\n']
     const given = await collect(throwOnTrailingError(Readable.from(pieces.map(utf8))))
     assert.deepEqual(given.map(String), pieces)

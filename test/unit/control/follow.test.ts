@@ -93,7 +93,7 @@ describe('a reconnecting watch', () => {
     await assert.rejects(readUntil('-', await follow(daemons([broken]).watch, {})), broken)
   })
 
-  it('works with a daemon without cursors, and gets all keys again from an upgraded one', async () => {
+  it('works with a daemon that does not support cursors, and refetches all keys once that daemon is upgraded', async () => {
     const { watch, asked } = daemons(unknown, [change('a'), ended], [change('end')])
     const texts = await readUntil('end', await follow(watch, {}))
     assert.deepEqual(texts, ['caught-up', 'a', 'waiting', 'end'])

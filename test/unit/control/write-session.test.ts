@@ -153,7 +153,7 @@ describe('control API: a write session', () => {
     })
   }
 
-  it('keeps reading while unread responses fit into the backlog, and then releases its memory', async () => {
+  it('keeps reading while it can buffer the unread responses, and frees the buffer once they are read', async () => {
     const session = new Session()
     session.response.cork()
     for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)
@@ -176,7 +176,7 @@ describe('control API: a write session', () => {
     ['the input budget', () => ({ input: new InputBudget(0) })],
     ['free memory', () => ({ backlogMemory: withoutMemory() })],
   ] as const) {
-    it(`applies backpressure to a stream whose backlog exceeds ${what}`, async () => {
+    it(`applies backpressure to a stream whose unread responses exceed ${what}`, async () => {
       const session = new Session(parts())
       session.response.cork()
       for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)

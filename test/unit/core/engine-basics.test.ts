@@ -29,7 +29,7 @@ describe('an engine in a simulated fleet', () => {
     }
   })
 
-  it('reports its replica as complete only as of a past time after a minute without events', () => {
+  it('reports its replica as synced only up to a past time after a minute without events', () => {
     const fleet = busyRun({ seed: 1, nodes: 2 })
     const [node] = fleet.nodes
     const engine = node!.live

@@ -21,7 +21,7 @@ import { Seeded } from '../../harness/seeded.ts'
 const LOG = pino({ level: 'silent' })
 const NOW = { wall: 1, mono: 1 }
 
-describe('a store without a network key', () => {
+describe('a store created without a network key (cluster secret)', () => {
   const local = deriveCluster(undefined)
   const keyed = deriveCluster(newNetworkKey())
   let directory: string
@@ -67,7 +67,7 @@ describe('a store without a network key', () => {
     }
   }
 
-  it('is adopted by a keyed fleet if it is empty, and is then bound to that key', async () => {
+  it('is adopted automatically by a fleet with a key if the store is empty, and is then bound to that key', async () => {
     const before = await run(local)
     assert.equal(before.meta.identity?.length, 16)
     assert.equal((await run(local)).meta.identity, before.meta.identity)

@@ -14,7 +14,7 @@ import { turns } from '../../harness/turns.ts'
 const PUMP = { peer: 'p', name: 'pump' }
 const MINUTE_MS = 60_000
 
-describe('the tracker of leaves', () => {
+describe('the tracker of leaves (edge replicas)', () => {
   const time = useStoppedTime()
   let directory: string
   let log: CollectedLog
@@ -94,7 +94,7 @@ describe('the tracker of leaves', () => {
     rmSync(directory, { recursive: true })
   })
 
-  it('relays a record to every member, and then sends nothing while the leaf is idle', async () => {
+  it('tells every member where a leaf is connected, and then sends nothing while the leaf is idle', async () => {
     connect(a, 'run', 0)
     await pass(5)
     assert.deepEqual(views(), ['a true', 'a true', 'a true'])
@@ -103,7 +103,7 @@ describe('the tracker of leaves', () => {
     assert.equal(messages, before)
   })
 
-  it('records a leaf at its new member even if the old member notices the dead connection later', async () => {
+  it('follows a leaf that fails over, even if the previous member notices the dead connection only later', async () => {
     const atA = connect(a, 'run', 0)
     await pass(3)
     atA.isAlive = false
@@ -114,7 +114,7 @@ describe('the tracker of leaves', () => {
     assert.deepEqual(views(), ['c true', 'c true', 'c true'])
   })
 
-  it('still records a leaf at its member after a brief probe of another member', async () => {
+  it('does not count a brief connection of a leaf to another member as a failover', async () => {
     connect(a, 'run', 0)
     await pass(3)
     connect(b, 'run', 3_000).close()
@@ -123,7 +123,7 @@ describe('the tracker of leaves', () => {
   })
 
   for (const order of ['original', 'copy']) {
-    it(`disconnects the clone of a leaf at another member if the ${order} connected first`, async () => {
+    it(`disconnects a copy of a leaf (same identity) that connects to another member, if the ${order} connected first`, async () => {
       const start = {
         original: () => connect(a, 'original', MINUTE_MS),
         copy: () => connect(b, 'copy', 0),
@@ -140,7 +140,7 @@ describe('the tracker of leaves', () => {
     })
   }
 
-  it('keeps a clone on record if the clone dials a member that has not heard of it yet', async () => {
+  it('remembers a duplicate of a leaf even if the duplicate dials a member that does not know of it yet', async () => {
     connect(a, 'original', MINUTE_MS)
     await pass(3)
     a.onDuplicateLeaf('p', 'copy')
@@ -162,7 +162,7 @@ describe('the tracker of leaves', () => {
     assert.deepEqual([restarted.isExpelled, c.records.get('p')?.clone], [false, undefined])
   })
 
-  it('marks its leaves as disconnected after a crash, last seen at the last save', async () => {
+  it('marks its leaves as disconnected after a crash, with the time of its last save as their last-seen time', async () => {
     connect(a, 'run', 0)
     await pass(1)
     time.tick(20 * MINUTE_MS)

@@ -42,7 +42,7 @@ describe('loading the map from its store', () => {
     assert.equal(log.text(), '')
   })
 
-  it('gives a new map an identity only without a key and without peers', async () => {
+  it('generates an id for a new map only if the daemon has no network key and no peers', async () => {
     const metaOf = async (options: EngineOptions) =>
       (await load(new MemoryData(), options)).engine.meta
     const { identity, lossAt } = await metaOf(local)
@@ -91,7 +91,7 @@ describe('loading the map from its store', () => {
     assert.deepEqual(data.kept, [])
   })
 
-  it('adopts an empty local store into a fleet, also if the power fails right after', async () => {
+  it('binds an empty store created without a network key to the fleet, also if the power fails right after', async () => {
     const data = new MemoryData()
     await load(data, local)
     await load(data, keyed)
@@ -100,7 +100,7 @@ describe('loading the map from its store', () => {
     await assert.rejects(load(data, local), { code: 'STORE_OF_OTHER_CLUSTER' })
   })
 
-  it('does not treat a local store that has lost its values as empty', async () => {
+  it('does not bind a store created without a network key to the fleet if it is empty only through data loss', async () => {
     const data = await dataWith(['a'], local)
     data.lose(ITEM)
     await assert.rejects(load(data, keyed), { code: 'STORE_OF_OTHER_CLUSTER', message: /--adopt/ })

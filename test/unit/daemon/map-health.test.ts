@@ -72,7 +72,7 @@ describe('the health of a map', () => {
     })
   }
 
-  it('tells leaves to fail over while the map lags far behind a member, but not behind a leaf', () => {
+  it('tells leaves (edge replicas) to fail over while the local replica lags far behind a member, but not behind a leaf', () => {
     const impairmentOf = (changes: Partial<PeerStatus>) => {
       const survey = surveyOf(withPeer({ behindMs: 30_000, ...changes }))
       survey.poll()

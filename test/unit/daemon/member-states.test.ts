@@ -117,7 +117,7 @@ describe('a member of a fleet', () => {
     ])
   })
 
-  it('is not missing while a path leads to it, even if it cannot be dialled', () => {
+  it('is not reported missing while it is reachable through other members, even if it cannot be dialled', () => {
     assert.equal(stateOfX([x(REACHABLE)], { failures: [failure(99)] }), 'known')
     assert.equal(
       stateOfX([x(REACHABLE)], { failures: [failure(99, { kind: 'refused' })] }),
@@ -139,7 +139,7 @@ describe('a member of a fleet', () => {
     assert.equal(look([x()], { failures: [failure(49)] })[0]?.reason, undefined)
   })
 
-  it('is "away" only after a failed or lost connection if it and a possible relay run an old release', () => {
+  it('on an old release, possibly reachable through another old member, is "away" only after a failed or lost connection', () => {
     const old = x({}, { isProxy: true })
     const both = [old, entry(Y, { name: 'y', isProxy: true }, REACHABLE)]
     assert.equal(stateOfX([old]), 'away')
@@ -161,7 +161,7 @@ describe('a member of a fleet', () => {
     }
   })
 
-  it('is not listed if it is not allowed, has left or was forgotten, unless it is back', () => {
+  it('is not listed if it is off the allow list or was forgotten, nor after it has left until it returns', () => {
     assert.equal(stateOfX([x()], { allows: () => false }), undefined)
     assert.equal(stateOfX([x({}, { isGone: true })], { book: new Map([inBook(X)]) }), undefined)
     assert.equal(stateOfX([x({ isForgotten: true })]), undefined)
@@ -171,7 +171,7 @@ describe('a member of a fleet', () => {
   const successor = (peer: string, rest: Partial<MemberEntry> = {}): MemberEntry =>
     entry(peer, { name: 'x' }, { ...REACHABLE, firstSeen: LAST_SEEN + 1, ...rest })
 
-  it('is "replaced" if its name returns with a new identity, but not if both ran concurrently', () => {
+  it('is "replaced" if a daemon with a new peer id takes over its name, but not if both ran concurrently', () => {
     const later = look([x(), successor(Y)])
     assert.deepEqual(
       later.find(({ peer }) => peer === X),
@@ -199,7 +199,7 @@ describe('a member of a fleet', () => {
     assert.equal(stateOfX(entries, at(ADDRESS)), 'replaced')
   })
 
-  it('is not "replaced" if another daemon with its name ran at the same time rather than before it', () => {
+  it('is not "replaced" by a newer daemon if a third daemon once used the same name concurrently', () => {
     const third = (lastSeen: number) => entry(Z, { name: 'x', isGone: true }, { lastSeen })
     assert.equal(stateOfX([x({ firstSeen: 10 }), successor(Y), third(11)]), 'away')
     assert.equal(stateOfX([x({ firstSeen: 10 }), successor(Y), third(9)]), 'replaced')

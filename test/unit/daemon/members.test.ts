@@ -146,7 +146,7 @@ describe('the persisted member list', () => {
     ['a member answers at a configured address', () => (world.atAddress = 'b'), true],
     ['a member is forgotten', (members) => members.forget('old', false), true],
     ['more than an hour has passed', () => time.tick(60 * MINUTE_MS + 1), true],
-    ['a member has only seen more changes', () => link({ dots: 2 }), false],
+    ['only the replication progress of a member changes', () => link({ dots: 2 }), false],
   ]
   for (const [what, happen, isWritten] of events) {
     it(`is ${isWritten ? 'written' : 'not written'} to the disk when ${what}`, async () => {
@@ -216,7 +216,7 @@ describe('the persisted member list', () => {
       ['with a roster and forgetAfter', { roster }, ['me self']],
     ]
     for (const [kind, more, shown] of kinds) {
-      it(`remembers the fleet, but waits for the absent member only once it has reconnected (${kind})`, async () => {
+      it(`remembers that it has a fleet, but does not wait for a timed-out member until that member reconnects (${kind})`, async () => {
         const members = await cutOff(more)
         assert.deepEqual(look(members), shown)
         assert.deepEqual([members.hasFleet(), members.isLastMember()], [true, false])
@@ -228,7 +228,7 @@ describe('the persisted member list', () => {
       })
 
       for (const inFleet of [false, true]) {
-        it(`stays empty after "forget${inFleet ? ' --fleet' : ''}", also across a restart (${kind})`, async () => {
+        it(`lists only this daemon after "forget${inFleet ? ' --fleet' : ''}", also across a restart (${kind})`, async () => {
           const members = await cutOff(more)
           look(members)
           members.forget('b', inFleet)
@@ -243,7 +243,7 @@ describe('the persisted member list', () => {
       }
     }
 
-    it('drops a silent member that is removed from the roster', async () => {
+    it('drops a timed-out member that is removed from the roster (signed membership list)', async () => {
       const members = await cutOff({})
       world.removed = 'b'
       assert.deepEqual([look(members), members.list.silent()], [['me self'], []])
@@ -270,7 +270,7 @@ describe('the persisted member list', () => {
     })
   })
 
-  it('keeps a member as "replaced", without its address, even after its successor disconnects', async () => {
+  it('keeps a member marked "replaced", and drops its address, even after its replacement disconnects', async () => {
     await remember([{ peer: 'old', name: 'b', firstSeen: 0, lastSeen: NOW - 1 }])
     world.book = new Set(['old', 'b'])
     const members = await start()

@@ -96,7 +96,7 @@ describe('the memory monitor', () => {
     })
   }
 
-  it('caps a named map at its size, and rejects its writes before those of `default` (N4)', () => {
+  it('caps a named map at its configured size, and rejects its writes before those of the default map (N4)', () => {
     start()
     let size = 1_000
     const named = { bytes: 0, memory: new MemoryBound() }
@@ -152,7 +152,7 @@ describe('the memory monitor', () => {
     assert.equal(watch.room().mapBytesMax, before)
   })
 
-  it('does not lower the limit for memory that requests held during a collection', () => {
+  it('does not count the temporary memory of requests against the map when it measures the heap after a GC', () => {
     start()
     const before = watch.room().mapBytesMax
     const footprint = { heap: 3_000, external: 0 }

@@ -61,7 +61,7 @@ describe('the memory of the process', () => {
     assert.equal(processMemory.machineMemory(), MiB)
   })
 
-  it('reports young collections, and a forced full collection', async () => {
+  it('is monitored through GC events, both minor ones and a forced major one', async () => {
     const seen: Collection[] = []
     const end = processMemory.onCollections((collections) => seen.push(...collections))
     try {
@@ -76,7 +76,7 @@ describe('the memory of the process', () => {
     }
   })
 
-  it('does not report a young collection that it forced', async () => {
+  it('is monitored without reporting a forced minor GC', async () => {
     processMemory.collect('young')
     const seen: Collection[] = []
     const end = processMemory.onCollections((collections) => seen.push(...collections))

@@ -69,7 +69,7 @@ describe('reopening the store after a failed commit', () => {
   })
 
   for (const reachesDisk of [false, true]) {
-    it(`persists gossiped values that were visible before a commit that ${reachesDisk ? 'has' : 'has not'} reached the disk`, async () => {
+    it(`persists gossiped values that were already visible, if the failed commit ${reachesDisk ? 'has' : 'has not'} reached the disk`, async () => {
       const data = await dataWith(['a'])
       const driver = await drivers.open({ data })
       await writeTo(driver, [{ op: 'put', key: 'b' }])
@@ -94,7 +94,7 @@ describe('reopening the store after a failed commit', () => {
       ['an item', (data: MemoryData) => data.lose(ITEM), /1 items are intact/],
       ['everything', (data: MemoryData) => data.disk.restore(new Map()), new RegExp(OUTDATED)],
     ] as const) {
-      it(`rewrites a store that has lost ${what} ${reachesDisk ? 'after' : 'before'} the commit`, async () => {
+      it(`rewrites a store that has lost ${what}, if the failed commit ${reachesDisk ? 'has' : 'has not'} reached the disk`, async () => {
         assert.deepEqual((await failOnce(reachesDisk, harm)).kept, ['store.damaged'])
         assert.match(String(log.take('error', /nothing is lost/)['damage']), damage)
       })

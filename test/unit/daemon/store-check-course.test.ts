@@ -152,7 +152,7 @@ describe('the store checker', () => {
     assert.notEqual(checker.latest, before, `no check has ended after ${ms} ms`)
   }
 
-  it('scrubs once in each interval, and sooner where damage could not be repaired', async () => {
+  it('scrubs once in each interval, and sooner after damage that it could not repair', async () => {
     const rewrite = () => Promise.reject(new Error('no space'))
     const checker = start({ intervalMs: 24 * HOUR_MS, random: () => 0.5, rewrite })
     // At the start the whole store was read.

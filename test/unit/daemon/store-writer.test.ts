@@ -63,7 +63,7 @@ describe('the store writer', () => {
     assert.deepEqual([data.disk.records(), data.disk.durable], [[put(2, 3), put(3, 2)], 1])
   })
 
-  it('fsyncs every batch while a crash would not be detected by a new epoch', async () => {
+  it('fsyncs every batch if the next start could not detect a crash', async () => {
     data.epoch.endsAtCrash = () => false
     writer.commit(BATCH, false, 1)
     await turns()

@@ -75,7 +75,7 @@ describe('a read with bounded staleness', () => {
     return error.message
   }
 
-  it('is rejected with the reason for each peer', async () => {
+  it('is rejected with a message that says for each peer why the data may be stale', async () => {
     const peers = [{ peer: 'b', ageMs: 100.5 }, { peer: 'c' }, { peer: 'd', ageMs: 1 }]
     assert.equal(
       await refusal(peers, { away: ['e'] }),
@@ -88,7 +88,7 @@ describe('a read with bounded staleness', () => {
     )
   })
 
-  it('names the members that fell silent, if no peer is connected', async () => {
+  it('is rejected with the names of the timed-out members if no peer is connected', async () => {
     const known = { silent: ['b'], expectsPeers: true }
     assert.match(await refusal([], known), /ms: hub \(b\) fell silent; if .*remove --away 0s"$/)
     const { waits } = world(() => ({ peers: [{ peer: 'c', ageMs: 1 }] }), known)
@@ -153,7 +153,7 @@ describe('a read with bounded staleness behind a hub', () => {
   })
 })
 
-describe('a read after a write of another daemon', () => {
+describe('a read-your-writes read on another daemon', () => {
   const token = encodeToken('k', [dot(1)], { made: dot(3), gone: [dot(2)] })
 
   it('waits for every write and removal encoded in the version token', async () => {
@@ -172,7 +172,7 @@ describe('a read after a write of another daemon', () => {
   })
 })
 
-describe('a write that other daemons confirm', () => {
+describe('a write that waits for replication', () => {
   const time = useStoppedTime()
   const options = { peers: 1, timeoutMs: 1_000 }
   const targetsOf = (asked: Question[]): Target[] =>
@@ -192,7 +192,7 @@ describe('a write that other daemons confirm', () => {
     assert.deepEqual(asked, [])
   })
 
-  it('is split into several queries if it is large, and confirmed by peers that have all parts', async () => {
+  it('splits its dots over several queries if there are many, and counts only peers that confirm all of them', async () => {
     const dots = Array.from({ length: AWAITED_DOTS_MAX }, (_, i) => dot(i + 1))
     const written: Written = { dot: view(1), token: '', superseded: 0 }
     // One peer has saved each half first, and the other one later.
@@ -221,7 +221,7 @@ describe('a write that other daemons confirm', () => {
     assert.deepEqual(await waits.confirm(KEY, written, { ...options, peers: 2 }), ['b'])
   })
 
-  it('waits for all its removals, even more than its token can encode', async () => {
+  it('waits for the removal of all values that it overwrote, even more than its version token can encode', async () => {
     const { waits, asked } = world(() => ({ peers: ['b'] }))
     const gone = Array.from({ length: 257 }, (_, i) => dot(i + 1))
     const written: Written = {

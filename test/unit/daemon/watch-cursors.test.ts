@@ -210,7 +210,7 @@ describe('a cursor', () => {
     assert.deepEqual(decodeCursor(encodeCursor(at(500), EPOCH), at(501), EPOCH), at(500))
   })
 
-  it('advances by one millisecond when decoded if the clock has not passed its time', () => {
+  it('is decoded with its timestamp plus one millisecond if the clock has not passed that timestamp', () => {
     for (const now of [500, 100])
       assert.deepEqual(decodeCursor(encodeCursor(at(500), EPOCH), at(now), EPOCH), at(501))
   })

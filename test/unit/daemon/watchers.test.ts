@@ -105,12 +105,12 @@ describe('watchers', () => {
 
   for (const [what, heldBytesMax, expected] of [
     [
-      'send a consistent snapshot of the changed values, then a checkpoint',
+      'send a consistent snapshot of the changed values, then a checkpoint (end-of-snapshot marker)',
       Infinity,
       'b, kept, no a, no b, kept',
     ],
     [
-      'omit the checkpoint after a value that is newer than the snapshot being sent',
+      'omit the end-of-snapshot marker if they have sent a value newer than the snapshot',
       0,
       'no b, no a, no b, kept',
     ],
@@ -126,7 +126,7 @@ describe('watchers', () => {
     })
   }
 
-  it('report in checkpoints when causal order is not guaranteed, and when it is again', async () => {
+  it('report in each end-of-snapshot marker whether causal order is currently guaranteed', async () => {
     const map = new Numbered(10)
     map.order = 'catching-up'
     const next = map.watch('', undefined, true)

@@ -92,7 +92,7 @@ describe('client writes', () => {
       assert.deepEqual(parseToken('k', token).gone.map(toDotView), [added.dot])
     })
 
-    it(`return a version token that lists a delete with the removed and remaining values (delete ${where})`, async () => {
+    it(`return a version token that lists the dots of a delete, of the removed values and of the remaining siblings (delete ${where})`, async () => {
       const { token } = await write(DELETE)
       const first = await write(PUT)
       const second = await write({ ...PUT, token })
@@ -181,7 +181,7 @@ describe('client writes', () => {
     await assert.rejects(write({ ...PUT, token }, COUNT), { code: 'BAD_TOKEN' })
   })
 
-  it('count their full size against the queue, and may span several commits only if not batched', async () => {
+  it('count their full size against the write queue limit, and may span several commits only if not batched', async () => {
     const command = mock.method(driver, 'submitCommand')
     await write(HSET, { op: 'sadd', key: utf8('a set'), member: utf8('four') })
     await write(COUNT)
@@ -220,7 +220,7 @@ describe('client writes', () => {
     assert.deepEqual(await awaited(answers[0]!), { dots: [1, 2], gone: [] })
   })
 
-  it('that overwrite a set count as replicated only once all its members are removed', async () => {
+  it('that overwrite a set count as replicated only once the removals of all set members have replicated', async () => {
     await batch(add('a'), add('b'))
     assert.deepEqual((await awaited(await write(PUT))).gone, [1, 2])
   })

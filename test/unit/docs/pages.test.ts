@@ -100,7 +100,7 @@ describe('documentation pages', () => {
     )
   })
 
-  it('are referenced by every source file that cites one of their protocol rules', () => {
+  it('that define protocol rules are referenced by every source file that cites a rule', () => {
     const isCiting = /\b(?:R(?:1[0-7]|[1-9])|O(?:1[01]|[1-9])|K(?:10|[1-9])|E(?:1[0-5]|[1-9]))\b/
     const isNaming = /docs\/internals\/(?:protocol|data-types|expiry|order|maps)\.md/
     assert.deepEqual(

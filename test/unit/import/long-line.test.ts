@@ -42,8 +42,8 @@ const lineOf = ({ key, siblings }: { key: Uint8Array; siblings: { value: Uint8Ar
     }),
   ].join('')
 
-describe('import: a long line', () => {
-  it('gives the same result as a short line', () => {
+describe('import: a very long JSON line', () => {
+  it('is parsed to the same entry as by the ordinary parser', () => {
     fc.assert(
       fc.property(entry, (one) => {
         const line = lineOf(one)
@@ -54,7 +54,7 @@ describe('import: a long line', () => {
     )
   })
 
-  it('is split between its values, and not at braces inside them', () => {
+  it('is split between its sibling values, never at a brace inside a value', () => {
     const siblings = ['"},{', '\\', ''].map((text) => ({ value: Buffer.from(text) }))
     const one = { key: Buffer.from('k'), siblings }
     assert.deepEqual(readLongLine(Buffer.from(lineOf(one)), hearsay, new LeftOut()), one)

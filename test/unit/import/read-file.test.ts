@@ -414,7 +414,7 @@ describe('import: the file reader', () => {
       /has text after its closing "/,
     ],
     [
-      'a line that looks like a put command',
+      'a line of the form "put key value"',
       `put a ${SECRET}`,
       undefined,
       /text in another format/,

@@ -251,19 +251,19 @@ describe('import of Redis commands', () => {
       { ['k'.repeat(1024)]: '1' },
     ],
     [
-      'skips a hash field whose name and key exceed 1024 bytes',
+      'skips a hash field if its name and the key together exceed 1024 bytes',
       [`HSET h ${'f'.repeat(1022)} 1`],
       {},
       ['1 field with a name of more than 1024 bytes, counting the key'],
     ],
     // The moment 5 was still to come when Redis wrote these commands.
     [
-      'lets later commands extend or remove an expiry time that is now past',
+      'applies PEXPIREAT and PERSIST to a key that has expired by the time of the import',
       ['SET a 1 PXAT 5', `PEXPIREAT a ${far}`, 'SADD s m', 'PEXPIREAT s 5', 'PERSIST s'],
       { a: ['1', far], s: ['m'] },
     ],
     [
-      'keeps counting on a key whose expiry time is now past',
+      'applies INCR to the old value of a key that has expired by the time of the import',
       ['INCR n', 'PEXPIREAT n 5', 'INCR n'],
       { n: ['2', 5] },
     ],
@@ -285,7 +285,7 @@ describe('import of Redis commands', () => {
       ['1 key with a name of more than 1024 bytes'],
     ],
     [
-      'skips a set member whose name and key exceed 1024 bytes',
+      'skips a set member if the member and the key together exceed 1024 bytes',
       [`SADD s a ${'k'.repeat(1022)}`],
       { s: ['a'] },
       ['1 member with a name of more than 1024 bytes, counting the key'],
@@ -383,13 +383,13 @@ describe('import of Redis commands', () => {
     ],
     // Whether the list still exists is unknown, and so is what these commands did.
     [
-      'skips keys that depend on the unknown result of BLPOP',
+      'skips a list after BLPOP, and keys whose conditional writes depend on that list',
       ['RPUSH l 1', 'BLPOP l 0', 'MSETNX l 1 a 1', 'SET b 1', 'RENAMENX b l'],
       {},
       ['3 key written by BLPOP'],
     ],
     [
-      'keeps a key written by SETBIT only after a plain SET overwrites it',
+      'imports a key written by SETBIT only if a plain SET later overwrites it',
       ['SETBIT a 1 1', 'SET a 1 KEEPTTL', 'COPY a b', 'SET a 2'],
       { a: '2' },
       ['1 key written by SETBIT'],
@@ -400,7 +400,7 @@ describe('import of Redis commands', () => {
       { a: '1' },
     ],
     [
-      'reports no overlong set member that was removed again',
+      'does not warn about an overlong set member that a later SREM removes',
       [`SADD s ${'m'.repeat(1000)} ${'k'.repeat(2000)}`, `SREM s ${'k'.repeat(2000)}`],
       { s: ['m'.repeat(1000)] },
     ],

@@ -51,7 +51,7 @@ describe('import: the text of a file', () => {
     }
   })
 
-  it('closes its file if the reader stops early', async () => {
+  it('has its source stream closed if the consumer stops early', async () => {
     let isClosed = false
     async function* file(): Chunks {
       try {

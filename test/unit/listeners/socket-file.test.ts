@@ -57,7 +57,7 @@ describe('the control socket file', () => {
     assert.deepEqual(server.listeners('error'), [], 'later errors would be lost')
   })
 
-  it('is probed without leaving a connection open at the daemon that already listens', async () => {
+  it('is reported as in use if another daemon listens on it, and the probe connection is closed', async () => {
     await once(other.listen(socketPath), 'listening')
     const knocked = once(other, 'connection') as Promise<[net.Socket]>
     await assert.rejects(listen(), { code: 'SOCKET_IN_USE' })
@@ -72,7 +72,7 @@ describe('the control socket file', () => {
     assert.ok(server.listening)
   })
 
-  it('is left to a daemon that replaces the stale socket concurrently', async () => {
+  it('is reported as in use if another daemon replaces the stale socket first', async () => {
     await leaveDeadSocket()
     await once(other.listen(`${socketPath}.new`), 'listening')
     connectionsFail('ECONNREFUSED', () => renameSync(`${socketPath}.new`, socketPath))

@@ -48,7 +48,7 @@ describe('address book', () => {
     assert.equal(book.get('p')!.addresses[0], at(9))
   })
 
-  it('stores WebSocket addresses in a field that 0.3.0 ignores', async () => {
+  it('stores WebSocket addresses in a field that version 0.3.0 ignores', async () => {
     const book = await AddressBook.open(file, log)
     book.markSeen('p', [`${at(1)}/ws`], [at(2)])
     await book.close()
@@ -70,7 +70,7 @@ describe('address book', () => {
     assert.equal(addresses.length, BOOK_ADDRESSES_PER_PEER_MAX)
   })
 
-  it('when full, evicts the least recently seen peer for a connected one, but not for a reported one', async () => {
+  it('at capacity evicts the least recently seen peer for a peer that connects, but not for one learned from other peers', async () => {
     const book = await AddressBook.open(undefined, log)
     for (let i = 0; i < BOOK_PEERS_MAX; i++) book.markSeen(`p${i}`, [at(1)])
     assert.equal(book.addReported('rumour', [at(1)]), false)
@@ -82,7 +82,7 @@ describe('address book', () => {
     assert.ok(book.get('p0') !== undefined && book.get('met') !== undefined)
   })
 
-  it('expires an unseen peer, in half the time if it is known only from other peers', async () => {
+  it('expires peers that are no longer seen, and twice as fast those known only from other peers', async () => {
     const book = await AddressBook.open(undefined, log)
     const now = performance.now()
     for (const peer of ['linked', 'met']) book.markSeen(peer, [at(1)])
@@ -171,7 +171,7 @@ describe('address book', () => {
     assert.deepEqual(names(book), ['p'])
   })
 
-  it('remembers the last used port for a bounded number of recent addresses', async () => {
+  it('remembers the last bound port for a bounded number of listen addresses', async () => {
     const book = await AddressBook.open(undefined, log)
     for (let port = 1; port <= 100; port++) book.rememberPort(`address ${port}`, port)
     book.rememberPort('address 100', 7)
@@ -220,7 +220,7 @@ describe('address book', () => {
     const ages = (book: AddressBook): [string, number][] =>
       Array.from(book.entries(), ({ peer, lastSeen }) => [peer, Date.now() - lastSeen])
 
-    it("loads each peer's last-seen time, oldest first, and keeps it when others report the peer", async () => {
+    it("loads peers in order of their last-seen times, which second-hand reports do not change", async () => {
       const expected: [string, number][] = [
         ['oldest', FORGET_AFTER_MS + 1_000],
         ['old', 5_000],

@@ -87,7 +87,7 @@ describe('the address parser', () => {
     })
   }
 
-  it('classifies an address in a non-unique network range as private', () => {
+  it('classifies RFC 1918, CGNAT, link-local and unique local addresses as private', () => {
     const inside = [
       '10.1.2.3',
       '100.64.0.1',

@@ -172,7 +172,7 @@ describe('the assembled transport components', () => {
     assert.deepEqual([running.book.get(B)?.addresses, failures()], [[], []])
   })
 
-  it('send peer exchange to a new peer at once, and to all peers a second after a burst of changes', async () => {
+  it('send a peer-exchange message to a new peer at once, and debounce those to all peers by a second', async () => {
     await start({
       members: {
         nameAndRelease: () => ({ name: 'db' }),
@@ -189,7 +189,7 @@ describe('the assembled transport components', () => {
     assert.deepEqual(reported(), [[], [{ peer: C, addresses: [ADDRESS], name: 'db' }]])
   })
 
-  it('redial a lost peer, and report the loss to others until it is back', async () => {
+  it('redial a lost peer, and report it as lost to other peers until it reconnects', async () => {
     await start()
     const [b, c] = [await link(B), await link(C)]
     await time.pass(1_000)
@@ -201,7 +201,7 @@ describe('the assembled transport components', () => {
     assert.deepEqual(exchangesOn(b).at(-1)?.lost, [])
   })
 
-  it('do not repeat a peer-exchange message that was sent early, and send none after the stop', async () => {
+  it('cancel a scheduled peer-exchange message when one is sent immediately, and on shutdown', async () => {
     await start()
     const b = await link(B)
     running.exchangeSchedule.sendToAll()
@@ -213,7 +213,7 @@ describe('the assembled transport components', () => {
     assert.equal(exchangesOn(b).length, 2, 'a telling after the stop')
   })
 
-  it('schedule no peer-exchange message for a change after the stop', async () => {
+  it('schedule no peer-exchange message for a change after shutdown', async () => {
     await start()
     running.exchangeSchedule.stop()
     const b = await link(B)
@@ -226,7 +226,7 @@ describe('the assembled transport components', () => {
     assert.deepEqual(exchangesOn(await link(B)), [])
   })
 
-  it('log a failed peer-exchange message or sweep, and continue', async () => {
+  it('log a failure to send a peer-exchange message or to clean up the peer store, and continue', async () => {
     await start({ tuning: { sweepIntervalMs: 2_000 } })
     const err = new Error('busy')
     const b = await link(B)
@@ -284,7 +284,7 @@ describe('the assembled transport components', () => {
     assert.equal(host.counters.gossipStreamsReopened, 4 + 3)
   })
 
-  it('reopen the gossip stream if it ended with a duplicate connection', async () => {
+  it('reopen the gossip stream if it was on a duplicate connection that has closed', async () => {
     await start()
     await link(B)
     await connect(B).close()
@@ -346,7 +346,7 @@ describe('the assembled transport components', () => {
       return follow(dialLink(parts, [address], 1_000, new AbortController().signal))
     }
 
-    it('wait for the link, and remember the address that worked', async () => {
+    it('complete a dial only once the link is up, and remember the address that worked', async () => {
       await start()
       const dialling = dial(`${ADDRESS}/p2p/${B}`)
       assert.equal(await dialling(), 'waiting')
@@ -357,11 +357,11 @@ describe('the assembled transport components', () => {
 
     for (const [title, address, fates] of [
       [
-        'open no second connection if the address has the peer id of a linked peer',
+        'open no second connection if the address has the peer id of a connected peer',
         `${ADDRESS}/p2p/${B}`,
         ['open'],
       ],
-      ['close the new connection if it leads to a linked peer', ADDRESS, ['open', 'closed']],
+      ['close a new connection if its peer turns out to be connected already', ADDRESS, ['open', 'closed']],
     ] as const) {
       it(title, async () => {
         await start()

@@ -41,7 +41,7 @@ describe('a bootstrap host name', () => {
     assert.deepEqual((await begin([one], hosts)).bootstrap.addresses(), [one])
   })
 
-  it('is re-resolved forever with backoff, and soon after one of its daemons was lost', async () => {
+  it('is re-resolved indefinitely with backoff, and promptly when a peer at one of its addresses disconnects', async () => {
     const { bootstrap, world } = await begin([NAME], ['10.0.0.1'])
     bootstrap.recordSuccess(at('10.0.0.1'), 'a')
     await time.pass(600_000)
@@ -57,7 +57,7 @@ describe('a bootstrap host name', () => {
     time.assertNoTimers()
   })
 
-  it('is resolved every few seconds while a new fleet waits for it', async () => {
+  it('is re-resolved every few seconds while the daemon needs an answer from every bootstrap address', async () => {
     const { world } = await begin([NAME], [])
     world.isUrgent = true
     await time.pass(600_000)
@@ -66,7 +66,7 @@ describe('a bootstrap host name', () => {
     assert.deepEqual(world.listed, [at('10.0.0.1')])
   })
 
-  it('keeps its addresses while DNS fails, and is reported as unanswered during that time', async () => {
+  it('keeps its last addresses while DNS fails, and is reported as unresolved meanwhile', async () => {
     const { bootstrap, world } = await begin([NAME], ['10.0.0.1'])
     bootstrap.recordSuccess(at('10.0.0.1'), 'a')
     world.hosts = []

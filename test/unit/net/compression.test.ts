@@ -102,7 +102,7 @@ describe('compression on a link', () => {
     assert.ok((await carry(randomBytes(MiB))) < 1.002 * MiB)
   })
 
-  it('backs off on random data, for that flow alone, and resumes', () => {
+  it('backs off only for the flow that sends incompressible data, and resumes once its data is compressible', () => {
     const compressor = new Compressor(PIECE_BYTES)
     const [text, random] = [documents(32 * KiB), randomBytes(32 * KiB)]
     const isDeflated = (flow: number, message: Buffer): boolean =>
@@ -175,7 +175,7 @@ describe('compression on a link', () => {
       assert.deepEqual(ends, ['violation: the peer sent unknown frame header 11'])
     })
 
-    it('rate-limits a leaf by the decompressed size', async () => {
+    it('counts decompressed bytes against the receive rate limit', async () => {
       const frames = times(200, zeros(PIECE_BYTES, true))
       const { counters } = await receiving(frames, { readBytesPerSecond: MiB })
       for (let step = 0; step < 20; step++) await time.pass(100)

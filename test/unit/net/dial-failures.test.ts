@@ -8,7 +8,7 @@ import { peerId } from './peer-ids.ts'
 const ADDRESS = '/ip4/10.0.0.5/tcp/4001'
 const refusal = new Error('connect ECONNREFUSED')
 
-describe('dial records', () => {
+describe('the records of dial attempts', () => {
   it('keep a bounded number of the most recent failures', () => {
     const dialFailures = new DialFailures([], () => true)
     for (let count = 0; count < 5000; count++) dialFailures.recordRefusal(`p${count}`, 'no')
@@ -17,7 +17,7 @@ describe('dial records', () => {
     assert.ok(peers.includes('p4999') && !peers.includes('p0'))
   })
 
-  it('omit an address that was only dialled manually', () => {
+  it('list no failure for an address that was only dialled manually', () => {
     const dialFailures = new DialFailures([ADDRESS], () => false)
     const other = '/ip4/10.0.0.6/tcp/4001'
     for (const address of [ADDRESS, other]) dialFailures.recordFailure([address], refusal)
@@ -29,7 +29,7 @@ describe('dial records', () => {
     assert.equal(dialFailures.wasTried('/ip4/10.0.0.7/tcp/4001'), false)
   })
 
-  it('remember which peer responded at an address, until it is forgotten', async () => {
+  it('remember which peer responded at an address, until that peer is forgotten', async () => {
     const peer = String(peerIdFromPrivateKey(await generateKeyPair('Ed25519')))
     const dialFailures = new DialFailures([ADDRESS], () => false)
     dialFailures.recordFailure([ADDRESS], refusal)
@@ -55,7 +55,7 @@ describe('dial records', () => {
     )
   })
 
-  it('record the failure of a known peer at any address, and none of an unknown peer', () => {
+  it('list a failure at an unconfigured address only if the peer is in the address book', () => {
     const [known, outsider] = [peerId(1), peerId(2)]
     const dialFailures = new DialFailures([], (peer) => peer === known)
     for (const peer of [known, outsider])
@@ -69,7 +69,7 @@ describe('dial records', () => {
     assert.deepEqual(dialFailures.failures(), [])
   })
 
-  it('keep the state of an address when another peer is forgotten', () => {
+  it('still map an address to its peer after a different peer is forgotten', () => {
     const dialFailures = new DialFailures([ADDRESS], () => false)
     dialFailures.recordSuccess([ADDRESS], 'stays')
     dialFailures.forget('goes')

@@ -141,7 +141,7 @@ describe('the dial loop', () => {
       assert.deepEqual(await timesWithin(1_000), [0, 300, 900])
     })
 
-    it('identifies its peer by the address or the address book, and skips a linked or disallowed one', async () => {
+    it('skips the address if its peer id or the address book shows that its peer is connected or disallowed', async () => {
       know(P)
       linked.add(P)
       excluded.add(peerId(2))
@@ -150,7 +150,7 @@ describe('the dial loop', () => {
     })
 
     for (const bootstrap of [at(1), `${at(1)}/p2p/${P}`]) {
-      it(`tries the other addresses of its peer after a failure (address ${bootstrap === at(1) ? 'without' : 'with'} a peer id)`, async () => {
+      it(`also tries the other known addresses of that peer after a failure (address ${bootstrap === at(1) ? 'without' : 'with'} a peer id)`, async () => {
         book.markSeen(P, [at(1)], [at(2)])
         start([bootstrap]).onPeerDiscovered(P, [at(3)])
         const tried = (await dialsWithin(300)).map(({ addresses }) => addresses)
@@ -180,7 +180,7 @@ describe('the dial loop', () => {
     const roster = { hasRoster: true, isRemoved: (peer: string) => excluded.has(peer) }
     const Q = peerId(2)
 
-    it('tries fallback addresses with backoff while it is alone, and rarely while it has a link', async () => {
+    it('dials fallback addresses with backoff while no peer is connected, and only rarely otherwise', async () => {
       const dialler = start([], {}, { roster, fallback: () => [at(1)] })
       assert.deepEqual(await timesWithin(7_000), [300, 900, 2_100, 4_500, 6_900])
       const warnings = log.filter(({ level }) => level === 'warn').map(({ message }) => message)
@@ -245,7 +245,7 @@ describe('the dial loop', () => {
   }
 
   describe('with the address book', () => {
-    it('dials allowed peers with an address after a delay, and logs no warning on failure', async () => {
+    it('dials each allowed peer that has an address, after an initial delay, and logs failures only at debug level', async () => {
       book.markSeen(P, [at(1)], [at(2)])
       book.markSeen('without an address', [])
       know('excluded')
@@ -274,7 +274,7 @@ describe('the dial loop', () => {
       assert.deepEqual(await timesWithin(1_200), [300, 600, 1_200])
     })
 
-    it("keeps a peer's failure count if its new address arrives during a short-lived link", async () => {
+    it("does not reset a peer's backoff for an address learned during a short-lived link", async () => {
       know(P)
       const dialler = start()
       await dialsWithin(2_400)
@@ -306,7 +306,7 @@ describe('the dial loop', () => {
       assert.deepEqual(await timesWithin(5_000), [])
     })
 
-    it('does not dial a peer until its latest pause ends or is lifted', async () => {
+    it('does not dial a paused peer until the most recently set pause expires or is cancelled', async () => {
       know(P)
       const dialler = start()
       dialler.pause(P, HOUR_MS)
@@ -349,7 +349,7 @@ describe('the dial loop', () => {
       assert.deepEqual(await peersWithin(2 * MINUTE_MS), [P])
     })
 
-    it('probes one more address in each jittered interval', async () => {
+    it('still probes one additional address per interval, with jitter', async () => {
       time.random = 0.75
       start([at(1), at(2)], { linksWanted: 0, exploreIntervalMs: 80_000 })
       assert.deepEqual(await timesWithin(300_000), [100_000, 200_000, 300_000])

@@ -141,7 +141,7 @@ describe('dial loop', () => {
     }
   })
 
-  it('remembers a bounded number of discovered but never connected peers, besides the members', async () => {
+  it('tracks a bounded number of discovered peers that never connect, and still dials known members', async () => {
     alive = (peer) => peer === 'member'
     const dialler = start()
     for (const peer of peers(1000)) dialler.onPeerDiscovered(peer, ['/ip4/10.0.0.9/tcp/1'])
@@ -224,7 +224,7 @@ describe('dial loop', () => {
     }
   })
 
-  it('does not dial a peer that is not allowed, but does so at once when that changes', async () => {
+  it('does not dial a disallowed peer, but dials it as soon as it is allowed', async () => {
     for (const peer of ['in', 'out']) know(peer)
     excluded.add('out')
     const dialler = start([], { dialBackoffMinMs: 4, dialBackoffMaxMs: 1e9 })

@@ -233,7 +233,7 @@ describe('the fast path for gossip received directly from its publisher', () => 
       })
     }
 
-    it('passes a payload to gossipsub if it or the previous one needs forwarding', () => {
+    it('leaves a payload to gossipsub if the handler declines it, or if the fast path is off for its author', () => {
       assert.deepEqual(passedOf([whole], { takes: false }), [whole])
       assert.deepEqual(passedOf([whole], { isListed: false }), [whole])
     })

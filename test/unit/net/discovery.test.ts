@@ -12,7 +12,7 @@ import { QUIET } from './memory-connection.ts'
 import { useMemoryLan } from './memory-lan.ts'
 import { peerId } from './peer-ids.ts'
 
-describe('an mDNS multicast packet', () => {
+describe('the mDNS multicast sender', () => {
   const lan = useMemoryLan()
   let multicast: Multicast
   const send = (): Promise<string> => stateOf(multicast.send({ type: 'query' }))
@@ -30,7 +30,7 @@ describe('an mDNS multicast packet', () => {
     ['on loopback if there is no other IPv4 network', [['fe80::1']], ['127.0.0.1']],
   ]
   for (const [where, networks, from] of cases) {
-    it(`is sent ${where}`, async () => {
+    it(`sends a packet ${where}`, async () => {
       lan.networks = networks
       assert.equal(await send(), 'done')
       assert.deepEqual(
@@ -44,7 +44,7 @@ describe('an mDNS multicast packet', () => {
     })
   }
 
-  it('uses one socket for each network while networks come and go', async () => {
+  it('keeps one socket per network as networks appear and disappear', async () => {
     for (const addresses of [['10.0.0.1', '10.1.0.1'], ['10.0.0.1'], ['10.0.0.1', '10.1.0.1']]) {
       lan.networks = addresses.map((address) => [address])
       await send()
@@ -55,7 +55,7 @@ describe('an mDNS multicast packet', () => {
     assert.deepEqual(lan.open(), [])
   })
 
-  it('shares its socket with a second packet that is sent at the same time', async () => {
+  it('opens only one socket for two concurrent sends', async () => {
     await Promise.all([send(), send()])
     assert.deepEqual(lan.open(), ['10.0.0.1'])
   })

@@ -115,7 +115,7 @@ for (const role of ROLES) {
       time.assertNoTimers()
     })
 
-    it('is not detected from a connection that has the same nonce, or no nonce', async () => {
+    it('is not suspected if a further connection has the same process nonce, or none', async () => {
       await net.link()
       for (const nonce of [EARLIER, EARLIER, undefined]) net.connect(nonce)
       await turns()

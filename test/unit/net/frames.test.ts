@@ -48,7 +48,7 @@ function* cutAt(bytes: Uint8Array, steps: readonly number[]): Generator<Uint8Arr
 }
 
 describe('link frames', () => {
-  it('deliver every message in order within its priority lane, however the bytes are chunked', () => {
+  it('deliver the messages of each priority in order, however the bytes are chunked', () => {
     fc.assert(
       fc.property(
         messages,
@@ -211,7 +211,7 @@ describe('send queue', () => {
     assert.deepEqual([queue.bytes, queue.messages], [0, 0])
   })
 
-  it('sends each message from its first byte, and counts only those still queued', () => {
+  it('counts a fragmented message until its last fragment is taken, and then sends the next message in full', () => {
     const queue = new SendQueue()
     for (const size of [2 * PIECE_BYTES, 10]) queue.push('bulk', pattern(size))
     const steps = Array.from({ length: 3 }, () => [queue.messages, queue.take()?.payloadBytes])

@@ -33,7 +33,7 @@ describe('gossip after a clock was set back', () => {
     Date.now = now
   })
 
-  it('still expires seen payloads on time, and accepts peers in its mesh again', async () => {
+  it('still expires its seen cache on time, and clears the prune backoffs from before the clock jump', async () => {
     const raw = await net.rawPeer(await generateKeyPair('Ed25519'), undefined, {
       heartbeatIntervalMs: 100,
     })
@@ -67,7 +67,7 @@ describe('gossip: recovery of missed payloads', function () {
     return { raw, ids }
   }
 
-  it(`recovers all of ${PAYLOADS} payloads of ${PAYLOAD_BYTES} bytes`, async () => {
+  it(`answers an IWANT for ${PAYLOADS} payloads of ${PAYLOAD_BYTES} bytes in full`, async () => {
     // Payloads are kept for some heartbeats.
     const a = await net.fleetPeer('a', { tuning: { heartbeatIntervalMs: 30_000 } })
     const first = await neighbourOf(a.address)
@@ -86,7 +86,7 @@ describe('gossip: recovery of missed payloads', function () {
     await until('all payloads at the late neighbour', () => late.ids.size >= PAYLOADS)
   })
 
-  it('deduplicates a payload while any peer may announce it, even with the longest heartbeat', async () => {
+  it('keeps a payload in the seen cache longer than peers can announce it, even at the maximum heartbeat interval', async () => {
     const heartbeat = settingsSchema({ dir: '/', home: '/' }).parse({ gossip: { heartbeat: '1m' } })
       ?.gossip?.heartbeat
     for (const heartbeatIntervalMs of [defaultConfig('/x').gossip.heartbeat, heartbeat!]) {

@@ -70,7 +70,7 @@ describe('gossip flow control on a link', () => {
     assert.ok(line.pings < 60, `${line.pings} pings`)
   })
 
-  it('queues only seconds of data on a slow link, falls back to a pull, and resumes as writes slow', async () => {
+  it('queues only seconds of data on a slow link, leaves the rest to anti-entropy, and resumes when the write rate drops', async () => {
     const line = new Line(8_000, 100)
     await offerFor(line, 60, 20_000)
     const lateMs = Math.max(

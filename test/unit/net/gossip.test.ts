@@ -33,7 +33,7 @@ function gossipsub(waiting: number) {
 }
 
 describe('gossip', () => {
-  it("answers a neighbour's request only up to the send buffer limit, in parts of at most 1 MiB", () => {
+  it("answers a neighbour's IWANT only up to the send buffer limit, in RPCs of at most 1 MiB", () => {
     const messages = Array.from({ length: 200 }, () => ({ data: new Uint8Array(60 * 1024) }))
     for (const [waiting, most] of [
       [0, 8 * MIB],
@@ -57,7 +57,7 @@ describe('gossip', () => {
     [1, 8, [1]],
   ]
   for (const [length, waitingMib, parts] of answers) {
-    it(`sends ${parts.reduce((sum, part) => sum + part)} of ${length} messages, and the control data once, if ${waitingMib} MiB are already queued`, () => {
+    it(`sends ${parts.reduce((sum, part) => sum + part)} of ${length} messages of an RPC if ${waitingMib} MiB are already queued, and its control message exactly once`, () => {
       const { service, sent, controls } = gossipsub(waitingMib * MIB)
       const data = new Uint8Array(64 * 1024)
       service.sendRpc('b', { messages: Array.from({ length }, () => ({ data })), control: 'graft' })

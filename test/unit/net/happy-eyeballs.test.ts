@@ -144,7 +144,7 @@ describe('connection attempts to a peer with three addresses', () => {
     state = follow(dialAny(dial, ADDRESSES, stop.signal, noNames))
   })
 
-  it('start at once after a refusal, else 250 ms apart, and fail when the last has failed', async () => {
+  it('are staggered by 250 ms, or less after a refusal, and the dial fails only when all have failed', async () => {
     await time.pass(100)
     attempts[0]!.fail()
     await time.pass(1_000)
@@ -155,7 +155,7 @@ describe('connection attempts to a peer with three addresses', () => {
     assert.equal(await state(), FAILED)
   })
 
-  it('give a peer two seconds for the handshake once its socket is connected', async () => {
+  it('pause for two seconds once a socket has connected, to let its handshake finish', async () => {
     await time.pass(100)
     attempts[0]!.onProgress(CONNECTED)
     await time.pass(2_000)
@@ -177,7 +177,7 @@ describe('connection attempts to a peer with three addresses', () => {
     time.assertNoTimers()
   })
 
-  it('end on their abort signal, including one that is slow to stop', async () => {
+  it('fail at once on abort, even if an attempt ignores the signal', async () => {
     let answer = (): void => undefined
     const slow = happyEyeballs(
       ['a'],

@@ -17,7 +17,7 @@ function named(from: string, ...listenAddrs: string[]): ReturnType<typeof addres
 }
 
 describe('the addresses that a peer advertises', () => {
-  it("are filtered to those usable here, and one in the connection's subnet counts as verified", () => {
+  it("are kept only if this daemon can dial them, and count as verified if they are in the connection's subnet", () => {
     const all = [LOOPBACK, OTHER, LAN, '/ip4/10.0.0.5/udp/4001/quic-v1']
     const fromElsewhere = named('/ip4/10.0.0.5/tcp/33333', ...all)
     assert.deepEqual(fromElsewhere, { met: [LAN], reported: [OTHER, LAN] })

@@ -44,7 +44,7 @@ describe('an idle connection', () => {
     assert.deepEqual(pingedAt, [])
   })
 
-  it('counts a ping as answered once all 32 bytes are echoed, and then closes the stream', async () => {
+  it('counts a ping as answered once all 32 bytes are echoed, and then closes the ping stream', async () => {
     line.answersPings = false
     const pinging = follow(ping(line.connection, SILENCE_MS))
     await turns()

@@ -59,7 +59,7 @@ describe('leaf networking:', () => {
     })
   }
 
-  it('forwards gossip once with its original author, but never gossip from a read-only leaf', async () => {
+  it('members relay gossip once under its original author, and drop gossip from a read-only leaf', async () => {
     const [a, b] = (await twoMembers()) as [Member, Member]
     const writer = await leafAt(a, { m: 'write' })
     const near = await leafAt(a, { m: 'read', default: 'read' })
@@ -84,7 +84,7 @@ describe('leaf networking:', () => {
     assert.deepEqual(onWriter.gossip, [])
   })
 
-  it("opens a map's channel when both ends hold the map, and closes it independently of others", async () => {
+  it("opens a per-map channel once both ends replicate the map, and closes it without affecting other channels", async () => {
     const member = await fleet().member()
     const leaf = await leafAt(member, { m: 'write', default: 'read' })
     const main = await Noted.start(leaf.network, 'default')
@@ -119,7 +119,7 @@ describe('leaf networking:', () => {
     assert.ok(before < 3, `${before} messages came first`)
   })
 
-  it('opens no stream between members until there is a named map', async () => {
+  it('members open no stream for per-map channels until a non-default map exists', async () => {
     const member = await fleet().member()
     const key = await keyThat(false, member.peer)
     const raw = await RawPeer.start(key)
@@ -152,14 +152,14 @@ describe('leaf networking:', () => {
       assert.deepEqual([leaf.network.status().wasRemoved, leaf.machine.roster.size], [true, size])
     })
 
-    it('rejects a peer that has only the fingerprint key', async () => {
+    it('rejects a peer that has the key for the leaf handshake but is not in the roster', async () => {
       const member = await fleet().member()
       const leaf = await fleet().leaf(await member.machine.outsider(), [member.address])
       await fails(leaf, /no member of this fleet/)
       assert.deepEqual([member.network.leaves(), leaf.machine.roster.size], [[], 0])
     })
 
-    it('rejects a leaf that has the wrong fingerprint key', async () => {
+    it('rejects a leaf that has the wrong key for the leaf handshake', async () => {
       await fleet().member()
       const more = { fingerprintKey: new Uint8Array(32) }
       await fails(await fleet().leaf(await fleet().listLeaf(), [], more), /accepts no leaves/)
@@ -298,7 +298,7 @@ describe('leaf networking:', () => {
       return { member, map, secret, machine, rogue, channel }
     }
 
-    it('cannot open a channel without a grant, or claim another author', async () => {
+    it('cannot open the channel of a map that it has no access to, or forge the author of gossip', async () => {
       const { member, map, secret, rogue, channel } = await rogueWriter()
       for (let other = channel + 1; other < 10; other++) {
         rogue.send({ kind: 'accept', channel: other })
@@ -367,7 +367,7 @@ describe('leaf networking:', () => {
       assert.ok(map.messages.length < 200 + 1.4 * (performance.now() - began))
     })
 
-    it('gets only a small send queue if it does not read, and is told of dropped gossip later', async () => {
+    it('gets only a small send queue if it does not read, and the gossip dropped for it is reported later', async () => {
       const { map, rogue } = await rogueWriter()
       rogue.stream.pause()
       let taken = 0
@@ -379,7 +379,7 @@ describe('leaf networking:', () => {
       assert.ok(rogue.received.filter(({ kind }) => kind === 'gossip').length < 20)
     })
 
-    it('harms only itself with mutated frames', async () => {
+    it('affects only its own connection by sending fuzzed frames', async () => {
       const { member, map, secret, machine, rogue: first } = await rogueWriter()
       first.link.end('a second live process would be a duplicate')
       const random = new Seeded(1, 'leaf frames')

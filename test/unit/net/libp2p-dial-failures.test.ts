@@ -30,7 +30,7 @@ const LARGE_ROSTER: RosterPort = {
 describe('libp2p transport (unlinked peers)', () => {
   const net = useLibp2p()
 
-  it('reports why a configured address is not linked, until it is, and omits its own address', async () => {
+  it('reports the dial failure of a bootstrap address until a dial succeeds', async () => {
     const [wrong, late] = [
       await net.world.peer('wrong', { admission: [] }),
       await net.world.peer('late'),

@@ -109,7 +109,7 @@ describe('libp2p transport', () => {
   })
 
   describe('(dialling)', () => {
-    it('retries a bootstrap address without a peer id until a peer starts there, also a new one', async () => {
+    it('retries a bootstrap address without a peer id until a peer listens there, and accepts a different peer later', async () => {
       const port = await freePort()
       const listen = [`/ip4/127.0.0.1/tcp/${port}`]
       const a = await net.world.peer('a', { bootstrap: listen })
@@ -203,7 +203,7 @@ describe('libp2p transport', () => {
       )
     })
 
-    it('detects another process with its own identity, on both sides', async () => {
+    it('detects a duplicate peer id at both ends when two processes with the same key connect', async () => {
       const original = await net.world.peer('a')
       const duplicates: { address: string; startedLater: boolean }[][] = [[], []]
       const log: LogLine[] = []

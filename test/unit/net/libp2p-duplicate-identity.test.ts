@@ -31,7 +31,7 @@ describe('a second process with the same peer id over libp2p', function () {
   for (const leads of [true, false]) {
     const role = leads ? 'initiates' : 'accepts'
 
-    it(`is notified while the original keeps its link (their common peer ${role} the link)`, async () => {
+    it(`is refused, and the first process keeps its link to a third peer (that peer ${role} the link)`, async () => {
       const [name, a, original] = await pair(leads)
       await original.transport.connect(a.address)
       await linked(a, original)
@@ -52,7 +52,7 @@ describe('a second process with the same peer id over libp2p', function () {
       await net.gossipFlows(a, original)
     })
 
-    it(`loses its link when the original connects (their common peer ${role} the link)`, async () => {
+    it(`loses its link to a third peer when the first process connects (that peer ${role} the link)`, async () => {
       const [name, a, original] = await pair(leads)
       const copy = await net.world.peer(name, ANY_PORT)
       await copy.transport.connect(a.address)

@@ -81,7 +81,7 @@ describe('a transport without sockets', () => {
     })
   })
 
-  it('forgets a peer and its dial failure, and has saved that by the time it closes', async () => {
+  it('forgets a peer and its dial failure, and saves the address book without that peer on close', async () => {
     const transport = await start()
     const listed = (): unknown[] =>
       [...transport.known(), ...transport.dialFailures()].map(({ peer }) => peer)
@@ -175,7 +175,7 @@ describe('a transport on loopback', () => {
     await until('a second link', () => a.events.length >= 3)
   })
 
-  it('finds a bootstrap peer at another address, and later a new peer at the old one', async () => {
+  it('follows a bootstrap peer to another address, and still finds a new peer at the bootstrap address', async () => {
     const [old, other] = [await net.world.deadAddress(), await net.world.deadAddress()]
     const b = await net.fleetPeer('b', { listen: [old, other] })
     const a = await net.fleetPeer('a', { listen: [], bootstrap: [old] })

@@ -72,7 +72,7 @@ describe('a link', () => {
       assert.deepEqual(events, ['down: the peer reset the link'])
     })
 
-    it('resets a stream that opens after its end', async () => {
+    it('resets a stream that finishes opening after the link has ended', async () => {
       link.open()
       link.end('enough')
       await turns()

@@ -14,7 +14,7 @@ const WHY = Buffer.from('why')
 const FOLLOWER_WAITS_MS = TUNING.linkSetupMs + 3_200
 const linkStreams = (line: MemoryConnection): number => line.opened(LINK_PROTOCOL).length
 
-describe('links', () => {
+describe('the link manager', () => {
   const time = useTimeAndChance()
   let net: MemoryLinks
 
@@ -30,7 +30,7 @@ describe('links', () => {
         net = new MemoryLinks(role)
       })
 
-      it('are listed and carry messages once both streams are open', async () => {
+      it('lists a link and carries its messages once both streams are open', async () => {
         const { links } = net
         const view = (): unknown[] => [
           Array.from(links.entries(), ([peer]) => peer),
@@ -50,14 +50,14 @@ describe('links', () => {
         time.assertNoTimers()
       })
 
-      it('time out if their setup takes too long', async () => {
+      it('times out a link whose setup takes too long', async () => {
         net.connect()
         const up = follow(net.links.whenUp('b'))
         await time.pass(TUNING.linkSetupMs)
         assert.equal(await up(), 'no link within 4 seconds')
       })
 
-      it('leak no state of a closed connection, even if the peer had begun to open a stream', async () => {
+      it('leaks no state of a closed connection, even if the peer had begun to open a stream', async () => {
         const line = net.connect()
         const up = follow(net.links.whenUp('b'))
         const { near } = await new MemoryConnection().peerOpens()
@@ -69,14 +69,14 @@ describe('links', () => {
         time.assertNoTimers()
       })
 
-      it('end with their connection, even if its streams have not noticed yet', async () => {
+      it('ends a link when its connection closes, even before the streams report the close', async () => {
         const { line } = await net.link()
         line.status = 'closed'
         net.links.onConnectionClosed(line.connection)
         assert.deepEqual(net.events, ['down: the connection closed'])
       })
 
-      it('end with their connection after a bad frame, which is counted and logged', async () => {
+      it('closes the link and its connection after a bad frame, which is counted and logged', async () => {
         const { line, theirs } = await net.link()
         theirs.far.send(Uint8Array.of(0))
         await turns()
@@ -87,14 +87,14 @@ describe('links', () => {
         time.assertNoTimers()
       })
 
-      it('end with the given reason when this daemon disconnects, even if the connection closes slowly', async () => {
+      it('ends a link with the given reason when this daemon disconnects, even if the connection closes slowly', async () => {
         const { line } = await net.link()
         line.abort = () => undefined
         net.links.disconnect('b', 'enough')
         assert.deepEqual(net.events, ['down: enough'])
       })
 
-      it('end without an event when the transport closes, and no new one begins', async () => {
+      it('ends its links without events when the transport closes, and opens no new link', async () => {
         const { ours } = await net.link()
         net.connect()
         net.links.close()
@@ -112,7 +112,7 @@ describe('links', () => {
       net = new MemoryLinks('leader')
     })
 
-    it('are attempted six times with exponential backoff, and a new connection then gets one link', async () => {
+    it('tries six times to open a link, with exponential backoff, and starts afresh on a new connection', async () => {
       const begun = performance.now()
       const tried: number[] = []
       const line = new MemoryConnection()
@@ -140,7 +140,7 @@ describe('links', () => {
       assert.equal(linkStreams(second.line), 1)
     })
 
-    it('are reopened after the minimum backoff if the last one lasted ten seconds', async () => {
+    it('resets its reopen backoff after a link that lasted ten seconds', async () => {
       const { line } = await net.link()
       for (const [lastsMs, pauseMs, event] of [
         [0, 100, 'down'],
@@ -158,7 +158,7 @@ describe('links', () => {
       }
     })
 
-    it('accept one stream of the peer, and only on the connection that the leader chose', async () => {
+    it('accepts only one stream from the peer, and only on the connection chosen for the link', async () => {
       const [first, second] = [net.connect(), net.connect()]
       const states: string[] = []
       for (const line of [second, first, first]) states.push((await net.peerOpens(line)).far.status)
@@ -166,7 +166,7 @@ describe('links', () => {
       assert.deepEqual(net.fates(), ['linked', 'open'])
     })
 
-    it('stay on their connection, and close duplicate connections that open within five seconds', async () => {
+    it('keeps a link on its connection, and closes duplicate connections that open within five seconds', async () => {
       await net.link()
       for (const pauseMs of [0, 4_000]) {
         await time.pass(pauseMs)
@@ -183,7 +183,7 @@ describe('links', () => {
       assert.deepEqual(net.events, ['connections changed', 'connections changed'])
     })
 
-    it('move to a connection that opens later, even if the clock was set back', async () => {
+    it('moves a link to a connection that opens more than five seconds later, even if the clock was set back', async () => {
       await net.link()
       await time.pass(5_001)
       time.setWallClock(Date.now() - HOUR_MS)
@@ -194,7 +194,7 @@ describe('links', () => {
       assert.deepEqual(net.events, ['down: the peer reconnected', 'connections changed', 'up'])
     })
 
-    it('abort a surplus connection that cannot be closed', async () => {
+    it('aborts a duplicate connection that fails to close', async () => {
       await net.link()
       net.connect().close = () => Promise.reject(new Error('stuck'))
       await time.pass(TUNING.settleMs)
@@ -207,7 +207,7 @@ describe('links', () => {
       net = new MemoryLinks('follower')
     })
 
-    it('use the connection on which the leader opens its stream, and close no other', async () => {
+    it('uses the connection on which the leader opens its stream, and closes no other connection', async () => {
       await net.link()
       const second = net.connect()
       time.assertNoTimers()
@@ -217,7 +217,7 @@ describe('links', () => {
       assert.deepEqual(net.events, ['down: the peer connected again', 'up'])
     })
 
-    it('time out if the leader opens no stream, measured from the latest connection', async () => {
+    it('times out if the leader opens no stream, and restarts that timeout at each new connection', async () => {
       net.connect()
       await time.pass(1_000)
       net.connect()
@@ -227,14 +227,14 @@ describe('links', () => {
       assert.deepEqual(net.fates(), Array(2).fill('the peer opened no link'))
     })
 
-    it('time out if the leader does not reopen a lost link', async () => {
+    it('times out if the leader does not reopen a lost link', async () => {
       const { line } = await net.link()
       await reset(line)
       await time.pass(FOLLOWER_WAITS_MS)
       assert.deepEqual([line.fate, linkStreams(line)], ['the peer opened no link', 1])
     })
 
-    it('mark a connection as silent unless data has arrived on it recently', async () => {
+    it('reports a connection as silent if no data has arrived on it recently', async () => {
       const { line, theirs } = await net.link()
       const other = net.connect()
       theirs.far.send(encodeFrame('control', true, WHY))
@@ -248,7 +248,7 @@ describe('links', () => {
     })
   })
 
-  describe('that this daemon closes', () => {
+  describe('(disconnecting a peer)', () => {
     beforeEach(() => {
       net = new MemoryLinks('follower')
     })
@@ -259,14 +259,14 @@ describe('links', () => {
       return turns()
     }
 
-    it('close all connections at once if there is no goodbye message', async () => {
+    it('closes all connections at once if no goodbye message is queued', async () => {
       await net.link()
       net.connect()
       net.links.disconnect('b', 'enough')
       assert.deepEqual([net.fates(), net.events[0]], [['enough', 'enough'], 'down: enough'])
     })
 
-    it('keep one connection for five seconds to deliver the reason, and start no new link on it', async () => {
+    it('keeps one connection for five seconds to deliver the goodbye message, and opens no new link on it', async () => {
       const { line, ours } = await net.link()
       net.connect()
       await farewell()
@@ -278,14 +278,14 @@ describe('links', () => {
       assert.equal(line.fate, 'enough')
     })
 
-    it('deliver the reason, even after many short-lived links', async () => {
+    it('keeps the connection open for the goodbye message, even after many short-lived links', async () => {
       const { line } = await net.link()
       for (let count = 0; count < 5; count++) await net.peerOpens(line)
       await farewell()
       assert.equal(line.fate, 'open')
     })
 
-    it('stop all gossip at once, but not pings', async () => {
+    it('closes the gossip streams at once, but not the ping stream', async () => {
       const { line } = await net.link()
       for (const protocol of ['/meshsub/1.2.0', '/meshsub/1.2.0', PING_PROTOCOL, ''])
         await line.peerOpens(protocol)

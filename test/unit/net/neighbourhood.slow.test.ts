@@ -222,7 +222,7 @@ describe('the overlay network', () => {
     }
   })
 
-  it('shuffles peers into every possible order', () => {
+  it('uses a shuffle that can produce every permutation', () => {
     const random = seeded(1)
     const orders = Array.from({ length: 100 }, () => shuffled([1, 2, 3], random).join())
     assert.deepEqual(

@@ -142,7 +142,7 @@ describe('a gossip message', () => {
     )
   })
 
-  it('that needs forwarding turns the gossipsub bypass off and IDONTWANT on', () => {
+  it('that needs forwarding disables the fast path that bypasses gossipsub, and enables IDONTWANT', () => {
     const steps = [
       ['ignore', BETWEEN, [], Infinity],
       ['ignore', AUTHOR, [AUTHOR], Infinity],

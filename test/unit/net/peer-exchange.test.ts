@@ -180,7 +180,7 @@ describe('an incoming peer-exchange message', () => {
     return { lost, lostElsewhere }
   }
 
-  it('adds dialable, allowed peers to the address book, and reports only new ones', async () => {
+  it('adds dialable, allowed peers to the address book, and raises an event only for new peers', async () => {
     const peers = [
       entry(SELF),
       entry('no peer id'),
@@ -210,7 +210,7 @@ describe('an incoming peer-exchange message', () => {
     ])
   })
 
-  it("is merged with other senders' reports of the same peer, and keeps the newest timestamp", async () => {
+  it("has its details of a peer merged with those from other senders, under the newest timestamp", async () => {
     await hear(A, {})
     await hear(B, { peers: [entry(X, { release: '1.0.0' }), entry(SELF), entry('no peer id')] })
     await time.pass(1_000)
@@ -221,7 +221,7 @@ describe('an incoming peer-exchange message', () => {
     )
   })
 
-  it('has its reports of lost peers forwarded one hop, unless newer information contradicts them', async () => {
+  it('that lists a peer as lost is relayed one hop, unless that peer is known to be up', async () => {
     await hear(A, { lost: [X, B], lostElsewhere: [Y] })
     assert.deepEqual(exchange.legacy.reports().lost, new Set([X, B, Y]))
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [X] })
@@ -229,7 +229,7 @@ describe('an incoming peer-exchange message', () => {
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [] })
   })
 
-  it('clears the local report that a peer is lost, unless it arrived before the loss', async () => {
+  it('that lists a peer as connected overrides an earlier local loss of that peer, but not a later loss', async () => {
     await hear(B, { peers: [entry(X)] })
     await time.pass(1)
     exchange.linkDown(X, true)
@@ -248,7 +248,7 @@ describe('an incoming peer-exchange message', () => {
     )
   })
 
-  it('is answered with only the changes if both peers keep a member list', async () => {
+  it('that announces a member list makes this daemon send only changes to its sender', async () => {
     const reported: string[][] = []
     const stream = Object.assign(new EventTarget(), {
       writeStatus: 'writable',
@@ -293,7 +293,7 @@ describe('an incoming peer-exchange message', () => {
     close: () => Promise.reject(new Error('broken')),
   }
   for (const [step, fail] of Object.entries(broken)) {
-    it(`is dropped if the stream cannot ${step}, and that stream is reset`, async () => {
+    it(`is abandoned by its sender with a stream reset if the stream fails to ${step}`, async () => {
       const { near, far } = await line.peerOpens()
       Object.assign(near, { [step]: fail })
       line.newStream = () => Promise.resolve(near)

@@ -19,7 +19,7 @@ const SOON = {
 }
 
 describe('the periodic maintenance of a transport', () => {
-  it('expires departed peers, sends peer exchange, and closes links without gossip', async () => {
+  it('expires departed peers, sends peer-exchange messages, and closes links whose gossip stream cannot be reopened', async () => {
     const log: LogLine[] = []
     const lines = notingLog(log)
     const [here, gone] = (

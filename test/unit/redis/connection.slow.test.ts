@@ -6,7 +6,7 @@ describe('a Redis connection', () => {
   const world = new RedisWorld()
   after(() => world.end())
 
-  it('is not closed by the stall timeout once a slow client has caught up', async () => {
+  it('cancels the stall timeout once a slow client has caught up', async () => {
     const { socket } = await world.start({}, { stallMs: 300 })
     const [slow, silent] = [world.client(socket), world.client(socket)]
     await slow.ask('SET', 'a', 'x'.repeat(1_000_000))

@@ -8,7 +8,7 @@ import { until } from '../../harness/control.ts'
 import { within } from '../../harness/daemons.ts'
 import { encodeCommand, RedisWorld, shown } from '../../harness/redis.ts'
 
-describe('a Redis connection', () => {
+describe('the Redis server (connections)', () => {
   const world = new RedisWorld()
   after(() => world.end())
 
@@ -20,7 +20,7 @@ describe('a Redis connection', () => {
     await client.closed()
   })
 
-  it('closes when an idle client half-closes', async () => {
+  it('closes the connection when an idle client half-closes', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     assert.equal(await client.say('PING'), '+PONG')
@@ -42,7 +42,7 @@ describe('a Redis connection', () => {
     assert.equal(await world.client(socket).say('PING'), '+PONG')
   })
 
-  it('authenticates with HELLO, and logs out with RESET', async () => {
+  it('authenticates a client on HELLO, and logs it out on RESET', async () => {
     const { server } = await world.start(await world.withPassword('secret'))
     const client = world.client(server.port!)
     assert.match(await client.say('HELLO 3 AUTH default wrong SETNAME me'), /^-WRONGPASS/)
@@ -59,7 +59,7 @@ describe('a Redis connection', () => {
     assert.match(await client.say('CLIENT INFO'), / name= .* db=0 .* resp=2 /)
   })
 
-  it('over TCP requires a password and a loopback address', async () => {
+  it('refuses to listen on TCP without a password, or on a non-loopback address', async () => {
     const { passwordFile } = await world.withPassword('secret')
     const listen = '/ip4/127.0.0.1/tcp/0'
     await assert.rejects(world.start({ listen }), /redis.listen needs redis.passwordFile/)
@@ -92,7 +92,7 @@ describe('a Redis connection', () => {
     assert.equal(shown((await client.next())[0]!), '-ERR the daemon is stopping')
   })
 
-  it('is rejected above the client limit, even if the client disconnects early or stays half-open', async () => {
+  it('rejects a client above the client limit, even if that client disconnects early or stays half-open', async () => {
     const { socket, server } = await world.start({}, { clientsMax: 1 })
     const client = world.client(socket)
     assert.equal(await client.say('PING'), '+PONG')
@@ -114,7 +114,7 @@ describe('a Redis connection', () => {
     await server.close()
   })
 
-  it('closes with the server, even if its client does not read', async () => {
+  it('closes a connection on shutdown, even if the client does not read', async () => {
     const { server, socket } = await world.start()
     const client = world.client(socket)
     await client.ask('SET', 'a', 'x'.repeat(1_000_000))
@@ -125,7 +125,7 @@ describe('a Redis connection', () => {
     await within('the end of the server', server.close(), 20_000)
   })
 
-  it('uses a socket with the mode of the control socket, or none if it is off', async () => {
+  it('creates its Unix socket with the file mode of the control socket, unless redis.socket is "off"', async () => {
     const dir = await world.directory()
     const config = { ...defaultConfig(dir), socket: { path: `${dir}/own.sock`, mode: 0o640 } }
     const { socket } = await world.start({}, { config })
@@ -134,7 +134,7 @@ describe('a Redis connection', () => {
     assert.equal((await world.start({ socket: 'off' })).server.socket, undefined)
   })
 
-  it('leaves no socket if the server cannot start, and the error names the cause', async () => {
+  it('leaves no socket file if it cannot start, and names the cause', async () => {
     const { server, socket } = await world.start(await world.withPassword('secret'))
     const own = await world.withPassword('secret')
     const path = `${await world.directory()}/redis.sock`
@@ -159,7 +159,7 @@ describe('a Redis connection', () => {
     }
   })
 
-  it('has no socket, with a warning, if the default path is unusable', async () => {
+  it('warns and runs without a Unix socket if the default path is unusable', async () => {
     const warnings: string[] = []
     const log = { info: () => undefined, warn: (_: object, text: string) => warnings.push(text) }
     const dir = await world.directory()

@@ -64,7 +64,7 @@ describe('Redis: large keys', () => {
     assert.deepEqual(new Set([...left, ...taken]), new Set([...MEMBERS, ...late]))
   })
 
-  it('accept a member by SMOVE right after they have expired', async () => {
+  it('contain only the moved member if SMOVE targets them right after they expire', async () => {
     const { client } = await filled()
     await client.all([
       ['SADD', 'from', 'a', 'b'],
@@ -75,7 +75,7 @@ describe('Redis: large keys', () => {
     assert.equal(await client.say('SMEMBERS big'), '*["a"]')
   })
 
-  it('stay unchanged when a transaction exceeds the mutation limit', async () => {
+  it('stay unchanged if a transaction exceeds the limit of 10,000 changes', async () => {
     const { client } = await filled()
     const copies = Array.from({ length: 7 }, (_, at) => ['COPY', 'big', `copy-${at}`])
     const replies = await client.all([['MULTI'], ['RENAME', 'hash', 'h'], ...copies, ['EXEC']])

@@ -45,13 +45,13 @@ describe('keyspace events', () => {
       INCR n                :1  incrby n
       DEL n                 :1  del n
       90000000 ms later     (nothing)`,
-    'report nothing for the expired fields of a recreated key': `
+    'report no second expiry after an expired hash is recreated': `
       HSET h f 1; PEXPIRE h 1000  :1; :1     hset h, expire h
       1100 ms later               (nothing)  expired h
       HSET h g 1                  :1         hset h
       200000 ms later             (nothing)
       90000000 ms later           (nothing)`,
-    'report each commit of a multi-commit delete': `
+    'report srem for each intermediate commit of a large DEL, and then del': `
       SADD s ${MANY}  :2500  sadd s
       DEL s           :1     srem s, srem s, del s`,
     'report each local command, even if a later one in the same commit undoes it': `
@@ -60,7 +60,7 @@ describe('keyspace events', () => {
       HSET h f 1; HSETNX h g 1; DEL h  :1; :1; :1           hset h, hset h, del h
       SADD s m; SREM s m               :1; :1               sadd s, srem s, del s
       MULTI; INCR n; EXEC              +OK; +QUEUED; *[:1]  incrby n`,
-    'report remote changes again after several local writes': `
+    'report a remote change to a key that was just written locally several times': `
       INCR n; INCR n  :1; :2  incrby n, incrby n
       remote: INCR n  :3      incrby n`,
   })

@@ -47,7 +47,7 @@ describe('Redis: a conditional (NX) write', () => {
       )
   })
 
-  it('does not warn after the initial sync, and other writes never warn', async () => {
+  it('logs no warning after the initial sync, and an unconditional write never logs one', async () => {
     assert.equal((await logOf('SETNX k v', false)).has(WARNING), false)
     const others = 'SET nx nx; SET old w XX; ZADD z 1 nx; COPY old k REPLACE; EXPIRE k 9'
     assert.equal((await logOf(others)).has(WARNING), false)

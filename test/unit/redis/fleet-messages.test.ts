@@ -98,7 +98,7 @@ describe('Pub/Sub messages between daemons', () => {
     assert.ok(bytes < 20_000_000, `${bytes} bytes were sent at once`)
   })
 
-  it('count no subscribers at a daemon whose last announcement has timed out', () => {
+  it('are not counted as received by a daemon whose subscriber announcement has timed out', () => {
     const messages = new FleetMessages({ ...nobody, send: () => undefined })
     const audience = {
       channels: [{ name: Buffer.from('news'), count: 2 }],
@@ -115,7 +115,7 @@ describe('Pub/Sub messages between daemons', () => {
     }
   })
 
-  it('begin with an announcement of no subscribers, which clears stale counts from before a crash', async () => {
+  it('include an empty subscriber list at startup, which clears the counts that peers kept from before a crash', async () => {
     const sent: Uint8Array[] = []
     const messages = new FleetMessages({ ...nobody, send: (bytes) => sent.push(bytes) })
     const other = new FleetMessages({ ...nobody, send: () => undefined })
@@ -134,7 +134,7 @@ describe('Pub/Sub messages between daemons', () => {
   })
 })
 
-describe('the Pub/Sub payloads of one daemon', () => {
+describe('the Pub/Sub relay of a daemon', () => {
   let clock: Clock
   beforeEach(() => {
     clock = stoppedClock()
@@ -178,14 +178,14 @@ describe('the Pub/Sub payloads of one daemon', () => {
     })
   }
 
-  it('batch the messages of one event loop turn, up to the size limit', async () => {
+  it('batches the messages of one event loop turn, up to the payload size limit', async () => {
     const { messages, sent } = daemon()
     for (const channel of 'abcde') messages.publish(channel, 'x'.repeat(25_000))
     await turn()
     assert.deepEqual(sent, ['0 ms: messages [a b]', '0 ms: messages [c d]', '0 ms: messages [e]'])
   })
 
-  it('stay within the gossip size limit with 8,000 short channel names', () => {
+  it('stays within the gossip size limit with 8,000 short channel names', () => {
     const names = Array.from({ length: 8000 }, (_, at) => `channel${at}`)
     const { messages, sent } = daemon(new Map(names.map((name) => [name, 1])))
     messages.onSubscriptionsChanged()
@@ -196,7 +196,7 @@ describe('the Pub/Sub payloads of one daemon', () => {
     assert.deepEqual(sent.join().match(/channel\d+/g), names)
   })
 
-  it('drop and count messages above 8 MiB per second, and resume in the next second', () => {
+  it('drops and counts messages above 8 MiB per second, and resumes in the next second', () => {
     const { messages } = daemon()
     const say = () => messages.publish('a', 'x'.repeat(32 * 1024))
     clock.tick(1000)
@@ -209,7 +209,7 @@ describe('the Pub/Sub payloads of one daemon', () => {
     assert.deepEqual([messages.counters.sent, messages.counters.dropped], [sent + 1, dropped])
   })
 
-  it('announce subscribers soon after a change, and every 5 seconds while there are any', () => {
+  it('announces its subscribers soon after a change, and every 5 seconds while there are any', () => {
     const channels = new Map([['a', 1]])
     const { messages, sent } = daemon(channels)
     messages.onSubscriptionsChanged(1000)
@@ -229,7 +229,7 @@ describe('the Pub/Sub payloads of one daemon', () => {
     ])
   })
 
-  it('announce new subscribers after a period without any', () => {
+  it('announces new subscribers after a period without any', () => {
     const names = new Map<string, number>()
     const { messages, sent } = daemon(names, names)
     messages.onSubscriptionsChanged()
@@ -244,7 +244,7 @@ describe('the Pub/Sub payloads of one daemon', () => {
     ])
   })
 
-  it('flush pending messages on stop, and announce an empty subscriber list', () => {
+  it('flushes pending messages on stop, and announces an empty subscriber list', () => {
     const { messages, sent } = daemon(new Map([['a', 1]]))
     messages.onSubscriptionsChanged(1000)
     messages.publish('b', 'bye')
@@ -254,7 +254,7 @@ describe('the Pub/Sub payloads of one daemon', () => {
     assert.deepEqual(sent, ['0 ms: messages [b]', '0 ms: listeners []'])
   })
 
-  it('keep the subscriber counts of a remote daemon for 17.5 seconds', () => {
+  it('keeps the subscriber counts of a remote daemon for 17.5 seconds', () => {
     const { messages } = daemon()
     messages.receive('b', listeners({ news: 1 }, { 'n*': 2 }))
     clock.tick(17_500)
@@ -269,7 +269,7 @@ describe('the Pub/Sub payloads of one daemon', () => {
     assert.equal(messages.receiverCount('news'), 4, 'listeners')
   })
 
-  it('keep the subscriber counts of at most 10,000 daemons, evicting the oldest', () => {
+  it('keeps the subscriber counts of at most 10,000 daemons, evicting the oldest', () => {
     const { messages } = daemon()
     const news = listeners({ news: 1 })
     messages.receive('oldest', listeners({ old: 1 }))

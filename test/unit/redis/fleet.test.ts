@@ -61,7 +61,7 @@ describe('Redis commands about the fleet:', () => {
     )
   })
 
-  it('HEARSAY.CONVERGED checks once without a timeout, and retries until success with one', async () => {
+  it('HEARSAY.CONVERGED checks only once by default, and polls until convergence if it is given a timeout', async () => {
     const client = clientOfFleet(() => performance.now() >= 1000)
     assert.equal(await client.say('HEARSAY.CONVERGED; HEARSAY.CONVERGED 0'), ':0; :0')
     assert.equal(await client.say('HEARSAY.CONVERGED -1'), '-ERR timeout is negative')

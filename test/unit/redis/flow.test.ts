@@ -11,7 +11,7 @@ const VALUE = 'x'.repeat(60_000)
 
 const times = (count: number, command: string): string => Array(count).fill(command).join('; ')
 
-describe('flow control of a Redis connection', () => {
+describe('the Redis connection handler', () => {
   const redis = MemoryRedis.forEachTest()
 
   async function publish(bytes: number): Promise<void> {
@@ -192,7 +192,7 @@ describe('flow control of a Redis connection', () => {
     }
   })
 
-  it('lets a client pause for less than a minute, then disconnects it and logs why', async () => {
+  it('disconnects a client that has not read for a minute, and logs why', async () => {
     const client = redis.client()
     client.socket.block()
     await client.say(`ECHO ${VALUE}`)
@@ -288,7 +288,7 @@ describe('flow control of a Redis connection', () => {
     )
   })
 
-  it('stays open after rejecting an oversized value', async () => {
+  it('keeps the connection open after rejecting an oversized value', async () => {
     const client = redis.client(redis.anotherServer({ valueBytesMax: 4 }))
     assert.match(
       await client.say('SET a 12345; GET a'),
@@ -317,7 +317,7 @@ describe('flow control of a Redis connection', () => {
     assert.equal(await redis.client().say('GET n; PUBSUB CHANNELS'), '"1"; *[]')
   })
 
-  it('sees the current data and time in each new command', async () => {
+  it('runs each command against the current data and clock, not those of an earlier command', async () => {
     const client = redis.client()
     assert.equal(await client.say('GET a'), '$-1')
     await redis.client().say('SET a 1 PX 100')

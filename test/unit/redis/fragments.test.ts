@@ -42,7 +42,7 @@ describe('a large Pub/Sub message', () => {
   })
   afterEach(() => clock.uninstall())
 
-  it('arrives whole and in order with small ones, at every boundary of a fragment', () => {
+  it('arrives intact and in order with small messages, for sizes around the fragment boundaries', () => {
     const sizes = [1, 62_444, 62_445, 2, 122_865, 122_866, 122_867, MIB, 3]
     const texts = sizes.map(randomText)
     const payloads = payloadsOf(...texts)

@@ -44,7 +44,7 @@ describe('INFO', () => {
   const redis = MemoryRedis.forEachTest()
   const info = async (client: MemoryClient, line = 'INFO') => fieldsOf(await client.say(line))
 
-  it('reports the hearsay_order field inside MULTI as of when INFO ran, not as of the commit', async () => {
+  it('inside MULTI reports the write-ordering status (hearsay_order) at execution time, not at commit time', async () => {
     const client = redis.client()
     const { watermarks } = redis.driver.map
     await client.say('SET a 0')
@@ -57,7 +57,7 @@ describe('INFO', () => {
     assert.notEqual((await info(client))['hearsay_order'], 'off')
   })
 
-  it('takes earlier writes of the same group commit into account for the hearsay_order field', () => {
+  it('reports a write-ordering status (hearsay_order) that reflects earlier writes of the same group commit', () => {
     const change = new Change(redis.driver.map)
     const actor = 'a'.repeat(16)
     change.markSeen(actor, 2)

@@ -77,7 +77,7 @@ describe('a multi-commit Redis command', () => {
     assert.equal(await redis.client().say('EXISTS x; GET y'), ':0; "1"')
   })
 
-  it('does not block commands on other keys, unless their client is already blocked by it', async () => {
+  it('does not delay a command on another key, unless that command is pipelined behind a delayed one', async () => {
     await redis.client().say(`SADD x ${names('x')}`)
     const waiting = 'SADD y a; MULTI; INCR n; EXEC'
     const replies = await end(await begin('RENAME x y', waiting, 'INCR n'))
@@ -93,7 +93,7 @@ describe('a multi-commit Redis command', () => {
     }
   })
 
-  it('never exposes a string with a TTL on top of a partly deleted collection', async () => {
+  it('(SET with a TTL over a large set) exposes the new string only once the whole set is deleted', async () => {
     const reader = redis.client()
     await reader.say(`SADD x ${names('x')}`)
     await begin('SET x v PX 15000')
@@ -122,7 +122,7 @@ describe('a multi-commit Redis command', () => {
 describe('a multi-commit expire operation (data format 1)', () => {
   const redis = MemoryRedis.forEachTest(1)
 
-  it('reports a change, although the key expires before the command finishes', async () => {
+  it('is reported as a write, even if the key expires before the last commit', async () => {
     await redis.client().say(`SADD x ${names('x')}`)
     const write = { op: 'expire', key: Buffer.from('x'), expiresAt: Date.now() - 1 } as const
     const operations = new Operations([{ op: 'typed', key: 'x', write }])

@@ -12,7 +12,7 @@ const FIELDS = Array.from({ length: 1500 }, (_, at) => [at, at]).flat()
 
 type Step = [command: (string | number)[], answer: RegExp]
 
-describe('random writes of many clients', () => {
+describe('random pipelined commands from concurrent Redis clients', () => {
   const world = new RedisWorld()
   after(() => world.end())
 

@@ -2,20 +2,20 @@
 import assert from 'node:assert/strict'
 import { bytesOfLatin1, latin1Of } from '../../../src/util/latin1.ts'
 
-describe('latin1 binary strings', () => {
-  it('contain only the bytes of a view, not of its whole buffer', () => {
+describe('the conversion between bytes and latin1 strings', () => {
+  it('reads only the bytes of a typed-array view, not its whole buffer', () => {
     for (const bytes of [Uint8Array.of(1, 0, 0x80, 0xff, 2), Buffer.of(1, 0, 0x80, 0xff, 2)]) {
       assert.equal(latin1Of(bytes.subarray(1, 4)), '\0\x80\xff')
     }
   })
 
-  it('convert to arrays that later conversions do not overwrite', () => {
+  it('returns byte arrays that later conversions do not overwrite', () => {
     const lengths = [0, 1, 5000, 5000, 8192, 8193, 1, 20_000, 3]
     const texts = lengths.map((length, at) => String.fromCharCode(0xf0 + at).repeat(length))
     assert.deepEqual(texts.map(bytesOfLatin1).map(latin1Of), texts)
   })
 
-  it('convert to arrays from a shared pool when they are small', () => {
+  it('allocates small byte arrays from a shared pool', () => {
     const { size } = new Set(Array.from({ length: 100 }, () => bytesOfLatin1('small').buffer))
     assert.ok(size <= 2, `100 small arrays use ${size} buffers`)
   })

@@ -139,7 +139,7 @@ for (const [format, cases] of [
     }
 
     for (const [fill, command] of cases) {
-      const title = `loses no data that "${command}" should keep, with the setup "${fill.replaceAll(/( \d* ?m\d*( \d+(?= m|;|$))?)+/g, ' …')}"`
+      const title = `loses no data that the complete command keeps: "${command}" after "${fill.replaceAll(/( \d* ?m\d*( \d+(?= m|;|$))?)+/g, ' …')}"`
       if (!command.includes('STORE')) {
         it(title, async () => {
           await redis.client().say(fill)

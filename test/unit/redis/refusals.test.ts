@@ -70,13 +70,13 @@ describe('a rejected Redis command', () => {
     })
   }
 
-  it('is not logged by name before authentication if unknown, since it may be the password', async () => {
+  it('is logged without its name if it is unknown and precedes AUTH, since the name may be a password', async () => {
     await redis.client(redis.anotherServer({ password: 'private' })).say('private; GET a')
     assert.doesNotMatch(redis.log.text(), /private/i)
     redis.log.take('warn', /command GET: NOAUTH/)
   })
 
-  it('is not logged if Redis rejects it too, or if clients only probe with it', async () => {
+  it('is not logged if real Redis rejects it too, or if client libraries use it for feature detection', async () => {
     const line = 'SET a x; INCR a; HGET a b; GET; SET a b c; CLIENT MAINT_NOTIFICATIONS ON'
     await redis.client().say(line)
     assert.equal(redis.log.text(), '')
@@ -98,7 +98,7 @@ describe('a rejected Redis command', () => {
     assert.equal(redis.log.take('warn', /FCALL/)['suppressed'], 3)
   })
 
-  it('is logged for at most 20 commands in a minute', async () => {
+  it('is not logged once 20 different commands have been logged in that minute', async () => {
     await redis.client().say(Array.from({ length: 100 }, (_, at) => `X${at}`).join('; '))
     assert.equal(lines(), 20)
   })

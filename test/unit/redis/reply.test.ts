@@ -37,7 +37,7 @@ describe('Redis replies', () => {
       '-ERR a  b\r\n',
     ],
     [
-      'several replies with a fixed protocol version',
+      'a sequence of replies that is pinned to RESP3, identically',
       multiReply(3, [null, 1]),
       '_\r\n:1\r\n',
       '_\r\n:1\r\n',
@@ -97,7 +97,7 @@ describe('Redis replies', () => {
     assert.deepEqual(output.take(), [])
   })
 
-  it('are counted and drained per connection', () => {
+  it('are buffered and measured separately for each connection', () => {
     const [one, two] = [new Output(), new Output()]
     one.add(1, 2)
     two.add(1000, 2)

@@ -49,7 +49,7 @@ describe('large Redis sets and hashes', () => {
     assert.equal(await say('SADD s x1; SRANDMEMBER s; SCARD s'), ':1; "x1"; :1')
   })
 
-  it('do not keep RANDOMKEY from returning every other key, even with a shared prefix', async () => {
+  it('do not crowd out other keys in RANDOMKEY, even keys with a shared prefix', async () => {
     await say(`MSET ${MEMBERS.slice(0, 20).join(' 1 ')} 1; SELECT 1; SET x9 1`)
     const drawn = await say(Array(1_000).fill('RANDOMKEY').join('; '))
     assert.deepEqual(new Set(membersIn(drawn)), new Set(MEMBERS.slice(0, 20)))

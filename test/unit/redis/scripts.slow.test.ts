@@ -30,7 +30,7 @@ describe('a Lua script', function () {
     return listener
   }
 
-  it('runs in a single commit, with no visible writes or events before it', async () => {
+  it('commits atomically, with no write or keyspace event visible before the commit', async () => {
     const [client, other, listener] = [redis.client(), redis.client(), await listening()]
     redis.holdDisk()
     assert.equal(await evaluate(client, `${SET} return redis.call('sadd', 's', 1, 2)`), '')
@@ -49,7 +49,7 @@ describe('a Lua script', function () {
     assert.equal(redis.commits, 1)
   })
 
-  it('does not count the maximum Lua heap as used memory', async () => {
+  it('does not make the whole reserved Lua heap count as used memory', async () => {
     const before = processMemory.external()
     assert.equal(await evaluate(redis.client(), 'return 1'), ':1')
     assert.ok(processMemory.external() - before < 32 * 1024 * 1024)
@@ -130,7 +130,7 @@ describe('a Lua script', function () {
       /has 2000 bytes/,
     ],
   ] as const) {
-    it(`writes nothing if it ${what}, and the next one runs`, async () => {
+    it(`writes nothing if it ${what}, and later scripts still run`, async () => {
       const client = redis.client()
       redis.serverState.scripts.budgetMs = 30_000
       assert.match(await evaluate(client, SET + script), error)
@@ -197,7 +197,7 @@ describe('a Lua script', function () {
     assert.match(await evaluate(client, "redis.call('flushdb')"), /redis\.allowFlush/)
   })
 
-  it('has its unknown commands and its redis.log output logged', async () => {
+  it('causes a log line when it calls an unknown command or redis.log', async () => {
     await evaluate(redis.client(), "redis.pcall('geoadd') redis.log(redis.LOG_WARNING, 'odd', 7)")
     redis.log.take('warn', /refused the Redis command GEOADD/)
     redis.log.take('warn', /a Lua script says: odd 7$/)

@@ -101,7 +101,7 @@ describe('the Redis server', () => {
     assert.deepEqual(events, ['a" "set"]', 'a" "incrby"]', 'last" "set"]'])
   })
 
-  it('derives the events for remote changes from their results, once each', async () => {
+  it('emits each keyspace event once for a remote change, inferring the event from the changed data', async () => {
     const { driver, socket } = await world.start()
     const [here, listener] = [world.client(socket), world.client(socket)]
     await listener.say('CONFIG SET notify-keyspace-events KA')
@@ -167,7 +167,7 @@ describe('the Redis server', () => {
     assert.equal(await client.say('EXISTS done'), ':0')
   })
 
-  it('runs a transaction past failing commands, and aborts it if a watched key changed', async () => {
+  it('continues a transaction after a command fails, and aborts a transaction whose watched key changed', async () => {
     const { socket } = await world.start()
     const [one, two] = [world.client(socket), world.client(socket)]
     assert.deepEqual(

@@ -9,7 +9,7 @@ const SADD = `SADD big ${words(1_200)}`
 const ZADD = `ZADD big ${words(1_200, (at) => `${at} m${at}`)}`
 const RPUSH = `RPUSH big ${words(1_200, () => 'x')}`
 
-describe('a large Redis command within the transaction size limit', () => {
+describe('a Redis command on a large collection', () => {
   const redis = MemoryRedis.forEachTest(2, SETTINGS)
 
   for (const [fill, command] of [
@@ -27,7 +27,7 @@ describe('a large Redis command within the transaction size limit', () => {
     [RPUSH, 'LREM big 0 x'],
     [`MSET ${words(6_000, (at) => `k${at} v`)}`, 'FLUSHDB'],
   ] as const) {
-    it(`runs in a single commit: "${command}"`, async () => {
+    it(`runs in a single commit if it is within the transaction size limit: "${command}"`, async () => {
       const client = redis.client()
       await client.say(fill)
       const before = redis.commits
@@ -36,7 +36,7 @@ describe('a large Redis command within the transaction size limit', () => {
     })
   }
 
-  it('is split into several commits if it is too large for MULTI or for the free memory', async () => {
+  it('is split into several commits if it exceeds the transaction size limit or the free memory', async () => {
     const client = redis.client()
     const isSplit = async (command: string): Promise<boolean> => {
       assert.match(await client.say(`MULTI; ${command}; EXEC`), /; -/)
@@ -63,7 +63,7 @@ describe('a large Redis command within the transaction size limit', () => {
     assert.equal(redis.commits - before, 2)
   })
 
-  it('runs in a single commit after a multi-commit delete has left a tombstone in its key', async () => {
+  it('runs in a single commit even if an earlier multi-commit DEL left a counter tombstone in the hash', async () => {
     const client = redis.client()
     await client.say(`HINCRBY big n 1; HSET big ${words(10_100, (at) => `f${at} v`)}`)
     await client.say('DEL big')

@@ -25,26 +25,26 @@ describe('writes of a Redis client', () => {
       SET ${LONG} 1; SET n 5; MULTI; INCR n; EXEC  ${TOO_LONG}; +OK; +OK; +QUEUED; *[:6]`,
     'are all applied before a later DBSIZE': `
       ${'DEL a; '.repeat(128)}SET ${LONG} 1; SET a 1; DBSIZE  ${':0; '.repeat(128)}${TOO_LONG}; +OK; :1`,
-    'delete a large set before the next write begins': `
+    'wait for a preceding DEL of a large set to finish': `
       SADD s ${MEMBERS}              :${COUNT}
       DEL s; SADD s new; SMEMBERS s  :1; :1; *["new"]`,
-    'are applied once around a large delete, and before the next transaction': `
+    'are applied once and in order before and after a large DEL, and a following transaction sees them': `
       SADD s ${MEMBERS}                                   :${COUNT}
       INCR n; DEL s; INCR n; MULTI; SCARD s; GET n; EXEC  :1; :1; :2; +OK; +QUEUED; +QUEUED; *[:0 "2"]`,
-    'delete a large set within one transaction': `
+    'can delete a large set inside MULTI': `
       SADD s ${MEMBERS}           :${COUNT}
       MULTI; INCR n; DEL s; EXEC  +OK; +QUEUED; +QUEUED; *[:1 :1]`,
-    'evaluate the condition of EXPIRE NX or PERSIST only once on a large set': `
+    'succeed as EXPIRE NX or PERSIST on a large set, because the condition is checked only once': `
       SADD s ${MEMBERS}       :${COUNT}
       EXPIRE s 100 NX; TTL s  :1; :100
       PERSIST s; TTL s        :1; :-1`,
-    'rename a large set to a new name': `
+    'can move a large set with RENAMENX': `
       SADD s ${MEMBERS}               :${COUNT}
       RENAMENX s t; SCARD s; SCARD t  :1; :0; :${COUNT}`,
-    'copy a large set to a new name': `
+    'can duplicate a large set with COPY': `
       SADD s ${MEMBERS}  :${COUNT}
       COPY s t; SCARD t  :1; :${COUNT}`,
-    'replace a large set with a subset of itself': `
+    'can overwrite a large set with a subset of itself (SDIFFSTORE)': `
       SADD s ${MEMBERS}; SADD t m1  :${COUNT}; :1
       SDIFFSTORE s s t; SCARD s     :${COUNT - 1}; :${COUNT - 1}`,
   })
@@ -107,7 +107,7 @@ describe('writes of a Redis client', () => {
     [`MULTI; SET b ${LONG}; SET c ${LONG}; EXEC`, 1],
     [`EVAL redis.call('set','b','${LONG}') 0`, 1],
   ] as const) {
-    it(`count each OOM rejection once in the statistics for "${line.replaceAll(LONG, 'v')}"`, async () => {
+    it(`that are rejected with OOM are counted once each in the statistics, for "${line.replaceAll(LONG, 'v')}"`, async () => {
       const client = redis.client()
       await client.say('SET a 1')
       const { memory, bytes } = redis.driver.map
@@ -122,7 +122,7 @@ describe('writes of a Redis client', () => {
     })
   }
 
-  it('report the actual length and the limit if a key is too long', async () => {
+  it('get an error with the actual length and the limit if the key is too long', async () => {
     const key = 'k'.repeat(1_020)
     for (const database of [0, 3]) {
       assert.equal(
@@ -133,7 +133,7 @@ describe('writes of a Redis client', () => {
     }
   })
 
-  it('reject a score that underflows a double, as Redis does', async () => {
+  it('are rejected if a ZADD score underflows a double, as in Redis', async () => {
     assert.equal(
       await redis.client().say('ZADD z 1e-400 a; ZADD z 0.0e-400 a 5e-324 b'),
       '-ERR value is not a valid float; :2',
@@ -160,7 +160,7 @@ describe('writes of a Redis client', () => {
       assert.equal(await client.say(`LLEN feed; LLEN ${long}`), ':2500; :0')
     })
 
-    it('count the memory that the replaced key frees', async () => {
+    it('succeed if the result fits in memory once the old destination is freed', async () => {
       const client = await filled(1.2)
       assert.equal(await client.say('COPY feed copy REPLACE'), ':1')
       assert.equal(await client.say('COPY feed copy REPLACE; LLEN copy'), ':1; :2500')
@@ -195,7 +195,7 @@ describe('writes of a Redis client', () => {
       })
     }
 
-    it('store a smaller result when memory is full', async () => {
+    it('can shrink a set with SINTERSTORE when memory is full', async () => {
       const client = redis.client()
       await client.say(`SADD s ${MEMBERS} ${NAMES.join('+ ')}; SADD t ${MEMBERS}`)
       const { memory } = redis.driver.map
@@ -228,11 +228,11 @@ describe('writes of a Redis client', () => {
     )
   })
 
-  describe('(failing batch)', () => {
+  describe('(when a commit fails)', () => {
     const received = async (client: MemoryClient): Promise<string> =>
       (await client.received()).map((one) => one.replace(/^-MISCONF .*/, '-MISCONF')).join('; ')
 
-    it('still let pipelined reads return the durable data', async () => {
+    it('are invisible to pipelined reads, which return the durable data', async () => {
       const client = redis.client()
       await client.say('SET a old')
       redis.holdDisk()
@@ -249,7 +249,7 @@ describe('writes of a Redis client', () => {
       ['', /^\+OK; -ERR full; "1"$/],
       ['SET a 3', /^\+OK; -ERR full; ("1"|-ERR full); \+OK$/],
     ] as const) {
-      it(`let a pipelined read see the pending write before it, but not the next one (${later === '' ? 'no write follows' : 'another write follows'})`, async () => {
+      it(`are visible to a pipelined read if they succeed and precede it, but never if they follow it (${later === '' ? 'no write follows' : 'another write follows'})`, async () => {
         const { driver } = redis
         const client = redis.client()
         redis.holdDisk()
@@ -266,10 +266,10 @@ describe('writes of a Redis client', () => {
     }
 
     for (const [when, other] of [
-      ['their next commit', ''],
-      ['the commit before their next one', `SET other ${'v'.repeat(5e6)}`],
+      ['the next commit of their pipeline', ''],
+      ['an intervening commit of another client', `SET other ${'v'.repeat(5e6)}`],
     ] as const) {
-      it(`keep the replies of committed writes when ${when} fails`, async () => {
+      it(`that are already committed keep their success replies if ${when} fails`, async () => {
         const client = redis.client()
         await client.say(`SADD s ${MEMBERS}`)
         redis.holdDisk()
@@ -283,7 +283,7 @@ describe('writes of a Redis client', () => {
       })
     }
 
-    it('all get the error if the first of their commits fails', async () => {
+    it('all get the error if their pipeline needs several commits and the first fails', async () => {
       const client = redis.client()
       await client.say(`SADD s ${MEMBERS}`)
       redis.holdDisk()

@@ -41,7 +41,7 @@ describe('the roster (leaves, grants and maps)', function () {
   let first: Machine
   beforeEach(async () => (first = await Machine.found()))
 
-  it('L1: a leaf is not a member, and uses only the new record types', async () => {
+  it('L1: a leaf is not listed as a member, and joins through leaf-specific record types', async () => {
     const shop = await first.add('shop', LEAF)
     assert.equal(first.roster.membershipOf(shop.peer), 'leaf')
     assert.deepEqual([first.names(), shop.names()], [['first'], ['first']])
@@ -63,7 +63,7 @@ describe('the roster (leaves, grants and maps)', function () {
     }
   })
 
-  it('L1: a leaf receives acknowledgements from members but sends none, and no removal waits for a leaf', async () => {
+  it('L1: a leaf receives roster acknowledgements but sends none, and a removal is confirmed without leaves', async () => {
     await first.confirm()
     const [shop, other] = [await first.add('shop', LEAF), await first.add('other', LEAF)]
     assert.notEqual(shop.roster.receiptOf(first.peer), undefined)
@@ -95,7 +95,7 @@ describe('the roster (leaves, grants and maps)', function () {
     await assert.rejects(first.ticket('hub', LEAF), /hub is a member/)
   })
 
-  it('applies grants by exact name or prefix, also to leaves added later, and reports the access left after a revocation', async () => {
+  it('matches access grants by leaf name or prefix, also for later leaves, and reports what access remains after a revocation', async () => {
     const [one, other] = [await first.add('shop-1', LEAF), await first.add('kiosk', LEAF)]
     await create(first, 'orders')
     const exact = { pattern: 'shop-1', map: 'orders', access: 'write' } as const
@@ -146,7 +146,7 @@ describe('the roster (leaves, grants and maps)', function () {
     assert.throws(() => planResyncMap(first.roster, 'pump'), { code: 'NO_SUCH_MAP' })
   })
 
-  it('N1: a replacement device takes over the existing map of the old device, which is not recreated', async () => {
+  it('N1: a leaf that joins under the name of a removed leaf inherits its map, instead of getting a new map', async () => {
     const old = await first.add('pump', OWN)
     await create(first, 'pump', 2 ** 22)
     await first.remove(old)
@@ -155,14 +155,14 @@ describe('the roster (leaves, grants and maps)', function () {
     assert.deepEqual([first.created, first.roster.maps.sizes.get('pump')], [['pump'], 2 ** 22])
   })
 
-  it('does not let a device claim an existing map by its choice of peer id', async () => {
+  it('rejects a joining leaf whose name, with its peer id suffix, is that of an existing map', async () => {
     const device = await first.outsider()
     await create(first, `pump-${device.peer.slice(-6)}`)
     const ticket = await first.ticket('pump', { ...OWN, uses: 9 })
     await assert.rejects(first.redeem(ticket, device), /is taken/)
   })
 
-  it('F9: a leaf delivers its records to a new hub that it does not know', async () => {
+  it('F9: a leaf sends its roster records to a new member that it has never heard of', async () => {
     const pump = await first.add('pump', OWN)
     const hub = await first.outsider()
     await append(hub, [{ type: 'member', peer: hub.peer, name: 'hub' }])
@@ -170,7 +170,7 @@ describe('the roster (leaves, grants and maps)', function () {
     assert.deepEqual([accessOf(hub, pump), pump.admits(hub)], [{ pump: 'write' }, true])
   })
 
-  it('accepts only admin-signed records from a leaf, and limits the exchange', async () => {
+  it('accepts only admin-signed records from a leaf, and only a few messages per exchange', async () => {
     const shop = await first.add('shop', LEAF)
     const digests = ['d'.repeat(43), 'd'.repeat(43)]
     let rounds = 0
@@ -195,7 +195,7 @@ describe('the roster (leaves, grants and maps)', function () {
     assert.notEqual(first.roster.revisionForLeaves, before)
   })
 
-  it('gives the same state in any order of records, and after re-signing under a new admin key', () => {
+  it('reaches the same state whatever the order of its records, and after they are reissued for a new admin key', () => {
     const stateOf = (roster: Roster) => ({
       ...mapsViewOf(roster),
       leaves: new Set(roster.maps.leaves().map((leaf) => ({ ...leaf, joined: false }))),
@@ -229,7 +229,7 @@ describe('the roster (leaves, grants and maps)', function () {
     }
   })
 
-  it('fits 2,000 leaves with own maps and three members, and reports when it is full', async () => {
+  it('holds 2,000 per-leaf maps with three members, and then refuses tickets for another map or member', async () => {
     const pumps = Array.from({ length: 1_999 }, (_, at) => {
       const [peer, name] = [String(at).padEnd(52, 'p'), `pump-${at}`]
       return unsigned({ type: 'leaf', peer, name, ticket: '0'.repeat(16), ownMapBytes: 2 ** 20 })
@@ -243,7 +243,7 @@ describe('the roster (leaves, grants and maps)', function () {
     await first.ticket('shop', LEAF)
   })
 
-  it('L3: a ticket with a role uses the prefix hearsay2-, and is invalid with hearsay1-', () => {
+  it('L3: a join ticket that specifies member or leaf has the prefix hearsay2-, and is invalid with hearsay1-', () => {
     const hexes = { id: '01'.repeat(8), secret: '02'.repeat(32), cluster: '03'.repeat(16) }
     const rest = { admin: '04'.repeat(8), peer: first.peer, addresses: ['/ip4/127.0.0.1/tcp/1'] }
     for (const role of ['member', 'leaf'] as const) {

@@ -19,7 +19,7 @@ describe('the roster (the signed membership list)', function () {
   let first: Machine
   beforeEach(async () => (first = await Machine.found()))
 
-  it('F1: a removal wins over a concurrent re-join at another admin machine', async () => {
+  it('F1: the removal of a member wins over its concurrent re-join through another machine with the admin key', async () => {
     const [second, x] = [await first.add('second'), await first.add('x')]
     await meet(first, second)
     await first.remove(x)
@@ -86,7 +86,7 @@ describe('the roster (the signed membership list)', function () {
     )
   })
 
-  it('F4: a mutated message adds only records that the admin key has signed', async () => {
+  it('F4: a fuzzed message adds only records that the admin key has signed', async () => {
     const away = await first.add('away')
     const newer = await first.add('newer')
     const [, sent = []] = await meet(await first.outsider(), newer)
@@ -154,7 +154,7 @@ describe('the roster (the signed membership list)', function () {
     await assert.rejects(first.redeem(ticket, await first.outsider()), /revoked/)
   })
 
-  it('F6: one removal without keepsTicket revokes the ticket, in any order', async () => {
+  it('F6: removing a member revokes its join ticket, even if a concurrent removal asks to keep the ticket', async () => {
     const ticket = await first.ticket('pump', { uses: 5 })
     const x = await first.redeem(ticket, await first.outsider())
     const second = await first.add('second')
@@ -166,7 +166,7 @@ describe('the roster (the signed membership list)', function () {
     for (const { roster } of [first, second]) assert.deepEqual(redeemableTickets(roster, 0), [])
   })
 
-  it('F6: only one hub may redeem a join ticket, even after two hubs take it over concurrently', async () => {
+  it('F6: only one member may accept a given join ticket, even after two members concurrently take over that role', async () => {
     const ticket = await first.ticket('pump', { uses: 5 })
     const [b, c] = [await first.add('b'), await first.add('c')]
     const redeemers = ({ roster }: Machine) =>
@@ -192,7 +192,7 @@ describe('the roster (the signed membership list)', function () {
     assert.deepEqual([a.admits(b), b.admits(a)], [true, true])
   })
 
-  it('F9: the membership proof of another peer, or of a removed one, is not accepted', async () => {
+  it('F9: a peer is not admitted with the signed membership record of another peer, or after its own removal', async () => {
     const first = await Machine.found()
     const second = await first.add('second')
     const [x, b] = [await first.add('x'), await second.add('b')]
@@ -208,7 +208,7 @@ describe('the roster (the signed membership list)', function () {
     assert.deepEqual([b.admits(x), x.admits(b), outsider.roster.size], [false, false, 0])
   })
 
-  it('stores and forwards records of a later release', async () => {
+  it('stores and forwards unknown record types from a later release', async () => {
     const [x, y] = [await first.add('x'), await first.add('y')]
     const later = await sign(first.admin, 'record', { type: 'group', name: 'grüße', parents: [] })
     await first.roster.mergeRecord(later)
@@ -217,7 +217,7 @@ describe('the roster (the signed membership list)', function () {
     assert.deepEqual(allOf(y).at(-1), later)
   })
 
-  it('counts a removal as confirmed only by an acknowledgement that the member itself signed', async () => {
+  it('counts a member as having seen a removal only if that member signed the acknowledgement', async () => {
     const [b, c, x] = [await first.add('b'), await first.add('c'), await first.add('x')]
     const missing = () =>
       confirmationsOf(first.roster)
@@ -241,7 +241,7 @@ describe('the roster (the signed membership list)', function () {
     assert.deepEqual(missing(), [])
   })
 
-  it('does not resend all acknowledgements when one is new', async () => {
+  it('syncs a new acknowledgement without resending all the others', async () => {
     const members: Machine[] = []
     for (let i = 0; i < 30; i++) members.push(await first.add(`m${i}`))
     for (const one of members) {

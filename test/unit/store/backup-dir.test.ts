@@ -87,7 +87,7 @@ describe('a backup', () => {
 
   const incomplete: Record<string, [(SnapshotPart | Error)[], RegExp]> = {
     'the daemon failed': [[{ records: FEW }, new Error('the daemon has ended')], /has ended/],
-    'the end of the data is missing': [[{ records: FEW }], /incomplete/],
+    'the stream of records is truncated': [[{ records: FEW }], /incomplete/],
     'a record is missing': [
       [{ records: FEW.slice(1) }, { manifest: manifestOf(FEW) }],
       /damaged or incomplete/,
@@ -209,7 +209,7 @@ describe('a backup', () => {
     ])
   })
 
-  it('is read without copying its tables, which may be large', async () => {
+  it('is read without copying its LevelDB table files, which may be large', async () => {
     await write(FEW)
     await read()
     assert.deepEqual(disk.steps(/^copyFile .*ldb$|^symlink (?!.*ldb$)/), [])

@@ -35,7 +35,7 @@ describe('data directory', () => {
     return data.identity.publicKey.toString()
   }
 
-  it('starts a new epoch only after a run that served unsynced commits and ended without persisting them', async () => {
+  it('invalidates watch cursors (a new epoch) only after a run that exposed commits and never fsynced them', async () => {
     const run = async (showsEarly: boolean, storesAll: boolean): Promise<string> => {
       const data = await openDataDirectory(directory)
       if (showsEarly) await until('the file is empty', () => data.epoch.endsAtCrash())
@@ -139,7 +139,7 @@ describe('data directory', () => {
       await aside.close()
     })
 
-    it('can be replaced again, also after an interrupted attempt, and keeps only the last old store', async () => {
+    it('can replace its store repeatedly, even after an interrupted attempt, and keeps only the previous store', async () => {
       const data = await openDataDirectory(directory)
       await data.replaceStore(replacement, 'store.damaged')
       await mkdir(path.join(directory, 'store.new'))
@@ -200,7 +200,7 @@ describe('data directory', () => {
     })
   })
 
-  it('is locked against a second process, names the holder, and is free once that is killed', async () => {
+  it('is locked against a second process, with an error that names the holder, until the holder is killed', async () => {
     const holder = spawn(process.execPath, [CHILD, 'hold', directory], {
       stdio: ['pipe', 'pipe', 'inherit'],
     })
@@ -364,7 +364,7 @@ describe('data directory', () => {
     ])
   })
 
-  it('cannot release the lock of the next owner or touch its store after it was closed', async () => {
+  it('that is closed can no longer touch the store, or release the lock of the next owner', async () => {
     const closed = await openDataDirectory(directory)
     await closed.close()
     const next = await openDataDirectory(directory)

@@ -98,27 +98,27 @@ describe('durably written files', () => {
     })
   }
 
-  it('are fsynced after each append, and their directory after the first', async () => {
+  it('are fsynced after each append, and the first append also fsyncs the directory', async () => {
     for (const part of ['te', 'xt']) await appendDurably(disk.at('file'), part, 0o600)
     assert.deepEqual([content(), disk.mode('file')], ['text', '600'])
     assert.deepEqual(disk.steps(/^sync/), ['sync file', 'sync .', 'sync file'])
   })
 
-  it('get their directories created once, with an fsync of each parent', async () => {
+  it('(makeDirectory) creates missing directories, and fsyncs the parent of each', async () => {
     const make = (): Promise<boolean> => makeDirectory(disk.at('one/two'), 0o700)
     assert.deepEqual({ first: await make(), again: await make() }, { first: true, again: false })
     assert.deepEqual([disk.mode('one'), disk.mode('one/two')], ['700', '700'])
     assert.deepEqual(disk.steps(/^sync/), ['sync .', 'sync one'])
   })
 
-  it('fail to create a directory over a file, or without permission', async () => {
+  it('(makeDirectory) fails if the path is a file, or if permission is denied', async () => {
     writeFileSync(disk.at('file'), '')
     await assert.rejects(makeDirectory(disk.at('file'), 0o700), { code: 'EEXIST' })
     disk.fail(/^mkdir/, 'EACCES')
     await assert.rejects(makeDirectory(disk.at('one'), 0o700), { code: 'EACCES' })
   })
 
-  it('are swept only if they are temporary files of an interrupted write', async () => {
+  it('are deleted by the cleanup only if they are temporary files of an interrupted write', async () => {
     for (const name of ['a.tmp-1', '.tmp-2', 'gone.tmp-3', 'b.tmp-x', '20260101'])
       writeFileSync(disk.at(name), '')
     mkdirSync(disk.at('folder.tmp-4'))

@@ -76,7 +76,7 @@ describe('the LevelDB manifest parser', () => {
     assert.ok(listsOfPrefixes(manifest).size > FLUSHES)
   })
 
-  it('detects every corrupt byte, unless it looks like the end of the log', () => {
+  it('detects a flipped bit, or else treats the manifest as truncated there', () => {
     const once = listsOfPrefixes(manifest)
     let told = 0
     let flips = 0
@@ -125,8 +125,8 @@ describe("a hand-built manifest (per LevelDB's doc/log_format.md)", () => {
       record(LAST, added(5).slice(3)),
     ],
     'an empty last fragment': [record(FIRST, added(5)), record(LAST, [])],
-    'an abandoned edit before a whole one': [record(FIRST, added(4)), five],
-    'an abandoned edit before a fragmented one': [
+    'an unfinished edit followed by an unfragmented edit': [record(FIRST, added(4)), five],
+    'an unfinished edit followed by a fragmented edit': [
       record(FIRST, added(4)),
       record(FIRST, []),
       record(LAST, added(5)),

@@ -158,7 +158,7 @@ describe('a damaged LevelDB store', () => {
     await assert.rejects(openLevelStore(directory), refusal)
   })
 
-  it('reports a damaged table at every inspection, but not one that is still being written', async () => {
+  it('reports a corrupt table at every integrity check, but ignores a table that is still being written', async () => {
     const store = await openLevelStore(directory)
     await store.commit(put(['a', 'a value that is easily found']), { sync: true })
     const inspect = async (): Promise<string[]> => {
@@ -179,7 +179,7 @@ describe('a damaged LevelDB store', () => {
     await store.close()
   })
 
-  it('does not report a table whose writer was killed', async () => {
+  it('ignores a half-written table left by a killed process', async () => {
     const store = await openLevelStore(directory)
     await store.commit(put(['a', '1']), { sync: true })
     await store.close()
@@ -279,7 +279,7 @@ describe('a damaged LevelDB store', () => {
       level.batch().del(chainKey(1)).put(Uint8Array.of(0, 1), Uint8Array.of(0)).write(),
   }
   for (const [what, harm] of Object.entries(links)) {
-    it(`returns its records if the marker of its latest commit ${what}, and reports it`, async () => {
+    it(`salvages its records if the record that identifies the latest commit ${what}, and reports the damage`, async () => {
       await committedAndClosed(['a', '1'])
       const level = await openLevel(directory)
       await harm(level)

@@ -41,7 +41,7 @@ describe('an open LevelDB store', () => {
     truncateSync(disk.at('store/ballast'), bytes - (await store.sizeBytes()))
   }
 
-  it('fsyncs its directory on each commit until the directory mtime is old enough to reveal a new change', async () => {
+  it('skips the directory fsync of a commit only if the directory mtime is unchanged and was not recent at the last fsync', async () => {
     const clock = FakeTimers.install({ toFake: ['Date'] })
     try {
       for (const [changedAt, now, syncs] of [
@@ -152,7 +152,7 @@ describe('an open LevelDB store', () => {
     })
   })
 
-  describe('that releases its memory', () => {
+  describe('(reopening to free memory)', () => {
     const LARGE = 8 * 1024 * 1024
 
     it('is reopened only if it is large, and then accepts commits', async () => {
@@ -167,7 +167,7 @@ describe('an open LevelDB store', () => {
       await commit('b')
     })
 
-    it('is reopened during an exclusive load, which returns every record once', async () => {
+    it('is reopened midway through a full scan with exclusive access, and the scan returns every record once', async () => {
       const value = 'v'.repeat(256 * 1024)
       const keys = Array.from({ length: 300 }, (_, n) => String(1000 + n))
       await store.commit(put(...keys.map((key): [string, string] => [key, value])), { sync: true })
@@ -189,7 +189,7 @@ describe('an open LevelDB store', () => {
       await assert.rejects(store.releaseMemory(), isCode('STORE_FAILED', 'the disk is full'))
     })
 
-    it('detects that it was replaced while it was unlocked', async () => {
+    it('detects that its files were replaced between the close and the reopen', async () => {
       await (await openLevelStore(disk.at('other'))).close()
       await commit('a')
       await growTo(LARGE)

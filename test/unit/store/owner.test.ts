@@ -8,7 +8,7 @@ import { useWatchedDisk } from '../../harness/watched-disk.ts'
 const UNUSED_PID = 2 ** 30
 const FAR = { pid: UNUSED_PID, host: 'another-host', startedAt: 'noon' }
 
-describe('the owner of a data directory', () => {
+describe('the lock holder of a data directory', () => {
   const disk = useWatchedDisk()
   const write = (owner: unknown): void => writeFileSync(disk.at('owner'), JSON.stringify(owner))
 
@@ -26,7 +26,7 @@ describe('the owner of a data directory', () => {
     'a fractional pid': { ...FAR, pid: 1.5 },
   }
   for (const [what, owner] of Object.entries(stale)) {
-    it(`is read again after a pause if the owner file names ${what}`, async () => {
+    it(`is looked up again after a pause if the owner file names ${what}`, async () => {
       const readAt: number[] = []
       for (const found of [owner, { ...FAR, pid: 7 }]) {
         disk.before(/^readFile/, () => {
@@ -39,7 +39,7 @@ describe('the owner of a data directory', () => {
     })
   }
 
-  it('is cleared idempotently', async () => {
+  it('can remove its owner file twice without an error', async () => {
     write(FAR)
     await removeOwner(disk.at('owner'))
     await removeOwner(disk.at('owner'))

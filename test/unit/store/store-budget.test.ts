@@ -19,7 +19,7 @@ import { turns } from '../../harness/turns.ts'
 const KiB = 1024
 const MiB = 1024 * KiB
 
-describe('the resource budget of the stores of named maps', () => {
+describe('the shared resource budget of the per-map LevelDB stores', () => {
   let directory = ''
   const stores: Store[] = []
   beforeEach(() => void (directory = mkdtempSync(path.join(tmpdir(), 'hearsay-budget-'))))
@@ -50,7 +50,7 @@ describe('the resource budget of the stores of named maps', () => {
     return sizes.reduce((sum, found) => sum + (found?.size ?? 0), 0)
   }
 
-  it('keeps all memtables together within a share of the memory, and loses no record', async () => {
+  it('caps the total size of all memtables, and loses no record', async () => {
     const budget = new StoreBudget(8 * MiB)
     const names = ['a', 'b', 'c', 'd']
     for (const name of names)
@@ -71,7 +71,7 @@ describe('the resource budget of the stores of named maps', () => {
     }
   })
 
-  it('scales the memtable limit with the size of its map while the store is open', async () => {
+  it('raises the memtable limit of an open store when the size limit of its map grows', async () => {
     let size = MiB
     const store = await open(
       'a',
@@ -85,7 +85,7 @@ describe('the resource budget of the stores of named maps', () => {
     assert.ok(logBytes('a') > MiB, 'it was flushed as in a small map')
   })
 
-  it('stalls commits above the limit until a flush has ended, even a failed one', async () => {
+  it('stalls commits while the memtables exceed the budget, until a flush succeeds or fails', async () => {
     const budget = new StoreBudget(8 * MiB)
     const [full, other] = [budget.createShare(() => 64 * MiB), budget.createShare(() => 64 * MiB)]
     const disk = new EventEmitter()

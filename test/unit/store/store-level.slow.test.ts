@@ -48,7 +48,7 @@ describe('the LevelDB store', () => {
 
   afterEach(() => rm(parent, { recursive: true }))
 
-  it(`holds a prefix of its batches, with every acknowledged one, after a kill at any moment (seed ${SEED})`, async function () {
+  it(`recovers from a kill at any moment to a prefix of its batches that includes all acknowledged batches (seed ${SEED})`, async function () {
     this.timeout(120_000)
     const random = randomOf(SEED)
     const model = new Model()
@@ -71,7 +71,7 @@ describe('the LevelDB store', () => {
     assert.ok(killedInside > 0, 'no kill hit a commit')
   })
 
-  it('acknowledges a synced commit after the fdatasync that covers it and all before it', async function () {
+  it('acknowledges a synced commit only after that commit and all earlier commits are fdatasynced', async function () {
     this.timeout(60_000)
     needsStrace(this)
     const log = path.join(parent, 'trace')
@@ -116,7 +116,7 @@ describe('the LevelDB store', () => {
     assert.equal(logs, 2, 'no kill came when there were two logs')
   })
 
-  describe('(large, after releasing its memory)', () => {
+  describe('(a large store, reopened to free memory)', () => {
     beforeEach(async () => {
       const store = await openLevelStore(directory)
       for (let i = 0; i < 10; i++) {

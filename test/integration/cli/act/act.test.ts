@@ -15,7 +15,7 @@ import { EmbeddedCluster } from '../../../harness/embedded.ts'
 import { useReplacements } from '../../../harness/replacements.ts'
 import { typingAt } from '../../../harness/typing.ts'
 
-describe('templates and actions triggered by key changes', function () {
+describe('templates and actions triggered by key changes:', function () {
   this.timeout(60_000)
   const daemons = new EmbeddedCluster()
   const replace = useReplacements()
@@ -243,7 +243,7 @@ describe('templates and actions triggered by key changes', function () {
     assert.equal(await askedBeforeReading(0), 4)
   })
 
-  it('a template reads a consistent snapshot while a key is repointed and its old target deleted', async () => {
+  it('a template reads a consistent snapshot while a pointer key is changed and the key that it named is deleted', async () => {
     await Promise.all([put('site/v1', 'one'), put('site/current', 'site/v1')])
     const page = await new CompleteReader(client, 0).read(async (view) => {
       const pointer = await view.get(bytes('site/current'))
@@ -279,7 +279,7 @@ describe('templates and actions triggered by key changes', function () {
   const ENOUGH = new Error('enough')
   const timing = { debounceMs: 20, timeoutMs: Infinity }
 
-  it('no change is missed during a read of many keys', async () => {
+  it('a write during a read of many keys triggers another read', async () => {
     const keys = Array.from({ length: 40 }, (_, i) => `many/${i + 10}`)
     let readings = 0
     const reacting = runOnChanges(client, timing, {

@@ -31,7 +31,7 @@ describeEachMap('hearsay del --prefix', (served) => {
   })
 
   const refused: [what: string, line: string, code: number, message: RegExp][] = [
-    ['a prefix without keys', 'del --prefix new/', 3, /no key has the prefix new\//],
+    ['a prefix that matches no key', 'del --prefix new/', 3, /no key has the prefix new\//],
     ['an empty prefix', 'del --prefix=', 2, /--prefix is empty/],
     ['both a prefix and a key', 'del --prefix old/ old', 2, /keys or --prefix, not both/],
     ['a version token', 'del --prefix old/ --version-token 0', 2, /cannot be used with/],

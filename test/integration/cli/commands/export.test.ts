@@ -35,7 +35,7 @@ describeEachMap('hearsay export', (served) => {
     assert.equal(readFileSync(disk.at('file'), 'utf8'), lines)
   })
 
-  it('writes only the keys with --prefix, however long their lines are', async () => {
+  it('writes only the keys that match --prefix, even if their lines are very long', async () => {
     const keys = ['o', 'p"/1', 'p"/2', 'p"/\xff', 'p"0', `p"/${'\0'.repeat(1020)}`]
     for (const key of keys) {
       await served.map.put(Buffer.from(key, 'latin1'), utf8('x'.repeat(100_000)))
@@ -62,7 +62,7 @@ describeEachMap('hearsay export', (served) => {
     assert.match((await hearsay('export')).err, /still syncing/)
   })
 
-  it('shows its progress on a terminal, unless the export itself goes there', async () => {
+  it('shows its progress on a terminal, unless the exported data is printed to that terminal', async () => {
     assert.equal((await hearsay('export', { terminal: true })).err, '')
     const intoPipe = hearsay('export', { terminal: true })
     // The command has not asked the daemon yet, and its end restores the stream.

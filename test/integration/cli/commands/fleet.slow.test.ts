@@ -114,7 +114,7 @@ describe('fleet commands', () => {
     await refused('forget far', 1, 'UNKNOWN_PEER')
   })
 
-  it('require a roster for "remove --revoke", and leave it unchanged on a plain "remove"', async () => {
+  it('require a signed member list (roster) for "remove --revoke", and leave the list unchanged without --revoke', async () => {
     await refused('remove --revoke far', 1, 'NO_ROSTER')
     printed(await hearsay(`connect ${world.farAddress}`))
     printed(await hearsay('fleet init'))

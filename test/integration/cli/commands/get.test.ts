@@ -94,7 +94,7 @@ describeEachMap('reading one key', (served) => {
       }))
   })
 
-  it('get --all prints each value with its writer and change id, and the version token', async () => {
+  it('get --all prints each value with its writer and dot, and the version token', async () => {
     const { siblings, token } = await holds(strings('old', 'new'))
     const blocks = ['new', 'old'].map((value, at) => {
       const { dot, time } = siblings[at]!
@@ -194,7 +194,7 @@ describeOneMap('formatting of a key', (served) => {
   describe('get --all', () => {
     const TOKEN = lines('token    TOKEN')
 
-    it('prints each value with its time, writer, change id and expiry', async () => {
+    it('prints each value with its time, writer, dot and expiry', async () => {
       holds(
         sibling('new', { expiresAt: NOW + HOUR_MS }),
         sibling('old', { time: { ms: NOW - HOUR_MS, tick: 2 } }),
@@ -222,7 +222,7 @@ describeOneMap('formatting of a key', (served) => {
       await shows('get k --all', { out: block('v', `${ms} ms (in 100000000d) by WRITER`) + TOKEN })
     })
 
-    it('prints fields and members that are hidden by a value of another type', async () => {
+    it('prints hash fields and set members even if a concurrent value of another type hides them', async () => {
       holds(sibling('?', { kind: 'unknown' }), HASH, SET)
       hasParts([{ name: utf8('city'), siblings: [sibling('Bern'), sibling('Oslo')] }], ['anna'])
       await shows('get k --all', {

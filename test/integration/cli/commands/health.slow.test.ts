@@ -68,7 +68,7 @@ function sound(served: ServedMap): void {
     assert.deepEqual(await json('removals'), { held: 0, keys: [] })
   })
 
-  it('ready and /readyz fail while it is syncing, and /healthz does not', async () => {
+  it('ready and /readyz fail while the map is syncing, but /healthz passes', async () => {
     replace(served.map, 'completeness', () => ({ state: 'syncing' }))
     const { code, err } = await type('ready')
     assert.match(`${code} ${err}`, /^1 .*\(NOT_READY\)/)

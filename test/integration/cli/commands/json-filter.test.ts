@@ -113,7 +113,7 @@ describeEachMap('the --where-json filter', (served) => {
     assert.deepEqual(await cheaperThan(map, 5), [tea])
   })
 
-  it('skips no key when large values end a scan step early', async () => {
+  it('skips no key when large values split the scan into several steps', async () => {
     const pad = 'x'.repeat(600_000)
     for (let n = 0; n < 5; n++) await map.put(`large/${n}`, JSON.stringify({ pad, n }))
     await shows('list large/ --where-json n>=2 --reverse', {
@@ -122,7 +122,7 @@ describeEachMap('the --where-json filter', (served) => {
     })
   })
 
-  it('reports a value with too many nodes to parse, and does not count string contents as nodes', async () => {
+  it('fails with VALUE_TOO_LARGE on a value with too many JSON nodes, not counting commas inside strings', async () => {
     await map.put('large/text', JSON.stringify({ n: 1, text: `"${','.repeat(1_000_001)}` }))
     assert.equal(await map.count('large/', { whereJson: 'n=1' }), 1)
     await map.put('large/nodes', `[${'{},'.repeat(500_000)}{}]`)

@@ -41,7 +41,7 @@ describeOneMap('membership commands:', (served) => {
     }
     const summary = '2 peers may connect, and no others'
 
-    it('lists peers with their names, and reports what the configuration allows', async () => {
+    it('lists peers with their names, and marks the entries that come from the configuration', async () => {
       replace(daemon().membership, 'allowList', () => view)
       await shows('allow list', {
         out: lines(`${ANNA}  anna`, `${OUTSIDER}  (configuration)`),
@@ -109,7 +109,7 @@ describeOneMap('membership commands:', (served) => {
       assert.deepEqual(await json('forget --away 3h'), [{ peer: idOf('c'), name: 'carla' }])
     })
 
-    it('"remove" forgets a daemon on every member of the cluster', async () => {
+    it('applies to every member of the cluster when it is called as "remove"', async () => {
       const calls: unknown[] = []
       replace(daemon().membership, 'forget', (...args) => void calls.push(args))
       await shows('remove anna', { out: 'forgot anna\n' })

@@ -83,7 +83,7 @@ describeEachMap('queries', (served) => {
     assert.deepEqual(await map.zrange('z', { from: 2, before: 3 }), [{ member: 'ben', score: 2 }])
   })
 
-  it('work in templates, and re-render when a key outside the current result changes', async () => {
+  it('work in templates, which are invalidated even by a change to a key outside the current result', async () => {
     for (const [source, expected, changed] of [
       ['"log/" | list: reverse: true, limit: 2 | map: "value" | join', '3 2', 'log/1'],
       ['"" | list: delimiter: "/" | where: "folder" | map: "name" | join', 'log/ p/', 'a'],
@@ -104,7 +104,7 @@ describeEachMap('queries', (served) => {
   })
 })
 
-describe('a daemon that ignores the range of an export', () => {
+describe('a daemon without support for range exports', () => {
   const daemon = useCannedDaemon()
   beforeEach(() => {
     daemon.answers['/v1/export'] = (response) => response.end(lines('{"key":"a"}', '{"key":"b"}'))

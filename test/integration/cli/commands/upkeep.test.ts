@@ -86,12 +86,12 @@ describeOneMap('maintenance commands:', (served) => {
 
     const outcomes: [what: string, outcome: Partial<StoreCheck>, advice: RegExp][] = [
       [
-        'that nothing is lost',
+        'that the store was rewritten from memory without loss',
         { rewritten: true },
         /written it again from memory, and nothing is lost.*\(STORE_DAMAGED\)/,
       ],
       [
-        'why it is not repaired',
+        'why the store could not be repaired',
         { failure: 'disk full' },
         /could not write it again: disk full\. .* do not restart.*\(STORE_DAMAGED\)/,
       ],
@@ -137,7 +137,7 @@ describeOneMap('maintenance commands:', (served) => {
       assert.deepEqual(await json('removals'), { held: 1, keys: [{ keyBase64: 'aw==', ...about }] })
     })
 
-    it('reports how many keys "approve" deletes and "refuse" rewrites', async () => {
+    it('reports how many keys are deleted by approving the pending deletions, or rewritten by refusing them', async () => {
       replace(daemon(), 'decideRemovals', (decision) => (decision === 'approve' ? 2 : 3))
       await shows('removals approve', { out: '2 keys being deleted\n' })
       await shows('removals refuse', {

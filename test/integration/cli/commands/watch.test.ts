@@ -83,7 +83,7 @@ describeEachMap('hearsay watch', (served) => {
     )
   })
 
-  it('reports when the daemon is syncing, and when it lists all keys again', async () => {
+  it('warns if the daemon is syncing, and if an unknown cursor makes it resend all keys', async () => {
     replace(daemon(), 'completeness', () => ({ state: 'syncing' }))
     const asked = sends([CAUGHT_UP, ANEW, CAUGHT_UP])
     const watching = 'watching keys with the prefix g'

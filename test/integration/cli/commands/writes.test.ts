@@ -96,7 +96,7 @@ describeEachMap('write commands', (served) => {
   describe('del', () => {
     const keys = (length: number) => Array.from({ length }, (_, i) => `k${i}`)
 
-    it('prints the name of a single key, and the count of several', async () => {
+    it('prints the key name after deleting one key, and the count after deleting several', async () => {
       await Promise.all(['one', ...keys(17)].map((key) => put(key)))
       await tells('del one', 'deleted one')
       await tells(`del ${keys(17).join(' ')}`, 'deleted 17 keys')

@@ -139,7 +139,7 @@ describe('hearsay forward', function () {
       }
     })
 
-    it('keeps only the key whose value the command rejects', async () => {
+    it('deletes every key except the key whose value the command rejects', async () => {
       const { code, err } = await forward('out/', '--once', '--', 'sh', '-c', '! grep -q Base64')
       assert.deepEqual([code, left()], [1, ['out/2']])
       assert.match(err, /out\/2 in the map default was rejected/)
@@ -184,7 +184,7 @@ describe('hearsay forward', function () {
       assert.match(err, /no answer in time/)
     })
 
-    it('isolates a bad value, also if the server rejects an empty body', async () => {
+    it('delivers all values except a rejected value, even if the server also rejects an empty batch', async () => {
       const url = await serve((body) => (body === '' ? 400 : body.includes('Base64') ? 500 : 200))
       assert.equal((await forward('out/', '--once', '--to', url)).code, 1)
       assert.deepEqual(left(), ['out/2'])

@@ -103,7 +103,7 @@ describe('the forwarder', function () {
     )
   })
 
-  it('keeps and delivers a value that overwrites one in flight', async () => {
+  it('also delivers the new value if a key is overwritten during its delivery', async () => {
     await fleet.hub.put(bytes('out/a'), bytes('first'))
     onBatch = async () => {
       if (batches.length === 1) await fleet.hub.put(bytes('out/a'), bytes('second'))
@@ -183,7 +183,7 @@ describe('the forwarder', function () {
     assert.equal(said.length, 2)
   })
 
-  it('keeps a rejected value in its map, logs it once, and retries it', async () => {
+  it('does not delete a value that the target rejects, but logs it once and retries it', async () => {
     await write('pump-1', [...numbered('a', 50), 'bad', ...numbered('b', 50)])
     await write('pump-2', numbered('c', 50))
     onBatch = rejectBad
@@ -212,7 +212,7 @@ describe('the forwarder', function () {
     assert.equal(forwarder.progress.rejected, 0)
   })
 
-  it('limits retries for a map whose values the target rejects, and batches other maps separately', async () => {
+  it('limits retries if the target rejects all values of one map, and sends other maps in separate batches', async () => {
     await write('pump-1', numbered('bad', 1000))
     await write('pump-2', numbered('early', 10))
     onBatch = rejectBad
@@ -253,7 +253,7 @@ describe('the forwarder', function () {
     assert.deepEqual(storedTexts(), ['after', 'before'])
   })
 
-  it('continues with other maps if a map is dropped before its delivered keys are deleted', async () => {
+  it('continues with the other maps if one map is dropped during a delivery', async () => {
     await write('pump-1', ['dropped'])
     await write('pump-2', ['kept'])
     onBatch = async () => {

@@ -101,7 +101,7 @@ describe('the hearsayd process', () => {
     assert.ok(!existsSync(path.join(dir, 'ssd')))
   })
 
-  it('exits with 0 on a signal while it waits to join', async () => {
+  it('exits with 0 on SIGTERM while it waits to join a cluster', async () => {
     const peer = '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'
     const [id, secret, cluster] = ['0'.repeat(16), '0'.repeat(64), '0'.repeat(32)]
     const addresses = [`/ip4/127.0.0.1/tcp/${await freePort()}`]
@@ -123,7 +123,7 @@ describe('the hearsayd process', () => {
     assert.deepEqual(own.listeners('SIGHUP'), [])
   })
 
-  it('logs why SIGHUP could not reload the key, and continues', async () => {
+  it('logs why SIGHUP could not reload the network key, and keeps running', async () => {
     const file = path.join(dir, 'fleet.key')
     writeFileSync(file, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
     process.argv.push('--network-key', file)
@@ -238,7 +238,7 @@ describe('the hearsayd process', () => {
     assert.match(own.stderr.text, /this daemon has none: name the key file with --network-key/)
   })
 
-  it('reports the data directory, not the socket in it, if it cannot be created', async () => {
+  it('fails with DATA_DIR_UNUSABLE, not a socket error, if the data directory cannot be created', async () => {
     writeFileSync(data, '')
     assert.equal(await own.during(() => runDaemon()), 1)
     assert.match(own.stderr.text, /\(DATA_DIR_UNUSABLE\)\n$/)

@@ -58,7 +58,7 @@ describe('backups with named maps', () => {
     return hub
   }
 
-  it('restore all maps, and list them with their sizes in a new roster', async () => {
+  it('restore all maps, which "fleet init" then registers with their size limits', async () => {
     await backedUpHub()
     assert.equal(JSON.parse(read('all', 'manifest.json')).format, 3)
     await ok('hub', '--map default backup ~/plain')
@@ -84,7 +84,7 @@ describe('backups with named maps', () => {
     await assert.rejects(fleet.restart('new', { networkKey: networkKey() }), { code: 'BAD_ROSTER' })
   })
 
-  it('are restored only into the map of the same name, unless another is specified', async () => {
+  it('restore each map into the map of the same name, unless --from names another source map', async () => {
     const hub = await backedUpHub()
     for (const map of hub.maps.names()) await hub.map(map).delete(utf8('k'))
     const found = JSON.parse(await ok('hub', '--json restore ~/all --dry-run'))
@@ -119,7 +119,7 @@ describe('backups with named maps', () => {
     assert.equal(textOf(again, 'later'), 'stays')
   })
 
-  it('fail if a map cannot be opened, and are not partly restored if damaged', async () => {
+  it('are not created if a map cannot be opened, and restore nothing if one map is damaged', async () => {
     await backedUpHub()
     await fleet.stop()
     const [id] = readdirSync(fleet.path('hub', 'maps'))

@@ -22,7 +22,7 @@ describeEachMap('hearsay restore --revive', (served) => {
   const backUp = async (...writes: Write[]) =>
     writeBackup(disk.at('backup'), [snapshotOf(writes, await originOf(served.map))], undefined)
 
-  it('writes missing keys with their concurrent values, and existing keys only with --overwrite', async () => {
+  it('restores missing keys with all their siblings, and replaces existing keys only with --overwrite', async () => {
     await backUp('a', 'a', 'b')
     await served.map.put(utf8('b'), utf8('new'))
     assert.deepEqual(
@@ -58,7 +58,7 @@ describeEachMap('hearsay restore --revive', (served) => {
     assert.deepEqual(map(), { a: '1' })
   })
 
-  it('waits for the initial sync, and skips the keys that arrive with it', async () => {
+  it('waits for the initial sync, and does not overwrite keys that the sync delivers', async () => {
     await backUp('a', 'b')
     let asked = 0
     replace(served.map, 'completeness', () => (asked++, { state: 'syncing' }))
@@ -163,7 +163,7 @@ describe('hearsay restore --revive of a key written concurrently as a string and
   const [daemons, key] = [new EmbeddedCluster(), utf8('k')]
   after(() => daemons.end())
 
-  it('restores only the type that reads return', async () => {
+  it('restores only the winning type, the string', async () => {
     const networkKey = daemons.path('fleet.key')
     writeFileSync(networkKey, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
     const start = (name: string) =>
@@ -186,7 +186,7 @@ describe('a daemon with an incomplete replica', () => {
   const at = (name: string) => typingAt(daemons.path(name, 'hearsay.sock'))
   afterEach(() => daemons.end())
 
-  it('accepts restore --revive of a backup within its causal context, and rejects a newer one', async () => {
+  it('accepts restore --revive only if it has already seen every write in the backup', async () => {
     const a = await daemons.start('a', { drainTimeout: 0 })
     await a.put(utf8('deleted'), utf8('v'))
     printed(await at('a')(`backup ${daemons.path('older')} --json`))

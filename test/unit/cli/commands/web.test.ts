@@ -51,7 +51,7 @@ describe('hearsay web', () => {
   })
 
   for (const [platform, program] of Object.entries({ linux: 'xdg-open', darwin: 'open' })) {
-    it(`--open passes a separate link to ${program} on ${platform}, and reports a failure`, async () => {
+    it(`--open runs "${program}" on ${platform} with a link other than the printed one, and reports a failure`, async () => {
       replace(process, 'platform', platform)
       const { out, err } = await web('--open')
       const link = opened[0]?.link ?? ''

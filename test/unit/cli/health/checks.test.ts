@@ -149,7 +149,7 @@ describe('the health checks print an explanation for', () => {
     ],
     ['a sync that is in progress', { completeness: { state: 'syncing' } }, /is copying from it\.$/],
     [
-      'a stuck repair that has not failed',
+      'anti-entropy that is stuck without an error',
       withPeer({ stuckMs: 4 * MINUTE_MS }),
       /none came for 4m\. Run/,
     ],

@@ -91,7 +91,7 @@ All is well: complete, and the connected peer agrees.
       assert.match(verdict({ store: madeUp }), /^! Records of the store.*sent what they have/)
     })
 
-    it('deletions that await approval, and implausible claims by a peer', () => {
+    it('deletions that await approval, and a peer that reports implausibly many changes', () => {
       const doubts = { removalsHeld: 1200, actorsDoubted: 1 }
       const [removals, claims] = verdict({ doubts }).split('\n')
       assert.match(removals ?? '', /^! Peers say that 1,200 keys were deleted.*hearsay removals/)

@@ -53,7 +53,7 @@ describe('hearsayd --join --service', function () {
     assert.deepEqual(left, [])
   })
 
-  it('passes the ticket to the unit in a private file for one start, and enables the unit', () => {
+  it('starts the systemd unit once with the ticket in a private file, and enables the unit', () => {
     join({}, { ticket, adopt: true })
     assert.deepEqual(calls(), [`restart ${given} HEARSAY_ADOPT=true`, 'enable'])
   })
@@ -66,7 +66,7 @@ describe('hearsayd --join --service', function () {
     assert.equal(calls().at(-1), 'start')
   })
 
-  it('changes nothing for a damaged ticket, without the unit, or without systemd', () => {
+  it('changes nothing if the ticket is damaged, or if systemd or the unit is missing', () => {
     assert.throws(() => join({}, { ticket: `${ticket}x`, adopt: false }), { code: 'BAD_TICKET' })
     assert.throws(() => join({ LOADED: 'not-found' }), /is not installed/)
     assert.throws(

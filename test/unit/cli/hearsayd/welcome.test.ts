@@ -14,7 +14,7 @@ const local = { ...status, addresses: [LOOPBACK], cluster: { id: status.cluster.
 describe('the welcome text of a daemon', () => {
   const replace = useReplacements()
 
-  it('shows how to restart with a network key and the same arguments, if it has no key', () => {
+  it('without a network key shows how to restart with a key and the same arguments', () => {
     const typed = ['--data', 'my data', '--listen', '/ip4/127.0.0.1/tcp/4001', '--name=a']
     const text = welcomeText(defaultConfig('/tmp/x'), local, typed)
     assert.match(text, /needs a network key.*\n\n {2}\S*hearsay network-key > fleet\.key\n/)

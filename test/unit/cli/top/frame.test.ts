@@ -177,12 +177,12 @@ describe('a frame of "hearsay top"', () => {
   const rows: [what: string, PeerStatus, row: string][] = [
     ['is new', { ...newPeer, gossip: false }, '<yellow edge-8|new|?|-|never|?|none|->'],
     [
-      'is in a digest comparison as agreeing, not as repairing',
+      'is only comparing digests (state "agrees", not "repairing")',
       { ...peer, repairing: true },
       'edge-8|agrees|0|-|3s ago|same|open|-',
     ],
     [
-      'sends missing changes as repairing',
+      'is sending missing changes (state "repairing")',
       { ...differingPeer, repairing: true, dotsBehind: 1 },
       '<yellow edge-8|repairing|1|-|0ms ago|same|open|->',
     ],

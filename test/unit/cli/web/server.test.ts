@@ -92,7 +92,7 @@ describe('the server of the web UI', () => {
     assert.match(await text(message), /src="page.js"/)
   })
 
-  it("exchanges the printed link's token repeatedly, and a single-use token only once", async () => {
+  it("opens any number of sessions for the printed link's token, but only one for a single-use token", async () => {
     const session = `200 {"token":"${token}"}`
     assert.deepEqual([await ask('POST /session'), await ask('POST /session')], [session, session])
     const single = {

@@ -63,8 +63,8 @@ const SHAPES = {
 }
 
 for (const [role, newWorld] of Object.entries(SHAPES)) {
-  describe(`a ${role} at its memory limit`, () => {
-    it('exchanges only digests while idle, and its peer stays complete', () => {
+  describe(`a replica (role: ${role}) at its memory limit`, () => {
+    it('exchanges only digests while idle, and its peer still counts as fully synced', () => {
       const world = overfill(newWorld())
       world.fleet.pass(10 * MINUTE_MS)
       assertIdle(world, newWorld())
@@ -81,14 +81,14 @@ for (const [role, newWorld] of Object.entries(SHAPES)) {
       assert.ok(bytes < 6 * VALUE_BYTES, `${bytes} bytes`)
     })
 
-    it('converges once the values that it skipped are deleted', () => {
+    it('converges once the values that did not fit are deleted', () => {
       const world = overfill(newWorld())
       doApart(world, ...Array.from({ length: 30 }, (_, n) => `DEL k${10 + n}`))
       world.fleet.agree()
       assert.equal(world.nodes[1].live.replica.memory.isSkippingItems, false)
     })
 
-    it('fetches the skipped values as its limit rises', () => {
+    it('fetches the values that did not fit when its limit is raised', () => {
       const world = overfill(newWorld())
       world.fleet.pass(HOUR_MS)
       for (const [room, held] of [
@@ -116,7 +116,7 @@ describe('a map at its memory limit', () => {
     assertIdle(world, SHAPES.writer())
   })
 
-  it('is not sent skipped values again while other keys are written', () => {
+  it('is not sent the values that did not fit again when other keys are written', () => {
     const world = overfill(new ExpiryFixture(2))
     const [large, small] = world.nodes
     world.do(large, `SET k0 ${VALUE}${VALUE}`)
@@ -149,7 +149,7 @@ describe('a map at its memory limit', () => {
     assert.deepEqual([world.shows(small, 'k0'), world.held()], ['', [39, 10]])
   })
 
-  it('becomes idle with a 0.4.0 peer, which resends skipped values', () => {
+  it('goes back to exchanging only digests, although a 0.4.0 peer resends the values that did not fit', () => {
     const world = new ExpiryFixture(2)
     world.fleet.observers.push({
       before: (_node, event) => {

@@ -123,7 +123,7 @@ describe('anti-entropy repair', function () {
     assert.ok(cost.bytes - cost.payloadBytes <= 1024, `${cost.bytes} - ${cost.payloadBytes}`)
   })
 
-  it('of 10 logged deletes among 20,000 keys costs one pull of at most 1 KB', () => {
+  it('of 10 deletes among 20,000 keys, all still in the removal log, costs one pull of at most 1 KB', () => {
     const { fleet, a } = equalMaps(20_000)
     write(
       fleet,
@@ -144,7 +144,7 @@ describe('anti-entropy repair', function () {
     [100_000, 3, 50 * 1024],
   ] as const) {
     if (keys > 20_000 && process.env['HEARSAY_LARGE'] === undefined) continue
-    it(`of 10 unlogged deletes among ${keys} keys costs at most ${rounds} rounds of range reconciliation`, () => {
+    it(`of 10 deletes among ${keys} keys, without a removal log, costs at most ${rounds} rounds of range reconciliation`, () => {
       const { fleet, a } = equalMaps(keys)
       const step = Math.floor(keys / 11)
       const spread = Array.from({ length: 10 }, (_, i) => keysOf(1, (i + 1) * step)[0]!)

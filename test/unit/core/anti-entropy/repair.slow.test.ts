@@ -214,7 +214,7 @@ describe('repair', function () {
     assert.equal(b!.live.counters()['sessions.repaired']! - before, 1)
   })
 
-  it('sends a removal within the pull while it is in the removal log of the responder', () => {
+  it('needs no range reconciliation for deletes that are still in the removal log of the responder', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 2 })
     const [a, b] = fleet.nodes
     fleet.startAll()
@@ -230,7 +230,7 @@ describe('repair', function () {
     assert.equal(b!.live.replica.size, 10)
   })
 
-  it('does not ask a lagging peer to resolve keys that the peer has never seen', () => {
+  it('does not query a lagging peer about keys that the peer has never seen', () => {
     const repair = { ...SETTINGS.repair, bytesPerSecond: 64 * 1024 }
     const fleet = new SimCluster({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
     const [a, b] = fleet.nodes
@@ -302,7 +302,7 @@ describe('repair', function () {
     })
   })
 
-  describe('of many actors', () => {
+  describe('with many actors (writer ids)', () => {
     const actorOf = (n: number): string =>
       binary('').concat(String.fromCharCode(...hash(Uint8Array.of(n, n >> 8, n >> 16))))
     const ofActors = (from: number, to: number): Delta[] =>
@@ -410,7 +410,7 @@ function withFlippedBit(item: Item): Item {
 }
 
 describe('a pull that skips recent writes because gossip will deliver them', () => {
-  it('also skips the older writes that they overwrite (R5; seeds 345013 and 350593)', () => {
+  it('also skips the older writes that the recent ones overwrite (R5; seeds 345013 and 350593)', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 2, faults: { gossipLoss: 1 } })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()

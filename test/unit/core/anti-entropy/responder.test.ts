@@ -102,7 +102,7 @@ function begun(): {
   return { side, ask, differing: answer.body, first, second }
 }
 
-describe('core: the responder of a bucketed pull', () => {
+describe('core: the responder of a pull that first compares hash buckets of the causal context', () => {
   it('does not report a write as removed if it was overwritten after the bucket comparison (R5, seed 5024499)', () => {
     const { side, ask, differing, first, second } = begun()
     side.replace(first, second)

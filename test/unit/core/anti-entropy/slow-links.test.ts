@@ -67,7 +67,7 @@ class SlowLinkCluster extends SimCluster {
   }
 }
 
-describe('a slow link', () => {
+describe('anti-entropy over a slow link', () => {
   it('does not delay a large value between two servers while a device uploads', () => {
     const world = new SlowLinkCluster()
     const { hub, server, device } = world
@@ -89,7 +89,7 @@ describe('a slow link', () => {
     assert.ok(world.slowBytes < 1.2 * BACKLOG_BYTES, `${world.slowBytes} bytes`)
   })
 
-  it('carries a large value from a metered device only once, although two hubs need it', () => {
+  it('uploads a large value from a device with metered traffic only once, although two hubs need it', () => {
     const world = new SlowLinkCluster({ engine: ({ index }) => ({ metered: index === 2 }) })
     world.linkToBoth(world.device)
     world.pass(10_000)
@@ -99,7 +99,7 @@ describe('a slow link', () => {
     assert.ok(world.slowBytes < 410_000, `${world.slowBytes} bytes`)
   })
 
-  it('carries a backlog to a device only once, although two hubs offer it', () => {
+  it('downloads a backlog to a device only once, although two hubs offer it', () => {
     const world = new SlowLinkCluster()
     world.fill(world.hub)
     world.linkToBoth(world.device)
@@ -107,7 +107,7 @@ describe('a slow link', () => {
     assert.ok(world.slowBytes < 1.05 * BACKLOG_BYTES, `${world.slowBytes} bytes`)
   })
 
-  it('to each of several devices does not keep a new server from syncing with their hub', () => {
+  it('does not delay the initial sync of a new server while several slow devices pull from the same hub', () => {
     const world = new SlowLinkCluster({ nodes: 8 })
     const { hub, server } = world
     world.crash(server)
@@ -120,7 +120,7 @@ describe('a slow link', () => {
     world.agree([hub, ...world.devices], 3 * MINUTE_MS)
   })
 
-  it('stops carrying a backlog once a fast link offers the same data', () => {
+  it('stops transferring a backlog once a fast link offers the same data', () => {
     const world = new SlowLinkCluster()
     const { hub, server, device } = world
     world.partition(hub, server)
@@ -138,7 +138,7 @@ describe('a slow link', () => {
     assert.ok(world.slowBytes < BACKLOG_BYTES / 4, `${world.slowBytes} bytes`)
   })
 
-  it('promptly repairs a write whose gossip was dropped, even on a metered device', () => {
+  it('promptly repairs a write whose gossip was dropped, even on a device with metered traffic', () => {
     const world = new SlowLinkCluster({ engine: ({ index }) => ({ metered: index === 2 }) })
     const { hub, device } = world
     world.settings.repair.interval = 5 * MINUTE_MS

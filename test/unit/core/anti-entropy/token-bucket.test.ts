@@ -20,7 +20,7 @@ describe('core: the token bucket of repair', () => {
     assert.ok(budget.hasTokens(60_001))
   })
 
-  it('is ready again once its debt is refilled', () => {
+  it('allows sending again once the refill has made up for a negative balance', () => {
     const budget = newBudget()
     budget.spend(3 * PER_SECOND)
     const at = budget.readyAt()
@@ -29,7 +29,7 @@ describe('core: the token bucket of repair', () => {
     assert.ok(budget.hasTokens(at))
   })
 
-  it('caps the wait at a third of the session timeout, however large the debt (R16, seed 608606)', () => {
+  it('caps the wait at a third of the session timeout, however negative the balance (R16, seed 608606)', () => {
     const budget = newBudget()
     budget.spend(1_000_000)
     budget.spend(1_000_000)

@@ -81,7 +81,7 @@ describe('the convergence check', function () {
     assert.equal(ask(fleet, check, fleet.nodes[0]!).converged, true)
   })
 
-  it('succeeds for a point in time while all daemons keep writing', () => {
+  it('succeeds for the writes made before it started, although all daemons keep writing', () => {
     const { fleet, check } = started({ faults: { gossipDelay: [5, 200], gossipLoss: 0.2 } })
     let count = 0
     const write = (): void => {
@@ -194,7 +194,7 @@ describe('the convergence check', function () {
     assert.equal(behind.live.replica.size, 0)
   })
 
-  it('does not treat a partly compared range as fully compared', () => {
+  it('does not succeed while range reconciliation has compared only some of the keys', () => {
     const sizes = { ...SIZES, compared: 1 }
     // The range step begins with sixteen parts. Some of them have more than one key.
     const keys = Array.from({ length: 40 }, (_, i) => `key ${i}`)
@@ -255,7 +255,7 @@ describe('the convergence check', function () {
     assert.deepEqual(standings(ask(fleet, check, a!)), ['node1 has-all no-answer'])
   })
 
-  it('treats an unknown reason as a failure, and ignores an unsolicited response', () => {
+  it('treats a response with an unknown reason code as a failure, and ignores an unsolicited response', () => {
     const { fleet, check } = started({ nodes: 2 })
     const [a, b] = fleet.nodes
     const answer = { id: 12345, proven: true, why: 'has-all', missingMs: 0 }

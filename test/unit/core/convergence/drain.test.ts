@@ -115,7 +115,7 @@ describe('a drain (handing writes to a peer before shutdown)', () => {
     assert.equal(world.drain(a)[0]?.unconfirmed, 1)
   })
 
-  it('counts writes received from a peer that has since left as not yet replicated', () => {
+  it('counts a write as unreplicated if the only other daemon that had it has left the fleet', () => {
     const world = new DrainCluster({ nodes: 2 })
     const [a, b] = world.nodes as [SimNode, SimNode]
     world.put(a, 'k')
@@ -145,7 +145,7 @@ describe('a drain (handing writes to a peer before shutdown)', () => {
     assert.deepEqual(world.keysOnDisk(core), ['k'])
   })
 
-  it('stops waiting for a dependent peer if its link is suspect, or at the timeout', () => {
+  it('stops waiting for a peer that has no other link when that link is suspected dead, or at the timeout', () => {
     for (const isSuspect of [true, false]) {
       const world = new DrainCluster({ nodes: 3, topology: chain })
       const [a, hub, b] = world.nodes as [SimNode, SimNode, SimNode]

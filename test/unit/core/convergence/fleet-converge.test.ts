@@ -60,7 +60,7 @@ describe('the fleet-wide convergence check', function () {
     assert.equal(result.count, 6)
   })
 
-  it('succeeds for a point in time while all daemons keep writing', () => {
+  it('succeeds for the writes made before it started, although all daemons keep writing', () => {
     const world = new ConvergenceFixture({ faults: { gossipLoss: 0.3 } })
     const { fleet } = world
     let count = 0
@@ -77,7 +77,7 @@ describe('the fleet-wide convergence check', function () {
     assert.equal(world.check.yes, 6)
   })
 
-  it('names a stalled daemon that is no neighbour, and counts the others', () => {
+  it('names a stalled daemon that is not a direct peer, and counts the others', () => {
     const world = new ConvergenceFixture()
     const { nodes } = world.fleet
     world.fleet.stop(nodes[4]!)

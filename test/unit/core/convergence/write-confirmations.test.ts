@@ -172,7 +172,7 @@ describe('waiting for a write to replicate', () => {
     assert.equal(c!.live.replica.siblings(binary('x')).length, 0)
   })
 
-  it('to the local daemon ends when it arrives, or times out with the number of missing changes', () => {
+  it('to the local daemon ends when the write arrives, or times out with the number of missing changes', () => {
     const world = new ConfirmationFixture({ faults: { gossipLoss: 1 } })
     const { fleet } = world
     const [a, b, c] = fleet.nodes
@@ -207,7 +207,7 @@ describe('the staleness of a replica', () => {
     assert.ok(ages.every((age) => age !== undefined && age <= 60_000))
   })
 
-  it('drops below a second after a freshness request, even under load, and earlier writes are visible', () => {
+  it('drops below a second after an on-demand sync, even under load, and earlier writes are then visible', () => {
     const world = new ConfirmationFixture({ faults: { gossipLoss: 0.5 } })
     const { fleet } = world
     const [a, b, c] = fleet.nodes

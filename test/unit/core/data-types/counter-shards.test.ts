@@ -89,7 +89,7 @@ describe('the join of counter shards', () => {
     )
   })
 
-  it('is an upper bound of both sides, and is unchanged by shards that it includes', () => {
+  it('is an upper bound of both sides, and equals one side if that side dominates the other', () => {
     fc.assert(
       fc.property(shards, shards, (a, b) => {
         const both = mergeShards(a, b)

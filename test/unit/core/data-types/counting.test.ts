@@ -88,7 +88,7 @@ describe('a counter', () => {
     assert.equal(valueOf(fleet, a), '8')
   })
 
-  it('stays small over 200 restarts of its daemon in ten retention periods', () => {
+  it('stays small over 200 restarts of its daemon in ten tombstone retention periods', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
     const [node] = fleet.nodes as [SimNode]
     // Nothing expires here, and so much time has very many purges.
@@ -174,7 +174,7 @@ describe('a counter incremented while the wall clock is not yet trusted', () => 
 })
 
 describe('a key with a TTL', () => {
-  it('keeps a concurrently added member if its writer restarts just after a remote TTL extension', () => {
+  it('keeps a set member added concurrently with a TTL extension, even if the adding daemon restarts right after the merge', () => {
     const { fleet, a, b } = twoNodes()
     const { wall } = fleet.now(a)
     fleet.command(a, (txn) => addMember(txn, KEY, 'x'))
@@ -253,7 +253,7 @@ describe('a very large set or hash', () => {
     assert.equal(b.live.replica.size, 0)
   })
 
-  it('does not slow down a new set of the same name after it has expired', () => {
+  it('that has expired does not slow down a new set under the same key', () => {
     const { fleet, a, b } = twoNodes()
     const members = Array.from({ length: 3_500 }, (_, i) => String(i))
     const add = (txn: WriteTransaction): void => {

@@ -63,12 +63,12 @@ function cutAfter(ends: readonly number[]): {
   return { fleet, a, b, wall }
 }
 
-describe('a key that expires on one side of a partition, and is extended on the other', () => {
+describe('TTLs across a partition:', () => {
   for (const [what, ends] of [
-    ['was renewed', [2]],
+    ['was extended', [2]],
     ['was shortened and then extended', [60, 2]],
   ] as const) {
-    it(`keeps the old members and those added after the deadline, if its TTL ${what}`, () => {
+    it(`a set that expired and was recreated on one side keeps its old and new members if its TTL ${what} on the other`, () => {
       const { fleet, a, b, wall } = cutAfter(ends)
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 2.5 * MINUTE_MS, {}))
       fleet.pass(2.1 * MINUTE_MS)
@@ -81,7 +81,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     })
   }
 
-  it('keeps its members when the earlier of two deadlines is purged', () => {
+  it('a set with two concurrent TTLs keeps its members when the shorter TTL is purged', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -116,7 +116,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     ['right after the old deadline', 2.1],
     ['minutes after the old deadline', 4],
   ] as const) {
-    it(`never expires a member added without a TTL ${when}`, () => {
+    it(`a set member added without a TTL ${when} never expires, despite a concurrent TTL extension`, () => {
       const { fleet, a, b, wall } = cutAfter([2])
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
       fleet.pass(minutes * MINUTE_MS)
@@ -126,7 +126,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     })
   }
 
-  it('never expires the members of either side if one side persisted the key', () => {
+  it('no member of a set expires if one side removed the TTL and the other recreated the set with a TTL', () => {
     const { fleet, a, b } = cutAfter([2])
     fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
     fleet.pass(2.1 * MINUTE_MS)
@@ -136,7 +136,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     assertStays(fleet, ['old', 'new'])
   })
 
-  it('never expires if one side persisted it while the other extended its TTL', () => {
+  it('a key never expires if one side removed its TTL and the other extended it', () => {
     const { fleet, a, b, wall } = cutAfter([2])
     fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
     fleet.pass(1_000)
@@ -150,7 +150,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     ['after the deadline', 2.1],
   ] as const) {
     for (const ttl of [0, 60]) {
-      it(`keeps a string that overwrote it ${when}${ttl === 0 ? '' : ', with a longer TTL'}`, () => {
+      it(`a string outlives a concurrent TTL extension of the set that it overwrote ${when}${ttl === 0 ? '' : ', if the string has a longer TTL'}`, () => {
         const { fleet, a, b, wall } = cutAfter([2])
         fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
         fleet.pass(minutes * MINUTE_MS)
@@ -170,7 +170,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     }
   }
 
-  it('never expires a member added after a delete, although the deleted key expires on the peer', () => {
+  it('a set that is deleted and recreated without a TTL never expires, although the old set expires on the peer', () => {
     const { fleet, a, wall } = cutAfter([2])
     fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 3 * MINUTE_MS, {}))
     fleet.command(a, (txn) => removeKey(txn, KEY))
@@ -181,7 +181,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     assertStays(fleet, ['new'])
   })
 
-  it('is purged completely when each side removes one of its two members', () => {
+  it('a set that once had a TTL is purged completely when each side removes one of its two members', () => {
     const { fleet, a, b } = cutAfter([2])
     fleet.heal()
     fleet.command(a, (txn) => addMember(txn, KEY, 'new'))
@@ -199,7 +199,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     for (const node of [a, b]) assert.equal(node.live.replica.size, 0)
   })
 
-  it('shows only the new members if it expired and was recreated on both sides', () => {
+  it('a set that expired and was recreated on both sides shows only the new members', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -222,7 +222,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), [a.id, b.id])
   })
 
-  it('keeps the increments of both sides for a counter whose TTL was shortened', () => {
+  it('a counter keeps the increments from before and after its expiry on one side if the other extended its shortened TTL', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -252,7 +252,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     ['just let it expire again', 3],
     ['purged it after a second expiry', 30],
   ] as const) {
-    it(`keeps its members although the other side recreated it and ${when}`, () => {
+    it(`a set whose TTL one side extended keeps its members, although the other side recreated it and ${when}`, () => {
       const { fleet, a, b, wall } = cutAfter([120, 2])
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 60 * MINUTE_MS, {}))
       fleet.pass(2.1 * MINUTE_MS)
@@ -273,7 +273,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     })
   }
 
-  it('ignores a malformed deadline', () => {
+  it('a malformed stored deadline is ignored', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
     const [node] = fleet.nodes as [SimNode]
     fleet.startAll()
@@ -291,14 +291,14 @@ describe('a key that expires on one side of a partition, and is extended on the 
   })
 })
 
-describe('a key that has expired', () => {
+describe('recreating a key that had a TTL:', () => {
   function oneNode(): { fleet: SimCluster; node: SimNode } {
     const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
     fleet.startAll()
     return { fleet, node: fleet.nodes[0]! }
   }
 
-  it('shows only the newest members after it has expired and been recreated 400 times', () => {
+  it('a set that expires and is recreated 400 times shows only its newest members', () => {
     const { fleet, node } = oneNode()
     for (let generation = 0; generation < 400; generation++) {
       fleet.command(node, (txn) => addMember(txn, KEY, String(generation)))
@@ -313,7 +313,7 @@ describe('a key that has expired', () => {
   })
 
   for (const observed of [undefined, []]) {
-    it(`returns the dot of a string that overwrites it${observed ? ' with a version token' : ''}`, () => {
+    it(`a put returns the dot of its string when it overwrites an expired hash${observed ? ' with a version token' : ''}`, () => {
       const { fleet, node } = oneNode()
       fleet.command(node, (txn) => setField(txn, KEY, 'city', Buffer.from('Bern')))
       const { wall } = fleet.now(node)
@@ -332,7 +332,7 @@ describe('a key that has expired', () => {
     })
   }
 
-  it('reports the timestamp of the new write once it is recreated', () => {
+  it('a key recreated after its expiry has the timestamp of the new write', () => {
     const { fleet, node } = oneNode()
     fleet.command(node, (txn) => addMember(txn, KEY, 'a'))
     const until = fleet.now(node).wall + MINUTE_MS
@@ -345,7 +345,7 @@ describe('a key that has expired', () => {
     assert.equal(set?.item.ms, wall)
   })
 
-  it('does not keep its old TTL when it is recreated after a delete with a version token', () => {
+  it('a key recreated after a delete with a version token does not inherit the old TTL', () => {
     const { fleet, node } = oneNode()
     fleet.command(node, (txn) => increment(txn, KEY, 1n))
     const until = fleet.now(node).wall + MINUTE_MS
@@ -359,7 +359,7 @@ describe('a key that has expired', () => {
   })
 })
 
-describe('a large key whose TTL is extended elsewhere', () => {
+describe('a large set whose TTL another daemon extends', () => {
   it('has the expiry of its members rechecked in bounded batches', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]

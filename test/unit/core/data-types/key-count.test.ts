@@ -86,7 +86,7 @@ function listed(replica: Replica, range: KeyInterval, wall: number): number {
   return keys.filter((key) => readVisibleValues(replica, key, wall).length > 0).length
 }
 
-describe('the count of a range of keys', () => {
+describe('the key count of a range', () => {
   for (const format of [1, 2] as const) {
     it(`equals the number of listed keys in data format ${format}, at any time and after a reload`, () => {
       for (let seed = 1; seed <= 5; seed++) {

@@ -40,7 +40,7 @@ describe('the expiry of a key', () => {
     assert.deepEqual(missed(node, after), [])
   })
 
-  it('is reported as a change again when the clock is set back', () => {
+  it('is undone when the clock is set back, and watchers are notified of that', () => {
     const { fleet, node } = withLife()
     const told: string[] = []
     node.wallAhead = 2 * HOUR_MS

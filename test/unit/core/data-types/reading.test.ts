@@ -65,7 +65,7 @@ function readsOf(txn: WriteTransaction, run: () => void): number {
   return reads
 }
 
-describe('the type lookup of a key', () => {
+describe('looking up the type of a key', () => {
   const members = Array.from({ length: 900 }, (_, at) => `member ${at}`)
 
   for (const [what, had] of [
@@ -73,7 +73,7 @@ describe('the type lookup of a key', () => {
     ['was a set when it expired', addMembers(['a', 'z'])],
     ['was a hash when it expired', addFields(members)],
   ] as const) {
-    it(`takes a bounded number of reads per removed member, if the key ${what}`, () => {
+    it(`takes a bounded number of reads for each removal of a set member, if the key ${what}`, () => {
       const { fleet, node } = expired(had)
       fleet.command(node, addMembers(members))
       fleet.pass(1_000)

@@ -12,7 +12,7 @@ describe('garbage collection', () => {
     [5, false],
     [5, true],
   ] as const) {
-    it(`frees expired keys of every type and their expiry records, in a fleet of ${nodes}${isStar ? ' behind a hub' : ''}`, () => {
+    it(`frees expired keys of every type and their TTL metadata, in a fleet of ${nodes}${isStar ? ' behind a hub' : ''}`, () => {
       const world = new ExpiryFixture(nodes, { isStar })
       const last = world.fleet.nodes.at(-1)!
       world.do(last, 'SET s v EX 5', 'INCR n', 'HSET h f 1 g 2', 'SADD m a b', 'SET kept v')
@@ -35,7 +35,7 @@ describe('garbage collection', () => {
     assert.deepEqual(told, ['s', 's'])
   })
 
-  it('notifies watchers when removing an expiry record makes a key expire', () => {
+  it('notifies watchers when a key expires because the longer of its two concurrent TTLs is removed', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(a, 'SET k v')
@@ -79,7 +79,7 @@ describe('garbage collection', () => {
     assert.equal(world.shows(a, 'old'), 'v')
   })
 
-  it('frees a key once an operator retires the absent member', () => {
+  it('frees an expired key once an operator removes the offline member from the fleet', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(a, 'SET old v EX 100')
@@ -127,7 +127,7 @@ describe('garbage collection', () => {
     assert.equal(world.shows(laptop, 'session'), 'v')
   })
 
-  it('proceeds with a quorum after expiry.hold, and the absent member logs its lost TTL extension', () => {
+  it('proceeds without an offline member after the expiry.hold timeout, given a quorum, and that member logs its lost TTL extension', () => {
     const world = new ExpiryFixture(3)
     const [a, , away] = world.nodes
     world.do(a, 'SET lost v EX 100', 'SET other v EX 100', 'SET deleted v')
@@ -151,7 +151,7 @@ describe('garbage collection', () => {
     assert.deepEqual(logged, [{ code: 'EXTENSION_LOST', count: 1, keys: ['lost'] }])
   })
 
-  it('counts a lost TTL extension when an offline member incremented and extended a collected counter', () => {
+  it('reports a lost TTL extension if it frees a counter whose value and TTL an offline member has increased', () => {
     const world = new ExpiryFixture(3)
     const [a, , away] = world.nodes
     world.do(a, 'INCRBY n 10', 'EXPIRE n 100')
@@ -174,7 +174,7 @@ describe('garbage collection', () => {
   })
 
   for (const line of ['GETDEL k', 'EXPIRE k 0']) {
-    it(`is not needed for "${line}" to delete an expired key for good, despite a concurrent TTL extension`, () => {
+    it(`has not freed an expired key yet: "${line}" deletes the key for good, despite a concurrent TTL extension`, () => {
       const world = new ExpiryFixture(2)
       const [a, b] = world.nodes
       world.do(a, 'SET k old EX 15')
@@ -213,7 +213,7 @@ describe('garbage collection', () => {
     assert.deepEqual(world.held(), [0, 0])
   })
 
-  it('rejects a write if nothing can be freed, and still accepts a delete', () => {
+  it('cannot free any memory: a write is rejected, but a delete is accepted', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(b, `SET old ${'v'.repeat(10_000)} EX 10`)
@@ -235,7 +235,7 @@ describe('garbage collection', () => {
     ['own', 0],
     ['all', 1],
   ] as const) {
-    it(`evicts only as much as needed, and logs it, with expiry.evict: ${evict}`, () => {
+    it(`evicts only as many expired keys as a write needs, and logs the eviction, with expiry.evict: ${evict}`, () => {
       const world = new ExpiryFixture(2, { expiry: { evict } })
       const [a, b] = world.nodes
       const value = 'v'.repeat(10_000)
@@ -267,7 +267,7 @@ describe('garbage collection', () => {
     assert.deepEqual([world.refusals(), world.fleet.view(a, 's').cells.size], [['MEMORY_FULL'], 20])
   })
 
-  it('applies the delete of a counter on a full peer, and accounts for its tombstone', () => {
+  it('lets a peer at its memory limit apply the delete of a counter, and counts the bytes of the tombstone', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(a, 'INCR n')
@@ -290,7 +290,7 @@ describe('garbage collection', () => {
     assert.deepEqual(world.waitsFor(hub), [second.id])
   })
 
-  it('does not poll a metered member each time another member reconnects', () => {
+  it('does not poll a member with metered traffic each time another member reconnects', () => {
     const options = ({ index }: SimNode): { metered: boolean } => ({ metered: index === 1 })
     const world = new ExpiryFixture(4, { isStar: true, options })
     const [hub, metered, visitor, dead] = world.nodes
@@ -341,7 +341,7 @@ describe('garbage collection', () => {
     })
   }
 
-  it('keeps a counter small although it expires or is reset hundreds of times', () => {
+  it('keeps a counter small although the counter expires or is reset hundreds of times', () => {
     const world = new ExpiryFixture(1)
     const [a] = world.nodes
     let most = 0

@@ -83,7 +83,7 @@ describe('a key with a fixed (unchangeable) TTL', () => {
     assert.deepEqual([world.shows(a, 'f1'), world.shows(a, 'f2')], ['', ''])
   })
 
-  it('is not purged while the clock is untrusted, and a full daemon then evicts only its own keys', () => {
+  it('is not purged while the clock is untrusted; at the memory limit, a daemon then evicts only expired keys that it wrote itself', () => {
     const world = worldOf(2)
     const [a, device] = world.nodes
     const value = 'v'.repeat(10_000)
@@ -104,7 +104,7 @@ describe('a key with a fixed (unchangeable) TTL', () => {
     assert.equal(world.logged('EXPIRED_EVICTED').length, 1)
   })
 
-  it('keeps a full cache writable', () => {
+  it('is freed once expired, so that a cache at its memory limit stays writable', () => {
     const world = worldOf(2)
     const [a] = world.nodes
     world.limit(a, 100_000)

@@ -30,7 +30,7 @@ describe('tombstones of counter resets', () => {
     assert.equal(world.shows(a, 'n0'), '100')
   })
 
-  it('are rewritten if they are removed while the shard that they cancel still exists', () => {
+  it('are written again if they are removed while the increments that they cancel are still stored', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(a, 'INCR n')
@@ -44,7 +44,7 @@ describe('tombstones of counter resets', () => {
     assert.deepEqual([world.shows(a, 'n'), world.shows(b, 'n')], ['10', '10'])
   })
 
-  it('do not fill a small hub that only replicates them from a larger peer', () => {
+  it('do not exhaust the memory of a hub that replicates them from a peer with more memory', () => {
     const world = new ExpiryFixture(2)
     const [hub, peer] = world.nodes
     world.limit(hub, 20_000)
@@ -61,7 +61,7 @@ describe('tombstones of counter resets', () => {
   })
 
   for (const live of ['SET live 1', 'SET live 1 EX 100000']) {
-    it(`do not block the initial sync of a small hub from a larger peer that also ran "${live}"`, () => {
+    it(`do not block the initial sync of a hub with little memory (map also has "${live}")`, () => {
       const world = new ExpiryFixture(3)
       const { fleet } = world
       const [peer, other, hub] = world.nodes

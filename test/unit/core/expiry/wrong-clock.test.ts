@@ -70,8 +70,8 @@ for (const [role, isLeaf] of [
     ['fixed', 'f'],
     ['renewable', 'r'],
   ] as const) {
-    describe(`a full ${role} that evicted keys with a ${kind} TTL while offline with a wrong clock`, () => {
-      it('recovers the keys after a restart with the correct time, except those that clients deleted', () => {
+    describe(`premature eviction of keys (${kind} TTL) by an offline ${role} whose clock is a year ahead`, () => {
+      it('is undone after a restart with the correct time, except for keys that clients deleted', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         const [first, ...old] = write(world, device, prefix, 30)
@@ -85,7 +85,7 @@ for (const [role, isLeaf] of [
         assert.equal(world.logged('EXPIRY_REVOKED').length, 1)
       })
 
-      it('deletes no key on its hub while it stays full and a year ahead', () => {
+      it('does not spread to the hub on reconnection, although the clock is still wrong', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         const keys = [...write(world, device, prefix, 30), ...fillAhead(world, device, prefix)]
@@ -96,7 +96,7 @@ for (const [role, isLeaf] of [
         assertHealed(world, keys)
       })
 
-      it('causes no data loss or reordering on its hub while it is too full to fetch the keys again', () => {
+      it('causes no data loss or reordering on the hub while the evicting daemon has no memory to refetch the keys', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         const keys = write(world, device, prefix, 30)
@@ -115,7 +115,7 @@ for (const [role, isLeaf] of [
         )
       })
 
-      it('does not spread the evictions through a member that never had the keys', () => {
+      it('does not spread through a member that never had the keys', () => {
         const world = worldOf(3, isLeaf)
         const [hub, other, device] = world.nodes
         world.fleet.split([other])
@@ -140,7 +140,7 @@ for (const [role, isLeaf] of [
         assert.equal(world.logged('EXPIRY_REVOKED').length, 1)
       })
 
-      it('does not restore the evicted keys if its clock, a year ahead, turns out to be right', () => {
+      it('is not undone if the clock turns out to be right', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         write(world, device, prefix, 30)
@@ -154,7 +154,7 @@ for (const [role, isLeaf] of [
 }
 
 describe('the only member of a map, with a clock that is a year ahead', () => {
-  it('recovers purged keys from its leaf, and does not purge them again', () => {
+  it('recovers prematurely purged keys from its leaf (edge replica), and does not purge them again', () => {
     const world = worldOf(2, true)
     const [hub, leaf] = world.nodes
     const keys = write(world, leaf, 'f', 10)

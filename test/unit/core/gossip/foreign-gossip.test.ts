@@ -35,7 +35,7 @@ function meet(engineOf: (index: number) => Partial<EngineOptions>): void {
 }
 
 describe('gossip that arrives before the handshake', () => {
-  it('is ignored from a peer with another map and no network key', () => {
+  it('is ignored from a peer with an unrelated map, if neither daemon has a network key', () => {
     meet(() => ({ keyless: true }))
   })
 

@@ -248,7 +248,7 @@ describe('the change log', () => {
     }
   })
 
-  it('rejects a position from before a commit without a log entry, as written by release 0.1.0', () => {
+  it('rejects a position if a later commit has no log entry (release 0.1.0 wrote none)', () => {
     const map = new Written()
     map.put('a')
     const before = map.state

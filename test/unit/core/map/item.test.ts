@@ -12,7 +12,7 @@ const hash = (): Uint8Array => new Uint8Array(16)
 describe('an item', () => {
   const fields = { actor: 'a'.repeat(16), counter: 1, key: 'k', value: hash(), expiry: 0 }
 
-  it('keeps its kind, field and envelope at any offset in a slab', () => {
+  it('keeps its data type, field name and encoded bytes at any offset in an allocator slab', () => {
     const slabs = new Slabs(() => undefined)
     for (let i = 0; i < 3_000; i++) {
       const kind = [1, 254, 255, 256, 2 ** 32 - 1][i % 5]!
@@ -25,7 +25,7 @@ describe('an item', () => {
     }
   })
 
-  it('reads any envelope as the generated decoder does', () => {
+  it('is parsed from any bytes exactly as by the generated protobuf decoder', () => {
     const more = { ms: 2 ** 40, tick: 3, tallies: hash(), isFixed: true, expiry: 7 }
     const lifetime = { generation: 'g'.repeat(24), deadline: 2 ** 41 }
     const { envelope } = makeRegister({ ...fields, ...more, lifetime }, hash)

@@ -56,11 +56,11 @@ function assertOne(fleet: SimCluster, nodes: readonly SimNode[] = fleet.nodes): 
   }
 }
 
-describe('the identity of a map without a network key', function () {
+describe('the map id in a fleet without a network key', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 
-  it('keeps two unrelated maps apart, and both report it', () => {
+  it('keeps two unrelated maps from merging, and both sides report the mismatch', () => {
     const fleet = keyless(4, { founders: [0, 2] })
     const [shop, shop2, game, game2] = fleet.nodes as [SimNode, SimNode, SimNode, SimNode]
     for (const node of fleet.nodes) fleet.start(node)
@@ -82,7 +82,7 @@ describe('the identity of a map without a network key', function () {
     }
   })
 
-  it('is the same in the whole fleet, in whatever order it starts', () => {
+  it('is the same in the whole fleet, in whatever order the daemons start', () => {
     for (let seed = 1; seed <= 5 * SCALE; seed++) {
       const founders = seed % 3 === 0 ? [] : [seed % 5]
       const fleet = keyless(5, { seed, founders, faults: { commitTime: [0, 2_000] } })
@@ -106,7 +106,7 @@ describe('the identity of a map without a network key', function () {
     }
   })
 
-  it('converges when two groups connect, preferring that of a daemon without configured peers', () => {
+  it('converges when two groups connect, and the id from a daemon without configured peers wins', () => {
     const fleet = keyless(5, { founders: [4] })
     const [a, b, c, d, first] = fleet.nodes as [SimNode, SimNode, SimNode, SimNode, SimNode]
     for (const node of [a, b, c, d]) fleet.start(node)
@@ -128,7 +128,7 @@ describe('the identity of a map without a network key', function () {
     assert.equal(identityOf(a), settled)
   })
 
-  it('never changes once it has settled', () => {
+  it('no longer changes after ten minutes', () => {
     const fleet = keyless(4)
     const [a, b, c, d] = fleet.nodes as [SimNode, SimNode, SimNode, SimNode]
     for (const node of fleet.nodes) fleet.start(node)
@@ -142,7 +142,7 @@ describe('the identity of a map without a network key', function () {
     assert.ok(fleet.history.some((line) => line.includes('OTHER_MAP')))
   })
 
-  it('is durable before it is announced, whenever a daemon crashes', () => {
+  it('is durable before it is announced, so it survives a crash at any moment', () => {
     for (let seed = 1; seed <= 20 * SCALE; seed++) {
       const fleet = keyless(3, { seed, faults: { commitTime: [0, 300] } })
       const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
@@ -174,7 +174,7 @@ describe('the identity of a map without a network key', function () {
     assert.equal(identityOf(newcomer), undefined)
   })
 
-  it('is replaced when an operator connects the daemon to another, only if the map is empty', () => {
+  it('is taken over from the peer on a manual connect, but only if the local map is empty', () => {
     const fleet = keyless(3, { founders: [0, 1, 2] })
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     for (const node of fleet.nodes) fleet.start(node)

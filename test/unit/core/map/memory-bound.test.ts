@@ -53,7 +53,7 @@ describe('the memory bound', () => {
     change.apply()
   }
 
-  it('stops skipping items once the limit is raised far enough', () => {
+  it('admits replicated items again once the limit is raised far enough', () => {
     bound(0, 0)
     gossip(itemOf('d', 1))
     assert.equal(replica.memory.isSkippingItems, true)
@@ -104,7 +104,7 @@ describe('the memory bound', () => {
     assert.equal(replica.siblings('b')[0]?.counter, 3, 'it is no larger')
   })
 
-  it('backs off from a peer that resends skipped items, and pulls again once memory is freed', () => {
+  it('backs off from a peer that resends items that did not fit, and pulls again once memory is freed', () => {
     bound(0, 0)
     const { memory } = replica
     assert.ok(memory.mayPull(replica.bytes, 0, false))

@@ -66,7 +66,7 @@ class Expired {
 }
 
 describe('a purge of expired items', () => {
-  it('promptly removes all others although one must be retained', () => {
+  it('is not held up by one item that must be retained', () => {
     const map = new Expired()
     map.pass(SETTINGS.purgeInterval + 1_000, (counter) => counter === 100)
     assert.equal(map.replica.size, 1)

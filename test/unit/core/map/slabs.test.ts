@@ -86,7 +86,7 @@ describe('core: the slab allocator for encoded items (envelopes)', () => {
 })
 
 describe('core: the encoded items (envelopes) of a replica', () => {
-  it('survive slab compaction, including those of removed items and earlier views', () => {
+  it('stay intact after slab compaction, also for removed items and for byte views taken earlier', () => {
     const replica = new Replica(hash)
     const items = Array.from({ length: 2_000 }, (_, i) => register(i + 1, 2 * i))
     const were = items.map((item) => item.envelope.slice())

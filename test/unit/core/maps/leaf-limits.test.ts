@@ -62,7 +62,7 @@ function offer(
   }
 }
 
-describe('a writing leaf that has filled its map offline', () => {
+describe('a leaf (edge replica) that has written its map up to the size limit while offline', () => {
   it('uploads the whole map without exceeding the limits for leaves (N4), and can still delete', () => {
     const world = new WritingLeafFixture()
     const { fleet, member, leaf } = world
@@ -85,8 +85,8 @@ describe('a writing leaf that has filled its map offline', () => {
   })
 })
 
-describe('a writing leaf that misbehaves (N4)', () => {
-  it('cannot make a member exit', () => {
+describe('a misbehaving leaf (edge replica) with write access (N4)', () => {
+  it('cannot make the daemon of a member exit', () => {
     const world = new WritingLeafFixture()
     world.say('refused', { code: 'DUPLICATE_IDENTITY', message: 'x'.repeat(100_000), retryMs: 0 })
     assert.deepEqual(world.disconnected(), [world.leaf.id])
@@ -123,7 +123,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
   })
 
   for (const [what, kind] of [
-    ['expiry records', KIND_RECORD],
+    ['TTL metadata', KIND_RECORD],
     ['values that list the same superseded dot many times', KIND_REGISTER],
   ] as const) {
     it(`cannot overfill its map with ${what}`, () => {
@@ -224,7 +224,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
     assert.deepEqual(answer?.peers, [leaf.id])
   })
 
-  it('cannot make its only member distrust its own clock', () => {
+  it('cannot use a wrong clock to make the only member distrust the correct time', () => {
     const { fleet, nodes } = new ExpiryFixture(2, { writers: 1 })
     const [member, leaf] = nodes
     leaf.wallAhead = -24 * 60 * MINUTE_MS
@@ -233,7 +233,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
     assert.equal(leaf.live.clock(fleet.now(leaf)).doubt, true)
   })
 
-  it('does not delay the drain of its member', () => {
+  it('does not delay the graceful shutdown of the member that it is connected to', () => {
     const world = new WritingLeafFixture()
     const { fleet, member, leaf } = world
     fleet.stop(leaf)

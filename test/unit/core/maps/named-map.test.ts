@@ -20,7 +20,7 @@ function restart(fleet: SimCluster, node: SimNode): void {
 }
 
 describe('a named map', () => {
-  it('starts in format 2, and is syncing until it is bootstrapped', () => {
+  it('starts in data format 2, and reports "syncing" until one member bootstraps it', () => {
     const fleet = new RedisFleet({ seed: 1, nodes: 3, writers: 1, hold: HOUR_MS, isOld: true })
     const founder = fleet.nodes[1]!
     fleet.startAll()
@@ -32,7 +32,7 @@ describe('a named map', () => {
     for (const node of fleet.nodes) assert.equal(completenessOf(fleet, node), 'complete')
   })
 
-  it('is durably complete when its bootstrap is acknowledged', () => {
+  it('has persisted the end of its initial sync by the time its bootstrap is acknowledged', () => {
     const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 0, hold: HOUR_MS })
     const founder = fleet.nodes[0]!
     let isFounded = false
@@ -49,7 +49,7 @@ describe('a named map', () => {
     assert.equal(completenessOf(fleet, founder), 'complete-as-of')
   })
 
-  it('lets its only member trust its data and its clock while the leaf is offline', () => {
+  it('counts as synced, with a trusted clock, on its only member while the leaf (edge replica) is offline', () => {
     const { fleet, nodes } = new ExpiryFixture(2, { writers: 1 })
     const [member, leaf] = nodes
     fleet.move(leaf, undefined)
@@ -100,7 +100,7 @@ describe('the member list of a named map (N3)', () => {
     assert.equal(world.shows(member, 'session'), 'v')
   })
 
-  it('ignores what a leaf reports about other daemons, and an oversized record of the leaf', () => {
+  it('ignores what a leaf reports about other daemons, and an oversized membership record from that leaf', () => {
     const world = new ExpiryFixture(3, { writers: 1 })
     const { fleet } = world
     const [member, absent, leaf] = world.nodes
@@ -142,7 +142,7 @@ describe('the member list of a named map (N3)', () => {
     assert.equal(member.live.replica.size, 0)
   })
 
-  it('fetches a skipped member record once the roster lists that daemon', () => {
+  it('fetches the record of a previously unauthorized daemon once the roster (signed membership list) includes it', () => {
     const { fleet, nodes } = new ExpiryFixture(3, { writers: 1 })
     const [, late, leaf] = nodes
     fleet.roster.removed.add(leaf)
@@ -157,7 +157,7 @@ describe('the member list of a named map (N3)', () => {
 })
 
 describe('adding the first leaf or named map (L3)', () => {
-  it('finalizes the provisional data format of a lone member', () => {
+  it('makes the switch of a single-member fleet to data format 2 irreversible', () => {
     const lists = new MemberLists()
     let hasLeaves = false
     const fleet: SimCluster = new SimCluster({

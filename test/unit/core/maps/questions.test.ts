@@ -36,14 +36,14 @@ describe('in a named map (two members, two leaves, no gossip),', () => {
     assert.deepEqual(world.held(), [1, 1, 1, 1])
   })
 
-  it('the write of a leaf is confirmed by daemons beyond its member', () => {
+  it('the write of a leaf is also confirmed by daemons that the leaf is not connected to', () => {
     const target = { dots: [...leaf.live.replica.fromDot('', 0)], gone: [] }
     const { peers } = ask(world, leaf, { type: 'confirm', target, peers: 3, withinMs })
     assert.equal(peers.length, 3)
     assert.deepEqual(world.held(), [1, 1, 1, 1])
   })
 
-  it('a freshness request on a member fetches the write of its leaf', () => {
+  it('an on-demand sync on a member fetches the write of its leaf', () => {
     ask(world, world.nodes[0], { type: 'fresh', staleMs: 0, withinMs })
     assert.equal(world.shows(world.nodes[0], 'k'), 'v')
   })

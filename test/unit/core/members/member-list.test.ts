@@ -86,7 +86,7 @@ describe('the member list', () => {
     )
   })
 
-  it('propagates all forty spokes to each spoke, and sends nothing while idle', () => {
+  it('becomes complete on every daemon in a star of forty spokes, and sends nothing while idle', () => {
     const { fleet, sent, isExact } = begin({ nodes: 41, topology: star })
     isExact()
     sent.records = 0
@@ -137,7 +137,7 @@ describe('the member list', () => {
     })
   }
 
-  it('tells all members, even offline ones, that a member was retired, until that member comes back', () => {
+  it('propagates the removal of a member, also to daemons that were offline, and undoes it if the member returns', () => {
     const { fleet, lists, nodes, change } = begin({ nodes: 4, topology: chain })
     const [a, b, , d] = nodes
     const isGone = (at: SimNode): unknown => lists.of(at).get(d.id)?.record.isGone
@@ -184,7 +184,7 @@ describe('the member list', () => {
     assert.deepEqual([lists.of(a).get(c.id), lists.reachableFrom(a)], [undefined, [a.id, b.id]])
   })
 
-  it('propagates that a member has timed out, and waits for it again once a peer has seen it', () => {
+  it('propagates the timeout of a member, and counts the member again once a peer has seen it', () => {
     const at = (hours: number) => ({ wall: hours * HOUR_MS, mono: hours * HOUR_MS })
     const open = (peer: string, hours: number) =>
       new MemberList({ ...listOptions(peer, HOUR_MS), keeps: () => true }, [], at(hours))
@@ -256,7 +256,7 @@ describe('the member list', () => {
     assert.ok(read.every((one) => one?.links.every(({ length }) => length === 8) ?? true))
   })
 
-  it('evicts a retired member when it is full', () => {
+  it('evicts the record of a removed member at its size limit', () => {
     const now = { wall: HOUR_MS, mono: 0 }
     const list = new MemberList(listOptions('me'), [], now)
     for (let i = 1; i <= MEMBERS_MAX; i++) {

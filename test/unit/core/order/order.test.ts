@@ -81,7 +81,7 @@ class OrderCluster extends SimCluster {
 }
 
 describe('causal write order', () => {
-  it('holds back a write until the lost write before it is pulled, which happens immediately', () => {
+  it('holds back a write whose predecessor was lost in gossip, and pulls the predecessor immediately', () => {
     const world = new OrderCluster()
     const { a, b } = world
     world.lose(a, put('data'))
@@ -142,7 +142,7 @@ describe('causal write order', () => {
     assert.equal(world.oracle.commits.notKept, 0)
   })
 
-  it('applies the deletes of a daemon that restarted offline together with its writes', () => {
+  it('applies the deletes and puts of a peer together, although that peer restarted while offline', () => {
     const world = new OrderCluster()
     const { a, b } = world
     world.do(a, put('x'))
@@ -198,7 +198,7 @@ describe('causal write order', () => {
       return world
     }
 
-    it('a later small write is held back until the order.wait timeout, then its writer is reported', () => {
+    it('a later small write is held back until the order.wait timeout, and then the status names its writer', () => {
       const world = slowValue()
       const { a, b } = world
       world.do(a, put('small'))
@@ -251,7 +251,7 @@ describe('causal write order', () => {
   })
 
   for (const isMember of [false, true]) {
-    it(`${isMember ? 'waits for an offline member' : 'stops waiting for a removed daemon, with an alarm'}, if its writes are partly visible`, () => {
+    it(`${isMember ? 'waits for an offline member' : 'raises an alarm and stops waiting for a removed daemon'} whose writes were applied with a gap`, () => {
       const world = new OrderCluster({ nodes: 3 }, ({ settings }) => (settings.order = { wait: 0 }))
       const { a, b } = world
       world.lose(a, put('data'))
@@ -293,7 +293,7 @@ describe('causal write order', () => {
     assert.ok(world.until(() => world.keys(b).length === 16, MINUTE_MS))
   })
 
-  it('delivers a message after the preceding write, and drops it if the author crashes', () => {
+  it('delivers a published message only after the preceding write of its author, and drops it if a crash loses that write', () => {
     const world = new OrderCluster()
     const { a, b } = world
     const follow = (): number => {
@@ -345,7 +345,7 @@ describe('causal write order', () => {
     world.returnsToOrder(b)
   })
 
-  it('holds on a new member even if the fleet has had more writers than the watermark table can track', () => {
+  it('holds on a new member even if the fleet has had more writer ids than a replica can track', () => {
     const world = new OrderCluster()
     const { a, b } = world
     world.crash(b)

@@ -30,7 +30,7 @@ function start(): { peers: Map<string, Peer>; peer: Peer; catchUp: CatchUp; cont
 }
 
 describe('core: the catch-up phase of a replica', () => {
-  it('lasts until a peer has reported its changes, and until they have arrived', () => {
+  it('lasts until a peer has listed the missing changes and all of them have arrived', () => {
     const { peer, catchUp, context } = start()
     assert.equal(catchUp.isInProgress(context, LINKED_AT), true)
     peer.noteMissing(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
@@ -77,7 +77,7 @@ describe('core: the catch-up phase of a replica', () => {
     assert.equal(catchUp.isInProgress(context, LINKED_AT), false)
   })
 
-  it('is assumed to be unfinished if the daemon starts with removals learnt from peers (R5, seed 12035920)', () => {
+  it('is assumed to be unfinished at startup if the replica knows of some removals only second-hand (R5, seed 12035920)', () => {
     const context = new Context(hash)
     const begun = new CatchUp(new Map(), LINKED_AT)
     assert.equal(begun.mayLackSupersedingWrites(context, LINKED_AT + MINUTE_MS), true)

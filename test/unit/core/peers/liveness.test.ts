@@ -57,7 +57,7 @@ describe('liveness: the engine', function () {
     assert.equal(told.size, 25_000)
   })
 
-  it('pulls a gap soon after detecting it, although the missing writes are recent', () => {
+  it('pulls missing writes soon after detecting a gap in the dots, although the writes are recent', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 2 })
     fleet.startAll()
     fleet.pass(1_000)
@@ -157,7 +157,7 @@ describe('liveness: the engine', function () {
     assert.equal(refused, before)
   })
 
-  it('pulls a gap although new gaps keep appearing', () => {
+  it('pulls missing writes although new gaps in the dots keep appearing', () => {
     const repair = { ...SETTINGS.repair, interval: 3_600_000 }
     const fleet = new SimCluster({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
     fleet.startAll()
@@ -194,7 +194,7 @@ describe('liveness: the engine', function () {
 })
 
 describe('the transport event', () => {
-  it('linkProgress keeps a repair alive while one large value outlasts the session timeout', () => {
+  it('linkProgress keeps a repair alive while the transfer of one large value outlasts the session timeout', () => {
     const arrives = (reportsProgress: boolean): boolean => {
       const fleet = new SimCluster({ seed: 1, nodes: 2, faults: { bandwidth: 8_000 } })
       const [a, b] = fleet.nodes as [SimNode, SimNode]

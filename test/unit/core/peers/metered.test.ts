@@ -29,14 +29,14 @@ function comparisonsInAnHour(fleet: SimCluster): number {
   return count
 }
 
-describe('a metered spoke', () => {
+describe('a spoke with metered traffic', () => {
   it('exchanges digests at its own interval, not at that of its hub', () => {
     const rare = comparisonsInAnHour(hubAndSpoke(true).fleet)
     assert.ok(rare >= 10 && rare <= 30, `${rare} comparisons`)
     assert.ok(comparisonsInAnHour(hubAndSpoke(false).fleet) > 100)
   })
 
-  it('keeps its replica and that of its hub marked complete between digest exchanges', () => {
+  it('and its hub both still count as fully synced between digest exchanges', () => {
     const { fleet, hub, spoke } = hubAndSpoke(true)
     for (let minute = 0; minute < 30; minute++) {
       fleet.pass(60_000)

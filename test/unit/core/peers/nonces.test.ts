@@ -15,7 +15,7 @@ describe('duplicate peer id detection', () => {
     }
   })
 
-  it('rejects the later started of two live processes, in any order of hellos', () => {
+  it('rejects the newer of two live processes, whichever sends its hello first', () => {
     const meetings = fc.array(fc.constantFrom(1, 2), { minLength: 1, maxLength: 12 })
     fc.assert(
       fc.property(meetings, (times) => {
@@ -34,7 +34,7 @@ describe('duplicate peer id detection', () => {
     )
   })
 
-  it('rejects the process that was seen later, given the unordered nonces of release 0.1.0', () => {
+  it('rejects the process that connected second if the nonces carry no start time (release 0.1.0)', () => {
     const nonces = new Nonces()
     const hello = (time: number): boolean => nonces.admit('a', nonceAt(time), false)
     assert.deepEqual([hello(2), hello(1), hello(2), hello(1)], [true, true, true, false])

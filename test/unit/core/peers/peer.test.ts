@@ -42,7 +42,7 @@ function newPeer(): Peer {
 }
 
 describe('core: the anti-entropy state of a peer', () => {
-  it('schedules a comparison soon after a difference, with exponential backoff while differences persist', () => {
+  it('schedules the next digest comparison early after a mismatch, with exponential backoff while mismatches persist', () => {
     const peer = newPeer()
     const waits = [equal, underWay, underWay, underWay, underWay, underWay, equal, underWay].map(
       (comparison) => {
@@ -53,13 +53,13 @@ describe('core: the anti-entropy state of a peer', () => {
     assert.deepEqual(waits, [5_000, 1_000, 2_000, 4_000, 5_000, 5_000, 5_000, 1_000])
   })
 
-  it('schedules a comparison soon while the peer reports an incomplete map', () => {
+  it('schedules the next digest comparison early while the peer reports that it is not fully synced', () => {
     const peer = newPeer()
     peer.compared({ ...digest, complete: false }, equal, NOW, FILL)
     assert.equal(peer.nextComparisonDelay(INTERVAL_MS), 1_000)
   })
 
-  it('schedules a comparison soon while the fingerprints differ for items that are no longer in flight', () => {
+  it('schedules the next digest comparison early while items that are too old to be in flight differ', () => {
     const peer = newPeer()
     for (let i = 0; i < 5; i++) {
       peer.compared(digest, { ...underWay, settledEqual: false }, NOW, FILL)
@@ -73,7 +73,7 @@ describe('core: the anti-entropy state of a peer', () => {
     assert.equal(peer.nextComparisonDelay(300), 300)
   })
 
-  it('counts the changes that the peer has reported and that are still missing, however they arrive', () => {
+  it('counts the changes of the peer that are missing locally, and counts down as they arrive from any source', () => {
     const peer = newPeer()
     const context = new Context(hash)
     const actor = 'a'.repeat(16)
@@ -104,7 +104,7 @@ describe('core: the anti-entropy state of a peer', () => {
     assert.equal(peer.behindSince(context), undefined)
   })
 
-  it('triggers range reconciliation after two mismatches in older items, not counting a postponed session', () => {
+  it('triggers range reconciliation after two digest mismatches in items too old to be in flight, and again only after a delay', () => {
     const peer = newPeer()
     const compare = (mono: number): string => {
       const comparison = { ...underWay, settledEqual: false }
@@ -139,7 +139,7 @@ describe('core: the anti-entropy state of a peer', () => {
     assert.equal(rangesWhen(3 * FILL), 'settled')
   })
 
-  it('does not count the peer as fully pulled while it has reported only part of its causal context', () => {
+  it('does not assume that all changes were pulled while the peer has sent only part of its causal context', () => {
     const peer = newPeer()
     const context = new Context(hash)
     const actor = 'a'.repeat(16)
@@ -152,7 +152,7 @@ describe('core: the anti-entropy state of a peer', () => {
     assert.equal(peer.wasFullyPulled(context), true)
   })
 
-  it('counts the peer as ahead from the first difference until it reports its changes, or until a timeout', () => {
+  it('assumes after a digest mismatch that the peer is ahead, until the peer lists the missing changes or a timeout passes', () => {
     const peer = newPeer()
     const context = new Context(hash)
     peer.compared(digest, equal, { ...NOW, mono: 0 }, FILL)

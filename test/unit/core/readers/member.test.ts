@@ -115,7 +115,7 @@ describe('a member with read-only replicas (readers)', () => {
     )
   })
 
-  it('only disconnects a reader that reports a duplicate identity, sends garbage, or sends no hello', () => {
+  it('merely disconnects, and keeps running, if a reader reports a duplicate identity, sends garbage, or sends no hello', () => {
     const member = new Member(0)
     member.link('a')
     member.link('b')

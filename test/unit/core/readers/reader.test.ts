@@ -72,7 +72,7 @@ describe('a read-only replica (reader)', () => {
     assert.equal(fleet.read(fleet.shop, 'k'), 'v')
   })
 
-  it('keeps its newer data on a lagging member, and is complete again once that member catches up', () => {
+  it('keeps its newer data when it fails over to a lagging member, and counts as synced once that member catches up', () => {
     const fleet = new Shops()
     const { hub, shop } = fleet
     const other = fleet.nodes[1]!
@@ -93,7 +93,7 @@ describe('a read-only replica (reader)', () => {
     )
   })
 
-  describe('whose member removes an expiry record before its values (L7)', () => {
+  describe('that learns of the removal of the TTL metadata of a key before that of its values (L7)', () => {
     /** The record is older than most fields, so it is among the first items to go. */
     function expiredWhileOffline(): Shops {
       const fleet = new Shops({ sizes: { ...SIZES, atomic: { items: 1, bytes: 50_000 } } })
@@ -122,7 +122,7 @@ describe('a read-only replica (reader)', () => {
       }
     })
 
-    it('drops the expiry record if the members keep the values without it', () => {
+    it('drops the TTL too if the members keep the values without a TTL', () => {
       const fleet = new Shops({ nodes: 1 })
       const { hub, shop } = fleet
       fleet.run(hub, 'HSET h a 1', 'PEXPIRE h 9000000')
@@ -199,7 +199,7 @@ describe('a read-only replica (reader)', () => {
       assert.equal(fleet.answer(fleet.shop, RESYNC).result.itemsReceived, 300)
     })
 
-    it('drops nothing in a resync without a complete member, or if saving fails', () => {
+    it('drops nothing in a resync if no fully synced member is connected, or if the backup of the items fails', () => {
       const fleet = restored()
       const { hub, shop } = fleet
       fleet.pass(MINUTE_MS)
@@ -221,7 +221,7 @@ describe('a read-only replica (reader)', () => {
       assert.equal(shop.live.replica.size, 20)
     })
 
-    it('backs up the unsent writes from when it was a writer before a resync drops them (L9)', () => {
+    it('after losing write access backs up its unsent writes before a resync drops them (L9)', () => {
       const fleet = new Shops({ nodes: 2, writers: 1, readers: 0 })
       const pump = fleet.nodes[1]!
       fleet.run(pump, 'SET sent v', 'INCRBY n 1')

@@ -64,7 +64,7 @@ describe('core: the wall clock', () => {
     assert.equal(watch.state(after(1)).reason, '2 of 3 peers have another time')
   })
 
-  it('is trusted after ten steady minutes without any peers, but never while known peers are away', () => {
+  it('is trusted after ten minutes without a jump if no peers are configured, but never if they are only unreachable', () => {
     const [alone, isolated] = [watchOf({ configured: false }), watchOf()]
     assert.ok(alone.state(after(599_999)).doubt)
     assert.ok(!alone.state(after(600_000)).doubt)

@@ -58,7 +58,7 @@ const views = (fleet: RedisFleet, node: SimNode): unknown[] =>
 
 describe('the upgrade to data format 2', () => {
   for (const isStar of [false, true]) {
-    it(`waits for the last member and names it${isStar ? ', also behind a hub' : ''}`, () => {
+    it(`waits until every member supports it, and names the member that does not${isStar ? ', also behind a hub' : ''}`, () => {
       const fleet = oldFleet(3, isStar)
       const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
       fill(fleet, a)
@@ -73,7 +73,7 @@ describe('the upgrade to data format 2', () => {
     })
   }
 
-  it('waits for an absent old member, but not for an absent one that supports format 2', () => {
+  it('waits for an offline member only if that member does not support format 2', () => {
     const fleet = oldFleet(3)
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     upgrade(fleet, c)
@@ -109,7 +109,7 @@ describe('the upgrade to data format 2', () => {
     assert.deepEqual([a.live.replica.size, b.live.replica.size], [0, 0])
   })
 
-  it('is reverted by a seed node with a new disk when its format 1 fleet reconnects', () => {
+  it('is reverted on a seed node that started on an empty disk, once a format 1 peer connects', () => {
     const fleet = new RedisFleet({ seed: 1, nodes: 2, isOld: true, hold: 3_600_000 })
     const [seed, old] = fleet.nodes as [SimNode, SimNode]
     seed.format = 2
@@ -130,7 +130,7 @@ describe('the upgrade to data format 2', () => {
   })
 
   for (const [type, write] of Object.entries(NEW_TYPES)) {
-    it(`is required for a write, with an error that names the old member (${type})`, () => {
+    it(`is required for some writes, and their error names the outdated member (${type})`, () => {
       const fleet = oldFleet(2)
       const [a, old] = fleet.nodes as [SimNode, SimNode]
       const refusals: string[] = []
@@ -155,7 +155,7 @@ describe('the upgrade to data format 2', () => {
       assert.equal(old.live.replica.keys, 1)
     })
 
-    it(`keeps a seed node with format 2 data from syncing until its fleet is upgraded (${type})`, () => {
+    it(`must finish in the fleet before a seed node with data that needs format 2 can sync (${type})`, () => {
       const fleet = new RedisFleet({ seed: 1, nodes: 2, isOld: true, hold: 3_600_000 })
       const [seed, old] = fleet.nodes as [SimNode, SimNode]
       seed.format = 2

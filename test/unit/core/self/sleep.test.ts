@@ -55,7 +55,7 @@ describe('a replica after a system suspend', () => {
     node.wakes(fleet.time)
   }
 
-  it('is marked complete only up to the time of the suspend, and stale until it has contacted its peers', () => {
+  it('counts as synced only up to the time of the suspend, and as stale until it has contacted its peers', () => {
     assert.notEqual(ageAt(b), 'late')
     // Nobody else can tell in the meantime.
     fleet.stop(a)
@@ -70,7 +70,7 @@ describe('a replica after a system suspend', () => {
     assert.ok((ageAt(b) as number) < STALE_MS)
   })
 
-  it('never claims to be complete as of a future time when its clock is set back', () => {
+  it('never reports a last-synced time in the future when its clock is set back', () => {
     b.wallAhead = 24 * HOUR_MS
     fleet.pass(30_000)
     fleet.stop(a)

@@ -9,14 +9,14 @@ import { A, agree, fleetOf, putKeys } from '../../../harness/wary-fleet.ts'
 describe('the guard against implausible dot ranges (R15)', () => {
   const range = (from: number, to: number) => ({ actor: A, from, to })
 
-  it('accepts a range near the known counter', () => {
+  it('accepts a range that ends near the highest counter seen from its actor', () => {
     const far = new ImplausibleRanges()
     const near = range(1, FAR_DOTS)
     assert.equal(far.evaluateRange(near, 0, 'p', 0).range, near)
     assert.equal(far.countSuspectActors(new Context(hash)), 0)
   })
 
-  it('rejects a whole range that ends far beyond the known counter, including its plausible part', () => {
+  it('rejects a whole range that ends far beyond the highest counter seen, including its plausible part', () => {
     const far = new ImplausibleRanges()
     assert.deepEqual(far.evaluateRange(range(1, 2 ** 40), 0, 'p', 0), {
       range: undefined,

@@ -7,7 +7,7 @@ import { agree, fleetOf, putKeys } from '../../../harness/wary-fleet.ts'
 
 const KEYS = 10
 
-describe('a missed write that is known only from its delete (R13)', () => {
+describe('the guard against mass removals (R13), when a replica misses an overwrite but gets the later delete,', () => {
   let fleet: SimCluster
   let writer: SimNode
   let reader: SimNode
@@ -37,7 +37,7 @@ describe('a missed write that is known only from its delete (R13)', () => {
     assert.equal(reader.live.replica.keys, KEYS, 'keys that outlast the loss of the writer')
   }
 
-  it('raises the limit on unverified removals when the delete arrives by gossip (seed 12046813)', () => {
+  it('allows the removal of the old value if the delete arrives by gossip (seed 12046813)', () => {
     fleet.faults.gossipLoss = 1
     putKeys(fleet, writer, KEYS)
     fleet.faults.gossipLoss = 0
@@ -45,7 +45,7 @@ describe('a missed write that is known only from its delete (R13)', () => {
     believesThatHalfOnly()
   })
 
-  it('raises the limit on unverified removals when the delete arrives by a pull', () => {
+  it('allows the removal of the old value if the delete arrives by a pull', () => {
     fleet.partition(writer, reader)
     putKeys(fleet, writer, KEYS)
     deleteHalf()
@@ -53,7 +53,7 @@ describe('a missed write that is known only from its delete (R13)', () => {
     believesThatHalfOnly()
   })
 
-  it('stops raising the limit on unverified removals once the write itself arrives late', () => {
+  it('allows no extra removals once the overwrite arrives late', () => {
     fleet.faults.gossipDelay = [700, 700]
     putKeys(fleet, writer, KEYS)
     fleet.faults.gossipDelay = [1, 1]

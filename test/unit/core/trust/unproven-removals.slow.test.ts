@@ -72,7 +72,7 @@ describe('a replica that silently lost its items (R13)', function () {
     assert.equal(a.live.doubts().removals, 20)
   })
 
-  it('is not suspected when a peer has merely overwritten every key', () => {
+  it('is not confused with a peer that has merely overwritten every key', () => {
     const fleet = fleetOf(2)
     fleet.settings.order = { wait: 0 }
     const [a, b] = fleet.nodes as [SimNode, SimNode]
@@ -103,7 +103,7 @@ describe('a replica that silently lost its items (R13)', function () {
     assert.equal(b.live.counters()['removalsHeldBack'], undefined)
   })
 
-  it('has its removals applied over several commits once an operator approves them', () => {
+  it('has its apparent deletes applied by a peer over several commits once an operator approves them', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     const sizes: number[] = []
@@ -120,7 +120,7 @@ describe('a replica that silently lost its items (R13)', function () {
     assert.equal(a.live.doubts().removals, 0)
   })
 
-  it('gets the items back when an operator rejects its removals', () => {
+  it('gets the items back when an operator rejects the apparent deletes', () => {
     const fleet = fleetOf(3)
     const [a, , c] = fleet.nodes as [SimNode, SimNode, SimNode]
     holdMost(fleet, a, c)
@@ -132,7 +132,7 @@ describe('a replica that silently lost its items (R13)', function () {
     }
   })
 
-  it('does not get back a key deleted meanwhile when an operator rejects its removals', () => {
+  it('does not get back a key that a client really deleted, when an operator rejects the apparent deletes', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -149,7 +149,7 @@ describe('a replica that silently lost its items (R13)', function () {
     )
   })
 
-  it('empties its peer once an operator approves its removals', () => {
+  it('empties its peer once an operator approves the apparent deletes', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -219,7 +219,7 @@ describe('real deletes that a replica has missed', function () {
     assert.equal(c.live.doubts().removals, 20)
   })
 
-  it('are not assumed for changes made before a new daemon joined', () => {
+  it('exclude changes from before the replica joined, so those do not loosen the guard against mass removals', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.start(a)

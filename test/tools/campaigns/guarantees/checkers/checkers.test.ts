@@ -92,11 +92,11 @@ describe('history checkers:', () => {
   })
 
   const DISORDERS: Record<string, View> = {
-    'half a write': { places: { data: entries(1), pointer: entries(1, 2) } },
-    'a gap': { places: { data: entries(1, 3) } },
-    'a write without its delete': { places: { data: entries(1, ...windowAt(WINDOW + 1)) } },
-    'swapped pushes': { places: { list: entries(2, 1) } },
-    'a write without its increment': { ...at(WINDOW), counter: 0 },
+    'a partly applied write': { places: { data: entries(1), pointer: entries(1, 2) } },
+    'a gap in the sequence of writes': { places: { data: entries(1, 3) } },
+    'a transaction whose delete is missing': { places: { data: entries(1, ...windowAt(WINDOW + 1)) } },
+    'list elements in the wrong order': { places: { list: entries(2, 1) } },
+    'a transaction whose increment is missing': { ...at(WINDOW), counter: 0 },
   }
   for (const [name, view] of Object.entries(DISORDERS)) {
     it(`order: flags ${name}, unless the replica reports catching-up`, () => {
@@ -105,7 +105,7 @@ describe('history checkers:', () => {
     })
   }
 
-  it('order: flags a replica that reports ordering as off when all run the same release', () => {
+  it('order: flags a replica that reports ordered delivery as off although all daemons run the same release', () => {
     finds('order', /says off/, () => read('b', at(1), { order: 'off' }))
   })
 
@@ -161,7 +161,7 @@ describe('history checkers:', () => {
   })
 
   for (const bound of [{ after: { writer: 'a', n: 2 } }, { isFresh: true }]) {
-    it(`confirmations: flags a stale read that asked for ${'after' in bound ? 'a given write' : 'fresh data'}`, () => {
+    it(`confirmations: flags a stale response to a read that required ${'after' in bound ? 'a given write' : 'fresh data'}`, () => {
       write(2)
       read('b', at(1))
       read('b', at(2), bound)
@@ -185,7 +185,7 @@ describe('history checkers:', () => {
     finds('completeness', /says complete, but lacks a:2/, () => read('b', at(1), COMPLETE))
   })
 
-  it('completeness: a restarted daemon that lacks writes may report only complete-as-of', () => {
+  it('completeness: a restarted daemon that lacks writes may report "complete-as-of" (possibly stale), but not "complete"', () => {
     write(1)
     outage('b', 'join')
     write(2)
@@ -202,7 +202,7 @@ describe('history checkers:', () => {
     )
   })
 
-  it('completeness: a read-only leaf of an isolated member must not report complete', () => {
+  it('completeness: a read-only leaf must not report "complete" (up to date) while its hub is partitioned', () => {
     add('isolation', { daemons: ['b', 'reader'] }, 3)
     read('b', at(0), COMPLETE)
     read('b', at(0), { completeness: { state: 'complete-as-of', asOf: 0 } })
@@ -212,7 +212,7 @@ describe('history checkers:', () => {
   it('watches: a checkpoint never exposes part of a write', () => {
     const checkpoint = (view: View) => add('checkpoint', { daemon: 'b', map, view, puts: [] })
     checkpoint(at(2))
-    finds('watches', /its data has \[1\]/, () => checkpoint(DISORDERS['half a write']!))
+    finds('watches', /its data has \[1\]/, () => checkpoint(DISORDERS['a partly applied write']!))
   })
 
   it("watches: each writer's events must be in order while the replica reports ordered delivery", () => {
