@@ -4,14 +4,14 @@ const { availableParallelism } = require('node:os')
 /** `freePort` has a share of the ports for this number of workers. */
 const JOBS_MAX = 12
 
-/** Tests of real daemons often wait for a timeout or a restart. One more job uses that CPU time. */
-const spareJobs = process.env.npm_lifecycle_event === 'test:long' ? 1 : 0
+/** Tests often wait for the disk, a timeout or a restart. One more job uses that CPU time. */
+const SPARE_JOBS = 1
 
 module.exports = {
   // Bounds what hangs. Tests share the processors, so none may depend on speed.
   timeout: 60_000,
-  // For --parallel: test files side by side, one for each processor.
-  jobs: Math.min(availableParallelism() + spareJobs, JOBS_MAX),
+  // For --parallel: test files side by side.
+  jobs: Math.min(availableParallelism() + SPARE_JOBS, JOBS_MAX),
   'node-option': ['enable-source-maps'],
   require: ['./dist/src/util/with-resolvers.js', './dist/test/harness/failures.js'],
 }
