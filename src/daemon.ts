@@ -50,7 +50,7 @@ import { openRoster } from './roster/opening.ts'
 import type { OpenedRoster } from './roster/opening.ts'
 import { openDataDirectory } from './store/data-dir.ts'
 import type { DataDirectory } from './store/data-dir.ts'
-import { releaseReserveIfFull } from './store/disk-reserve.ts'
+import { releaseReserveIfDiskFull } from './store/disk-reserve.ts'
 import { LogDestination } from './util/log-destination.ts'
 import { readRestoredAt } from './store/restored-at.ts'
 import { SERVERS } from './servers.ts'
@@ -83,7 +83,7 @@ export async function createDaemon(
   const settings = withoutAbsentKeyFile({ ...givenConfig, listen, announce, bootstrap })
   validateConfig(settings)
   const tls = loadWebSocketTls(settings, log)
-  await releaseReserveIfFull(settings.data)
+  await releaseReserveIfDiskFull(settings.data)
   const data = await openDataDirectory(settings.data)
   try {
     const opened = await openRoster(settings, {
@@ -140,7 +140,8 @@ async function assembleMember(
   const book = await AddressBook.open(path.join(data.path, ADDRESS_BOOK_FILE), options.log)
   if (inviter !== undefined) book.markSeen(inviter.peer, [], inviter.addresses)
   const isPortOpen = opened.state !== undefined && config.listen.includes(ROSTER_LISTEN)
-  if (isPortOpen) book.rememberPort(ROSTER_LISTEN, book.lastPort(ROSTER_LISTEN) ?? USUAL_PORT)
+  if (isPortOpen)
+    book.rememberListenPort(ROSTER_LISTEN, book.lastListenPort(ROSTER_LISTEN) ?? USUAL_PORT)
   const knowsPeers = config.bootstrap.length > 0 || book.size > 0 || config.discovery.mdns
   await book.close()
   const peerId = peerIdFromPrivateKey(data.identity).toString()
@@ -156,7 +157,7 @@ async function assembleMember(
     keepsRoster: forgetAfter === undefined,
   }
   const members = await Members.open(path.join(data.path, MEMBERS_FILE), listOptions, options.log)
-  const hasPeers = knowsPeers || expectsFleet || members.hasFleet()
+  const hasPeers = knowsPeers || expectsFleet || members.mayOthersHaveData()
   const engineOptions = {
     ...memberOptions(config, createEngineEnvironment(cluster, peerId), {
       hasPeers,
@@ -195,7 +196,7 @@ async function assembleMember(
         sizeOf: (map) => maps.sizeOf(map),
         impairments: () => {
           const partition = members.isPartitioned() ? 'cut-off' : undefined
-          return (leaf) => fleet.impairmentOf(leaf) ?? partition
+          return (leaf) => fleet.reasonToAvoidThisMember(leaf) ?? partition
         },
         observer: tracker,
         hasLeaves: () => roster.hasMapsOrLeaves,

@@ -5,7 +5,7 @@
  */
 import type { Dot } from './map/item.ts'
 
-/** The result of proving that this replica has all changes of a peer. */
+/** The result of checking, by anti-entropy, that this replica has all changes of a peer. */
 export type ProofOutcome =
   /** This replica has all of them. */
   | 'has-all'
@@ -63,7 +63,7 @@ export interface Convergence {
   asOf: number
   durationMs: number
   peers: PeerConvergence[]
-  /** Why `converged` is false although the proofs of all peers succeeded. */
+  /** A cause of `converged: false` that is not specific to one of `peers`. */
   reason?: 'linked-meanwhile' | 'loss' | 'store-failed' | 'busy'
 }
 
@@ -128,7 +128,7 @@ export interface PeerFreshness {
   peer: string
   /**
    * Staleness bound: this replica has all changes that the peer had this long before the request.
-   * Absent if no proof has succeeded on this link.
+   * Absent if anti-entropy has not yet confirmed such a bound on this link.
    */
   ageMs?: number
 }

@@ -28,7 +28,7 @@ export class CommitQueue {
     return this.#current?.change
   }
 
-  /** Whether the commit in progress has work that must be durable before its `done`. */
+  /** Whether the commit in progress needs an fsync before its `done` callbacks run. */
   get needsSync(): boolean {
     return this.#current?.works.some((work) => work.needsSync) === true
   }

@@ -1,4 +1,4 @@
-/** The services that the engine gives its parts: time, effect sink, counters and commit queue. */
+/** What the engine provides to its components: time, effect sink, metrics and commit queue. */
 import { CommitQueue } from './commit-queue.ts'
 import type { CoreEffect } from './events.ts'
 import type { Now } from './now.ts'
@@ -19,7 +19,7 @@ export class EngineHost {
     this.#now = now
   }
 
-  // Arrow functions, so that they stay bound when they are passed to the parts separately.
+  // Arrow functions, so that they stay bound when they are passed to components as callbacks.
 
   readonly now = (): Now => this.#now
   readonly emit = (effect: CoreEffect): void => {

@@ -7,11 +7,14 @@ import type { Now } from './now.ts'
 import type { Peer } from './peers/peer.ts'
 import type { LinkMessage } from './wire/link.ts'
 
-/** `unknown`: the message's type belongs to another part. `malformed` closes the link. */
+/**
+ * The outcome of offering a message to a component. `unknown`: another component handles that
+ * message type. `malformed`: the link must be closed.
+ */
 export type Dispatched = 'done' | 'malformed' | 'unknown'
 
 export interface Part {
-  /** Monotonic time when this part next needs a `tick` or an `advance`. */
+  /** Monotonic time when this component next needs a `tick` or an `advance`. */
   deadline?(now: Now): number
   /** Called on every `tick` event, even if the timer fired for another component's deadline. */
   tick?(now: Now): void
@@ -23,13 +26,15 @@ export interface Part {
   linkUp?(peer: Peer): void
   /** Called when a peer's hello has arrived. */
   linked?(peer: Peer): void
-  /** Offers a message from a peer whose hello has arrived. */
+  /**
+   * Handles a peer's message if its type belongs to this component. Called only after the hello.
+   */
   message?(peer: Peer, message: LinkMessage): Dispatched
   /** Called when a peer's link has closed. `silentMs`: how long the peer had been silent. */
   linkLost?(peer: Peer, silentMs: number): void
 }
 
-/** Calls a hook on each part that has it, in order. */
+/** Calls a hook on each component that implements it, in order of registration. */
 export class LifeCycle implements Required<Part> {
   readonly #parts: Part[] = []
   /** These two hooks run after every batch of events, so they are looked up only once. */

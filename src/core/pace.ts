@@ -1,6 +1,6 @@
 /**
- * The intervals of a map's periodic work. A member may hold a thousand maps with one leaf each, so
- * maps with leaves use longer intervals (N5 leaf-pacing).
+ * The intervals of a map's periodic work. A cluster member may serve a thousand maps, each to one
+ * leaf daemon. So maps that have leaves use longer intervals (N5 leaf-pacing).
  *
  * Rules: docs/internals/maps.md#writers
  */

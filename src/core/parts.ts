@@ -1,4 +1,4 @@
-/** Constructs the parts of an engine, wires them together, and orders the calls of their hooks. */
+/** Constructs and wires the engine's components, and sets the order of their life-cycle hooks. */
 import { Questions } from './convergence/questions.ts'
 import { toBinary } from './dots/bytes.ts'
 import { Broadcasts } from './gossip/broadcasts.ts'
@@ -68,7 +68,7 @@ export interface EngineParts {
   questions: Questions
   order: OrderKeeper
   collector: Collector
-  /** Absent if the shell keeps no member list. */
+  /** Absent if the engine was started without a member list. */
   members: MemberGossip | undefined
   loss: LossTracker
   own: OwnState
@@ -104,7 +104,7 @@ export function assembleEngineParts(
     ...shared,
     settings,
     staging,
-    pull: (author) => schedule.pullMissing(author),
+    pull: (author) => schedule.pullMissingWrites(author),
     countUnexplainedMutations: (mutations) => trust.countUnexplainedMutations(mutations),
   })
   const broadcasts = new Broadcasts({
@@ -128,8 +128,8 @@ export function assembleEngineParts(
     waitsForMemory: (bytes) => collector.mustWaitForMemory(bytes),
     broadcast: (deltas) => broadcasts.add(deltas),
   })
-  // This needs an fsync: peers rely on the format and the garbage collection high-water mark that
-  // this daemon has announced.
+  // Persists the metadata with an fsync: once this daemon has announced its data format or its
+  // garbage collection high-water mark, peers rely on it.
   const store = (): void => shared.submit(syncBarrier(() => undefined))
   const format: FormatSwitch = new FormatSwitch(
     {
@@ -138,7 +138,7 @@ export function assembleEngineParts(
       peers: () => peers.values(),
       isComplete: wasComplete,
       isIdle: () => commits.idle,
-      knowsMembers: () => members?.isSettled === true,
+      knowsMembers: () => members?.isMemberListSynced === true,
       switched: () => links.announceFormat(),
       runExclusively: (command, done) => writes.runExclusively(command, done),
     },
@@ -241,7 +241,7 @@ export function assembleEngineParts(
     everyMs: () => gcIntervalMs(options),
     keeps: (item) => compactor.keeps(item, now()),
     purgeTime: (at) => clock.purgeTime(at),
-    isTentative: () => collector.isTentative,
+    isTentative: () => collector.areRemovalsTentative,
   })
   const expiredArrivals = new ExpiredArrivals(toBinary(options.peerHash), count, wasComplete)
 
@@ -273,7 +273,7 @@ export function assembleEngineParts(
     compactor,
     keyDeadlines,
     purge,
-    { advance: claimCompleteness },
+    { advance: assumeCompleteIfAllowed },
     members,
     questions,
     format,
@@ -309,7 +309,7 @@ export function assembleEngineParts(
     reader,
   }
 
-  function claimCompleteness({ wall, mono }: Now): void {
+  function assumeCompleteIfAllowed({ wall, mono }: Now): void {
     const mayClaim = completeness.mayAssumeComplete(() => links.isCaughtUpWithAnyPeer())
     if (mayClaim && !links.isCatchingUp()) completeness.assumeComplete(wall, mono)
   }

@@ -1,7 +1,7 @@
 /**
- * The links to peers. Handles link events, the hello handshake and the anti-entropy messages of
- * both sides. The other parts get link events and their messages through their hooks
- * (`life-cycle.ts`).
+ * The links to peers. Handles link events, the hello handshake, and anti-entropy messages as both
+ * initiator and responder. The engine's other components get link events and their own messages
+ * through hooks (`life-cycle.ts`).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -23,7 +23,7 @@ import { Greeting, HELLO_TIMEOUT_MS, REFUSED_RETRY_MS } from './peers/greeting.t
 import { LeafGuard } from './peers/leaf-guard.ts'
 import type { LinkSender } from './peers/link-sender.ts'
 import type { NeighbourTracker } from './peers/neighbours.ts'
-import { isSentToNeighbour } from './peers/parallel-pulls.ts'
+import { isBeingSentToNeighbour } from './peers/parallel-pulls.ts'
 import { Peer } from './peers/peer.ts'
 import type { Schedule } from './peers/schedule.ts'
 import type { Sessions, SessionsHost } from './peers/sessions.ts'
@@ -36,8 +36,8 @@ import { decodeLink, isForInitiator } from './wire/link.ts'
 import type { LinkBodies, LinkMessage } from './wire/link.ts'
 
 /**
- * A replica counts as complete if a complete peer has confirmed it within this many repair
- * intervals.
+ * A replica counts as complete (fully synced) for this many anti-entropy intervals after a complete
+ * peer has confirmed it.
  */
 const CONFIRMED_INTERVALS = 3
 
@@ -82,7 +82,7 @@ export class PeerLinks implements Part {
       count: (name, by) => host.count(name, by),
       buildOffer: () => host.format.buildOffer(),
       negotiateFormat: (theirs) => host.format.negotiateFormat(theirs),
-      greeted: () => this.#greetedPeers().length,
+      greeted: () => this.#peersAfterHandshake().length,
       send,
       disconnect: (peer, reason, retryMs) => this.#disconnect(peer, reason, retryMs),
       violation: (peer, what) => this.#closeForViolation(peer, what),
@@ -106,8 +106,8 @@ export class PeerLinks implements Part {
   }
 
   /**
-   * Whether there is a peer or reader to gossip to, and no peer from which tentative removals must
-   * be withheld (E19 tentative-removal).
+   * Whether gossip may be sent. It needs a linked peer or reader. It pauses while any peer must not
+   * yet learn of items that were purged by an unconfirmed clock (E19 tentative-removal).
    */
   get mayGossip(): boolean {
     if (this.peers.size + this.readers.size === 0) return false
@@ -160,7 +160,7 @@ export class PeerLinks implements Part {
     this.#host.clock.removePeer(id)
   }
 
-  /** Restarts a peer's timeouts. They are idle timeouts, so a large message may take longer. */
+  /** Restarts a peer's idle timeouts when a fragment of a large message has been delivered. */
   progress(id: string): void {
     const peer = this.peers.get(id)
     peer?.restartTimeouts(this.#host.now().mono)
@@ -219,16 +219,19 @@ export class PeerLinks implements Part {
     peer.answerer.handle(message)
   }
 
-  /** Inspects deltas from gossip. A gap or an announced item may need an early pull. */
+  /**
+   * Inspects deltas from gossip: records each actor's highest counter, and detects another process
+   * that writes as this actor. Schedules a pull for items too large to be sent inline.
+   */
   gossip(author: string, deltas: readonly Delta[]): void {
     const writer = this.#host.writer()
     for (const [index, { dot, announcedBytes }] of deltas.entries()) {
-      if (!isEarlierDotOfActor(dot, deltas[index + 1]?.dot)) this.#host.trust.observeHead(dot)
+      if (!isEarlierDotOfActor(dot, deltas[index + 1]?.dot)) this.#host.trust.recordTrustedDot(dot)
       if (dot.actor === writer?.actor && dot.counter > writer.head) {
         this.#host.retireActor('another process wrote under it')
       }
       if (announcedBytes > 0 && !this.#host.replica.context.covers(dot.actor, dot.counter)) {
-        this.#host.schedule.pullAnnounced(author)
+        this.#host.schedule.pullAnnouncedItem(author)
       }
     }
   }
@@ -287,8 +290,8 @@ export class PeerLinks implements Part {
     const { clock, completeness, options, policy, reader, replica } = this.#host
     const { asOf } = completeness
     if (asOf > 0 && replica.memory.isSkippingItems) return { state: 'complete-as-of', asOf }
-    // A metered member compares digests less often, so if all linked members are metered, a
-    // confirmation stays valid for longer.
+    // A member on a metered link requests fewer digest comparisons. If all linked members do, a
+    // confirmation that this replica is up to date stays valid for longer.
     const confirmedMs = CONFIRMED_INTERVALS * Math.max(comparisonIntervalMs(options), this.#idleMs)
     // A writing leaf compares digests rarely, so report it as stale as soon as it loses its only
     // link, instead of waiting for its last confirmation to expire.
@@ -339,12 +342,14 @@ export class PeerLinks implements Part {
     if (isDue && peer.session === undefined) this.#host.sessions.startComparison(peer)
   }
 
-  #greetedPeers(): Peer[] {
+  #peersAfterHandshake(): Peer[] {
     return [...this.peers.values()].filter(({ hello }) => hello !== undefined)
   }
 
   #updateIdleMs(): void {
-    const wanted = this.#greetedPeers().flatMap(({ isLeaf, idleMs }) => (isLeaf ? [] : [idleMs]))
+    const wanted = this.#peersAfterHandshake().flatMap(({ isLeaf, idleMs }) =>
+      isLeaf ? [] : [idleMs],
+    )
     this.#idleMs = wanted.length === 0 ? 0 : Math.min(...wanted)
   }
 
@@ -371,9 +376,9 @@ export class PeerLinks implements Part {
         const peer = peerOf()
         return peer !== undefined && this.#host.sessions.tentative.mustWithholdRemovals(peer)
       },
-      isSentToNeighbour: (transfer) => {
+      isBeingSentToNeighbour: (transfer) => {
         const peer = peerOf()
-        return peer !== undefined && isSentToNeighbour(peer, this.peers.values(), transfer)
+        return peer !== undefined && isBeingSentToNeighbour(peer, this.peers.values(), transfer)
       },
       violation: (what) => {
         const peer = peerOf()

@@ -13,9 +13,9 @@ interface RolePolicy {
    */
   isReadOnly: boolean
   /**
-   * Whether the replica mirrors a single member, which may itself be behind. If so, it starts the
-   * first anti-entropy session, and relies on that member to confirm its completeness, its write
-   * order and its clock.
+   * Whether the replica mirrors a single member, which may itself be behind. Such a replica
+   * initiates the first anti-entropy session. It relies on that member to confirm that it is fully
+   * synced, that it has applied writes in order, and that its clock is right.
    */
   followsMember: boolean
   /**
@@ -32,8 +32,8 @@ interface RolePolicy {
 
 export interface MapPolicy extends RolePolicy {
   /**
-   * Whether this is a named map, whose member list consists of the daemons that may write it. False
-   * on a read-only leaf, which has no member list.
+   * Whether this is a map other than `default`. The member list of such a map holds the daemons
+   * that may write it. Always false on a read-only leaf, which has no member list.
    */
   isNamedMap: boolean
 }

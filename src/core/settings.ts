@@ -35,8 +35,8 @@ export interface CoreSettings {
     /** The rate limit for all pull responses together. */
     bytesPerSecond: number
     /**
-     * How many keys may be emptied per hour on one peer's report, without proof of the removals; 1
-     * % of all keys if that is more.
+     * The mass-deletion limit: how many keys may lose items per hour on one peer's unverified
+     * report. The limit is 1% of all keys if that is more.
      */
     removalsMax: number
     /** How long removals beyond `removalsMax` are held back. */
@@ -59,8 +59,8 @@ export interface CoreSettings {
     /** The tolerated clock skew within the fleet. */
     skew: number
     /**
-     * The grace period before an expired item of data format 1 is removed. It also replaces the
-     * longer `hold`, with `skew` added, once much garbage is waiting for absent members.
+     * The grace period before an expired item of data format 1 is removed. Also, if expired keys
+     * that wait for absent members take too much memory, `hold` is capped at `skew + grace`.
      */
     grace: number
     /**
@@ -68,7 +68,10 @@ export interface CoreSettings {
      * the absent members, which may have extended the TTL. Default: `EXPIRY_HOLD_MS`.
      */
     hold?: number
-    /** Whose expired keys a full daemon evicts without confirmation. Default: `own`. */
+    /**
+     * Which expired keys a daemon at its memory limit evicts without waiting for absent members:
+     * those that it created (`own`, the default), or `all`.
+     */
     evict?: 'own' | 'all'
     /** A put with a TTL gets a fixed TTL if its key has one of these prefixes. */
     fixedPrefixes?: readonly string[]
@@ -99,8 +102,8 @@ export interface EngineOptions {
   /** 8 bytes of the peer id's hash. */
   peerHash: Uint8Array
   /**
-   * Computes `peerHash` for any peer. Without it, the status cannot name the writers that are out
-   * of order.
+   * Computes `peerHash` for any peer. Without it, the status cannot name the daemons whose writes
+   * were applied out of order.
    */
   peerHashOf?: (peer: string) => Uint8Array
   /** The id of this peer, as its peers know it. */
@@ -117,7 +120,7 @@ export interface EngineOptions {
   hasPeers: boolean
   /** Whether this daemon is configured as the first of its fleet. */
   first: boolean
-  /** Whether the shell will send the event `searched` after peer discovery. */
+  /** Whether the engine will get the event `searched` when peer discovery has finished. */
   searches?: boolean
   /**
    * True if there is no network key. The map then needs an identity to distinguish it from other
@@ -149,8 +152,9 @@ export interface EngineOptions {
 }
 
 /**
- * Returns the options for a named map. Such a map starts in format 2, and only the event `found`
- * makes its first copy complete (N1 map-creation).
+ * Returns the options for a named map (any map but `default`). Such a map starts in format 2. Its
+ * first replica counts as complete only after the event `found` marks it as the founder
+ * (N1 map-creation).
  */
 export function withNamedMapOptions<T extends Partial<EngineOptions>>(options: T): T {
   const founding = { hasPeers: true, first: false, searches: false, expectsFleet: false }

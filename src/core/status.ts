@@ -61,7 +61,10 @@ export interface PeerState {
   complete: boolean
   repairing: boolean
   lastDigest: { at: number; agreed: boolean } | undefined
-  /** The peer's dot count at the last comparison, and how far that was below this replica's. */
+  /**
+   * As of the last digest comparison: `seen` is the number of dots in the peer's causal context,
+   * and `behind` is how many fewer that was than this replica had.
+   */
   dots: { seen: number; behind: number } | undefined
   /** Dots of the peer that are still missing here; absent while unknown. */
   dotsBehind: number | undefined

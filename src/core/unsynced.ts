@@ -28,7 +28,7 @@ export class Unsynced {
   }
 
   /** Whether memory is ahead of the disk. */
-  get hasAny(): boolean {
+  get hasUnsyncedCommits(): boolean {
     return this.#any
   }
 

@@ -134,9 +134,11 @@ export class EngineView {
     return this.#host.counters()
   }
 
-  /** Claims of peers that were rejected as implausible, or that await confirmation. */
+  /**
+   * Counts the suspect peer reports that await confirmation: mass removals and implausible dots.
+   */
   doubts(): Doubts {
-    return this.#parts.trust.suspectClaimCounts()
+    return this.#parts.trust.suspectReportCounts()
   }
 
   /** Up to `most` keys whose removal is held back, oldest first. */
@@ -144,7 +146,7 @@ export class EngineView {
     return this.#parts.trust.heldBackKeys(most).map((one) => ({ ...one, items: [...one.items] }))
   }
 
-  /** Counts the stored items that have expired, and the obsolete expiry records. */
+  /** Counts the stored items that have expired, and the TTL records that are no longer needed. */
   itemsExpired(wall: number): number {
     const { replica } = this.#parts
     const ofFormat1 = replica.sum(boundAt(1, 0), boundAt(1, Math.floor(wall) + 1)).count
@@ -193,9 +195,9 @@ export class EngineView {
     const { purge, keyDeadlines, replica } = this.#parts
     const { wall } = this.#host.now()
     const items = purge.expiryCursor
-    const keys = boundAt(1, keyDeadlines.notifiedUntil + 1)
-    // The two expiry cursors (items and keys) advance in batches. Use the one that lags more: a
-    // change may then be delivered twice, but none is skipped.
+    const keys = boundAt(1, keyDeadlines.expiriesNotifiedUntil + 1)
+    // Expired items and expired keys are notified in batches, each with its own cursor. Use the
+    // cursor that lags more: a change may then be delivered twice, but none is skipped.
     const clockWentBack = Math.max(items.ms, keys.ms) > Math.floor(wall) + 1
     const expiredBefore = compareBounds(keys, items) < 0 === clockWentBack ? items : keys
     return { state: replica.changes.state, expiredBefore }

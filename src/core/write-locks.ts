@@ -1,9 +1,9 @@
 /**
  * Isolation for writes that span several commits, such as the RENAME of a large set.
  *
- * Such a write locks its keys and its stream until it ends. Other local writes that need one of
- * these locks wait, and so do the later writes of their streams. So writes to one key are
- * serialized, and the writes of one client keep their order.
+ * Such a write locks its keys and its stream (its client's sequence of requests) until it ends.
+ * Other local writes that need one of these locks wait, and so do the later writes of their
+ * streams. So writes to one key are serialized, and the writes of one client keep their order.
  *
  * A write acquires all its locks at once, in the commit in which it found them free, so it cannot
  * deadlock.
@@ -39,8 +39,8 @@ export class WriteLocks<W extends WriteRequest> {
   }
 
   /**
-   * Locks the keys and the stream of a write that continues in the next commit. `queueIfLocked`
-   * must have found them free.
+   * Locks the keys and the client's request stream for a write that continues in the next commit.
+   * `queueIfLocked` must have found the locks free.
    */
   acquire(write: W): void {
     if (this.#byWrite.has(write)) return
@@ -65,8 +65,8 @@ export class WriteLocks<W extends WriteRequest> {
 }
 
 /**
- * The locks that a write needs: its stream, then its keys. A key name is locked in all databases,
- * because a transaction or a script can select another database.
+ * The locks that a write needs: its client's request stream, then its keys. A key name is locked in
+ * all databases, because a transaction or a script can select another database.
  */
 function* requiredLocks({ stream, keys }: WriteRequest): Generator<Lock> {
   if (stream !== undefined) yield stream

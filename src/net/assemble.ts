@@ -66,7 +66,7 @@ export async function assembleTransport(
   const { members, needsAllBootstrap = () => false } = options
   const bootstrap = new Bootstrap(options.bootstrap, {
     listed: (endpoints) => dialler.setBootstrap(endpoints),
-    isOwn: (address) => own.isOwn(address),
+    isOwn: (address) => own.isOwnAddress(address),
     isUrgent: needsAllBootstrap,
     tuning,
     log,
@@ -76,7 +76,7 @@ export async function assembleTransport(
     dial: (to) => host.dial(to),
     linked: () => new Set(linkedPeers()),
     allows: (peer) => gate.mayDial(peer),
-    isOwn: (address) => own.isOwn(address),
+    isOwn: (address) => own.isOwnAddress(address),
     isGone: (peer) => members?.isGone(peer) === true,
     needsAllBootstrap,
     roster: options.roster,
@@ -149,7 +149,7 @@ function createDialFallback(
     addresses: () => node.getMultiaddrs().map(String),
     isDialled,
     isAccountedFor: (peer) => !isDialled(peer) || members?.isReachable(peer) === true,
-    isOwn: (address) => own.isOwn(address),
+    isOwn: (address) => own.isOwnAddress(address),
   }
   return (isAlone) => fallbackAddresses(sources, isAlone)
 }

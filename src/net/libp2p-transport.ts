@@ -235,7 +235,7 @@ class Libp2pTransport implements FleetTransport {
 
   replaceSecrets(secrets: AdmissionSecret[]): PeerId[] {
     const ended = this.#host.gate.replaceSecrets(secrets)
-    this.#running?.exchangeSchedule.sendToAll()
+    this.#running?.exchangeSchedule.broadcastPeerList()
     this.#running?.dialler.resetBackoff()
     return ended
   }
@@ -269,7 +269,9 @@ class Libp2pTransport implements FleetTransport {
   }
 
   legacyReports(): LegacyReports {
-    return this.#running?.exchange.legacy.reports() ?? { running: new Map(), lost: new Set() }
+    return (
+      this.#running?.exchange.legacy.livenessReports() ?? { running: new Map(), lost: new Set() }
+    )
   }
 
   bootstrapEndpoints(): Endpoint[] {
@@ -278,7 +280,9 @@ class Libp2pTransport implements FleetTransport {
 
   dialFailures(): Failure[] {
     const { dialFailures, own } = this.#host
-    const ofAddresses = dialFailures.failures().filter(({ address = '' }) => !own.isOwn(address))
+    const ofAddresses = dialFailures
+      .failures()
+      .filter(({ address = '' }) => !own.isOwnAddress(address))
     return [...ofAddresses, ...(this.#running?.bootstrap.dnsNameFailures() ?? [])]
   }
 

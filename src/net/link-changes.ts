@@ -26,7 +26,7 @@ export class LinkChanges implements LinksEvents {
     const { met, reported } = addressesOf(answer)
     running?.book.markSeen(answer.peerId.toString(), met, reported)
     // Only now can its address be advertised.
-    running?.exchangeSchedule.sendToAllSoon()
+    running?.exchangeSchedule.broadcastPeerListSoon()
   }
 
   up(peer: PeerId, connection: Connection): void {
@@ -38,7 +38,7 @@ export class LinkChanges implements LinksEvents {
     const address = String(connection.remoteAddr)
     this.#host.log.info({ peer, address }, 'peer connected')
     this.#host.guard('linkUp', () => this.#handlers.linkUp(peer, address))
-    void running.exchangeSchedule.sendTo(peer)
+    void running.exchangeSchedule.sendPeerListTo(peer)
     if (running.links.isUp(peer)) running.memberStreams.linkUp(peer, connection)
   }
 
@@ -48,7 +48,7 @@ export class LinkChanges implements LinksEvents {
     running?.dialler.linkDown(peer, stable)
     running?.bootstrap.linkDown(peer)
     running?.exchange.linkDown(peer, !this.#host.dialFailures.hasFailure(peer))
-    running?.exchangeSchedule.sendToAllSoon()
+    running?.exchangeSchedule.broadcastPeerListSoon()
     this.#host.log.info({ peer, reason }, 'peer disconnected')
     // A link may end during a call of `send` or `disconnect`. Handlers must not be called from there.
     queueMicrotask(() => {

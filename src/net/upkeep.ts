@@ -2,7 +2,7 @@
 import { peerIdFromString } from '@libp2p/peer-id'
 import { sweepPeerStore } from './libp2p/node.ts'
 import type { Running, TransportHost } from './running.ts'
-import { pruneSurplus } from './link/surplus-links.ts'
+import { pruneSurplusLinks } from './link/surplus-links.ts'
 
 export class Upkeep {
   readonly #host: TransportHost
@@ -16,8 +16,8 @@ export class Upkeep {
     this.#timers = [
       setInterval(() => this.#repairGossipStreams(), tuning.watchdogIntervalMs),
       setInterval(() => void this.#expireStalePeers(), tuning.sweepIntervalMs),
-      setInterval(() => running.exchangeSchedule.sendToAll(), tuning.exchangeIntervalMs),
-      setInterval(() => this.#pruneSurplus(), tuning.surplusIntervalMs),
+      setInterval(() => running.exchangeSchedule.broadcastPeerList(), tuning.exchangeIntervalMs),
+      setInterval(() => this.#pruneSurplusLinks(), tuning.surplusIntervalMs),
     ]
   }
 
@@ -58,8 +58,8 @@ export class Upkeep {
     }
   }
 
-  #pruneSurplus(): void {
+  #pruneSurplusLinks(): void {
     const { self, dialFailures, counters, tuning } = this.#host
-    counters.linksGivenUp += pruneSurplus(self, { ...this.#running, dialFailures }, tuning)
+    counters.linksGivenUp += pruneSurplusLinks(self, { ...this.#running, dialFailures }, tuning)
   }
 }

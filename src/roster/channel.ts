@@ -39,7 +39,7 @@ export class StreamChannel implements Channel {
   }
 
   /** Waits until the peer hangs up. A reset from this side could destroy the last message before the peer has read it. */
-  async linger(): Promise<void> {
+  async waitForPeerClose(): Promise<void> {
     await this.#messages.read({ signal: AbortSignal.timeout(LINGER_MS) }).catch(() => undefined)
   }
 

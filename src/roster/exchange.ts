@@ -73,7 +73,11 @@ export async function exchangeRoster(
     } else if (round === 1 && you === 'unlisted' && last?.you === 'unlisted') offer.proof = proof
     const { revision, label: admin } = roster
     const { both: digests, buckets } = roster.digests()
-    const summary = { digests, have: roster.sampledHashes(), buckets: withReceipts ? buckets : [] }
+    const summary = {
+      digests,
+      have: roster.headsAndSampledAncestors(),
+      buckets: withReceipts ? buckets : [],
+    }
     channel.send({ admin, you, ...summary, ...offer } satisfies Message)
     const theirs = decodeMessage(await channel.receive())
     const [sameRecords, sameReceipts] = digests.map((digest, at) => digest === theirs.digests[at])
@@ -86,10 +90,10 @@ export async function exchangeRoster(
     const hasProofs = offer.proof !== undefined && theirs.proof !== undefined
     if (round > 0 && isEmpty(offer) && isEmpty(theirs) && !hasProofs) return result
     if (hasProofs) {
-      await roster.checkProof(peer, theirs.proof!)
+      await roster.verifyMembershipRecord(peer, theirs.proof!)
       isProven = true
     }
-    await merge(roster, peer, theirs, passed)
+    await mergeOffer(roster, peer, theirs, passed)
     // A leaf has no more to offer than the roster that results, and fills each message but the last.
     if (you === 'leaf' && !isEmpty(theirs) && ++offersOfLeaf > roster.bytes / OFFER_BYTES_MAX + 2)
       break
@@ -119,7 +123,7 @@ function buildOffer(
   return { records, receipts: fitting(roster.receiptsSince(since, buckets)) }
 }
 
-async function merge(
+async function mergeOffer(
   roster: Roster,
   peer: PeerId,
   { records, receipts }: Offer,

@@ -19,7 +19,7 @@ import type { LeafKey } from '../config/key-file.ts'
 import { LEAF_KEY_FILE, NETWORK_KEY_FILE, ROSTER_FILE } from '../config/roster-settings.ts'
 import { isPrivate, privacyAdvice, processCredentials } from '../config/secret-file.ts'
 import { HearsayError } from '../errors.ts'
-import { writeRosterFormat } from '../store/data-dir.ts'
+import { upgradeFormatForRoster } from '../store/data-dir.ts'
 import { errorCodeOf, writeFileAtomic } from '../store/durable-files.ts'
 import { StateFile } from '../store/state-file.ts'
 import { TICKET_ADDRESSES_MAX } from './limits.ts'
@@ -92,7 +92,7 @@ export class RosterFiles {
     try {
       // The format comes first, so that 0.3.0 never runs on a roster with leaves or maps
       // (L3 leaf-prerequisites).
-      if (state.roster.maps.isUsed) await writeRosterFormat(this.#directory, true)
+      if (state.roster.maps.isUsed) await upgradeFormatForRoster(this.#directory, true)
       await this.#roster.write(state)
     } catch (cause) {
       throw writeFailedError(this.#roster.path, cause)

@@ -12,8 +12,7 @@ import {
   readKeyFile,
 } from '../config/key-file.ts'
 import { HearsayError } from '../errors.ts'
-import { DEFAULT_MAP, NAME } from '../api/maps.ts'
-import type { MapRole } from '../api/maps.ts'
+import { NAME } from '../api/maps.ts'
 import type { Member } from '../api/membership.ts'
 import type { FleetTransport } from '../net/fleet-transport.ts'
 import type { Grants } from '../net/map-network.ts'
@@ -33,12 +32,12 @@ import type {
   RosterView,
 } from '../api/roster.ts'
 import type { GrantRequest, InviteRequest, MapRequest, RemoveRequest } from '../api/requests.ts'
-import { writeRosterFormat } from '../store/data-dir.ts'
+import { upgradeFormatForRoster } from '../store/data-dir.ts'
 import type { DataDirectory } from '../store/data-dir.ts'
 import {
   dialableAddresses,
   isLoopbackOnly,
-  restartArguments,
+  argumentsForPublicListen,
   chooseTicketAddresses,
 } from './addresses.ts'
 import type { RosterState } from './files.ts'
@@ -67,8 +66,14 @@ import {
   takeOverTickets,
   withPeerIdSuffix,
 } from './tickets.ts'
-import { confirmationsOf, invitationOf, mapsViewOf, summaryOf } from './views.ts'
-import type { Confirmations, MembersView } from './views.ts'
+import {
+  removalConfirmationsOf,
+  invitationOf,
+  mapsViewOf,
+  summariseRoster,
+  wantedMapsOf,
+} from './views.ts'
+import type { Confirmations, MembersView, WantedMap } from './views.ts'
 
 const CONFIRM_POLL_MS = 50
 
@@ -101,16 +106,6 @@ export interface RosterFleet {
   leavesSeen?(): ReadonlyMap<PeerId, Pick<RosterLeaf, 'connected' | 'lastSeen'>>
 }
 
-/** A map that this daemon must hold. */
-export interface WantedMap {
-  name: string
-  /** Undefined for `default`. */
-  bytesMax: number | undefined
-  role: MapRole
-  /** How often the admin key has told the readers to resync. */
-  resyncs: number
-}
-
 export class FleetRoster implements RosterAdmin {
   readonly network: RosterNetwork
   readonly isLeaf: boolean
@@ -138,7 +133,7 @@ export class FleetRoster implements RosterAdmin {
       roster: () => this.#activeRoster(),
       ticketAddresses: () => this.#keeper.state?.ticketAddresses ?? [],
       inviter: {
-        secretOf: (ticket) => this.#secretOf(ticket),
+        secretOf: (ticket) => this.#ticketSecretOf(ticket),
         redeem: (ticket, peer) => this.#redeem(ticket, peer),
       },
       log: host.log,
@@ -177,11 +172,11 @@ export class FleetRoster implements RosterAdmin {
   }
 
   #membersView(roster: Roster): MembersView {
-    const { members, removed } = this.#confirmations(roster)
+    const { members, removed } = this.#removalConfirmations(roster)
     return {
       admin: roster.label,
       isAdmin: !this.isLeaf && this.#keeper.files.hasAdminKey(roster),
-      needsRestart: this.#isKeyless,
+      needsRestart: this.#lacksNetworkKey,
       ...(this.network.wasRemoved && { wasRemoved: true }),
       ...(this.isLeaf && { isLeaf: true }),
       members,
@@ -206,30 +201,15 @@ export class FleetRoster implements RosterAdmin {
       this.#held === undefined ||
       this.#held.roster !== roster ||
       this.#held.size !== roster?.size
-    )
-      this.#held = { roster, size: roster?.size, maps: this.#heldMaps(roster) }
+    ) {
+      const maps = wantedMapsOf(roster, this.isLeaf ? this.#keeper.self : undefined)
+      this.#held = { roster, size: roster?.size, maps }
+    }
     return this.#held.maps
   }
 
-  #heldMaps(roster: Roster | undefined): WantedMap[] {
-    const table = roster?.maps
-    const held = (name: string, role: MapRole): WantedMap => {
-      return {
-        name,
-        bytesMax: table?.sizes.get(name),
-        role,
-        resyncs: table?.resyncCount(name) ?? 0,
-      }
-    }
-    if (!this.isLeaf)
-      return [DEFAULT_MAP, ...(table?.sizes.keys() ?? [])].map((name) => held(name, 'member'))
-    return [...table!.accessOf(this.#keeper.self)].map(([name, access]) =>
-      held(name, access === 'write' ? 'writer' : 'reader'),
-    )
-  }
-
   droppedMaps(): ReadonlySet<string> {
-    return this.#activeRoster()?.maps.dropped ?? new Set()
+    return this.#activeRoster()?.maps.droppedMaps ?? new Set()
   }
 
   /** The name of this leaf's own map. */
@@ -239,7 +219,7 @@ export class FleetRoster implements RosterAdmin {
   }
 
   /** The peers of a map: the members, and the leaves that may write it. */
-  holders(map: string): NamedPeer[] {
+  membersAndWritersOf(map: string): NamedPeer[] {
     return [...this.listedMembers(), ...(this.#activeRoster()?.maps.writersOf(map) ?? [])]
   }
 
@@ -275,7 +255,7 @@ export class FleetRoster implements RosterAdmin {
 
   summary(): RosterSummary | undefined {
     const roster = this.#keeper.state?.roster
-    return roster && summaryOf(roster, this.#membersView(roster))
+    return roster && summariseRoster(roster, this.#membersView(roster))
   }
 
   init({ newKey = false } = {}): Promise<Initialised> {
@@ -290,26 +270,26 @@ export class FleetRoster implements RosterAdmin {
         before.roster.membershipOf(self) === 'unlisted' &&
         files.hasAdminKey(before.roster)
       ) {
-        await this.#addSelf(before)
+        await this.#addSelfToRoster(before)
         keptAdminKey = true
-      } else if (!this.#isKeyless) {
+      } else if (!this.#lacksNetworkKey) {
         const message = 'this fleet has a roster already; "hearsay fleet status" shows it'
         throw new HearsayError('ROSTER_EXISTS', message)
       }
       await this.#fleet.applied?.()
-      const isReady = !this.#isKeyless && !isLoopbackOnly(this.#config)
+      const isReady = !this.#lacksNetworkKey && !isLoopbackOnly(this.#config)
       return {
         ...this.view()!,
         adminKeyFile: files.adminKey,
         ...(keptAdminKey ? { keptAdminKey } : {}),
-        ...(isReady ? {} : { restartWith: restartArguments(this.#host.commandLine ?? []) }),
+        ...(isReady ? {} : { restartWith: argumentsForPublicListen(this.#host.commandLine ?? []) }),
       }
     })
   }
 
   invite(request: InviteRequest): Promise<Invited> {
     return this.#runExclusiveChange(async () => {
-      const state = this.#requireState()
+      const state = this.#requireRosterState()
       const { roster } = state
       const key = await this.#keeper.files.readAdminKey(roster)
       const addresses = chooseTicketAddresses(request.addresses ?? [], this.#addresses())
@@ -335,7 +315,7 @@ export class FleetRoster implements RosterAdmin {
 
   async grant(request: GrantRequest): Promise<Granted> {
     const changed = await this.#signAndCommit((roster) => planGrant(roster, request))
-    return { changed, ...grantOutcome(this.#requireState().roster, request) }
+    return { changed, ...grantOutcome(this.#requireRosterState().roster, request) }
   }
 
   async createMap(request: MapRequest): Promise<MapChanged> {
@@ -344,10 +324,8 @@ export class FleetRoster implements RosterAdmin {
     // Also for a map that exists: its creator may have died before anybody had its copy
     // (N1 map-creation).
     const create = async (): Promise<void> => this.#fleet.createMap?.(name)
-    return this.#buildMapChangeResult(
-      name,
-      await this.#signAndCommit((roster) => planCreateMap(roster, request), create),
-    )
+    const changed = await this.#signAndCommit((roster) => planCreateMap(roster, request), create)
+    return this.#buildMapChangeResult(name, changed)
   }
 
   /** One commit for all maps, so that each leaf gets one update of the roster. */
@@ -362,27 +340,23 @@ export class FleetRoster implements RosterAdmin {
     return {
       name,
       changed,
-      matched: mapsMatching(this.#requireState().roster, name).length,
+      matched: mapsMatching(this.#requireRosterState().roster, name).length,
       resized,
     }
   }
 
   async dropMap(name: string): Promise<MapChanged> {
-    return this.#buildMapChangeResult(
-      name,
-      await this.#signAndCommit((roster) => planDropMap(roster, name)),
-    )
+    const changed = await this.#signAndCommit((roster) => planDropMap(roster, name))
+    return this.#buildMapChangeResult(name, changed)
   }
 
   async resyncMap(name: string): Promise<MapChanged> {
-    return this.#buildMapChangeResult(
-      name,
-      await this.#signAndCommit((roster) => planResyncMap(roster, name)),
-    )
+    const changed = await this.#signAndCommit((roster) => planResyncMap(roster, name))
+    return this.#buildMapChangeResult(name, changed)
   }
 
   #buildMapChangeResult(name: string, changed: boolean): MapChanged {
-    const bytesMax = this.#requireState().roster.maps.sizes.get(name)
+    const bytesMax = this.#requireRosterState().roster.maps.sizes.get(name)
     return { name, changed, ...(bytesMax !== undefined && { bytesMax }) }
   }
 
@@ -392,7 +366,7 @@ export class FleetRoster implements RosterAdmin {
     prepare?: () => Promise<void>,
   ): Promise<boolean> {
     return this.#runExclusiveChange(async () => {
-      const { roster } = this.#requireState()
+      const { roster } = this.#requireRosterState()
       const key = await this.#keeper.files.readAdminKey(roster)
       const statements = plan(roster)
       if (statements.length > 0) this.#assertMapsOffered(roster)
@@ -412,24 +386,24 @@ export class FleetRoster implements RosterAdmin {
   async remove(request: RemoveRequest): Promise<Removed> {
     const { timeoutMs = CONFIRM_MS.usual } = request
     const result = await this.#runExclusiveChange(() => this.#remove(request))
-    const { roster } = this.#requireState()
+    const { roster } = this.#requireRosterState()
     // Listing the members runs their upkeep, which takes the removed one out.
     this.#fleet.members.all()
     const peer = result.removed?.peer ?? ''
     for (const until = performance.now() + timeoutMs; ; await sleep(CONFIRM_POLL_MS)) {
-      const unconfirmed = this.#confirmations(roster).missingFor(peer)
+      const unconfirmed = this.#removalConfirmations(roster).missingFor(peer)
       const isOver = unconfirmed.length === 0 || performance.now() >= until || this.#isStopped
       if (isOver) return { ...result, unconfirmed }
     }
   }
 
   async #remove(request: RemoveRequest): Promise<Omit<Removed, 'unconfirmed'>> {
-    const state = this.#requireState()
+    const state = this.#requireRosterState()
     const { roster } = state
     const key = await this.#keeper.files.readAdminKey(roster)
     const target = resolveRemovalTarget(
       roster,
-      this.#confirmations(roster).removed,
+      this.#removalConfirmations(roster).removed,
       request,
       Date.now(),
     )
@@ -441,7 +415,7 @@ export class FleetRoster implements RosterAdmin {
   }
 
   /** A removed daemon gets no records, so its own roster still names it as the redeemer. */
-  #secretOf(ticket: string): string | undefined {
+  #ticketSecretOf(ticket: string): string | undefined {
     const { state, self } = this.#keeper
     const isRedeemer = state?.roster.mayRedeem(self, ticket) === true && !this.network.wasRemoved
     return isRedeemer ? state.secrets.get(ticket) : undefined
@@ -463,7 +437,7 @@ export class FleetRoster implements RosterAdmin {
   }
 
   async #enrollPeer(ticket: string, peer: PeerId): Promise<Welcome> {
-    const { roster } = this.#requireState()
+    const { roster } = this.#requireRosterState()
     const key = readKeyFile(this.#config.networkKey!)
     const host = {
       adminKey: () => this.#keeper.files.readAdminKey(roster),
@@ -498,24 +472,24 @@ export class FleetRoster implements RosterAdmin {
       joinedWith: [],
       ...before,
       roster,
-      adopts: this.#isKeyless,
+      adopts: this.#lacksNetworkKey,
       pendingTicket: undefined,
       secrets: new Map<string, string>(),
     }
-    if (this.#isKeyless) {
+    if (this.#lacksNetworkKey) {
       if (existsSync(files.networkKey)) readKeyFile(files.networkKey)
       else await files.writeNetworkKey(formatNetworkKey(newNetworkKey()))
     }
     if (kept === undefined) await files.writeAdminKey(key)
     await files.write(state)
-    await this.#keeper.replace(state)
-    await writeRosterFormat(this.#host.data.path, roster.maps.isUsed)
+    await this.#keeper.replaceRoster(state)
+    await upgradeFormatForRoster(this.#host.data.path, roster.maps.isUsed)
     await this.network.registerProtocol()
     this.#host.log.info({ admin: roster.label, members: roster.members().length }, 'roster made')
   }
 
   /** The roster is a copy from another machine, and this daemon takes the place of that one, also as the redeemer of its tickets. */
-  async #addSelf(state: RosterState): Promise<void> {
+  async #addSelfToRoster(state: RosterState): Promise<void> {
     const { roster, secrets } = state
     const key = await this.#keeper.files.readAdminKey(roster)
     await roster.append(key, { type: 'member', ...this.#selfAsNamedPeer() })
@@ -564,17 +538,17 @@ export class FleetRoster implements RosterAdmin {
   }
 
   /** Whether the daemon runs without a network key. It gets one only by a restart. */
-  get #isKeyless(): boolean {
+  get #lacksNetworkKey(): boolean {
     return this.#config.networkKey === undefined && !this.isLeaf
   }
 
   #activeRoster(): Roster | undefined {
-    return this.#isKeyless ? undefined : this.#keeper.state?.roster
+    return this.#lacksNetworkKey ? undefined : this.#keeper.state?.roster
   }
 
-  #requireState(): RosterState {
+  #requireRosterState(): RosterState {
     const { state } = this.#keeper
-    if (state !== undefined && !this.#isKeyless) return state
+    if (state !== undefined && !this.#lacksNetworkKey) return state
     throw new HearsayError(
       'NO_ROSTER',
       state === undefined
@@ -583,10 +557,10 @@ export class FleetRoster implements RosterAdmin {
     )
   }
 
-  #confirmations(roster: Roster): Confirmations {
+  #removalConfirmations(roster: Roster): Confirmations {
     const { revision } = roster
     if (this.#cached?.roster !== roster || this.#cached.revision !== revision) {
-      this.#cached = { roster, revision, confirmations: confirmationsOf(roster) }
+      this.#cached = { roster, revision, confirmations: removalConfirmationsOf(roster) }
     }
     return this.#cached.confirmations
   }

@@ -103,7 +103,7 @@ export function createJoinEncrypter(
     const ticket = decodeRequest(await plain.receive())
     const secret = inviter.secretOf(ticket)
     plain.send({ isKnown: secret !== undefined })
-    if (secret === undefined) return plain.linger()
+    if (secret === undefined) return plain.waitForPeerClose()
     plain.release()
     const secured = await createNoiseEncrypter(secret, components).secureInbound(
       connection,
@@ -122,7 +122,7 @@ export function createJoinEncrypter(
       channel.send({ keyFile, admin: Buffer.from(roster.admin.raw).toString('hex') })
       await exchangeRoster(roster, peer, channel)
     }
-    await channel.linger()
+    await channel.waitForPeerClose()
   }
   return createEncrypter({ inbound })
 }

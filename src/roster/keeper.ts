@@ -67,7 +67,7 @@ export class Keeper {
   }
 
   /** Puts another roster in force, which must be on disk already. Call it inside `runExclusively`. */
-  async replace(state: RosterState): Promise<void> {
+  async replaceRoster(state: RosterState): Promise<void> {
     this.#setState(state)
     this.#host?.saved()
     await this.commit()
@@ -77,7 +77,7 @@ export class Keeper {
   async commit(): Promise<void> {
     const state = this.#state
     if (state === undefined) return
-    this.#enforceIfChanged()
+    this.#enforceRosterIfChanged()
     this.#scheduleMaintenance()
     const { roster } = state
     const { size, revision } = roster
@@ -106,13 +106,13 @@ export class Keeper {
     setImmediate(() => {
       this.#isScheduled = false
       if (this.#host === undefined) return
-      this.#enforceIfChanged()
+      this.#enforceRosterIfChanged()
       this.#host.spread()
       if (this.#state?.roster.size !== this.#saved.size) void this.#runMaintenance()
     })
   }
 
-  #enforceIfChanged(): void {
+  #enforceRosterIfChanged(): void {
     const size = this.#state?.roster.size ?? -1
     if (this.#host === undefined || size === this.#enforcedSize) return
     this.#enforcedSize = size

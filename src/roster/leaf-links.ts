@@ -72,10 +72,10 @@ export class LeafLinks implements LeafRosterPort {
     if (roster === undefined) return false
     const channel = new StreamChannel(stream, signal)
     const { revisionForLeaves } = roster
-    const proof = roster.proofOf(this.#host.self)
+    const proof = roster.membershipRecordOf(this.#host.self)
     const { standing, revision } = await exchangeRoster(roster, peer, channel, 'no receipts', proof)
     if (!accepts()) {
-      await channel.linger()
+      await channel.waitForPeerClose()
       return false
     }
     if (standing === 'removed' && this.isMember(peer)) this.#host.removed(peer)
@@ -108,7 +108,7 @@ export class LeafLinks implements LeafRosterPort {
   openSessionWithMember(member: PeerId, line: RosterLine): RosterSession {
     const session = new Session(member, line, undefined)
     const answer = async (): Promise<void> => {
-      while (session.hasUnread && !session.isExchanging) {
+      while (session.hasUnreadMessages && !session.isExchanging) {
         await session.exchange(this.#host.roster()!)
       }
     }
@@ -159,7 +159,7 @@ class Session implements Channel {
     this.#sent = sent
   }
 
-  get hasUnread(): boolean {
+  get hasUnreadMessages(): boolean {
     return this.#unread.length > 0
   }
 
@@ -197,7 +197,7 @@ class Session implements Channel {
   }
 
   async receive(): Promise<Uint8Array> {
-    if (!this.hasUnread && this.#line.stream.status === 'open') {
+    if (!this.hasUnreadMessages && this.#line.stream.status === 'open') {
       const cancel = setPauseAwareTimeout(MESSAGE_MS, () => this.#wake?.())
       await new Promise<void>((resolve) => (this.#wake = resolve))
       cancel()

@@ -7,7 +7,7 @@ import { formatSize } from '../config/units.ts'
 import { HearsayError } from '../errors.ts'
 import { NAME_LENGTH_MAX } from './limits.ts'
 import type { MapStatement } from './records.ts'
-import { assertCapacity, assertCapacityForAll, assertCapacityToRemove } from './room.ts'
+import { assertRoomForAddition, assertRoomForStatements, assertRoomForRemoval } from './room.ts'
 import type { Roster } from './roster.ts'
 
 const badArgumentError = (message: string): HearsayError =>
@@ -20,7 +20,7 @@ export function assertMapName({ maps }: Roster, name: string): void {
       `the name of a map has 1 to ${NAME_LENGTH_MAX} letters, digits, dots, dashes and underscores, and is not "${DEFAULT_MAP}", "${OWN_MAP}", "." or ".."`,
     )
   }
-  if (maps.dropped.has(name)) {
+  if (maps.droppedMaps.has(name)) {
     throw badArgumentError(
       `the map ${name} was dropped, and its name is never used again: a device that was offline would fill it with old data`,
     )
@@ -34,9 +34,9 @@ export function assertMapSize(bytes: number): void {
   throw badArgumentError(`the size of a map is ${formatSize(least)} to ${formatSize(most)}`)
 }
 
-function assertExists({ maps }: Roster, map: string): void {
+function assertMapExists({ maps }: Roster, map: string): void {
   if (maps.has(map)) return
-  const message = maps.dropped.has(map)
+  const message = maps.droppedMaps.has(map)
     ? `the map ${map} was dropped`
     : `the fleet has no map ${JSON.stringify(map)}: "hearsay map list" shows all, and "hearsay map create" makes one`
   throw new HearsayError('NO_SUCH_MAP', message)
@@ -48,7 +48,7 @@ export function planCreateMap(roster: Roster, { name, bytesMax }: MapRequest): M
   if (bytesMax !== undefined) assertMapSize(bytesMax)
   const before = roster.maps.sizes.get(name)
   if (before !== undefined && before >= (bytesMax ?? 0)) return []
-  assertCapacity(roster, { map: before === undefined })
+  assertRoomForAddition(roster, { map: before === undefined })
   return [{ type: 'map', map: name, bytesMax: bytesMax ?? MAP_BYTES.usual }]
 }
 
@@ -78,23 +78,23 @@ export function planResizeMaps(
   const statements = maps
     .filter((map) => roster.maps.sizes.get(map)! < bytesMax)
     .map((map): MapStatement => ({ type: 'map', map, bytesMax }))
-  if (statements.length > 0) assertCapacityForAll(roster, statements)
+  if (statements.length > 0) assertRoomForStatements(roster, statements)
   return statements
 }
 
 /** Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL. */
 export function planDropMap(roster: Roster, map: string): MapStatement[] {
   if (map === DEFAULT_MAP) throw badArgumentError(`the map ${DEFAULT_MAP} cannot be dropped`)
-  if (roster.maps.dropped.has(map)) return []
-  assertExists(roster, map)
-  assertCapacityToRemove(roster)
+  if (roster.maps.droppedMaps.has(map)) return []
+  assertMapExists(roster, map)
+  assertRoomForRemoval(roster)
   return [{ type: 'drop', map }]
 }
 
 /** Throws NO_SUCH_MAP, ROSTER_FULL. */
 export function planResyncMap(roster: Roster, map: string): MapStatement[] {
-  assertExists(roster, map)
-  assertCapacityToRemove(roster)
+  assertMapExists(roster, map)
+  assertRoomForRemoval(roster)
   return [{ type: 'resync', map }]
 }
 
@@ -111,16 +111,16 @@ export function planGrant(roster: Roster, request: GrantRequest): MapStatement[]
       `only members write the map ${DEFAULT_MAP}: "hearsay map create" makes one that leaves may write`,
     )
   }
-  assertExists(roster, map)
+  assertMapExists(roster, map)
   const same = [...roster.maps.grantRecords].filter(
     ([, one]) => one.pattern === pattern && one.map === map && one.access === access,
   )
   if (undo) {
-    if (same.length > 0) assertCapacityToRemove(roster)
+    if (same.length > 0) assertRoomForRemoval(roster)
     return same.map(([grant]) => ({ type: 'ungrant', grant }))
   }
   if (same.length > 0) return []
-  assertCapacity(roster, { grant: true })
+  assertRoomForAddition(roster, { grant: true })
   return [{ type: 'grant', pattern, map, access }]
 }
 

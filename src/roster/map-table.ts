@@ -37,7 +37,7 @@ export class MapTable {
     return this.#sizes
   }
 
-  get dropped(): ReadonlySet<string> {
+  get droppedMaps(): ReadonlySet<string> {
     return this.#dropped
   }
 
@@ -135,7 +135,7 @@ export class MapTable {
       case 'map':
         return this.#addMap(statement.map, statement.bytesMax)
       case 'drop':
-        return this.#drop(statement.map)
+        return this.#dropMap(statement.map)
       case 'resync':
         this.#resyncs.set(statement.map, this.resyncCount(statement.map) + 1)
         return
@@ -170,7 +170,7 @@ export class MapTable {
     if (!this.#dropped.has(map)) this.#sizes.set(map, Math.max(bytesMax, this.#sizes.get(map) ?? 0))
   }
 
-  #drop(map: string): void {
+  #dropMap(map: string): void {
     this.#dropped.add(map)
     this.#sizes.delete(map)
     for (const [hash, grant] of this.#grants) if (grant.map === map) this.#grants.delete(hash)

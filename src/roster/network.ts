@@ -96,12 +96,12 @@ export class RosterNetwork implements RosterPort {
     const roster = this.#host.roster()
     if (roster === undefined || peer === this.#host.self) return
     const channel = new StreamChannel(stream, signal)
-    const proof = roster.proofOf(this.#host.self)
+    const proof = roster.membershipRecordOf(this.#host.self)
     const { standing, revision } = await exchangeRoster(roster, peer, channel, 'no receipts', proof)
     if (standing === 'removed') this.#onRemovalReported(peer)
-    if (!this.admits(peer)) await channel.linger()
+    if (!this.admits(peer)) await channel.waitForPeerClose()
     else if (standing !== 'member') throw new Error(`its roster says ${standing}`)
-    else this.#markSent(roster, peer, revision)
+    else this.#recordSentRevision(roster, peer, revision)
     channel.release()
   }
 
@@ -132,7 +132,7 @@ export class RosterNetwork implements RosterPort {
     this.#isRegistered = true
     await this.#node.handle(
       ROSTER_PROTOCOL,
-      (stream, { remotePeer }) => this.#exchangeOn(stream, remotePeer.toString()),
+      (stream, { remotePeer }) => this.#exchangeRosterOn(stream, remotePeer.toString()),
       { maxInboundStreams: 2 },
     )
   }
@@ -143,7 +143,8 @@ export class RosterNetwork implements RosterPort {
     if (this.#node === undefined || !this.hasRoster) return
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined
-      for (const connection of this.#node?.getConnections() ?? []) void this.#sendTo(connection)
+      for (const connection of this.#node?.getConnections() ?? [])
+        void this.#sendRosterTo(connection)
     }, SPREAD_DELAY_MS)
   }
 
@@ -152,7 +153,7 @@ export class RosterNetwork implements RosterPort {
     this.#node = undefined
   }
 
-  async #sendTo(connection: Connection): Promise<void> {
+  async #sendRosterTo(connection: Connection): Promise<void> {
     const roster = this.#host.roster()
     const peer = connection.remotePeer.toString()
     if (roster === undefined || connection.status !== 'open' || this.#sending.has(peer)) return
@@ -160,18 +161,19 @@ export class RosterNetwork implements RosterPort {
     if (this.#lastSentRevision(roster, peer) === revision) return
     this.#sending.add(peer)
     try {
-      await this.#exchangeOn(await connection.newStream(ROSTER_PROTOCOL), peer)
+      await this.#exchangeRosterOn(await connection.newStream(ROSTER_PROTOCOL), peer)
       this.broadcastUpdates()
     } catch (err) {
       // The peer has no roster yet. When it joins, it connects again.
-      if ((err as Error).name === 'UnsupportedProtocolError') this.#markSent(roster, peer, revision)
+      if ((err as Error).name === 'UnsupportedProtocolError')
+        this.#recordSentRevision(roster, peer, revision)
       else this.#host.log.debug({ peer, err }, 'roster not exchanged')
     } finally {
       this.#sending.delete(peer)
     }
   }
 
-  async #exchangeOn(stream: MessageStream, peer: PeerId): Promise<void> {
+  async #exchangeRosterOn(stream: MessageStream, peer: PeerId): Promise<void> {
     const roster = this.#host.roster()!
     try {
       const channel = new StreamChannel(stream)
@@ -181,7 +183,7 @@ export class RosterNetwork implements RosterPort {
         channel,
         this.#lastSentRevision(roster, peer),
       )
-      this.#markSent(roster, peer, revision)
+      this.#recordSentRevision(roster, peer, revision)
       await stream.close({ signal: AbortSignal.timeout(MESSAGE_MS) })
     } catch (error) {
       stream.abort(error as Error)
@@ -193,7 +195,7 @@ export class RosterNetwork implements RosterPort {
     return roster === this.#sentRoster ? (this.#sentRevision.get(peer) ?? 0) : 0
   }
 
-  #markSent(roster: Roster, peer: PeerId, revision: number): void {
+  #recordSentRevision(roster: Roster, peer: PeerId, revision: number): void {
     // Revisions of a roster that was replaced mean nothing.
     if (roster !== this.#sentRoster) this.#sentRevision.clear()
     this.#sentRoster = roster

@@ -9,7 +9,7 @@ import { readTicketFile } from '../config/roster-settings.ts'
 import { HearsayError } from '../errors.ts'
 import type { Log } from '../log.ts'
 import type { PeerId } from '../net/transport.ts'
-import { needsRoster, writeRosterFormat } from '../store/data-dir.ts'
+import { needsRoster, upgradeFormatForRoster } from '../store/data-dir.ts'
 import type { DataDirectory } from '../store/data-dir.ts'
 import { RosterFiles } from './files.ts'
 import type { RosterState } from './files.ts'
@@ -86,7 +86,7 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   const isLeaf = roster.isOrWasLeaf(self)
   const named = { ...given, name: roster.nameOf(self) ?? given.name }
   const opened = isLeaf ? await openAsLeaf(named, files) : openAsMember(named, files, state)
-  await writeRosterFormat(data.path, roster.maps.isUsed)
+  await upgradeFormatForRoster(data.path, roster.maps.isUsed)
   if (inviter === undefined) return { files, state, ...opened }
   const members = roster.members().length
   log.info({ as: named.name, members, ...(isLeaf && { leaf: true }) }, 'joined the fleet')
@@ -143,7 +143,7 @@ const hasUsedTicket = ({ joinedWith }: RosterState, { id }: Ticket): boolean =>
   joinedWith.includes(id)
 
 /** Adds a ticket to those that the daemon remembers. */
-function withTicket(
+function withUsedTicket(
   before: RosterState | undefined,
   { id, addresses }: Ticket,
 ): Pick<RosterState, 'joinedWith' | 'ticketAddresses'> {
@@ -162,7 +162,7 @@ async function rejoinWithNewTicket(joining: Joining, before: RosterState): Promi
   const { ticket, files, networkKey, log } = joining
   const own =
     ticket.role === 'leaf' ? await files.readLeafKey() : tryReadKey(networkKey ?? files.networkKey)
-  const state = { ...before, ...withTicket(before, ticket) }
+  const state = { ...before, ...withUsedTicket(before, ticket) }
   if (!hasUsedTicket(before, ticket) || before.pendingTicket === ticket.id || own === undefined) {
     // The store belongs to the key, and reading it takes long.
     const fits = own !== undefined && toHex(own.clusterId) === ticket.cluster
@@ -218,14 +218,14 @@ async function join(
   }
   if (ticket.role === 'leaf') await files.writeLeafKey(keyFile)
   else if (networkKey === undefined) await files.writeNetworkKey(keyFile)
-  else await updateNamedKeyFile(joining, networkKey, keyFile)
-  const joined = { ...state, ...withTicket(before, ticket) }
+  else await updateConfiguredKeyFile(joining, networkKey, keyFile)
+  const joined = { ...state, ...withUsedTicket(before, ticket) }
   await files.write(joined)
   return { state: joined, redeemer }
 }
 
 /** The file that the setting names is the operator's, so it is replaced only if it lacks the secret that is in use. */
-async function updateNamedKeyFile(
+async function updateConfiguredKeyFile(
   { files, log }: Joining,
   file: string,
   text: string,

@@ -3,7 +3,7 @@ import type { RemoveRequest } from '../api/requests.ts'
 import type { NamedPeer, Removal, Removed } from '../api/roster.ts'
 import { HearsayError } from '../errors.ts'
 import type { RosterState } from './files.ts'
-import { assertCapacityToRemove } from './room.ts'
+import { assertRoomForRemoval } from './room.ts'
 import type { Roster } from './roster.ts'
 import { redeemableTickets, takeOverTickets, ticketsRedeemedBy } from './tickets.ts'
 import type { Admin, OpenTicket } from './tickets.ts'
@@ -67,7 +67,7 @@ export async function signRemoval(
       'that is this daemon itself: remove it on another machine that has the admin key'
     throw new HearsayError('BAD_ARGUMENT', message)
   }
-  assertCapacityToRemove(roster)
+  assertRoomForRemoval(roster)
   for (const { ticket } of tickets) await roster.append(admin.key, { type: 'revoke', ticket })
   if (removed === undefined) return { ticketsRevoked: tickets.length }
   const { peer, name } = removed

@@ -14,7 +14,7 @@ const rosterFullError = (why: string): HearsayError =>
   new HearsayError('ROSTER_FULL', `the roster is full: ${why}`)
 
 /** For a record that gives something. Throws ROSTER_FULL. */
-export function assertCapacity(roster: Roster, adds: Growth = {}): void {
+export function assertRoomForAddition(roster: Roster, adds: Growth = {}): void {
   const { maps: table } = roster
   const members = roster.members().length + Number(adds.member === true)
   const maps = table.sizes.size + Number(adds.map === true)
@@ -33,7 +33,7 @@ export function assertCapacity(roster: Roster, adds: Growth = {}): void {
 }
 
 /** For many records at once, which must leave the room for removals free. Throws ROSTER_FULL. */
-export function assertCapacityForAll(roster: Roster, statements: readonly Statement[]): void {
+export function assertRoomForStatements(roster: Roster, statements: readonly Statement[]): void {
   const bytes = statements.reduce(
     (sum, one) => sum + toAsciiJson(one).length + RECORD_OVERHEAD_BYTES,
     roster.bytes,
@@ -42,7 +42,7 @@ export function assertCapacityForAll(roster: Roster, statements: readonly Statem
 }
 
 /** For a record that takes something away. Throws ROSTER_FULL. */
-export function assertCapacityToRemove(roster: Roster): void {
+export function assertRoomForRemoval(roster: Roster): void {
   assertHistoryFits(roster, ROSTER_BYTES_MAX.remove)
 }
 

@@ -146,12 +146,12 @@ export class Roster {
     this.#add(record)
   }
 
-  proofOf(peer: PeerId): Signed | undefined {
+  membershipRecordOf(peer: PeerId): Signed | undefined {
     return this.#proofs.get(peer)
   }
 
   /** Checks that the admin key has listed the peer, without taking the record (F9). Throws PROTOCOL_VIOLATION. */
-  async checkProof(peer: PeerId, signed: Signed): Promise<void> {
+  async verifyMembershipRecord(peer: PeerId, signed: Signed): Promise<void> {
     await verify(this.admin, 'record', signed)
     const { statement } = parseRecord(signed)
     if (!isPeerStatement(statement) || statement.peer !== peer) {
@@ -188,7 +188,7 @@ export class Roster {
   }
 
   /** The latest records, and ever fewer of the older ones, as in a fetch of git. A peer sends what these do not cover. */
-  sampledHashes(): string[] {
+  headsAndSampledAncestors(): string[] {
     const all = [...this.#records.keys()]
     const older: string[] = []
     for (let back = 2; back <= all.length; back *= 2) older.push(all[all.length - back]!)
@@ -242,7 +242,7 @@ export class Roster {
     this.#heads.add(hash)
     if (statement !== undefined) this.#apply(hash, statement)
     if (isPeerStatement(statement)) this.#proofs.set(statement.peer, signed)
-    if (this.#concernsLeaves(statement)) this.revisionForLeaves++
+    if (this.#isRelevantToLeaves(statement)) this.revisionForLeaves++
     this.revision++
     this.onChange()
   }
@@ -306,7 +306,7 @@ export class Roster {
   }
 
   /** Tickets mean nothing to a leaf, nor do other leaves, unless they may write the same map. */
-  #concernsLeaves(statement: Statement | undefined): boolean {
+  #isRelevantToLeaves(statement: Statement | undefined): boolean {
     if (statement?.type === 'leaf') return this.maps.hasWriteGrant(statement.name)
     return !['invite', 'inviteLeaf', 'revoke', 'handover'].includes(statement?.type ?? '')
   }

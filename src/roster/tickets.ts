@@ -12,7 +12,7 @@ import { MEMBERS_MAX, NAME_LENGTH_MAX, TICKETS_MAX } from './limits.ts'
 import { MAP_BYTES, TICKET_TTL_MS } from '../api/limits.ts'
 import { NAME } from '../api/maps.ts'
 import { assertMapName, assertMapSize } from './map-changes.ts'
-import { assertCapacity } from './room.ts'
+import { assertRoomForAddition } from './room.ts'
 import type { StatementOf } from './records.ts'
 import type { Roster } from './roster.ts'
 import { TICKET_ID_BYTES, TICKET_SECRET_BYTES } from './ticket.ts'
@@ -108,7 +108,7 @@ export async function issueTicket(
   if (!Number.isInteger(ttlMs) || ttlMs < TICKET_TTL_MS.least || ttlMs > TICKET_TTL_MS.most) {
     throw badArgumentError('a ticket is valid for a second to a year')
   }
-  const ownMapBytes = ownMapBytesOf(roster, request)
+  const ownMapBytes = resolveOwnMapSizeLimit(roster, request)
   const namesake = uses === 1 ? findPeerByName(roster, name) : undefined
   if (namesake !== undefined && roster.isOrWasLeaf(namesake) !== leaf) {
     throw badArgumentError(
@@ -117,11 +117,11 @@ export async function issueTicket(
   }
   const forListed = namesake !== undefined
   // A shared ticket may be meant for listed peers, so its room is checked at each use.
-  assertCapacity(
+  assertRoomForAddition(
     roster,
-    uses === 1 && !forListed ? rosterGrowth(roster, leaf, name, ownMapBytes) : {},
+    uses === 1 && !forListed ? rosterAdditionsForInvite(roster, leaf, name, ownMapBytes) : {},
   )
-  evictSecretIfFull(secrets, redeemableTickets(roster, now))
+  evictClosedTicketSecretIfFull(secrets, redeemableTickets(roster, now))
   const ticket = randomBytes(TICKET_ID_BYTES).toString('hex')
   const secret = deriveSecret(key, ticket)
   const terms = { ticket, name, uses, expiresAt: now + ttlMs, forListed, inviter }
@@ -133,7 +133,7 @@ export async function issueTicket(
   return { ...invite, usesLeft: uses, secret }
 }
 
-function ownMapBytesOf(roster: Roster, request: InviteRequest): number | undefined {
+function resolveOwnMapSizeLimit(roster: Roster, request: InviteRequest): number | undefined {
   const { name, uses = 1, leaf = false, ownMap = false, bytesMax } = request
   if (ownMap && !leaf) throw badArgumentError('only a leaf has an own map: a member holds all maps')
   if (bytesMax !== undefined && !ownMap) throw badArgumentError('a size is only for an own map')
@@ -144,7 +144,7 @@ function ownMapBytesOf(roster: Roster, request: InviteRequest): number | undefin
   return bytesMax ?? inherited ?? MAP_BYTES.own
 }
 
-function rosterGrowth(
+function rosterAdditionsForInvite(
   roster: Roster,
   leaf: boolean,
   name: string,
@@ -157,7 +157,10 @@ function findPeerByName(roster: Roster, name: string): PeerId | undefined {
   return roster.membersAndLeaves().find((one) => one.name === name)?.peer
 }
 
-function evictSecretIfFull(secrets: Map<string, string>, open: readonly OpenTicket[]): void {
+function evictClosedTicketSecretIfFull(
+  secrets: Map<string, string>,
+  open: readonly OpenTicket[],
+): void {
   if (secrets.size < TICKETS_MAX) return
   const ids = new Set(open.map(({ ticket }) => ticket))
   const closed = [...secrets.keys()].find((id) => !ids.has(id))
@@ -224,8 +227,8 @@ export async function redeemTicket(
   const name = chooseName(roster, invite, peer)
   const ownMapBytes = invite.type === 'inviteLeaf' ? invite.ownMapBytes : undefined
   if (ownMapBytes !== undefined) assertMapName(roster, name)
-  const growth = rosterGrowth(roster, type === 'leaf', name, ownMapBytes)
-  assertCapacity(roster, standing === 'unlisted' ? growth : { map: growth.map })
+  const growth = rosterAdditionsForInvite(roster, type === 'leaf', name, ownMapBytes)
+  assertRoomForAddition(roster, standing === 'unlisted' ? growth : { map: growth.map })
   const key = await host.adminKey()
   if (growth.map) await host.createMap(name)
   const listing = { peer, name, ticket }

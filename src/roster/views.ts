@@ -1,4 +1,6 @@
-/** Views of the roster: who is a member, invited or removed, and who has not confirmed a removal. */
+/** Views of the roster: who is a member, invited or removed, who has not confirmed a removal, and which maps to hold. */
+import { DEFAULT_MAP } from '../api/maps.ts'
+import type { MapRole } from '../api/maps.ts'
 import { HearsayError } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
 import type {
@@ -24,7 +26,7 @@ export interface Confirmations {
   missingFor(peer: PeerId): RosterMember[]
 }
 
-export function confirmationsOf(roster: Roster): Confirmations {
+export function removalConfirmationsOf(roster: Roster): Confirmations {
   // Most receipts name the same removals, so the history is walked only a few times.
   const groups = new Map<string, { lacks: Set<PeerId>; members: RosterMember[] }>()
   const members = roster.members().map(({ peer, name }): RosterMember => {
@@ -76,11 +78,11 @@ export function mapsViewOf({ maps }: Roster): MapsView {
     leaves: maps.leaves().sort(byName),
     grants: maps.grants(),
     maps: [...maps.sizes].map(([name, bytesMax]) => ({ name, bytesMax })).sort(byName),
-    droppedMaps: [...maps.dropped].sort(),
+    droppedMaps: [...maps.droppedMaps].sort(),
   }
 }
 
-export function summaryOf({ maps }: Roster, view: MembersView): RosterSummary {
+export function summariseRoster({ maps }: Roster, view: MembersView): RosterSummary {
   const { members, invited, removed, ...rest } = view
   const pending = members.filter(({ joined, unconfirmed }) => !joined || unconfirmed > 0)
   const unconfirmedFirst = removed.toSorted((a, b) => +(b.unconfirmed > 0) - +(a.unconfirmed > 0))
@@ -114,4 +116,30 @@ export function findPeerByNameOrId(
 export function matchesNameOrId({ peer, name }: NamedPeer, text: string): boolean {
   const end = text.replace(/^…/, '')
   return name === text || (end.length >= ID_END_MIN && peer.endsWith(end))
+}
+
+/** A map that this daemon must hold. */
+export interface WantedMap {
+  name: string
+  /** Undefined for `default`. */
+  bytesMax: number | undefined
+  role: MapRole
+  /** How often the admin key has told the readers to resync. */
+  resyncs: number
+}
+
+/** The maps of a member, or those that `leaf` is granted. A leaf always has a roster. */
+export function wantedMapsOf(roster: Roster | undefined, leaf: PeerId | undefined): WantedMap[] {
+  const table = roster?.maps
+  const wanted = (name: string, role: MapRole): WantedMap => ({
+    name,
+    bytesMax: table?.sizes.get(name),
+    role,
+    resyncs: table?.resyncCount(name) ?? 0,
+  })
+  if (leaf === undefined)
+    return [DEFAULT_MAP, ...(table?.sizes.keys() ?? [])].map((name) => wanted(name, 'member'))
+  return [...table!.accessOf(leaf)].map(([name, access]) =>
+    wanted(name, access === 'write' ? 'writer' : 'reader'),
+  )
 }

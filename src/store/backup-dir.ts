@@ -24,7 +24,7 @@ import path from 'node:path'
 import * as z from 'zod'
 import type { BackupManifest } from '../api/daemon.ts'
 import { HearsayError } from '../errors.ts'
-import { accessAdvice, errorCodeOf, isPermissionError } from './durable-files.ts'
+import { permissionErrorAdvice, errorCodeOf, isPermissionError } from './durable-files.ts'
 import { openLevelStore } from './level-store.ts'
 import type { Store, StoreRecord } from './store.ts'
 
@@ -206,7 +206,7 @@ async function shallowCopyStore(from: string, to: string): Promise<void> {
 }
 
 function accessDeniedError(message: string, cause: unknown): HearsayError {
-  return new HearsayError('BAD_ARGUMENT', `${message}. ${accessAdvice()}`, { cause })
+  return new HearsayError('BAD_ARGUMENT', `${message}. ${permissionErrorAdvice()}`, { cause })
 }
 
 async function readManifests(directory: string): Promise<BackupManifest[]> {

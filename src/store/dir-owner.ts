@@ -10,7 +10,7 @@ export interface DirectoryOwner {
 }
 
 /** Undefined unless this process is root's, and the directory exists and is another user's. */
-export function foreignOwnerOf(directory: string): DirectoryOwner | undefined {
+export function nonRootOwnerIfRunningAsRoot(directory: string): DirectoryOwner | undefined {
   if (process.geteuid?.() !== 0) return undefined
   try {
     const found = statSync(directory)

@@ -23,7 +23,7 @@ const RETRY_MS = 10_000
 const BLOCK_BYTES = 512
 
 /** Call it before the data directory is opened. Never throws: the opening reports what is wrong. */
-export async function releaseReserveIfFull(data: string): Promise<void> {
+export async function releaseReserveIfDiskFull(data: string): Promise<void> {
   const file = path.join(data, RESERVE_FILE)
   try {
     const [{ size }, { bavail, bsize }] = [await stat(file), await statfs(data)]

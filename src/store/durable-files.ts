@@ -114,7 +114,7 @@ export function isPermissionError(error: unknown): boolean {
 }
 
 /** What to do if the operating system refuses access. */
-export function accessAdvice(): string {
+export function permissionErrorAdvice(): string {
   return (
     `This process runs as the user ${process.getuid?.()}: run it as the user that owns the files, or change their owner ` +
     'and permissions'

@@ -24,4 +24,4 @@ export type IoQueue = <T>(task: () => Promise<T>) => Promise<T>
 export const queueIo: IoQueue = (task) => queue.add(task)
 
 /** For a task that commits wait for. */
-export const queueIoFirst: IoQueue = (task) => queue.add(task, { priority: 1 })
+export const queuePriorityIo: IoQueue = (task) => queue.add(task, { priority: 1 })

@@ -5,7 +5,7 @@
  * text, as the operating system words it. A text that is not known here becomes STORE_FAILED, with the text in it.
  */
 import { HearsayError } from '../errors.ts'
-import { accessAdvice } from './durable-files.ts'
+import { permissionErrorAdvice } from './durable-files.ts'
 
 const FULL = /no space left|quota exceeded|file too large/i
 const UNUSABLE =
@@ -59,7 +59,9 @@ export function openFailedError(directory: string, error: unknown): HearsayError
   }
   if (UNUSABLE.test(text)) {
     const refused = /permission denied|not permitted/i.test(text)
-    const advice = refused ? accessAdvice() : 'Check its path, the file system and the limits'
+    const advice = refused
+      ? permissionErrorAdvice()
+      : 'Check its path, the file system and the limits'
     return new HearsayError(
       'DATA_DIR_UNUSABLE',
       `the store in ${directory} cannot be opened: ${text}. ${advice}`,

@@ -64,7 +64,7 @@ function applyEdit(tables: Map<number, number>, edit: Cursor): void {
     const tag = edit.readVarint()
     switch (tag) {
       case EditTag.comparator:
-        skipText(edit)
+        skipLengthPrefixedBytes(edit)
         break
       case EditTag.logNumber:
       case EditTag.nextFileNumber:
@@ -74,7 +74,7 @@ function applyEdit(tables: Map<number, number>, edit: Cursor): void {
         break
       case EditTag.compactPointer:
         edit.readVarint()
-        skipText(edit)
+        skipLengthPrefixedBytes(edit)
         break
       case EditTag.deletedFile:
         edit.readVarint()
@@ -84,8 +84,8 @@ function applyEdit(tables: Map<number, number>, edit: Cursor): void {
         edit.readVarint()
         const number = edit.readVarint()
         tables.set(number, edit.readVarint())
-        skipText(edit)
-        skipText(edit)
+        skipLengthPrefixedBytes(edit)
+        skipLengthPrefixedBytes(edit)
         break
       }
       default:
@@ -94,6 +94,6 @@ function applyEdit(tables: Map<number, number>, edit: Cursor): void {
   }
 }
 
-function skipText(edit: Cursor): void {
+function skipLengthPrefixedBytes(edit: Cursor): void {
   edit.skip(edit.readVarint())
 }

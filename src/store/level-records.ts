@@ -27,7 +27,7 @@ export const CRC_BYTES = 4
 export const CRC_RESIDUE = 0x2144df1c
 
 /** The links of the chain are before all records, so the first two keys show whether there is exactly one. */
-export function firstKeys(level: Level): Promise<Uint8Array[]> {
+export function readFirstTwoKeys(level: Level): Promise<Uint8Array[]> {
   return level.keys({ limit: 2, fillCache: false }).all()
 }
 
@@ -46,7 +46,7 @@ export function recordKey(key: Uint8Array): Uint8Array {
   return ours
 }
 
-export function chainKey(commit: number): Uint8Array {
+export function commitChainKey(commit: number): Uint8Array {
   const key = Buffer.alloc(CHAIN_KEY_BYTES)
   key[0] = CHAIN
   key.writeBigUInt64BE(BigInt(commit), 1)

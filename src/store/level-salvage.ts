@@ -14,14 +14,20 @@ import { errorCodeOf } from './durable-files.ts'
 import { storeDamagedError, openFailedError, innermostErrorText } from './level-errors.ts'
 import { openLevel } from './level-open.ts'
 import type { Level } from './level-open.ts'
-import { CHAIN, CHAIN_KEY_BYTES, chainKey, firstKeys, withChecksum } from './level-records.ts'
+import {
+  CHAIN,
+  CHAIN_KEY_BYTES,
+  commitChainKey,
+  readFirstTwoKeys,
+  withChecksum,
+} from './level-records.ts'
 import { readRawFiles } from './plain-read.ts'
 import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 
 /**
  * LevelDB does not sync its first manifest, so a power loss while it creates a store leaves one
- * that it rejects as corrupt. That store had no commit: `beginChain` ends with a table and a later
+ * that it rejects as corrupt. That store had no commit: `beginCommitChain` ends with a table and a later
  * manifest. Without CURRENT and logs, LevelDB creates it again.
  */
 export async function discardUnfinishedStore(directory: string): Promise<void> {
@@ -65,16 +71,16 @@ export interface Opened {
   damage: string[]
 }
 
-export async function openAndVerifyChain(
+export async function openAndVerifyCommitChain(
   directory: string,
   writeBufferBytes?: number,
 ): Promise<Opened> {
   const { level, damage } = await openOrSalvage(directory, writeBufferBytes)
   try {
-    const keys = await firstKeys(level)
+    const keys = await readFirstTwoKeys(level)
     const links = keys.filter((key) => key[0] === CHAIN)
     const [link] = links
-    if (keys.length === 0 && damage.length === 0) return await beginChain(level)
+    if (keys.length === 0 && damage.length === 0) return await beginCommitChain(level)
     if (links.length > 1) damage.push('commits are missing in the middle of its log')
     else if (link === undefined) damage.push('the record of its latest commit is missing')
     else if (link.length !== CHAIN_KEY_BYTES) {
@@ -91,8 +97,10 @@ export async function openAndVerifyChain(
   }
 }
 
-async function beginChain(level: Level): Promise<Opened> {
-  await level.put(chainKey(0), withChecksum(chainKey(0), new Uint8Array(0)), { sync: true })
+async function beginCommitChain(level: Level): Promise<Opened> {
+  await level.put(commitChainKey(0), withChecksum(commitChainKey(0), new Uint8Array(0)), {
+    sync: true,
+  })
   await level.close()
   // Opening moves the first link from the log into a table. There no damage to the log can remove it together with later
   // links.
@@ -104,7 +112,7 @@ async function openOrSalvage(
   directory: string,
   writeBufferBytes?: number,
 ): Promise<{ level: Level; damage: string[] }> {
-  const reason = await detectMissingCurrent(directory)
+  const reason = await detectMissingCurrentFile(directory)
   try {
     if (reason === undefined)
       return { level: await openLevel(directory, writeBufferBytes), damage: [] }
@@ -117,7 +125,7 @@ async function openOrSalvage(
 }
 
 /** If CURRENT is missing, LevelDB begins an empty store, and removes the files that it does not know. */
-async function detectMissingCurrent(directory: string): Promise<string | undefined> {
+async function detectMissingCurrentFile(directory: string): Promise<string | undefined> {
   const names = await readdir(directory)
   if (names.includes('CURRENT')) return undefined
   const orphan = names.find((name) => /\.(ldb|sst|log)$/.test(name))

@@ -58,16 +58,20 @@ import {
 } from './level-errors.ts'
 import type { Level } from './level-open.ts'
 import {
-  chainKey,
+  commitChainKey,
   checksum,
   CRC_BYTES,
   CRC_RESIDUE,
-  firstKeys,
+  readFirstTwoKeys,
   recordKey,
   withChecksum,
   stripChecksum,
 } from './level-records.ts'
-import { findStoreCorruption, discardUnfinishedStore, openAndVerifyChain } from './level-salvage.ts'
+import {
+  findStoreCorruption,
+  discardUnfinishedStore,
+  openAndVerifyCommitChain,
+} from './level-salvage.ts'
 import type { Opened } from './level-salvage.ts'
 import { readRawFiles } from './plain-read.ts'
 import { UNSHARED } from './store-budget.ts'
@@ -130,7 +134,7 @@ async function open(directory: string, share: StoreShare): Promise<Store> {
   try {
     await discardUnfinishedStore(directory)
     const damage = await findStoreCorruption(directory)
-    const opened = await share.io(() => openAndVerifyChain(directory, share.writeBufferBytes))
+    const opened = await share.io(() => openAndVerifyCommitChain(directory, share.writeBufferBytes))
     opened.damage.push(...damage)
     return new LevelStore(directory, opened, share, () => openDirectories.delete(identity))
   } catch (error) {
@@ -206,7 +210,7 @@ class LevelStore implements Store {
       } catch (error) {
         this.#assertOpen()
         onDamage(innermostErrorText(error))
-        yield* this.#loadRest(range, last, onDamage)
+        yield* this.#loadRestRecordByRecord(range, last, onDamage)
         return
       }
       if (slices < slicesMax) return
@@ -218,7 +222,7 @@ class LevelStore implements Store {
    * LevelDB continues behind a block that it cannot read, and reports the error only at the end, instead of the last slice.
    * So that slice is read again, record by record, until the error comes again.
    */
-  async *#loadRest(
+  async *#loadRestRecordByRecord(
     range: KeyRange,
     last: Uint8Array | undefined,
     onDamage: (what: string) => void,
@@ -300,8 +304,8 @@ class LevelStore implements Store {
     } catch (error) {
       throw openFailedError(this.#directory, error)
     }
-    const [link] = await firstKeys(this.#level)
-    if (link === undefined || Buffer.compare(link, chainKey(this.#head)) !== 0) {
+    const [link] = await readFirstTwoKeys(this.#level)
+    if (link === undefined || Buffer.compare(link, commitChainKey(this.#head)) !== 0) {
       throw storeLockedError(
         this.#directory,
         'another process, which has changed it in the meantime',
@@ -359,9 +363,9 @@ class LevelStore implements Store {
       batch.put(ours, withChecksum(ours, value))
       bytes += key.length + value.length
     }
-    batch.del(chainKey(this.#head))
+    batch.del(commitChainKey(this.#head))
     this.#head++
-    const link = chainKey(this.#head)
+    const link = commitChainKey(this.#head)
     batch.put(link, withChecksum(link, new Uint8Array(0)))
     return { batch, bytes: bytes + ENTRY_BYTES * batch.length }
   }

@@ -19,7 +19,7 @@ interface Owner {
 const NAME_WAIT_MS_MAX = 1000
 const NAME_POLL_MS = 50
 
-export async function writeOwner(file: string): Promise<void> {
+export async function writeLockOwner(file: string): Promise<void> {
   const owner: Owner = {
     pid: process.pid,
     host: hostname(),
@@ -28,14 +28,14 @@ export async function writeOwner(file: string): Promise<void> {
   await writeFileAtomic(file, `${JSON.stringify(owner)}\n`, 0o600)
 }
 
-export async function removeOwner(file: string): Promise<void> {
+export async function removeLockOwner(file: string): Promise<void> {
   await rm(file, { force: true })
 }
 
 /** Names the process that has the lock, after the lock was refused. */
-export async function describeOwner(file: string): Promise<string> {
+export async function describeLockOwner(file: string): Promise<string> {
   for (let waited = 0; waited <= NAME_WAIT_MS_MAX; waited += NAME_POLL_MS) {
-    const owner = await readOwner(file)
+    const owner = await readLockOwner(file)
     if (owner !== undefined && mayBeAlive(owner)) {
       return `process ${owner.pid} on host ${owner.host}, running since ${owner.startedAt}`
     }
@@ -44,16 +44,16 @@ export async function describeOwner(file: string): Promise<string> {
   return 'another process, which has not written its name'
 }
 
-async function readOwner(file: string): Promise<Owner | undefined> {
+async function readLockOwner(file: string): Promise<Owner | undefined> {
   try {
     const read: unknown = JSON.parse(await readFile(file, 'utf8'))
-    return isOwner(read) ? read : undefined
+    return isLockOwner(read) ? read : undefined
   } catch {
     return undefined
   }
 }
 
-function isOwner(value: unknown): value is Owner {
+function isLockOwner(value: unknown): value is Owner {
   if (typeof value !== 'object' || value === null) return false
   const { pid, host, startedAt } = value as Record<keyof Owner, unknown>
   return (

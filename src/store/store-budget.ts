@@ -8,7 +8,7 @@
  * near the limit. Above the limit, commits stall until a flush has made room.
  */
 import { HearsayError } from '../errors.ts'
-import { lastIoAt, queueIo, queueIoFirst } from './io-threads.ts'
+import { lastIoAt, queueIo, queuePriorityIo } from './io-threads.ts'
 import type { IoQueue } from './io-threads.ts'
 import { LEVEL_OPTIONS } from './level-open.ts'
 import { FILES_PER_STORE, FILES_RESERVED, openFilesLimit } from './open-files.ts'
@@ -124,7 +124,7 @@ export class StoreBudget {
       this.#bytes > FLUSH_SHARE * this.#bytesMax ? [this.#largestMemtable()] : this.#outgrown
     if (memtable === undefined) return
     const bytes = this.#resetMemtableSize(memtable)
-    this.#flushing = queueIoFirst(() => memtable.flush())
+    this.#flushing = queuePriorityIo(() => memtable.flush())
       // A store that cannot flush fails its next commit, and is then opened again.
       .catch(() => undefined)
       .then(() => {

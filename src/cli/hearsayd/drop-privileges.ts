@@ -20,7 +20,7 @@ import { redisSocketOf } from '../../config/config.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { readTicketFile } from '../../config/roster-settings.ts'
 import type { Log } from '../../log.ts'
-import { chownToOwner, foreignOwnerOf } from '../../store/dir-owner.ts'
+import { chownToOwner, nonRootOwnerIfRunningAsRoot } from '../../store/dir-owner.ts'
 import type { DirectoryOwner } from '../../store/dir-owner.ts'
 
 const PRIVILEGED_PORTS = 1024
@@ -36,7 +36,7 @@ export function dropPrivileges(
   log: Log,
 ): DaemonConfig {
   const { data } = given
-  const owner = foreignOwnerOf(data)
+  const owner = nonRootOwnerIfRunningAsRoot(data)
   if (owner === undefined) return given
   const config = preloadJoinTicket(given)
   const giveFiles = (): void => {

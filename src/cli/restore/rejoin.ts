@@ -11,8 +11,8 @@ import type { BackupManifest } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { readBackupIdentity } from '../../store/backup-dir.ts'
 import type { BackedUpMap, Backup } from '../../store/backup-dir.ts'
-import { openDataDirectory, writeMapsFormat } from '../../store/data-dir.ts'
-import { chownToOwner, foreignOwnerOf } from '../../store/dir-owner.ts'
+import { openDataDirectory, upgradeFormatForMaps } from '../../store/data-dir.ts'
+import { chownToOwner, nonRootOwnerIfRunningAsRoot } from '../../store/dir-owner.ts'
 import { mapPath, openMapDirectory, writeMapMetadata } from '../../store/map-directory.ts'
 import { writeRestoredAt } from '../../store/restored-at.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
@@ -41,14 +41,14 @@ export async function restoreDataDirectory(
   // Opening gives the directory a private key, which would be in the way of the next attempt with another backup.
   await forEachMap(maps, (map) => withBackup(map, verifyBackup))
   // A backup is private, so root must read it as root. Its files change their owner afterwards.
-  const owner = foreignOwnerOf(data)
+  const owner = nonRootOwnerIfRunningAsRoot(data)
   const opened = await openDataDirectory(data, identity)
   const removeHandler = onInterrupt(() =>
     printToStderr('interrupted; to restore, run the command again'),
   )
   try {
     const named = maps.filter(({ manifest }) => manifest.mapName !== undefined)
-    if (named.length > 0) await writeMapsFormat(opened.path)
+    if (named.length > 0) await upgradeFormatForMaps(opened.path)
     await forEachMap(named, (map) => restoreNamedMap(map, opened.path))
     // Last, because replacing this store gives up the lock for a moment.
     const ofDefault = maps.find(({ manifest }) => manifest.mapName === undefined)

@@ -1,10 +1,10 @@
 /**
  * Merges the responder's state of one key into the initiator's replica.
  *
- * A local sibling is removed only if the responder has seen it (`isDead`) and no longer holds it,
- * and only in a commit that covers every dot of `held`. So a key's removals and its surviving
- * values are applied atomically (R5 atomic-replacement). If an item was omitted for its size or
- * rejected as malformed, the values that it supersedes stay.
+ * A local sibling is removed only if the responder has seen it (`isDead`) and no longer holds it.
+ * The local context must also cover every dot that the responder holds for the key (`held`). So a
+ * key's removals and its surviving values are applied atomically (R5 atomic-replacement). If an
+ * item was omitted for its size or rejected as malformed, the values that it supersedes stay.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -46,13 +46,15 @@ export interface KeyMergeResult {
    * Items skipped for lack of memory. The items that they supersede stay (R5 atomic-replacement).
    */
   itemsLeftOut: number
-  /** Dots of `held` that the context still lacks, because their items did not arrive. */
+  /** Dots that the responder holds for the key, but whose items did not arrive. */
   missing: Dot[]
   /**
    * Dot conflicts: two different items with the same dot, as winner and loser (R14 dot-conflict).
    */
   conflicts: { kept: Item; lost: Item }[]
-  /** Whether unproven removals of this key were held back (R13 removal-guard). */
+  /**
+   * Whether the mass-deletion guard held back removals of this key's siblings (R13 removal-guard).
+   */
   heldBack: boolean
   /** Whether the resolve step must query the peer about removals of this key. */
   toAsk: boolean
@@ -106,15 +108,14 @@ interface KeyComparison {
 }
 
 /**
- * Removes the siblings that the responder no longer holds. A removal is proven if the responder's
- * removal log has the delete. An item also counts as superseded if the responder holds a later
- * value, perhaps through intermediate values that no replica holds any more. For all other items
- * the only evidence is the responder's context.
+ * Removes the siblings that the responder no longer holds. A sibling is removed at once if the
+ * responder's removal log has its delete, or if the responder holds a value that supersedes it,
+ * directly or transitively. Any other removal is unproven: only the responder's context implies it.
  *
- * Items that have expired at the responder are an exception: it has purged them, and a purge is not
- * a delete. Each replica purges them by its own clock. Otherwise a replica with a slow clock would
- * see a flood of unproven removals (R13 removal-guard), and a group of fast clocks would delete
- * expiring items everywhere (R12 deferred-purge).
+ * An unproven removal is ignored if the item has expired at the responder, because each replica
+ * purges expired items by its own clock. Otherwise a replica with a slow clock would see a flood of
+ * unproven removals (R13 removal-guard), and a group of fast clocks would delete expiring items
+ * everywhere (R12 deferred-purge).
  */
 function removeMissingSiblings(
   change: Change,
@@ -133,15 +134,15 @@ function removeMissingSiblings(
       continue
     }
     applied.itemsRemoved++
-    if (mutation === undefined) dropOnHearsay(change, own)
+    if (mutation === undefined) dropItemOnPeerReport(change, own)
     else {
       change.remove(own)
       change.logRemoval(mutation, own)
     }
   }
   if (bare.length === 0) return
-  // The responder still holds an item that is removed here. It is behind on this key, so it may
-  // also lack the value that superseded these siblings (R5 atomic-replacement).
+  // Would this empty the key, although the responder still holds an item of it? Then the responder
+  // is behind, and may lack the value that superseded these siblings (R5 atomic-replacement).
   const empties = state.held.length > 0 && change.siblings(state.key).length === bare.length
   applied.toAsk = empties && judge.catchingUp
   if (applied.toAsk) return
@@ -153,13 +154,13 @@ function removeMissingSiblings(
   if (verdict === 'hold' || verdict === 'ask') return
   applied.itemsRemoved += bare.length
   for (const item of bare) {
-    if (verdict === 'heard') dropOnHearsay(change, item)
+    if (verdict === 'heard') dropItemOnPeerReport(change, item)
     else change.drop(item)
   }
 }
 
 /** Removes an item, and marks the removal as second-hand: inferred only from a peer's context. */
-function dropOnHearsay(change: Change, item: Item): void {
+function dropItemOnPeerReport(change: Change, item: Item): void {
   change.drop(item)
   change.addHearsay(item.actor, [item.counter, item.counter])
 }
@@ -178,7 +179,7 @@ function applyItem(change: Change, item: Item, { held }: KeyState, applied: KeyM
   // If one dot has two different items, every replica keeps the same one. A removed dot stays
   // removed, unless the removed item differs from this one.
   const own = change.held(item.actor, item.counter)
-  if (own === undefined) return resolveDroppedConflict(change, item, applied)
+  if (own === undefined) return resolveConflictWithRemovedItem(change, item, applied)
   if (hashPrefix(own) >= hashPrefix(item) || change.exceedsHardLimit(item)) return
   change.replace(own, item)
   applied.conflicts.push({ kept: item, lost: own })
@@ -189,7 +190,7 @@ function applyItem(change: Change, item: Item, { held }: KeyState, applied: KeyM
  * Handles an item whose dot was removed here with different content. The winner of the two is
  * stored again (R14 dot-conflict).
  */
-function resolveDroppedConflict(change: Change, item: Item, applied: KeyMergeResult): void {
+function resolveConflictWithRemovedItem(change: Change, item: Item, applied: KeyMergeResult): void {
   const dropped = change.replica.dropped.findConflictingItem(item, hashPrefix(item))
   if (dropped === undefined || change.exceedsHardLimit(item)) return
   const [kept, lost] = winsDotConflict(dropped, hashPrefix(item))

@@ -15,7 +15,7 @@
 import { toBinary, fromBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { ACTOR_BYTES } from '../dots/dot.ts'
-import { lanesToBytes } from '../map/item.ts'
+import { int32sToBytes } from '../map/item.ts'
 import { addItemToSum } from '../map/records/record-layout.ts'
 import { boundAt, itemToBound, compareBounds } from '../map/replica.ts'
 import type { Bound, Replica } from '../map/replica.ts'
@@ -32,8 +32,8 @@ const SETTLED_MS = 5_000
 const SETTLED_BYTES = 8
 
 /**
- * A replica's staleness: it was last known to have all data `ms` ago. If `isStale`, it reports its
- * state as `complete-as-of`.
+ * A replica's staleness: it was last known to have all data `ms` ago. `isStale`: it cannot confirm
+ * that it still has all data (status `complete-as-of`).
  */
 export interface Age {
   ms: number
@@ -60,7 +60,7 @@ export interface Digest {
 
 /**
  * The bounds of the two index ranges that a digest covers: items without expiry, and expiring
- * items. `settledEnd` ends the part of the first range that is too old to be in flight.
+ * items. Items before `settledEnd` have no expiry, and are too old to be in flight by gossip.
  */
 export interface Scope {
   settledEnd: Bound
@@ -99,9 +99,9 @@ export function makeDigest(
     contextHash: toBinary(replica.context.hash()),
     // A peer can report any number of dots as removed, so clamp the count to a safe integer.
     dots: Math.min(replica.context.dots, Number.MAX_SAFE_INTEGER),
-    fingerprint: toBinary(lanesToBytes(lanes)),
+    fingerprint: toBinary(int32sToBytes(lanes)),
     items: persistent.count + expiring.count,
-    settled: toBinary(lanesToBytes(settled.lanes).subarray(0, SETTLED_BYTES)),
+    settled: toBinary(int32sToBytes(settled.lanes).subarray(0, SETTLED_BYTES)),
     writer: self.writer,
     clock,
     complete: self.complete,

@@ -22,7 +22,7 @@ import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { decodeDots } from '../dots/codec.ts'
 import type { ActorTable } from '../dots/codec.ts'
-import { decodeItem, NAME_BYTES_MAX, readHashLane, writeHashLane } from '../map/item.ts'
+import { decodeItem, NAME_BYTES_MAX, readInt32BE, writeInt32BE } from '../map/item.ts'
 import type { Dot, Hash, Item } from '../map/item.ts'
 import type { Arena } from '../wire/arena.ts'
 import type { KeyState as WireKeyState } from '../wire/messages.ts'
@@ -41,8 +41,8 @@ export interface KeyState {
   removed: readonly Dot[]
   logged: readonly LoggedRemoval[]
   /**
-   * The initiator's dots whose removal the responder knows only second-hand, from a peer. Those
-   * that are not also in `removed` must not be removed yet.
+   * The initiator's dots whose removal the responder has only inferred from another peer's context.
+   * The initiator must keep such a dot for now, unless `removed` lists it too.
    */
   hearsay: readonly Dot[]
   /** Items that could not be decoded, or that exceed a limit. */
@@ -88,7 +88,7 @@ export function packItemChecksums(items: readonly Item[], arena: Arena): Uint8Ar
   const checks = arena.allocate(CHECK_BYTES * items.length)
   let at = 0
   for (const item of items) {
-    writeHashLane(checks, at, item.lane0)
+    writeInt32BE(checks, at, item.lane0)
     at += CHECK_BYTES
   }
   return checks
@@ -135,7 +135,7 @@ export function decodeKeyState(
   if (key === undefined) {
     return wire.items.length > 0 ? rejectedKeyState(held, wire.items.length) : undefined
   }
-  const items = filterOrSame(decoded, (item): item is Item => item?.key === key)
+  const items = filterAvoidingCopy(decoded, (item): item is Item => item?.key === key)
   const itemsRefused = decoded.length - items.length
   return { key, held, items, removed, logged, hearsay, itemsRefused }
 }
@@ -148,7 +148,7 @@ export function decodeItemWithChecksum(
   hash: Hash,
 ): Item | undefined {
   const item = decodeItem(bytes, hash)
-  const isWhole = checks === undefined || item?.lane0 === readHashLane(checks, CHECK_BYTES * index)
+  const isWhole = checks === undefined || item?.lane0 === readInt32BE(checks, CHECK_BYTES * index)
   return isWhole ? item : undefined
 }
 
@@ -174,6 +174,9 @@ export function rejectedKeyState(held: readonly Dot[], itemsRefused: number): Ke
  * Like `filter`, but returns the same array if all elements match, as they nearly always do. V8
  * would allocate a new array with room for 17 elements.
  */
-function filterOrSame<T, U extends T>(all: readonly T[], is: (one: T) => one is U): readonly U[] {
+function filterAvoidingCopy<T, U extends T>(
+  all: readonly T[],
+  is: (one: T) => one is U,
+): readonly U[] {
   return all.every(is) ? all : all.filter(is)
 }

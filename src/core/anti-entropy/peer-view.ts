@@ -1,6 +1,6 @@
 /**
- * What a session knows about its peer: its context, its clock, and whether its claims are
- * plausible.
+ * What an anti-entropy session knows about its peer: the peer's causal context, its clock, and
+ * whether the counters that it reports are plausible.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -22,7 +22,9 @@ export class PeerView {
   readonly #heads = new Map<ActorId, number>()
   /** Whether the peer reports an implausibly high counter for some actor (R15 far-range). */
   #hasImplausibleContext = false
-  /** A snapshot of the local context, taken when the digests showed the peer's to be equal. */
+  /**
+   * A snapshot of the local context, taken when the digests showed that both contexts are equal.
+   */
   equalContext: ContextSnapshot | undefined
   /** The peer's wall clock minus local monotonic time, so that local clock jumps do not matter. */
   clockAhead = 0
@@ -51,18 +53,18 @@ export class PeerView {
   }
 
   /**
-   * Whether the peer's context had a dot when this session read that context. The removal of a
-   * newer dot is left to the next session, because the context's later claims have not been checked
-   * for plausibility (R15 far-range).
+   * Whether a dot was in the peer's context when this session read that context. The removal of a
+   * newer dot is left to the next session, because only the counters read then were checked for
+   * plausibility (R15 far-range).
    */
   hadSeenAtSnapshot(dot: Dot): boolean {
     return this.hasSeen(dot) ?? this.equalContext?.covers(dot.actor, dot.counter) ?? true
   }
 
   /**
-   * Whether the peer's highest counter for an actor is plausible. If it is not, the peer may treat
-   * the actor's future writes as removed (R15 far-range). The check uses the whole reported
-   * context, not a single range, which may be just the gap below a dot that has arrived since.
+   * Whether the peer's highest counter for an actor is plausible. With too high a counter, the peer
+   * may treat the actor's future writes as removed (R15 far-range). The counter comes from the
+   * peer's whole context, because one range of a pull may end far below it.
    */
   isHeadPlausible(change: Change, actor: ActorId): boolean {
     const to = this.#heads.get(actor) ?? 0
@@ -74,8 +76,8 @@ export class PeerView {
   }
 
   /**
-   * Decides whether removals without proof may be applied. None may if the peer's context has an
-   * implausibly high counter, because the superseding writes may be among the bogus dots.
+   * Decides whether to apply removals that only the peer's context implies. If that context has an
+   * implausibly high counter, none is applied: the superseding writes may be among the bogus dots.
    */
   judgeUnprovenRemovals(
     items: readonly Item[],

@@ -18,13 +18,13 @@ import { packNumbers, unpackNumbers } from '../wire/numbers.ts'
 import { countChunkKeys } from './pull/lone-items.ts'
 import { PullResponder } from './pull/pull-answer.ts'
 import { respondToRanges } from './ranges/ranges.ts'
-import { decodeRangeClaims, encodeRangeClaims } from './ranges/range-codec.ts'
+import { decodeRangeSummaries, encodeRangeSummaries } from './ranges/range-codec.ts'
 import { respondToResolve } from './ranges/resolve.ts'
 import { RemovedSince } from './pull/removed-since.ts'
 import type { RepairSizes } from './sizes.ts'
 import { decodeWatermarks } from '../order/watermarks.ts'
 import type { Marks } from '../order/watermarks.ts'
-import { buildOrderResponse } from './pull/pull-order.ts'
+import { buildWatermarkResponse } from './pull/pull-order.ts'
 import type { InitiatorState } from './pull/pull-order.ts'
 import type { PullScope } from './pull/pull-answer.ts'
 import { Transfer } from './pull/transfer.ts'
@@ -49,17 +49,20 @@ export interface ResponderHost {
   recent(): ContextPart
   /** Whether there is capacity to serve another pull. */
   mayPull(): boolean
-  /** Whether removals must be withheld from the initiator for now (E19 tentative-removal). */
+  /**
+   * Whether to withhold removals until the initiator's clock has confirmed that the items which
+   * this replica purged had really expired (E19 tentative-removal).
+   */
   withholdsRemovals?(): boolean
   /** Whether this daemon's own link is metered, and so assumed to be slow. */
   isMetered: boolean
   /** Whether the initiator is a read-only replica. */
   isReader?: boolean
   /**
-   * Whether some of these dots are already in flight to a neighbour of the initiator
-   * (R17 slow-link-isolation).
+   * Whether this daemon is already sending some of the transfer's dots to another peer, from which
+   * the initiator can pull them (R17 slow-link-isolation).
    */
-  isSentToNeighbour(transfer: Transfer): boolean
+  isBeingSentToNeighbour(transfer: Transfer): boolean
   complete(): boolean
   /** Whether this replica is, or may be, still receiving changes from a peer. */
   isCatchingUp(): boolean
@@ -86,7 +89,10 @@ export class Responder {
   hasSkippedGossip = false
   /** Dots removed since the latest session began. They are kept until that session times out. */
   #removed: RemovedSince | undefined
-  /** The context at the bucket comparison, and the differing buckets, for the next request. */
+  /**
+   * The local context when its per-bucket hashes were compared with the initiator's, and the
+   * buckets of actors that differed. Kept for the pull request that follows.
+   */
   #compared: { context: ContextSnapshot; differing: readonly number[] } | undefined
   /**
    * Dots whose items the initiator of the latest pull has skipped for lack of memory
@@ -106,8 +112,8 @@ export class Responder {
   }
 
   /**
-   * Whether its pull occupies one of the `repair.sessionsMax` slots. A pull that is blocked on a
-   * slow link does not.
+   * Whether this peer's pull counts towards `repair.sessionsMax`. A pull that is blocked on a slow
+   * link does not.
    */
   get holdsSlot(): boolean {
     return this.pulling && this.#transfer?.isSlow(this.#host.mono()) !== true
@@ -237,14 +243,14 @@ export class Responder {
     const { windowBytes, isMetered } = this.#host
     const sending = { session, dots: pull.dots, isPaused: wire.isPaused }
     const transfer = new Transfer(sending, windowBytes, this.#host.mono())
-    if ((isMetered || this.#isSlow) && this.#host.isSentToNeighbour(transfer))
+    if ((isMetered || this.#isSlow) && this.#host.isBeingSentToNeighbour(transfer))
       return this.#abortAsBusy(session)
     this.#pull = pull
     this.#transfer = transfer
     this.hasSkippedGossip = false
     const order = initiator && {
-      ...buildOrderResponse(replica, this.#host.peerHash, initiator, pull),
-      isAtomic: pull.tryPlanAtomic(),
+      ...buildWatermarkResponse(replica, this.#host.peerHash, initiator, pull),
+      isAtomic: pull.tryPlanAtomicPull(),
     }
     this.#host.send('pullOpen', { ...pull.buildPullOpen(), ...(order && { order }) })
     this.#endIfDone()
@@ -272,8 +278,9 @@ export class Responder {
         isFresh ? NOTHING : this.#host.recent(),
         sizes,
       )
-      // An ordered pull must include recent dots (O4 atomic-pull), unless only recent dots are
-      // missing: then it is empty, and gossip delivers them.
+      // To preserve write order, a pull must also include the dots that gossip may still deliver
+      // (O4 atomic-pull). If no other dots are missing, send an empty pull and leave them to
+      // gossip.
       if (!context || pull.done) return { pull }
     }
     // This pull covers all actors, so earlier removals no longer need tracking.
@@ -333,15 +340,15 @@ export class Responder {
     const mono = this.#host.mono()
     if (!transfer.isOpen && wire.bytes > 0) this.#isSlow = transfer.isSlow(mono)
     transfer.credit(wire.bytes, mono)
-    if (this.pulling && this.#isSlow && this.#host.isSentToNeighbour(transfer))
+    if (this.pulling && this.#isSlow && this.#host.isBeingSentToNeighbour(transfer))
       this.#abortAsBusy(wire.session)
   }
 
   #onRanges(wire: LinkBodies['rangesAsk']): void {
-    const claims = decodeRangeClaims(wire)
+    const claims = decodeRangeSummaries(wire)
     if (claims === undefined) return this.#host.violation('ranges')
     const answer = respondToRanges(this.#host.replica, claims, this.#host.sizes)
-    this.#host.send('rangesAnswer', encodeRangeClaims(answer, wire.session, wire.clock))
+    this.#host.send('rangesAnswer', encodeRangeSummaries(answer, wire.session, wire.clock))
   }
 
   #onResolve(wire: LinkBodies['resolve']): void {
@@ -359,7 +366,7 @@ export class Responder {
     if (answer === undefined) return this.#host.violation('resolve')
     const later = asOfPull
       ? { exposure: { marks: [] } }
-      : since?.takeExposedWatermarks(replica.watermarks)
+      : since?.takeChangedWatermarks(replica.watermarks)
     this.#host.send('resolved', { ...answer, ...later })
   }
 }

@@ -17,7 +17,10 @@ import type { Dot } from '../dots/dot.ts'
 export interface Plan {
   pull: boolean
   ranges: 'none' | 'settled' | 'all'
-  /** This replica has no memory for the peer's items, so even a pull for watermarks is useless. */
+  /**
+   * This replica has no memory for the peer's items, so do not pull, not even to learn the peer's
+   * write-order watermarks.
+   */
   isFutile?: boolean
 }
 
@@ -57,8 +60,7 @@ export interface SessionHost extends PeerReportChecks {
    */
   decidePullStart(isUrgent: boolean): 'now' | 'probe' | 'later'
   /**
-   * Whether a pull that was opened paused may proceed, now that `pullOpen` shows what it would
-   * bring.
+   * Whether a paused pull may fetch its data, now that `pullOpen` has shown which dots it covers.
    */
   mayContinue(): boolean
   /**
@@ -66,15 +68,15 @@ export interface SessionHost extends PeerReportChecks {
    * context or out of some buckets.
    */
   onOpened(part: Map<ActorId, Intervals>, wholeContext: boolean): void
-  /**
-   * A pull has ended, and is committed. `complete`: whether the responder's replica is complete.
-   */
+  /** Called when a pull is committed. `complete`: the responder reports that it has all data. */
   onPulled(complete: boolean): void
   /** The responder has sent its watermarks. `offered`: the actors in which it is ahead. */
   onWatermarks(isVerified: boolean, offered: Iterable<ActorId>): void
-  /** Whether a full comparison with this peer may mark the local watermarks as verified. */
+  /**
+   * Whether unknown local watermarks may be rebuilt from this peer's, after comparing all items.
+   */
   mayVerify(): boolean
-  /** A full comparison with this peer has verified the local watermarks. */
+  /** Called when the local watermarks have been rebuilt from this peer's. */
   onVerified(): void
   /** Whether a range comparison may start although the digest comparison did not call for one. */
   mayStartRangeStep(): boolean

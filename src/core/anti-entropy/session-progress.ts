@@ -45,7 +45,7 @@ export class SessionProgress {
   }
 
   /** How many items were added or removed. */
-  get changes(): number {
+  get changedItemCount(): number {
     const { itemsReceived, itemsRemoved } = this.#channel.receipt
     return itemsReceived + itemsRemoved
   }
@@ -54,7 +54,7 @@ export class SessionProgress {
    * Whether the session found only removals that were already held back, so that a retry would
    * change nothing.
    */
-  get isOnlyHeldBack(): boolean {
+  get foundOnlyHeldBackRemovals(): boolean {
     const isMore = this.#channel.host.itemsHeldBack() > this.#heldBackBefore
     const isRepeated = this.hasHeldBackRemovals || this.#leftToExpire
     return isRepeated && this.#channel.receipt.itemsRemoved === 0 && !isMore
@@ -62,7 +62,7 @@ export class SessionProgress {
 
   /**
    * Applies the peer's state of a key, and returns the dots whose items did not arrive. `judge`
-   * comes from `withPlausibilityCheck`.
+   * must ignore actors with implausible counters (`withPlausibilityCheck`).
    */
   applyKey(change: Change, state: KeyState, judge: RemovalChecks): Dot[] {
     const applied = applyKeyState(change, state, judge)
@@ -87,13 +87,16 @@ export class SessionProgress {
     if (state.itemsRefused > 0) {
       this.isUndecided = true
       host.itemsRefused(state.itemsRefused)
-    } else if (applied.itemsLeftOut === 0 && this.withoutSkipped(applied.missing).length > 0)
+    } else if (
+      applied.itemsLeftOut === 0 &&
+      this.excludeDotsSkippedForMemory(applied.missing).length > 0
+    )
       this.candidates.keys.add(state.key)
     return applied.missing
   }
 
   /** Filters out the dots whose items were skipped for lack of memory (R19 skip-when-full). */
-  withoutSkipped(dots: Dot[]): Dot[] {
+  excludeDotsSkippedForMemory(dots: Dot[]): Dot[] {
     const { skipped } = this.#channel.host.replica.memory
     if (skipped.isEmpty) return dots
     const wanted = dots.filter((dot) => !skipped.has(dot))
@@ -110,8 +113,8 @@ export class SessionProgress {
   }
 
   /**
-   * Wraps `judge` so that it ignores removals in any actor for which the peer reports an
-   * implausible counter (R15 far-range).
+   * Wraps `judge` so that no item is removed if the peer reports an implausibly high counter for
+   * the item's actor (R15 far-range).
    */
   withPlausibilityCheck(change: Change, judge: RemovalChecks): RemovalChecks {
     const isDead = (dot: Dot): boolean => {

@@ -15,17 +15,19 @@
  *   (`ctx0`) covers it, or `resolved` lists it as removed (R4 seen-before-removed).
  * - Partial progress is kept: what was committed stays, and the next session requests the rest.
  *
- * A session that must *prove* agreement ends when this replica has everything that the responder
- * had at the start of the session. Equal digests prove that at once. Otherwise the pull includes
- * recent dots, and the range step compares all items. The pull comes first: a dot that is covered
- * and not held is never held again, so the removals that the range step finds are final. Covering
- * `ctx0` proves nothing about removals: a range alone removes nothing, and neither does a dot that
- * is known only because a later mutation supersedes it.
+ * With the option `prove`, a session checks that this replica has everything that the responder had
+ * at the start of the session. Equal digests show that at once. Otherwise the session pulls all
+ * missing dots, even those that gossip may still deliver, and then compares all items by range. The
+ * pull comes first: a dot that is in the context without its item never gets the item back, so the
+ * removals that the range step finds are final.
+ *
+ * The pull alone can miss removals. A dot may enter the context without removing what it
+ * superseded: through a range, or because a later mutation supersedes it in turn.
  *
  * A replica that preserves write order pulls before every range step, which is then answered as of
- * that pull (O7 search-as-of-pull). While it is out of order, it also pulls to learn the peer's
- * watermarks, and runs the range step if the peer's log does not list the removals
- * (O9 order-recovery).
+ * that pull (O7 search-as-of-pull). While it has applied writes out of order, it also pulls just to
+ * learn the peer's watermarks. If the peer's log cannot list the superseded dots, the range step
+ * finds them (O9 order-recovery).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -44,7 +46,7 @@ import type { Change } from '../map/change.ts'
 import type { PullOrder } from './pull/pull-order.ts'
 
 /**
- * A convergence proof may pull up to this many dots in parallel with another pull, because
+ * A convergence check may pull up to this many dots in parallel with another pull, because
  * receiving them twice costs less than waiting.
  */
 const PROOF_PULL_DOTS_MAX = 4096
@@ -63,7 +65,7 @@ export interface SessionOptions {
   isManual: boolean
   /** Prove that this replica has everything that the peer has now, including removals. */
   prove: boolean
-  /** Whether the proof covers only items and not removals, so that a pull is enough. */
+  /** With `prove`: check only for missing items, not for missed removals, so a pull is enough. */
   itemsOnly?: boolean
   /** The size limit of items that gossip carries inline. */
   inlineBytes: number
@@ -88,7 +90,9 @@ export class RepairSession {
   proven = false
   /** Set if a range comparison over all items neither changed anything nor held back a removal. */
   emptySearch: { isConclusive: boolean } | undefined
-  /** The machine was suspended or its clock was set during the session, so its age is unknown. */
+  /**
+   * The machine was suspended or its clock was set, so the age of this session's data is unknown.
+   */
   isOutdated = false
 
   constructor(host: SessionHost, options: SessionOptions, now: Now) {
@@ -140,7 +144,7 @@ export class RepairSession {
   }
 
   get onlyHeldBack(): boolean {
-    return this.#progress.isOnlyHeldBack
+    return this.#progress.foundOnlyHeldBackRemovals
   }
 
   /** Starts the session by requesting the peer's digest. */
@@ -159,7 +163,7 @@ export class RepairSession {
    */
   startFromPeerDigest(theirs: Digest, mine: Digest, clock: number): void {
     this.#scopeClock = clock
-    this.#compare(theirs, mine)
+    this.#compareDigestsAndProceed(theirs, mine)
   }
 
   handle(message: LinkMessage, bytes: number, now: Now): void {
@@ -205,10 +209,13 @@ export class RepairSession {
     const theirs = decodeDigest(wire)
     if (theirs === undefined) return this.#channel.abortAsMalformed('digest')
     const { host, now } = this.#channel
-    this.#compare(theirs, makeDigest(host.replica, host.self(), this.#scopeClock, now.wall))
+    this.#compareDigestsAndProceed(
+      theirs,
+      makeDigest(host.replica, host.self(), this.#scopeClock, now.wall),
+    )
   }
 
-  #compare(theirs: Digest, mine: Digest): void {
+  #compareDigestsAndProceed(theirs: Digest, mine: Digest): void {
     const { host, now } = this.#channel
     const { prove, itemsOnly = false } = this.#options
     const comparison = compareDigests(theirs, mine)
@@ -231,8 +238,8 @@ export class RepairSession {
     }
     if (this.#plan.isFutile === true) return this.#afterPull()
     if (!this.#plan.pull) return this.#needsWatermarks ? this.#startPull() : this.#afterPull()
-    // A replica at its memory limit lacks many dots, but must still fetch the expiry records among
-    // them (E11 collect-then-evict).
+    // At its memory limit a replica lacks many dots. Treat its pull as small anyway, because it
+    // must still fetch the TTL changes among them (E11 collect-then-evict).
     const small =
       prove &&
       (theirs.dots - mine.dots <= PROOF_PULL_DOTS_MAX || host.replica.memory.isSkippingItems)
@@ -257,13 +264,13 @@ export class RepairSession {
 
   #afterPull(): void {
     if (this.#plan.pull && this.isManual && this.#digestsAsked === 1) return this.ask()
-    if (this.#mayProveOrder && this.#channel.host.mayStartRangeStep()) {
+    if (this.#mayRecoverWatermarks && this.#channel.host.mayStartRangeStep()) {
       this.#plan = { ...this.#plan, ranges: 'all' }
     }
     const failsToProve = this.#options.prove && this.#pull?.isBehind === true
     if (this.#plan.ranges === 'none' || failsToProve) return this.#startResolve()
-    // Use the earlier clock, so that a peer's fast clock cannot exclude items that are still
-    // visible here from a proof.
+    // Use the earlier clock. Otherwise a peer's fast clock would exclude items from the comparison
+    // that have not expired here.
     const clock = Math.min(this.#scopeClock, this.#channel.now.wall)
     const scope = { clock, isAll: this.#plan.ranges === 'all' }
     const done = (): void => this.#startResolve()
@@ -271,7 +278,7 @@ export class RepairSession {
     this.#startRanges(this.#ranges)
   }
 
-  get #mayProveOrder(): boolean {
+  get #mayRecoverWatermarks(): boolean {
     const { host } = this.#channel
     if (this.#pull?.needsProof !== true) return false
     return host.replica.watermarks.state.isVerified || host.mayVerify()
@@ -287,7 +294,7 @@ export class RepairSession {
     this.#resolve.begin(this.#pull)
   }
 
-  #applyProof(change: Change, order: PullOrder): void {
+  #recoverWatermarks(change: Change, order: PullOrder): void {
     const { host } = this.#channel
     if (change.watermarks.isVerified) order.advance(change)
     else if (host.mayVerify()) {
@@ -299,14 +306,19 @@ export class RepairSession {
   #onResolved(): void {
     const ranges = this.#ranges
     if (ranges?.shouldRepeat === true) return this.#startRanges(ranges)
-    const { isUndecided, hasHeldBackRemovals: heldBack, hasSkipped, changes } = this.#progress
+    const {
+      isUndecided,
+      hasHeldBackRemovals: heldBack,
+      hasSkipped,
+      changedItemCount: changes,
+    } = this.#progress
     if (ranges !== undefined && this.#plan.ranges === 'all' && changes === 0 && !heldBack)
       this.emptySearch = { isConclusive: ranges.isExhaustive && !isUndecided }
     const isProof = ranges?.isExhaustive === true && !isUndecided && !heldBack && !hasSkipped
     if (this.#options.prove && ranges !== undefined) this.proven = isProof
     const channel = this.#channel
-    const order = isProof && this.#mayProveOrder ? this.#pull?.order : undefined
-    if (order !== undefined) channel.commit(0, (change) => this.#applyProof(change, order))
+    const order = isProof && this.#mayRecoverWatermarks ? this.#pull?.order : undefined
+    if (order !== undefined) channel.commit(0, (change) => this.#recoverWatermarks(change, order))
     channel.whenCommitted(() => channel.end(changes > 0 ? 'repaired' : 'equal'))
   }
 }

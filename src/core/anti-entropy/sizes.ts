@@ -24,9 +24,9 @@ export interface RepairSizes {
    */
   compared: number
   /**
-   * The range step is skipped if the peer lacks this many dots, and has received as many since the
-   * step was last planned. Such a peer is in a bulk sync, and the step would find only items that
-   * are already in flight to it.
+   * A peer is in a bulk sync if it lacks at least this many dots, and has received at least this
+   * many since a range comparison was last planned. The comparison is then skipped, because it
+   * would find only items that are already in flight to the peer.
    */
   fill: number
   /** The maximum number of keys, and of dots, in one `resolve` request. */

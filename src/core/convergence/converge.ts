@@ -31,7 +31,7 @@ import type { Work } from '../work.ts'
 
 /** The limit of concurrent operator requests. They are cheap, because they share sessions. */
 export const QUERIES_MAX = 64
-/** The limit of pending proofs per peer. Further requests from the peer get `busy`. */
+/** The limit of pending convergence requests per peer. Further requests get `busy`. */
 const PROOFS_MAX = 64
 /** The maximum timeout of a check. */
 export const WITHIN_MS_MAX = 60_000
@@ -121,7 +121,7 @@ export class Converge {
     for (const peer of this.#host.peers.values()) {
       const row: Row = { peer, here: undefined, there: undefined }
       query.rows.push(row)
-      this.#host.proofs.request(peer, query.gatherBy, (outcome) => {
+      this.#host.proofs.requestSyncCheck(peer, query.gatherBy, (outcome) => {
         row.here = this.#localSyncStatus(peer, outcome)
         if (outcome === 'link-lost') row.there = { standing: 'link-lost' }
         this.#advance(query)
@@ -147,7 +147,7 @@ export class Converge {
     if (row.peer.hello === undefined) return
     const standing = this.#host.standingOfReader()
     if (standing !== undefined) {
-      // A member never pulls from a read-only leaf, so the leaf does not ask it for a proof.
+      // A member never pulls from a read-only leaf, so do not ask it to catch up with this leaf.
       row.there = { standing }
       return
     }
@@ -219,7 +219,7 @@ export class Converge {
   onRequest(peer: Peer, { id, withinMs }: LinkBodies['convergeAsk']): void {
     if (peer.proofs.length >= PROOFS_MAX) return this.#reply(peer, id, 'busy')
     const by = this.#host.now().mono + Math.min(withinMs, WITHIN_MS_MAX)
-    this.#host.proofs.request(peer, by, (outcome) => {
+    this.#host.proofs.requestSyncCheck(peer, by, (outcome) => {
       if (outcome !== 'has-all') return this.#reply(peer, id, outcome)
       this.#afterSyncedCommit((committed) =>
         this.#reply(peer, id, committed ? outcome : 'store-failed'),
@@ -233,13 +233,13 @@ export class Converge {
       standing: why,
       missingMs = 0,
       ...rest
-    } = this.#localSyncStatus(peer, this.#overrideSyncState(standing))
+    } = this.#localSyncStatus(peer, this.#adjustForDivergenceOrLoss(standing))
     const proven = why === 'has-all'
     this.#host.send(peer, 'convergeAnswer', { id, proven, why, missingMs, ...rest })
   }
 
-  /** Overrides the result of a proof if this replica has diverged or lost records. */
-  #overrideSyncState(standing: SyncState): SyncState {
+  /** Overrides the state reported to a peer if this replica has diverged or lost records. */
+  #adjustForDivergenceOrLoss(standing: SyncState): SyncState {
     const readerStanding = this.#host.standingOfReader()
     if (readerStanding === 'diverged') return readerStanding
     if (standing !== 'has-all') return standing

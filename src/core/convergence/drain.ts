@@ -6,14 +6,14 @@
  * (`convergeAsk`, which every release supports). If all its peers are stopping too, it asks each of
  * those instead.
  *
- * One confirmation preserves the data. But it may come from the spoke that wrote the data, which is
- * partitioned once its hub has stopped. So the daemon also waits for each running peer that is not
- * a neighbour of a confirming peer, as long as its link works. It does not wait for a leaf, which
- * fails over to another member.
+ * One confirmation preserves the data, but the confirming peer may reach the others only through
+ * this daemon, as a spoke does through its hub. So the daemon also waits for each responsive
+ * running peer that has no link to a confirming peer. It does not wait for a leaf, which fails over
+ * to another member.
  *
- * A peer sends `stopping` on the same lane as its responses, so they are ordered. A confirmation
- * after `stopping` does not count as that of a running peer. If the confirmation comes first, the
- * peer's own drain covers this daemon's writes.
+ * A peer's `stopping` and its confirmation arrive in the order in which it sent them. If `stopping`
+ * comes first, the peer no longer counts as running. If the confirmation comes first, the peer's
+ * own drain covers this daemon's writes.
  *
  * A daemon stays up until its stopping peers have drained, because it may be their only path to a
  * running daemon. It forwards the changes that they send meanwhile.
@@ -27,8 +27,8 @@ import type { ConvergeHost } from './converge.ts'
 /** The retry delay for a peer that has not confirmed. */
 const RETRY_MS = 250
 /**
- * A peer that was in sync at the last comparison counts as confirmed without a response, after this
- * delay. The delay lets it announce that it is stopping too.
+ * How long to wait for a peer that was in sync at the last digest comparison, before its silence
+ * counts as a confirmation. The wait lets it announce that it is stopping too.
  */
 const SILENT_PEER_MS = 500
 /**
@@ -75,8 +75,8 @@ export class Drain {
   readonly #host: DrainHost
   #run: Run | undefined
   /**
-   * The highest dot count at which this replica was in sync with a peer that is not leaving the
-   * fleet, since this daemon started.
+   * How many of this replica's dots are known to be on a peer that stays in the fleet: the highest
+   * dot count at which their digests matched since this daemon started.
    */
   #sharedDots = 0
   /** Whether this replica started empty, and all its peers so far are still running and linked. */
@@ -111,7 +111,7 @@ export class Drain {
   }
 
   linkLost(peer: Peer): void {
-    this.#recordSharedDots(peer)
+    this.#recordReplicatedDotCount(peer)
     this.#hasAllSources &&= peer.hello === undefined
     this.#run?.asks.delete(peer)
     this.advance()
@@ -180,21 +180,23 @@ export class Drain {
   }
 
   /**
-   * Whether this replica is still in its initial sync, and has only data that its peers have too. A
-   * proof would then take as long as the sync.
+   * Whether this replica is still in its initial sync, and has only data that its peers have too.
+   * Verifying that a peer has all its changes would then take as long as the sync.
    */
-  #isPartialCopy(): boolean {
+  #isInInitialSyncWithNoUniqueData(): boolean {
     return this.#hasAllSources && this.#host.isNew()
   }
 
   #evaluateHandoff(run: Run, isLate: boolean): Run['stored'] {
     const { dots } = this.#host.replica.context
-    const isCopy = this.#isPartialCopy()
+    const isCopy = this.#isInInitialSyncWithNoUniqueData()
     const hasAll = (peer: Peer): boolean => {
       const answer = run.asks.get(peer)?.answer
       if (answer !== undefined && (isCopy || answer.standing === 'has-all')) return true
       return (
-        !run.leaves && run.silentAt === Infinity && (isCopy || dotCountAtLastMatch(peer) === dots)
+        !run.leaves &&
+        run.silentAt === Infinity &&
+        (isCopy || dotCountIfDigestsMatched(peer) === dots)
       )
     }
     const running = this.#runningPeers()
@@ -219,7 +221,7 @@ export class Drain {
     const id = this.#nextId--
     const { dots } = this.#host.replica.context
     run.asks.set(peer, { id, dots, retryAt: Infinity, answer: run.asks.get(peer)?.answer })
-    const leftMs = this.#isPartialCopy() ? 0 : run.by - this.#host.now().mono
+    const leftMs = this.#isInInitialSyncWithNoUniqueData() ? 0 : run.by - this.#host.now().mono
     const withinMs = Math.ceil(leftMs * ANSWER_TIME_SHARE)
     this.#host.send(peer, 'convergeAsk', { id, withinMs })
   }
@@ -229,8 +231,8 @@ export class Drain {
     this.#host.send(peer, 'stopping', { drained: this.#run.isDrained, leaves: this.#run.leaves })
   }
 
-  #recordSharedDots(peer: Peer): void {
-    if (!peer.leaves) this.#sharedDots = Math.max(this.#sharedDots, dotCountAtLastMatch(peer))
+  #recordReplicatedDotCount(peer: Peer): void {
+    if (!peer.leaves) this.#sharedDots = Math.max(this.#sharedDots, dotCountIfDigestsMatched(peer))
   }
 
   #end(run: Run): void {
@@ -243,7 +245,7 @@ export class Drain {
     if (stored !== undefined)
       return { outcome: stored.outcome, peers: stored.peers, unconfirmed: 0 }
     const peers = [...this.#host.peers.values()]
-    for (const peer of peers) this.#recordSharedDots(peer)
+    for (const peer of peers) this.#recordReplicatedDotCount(peer)
     const lacking = [...asks.values()].flatMap(({ answer }) => answer?.lacking ?? [])
     return {
       outcome: peers.length === 0 ? 'no-peer' : 'timeout',
@@ -254,6 +256,6 @@ export class Drain {
 }
 
 /** The dot count at the last comparison if the digests were equal, otherwise 0. */
-function dotCountAtLastMatch({ lastDigest, dots }: Peer): number {
+function dotCountIfDigestsMatched({ lastDigest, dots }: Peer): number {
   return lastDigest?.agreed === true ? (dots?.seen ?? 0) : 0
 }

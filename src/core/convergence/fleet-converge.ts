@@ -91,7 +91,7 @@ export class FleetConvergenceCheck {
       within * GATHER_FRACTION,
       within,
     )
-    if (this.#evictIfFull()) return this.#startGatherPhase(question)
+    if (this.#makeRoomForCheck()) return this.#startGatherPhase(question)
     this.#addLaggard(question, { ...this.#host.self, why: 'busy' })
     this.#end(question)
   }
@@ -104,7 +104,7 @@ export class FleetConvergenceCheck {
     const id = toBinary(wire.tour)
     if (this.#questions.has(id)) this.#reportToParent(peer, id, STEP.already)
     // At the limit the request is dropped. The parent counts a missing report as a failure.
-    else if (this.#evictIfFull()) {
+    else if (this.#makeRoomForCheck()) {
       const withinMs = Math.min(wire.withinMs, WITHIN_MS_MAX)
       const gatherMs = Math.min(wire.gatherMs, withinMs)
       this.#startGatherPhase(
@@ -122,7 +122,7 @@ export class FleetConvergenceCheck {
     else if (wire.step === STEP.gathered) {
       gather?.onReport(peer, (done) => {
         question.children.add(peer)
-        this.#proveCaughtUp(question, peer, question.gatherBy, done)
+        this.#confirmCaughtUpWithPeer(question, peer, question.gatherBy, done)
       })
     } else if (wire.step === STEP.done) {
       spread?.onReport(peer, (done) => {
@@ -139,8 +139,11 @@ export class FleetConvergenceCheck {
     question.isSpreadAsked = true
     const { mono } = this.#host.now()
     question.by = Math.min(question.by, mono + wire.withinMs)
-    this.#proveCaughtUp(question, peer, mono + (question.by - mono) * LEVEL_FRACTION, () =>
-      this.#afterSyncedCommit(question, () => this.#startSpreadPhase(question)),
+    this.#confirmCaughtUpWithPeer(
+      question,
+      peer,
+      mono + (question.by - mono) * LEVEL_FRACTION,
+      () => this.#afterSyncedCommit(question, () => this.#startSpreadPhase(question)),
     )
   }
 
@@ -178,7 +181,7 @@ export class FleetConvergenceCheck {
    * Evicts the oldest finished request if the table is full, since reads with a staleness bound may
    * start many checks per second. Returns whether there is room.
    */
-  #evictIfFull(): boolean {
+  #makeRoomForCheck(): boolean {
     if (this.#questions.size < ECHOES_MAX) return true
     const answered = [...this.#questions.values()].find(({ spread }) => spread?.isFinished)
     return answered !== undefined && this.#questions.delete(answered.id)
@@ -259,8 +262,8 @@ export class FleetConvergenceCheck {
    * Waits for proof that this replica has all of the peer's changes. If the proof fails, this
    * daemon is reported as lagging.
    */
-  #proveCaughtUp(question: Question, peer: Peer, by: number, done: () => void): void {
-    this.#host.proofs.request(peer, by, (outcome) => {
+  #confirmCaughtUpWithPeer(question: Question, peer: Peer, by: number, done: () => void): void {
+    this.#host.proofs.requestSyncCheck(peer, by, (outcome) => {
       if (outcome !== 'has-all') this.#addLaggard(question, this.#selfAsLaggard(peer, outcome))
       done()
     })

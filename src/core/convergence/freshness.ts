@@ -1,7 +1,7 @@
 /**
  * Bounded staleness. For each linked peer, this replica knows the latest time at which it had all
- * of that peer's changes. Equal digests, or a proof, establish that for the start time of the
- * session. If that time is too old, a new proof is requested.
+ * of that peer's changes. That is the start of the latest anti-entropy session that confirmed it,
+ * by equal digests or by a complete repair. If that time is too old, a new session is requested.
  *
  * Ages are measured back from the client's request. So an age of 0 means that the replica has every
  * change that the peer had when the request was made.
@@ -34,8 +34,11 @@ export class Freshness {
     this.#host = host
   }
 
-  /** Invalidates all proofs after a suspend or a clock step, because their age is now unknown. */
-  invalidateProofs(): void {
+  /**
+   * Forgets when each peer was last in sync. After a suspend or a clock step, those times are
+   * wrong.
+   */
+  invalidateSyncConfirmations(): void {
     for (const peer of this.#host.peers.values()) {
       peer.provenAt = undefined
       if (peer.session !== undefined) peer.session.isOutdated = true
@@ -43,8 +46,8 @@ export class Freshness {
   }
 
   /**
-   * Responds at once if the staleness relative to every peer is at most `staleMs`. Otherwise
-   * requests new proofs, and responds within `withinMs`.
+   * Responds at once if the staleness relative to every peer is at most `staleMs`. Otherwise syncs
+   * with the peers that exceed it, and responds within `withinMs`.
    */
   checkStaleness(id: number, staleMs: number, withinMs: number): void {
     const { mono } = this.#host.now()
@@ -54,7 +57,7 @@ export class Freshness {
     this.#waiting++
     const by = mono + withinMs
     for (const peer of stale) {
-      this.#host.proofs.request(peer, by, () => {
+      this.#host.proofs.requestSyncCheck(peer, by, () => {
         if (--question.open > 0) return
         this.#waiting--
         this.#respond(id, mono)

@@ -9,9 +9,9 @@
  * - *Await*: a client waits until this daemon has a write that it made on another daemon.
  *
  * A daemon has a write when it has applied that write and all earlier ones of the same writer
- * (O10 confirm-when-applied), and no longer holds the items that the write removed. While a daemon
- * does not preserve order, it can check only the last condition. A write that gossip does not
- * deliver quickly is pulled.
+ * (O10 confirm-when-applied), and no longer holds the items that the write removed. With write
+ * ordering off, it cannot check the earlier writes. A write that gossip does not deliver quickly is
+ * pulled.
  *
  * Limits: concurrent waits, waits per peer, dots per request, and the timeout of each.
  *
@@ -122,17 +122,18 @@ export class WriteConfirmations {
       relayAt,
       parent: undefined,
     }
-    if (wanted <= 0 || !this.#evictIfFull() || exceedsDotLimit(target)) return this.#finish(one)
+    if (wanted <= 0 || !this.#makeRoomForRequest() || exceedsDotLimit(target))
+      return this.#finish(one)
     this.#confirmations.set(id, one)
     if (wanted > this.#host.peers.size) this.#startRelay(one)
     else this.#requestFromAllPeers(one)
   }
 
   /**
-   * Evicts the oldest relayed request if the table is full. Such a request stays until its deadline
-   * if too few daemons are reachable through this one. Returns whether there is room.
+   * Evicts the oldest relayed request if the table is full, and returns whether there is room.
+   * Relayed requests can pile up: each stays until its deadline if too few daemons confirm it.
    */
-  #evictIfFull(): boolean {
+  #makeRoomForRequest(): boolean {
     if (this.#confirmations.size < WAITS_MAX) return true
     for (const { id, parent } of this.#confirmations.values()) {
       if (parent !== undefined) return this.#confirmations.delete(id)
@@ -143,12 +144,12 @@ export class WriteConfirmations {
   #startRelay(one: Confirmation): void {
     one.relay = toBinary(this.#host.randomBytes(RELAY_BYTES))
     one.relayAt = Infinity
-    this.#rememberRelay(one.relay)
+    this.#recordRelayIdIfNew(one.relay)
     this.#requestFromAllPeers(one)
   }
 
   /** Records a relay id. Returns false for a duplicate. */
-  #rememberRelay(relay: string): boolean {
+  #recordRelayIdIfNew(relay: string): boolean {
     if (this.#relayed.has(relay)) return false
     this.#relayed.add(relay)
     evictOldest(this.#relayed, RELAYS_KEPT)
@@ -162,7 +163,7 @@ export class WriteConfirmations {
   waitForWrite(id: number, target: Target, withinMs: number): void {
     const waits = this.#waits.filter(({ peer }) => peer === undefined).length
     const done = (covered: boolean): void => {
-      const missing = covered ? 0 : Math.max(this.#countMissing(target), 1)
+      const missing = covered ? 0 : Math.max(this.#countUnappliedChanges(target), 1)
       this.#host.emit({ type: 'awaited', id, missing })
     }
     if (this.#hasArrived(target)) return done(true)
@@ -212,7 +213,8 @@ export class WriteConfirmations {
     const gone = actors && decodeDots(wire.gone, actors)
     if (dots === undefined || gone === undefined || exceedsDotLimit({ dots, gone })) return false
     if (this.#waits.filter((wait) => wait.peer === peer).length >= ASKS_MAX) return true
-    if (peer.isLeaf && this.#pendingBytes(peer) > this.#host.replica.memory.bufferBytes) return true
+    if (peer.isLeaf && this.#pendingRequestBytes(peer) > this.#host.replica.memory.bufferBytes)
+      return true
     const target = { dots, gone }
     const by = this.#deadlineAfter(wire.withinMs)
     const answer = (covered: boolean): void => {
@@ -226,7 +228,7 @@ export class WriteConfirmations {
   }
 
   /** The memory used by a peer's pending and relayed requests (N4 map-isolation). */
-  #pendingBytes(peer: Peer): number {
+  #pendingRequestBytes(peer: Peer): number {
     let bytes = 0
     for (const wait of this.#waits)
       if (wait.peer === peer) bytes += estimateRequestBytes(wait.target)
@@ -244,7 +246,7 @@ export class WriteConfirmations {
     if (wire.relay?.length !== RELAY_BYTES) return
     const relay = toBinary(wire.relay)
     const hasOthers = [...this.#host.peers.values()].some((peer) => needsRelay(peer, from))
-    if (!hasOthers || !this.#rememberRelay(relay) || !this.#evictIfFull()) return
+    if (!hasOthers || !this.#recordRelayIdIfNew(relay) || !this.#makeRoomForRequest()) return
     const id = -1 - (this.#relays++ % 2 ** 31)
     const parent = { peer: from, id: wire.id }
     const { wanted = 1 } = wire
@@ -309,18 +311,18 @@ export class WriteConfirmations {
     wait.fetchAt = mono + Math.min(FETCH_AFTER_MS * 2 ** ++wait.fetches, FETCH_RETRY_MAX_MS)
     for (const peer of wait.peer === undefined ? this.#host.peers.values() : [wait.peer]) {
       if (peer.proofs.length > 0 || peer.proving.length > 0) continue
-      this.#host.proofs.request(peer, wait.by, () => undefined)
+      this.#host.proofs.requestSyncCheck(peer, wait.by, () => undefined)
     }
   }
 
   #hasArrived(target: Target): boolean {
-    return this.#countMissing(target) === 0
+    return this.#countUnappliedChanges(target) === 0
   }
 
   /**
-   * Counts the target's dots that are not applied yet, and its removed items that are still held.
+   * Counts what is left to apply of a write: its missing dots, and the items it has yet to remove.
    */
-  #countMissing({ dots, gone }: Target): number {
+  #countUnappliedChanges({ dots, gone }: Target): number {
     const { replica } = this.#host
     const uncovered = dots.filter((dot) => !replica.watermarks.covers(dot))
     const held = gone.filter((dot) => replica.held(dot.actor, dot.counter) !== undefined)

@@ -57,7 +57,12 @@ export { setString } from './types/string.ts'
 export { Operations } from './write/operations.ts'
 export type { LocalOperation, LocalResult } from './write/operations.ts'
 export { clearCell } from './write/format2.ts'
-export { removePart, removeKey, removeElementsByRank, setExpiry } from './write/key-writes.ts'
+export {
+  removeCollectionElement,
+  removeKey,
+  removeElementsByRank,
+  setExpiry,
+} from './write/key-writes.ts'
 export { makeReplaceCommand } from './write/replacement.ts'
 export type { NewCollection } from './write/replacement.ts'
 export { makeTransferCommand } from './write/transfer.ts'

@@ -39,7 +39,7 @@ export function toHex(binary: string): string {
   return hexOfLatin1(binary)
 }
 
-/** `undefined` unless the text is pairs of hexadecimal digits, in either case. */
+/** Decodes hex, in either case, to a binary string. Undefined if the text is not valid hex. */
 export function fromHex(hex: string): string | undefined {
   if (!/^(?:[0-9a-f]{2})*$/i.test(hex)) return undefined
   return toBinary(fromString(hex.toLowerCase(), 'base16'))

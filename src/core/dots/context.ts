@@ -1,19 +1,19 @@
 /**
  * The causal context: every dot that this replica has seen. It is a version vector with gaps:
- * intervals of counters for each actor. It only grows, because a replica that forgot a dot would
- * mistake a removed item for a new one. Dots are forgotten on purpose in two cases, so that peers
- * resend their items: when a read-only replica resyncs (L8 reader-divergence), and when an expiry
- * is revoked (E19 tentative-removal).
+ * intervals of counters for each actor. The context normally only grows, because a replica that
+ * forgot a dot would mistake a removed item for a new one. Dots are forgotten on purpose in two
+ * cases, so that peers resend their items: when a read-only replica resyncs (L8 reader-divergence),
+ * and when an expiry is revoked (E19 tentative-removal).
  *
- * To save memory it has two tiers. `open` holds the actors that changed recently or have gaps.
- * Actors whose dots are exactly 1..head move in batches to `packed`, an immutable table that is
- * replaced as a whole. If an actor is in both, `open` takes precedence. A snapshot shares `packed`
- * and copies `open`.
+ * To save memory, the context has two tiers. `open` holds the actors that changed recently or have
+ * gaps. Actors whose dots are exactly 1..head move in batches to `packed`, an immutable table that
+ * is replaced as a whole. If an actor is in both, `open` takes precedence. A snapshot shares
+ * `packed` and copies `open`.
  *
- * The hash of a context is the sum (four 32-bit lanes, each modulo 2^32) of one keyed hash per
- * actor, over its id and its canonical intervals. So the hash depends only on the set of dots, not
- * on their arrival order. It is updated incrementally: subtract the actor's old hash, add the new
- * one. Each bucket has its own sum.
+ * Each actor has a keyed hash of its id and its canonical intervals. The hash of a context is their
+ * sum, taken as four 32-bit words, each modulo 2^32. So the hash depends only on the set of dots,
+ * not on their arrival order. It is updated incrementally: subtract the actor's old hash, add the
+ * new one. Actors are partitioned into buckets by id, and each bucket has its own sum too.
  */
 import { fromBinary } from './bytes.ts'
 import type { ActorId } from './bytes.ts'
@@ -182,11 +182,11 @@ export class Context extends ContextView {
     const gained = intervals.count(after) - intervals.count(before)
     if (gained === 0) return
     this.#updateCounts(actor, before, after, gained)
-    this.#setUnpacked(actor, after)
+    this.#setUnpackedIntervals(actor, after)
     if (!this.#dirty.has(actor)) this.#dirty.set(actor, before)
     if (this.#dirty.size > DIRTY_MAX) this.#updateHashes()
     if (this.#packable > Math.max(PACKABLE_MAX, this.packed.size * PACKABLE_PART))
-      this.#packClosedActors()
+      this.#packGaplessActors()
   }
 
   /** Removes all dots of some actors. Rebuilds the context, because `packed` is immutable. */
@@ -204,17 +204,17 @@ export class Context extends ContextView {
     return new ContextSnapshot(this)
   }
 
-  /** 16 bytes. Equal sets of dots have equal hashes. */
+  /** The 16-byte hash of the context. Equal sets of dots have equal hashes. */
   hash(): Uint8Array<ArrayBuffer> {
     this.#updateHashes()
-    return lanesToBigEndian(this.#total)
+    return int32sToBigEndian(this.#total)
   }
 
   /** The hash of each bucket, truncated to 8 bytes: the first two 32-bit words of its sum. */
   bucketHashes(): Uint8Array<ArrayBuffer> {
     this.#updateHashes()
     const lanes = this.#sums.filter((_, i) => i % LANES < BUCKET_HASH_BYTES / 4)
-    return lanesToBigEndian(lanes)
+    return int32sToBigEndian(lanes)
   }
 
   /**
@@ -241,7 +241,7 @@ export class Context extends ContextView {
     this.missingCount += intervals.head(after) - intervals.head(before) - gained
   }
 
-  #setUnpacked(actor: ActorId, after: Intervals): void {
+  #setUnpackedIntervals(actor: ActorId, after: Intervals): void {
     const bucket = (this.open[bucketOf(actor)] ??= new Map())
     const before = bucket.get(actor)
     if (before !== undefined && isPackable(before)) this.#packable--
@@ -251,7 +251,7 @@ export class Context extends ContextView {
     bucket.set(actor, after)
   }
 
-  #packClosedActors(): void {
+  #packGaplessActors(): void {
     const closed: [ActorId, number][] = []
     for (const bucket of this.open) {
       if (bucket === undefined) continue
@@ -270,13 +270,13 @@ export class Context extends ContextView {
   /** Applies the pending hash updates of the dirty actors. */
   #updateHashes(): void {
     for (const [actor, before] of this.#dirty) {
-      this.#addToSums(actor, before, -1)
-      this.#addToSums(actor, this.get(actor), 1)
+      this.#addToHashSums(actor, before, -1)
+      this.#addToHashSums(actor, this.get(actor), 1)
     }
     this.#dirty.clear()
   }
 
-  #addToSums(actor: ActorId, set: Intervals, sign: 1 | -1): void {
+  #addToHashSums(actor: ActorId, set: Intervals, sign: 1 | -1): void {
     if (set.length === 0) return
     const { hash } = this.encode(actor, set)
     const lanes = new DataView(hash.buffer, hash.byteOffset, hash.byteLength)
@@ -296,8 +296,8 @@ function isPackable(set: Intervals): boolean {
   return set.length === 2 && set[0] === 1
 }
 
-/** Serializes lanes in big-endian order, the order in which they are read from hashes. */
-function lanesToBigEndian(lanes: Int32Array): Uint8Array<ArrayBuffer> {
+/** Serializes 32-bit words as big-endian, the byte order in which they were read from hashes. */
+function int32sToBigEndian(lanes: Int32Array): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(lanes.length * 4)
   const view = new DataView(bytes.buffer)
   lanes.forEach((lane, i) => view.setInt32(i * 4, lane))

@@ -9,15 +9,18 @@ export interface Writer {
   actor: ActorId
   /** The greatest counter used so far. */
   head: number
-  /** For each cell, the sequence number of this actor's latest increment (K7 shard-continuity). */
+  /**
+   * For each counter (a key, hash field or score), the sequence number of this actor's latest
+   * increment (K7 shard-continuity).
+   */
   counted?: Map<string, number>
-  /** Total length of the cell names in `counted`. */
+  /** Total length of the keys of `counted`. */
   countedBytes?: number
 }
 
 /**
- * Capacity of the LRU cache `counted`. After an eviction, the next increment of that cell at worst
- * starts a new counter shard.
+ * Capacity of the LRU cache `counted`. After an eviction, the next increment of that counter at
+ * worst starts a new counter shard.
  */
 const COUNTED_MAX = 65_536
 const COUNTED_BYTES_MAX = 2 * 1024 * 1024

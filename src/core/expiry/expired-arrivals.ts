@@ -43,7 +43,7 @@ export class ExpiredArrivals {
    * Counts a change's expired items. Call it after `Change.apply`, which indexes their deadlines.
    */
   committed({ added, replica, wall }: Change): void {
-    // Skip the initial sync, which also copies the expired items of its source.
+    // Count nothing during the initial sync, which also copies items that expired at the peer.
     if (!this.#wasComplete()) return
     for (const item of added) {
       const deadline = item.expiry || (replica.generations.of(item)?.deadline ?? NEVER)

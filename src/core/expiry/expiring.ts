@@ -6,7 +6,7 @@
  */
 import { NEVER } from '../map/item.ts'
 import type { Item } from '../map/item.ts'
-import { isHiddenBy, keyTtlOf, keyTtlState } from '../data-types/cells/ttl-cell.ts'
+import { isHiddenByKeyTtl, keyTtlOf, keyTtlState } from '../data-types/cells/ttl-cell.ts'
 import {
   CellCounts,
   expiresWithGeneration,
@@ -17,8 +17,8 @@ import {
 import type { MapView } from '../data-types/cells/map-view.ts'
 
 /**
- * The deadline of a generation. `written` returns the fallback: the deadline stored in values that
- * may not be committed yet.
+ * When a TTL generation (one lifetime of a key) expires. If the generation is not indexed yet,
+ * `written` supplies the deadline stored in its uncommitted values.
  */
 function generationDeadline(view: MapView, key: string, id: string, written: () => number): number {
   const past = view.pastDeadlines?.(key)
@@ -62,7 +62,7 @@ export function createUnexpiredFilter(
   let lastIsLive = true
   return (item) => {
     if (item.generation === undefined) {
-      if (isHiddenBy(old, item)) return false
+      if (isHiddenByKeyTtl(old, item)) return false
       if (!mayHaveRecords || !expiresWithGeneration(item)) return true
     }
     const id = generationOf(item)
@@ -73,7 +73,7 @@ export function createUnexpiredFilter(
   }
 }
 
-/** The items in one cell of a key that the key's TTL has not expired. */
+/** The siblings of one string, hash field or set member, except those hidden by the key's TTL. */
 export function unexpiredCellItems(
   view: MapView,
   key: string,

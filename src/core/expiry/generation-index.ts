@@ -1,9 +1,10 @@
 /**
- * An index of a replica's generations (`generation.ts`), by key and by deadline. With it, commands,
- * watchers and garbage collection find the deadline of a key without scanning its members
- * (E3 latest-deadline).
+ * An index of a replica's TTL generations (lifetimes of keys, see `generation.ts`), by key and by
+ * deadline. With it, commands, watchers and garbage collection find the deadline of a key without
+ * scanning its elements (E3 latest-deadline).
  *
- * A plain string without a TTL has no entry until another item joins its generation.
+ * A plain string without a TTL has no entry until another item, such as a TTL update, is added to
+ * its generation.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -26,7 +27,7 @@ import { GenerationTable } from './generation-table.ts'
 
 /** The approximate memory of one entry. */
 const ENTRY_BYTES = 200
-/** The additional memory of a collection: its counts here and in `CellCounter`. */
+/** Extra memory of a hash, set or other collection: its item counts here and in `CellCounter`. */
 const CELLS_BYTES = 400
 /** The index sums sizes in 32 bits, so it counts them in units of this many bytes. */
 const SIZE_UNIT = 64
@@ -69,7 +70,7 @@ export class Generation {
     this.id = id
   }
 
-  /** The name of the cell that holds the expiry records. */
+  /** The internal key under which this generation's TTL updates (expiry records) are stored. */
   get name(): string {
     return expiryRecordName(this.key, this.id)
   }
@@ -83,8 +84,7 @@ export class Generation {
     return expiresWithGeneration(item) && generationOf(item) === this.id
   }
 
-  // Index lanes: the numbers that `#byDeadline` sums over a range. Only item count and size are
-  // used.
+  // The four numbers that `#byDeadline` sums over a range: item count, size, and two unused.
 
   get lane0(): number {
     return this.values + this.records
@@ -121,7 +121,7 @@ export class GenerationIndex {
       a.deadline - b.deadline || compareText(a.key, b.key) || compareText(a.id, b.id),
     lanes: true,
   })
-  /** The generations that have only expiry records, and their total size. */
+  /** The generations that have TTL updates but no values left, and their total size. */
   readonly #empty = new Set<Generation>()
   readonly #emptySize: Garbage = { items: 0, bytes: 0 }
   /**
@@ -208,7 +208,8 @@ export class GenerationIndex {
   }
 
   /**
-   * Only marks the generation as dirty. A key has few string siblings, so `settle` recounts them.
+   * Marks a string's generation as dirty, without updating its counts. A key has few siblings, so
+   * `settle` simply recounts them.
    */
   #markStringChanged(item: Item): void {
     const generation =
@@ -248,11 +249,11 @@ export class GenerationIndex {
   #markChanged(generation: Generation): void {
     if (this.#changed.has(generation)) return
     this.#changed.add(generation)
-    if (this.#empty.delete(generation)) this.#updateEmptySize(generation, -1)
+    if (this.#empty.delete(generation)) this.#updateEmptyGenerationTotals(generation, -1)
     else if (generation.deadline !== NEVER) this.#byDeadline.delete(generation)
   }
 
-  #updateEmptySize({ records, bytes }: Generation, by: 1 | -1): void {
+  #updateEmptyGenerationTotals({ records, bytes }: Generation, by: 1 | -1): void {
     this.#emptySize.items += by * records
     this.#emptySize.bytes += by * bytes
   }
@@ -262,7 +263,7 @@ export class GenerationIndex {
     if (this.#changed.size === 0) return
     this.version++
     for (const generation of this.#changed) {
-      if (generation.cells?.isEmpty === true) this.#dropCells(generation)
+      if (generation.cells?.isEmpty === true) this.#dropCellCounts(generation)
       this.#onChange(generation)
       this.#recompute(generation)
       const { values, records, deadline, cells } = generation
@@ -270,13 +271,13 @@ export class GenerationIndex {
         if (deadline !== NEVER) this.#byDeadline.insert(generation)
       } else if (records > 0) {
         this.#empty.add(generation)
-        this.#updateEmptySize(generation, 1)
+        this.#updateEmptyGenerationTotals(generation, 1)
       } else if (cells === undefined) this.#table.delete(generation)
     }
     this.#changed.clear()
   }
 
-  #dropCells(generation: Generation): void {
+  #dropCellCounts(generation: Generation): void {
     generation.cells = undefined
     this.#collections--
     this.#table.onCellsChanged(generation)
@@ -305,8 +306,9 @@ export class GenerationIndex {
   }
 
   /**
-   * The latest deadline among a generation's cells. It scans them only in a rare case: there is no
-   * expiry record, and all cells with the cached latest deadline were removed.
+   * The latest deadline among a generation's hash fields or set members. A scan is rare: it is
+   * needed only if the key has no TTL update, and all elements with the cached deadline were
+   * removed.
    */
   #latestCellDeadline(generation: Generation): number {
     const { cells, key } = generation

@@ -50,7 +50,7 @@ export class GenerationTable<T extends Entry> {
     return found?.cells === undefined ? NONE : [found]
   }
 
-  /** Adds a generation that has no cells yet. */
+  /** Adds a generation, which must not have hash fields or set members yet. */
   add(entry: T): void {
     this.#size++
     const found = this.#byKey.get(entry.key)
@@ -63,7 +63,9 @@ export class GenerationTable<T extends Entry> {
     }
   }
 
-  /** Must be called when a generation gains its first cell or loses its last. */
+  /**
+   * Must be called when a generation gains its first hash field or set member, or loses its last.
+   */
   onCellsChanged(entry: T): void {
     const found = this.#byKey.get(entry.key)
     if (!(found instanceof GenerationsById)) return
@@ -71,7 +73,7 @@ export class GenerationTable<T extends Entry> {
     found.withCells = entry.cells === undefined ? others : [...others, entry]
   }
 
-  /** Removes a generation that has no cells any more. */
+  /** Removes a generation, which must have no hash fields or set members left. */
   delete({ key, id }: T): void {
     this.#size--
     const found = this.#byKey.get(key)

@@ -63,12 +63,12 @@ export function generationCreatorDot(generation: string): Dot {
 }
 
 /**
- * Caches the last result of `expiryRecordName`. A large write calls it for every cell, and a reused
- * string is hashed only once.
+ * Caches the last result of `expiryRecordName`. A large write calls it for every element, and a
+ * reused string is hashed only once.
  */
 let record = { key: '', generation: '', name: cellName('', 'e') }
 
-/** The name of the cell that holds a generation's expiry records. */
+/** The internal key under which a generation's TTL updates (expiry records) are stored. */
 export function expiryRecordName(key: string, generation: string): string {
   if (record.key !== key || record.generation !== generation) {
     record = { key, generation, name: cellName(key, 'e', generation) }
@@ -83,9 +83,11 @@ export function latestDeadline(items: readonly Item[]): number {
 
 /** Item counts for the fields and members of one generation, which avoid a scan. */
 export class CellCounts {
-  /** Items of format 2, without tombstones. */
+  /** The number of items in data format 2, by collection type. Tombstones are not counted. */
   readonly byTag = emptyCountsByTag()
-  /** Items of format 1, without tombstones; and how many of them have a TTL. */
+  /**
+   * The number of items in data format 1, excluding tombstones; and how many of them have a TTL.
+   */
   old = 0
   timed = 0
   tombstones = 0
@@ -123,7 +125,7 @@ export class CountChange extends CellCounts {
 }
 
 export class CountChanges {
-  /** By key, then by generation. Absent while there is none, as in every write of plain strings. */
+  /** The count changes by key, then by generation. Created lazily: string writes need none. */
   #keys: Map<string, Map<string, CountChange>> | undefined
 
   of(key: string): ReadonlyMap<string, CountChange> | undefined {

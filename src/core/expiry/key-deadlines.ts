@@ -24,34 +24,35 @@ export class KeyDeadlines {
   readonly #replica: Replica
   readonly #changed: (keys: ReadonlySet<string>) => void
   /**
-   * The deadline of every key whose TTL is stored the format 1 way, in a TTL cell (tag `t`). An
-   * expired key stays until its cells are deleted.
+   * The deadlines of keys that use data format 1, which stores a TTL under an internal key (tag
+   * `t`). An expired key stays in this map until its items are deleted.
    */
   readonly #ends = new Map<string, End>()
   readonly #inOrder = new RangeIndex<End>({
     compare: (a, b) => a.deadline - b.deadline || (a.key === b.key ? 0 : a.key < b.key ? -1 : 1),
   })
   /** Watchers have been notified of exactly the expirations up to this wall-clock time, in ms. */
-  #notifiedUntil: number
+  #expiriesNotifiedUntil: number
 
   constructor(replica: Replica, { wall }: Now, changed: (keys: ReadonlySet<string>) => void) {
     this.#changed = changed
     this.#replica = replica
-    this.#notifiedUntil = Math.floor(wall)
+    this.#expiriesNotifiedUntil = Math.floor(wall)
     for (const key of replica.cellCounts.names()) this.#refreshDeadline(key)
   }
 
-  get notifiedUntil(): number {
-    return this.#notifiedUntil
+  get expiriesNotifiedUntil(): number {
+    return this.#expiriesNotifiedUntil
   }
 
   /** Monotonic time when the next key expires. */
   deadline({ wall, mono }: Now): number {
-    if (Math.floor(wall) < this.#notifiedUntil) return mono
-    const old = this.#ends.size === 0 ? undefined : this.#expiringAfter(this.#notifiedUntil).take()
+    if (Math.floor(wall) < this.#expiriesNotifiedUntil) return mono
+    const old =
+      this.#ends.size === 0 ? undefined : this.#expiringAfter(this.#expiriesNotifiedUntil).take()
     const { generations } = this.#replica
     const next = generations.expires
-      ? generations.endingAfter(this.#notifiedUntil).take()
+      ? generations.endingAfter(this.#expiriesNotifiedUntil).take()
       : undefined
     const first = Math.min(old?.deadline ?? Infinity, next?.deadline ?? Infinity)
     return mono + Math.max(first - wall, 0)
@@ -71,10 +72,11 @@ export class KeyDeadlines {
   advance({ wall }: Now): void {
     const now = Math.floor(wall)
     // Fast path: this runs on every event, often many times per millisecond.
-    if (this.#ends.size === 0 && !this.#replica.generations.expires) this.#notifiedUntil = now
-    if (now === this.#notifiedUntil) return
-    const { keys, until } = this.keysExpiredBetween(this.#notifiedUntil, now)
-    this.#notifiedUntil = until
+    if (this.#ends.size === 0 && !this.#replica.generations.expires)
+      this.#expiriesNotifiedUntil = now
+    if (now === this.#expiriesNotifiedUntil) return
+    const { keys, until } = this.keysExpiredBetween(this.#expiriesNotifiedUntil, now)
+    this.#expiriesNotifiedUntil = until
     if (keys.size > 0) this.#changed(keys)
   }
 

@@ -18,11 +18,11 @@ export interface BroadcastsHost {
   settings: CoreSettings
   now(): Now
   /**
-   * Whether gossip may be sent: an eligible peer is linked, and the data format cannot be reverted
-   * any more.
+   * Whether gossip may be sent now. That needs a connected peer that may receive it, and a final
+   * choice of data format.
    */
   mayPublish(): boolean
-  /** The size limit that a named map puts on each of its buffers; see `MemoryBound.bufferBytes`. */
+  /** A named map's size limit for the inbox, else Infinity; see `MemoryBound.bufferBytes`. */
   bufferBytes(): number
   otherMembers(): number
   holdBack: HoldBack

@@ -93,7 +93,10 @@ export function decodeGossip(bytes: Uint8Array, hash: Hash): Delta[] | undefined
   const deltas: Delta[] = []
   for (const wire of gossip.deltas) {
     const delta = fromWire(wire, actors, hash)
-    if (delta === undefined || (gossip.isOrdered && !decodeWriteSpan(delta, wire, actors)))
+    if (
+      delta === undefined ||
+      (gossip.isOrdered && !decodeWriteRangeAndPredecessor(delta, wire, actors))
+    )
       return undefined
     deltas.push(delta)
   }
@@ -101,10 +104,14 @@ export function decodeGossip(bytes: Uint8Array, hash: Hash): Delta[] | undefined
 }
 
 /**
- * Decodes the counter range of the delta's write, and the dot that the write follows. Returns false
- * if either is malformed.
+ * Decodes a delta's ordering data: the counter range of its atomic write and, after a restart, the
+ * writer's previous dot. Returns false if either is malformed.
  */
-function decodeWriteSpan(delta: Delta, wire: WireDelta, actors: readonly ActorId[]): boolean {
+function decodeWriteRangeAndPredecessor(
+  delta: Delta,
+  wire: WireDelta,
+  actors: readonly ActorId[],
+): boolean {
   const { counter } = delta.dot
   delta.write = { first: counter - wire.earlier, last: counter + wire.later }
   if (!isValidCounter(delta.write.first) || !isValidCounter(delta.write.last)) return false

@@ -12,7 +12,7 @@ import { intervalsOfActor } from '../dots/context.ts'
 import { MutableDotSet } from '../dots/growing-set.ts'
 import * as intervals from '../dots/intervals.ts'
 import { invariant } from '../invariant.ts'
-import { CellChanges, findRenewedCells } from '../data-types/hooks/cell-changes.ts'
+import { CellChanges, findCellsRewrittenWithSameValue } from '../data-types/hooks/cell-changes.ts'
 import { isPlainString } from '../data-types/hooks/item-rules.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import { requiresFormat2, estimateItemBytes, compareWinnerFirst } from './item.ts'
@@ -178,8 +178,8 @@ export class Change {
       Array.from(this.#seen, ([actor, seen]) => [actor, intervals.union(context.get(actor), seen)]),
     )
     if (this.#forgotten === undefined) return after
-    // Never forget the dot of a stored item: it must stay in the context. A dot that was to be
-    // forgotten can have an item again after a dot conflict (R14 dot-conflict).
+    // The dot of a stored item must stay in the causal context. A dot conflict can store an item
+    // under a dot that is queued to be forgotten (R14 dot-conflict).
     const items = [...this.replica.heldOf(this.#forgotten), ...this.added]
     const held = groupRangesByActor(items.filter((item) => !this.removed.has(item)).map(dotToRange))
     for (const [actor, dots] of this.#forgotten) {
@@ -318,8 +318,8 @@ export class Change {
   }
 
   /**
-   * Inserts an item although its dot is already marked as removed, because this item or another one
-   * with the same dot was dropped earlier (R14 dot-conflict).
+   * Inserts the winner of a dot conflict, although the causal context marks its dot as removed. One
+   * of the two conflicting items was removed here before the other arrived (R14 dot-conflict).
    */
   readmit(item: Item): void {
     invariant(
@@ -342,8 +342,8 @@ export class Change {
   }
 
   /**
-   * Records a delete for `mutations`, which orders the events for watchers. The delete may have
-   * superseded a newer value than the one that this replica stored.
+   * Records a peer's delete of `key`, so that watchers get its event in write order. The delete may
+   * have superseded a newer value than the one that this replica stored.
    */
   noteDelete({ actor, counter }: Dot, key: string): void {
     this.#deletes.push({ actor, counter, key })
@@ -390,11 +390,11 @@ export class Change {
   }
 
   /**
-   * Cells rewritten without a visible change. Cached, so read it only when the change is complete,
-   * and before `apply`.
+   * The internal keys whose items were rewritten without a visible change. Cached, so read it only
+   * when the change is complete, and before `apply`.
    */
   get renewed(): ReadonlySet<string> {
-    return (this.#renewed ??= findRenewedCells(this))
+    return (this.#renewed ??= findCellsRewrittenWithSameValue(this))
   }
 
   /** Added items and known deletes, in write order. Cached like `renewed`. */
@@ -406,9 +406,9 @@ export class Change {
   }
 
   /**
-   * Keys whose visible value may have changed, for readers already notified of expiries up to
-   * `expiredUntil`. They are in write order; removals without a known delete come last. Call it
-   * before `apply`.
+   * Keys whose visible value may have changed, in write order; removals without a known delete come
+   * last. Omits the removal of items that had expired by `expiredUntil`, which watchers already
+   * know. Call it before `apply`.
    */
   keysChanged(expiredUntil = -Infinity): Set<string> {
     const gone = new Set<string>()

@@ -50,9 +50,9 @@ export function applyDeltas(
       for (const delta of deltas) unexplained += applyDelta(change, delta)
     })
   }
-  // Having seen every dot does not prove that the write was fully applied. A later delta can
-  // supersede an item that was skipped for lack of memory, which marks that item's dot as seen
-  // while the skipped delta's removals are still missing.
+  // Having seen every dot does not prove that the write was fully applied. Suppose a delta is
+  // skipped for lack of memory, and a later delta supersedes its item. The skipped delta's dot is
+  // then seen, but its removals are missing.
   const isComplete =
     change.replica.memory.itemsLeftOut === skippedBefore &&
     deltas.every(({ dot }) => change.covers(dot.actor, dot.counter))
@@ -62,10 +62,10 @@ export function applyDeltas(
 /**
  * Merges a delta received by gossip. The merge is commutative and idempotent.
  *
- * Returns the change in the number of unexplained mutations: those whose dot is seen but whose
- * effect is not applied (R13 removal-guard). Each superseded write that never arrived adds one,
- * because it may itself have superseded an item that is still held. If this delta is such a write
- * arriving late, it subtracts one.
+ * Returns the change in the number of mutations whose dot is seen but whose effect is not applied
+ * (R13 removal-guard). Each write that the delta supersedes but that never arrived counts +1: that
+ * write may have removed an item that is still stored here. If the delta is itself such a missed
+ * write, arriving late, it counts -1.
  */
 export function applyDelta(change: Change, delta: Delta): number {
   // A delta that only announces a large item is not applied: otherwise the superseded values would

@@ -1,11 +1,10 @@
 /**
- * A cache of recently dropped items: those that expired, and those whose dot a peer has seen
- * without holding an item for it under that key.
+ * A cache of items that were recently removed without a known delete. Either they expired, or a
+ * peer had seen their dot but had no such item under their key.
  *
- * It detects dot conflicts across keys (R14 dot-conflict). If the peer holds a different item with
- * the same dot under another key, a per-key comparison shows neither side the other's item, and
- * each would silently count as removed. While the dropped item is cached, the conflict is detected
- * as soon as the other item arrives.
+ * The cache detects a dot that was issued twice, for different keys (R14 dot-conflict).
+ * Anti-entropy compares key by key, so each side would silently take its own item as removed. While
+ * the removed item is cached, the conflict is detected as soon as the other item arrives.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

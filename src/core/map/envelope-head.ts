@@ -30,8 +30,8 @@ export class EnvelopeHead {
 }
 
 /**
- * Longer than any valid name. Names are truncated to this length, so that a malformed envelope
- * cannot allocate a large string.
+ * Longer than any valid key, actor id or generation id. These fields are truncated to this length,
+ * so that a malformed envelope cannot allocate a large string.
  */
 const NAME_BYTES_READ = 8192
 

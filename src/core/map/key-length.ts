@@ -6,12 +6,13 @@
 export const KEY_BYTES_MAX = 1024
 
 /**
- * The prefixes of key names and of cell names outside database 0, without the database number byte
- * that follows. Cell names escape zero bytes.
+ * Outside database 0, an internal key begins with one of these prefixes and the database number.
+ * `OF_KEY` is for top-level keys. `OF_CELL` is for cells (such as hash fields and set members),
+ * whose names escape zero bytes.
  */
 const OF_KEY = '\0\xff\0d'
 const OF_CELL = '\0\xff\0\xff\xff\0\xffd'
-/** Length of the prefix that every cell name has, even in database 0. */
+/** Length of the prefix `00 FF` that marks a cell (such as a hash field), even in database 0. */
 const CELL_MARK_BYTES = 2
 
 /** The length that counts towards `KEY_BYTES_MAX`: that of the same name in database 0. */
@@ -26,7 +27,8 @@ export function isTooLongForFormat1(name: string): boolean {
 }
 
 /**
- * The error message for a key that is too long for format 1. `why` is from `Replica.whyFormat1`.
+ * The error message for a key that is too long for format 1. `why` explains why the map still uses
+ * that format.
  */
 export function keyTooLongMessage(why: string): string {
   return `outside of database 0, keys of nearly ${KEY_BYTES_MAX} bytes need format 2, but ${why}`

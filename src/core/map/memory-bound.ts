@@ -5,17 +5,19 @@
  * which the map may grow. Between measurements the core accounts by item sizes, so admission is a
  * local decision, and deterministic in tests.
  *
- * There are two limits. Above the first, local writes that grow the map are rejected. Deletes still
- * work, and so do overwrites that are no larger. Writes from peers were already acknowledged
- * elsewhere, so they are accepted up to the second limit. Above that, a peer's item that grows the
- * map is skipped, and its dot stays unseen. So the items that it supersedes stay
- * (R5 atomic-replacement), nothing looks removed, and anti-entropy fetches the item when there is
- * room (R19 skip-when-full). Removals are always accepted.
+ * There are two limits. Above the lower one, local writes that grow the map are rejected. Deletes
+ * still work, and so do overwrites that are no larger. Writes from peers were already acknowledged
+ * elsewhere, so they are accepted up to the higher limit.
+ *
+ * Above the higher limit, a peer's item that grows the map is skipped, and its dot is not added to
+ * the causal context. So the items that it supersedes stay (R5 atomic-replacement), nothing looks
+ * removed, and anti-entropy fetches the item when there is room (R19 skip-when-full). Removals are
+ * always accepted.
  *
  * A leaf (an untrusted daemon with access to only some named maps) can make any item look exempt
- * from these limits, or like an overwrite. So a named map is *confined*: it has a hard limit of
- * twice the second limit, above which it accepts no item at all, and its buffers are bounded in
- * proportion to its size (N4 map-isolation).
+ * from these limits, or like an overwrite. So a named map is *confined*: above twice the higher
+ * limit it accepts no item at all, and its buffers are bounded in proportion to its size
+ * (N4 map-isolation).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -46,9 +48,15 @@ interface Sized {
   readonly bytes: number
 }
 
-/** Minimum interval between pulls that would resend skipped items, in milliseconds. */
+/**
+ * Minimum interval between pulls that would resend items skipped for lack of memory, in
+ * milliseconds.
+ */
 const PULL_AGAIN_MS = 5 * 60_000
-/** The size limit of each auxiliary log, as a fraction of the map's capacity. */
+/**
+ * The size limit of each in-memory log (such as the change log), as a fraction of the map's
+ * capacity.
+ */
 const LOG_SHARE = 1 / 16
 const LISTED_MEMBERS_MAX = 5
 /** Skipped items are retried when the limit grows by this factor. Measurement noise is smaller. */
@@ -94,7 +102,10 @@ export class MemoryBound {
     return LOG_SHARE * this.#bounds.writes
   }
 
-  /** The limit on old values retained for watches, and separately for read views. */
+  /**
+   * The memory limit for old values that watches retain. Snapshot reads have a separate limit of
+   * the same size.
+   */
   get readerBytes(): number {
     return Math.min(Math.max(this.logBytes, READER_BYTES.least), READER_BYTES.most)
   }
@@ -128,8 +139,8 @@ export class MemoryBound {
   }
 
   /**
-   * Whether items from peers are being skipped for lack of memory, and it is certain that no expiry
-   * record is among them.
+   * Whether items from peers are being skipped for lack of memory, but certainly no TTL change (an
+   * item written by EXPIRE or PERSIST).
    */
   get isSkippingOnlyValues(): boolean {
     return this.isSkippingItems && !this.skipped.mayHaveRecords
@@ -160,9 +171,9 @@ export class MemoryBound {
   }
 
   /**
-   * Whether a peer's item fits the memory limit; if not, it is recorded as skipped. `replaced`
-   * returns the items that it is known to supersede. `replaceable` returns the items that it might
-   * supersede, which only a later pull can tell.
+   * Whether a peer's item fits the memory limit; if not, the item is recorded as skipped.
+   * `replaced` returns the local items that the new item is known to supersede. `replaceable`
+   * returns those that it might supersede; only a later pull can tell.
    */
   admits(
     change: Sized,
@@ -177,7 +188,7 @@ export class MemoryBound {
       return true
     const growth = netGrowth(estimateItemBytes(item), replaceable)
     const needsRoom = growth > 0 && !isExemptFromMemoryLimit(item, replaceable)
-    this.#recordSkipped(item, needsRoom ? growth : -Infinity, false)
+    this.#recordSkippedItem(item, needsRoom ? growth : -Infinity, false)
     return false
   }
 
@@ -189,11 +200,11 @@ export class MemoryBound {
     const ceiling = 2 * Math.max(this.#bounds.peers, BUFFER_BYTES_MIN)
     if (change.bytes + estimateItemBytes(item) <= ceiling && siblings < CONFINED_SIBLINGS_MAX)
       return false
-    this.#recordSkipped(item, this.#bounds.peers - change.bytes + estimateItemBytes(item), true)
+    this.#recordSkippedItem(item, this.#bounds.peers - change.bytes + estimateItemBytes(item), true)
     return true
   }
 
-  #recordSkipped(item: Item, roomNeeded: number, isAnyKind: boolean): void {
+  #recordSkippedItem(item: Item, roomNeeded: number, isAnyKind: boolean): void {
     this.itemsLeftOut++
     this.skipped.add(item, { bytes: estimateItemBytes(item), roomNeeded, isAnyKind }, this.capacity)
     this.#boundWhenFull = this.#bounds.peers
@@ -217,7 +228,9 @@ export class MemoryBound {
     return this.isSkippingItems && this.skipped.roomNeeded <= this.#bounds.peers - bytes
   }
 
-  /** Lets the next pull bring the skipped items for which a map of this size has room. */
+  /**
+   * Lets the next pull fetch as many skipped items as now fit. `bytes` is the map's current size.
+   */
   releaseSkipped(bytes: number): void {
     this.skipped.release(this.#bounds.peers - bytes)
   }

@@ -17,11 +17,11 @@ import type { Work } from '../work.ts'
 /** Maximum items per purge pass. A pass blocks the event loop for a few milliseconds. */
 const PURGED_MAX = 250
 /**
- * Pause after a full pass, in milliseconds. This allows more than 20,000 purges a second, which
- * keeps up with the maximum write rate, so expired items do not pile up.
+ * Pause after a pass that reached `PURGED_MAX`, in milliseconds. This allows more than 20,000
+ * purges a second, which keeps up with the maximum write rate, so expired items do not pile up.
  */
 const PAUSE_MS = 5
-/** The lower bound of all items that have an expiry. */
+/** The index position just before the first item that has an expiry. */
 const FIRST = boundAt(1, 0)
 /**
  * The grace period before an item with a fixed TTL is purged (E18 fixed-ttl). It is one minute,
@@ -38,8 +38,8 @@ interface PurgeHost {
   everyMs(): number
   submit(work: Work): void
   /**
-   * Whether the item must not be purged yet, because it hides others
-   * (`data-types/compaction/compactor.ts`).
+   * Whether an expired item must not be purged yet. That is so for a key's format 1 TTL if purging
+   * it would make the key's expired contents visible again (`data-types/compaction/compactor.ts`).
    */
   keeps(item: Item): boolean
   changed(keys: Set<string>): void
@@ -56,7 +56,10 @@ export class Purge {
   readonly #host: PurgeHost
   readonly #replica: Replica
   readonly #settings: CoreSettings['expiry']
-  /** Watchers have been notified of exactly the expiries before this bound. */
+  /**
+   * A position in expiry order. Watchers have been notified of every expiry before it, and of no
+   * others.
+   */
   #notifiedBefore: Bound
   #nextPurgeAt: number
   /**
@@ -86,13 +89,13 @@ export class Purge {
     return Math.min(now.mono + expiresIn, this.#nextPurgeAt)
   }
 
-  /** The expiry cursor of watchers: see `advanceExpiryCursor`. */
+  /** The position in expiry order up to which watchers have been notified of expiries. */
   get expiryCursor(): Bound {
     return this.#notifiedBefore
   }
 
   /** Watchers have been notified of all expiries up to this time, in wall-clock milliseconds. */
-  get notifiedUntil(): number {
+  get expiriesNotifiedUntil(): number {
     return this.#notifiedBefore.ms - 1
   }
 
@@ -109,7 +112,7 @@ export class Purge {
     if (now.mono < this.#nextPurgeAt) return
     this.#nextPurgeAt = now.mono + this.#settings.purgeInterval
     if (host.clockInDoubt()) return
-    if (this.#mayDefer(now.mono)) return
+    if (this.#mayDeferPurge(now.mono)) return
     this.#purgedAt = now.mono
     const wall = host.purgeTime(now)
     const purgeable = this.#listExpiredBefore(wall - this.#retentionMs(this.#replica.hasFixed))
@@ -140,7 +143,7 @@ export class Purge {
    * Whether the purge can be postponed. A map that is replicated to leaf daemons is purged less
    * often while it is under half full, to save commits (N5 leaf-pacing).
    */
-  #mayDefer(mono: number): boolean {
+  #mayDeferPurge(mono: number): boolean {
     const { bytes, memory } = this.#replica
     const everyMs = this.#host.everyMs()
     if (everyMs <= this.#settings.purgeInterval || this.#purgeFrom !== FIRST) return false
@@ -153,7 +156,7 @@ export class Purge {
     return skew + (isFixed ? Math.min(grace, FIXED_GRACE_MS) : grace)
   }
 
-  /** Whether the clock was set back to before the time up to which expiries were reported. */
+  /** Whether the clock was set back so far that reported expiries may lie in the future again. */
   #clockWentBack(now: Now): boolean {
     return compareBounds(this.#notifiedBefore, boundAfterExpiry(now.wall)) > 0
   }

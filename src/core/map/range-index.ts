@@ -3,8 +3,8 @@
  *
  * It is an augmented B+ tree. The slots of a leaf are items in ascending order. The slots of an
  * inner node are the least items of its children. Every node stores the number of items in its
- * subtree. With `lanes`, it also stores the sum of their 128-bit hashes, as four 32-bit lanes that
- * each wrap around. So the fingerprint of a range is the difference of two prefix sums.
+ * subtree. With the option `lanes`, it also stores the sum of their 128-bit hashes, as four 32-bit
+ * words that each wrap around. So the fingerprint of a range is the difference of two prefix sums.
  *
  * Bounds are functions: `bound(item)` is negative for items below the bound, 0 at it, and positive
  * above it. It must agree with the order of the tree. If the tree is ordered by several fields, a
@@ -13,7 +13,7 @@
  * Invariants
  * - Items are strictly ascending, all leaves have the same depth, and all nodes except the root are
  *   at least a quarter full. So memory stays proportional to the number of items after deletes.
- * - The fields that order an item, and its lanes, do not change while it is in the tree.
+ * - The fields that order an item, and its hash, do not change while it is in the tree.
  * - A cursor is valid until the tree next changes.
  */
 interface Laned {
@@ -206,8 +206,8 @@ export class RangeIndex<T> implements Iterable<T> {
   }
 
   /**
-   * Iterates in ascending order, from the first item at the bound; above it if `inclusive` is
-   * false.
+   * Iterates in ascending order from the first item at or above the bound. If `inclusive` is false,
+   * items at the bound are skipped.
    */
   from(bound?: ItemBound<T>, options?: { inclusive?: boolean }): Cursor<T> {
     const limit = options?.inclusive === false ? 1 : 0
@@ -289,12 +289,12 @@ export class RangeIndex<T> implements Iterable<T> {
 
   #addItem(totals: Totals, item: T): void {
     totals.count++
-    if (this.#lanes) addLanes(totals, item as Laned)
+    if (this.#lanes) addHash(totals, item as Laned)
   }
 
   #subtractItem(totals: Totals, item: T): void {
     totals.count--
-    if (this.#lanes) subtractLanes(totals, item as Laned)
+    if (this.#lanes) subtractHash(totals, item as Laned)
   }
 
   /** Recomputes the aggregate of a node from its slots. */
@@ -460,7 +460,7 @@ function leastItem<T>(node: Node<T>): T {
   return node.slots[0]!
 }
 
-/** How many slots of a node are below the bound; with a limit of 1, below or at it. */
+/** Counts a node's slots below the bound. If `limit` is 1, slots at the bound count too. */
 function countBelow<T>(node: Node<T>, bound: ItemBound<T>, limit: 0 | 1): number {
   const { slots } = node
   let low = 0
@@ -475,8 +475,8 @@ function countBelow<T>(node: Node<T>, bound: ItemBound<T>, limit: 0 | 1): number
 }
 
 /**
- * Calls `meet` with the items on both sides of an insertion point. Only in the first leaf can that
- * point precede all items.
+ * Calls `meet` with the items just before and after an insertion point. The previous leaf is never
+ * needed, because `at` can be 0 only in the first leaf.
  */
 function visitNeighbours<T>(leaf: Node<T>, at: number, meet: (neighbour: T) => void): void {
   const before = leaf.slots[at - 1]
@@ -520,14 +520,14 @@ function splitEvenly(length: number): [start: number, end: number][] {
   ])
 }
 
-function addLanes(totals: Totals, by: Laned): void {
+function addHash(totals: Totals, by: Laned): void {
   totals.lane0 = (totals.lane0 + by.lane0) | 0
   totals.lane1 = (totals.lane1 + by.lane1) | 0
   totals.lane2 = (totals.lane2 + by.lane2) | 0
   totals.lane3 = (totals.lane3 + by.lane3) | 0
 }
 
-function subtractLanes(totals: Totals, by: Laned): void {
+function subtractHash(totals: Totals, by: Laned): void {
   totals.lane0 = (totals.lane0 - by.lane0) | 0
   totals.lane1 = (totals.lane1 - by.lane1) | 0
   totals.lane2 = (totals.lane2 - by.lane2) | 0
@@ -536,10 +536,10 @@ function subtractLanes(totals: Totals, by: Laned): void {
 
 function addTotals(totals: Totals, by: Totals): void {
   totals.count += by.count
-  addLanes(totals, by)
+  addHash(totals, by)
 }
 
 function subtractTotals(totals: Totals, by: Totals): void {
   totals.count -= by.count
-  subtractLanes(totals, by)
+  subtractHash(totals, by)
 }

@@ -8,7 +8,10 @@ import type { Item } from './item.ts'
 
 type Slots = (Item | undefined)[]
 
-/** The slot count is a power of two that grows with the number of items, up to 4 MiB. */
+/**
+ * The slot count is a power of two that grows with the number of items, until the table takes 4
+ * MiB.
+ */
 const SLOTS_MIN = 64
 const SLOTS_MAX = 512 * 1024
 /** With fewer slots per item, collisions would evict many entries. */

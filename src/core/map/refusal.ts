@@ -31,8 +31,8 @@ export interface WriteLimits {
   valueBytes: number
   siblings: number
   /**
-   * A command with more mutations is split over several commits. Defaults to the limit of an atomic
-   * write.
+   * The maximum number of mutations that a command makes in one commit. A larger command is split
+   * over several commits. Defaults to the limit of an atomic write.
    */
   wholeMutations?: number
 }

@@ -107,8 +107,9 @@ const BY_ORDER: RangeIndexOptions<Item> = {
 }
 
 /**
- * In a named map, the size limits of the dropped-item cache and of one slab, as fractions of the
- * map's capacity. A thousand small maps that purge items would otherwise retain gigabytes.
+ * Size limits for a named map, as fractions of its capacity: one for the cache of recently dropped
+ * items, one for each slab. Without them, a thousand small maps that purge items would retain
+ * gigabytes.
  */
 const DROPPED_SHARE = 1 / 64
 const SLAB_SHARE = 1 / 128
@@ -197,7 +198,7 @@ export class Replica {
     return this.#indexes.hasKinds
   }
 
-  /** Keys with at least one held item. A key with many cells counts once. */
+  /** The number of user-visible keys with at least one stored item. A hash or set counts once. */
   get keys(): number {
     return this.#indexes.keys
   }
@@ -218,7 +219,7 @@ export class Replica {
     return this.#siblingCounts.get(key) ?? 1
   }
 
-  /** Whether a name has held items, and all of them are tombstones. */
+  /** Whether an internal key has at least one stored item, and all its items are tombstones. */
   hasOnlyTombstones(name: string): boolean {
     return this.#indexes.hasOnlyTombstones(name)
   }
@@ -251,12 +252,12 @@ export class Replica {
     return this.#byKey.from((entry) => (entry.key < key ? -1 : 1))
   }
 
-  /** How many held items have a name before this one. */
+  /** The number of stored items whose internal key sorts before `name`. */
   rankOfName(name: string): number {
     return this.#byKey.rank((entry) => (entry.key < name ? -1 : 1))
   }
 
-  /** The ranks of the held items whose names begin with `prefix`. */
+  /** The first rank in key order, and the count, of the items whose key begins with `prefix`. */
   ranksWith(prefix: string): { first: number; count: number } {
     const first = this.rankOfName(prefix)
     // Names are binary strings, so U+0100 sorts after every character in them.
@@ -344,7 +345,7 @@ export class Replica {
       this.#addToIndexes(item, item.key === last)
       last = item.key
       if (++count % LOAD_STEP_ITEMS > 0) continue
-      this.#indexes.recomputeDirty()
+      this.#indexes.recomputeDirtyGenerations()
       checkMemory?.()
     }
     this.settle()
@@ -378,7 +379,7 @@ export class Replica {
     this.#byOrder.delete(item)
     this.#updateCounts(item, -1)
     this.#removeFromIndexes(item)
-    this.#release(item)
+    this.#releaseEnvelope(item)
   }
 
   /** Only for `Change`: overwrites a plain string that has no siblings. */
@@ -394,7 +395,7 @@ export class Replica {
     this.#byOrder.insert(item)
     this.#recent.replace(old, item)
     this.#indexes.replace(old, item)
-    this.#release(old)
+    this.#releaseEnvelope(old)
   }
 
   /**
@@ -402,7 +403,7 @@ export class Replica {
    * insert or removal.
    */
   settle(): void {
-    this.#indexes.recomputeDirty()
+    this.#indexes.recomputeDirtyGenerations()
     this.slabs.compact()
     if (this.hasFormat2) this.format = 2
   }
@@ -427,7 +428,7 @@ export class Replica {
     this.#indexes.remove(item, others)
   }
 
-  #release(item: Item): void {
+  #releaseEnvelope(item: Item): void {
     item.releaseSlab()
     const actor = this.#actors.get(item.actor)
     if (actor !== undefined && --actor.items === 0) this.#actors.delete(item.actor)

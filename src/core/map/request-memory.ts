@@ -63,7 +63,7 @@ export class RequestMemory {
   fits(footprint: Footprint): boolean {
     const bytes = footprint.heap + footprint.external
     if (bytes <= SMALL_BYTES) return true
-    const fits = this.#fitsInShare(footprint, 1)
+    const fits = this.#fitsInFractionOfFreeMemory(footprint, 1)
     if (fits) this.#peak = Math.max(this.#peak, this.#heldBytes + bytes)
     return fits
   }
@@ -93,7 +93,7 @@ export class RequestMemory {
    * Whether to apply backpressure: read no more requests from a client until it has its replies.
    */
   get isTight(): boolean {
-    return !this.#fitsInShare({ heap: 0, external: 0 }, WAITING_SHARE)
+    return !this.#fitsInFractionOfFreeMemory({ heap: 0, external: 0 }, WAITING_SHARE)
   }
 
   hold(footprint: Footprint): void {
@@ -106,7 +106,7 @@ export class RequestMemory {
     add(this.#total, footprint, -1)
   }
 
-  /** Holds a footprint until `commitEnded`. */
+  /** Reserves this memory until the current commit ends (`commitEnded`). */
   holdForCommit(footprint: Footprint): void {
     this.hold(footprint)
     add(this.#commit, footprint, 1)
@@ -117,7 +117,7 @@ export class RequestMemory {
     this.#commit = { heap: 0, external: 0 }
   }
 
-  #fitsInShare({ heap, external }: Footprint, share: number): boolean {
+  #fitsInFractionOfFreeMemory({ heap, external }: Footprint, share: number): boolean {
     const spare = this.#spare()
     const onHeap = this.#total.heap + heap
     const all = onHeap + this.#total.external + external

@@ -27,8 +27,9 @@ export interface Skip {
   /** The free memory that the item needs in order to be accepted. */
   roomNeeded: number
   /**
-   * Whether the item was skipped at the hard limit of a named map (N4 map-isolation). That limit
-   * exempts nothing, so the item may be an expiry record.
+   * Whether the item was skipped at the hard memory limit of a named map (N4 map-isolation). Unlike
+   * the normal limit, that one also skips TTL changes (EXPIRE, PERSIST), so the item may be of any
+   * kind.
    */
   isAnyKind: boolean
 }

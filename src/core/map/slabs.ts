@@ -76,8 +76,8 @@ export class Slabs {
   readonly #reserved: Slab[] = []
   #liveBytes = 0
   /**
-   * Slabs that a release left less than half full: since the latest `compact`, and between the two
-   * latest calls.
+   * Slabs to compact, because they are less than half full. `#released` has those with a release
+   * since the latest `compact` call, and `#releasedBefore` those from the interval before.
    */
   #released = new Set<Slab>()
   #releasedBefore = new Set<Slab>()

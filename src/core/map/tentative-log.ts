@@ -17,11 +17,14 @@ import { encodeAuxRecord, decodeAuxRecord } from './change-log/change-log.ts'
 import type { RawBatch, RawRecord } from './records/raw-batch.ts'
 
 /**
- * The first record number of this log. Its records share the layout of the change log's
- * (`encodeAuxRecord`), so their numbers lie outside that log's ring buffer.
+ * The first record number of this log. The change log uses the same kind of store key
+ * (`encodeAuxRecord`), so this log starts above the numbers of that log's ring buffer.
  */
 const FIRST_SLOT = 2 ** 31
-/** An entry takes no more dots once it has this size, because each append rewrites it on disk. */
+/**
+ * No more dots are appended to an entry of this size, because each append rewrites the entry on
+ * disk.
+ */
 const ENTRY_BYTES = 2048
 /** Bounds on the number of entries, which otherwise scales with the map's capacity. */
 const ENTRIES_MIN = 32

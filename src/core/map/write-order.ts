@@ -8,17 +8,17 @@ import type { ActorId } from '../dots/bytes.ts'
 import type { Context } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
 
-/** An added item, or a delete with the name of its cell. Only an item has a timestamp. */
+/** A put or delete of the internal key `key`. Only a put has a timestamp (`ms`). */
 export interface CellMutation extends Dot {
   readonly key: string
   readonly ms?: number
 }
 
 /**
- * Groups mutations by actor, and sorts each group by counter. Actors that are already in `before`,
- * the context before the commit, come first: if the commit has writes from before and after a
- * daemon's restart, the later actor cannot be in `before` (O3 run-chaining). New actors are ordered
- * by timestamp.
+ * Groups mutations by actor, and sorts each group by counter. Actors already in `before`, the
+ * causal context before the commit, come first. New actors follow in timestamp order. This keeps a
+ * daemon's writes in order across a restart: its new actor cannot be in `before` while writes of
+ * its old actor are still to be applied (O3 run-chaining).
  */
 export function sortInWriteOrder(mutations: CellMutation[], before: Context): CellMutation[] {
   mutations.sort((a, b) => a.counter - b.counter)

@@ -103,26 +103,27 @@ export class MemberGossip {
   #onUpdates(peer: Peer, { updates, endsSync }: LinkBodies['memberUpdates']): void {
     const exchange = this.#exchanges.get(peer)
     if (exchange === undefined) return
-    this.#collectChanges()
+    this.#queueChangesForPeers()
     const known: string[] = []
     for (const { record: bytes, knownMs, silentMs } of updates) {
       if (peer.isLeaf && bytes.length > LEAF_RECORD_BYTES_MAX) continue
       const record = decodeRecord(bytes, this.#host.hash)
       if (record === undefined || ![knownMs, silentMs].every(isValidAge)) continue
-      // Accept only a leaf's own record: it may not report on other daemons (N3 holder-list).
+      // From a leaf daemon, accept only its own record: it may not report on other daemons
+      // (N3 holder-list).
       if (peer.isLeaf && record.peer !== peer.id) continue
       this.#list.merge(record, { knownMs, silentMs: peer.isLeaf ? 0 : silentMs }, this.#host.now())
       const kept = this.#list.get(record.peer)?.record
       if (kept === undefined) continue
       if (!isNewer(kept, record)) known.push(record.peer)
       else if (this.#list.hasHolders && record.version === 0) {
-        // The peer has only a placeholder (version 0): it has just learnt that this daemon holds
-        // the map, and ignored the real record earlier. Send the record again.
+        // The peer has only a placeholder (version 0). It ignored the real record earlier, because
+        // it did not know yet that the record's daemon may write this map. Send the record again.
         exchange.unsent.add(record.peer)
         this.#list.isUnsettled = true
       }
     }
-    this.#collectChanges()
+    this.#queueChangesForPeers()
     for (const member of known) exchange.unsent.delete(member)
     if (!endsSync) return
     exchange.isSynced = true
@@ -130,7 +131,7 @@ export class MemberGossip {
   }
 
   /** Whether the lists of all linked peers have been merged, and reachability is up to date. */
-  get isSettled(): boolean {
+  get isMemberListSynced(): boolean {
     return (
       !this.#list.isUnsettled && [...this.#exchanges.values()].every(({ isSynced }) => isSynced)
     )
@@ -161,7 +162,7 @@ export class MemberGossip {
     if (now.mono < this.#dueAt) return
     this.#dueAt = Infinity
     this.#updateReachability(now)
-    this.#collectChanges()
+    this.#queueChangesForPeers()
     for (const [peer, { unsent }] of this.#exchanges) {
       const entries = [...unsent].flatMap((member) => this.#list.get(member) ?? [])
       unsent.clear()
@@ -178,7 +179,7 @@ export class MemberGossip {
     this.#list.settle({ synced, legacy }, now)
   }
 
-  #collectChanges(): void {
+  #queueChangesForPeers(): void {
     for (const member of this.#list.takeChanged()) {
       for (const { unsent } of this.#exchanges.values()) unsent.add(member)
     }
@@ -188,7 +189,7 @@ export class MemberGossip {
     let updates: LinkBodies['memberUpdates']['updates'] = []
     let bytes = 0
     const { self } = this.#list
-    // A leaf sends only its own record, because its member would ignore any other.
+    // A leaf daemon sends only its own record, because the receiver would ignore any other.
     for (const entry of self.isLeaf === true ? entries.filter((one) => one === self) : entries) {
       if (bytes >= MESSAGE_BYTES) {
         this.#host.send(peer, 'memberUpdates', { updates, endsSync: false })

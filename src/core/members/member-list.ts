@@ -10,15 +10,17 @@
  * and every advertised link is real. In a large fleet most links come and go without changing a
  * record.
  *
- * A member that is unreachable for `forgetAfterMs` is no longer expected. If the shell's `keeps`
- * callback says so, it stays in the list as *overdue*. Otherwise it is removed, but remembered as
- * *silent*, because silence does not prove that it is gone.
+ * After being unreachable for `forgetAfterMs`, a member is no longer expected to return. If the
+ * `keeps` callback retains it, it stays in the list as *overdue*. Otherwise it is removed, but
+ * remembered as *silent*, because silence does not prove that it is gone.
  *
- * The list of a named map contains exactly its *holders*: the members and writing leaves that the
- * roster names (N3 holder-list). It need not be persisted, because a holder is expected even before
- * its record arrives. No path leads through a leaf.
+ * A named map's list contains exactly the daemons that may write the map, called its *holders*.
+ * These are the members and writing leaves in the roster, the signed access list (N3 holder-list).
+ * Such a list need not be persisted, because a holder is expected even before its record arrives.
+ * Reachability paths never lead through a leaf.
  *
- * The list outlives an engine, and the shell persists it. `member-gossip.ts` replicates it.
+ * The list survives an engine restart. The daemon's I/O layer persists it, and `member-gossip.ts`
+ * replicates it.
  */
 import { evictOldest } from '../evict-oldest.ts'
 import type { Hash } from '../map/item.ts'
@@ -36,8 +38,8 @@ import type { MemberFields, MemberRecord } from './record.ts'
 /** All members detect a daemon's failure within this time after the first one does. */
 const NOTICED_WITHIN_MS = 60_000
 /**
- * How many members that were dropped as unreachable are remembered, keeping the latest. One is
- * enough to show that this daemon belongs to a fleet.
+ * The maximum number of members to remember after they were dropped as unreachable. The latest are
+ * kept. A single one is enough to show that this daemon belongs to a cluster.
  */
 export const SILENT_MAX = 100
 
@@ -46,14 +48,14 @@ export interface MapWriter {
   peer: string
   name: string
   isLeaf: boolean
-  /** Whether the member list of the map `default` marks it as gone. */
+  /** Whether the writer has left the cluster, according to the member list of the map `default`. */
   isGone: boolean
 }
 
 export interface MemberEntry {
   record: MemberRecord
   shortId: string
-  /** Whether the member is a writing leaf of a named map. */
+  /** Whether this is a leaf (a daemon with access to only some maps) that may write this map. */
   isLeaf?: boolean
   isReachable: boolean
   /** Whether an operator has told this daemon to stop expecting the member (see `forget`). */
@@ -143,7 +145,10 @@ export class MemberList {
   readonly #changed = new Set<string>()
   /** The members that legacy neighbours (releases without a member list) report as linked. */
   #legacyReported: ReadonlyMap<string, About> = new Map()
-  /** Whether this is a named map's list, which `setMapWriters` fills, and whether it has a leaf. */
+  /**
+   * `hasHolders`: the list belongs to a named map, and `setMapWriters` sets its entries.
+   * `hasLeaves`: at least one entry is a leaf daemon.
+   */
   hasHolders = false
   hasLeaves = false
   #expectsMembers = { revision: -1, answer: false }
@@ -204,7 +209,7 @@ export class MemberList {
 
   /** Whether some other member has neither left nor been unreachable for over `forgetAfterMs`. */
   get hasOthers(): boolean {
-    return this.#entriesNotOverdue().some((entry) => entry !== this.#self && !entry.record.isGone)
+    return this.#entriesNotTimedOut().some((entry) => entry !== this.#self && !entry.record.isGone)
   }
 
   /** Whether this daemon is a leaf, or some other member is not known to be gone. */
@@ -223,15 +228,15 @@ export class MemberList {
    * been unreachable for over `forgetAfterMs`.
    */
   get size(): number {
-    return this.#entriesNotOverdue().length
+    return this.#entriesNotTimedOut().length
   }
 
   /** The other members that are running, or may return soon. */
   expected(): Readonly<MemberEntry>[] {
-    return this.#entriesNotOverdue().filter((entry) => entry !== this.#self && !hasDeparted(entry))
+    return this.#entriesNotTimedOut().filter((entry) => entry !== this.#self && !hasDeparted(entry))
   }
 
-  #entriesNotOverdue(): Entry[] {
+  #entriesNotTimedOut(): Entry[] {
     return [...this.#entries.values()].filter(({ isOverdue }) => !isOverdue)
   }
 
@@ -290,8 +295,9 @@ export class MemberList {
   }
 
   /**
-   * Copies departures from the member list of the map `default` to this list. Skips reachable
-   * daemons, which would refute the mark. The new record version exceeds any that peers may have.
+   * Marks daemons as gone in this list if they are gone in the member list of the map `default`.
+   * Skips reachable daemons, which would refute the mark. The new record version exceeds any that
+   * peers may have.
    */
   #retireDepartedWriters({ wall }: Now): void {
     for (const entry of this.#entries.values()) {
@@ -304,7 +310,7 @@ export class MemberList {
 
   /** Declares a member gone for the whole fleet. If the member is running, it refutes that. */
   retire(peer: string, now: Now, replacedBy?: string): void {
-    const entry = this.#entries.get(peer) ?? this.#addUnlisted(peer, now)
+    const entry = this.#entries.get(peer) ?? this.#addOrRestoreMember(peer, now)
     if (entry === undefined || entry === this.#self) return
     this.#updateRecord(entry, { isGone: true, replacedBy, links: [], leaves: [] })
   }
@@ -316,7 +322,7 @@ export class MemberList {
   forget(peer: string, now: Now): void {
     let entry = this.#entries.get(peer)
     if (entry === undefined && (this.#silent.has(peer) || this.#shouldKeep(peer, true))) {
-      entry = this.#addUnlisted(peer, now)
+      entry = this.#addOrRestoreMember(peer, now)
       // Backdate the entry, so that peers do not treat the member as recently seen.
       if (entry !== undefined) this.#setLastSeen(entry, this.#options.forgetAfterMs + 1, now)
     }
@@ -389,7 +395,7 @@ export class MemberList {
       const hasStayed = entry.isReachable && mono - (entry.forgottenAt ?? 0) > NOTICED_WITHIN_MS
       if (hasStayed) entry.isForgotten = false
     }
-    const old = this.#entriesNotOverdue().filter(
+    const old = this.#entriesNotTimedOut().filter(
       ({ isReachable, seenAt }) => !isReachable && mono - seenAt > this.#options.forgetAfterMs,
     )
     for (const entry of old) entry.isOverdue = true
@@ -407,7 +413,7 @@ export class MemberList {
 
   /** Updates the links in this daemon's own record, and recomputes which members are reachable. */
   settle({ synced, legacy }: Neighbours, now: Now): void {
-    this.#writeProxyRecords(legacy, now)
+    this.#writeRecordsForLegacyMembers(legacy, now)
     const byShortId = new Map([...this.#entries.values()].map((entry) => [entry.shortId, entry]))
     const idsOf = (peers: Iterable<string>): Set<string> =>
       new Set([...peers].flatMap((peer) => this.#entries.get(peer)?.shortId ?? []))
@@ -440,14 +446,16 @@ export class MemberList {
    * Writes records on behalf of members whose release has no member list. The name and release of a
    * direct neighbour are authoritative; a second-hand report only fills in missing ones.
    */
-  #writeProxyRecords(legacy: Neighbours['legacy'], now: Now): void {
+  #writeRecordsForLegacyMembers(legacy: Neighbours['legacy'], now: Now): void {
     for (const [peer, { name = '', release }] of legacy) {
-      const entry = this.#entries.get(peer) ?? this.#addProxyEntry(peer, { name, release }, now)
+      const entry =
+        this.#entries.get(peer) ?? this.#addPlaceholderEntry(peer, { name, release }, now)
       if (entry !== undefined)
         this.#updateRecord(entry, { ...emptyMemberFields(peer), name, release })
     }
     for (const [peer, { name, release }] of this.#legacyReported) {
-      const entry = this.#entries.get(peer) ?? this.#addProxyEntry(peer, { name, release }, now)
+      const entry =
+        this.#entries.get(peer) ?? this.#addPlaceholderEntry(peer, { name, release }, now)
       if (entry?.record.isProxy !== true || entry.record.name !== '' || name === undefined) continue
       this.#updateRecord(entry, { name, release })
     }
@@ -499,7 +507,7 @@ export class MemberList {
     this.isUnsettled = true
   }
 
-  #addProxyEntry(peer: string, { name = '', release }: About, now: Now): Entry | undefined {
+  #addPlaceholderEntry(peer: string, { name = '', release }: About, now: Now): Entry | undefined {
     if (!this.#makeRoom()) return undefined
     return this.#add(
       makeRecord({ ...emptyMemberFields(peer), name, release }, this.#options.hash),
@@ -511,9 +519,9 @@ export class MemberList {
    * Adds a member that is not in the list. A silent member gets its last record back, so that the
    * next update has a higher version than the peers' copies.
    */
-  #addUnlisted(peer: string, now: Now): Entry | undefined {
+  #addOrRestoreMember(peer: string, now: Now): Entry | undefined {
     const record = this.#silent.get(peer)?.record
-    if (record === undefined) return this.#addProxyEntry(peer, {}, now)
+    if (record === undefined) return this.#addPlaceholderEntry(peer, {}, now)
     return this.#makeRoom() ? this.#add(record, now) : undefined
   }
 
@@ -573,8 +581,8 @@ export function hasDeparted({ record, isReachable, isForgotten }: MemberEntry): 
 }
 
 /**
- * The neighbours that a record must advertise: those already advertised that are still linked, and
- * each other one that no advertised path reaches.
+ * The neighbours that a member record must advertise. Advertised neighbours stay while they are
+ * linked. Any other neighbour is added only if no advertised path reaches it.
  */
 function neighboursToAdvertise(
   before: readonly string[],

@@ -6,9 +6,10 @@
  * later. A waiting write indicates a gap, and triggers a pull. Pub/Sub messages also wait here, for
  * the last write before them (O10 confirm-when-applied).
  *
- * A write *passes*, that is, is applied out of order, if its actor is already out of order, or if
- * it has waited for `order.wait` and its writer is still alive (O8 bounded-wait). It then stays in
- * the queue, so that `applied` can advance over it once its predecessors have arrived.
+ * There are two exceptions (O8 bounded-wait). A write is applied out of order if its actor's writes
+ * are already out of order here, or if it has waited for `order.wait` and its writer is still
+ * alive. The write then stays in the queue, so that the `applied` watermark can advance over it
+ * once its predecessors have arrived.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -47,11 +48,14 @@ export interface HoldBackHost {
   replica: Replica
   staging: Staging
   now(): Now
-  /** Starts a pull from the author, or from any other peer. */
+  /**
+   * Starts a pull from `author`, the daemon that made the missing writes. If `author` is undefined
+   * or not connected, pulls from any peer.
+   */
   pull(author: string | undefined): void
   /**
-   * Counts mutations that were seen without their effect. They raise the removal limit
-   * (R13 removal-guard).
+   * Counts mutations whose dots arrived without their effect. Each may have removed an item, so it
+   * raises the limit of the mass-deletion guard (R13 removal-guard).
    */
   countUnexplainedMutations(mutations: number): void
   submit(work: Work): void
@@ -124,7 +128,7 @@ export class HoldBack {
       const { write: span, dot } = delta
       if (span === undefined) watermarks.markUnverified()
       if (span === undefined || !watermarks.isVerified || this.#isApplied(change, dot)) {
-        this.#countUnexplained(applyDelta(change, delta))
+        this.#countUnexplainedMutations(applyDelta(change, delta))
         continue
       }
       const isAlone = span.first === span.last && delta.announcedBytes === 0
@@ -139,8 +143,8 @@ export class HoldBack {
   }
 
   /**
-   * Holds back a Pub/Sub message until `dot` is visible. The effect `awaited` reports whether the
-   * message may be delivered.
+   * Holds back a Pub/Sub message until the write with `dot` is visible. An `awaited` effect is
+   * emitted later, and tells whether the message may be delivered.
    */
   holdMessage(id: number, author: string, dot: Dot): void {
     // Go through the commit queue, so that the message cannot overtake earlier gossip.
@@ -171,7 +175,7 @@ export class HoldBack {
     queue.writes.set(span.first, write)
     write.deltas.set(dot.counter, delta)
     const bytes = MUTATION_OVERHEAD_BYTES + SUPERSEDED_DOT_BYTES * supersedes.length
-    this.#addBytes(queue, write, bytes + (item?.envelopeBytes ?? 0))
+    this.#addBufferedBytes(queue, write, bytes + (item?.envelopeBytes ?? 0))
     if (hasAllDeltas(write)) queue.hidden.set(write, this.#host.now().mono)
     // A large write spans many payloads. Do not pull it while they are still arriving.
     if (span.first === queue.applied + 1) this.#restartPullTimer(queue)
@@ -249,20 +253,20 @@ export class HoldBack {
   }
 
   /**
-   * Merges a write into the change. A write that does not fit in memory is merged partially, which
-   * leaves its actor out of order.
+   * Merges a write into the pending commit. A write that does not fit in memory is merged
+   * partially, and its actor's writes then count as out of order.
    */
   #apply(change: Change, span: WriteSpan, deltas: readonly Delta[], isInTurn: boolean): void {
     const { watermarks } = change
     const { dot, follows } = deltas[0]!
     if (follows !== undefined) watermarks.expose(follows)
     const { unexplained, isComplete } = applyDeltas(change, deltas)
-    this.#countUnexplained(unexplained)
+    this.#countUnexplainedMutations(unexplained)
     if (isComplete && isInTurn) watermarks.applyWrite(span, deltas)
     else watermarks.expose({ actor: dot.actor, counter: span.last })
   }
 
-  #countUnexplained(mutations: number): void {
+  #countUnexplainedMutations(mutations: number): void {
     if (mutations !== 0) this.#host.countUnexplainedMutations(mutations)
   }
 
@@ -283,7 +287,7 @@ export class HoldBack {
     }
   }
 
-  #addBytes(queue: Queue, write: HeldWrite, bytes: number): void {
+  #addBufferedBytes(queue: Queue, write: HeldWrite, bytes: number): void {
     write.bytes += bytes
     queue.bytes += bytes
     this.#bytes += bytes
@@ -293,7 +297,7 @@ export class HoldBack {
   #drop(queue: Queue, write: HeldWrite): void {
     queue.writes.delete(write.span.first)
     queue.hidden.delete(write)
-    this.#addBytes(queue, write, -write.bytes)
+    this.#addBufferedBytes(queue, write, -write.bytes)
   }
 
   /**
@@ -330,7 +334,7 @@ export class HoldBack {
       if (queue.author !== peer) continue
       if (mono - queue.heardAt >= orderTimeoutMs(this.#host.settings)) queue.returnedAt ??= mono
       queue.heardAt = mono
-      if (mono >= this.#overdueAt(queue)) this.#markOverdue(queue)
+      if (mono >= this.#orderTimeoutAt(queue)) this.#onOrderTimeout(queue)
     }
   }
 
@@ -338,7 +342,7 @@ export class HoldBack {
    * When the oldest waiting entry may be applied out of order. Infinity while its writer is silent:
    * the writer may have died with the only copy of the missing writes.
    */
-  #overdueAt({ hidden, messages, heardAt, returnedAt = -Infinity, isOverdue }: Queue): number {
+  #orderTimeoutAt({ hidden, messages, heardAt, returnedAt = -Infinity, isOverdue }: Queue): number {
     const waitMs = orderTimeoutMs(this.#host.settings)
     const [write = Infinity] = hidden.values()
     const [message] = messages.values()
@@ -347,7 +351,7 @@ export class HoldBack {
   }
 
   /** Triggers a commit that applies a queue's timed-out writes out of order. */
-  #markOverdue(queue: Queue): void {
+  #onOrderTimeout(queue: Queue): void {
     queue.isOverdue = true
     this.#host.submit({ bytes: 0, needsSync: false, run: () => undefined, done: () => undefined })
   }
@@ -356,7 +360,7 @@ export class HoldBack {
     const { mono } = this.#host.now()
     for (const [actor, queue] of this.#queues) {
       if (mono >= queue.heardAt + SILENT_MS_MAX) this.#abandonQueue(actor, queue)
-      else if (mono >= this.#overdueAt(queue)) this.#markOverdue(queue)
+      else if (mono >= this.#orderTimeoutAt(queue)) this.#onOrderTimeout(queue)
       else if (mono >= queue.pullAt) this.#requestPull(queue, mono)
     }
   }
@@ -365,7 +369,7 @@ export class HoldBack {
     let deadline = Infinity
     for (const queue of this.#queues.values()) {
       const { pullAt, heardAt } = queue
-      deadline = Math.min(deadline, pullAt, heardAt + SILENT_MS_MAX, this.#overdueAt(queue))
+      deadline = Math.min(deadline, pullAt, heardAt + SILENT_MS_MAX, this.#orderTimeoutAt(queue))
     }
     return deadline
   }

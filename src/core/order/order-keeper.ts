@@ -16,7 +16,7 @@ import type { Peer } from '../peers/peer.ts'
 import type { MapPolicy } from '../policy.ts'
 import type { EngineOptions } from '../settings.ts'
 import type { Work } from '../work.ts'
-import { presumedWatermarks } from './watermarks.ts'
+import { guessWatermarks } from './watermarks.ts'
 import type { OrderVerdict } from './watermarks.ts'
 
 export interface Member {
@@ -81,9 +81,10 @@ export class OrderKeeper {
   }
 
   /**
-   * Records a peer's watermarks. `offered`: the actors of which the peer has more writes than this
-   * replica. The report is timestamped with the start of its session, so that `#abandonLostWrites` never
-   * takes a report that offers an actor's writes as evidence that they are lost.
+   * Records a peer's watermarks. `offered` lists the actors for which the peer is ahead of this
+   * replica. The report is dated at the start of its anti-entropy session, so it is older than its
+   * own offers. That keeps `#abandonLostWrites` from taking it as evidence that the offered writes
+   * are lost.
    */
   recordPeerWatermarks(peer: Peer, isVerified: boolean, offered: Iterable<ActorId>): void {
     const { mono } = this.#host.now()
@@ -92,9 +93,10 @@ export class OrderKeeper {
   }
 
   /**
-   * Whether a full comparison with this peer may mark the local watermarks as verified. If no
-   * linked peer has verified watermarks, a peer with all data is presumed to be in order. Otherwise
-   * no fleet could start ordering writes after an upgrade.
+   * Whether this replica may trust its write-order watermarks after a complete anti-entropy
+   * comparison with this peer. Normally the peer's own watermarks must be verified. If no linked
+   * peer has verified ones, a fully synced peer is presumed to be in order. Otherwise no cluster
+   * could start ordering writes after an upgrade.
    */
   mayVerifyWatermarks(peer: Peer): boolean {
     if (this.#host.replica.watermarks.isOff || !peer.complete) return false
@@ -105,7 +107,7 @@ export class OrderKeeper {
     )
   }
 
-  logIfOrderPresumed(peer?: Peer): void {
+  logIfWriteOrderUnverified(peer?: Peer): void {
     if (peer?.watermarks?.isVerified === true) return
     const message = 'no peer can vouch for the order of earlier writes. Order is kept from now on'
     this.#host.emit({ type: 'log', level: 'info', message, fields: { code: 'ORDER_PRESUMED' } })
@@ -116,15 +118,15 @@ export class OrderKeeper {
     const { watermarks } = this.#host.replica
     this.#refreshLegacyMembers()
     if (watermarks.isKept && this.#lostAt === undefined) return
-    this.#trackOutOfOrder()
+    this.#trackOutOfOrderActors()
     if (this.#isCommitting) return
     const { isVerified } = watermarks.state
     if (watermarks.isOff) {
       if (isVerified) this.#commit((change) => change.watermarks.markUnverified())
     } else if (isVerified) this.#abandonLostWrites()
     else if (this.#host.peers.size === 0 && this.#host.isAlone()) {
-      this.#commit((change) => change.watermarks.verify(presumedWatermarks(change.replica.context)))
-      this.logIfOrderPresumed()
+      this.#commit((change) => change.watermarks.verify(guessWatermarks(change.replica.context)))
+      this.logIfWriteOrderUnverified()
     }
   }
 
@@ -146,7 +148,7 @@ export class OrderKeeper {
     replica.watermarks.isOff = older.size > 0
   }
 
-  #trackOutOfOrder(): void {
+  #trackOutOfOrderActors(): void {
     const { isKept, isOff, outOfOrder } = this.#host.replica.watermarks
     const { mono } = this.#host.now()
     if (!isKept && !isOff && this.#lostAt === undefined) this.#host.count('orderLost', 1)
@@ -160,9 +162,10 @@ export class OrderKeeper {
   }
 
   /**
-   * Stops waiting for writes that are lost. They count as lost if every linked peer was asked after
-   * a peer last offered any, and lacks them, and if their writer is one of those peers or has left
-   * (O9 order-recovery). A timeout alone proves nothing, because a pull can take hours.
+   * Stops waiting for an actor's missing writes once they count as lost (O9 order-recovery). That
+   * takes two conditions. Every linked peer has reported that it lacks them, since the last time
+   * that any peer offered some. And their writer is a linked peer, or has left. A timeout alone
+   * proves nothing, because a pull can take hours.
    */
   #abandonLostWrites(): void {
     if (this.#host.policy.followsMember) return

@@ -2,11 +2,13 @@
  * The log of superseded dots: for each commit, the mutations that it applied in order, and the dots
  * that they superseded.
  *
- * A pull transfers items and dead dots, but does not say which of the initiator's items the missing
- * mutations removed. This log does, so a pull's removals can be committed together with its items
- * (O5 superseded-log). Each entry is a field of a change log entry, and shares its limits and
- * storage. Purges and the results of range reconciliation are never logged, so the log is proof of
- * every removal in it (R13 removal-guard).
+ * A pull transfers items, and the dots of removed items. It does not say which of the requester's
+ * items the pulled mutations removed. This log does, so a pull's removals can be committed together
+ * with its items (O5 superseded-log).
+ *
+ * Each entry is stored inside a change log entry, and shares its limits. Purges and the results of
+ * range reconciliation are never logged. So every logged removal was made by a real write, and may
+ * bypass the mass-deletion guard (R13 removal-guard).
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -37,8 +39,8 @@ function decodeLogEntry(bytes: Uint8Array): { by: ContextPart; dots: ContextPart
 }
 
 /**
- * The dots that the given applied mutations superseded, possibly with those of other applied
- * mutations. Undefined if the log does not cover all of the given mutations.
+ * Returns the dots that `mutations` superseded. The result may also include dots that other applied
+ * mutations superseded. Undefined if the log does not cover all of `mutations`.
  */
 export function findSupersededDots(
   replica: Replica,
@@ -54,7 +56,7 @@ export function findSupersededDots(
     for (const [actor, logged] of entry.by) {
       const range = missing.get(actor)
       if (range === undefined) continue
-      // Since this entry, `applied` has advanced over mutations that were not logged.
+      // The log has a gap: mutations after this entry were applied without being logged.
       if (intervals.head(logged) < range.to) return undefined
       isNeeded = true
       if (logged[0]! <= range.from) missing.delete(actor)

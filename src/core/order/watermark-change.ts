@@ -2,9 +2,9 @@
  * The pending changes of one commit to the watermarks. Like its `Change`, it is an overlay in which
  * later steps see the earlier ones.
  *
- * Every dot that enters the causal context raises `exposed` implicitly. So code that does not call
- * `applyWrite` or `advance` marks its actors as out of order, and cannot silently break the
- * guarantee (O6 exact-watermarks).
+ * Every dot that enters the causal context implicitly raises its actor's `exposed` watermark, but
+ * not `applied`. If code adds dots without calling `applyWrite` or `advance`, their actors count as
+ * out of order. So it cannot silently break the ordering guarantee (O6 exact-watermarks).
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -35,8 +35,8 @@ export class WatermarkChange {
   readonly #before: Watermarks
   readonly #commit: Commit
   /**
-   * The watermarks that this commit has changed. Their `exposed` may be stale, so `of` raises it to
-   * the actor's highest counter.
+   * The watermarks that this commit has changed. The `exposed` values here may be stale, so the
+   * method `of` raises each to its actor's highest counter.
    */
   readonly #marks = new Map<ActorId, Mark>()
   /**
@@ -111,7 +111,7 @@ export class WatermarkChange {
     for (const { supersedes } of deltas) {
       for (const gone of supersedes) this.#superseded.push(dotToRange(gone))
     }
-    this.#recordLoggedRange(actor, first, last)
+    this.#addRangeToLogEntry(actor, first, last)
     this.advance(actor, last)
   }
 
@@ -127,7 +127,7 @@ export class WatermarkChange {
       for (const range of intervals.rangesOf(dots)) this.#superseded.push({ actor, ...range })
     }
     for (const [actor, counter] of applied) {
-      this.#recordLoggedRange(actor, this.of(actor).applied + 1, counter)
+      this.#addRangeToLogEntry(actor, this.of(actor).applied + 1, counter)
       this.advance(actor, counter)
     }
   }
@@ -163,8 +163,9 @@ export class WatermarkChange {
   }
 
   /**
-   * Marks the watermarks as reliable again. `marks` must include every actor that is not applied up
-   * to its highest counter, and every remote actor to which this commit adds dots.
+   * Marks the watermarks as reliable again. `marks` must include every actor whose `applied`
+   * watermark is below its highest counter. It must also include every remote actor that gains dots
+   * in this commit.
    */
   verify(marks: Marks): void {
     this.#isVerified = true
@@ -177,7 +178,7 @@ export class WatermarkChange {
     this.#commit.forceCommit()
   }
 
-  #recordLoggedRange(actor: ActorId, from: number, to: number): void {
+  #addRangeToLogEntry(actor: ActorId, from: number, to: number): void {
     const before = this.#logged.get(actor)
     this.#logged.set(actor, [before?.[1] === from - 1 ? before[0]! : from, to])
   }
@@ -216,7 +217,10 @@ export class WatermarkChange {
     return !isSame || after.marks.size !== before.marks.size
   }
 
-  /** The explicit watermarks after the commit; undefined if there are more than `MARKS_MAX`. */
+  /**
+   * The watermarks to store after the commit: those that differ from their actor's highest counter.
+   * Undefined if there are more than `MARKS_MAX`.
+   */
   #watermarksAfterCommit(): Marks | undefined {
     let marks: Map<ActorId, Mark> | undefined
     for (const actor of this.touched()) {

@@ -5,13 +5,13 @@
  * - `applied`: every mutation up to here has had its full effect, and a write ends here.
  * - `exposed`: the effect of some mutation up to here may be visible.
  *
- * An actor is *in order* if `applied` is at least `exposed`. Nearly always both equal its highest
- * counter in the causal context. Only the other actors have an explicit *mark* in memory, in the
- * store and on the wire.
+ * An actor is *in order* if `applied` is at least `exposed`. Nearly always both equal the actor's
+ * highest counter in the causal context. Only actors for which they differ from that counter have
+ * an entry (a `Mark`) in memory, in the store and on the wire.
  *
- * A replica that does not know the watermarks of all its actors is *unverified*. It has no marks,
- * and makes no ordering guarantee until it has proved that it has all changes of a peer
- * (O9 order-recovery).
+ * A replica that does not know the watermarks of all its actors is *unverified*. It keeps no `Mark`
+ * entries. It makes no ordering guarantee until an anti-entropy comparison shows that it has all
+ * changes of a peer (O9 order-recovery).
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -38,8 +38,9 @@ export interface Mark {
 export type Marks = ReadonlyMap<ActorId, Mark>
 
 /**
- * The limit of explicit watermarks, because each pull carries all of them, at about 24 bytes each.
- * A replica that would need more discards them, and becomes unverified.
+ * The maximum number of actors whose watermarks differ from their highest counter. Each pull
+ * carries all such watermarks, at about 24 bytes per actor. A replica that would need more discards
+ * them, and guarantees no write order until they are verified again.
  */
 export const MARKS_MAX = 256
 export const NO_MARKS: Marks = new Map()
@@ -178,7 +179,7 @@ export function watermarkOrDefault(marks: Marks, actor: ActorId, head: number): 
  * Guesses the watermarks when no peer can verify them: each actor counts as applied up to its first
  * gap.
  */
-export function presumedWatermarks(context: ContextView): Marks {
+export function guessWatermarks(context: ContextView): Marks {
   const marks = new Map<ActorId, Mark>()
   for (const [actor, seen] of context) {
     const [missing] = intervals.gaps(seen)

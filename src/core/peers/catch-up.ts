@@ -3,9 +3,9 @@
  * or has not reported yet.
  *
  * If a removal is hearsay (known only from a peer's report), the replacement value may be among the
- * missing dots (R5 atomic-replacement). The dots of a peer that has since disconnected still count.
- * The wait for a dot times out (R16 fault-containment). The missing dots are not persisted, so
- * after a restart any dot may be missing, for the length of that timeout.
+ * missing dots (R5 atomic-replacement). So dots count as missing even after their peer has
+ * disconnected, until a timeout (R16 fault-containment). The set of missing dots is not persisted,
+ * so for one timeout after a restart, any dot is assumed to be missing.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -34,8 +34,8 @@ export class CatchUp {
 
   onPeerLeft(peer: Peer, context: Context): void {
     if (!peer.hasMore(context)) return
-    // Keep one entry per leaf: it can reconnect at will, and each report takes memory
-    // (N4 map-isolation).
+    // Keep only one entry per leaf: a leaf can reconnect at will, and each entry holds its missing
+    // dots in memory (N4 map-isolation).
     for (const one of this.#disconnected)
       if (peer.isLeaf && one.id === peer.id) this.#disconnected.delete(one)
     this.#disconnected.add(peer)

@@ -22,7 +22,8 @@ export function findContextGaps(context: Context): ContextPart {
 }
 
 /**
- * The result of a session: the local gaps at its start, and the missing dots that the peer offered.
+ * Which gaps a peer can fill. `gaps`: this replica's gaps at the start of an anti-entropy session.
+ * `offered`: the missing dots that the peer offered in that session.
  */
 export interface GapReport {
   gaps: ContextPart

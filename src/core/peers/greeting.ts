@@ -84,8 +84,8 @@ export class Greeting {
   }
 
   /**
-   * Resends the hello if the peer does not know this map's identity. Not for version 0.1.0, which
-   * would treat it as a new handshake.
+   * Resends the hello if the peer does not know this map's identity. Skips peers of version 0.1.0,
+   * which would treat a second hello as a new handshake.
    */
   announceIdentity(peer: Peer): void {
     const isNews = this.#identity?.durable !== peer.sentIdentity
@@ -94,8 +94,8 @@ export class Greeting {
 
   /** Tells a peer that this daemon has switched formats, or rejects a peer without that format. */
   announceFormat(peer: Peer): void {
-    // Check the version here: on a second hello, a peer without the new format would just close the
-    // link.
+    // Reject an incompatible peer from this side, with a reason. If it got a second hello with a
+    // format that it does not support, it would just close the link.
     const { formatMax: versionMax, hello } = peer
     const objection = hello && this.#checkVersion({ versionMin: 1, versionMax, name: hello.name })
     if (objection === undefined) this.sendHello(peer)

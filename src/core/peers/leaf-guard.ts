@@ -56,8 +56,8 @@ export interface LeafGuardHost {
 export class LeafGuard {
   readonly #host: LeafGuardHost
   /**
-   * By peer id, the memory of the leaf's messages that may still wait for a commit. It outlives the
-   * link.
+   * By leaf id, the bytes of received messages that may not be committed yet. The count survives a
+   * reconnect.
    */
   readonly #waiting = new Map<string, number>()
   /** Per session, the bytes received and the worst-case growth of the causal context. */
@@ -82,7 +82,7 @@ export class LeafGuard {
     const cost = { bytes: bytes + MESSAGE_OVERHEAD_BYTES, growth: this.#estimateGrowth(message) }
     if (!this.#enforceSessionLimit(leaf, message, cost)) return true
     handle()
-    if (!this.#host.isIdle()) this.#chargeUntilCommitted(leaf.id, cost.bytes + cost.growth)
+    if (!this.#host.isIdle()) this.#reserveBytesUntilCommit(leaf.id, cost.bytes + cost.growth)
     return true
   }
 
@@ -138,7 +138,8 @@ export class LeafGuard {
     let items = type === 'chunk' ? countChunkKeys(body) - body.keys.length : 0
     for (const key of body.keys) items += key.items.length
     const ranges = type === 'chunk' ? body.ranges.length / RANGE_BYTES_MIN : 0
-    // A dot whose item the leaf holds but does not send splits its range in two.
+    // A dot that the leaf lists as live without sending its item stays out of the causal context,
+    // so it splits an interval in two.
     const splits = body.keys.reduce((sum, { held }) => sum + (held?.length ?? 0) / 2, 0)
     const intervals = items + ranges + splits
     const actors = OPEN_ACTOR_BYTES * items + this.#bytesOfNewActors(body.actors.map(toBinary))
@@ -151,7 +152,7 @@ export class LeafGuard {
     return OPEN_ACTOR_BYTES * unknown.length
   }
 
-  #chargeUntilCommitted(leaf: string, bytes: number): void {
+  #reserveBytesUntilCommit(leaf: string, bytes: number): void {
     const add = (by: number): void => {
       const waiting = (this.#waiting.get(leaf) ?? 0) + by
       if (waiting > 0) this.#waiting.set(leaf, waiting)

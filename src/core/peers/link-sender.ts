@@ -33,7 +33,7 @@ export class LinkSender {
     this.#emit = emit
   }
 
-  /** Returns the encoded size. An arrow function, so that it can be passed to the parts. */
+  /** Sends a message, and returns its encoded size. An arrow function, for use as a callback. */
   readonly send = <T extends LinkType>(
     peer: { id: string },
     type: T,
@@ -43,7 +43,7 @@ export class LinkSender {
     const lane = type === 'chunk' || type === 'pullEnd' || type === 'pullOpen' ? 'bulk' : 'control'
     const effect: CoreEffect = { type: 'send', peer: peer.id, lane, bytes }
     const unsynced = this.#unsynced
-    if (unsynced.hasAny && !SENT_AT_ONCE.has(type)) {
+    if (unsynced.hasUnsyncedCommits && !SENT_AT_ONCE.has(type)) {
       const unsent = this.#unsent.get(peer.id) ?? []
       this.#unsent.set(peer.id, unsent)
       unsent.push(effect)
@@ -54,7 +54,7 @@ export class LinkSender {
 
   /** Flushes the buffered messages once no commit is unsynced. */
   flushIfSynced(): void {
-    if (this.#unsynced.hasAny || this.#unsent.size === 0) return
+    if (this.#unsynced.hasUnsyncedCommits || this.#unsent.size === 0) return
     for (const effects of this.#unsent.values()) effects.forEach((one) => this.#emit(one))
     this.#unsent.clear()
   }

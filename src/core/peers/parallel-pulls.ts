@@ -15,7 +15,8 @@ import type { Transfer } from '../anti-entropy/pull/transfer.ts'
 import type { Peer } from './peer.ts'
 
 /**
- * A pull over a slow link queues about a second of data, so a faster round trip took another path.
+ * A round trip below this limit cannot share a slow link with a running pull, because such a pull
+ * keeps about a second of data queued.
  */
 const FAST_ROUND_TRIP_MS = 250
 
@@ -30,8 +31,8 @@ function otherPulls(peer: Peer, peers: Iterable<Peer>): PullStep[] {
 }
 
 /**
- * Decides when a pull from `peer` may start. `isUrgent`: a proof is pending, and receiving a few
- * dots twice costs less than waiting.
+ * Decides when a pull from `peer` may start. `isUrgent`: a caller waits for this replica to catch
+ * up with the peer, so receiving a few dots twice is better than a delay.
  */
 export function decidePullStart(
   peer: Peer,
@@ -48,8 +49,9 @@ export function decidePullStart(
 }
 
 /**
- * Whether a pull may fetch its data after its opening message. If it overlaps running pulls, it may
- * only if it is fast, they are all slow, and none of them is itself overtaking another.
+ * Whether a pull may fetch its data after its opening message. A pull that wants the same dots as
+ * running pulls must overtake them. That is allowed only if its round trip was fast, they are all
+ * slow, and none of them is itself overtaking.
  */
 export function mayContinuePull(peer: Peer, peers: Iterable<Peer>, mono: number): boolean {
   const pull = peer.session?.pull
@@ -67,7 +69,11 @@ export function mayContinuePull(peer: Peer, peers: Iterable<Peer>, mono: number)
  * Whether an earlier transfer is sending some of the same dots to a neighbour of `peer`, from which
  * `peer` can pull them.
  */
-export function isSentToNeighbour(peer: Peer, peers: Iterable<Peer>, transfer: Transfer): boolean {
+export function isBeingSentToNeighbour(
+  peer: Peer,
+  peers: Iterable<Peer>,
+  transfer: Transfer,
+): boolean {
   return [...peers].some((other) => {
     const earlier = other === peer ? undefined : other.answerer.transfer
     if (earlier === undefined || other.hello === undefined) return false

@@ -24,7 +24,10 @@ import { Standstill } from './standstill.ts'
 export interface ProofRequest {
   /** The deadline, in monotonic time. */
   by: number
-  /** Skips the proof of removals, and with it range reconciliation, which is slow during writes. */
+  /**
+   * Checks only for missing items, not for missed removals. This skips range reconciliation, which
+   * is slow during writes.
+   */
   itemsOnly: boolean
   done(outcome: ProofOutcome): void
 }
@@ -32,15 +35,16 @@ export interface ProofRequest {
 /** A difference that lasts this long triggers range reconciliation, even while writes continue. */
 export const PERSISTENT_MS = 2 * 60_000
 /**
- * Progress of a pull extends the timeout for missing dots only once the pull has run this long.
- * Shorter pulls may be retries for dots that never arrive (R16 fault-containment).
+ * Once a pull has run this long, any data that it receives restarts the timeout for missing dots. A
+ * shorter pull does not, because it may be a retry for dots that never arrive
+ * (R16 fault-containment).
  */
 const LONG_PULL_MS = 2_000
 /** The minimum interval between range reconciliations with one peer. */
 const RANGES_EVERY_MS = 3_000
 /**
- * The minimum interval between range reconciliations that find only held-back removals, or other
- * differences that no session can repair.
+ * The minimum interval between range reconciliations while the difference cannot be repaired, for
+ * example because the mass-deletion guard holds back the removals.
  */
 const RANGES_EVERY_WHEN_HELD_BACK_MS = 60_000
 /**
@@ -103,8 +107,8 @@ export class Peer {
   /** From the hello: whether the peer preserves the order of writes. */
   isOrdered = false
   /**
-   * From the hello: whether the peer omits the items that a pull request lists as skipped
-   * (R19 skip-when-full).
+   * From the hello: whether the peer can leave out of a pull the items that this replica has
+   * skipped for lack of memory (R19 skip-when-full).
    */
   omitsSkipped = false
   readonly standstill = new Standstill()
@@ -119,7 +123,10 @@ export class Peer {
   session: RepairSession | undefined
   /** Ids of `repair` commands that wait for the running session, or for the next one. */
   waiting: number[] = []
-  /** The proof requests that wait for the next session, and those of the running session. */
+  /**
+   * Requests to verify that this replica has all of the peer's changes. `proofs` wait for the next
+   * anti-entropy session; `proving` are served by the running one.
+   */
   proofs: ProofRequest[] = []
   proving: ProofRequest[] = []
   /**
@@ -128,8 +135,8 @@ export class Peer {
    */
   provenAt: number | undefined
   /**
-   * Whether the next pull includes recent dots, which are normally left to gossip. The first pull
-   * on a link does.
+   * Whether the next pull also fetches dots that are so new that gossip may still deliver them.
+   * True for the first pull on a link.
    */
   includeRecent = true
   /** Whether another session must start as soon as the running one ends. */
@@ -144,8 +151,8 @@ export class Peer {
   /** Whether a pull from this peer was postponed because of a pull from another peer. */
   postponed = false
   /**
-   * Whether the latest session found only removals that were already held back (R13 removal-guard).
-   * Every range reconciliation will find them again.
+   * Whether the latest session found only removals that the mass-deletion guard already holds back
+   * (R13 removal-guard). Every range reconciliation will find them again.
    */
   onlyHeldBack = false
   /**
@@ -154,7 +161,10 @@ export class Peer {
    */
   isDiverging = false
   lastDigest: { at: number; agreed: boolean } | undefined
-  /** The peer's dot count at the last comparison, and how far that was below this replica's. */
+  /**
+   * As of the last digest comparison: `seen` is the number of dots in the peer's causal context,
+   * and `behind` is how many fewer that was than this replica had.
+   */
   dots: { seen: number; behind: number } | undefined
   lastReceipt: RepairResult | undefined
   clockOffset: number | undefined
@@ -177,7 +187,8 @@ export class Peer {
   #missing: ReadonlyMap<ActorId, Intervals> | undefined
   #missingAt = 0
   /**
-   * The peer's oldest report whose dots have not all arrived. Replication lag is measured from it.
+   * The oldest set of dots that the peer reported and that has not fully arrived. Replication lag
+   * is measured from its time, `at`.
    */
   #firstMissing: { missing: ReadonlyMap<ActorId, Intervals>; at: number } | undefined
   /**
@@ -186,8 +197,8 @@ export class Peer {
    */
   #sentPartialContext = false
   /**
-   * Monotonic time of the first comparison with different contexts since the peer last sent its
-   * causal context.
+   * Monotonic time when a digest comparison first showed that the causal contexts differ. Cleared
+   * when the peer sends its context, or the contexts are equal again.
    */
   #unreportedSince: number | undefined
   /** Monotonic time of the latest progress of a long pull. */
@@ -249,8 +260,8 @@ export class Peer {
   }
 
   /**
-   * Whether to defer range reconciliation because the peer is catching up in bulk: it lacks at
-   * least `fill` dots, and that lag has shrunk by at least `fill` since the last call, if any.
+   * Whether the peer is catching up in bulk, so that range reconciliation should wait. True if it
+   * is at least `fill` dots behind, and has gained at least `fill` since the previous call, if any.
    */
   #isBulkSyncing(behind: number, fill: number): boolean {
     const before = this.#behind
@@ -288,7 +299,10 @@ export class Peer {
     this.#rangesAt = mono
   }
 
-  /** Records the dots that this replica lacks of the peer's causal context, or of a part of it. */
+  /**
+   * Records the dots that the peer has and this replica lacks. `isPart`: the peer has reported only
+   * some of its causal context.
+   */
   noteMissing(
     missing: ReadonlyMap<ActorId, Intervals>,
     context: Context,
@@ -304,7 +318,9 @@ export class Peer {
     this.#unreportedSince = undefined
   }
 
-  /** Assigns the pending proof requests to the new session. Returns whether there are any. */
+  /**
+   * Assigns the waiting catch-up checks (`proofs`) to the new session. Returns whether it has any.
+   */
   assignPendingProofs(): boolean {
     this.proving.push(...this.proofs.splice(0))
     return this.proving.length > 0

@@ -1,8 +1,8 @@
 /**
- * Proofs that this replica has all changes of a peer: queues the requests, and resolves them from
- * the results of sessions.
+ * Catch-up checks ("proofs"), which verify that this replica has all changes of a peer. Queues the
+ * requests, and resolves them from the results of anti-entropy sessions.
  *
- * A proof is an anti-entropy session that began after the request (`anti-entropy/session.ts`). All
+ * Only a session that began after the request can resolve it (`anti-entropy/session.ts`). So all
  * requests made during one session share the next. A session that compared nothing, because the
  * peer was busy or did not respond, is retried. Each request has its own deadline.
  */
@@ -17,7 +17,7 @@ export interface ProofsHost {
   replica: Replica
   peers: ReadonlyMap<string, Peer>
   now(): Now
-  /** Starts a session for the peer's pending proofs, at once or after the running session. */
+  /** Starts a session for the peer's pending catch-up checks, now or after the running session. */
   compare(peer: Peer): void
 }
 
@@ -29,7 +29,12 @@ export class Proofs {
   }
 
   /** @param by the deadline, in monotonic time */
-  request(peer: Peer, by: number, done: ProofRequest['done'], { itemsOnly = false } = {}): void {
+  requestSyncCheck(
+    peer: Peer,
+    by: number,
+    done: ProofRequest['done'],
+    { itemsOnly = false } = {},
+  ): void {
     peer.proofs.push({ by, done, itemsOnly })
     this.#host.compare(peer)
   }
@@ -39,20 +44,20 @@ export class Proofs {
     const proofs = peer.proving.splice(0)
     if (proofs.length === 0) return
     const settled = receipt.outcome === 'equal' || receipt.outcome === 'repaired'
-    if (this.#host.peers.get(peer.id) !== peer) resolveProofs(proofs, 'link-lost')
+    if (this.#host.peers.get(peer.id) !== peer) resolveSyncChecks(proofs, 'link-lost')
     else if (!settled) peer.proofs.unshift(...proofs)
-    else resolveProofs(proofs, this.#proofOutcome(peer, session))
+    else resolveSyncChecks(proofs, this.#syncCheckOutcome(peer, session))
   }
 
-  #proofOutcome(peer: Peer, session: RepairSession | undefined): ProofOutcome {
+  #syncCheckOutcome(peer: Peer, session: RepairSession | undefined): ProofOutcome {
     if (session?.proven === true) return 'has-all'
     if ((peer.dotsBehind(this.#host.replica.context) ?? 0) > 0) return 'behind'
     return session?.heldBack === true ? 'held-removals' : 'unsettled'
   }
 
   linkLost(peer: Peer): void {
-    resolveProofs(peer.proofs.splice(0), 'link-lost')
-    resolveProofs(peer.proving.splice(0), 'link-lost')
+    resolveSyncChecks(peer.proofs.splice(0), 'link-lost')
+    resolveSyncChecks(peer.proving.splice(0), 'link-lost')
   }
 
   tick(): void {
@@ -62,7 +67,7 @@ export class Proofs {
       if (overdue.length === 0) continue
       peer.proofs = peer.proofs.filter((proof) => proof.by > mono)
       peer.proving = peer.proving.filter((proof) => proof.by > mono)
-      resolveProofs(overdue, 'late')
+      resolveSyncChecks(overdue, 'late')
     }
   }
 
@@ -76,6 +81,6 @@ export class Proofs {
   }
 }
 
-function resolveProofs(proofs: readonly ProofRequest[], outcome: ProofOutcome): void {
+function resolveSyncChecks(proofs: readonly ProofRequest[], outcome: ProofOutcome): void {
   for (const proof of proofs) proof.done(outcome)
 }

@@ -63,22 +63,22 @@ export class Schedule {
     if (!this.#gaps.isRequestDue(mono)) return undefined
     const peer = this.#randomIdlePeer()
     this.#gaps.recordRequest(mono)
-    // This replica already has a later change of the same actor, so the missing one is older, and
-    // must not be left to gossip.
+    // Pull even the newest dots instead of waiting for gossip: a later change of the same actor has
+    // already arrived, so the missing change is overdue.
     if (peer !== undefined) peer.includeRecent = true
     return peer
   }
 
   /**
-   * Pulls the predecessors of a held-back write: from its author if that is given and linked,
-   * otherwise from any peer.
+   * Pulls the missing predecessors of a write that is buffered for in-order delivery. Asks `author`
+   * if it is linked, and otherwise a random idle peer.
    */
-  pullMissing(author: string | undefined): void {
+  pullMissingWrites(author: string | undefined): void {
     const peer =
       (author === undefined ? undefined : this.#peers.get(author)) ?? this.#randomIdlePeer()
     if (peer === undefined) return
     peer.includeRecent = true
-    this.#compareSoon(peer)
+    this.#compareDigestsSoon(peer)
   }
 
   /**
@@ -88,7 +88,7 @@ export class Schedule {
   gossipSkipped(peer: Peer): void {
     peer.answerer.hasSkippedGossip = true
     peer.resetComparisonBackoff()
-    this.#compareSoon(peer)
+    this.#compareDigestsSoon(peer)
   }
 
   #randomIdlePeer(): Peer | undefined {
@@ -129,15 +129,15 @@ export class Schedule {
   }
 
   /**
-   * Resumes with one peer whose pull was postponed during another pull. Called if that other pull
-   * received changes or was interrupted, because there may be more to fetch. After an empty pull,
-   * gossip will probably deliver the difference, and postponed peers keep their regular schedule.
+   * Resumes one pull that was postponed while a pull from another peer ran. Called if the finished
+   * pull received changes or was interrupted, because there may be more to fetch. Not called after
+   * an empty pull: gossip will then probably deliver the difference.
    */
   resumePostponedPull(): void {
     for (const peer of this.#peers.values()) {
       if (!peer.postponed) continue
       peer.postponed = false
-      return this.#compareSoon(peer)
+      return this.#compareDigestsSoon(peer)
     }
   }
 
@@ -145,11 +145,11 @@ export class Schedule {
    * Pulls an item that gossip only announced: from its author if linked, otherwise from the first
    * peer that has it.
    */
-  pullAnnounced(author: string): void {
+  pullAnnouncedItem(author: string): void {
     const peer = this.#peers.get(author)
     for (const one of peer === undefined ? this.#peers.values() : [peer]) {
       one.includeRecent = true
-      this.#compareSoon(one)
+      this.#compareDigestsSoon(one)
     }
   }
 
@@ -160,11 +160,11 @@ export class Schedule {
   announceLargeItems(source: Peer): void {
     for (const peer of this.#peers.values()) {
       const linked = peer.hello !== undefined && source.neighbours.has(peer.hello.nonce)
-      if (peer !== source && !linked) this.#compareSoon(peer)
+      if (peer !== source && !linked) this.#compareDigestsSoon(peer)
     }
   }
 
-  #compareSoon(peer: Peer): void {
+  #compareDigestsSoon(peer: Peer): void {
     if (peer.session === undefined) {
       peer.nextDigestAt = Math.min(peer.nextDigestAt, this.#now().mono)
     } else peer.askAgain = true

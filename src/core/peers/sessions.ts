@@ -80,8 +80,8 @@ export class Sessions {
   #nextSession = 1
   #stalledAt = -Infinity
   /**
-   * By peer id, the time spent buffering atomic pulls that were then aborted. It counts against the
-   * next pull's buffering timeout, even after a reconnect (O8 bounded-wait).
+   * By peer id, how long aborted pulls had buffered their chunks for an atomic commit. This time is
+   * deducted from the next pull's buffering timeout, even after a reconnect (O8 bounded-wait).
    */
   readonly #abortedMs = new Map<string, number>()
 
@@ -98,7 +98,7 @@ export class Sessions {
     this.#host.completeness.invalidateConfirmation(now.wall)
     for (const peer of this.#parts.peers.values()) {
       peer.session?.fail('the removal of expired values was revoked', now)
-      this.#parts.schedule.pullMissing(peer.id)
+      this.#parts.schedule.pullMissingWrites(peer.id)
     }
   }
 
@@ -141,14 +141,14 @@ export class Sessions {
     const { memory, bytes, context } = this.#host.replica
     if (memory.room(bytes) === 0 || !memory.hasRoomForSkipped(bytes)) return
     const peer = [...this.#parts.peers.values()].find((one) => one.hasMore(context))
-    this.#parts.schedule.pullMissing(peer?.id)
+    this.#parts.schedule.pullMissingWrites(peer?.id)
   }
 
   /**
-   * Updates the list of skipped dots as a pull would. Equal contexts cause no pull, so a map that
-   * has room again would otherwise stay marked as full.
+   * Prunes the list of dots that were skipped for lack of memory. Pulls do this too, but none runs
+   * while the causal contexts are equal, so the map would stay marked as out of memory.
    */
-  #pruneSkipped(): void {
+  #pruneSkippedItems(): void {
     const { memory, bytes, context } = this.#host.replica
     memory.releaseSkipped(bytes)
     memory.skipped.prune(context)
@@ -211,8 +211,8 @@ export class Sessions {
   }
 
   /**
-   * This daemon's own fields of a digest. The head comes from the causal context, because higher
-   * counters belong to writes that are not durable yet (R6 durable-before-visible).
+   * The digest fields that describe this daemon. Its actor's highest counter is read from the
+   * causal context, which excludes writes that are not durable yet (R6 durable-before-visible).
    */
   #ownDigestFields(peer: Peer | undefined): Self {
     const complete = this.#host.complete()
@@ -225,7 +225,7 @@ export class Sessions {
   }
 
   #replicaStaleness(): Digest['age'] {
-    const { asOf, isAlone } = this.#host.completeness
+    const { asOf, isOnlyMember: isAlone } = this.#host.completeness
     const { state } = this.#parts.completeness()
     if (state === 'syncing' || (state === 'complete' && isAlone)) return undefined
     return {
@@ -245,7 +245,7 @@ export class Sessions {
       hash: options.hash,
       peerHash: toBinary(options.peerHash),
       staging: this.#host.staging,
-      stagingMs: this.#stagingBudgetMs(peer),
+      stagingMs: this.#pullBufferingBudgetMs(peer),
       get reader() {
         return peer.complete ? reader?.divergence : undefined
       },
@@ -253,7 +253,7 @@ export class Sessions {
       mono: () => this.#host.now().mono,
       send: (type, body) => send(peer, type, body),
       submit: (work) => this.#host.submit(work),
-      compared: (theirs, comparison) => this.#onCompared(peer, theirs, comparison, began),
+      compared: (theirs, comparison) => this.#onDigestsCompared(peer, theirs, comparison, began),
       decidePullStart: (isUrgent) => {
         const { mono } = this.#host.now()
         const start = decidePullStart(peer, peers.values(), isUrgent, mono)
@@ -266,23 +266,24 @@ export class Sessions {
       mayContinue: () => mayContinuePull(peer, peers.values(), this.#host.now().mono),
       onOpened: (part, wholeContext) => {
         this.#detectRollback(peer, replica.tentative.withoutRevoked(part))
-        if (part.size > 0) completeness.withdrawClaim(began.wall)
+        if (part.size > 0) completeness.stopAssumingComplete(began.wall)
         const { mono } = this.#host.now()
         peer.noteMissing(part, replica.context, { mono, isPart: !wholeContext })
         if (wholeContext) peer.gapReport = { gaps, offered: part }
-        const asOf = this.#confirmedAsOf(peer, began)
+        const asOf = this.#confirmedCompleteAsOf(peer, began)
         if (wholeContext && asOf !== undefined) completeness.onPullStarted(peer.id, asOf, part)
       },
       onPulled: (complete) => {
         peer.includeRecent = false
         replica.memory.skipped.prune(replica.context)
         this.#abortedMs.delete(peer.id)
-        if (complete && this.#confirmedAsOf(peer, began) !== undefined) completeness.accept(peer.id)
+        if (complete && this.#confirmedCompleteAsOf(peer, began) !== undefined)
+          completeness.accept(peer.id)
         completeness.check(replica.context)
       },
       onWatermarks: (isVerified, offered) => order.recordPeerWatermarks(peer, isVerified, offered),
       mayVerify: () => order.mayVerifyWatermarks(peer),
-      onVerified: () => order.logIfOrderPresumed(peer),
+      onVerified: () => order.logIfWriteOrderUnverified(peer),
       mayStartRangeStep: () => peer.mayStartRangeStep(this.#host.now().mono),
       onRangeStepStart: () => peer.onRangeStepStart(this.#host.now().mono),
       itemsRefused: (count) => this.#host.count('itemsRefused', count),
@@ -299,7 +300,7 @@ export class Sessions {
   /**
    * Updates the peer's and this replica's state from a digest comparison, and plans the session.
    */
-  #onCompared(peer: Peer, theirs: Digest, comparison: Comparison, began: Now): Plan {
+  #onDigestsCompared(peer: Peer, theirs: Digest, comparison: Comparison, began: Now): Plan {
     const { replica, completeness, trust, options, reader } = this.#host
     const { contextsEqual, fingerprintsEqual } = comparison
     const now = this.#host.now()
@@ -308,28 +309,28 @@ export class Sessions {
     reader?.divergence.onDigestsCompared(comparison, theirs)
     if (contextsEqual) {
       this.tentative.onContextsEqual(peer)
-      this.#pruneSkipped()
+      this.#pruneSkippedItems()
       if (fingerprintsEqual) reader?.earlyRemovals.release()
     }
     peer.standstill.compared(theirs, replica, now.mono)
     const isAtStandstill = peer.standstill.phase === 'reached' && !contextsEqual
     const hasAll = contextsEqual || (isAtStandstill && !peer.hasMore(replica.context))
     const plan = peer.compared(theirs, comparison, now, options.sizes.fill)
-    const asOf = hasAll ? this.#confirmedAsOf(peer, began) : undefined
-    if (asOf !== undefined) completeness.confirm(asOf)
-    else if (hasAll && theirs.complete) completeness.finalizeClaim()
+    const asOf = hasAll ? this.#confirmedCompleteAsOf(peer, began) : undefined
+    if (asOf !== undefined) completeness.markCompleteAsOf(asOf)
+    else if (hasAll && theirs.complete) completeness.finalizeAssumedCompleteness()
     if (!peer.isLeaf && theirs.age?.isStale === true) completeness.markStale()
-    if (theirs.dots > 0 && replica.context.dots === 0) completeness.withdrawClaim(began.wall)
+    if (theirs.dots > 0 && replica.context.dots === 0) completeness.stopAssumingComplete(began.wall)
     return { ...plan, isFutile: isAtStandstill && !hasAll }
   }
 
   /**
-   * The time as of which this replica has all data, once it has received all dots that the peer
-   * reports in this session. Undefined if the peer cannot confirm that. After the initial sync, a
-   * leaf cannot, nor can a member from which this read-only leaf may have diverged
+   * The time up to which this replica will be complete once it has all dots that the peer reports
+   * in this session. Undefined if the peer is itself incomplete. After the initial sync, also
+   * undefined if the peer is a leaf, or if this replica is a read-only leaf that may have diverged
    * (L8 reader-divergence).
    */
-  #confirmedAsOf({ complete, isLeaf, age, session }: Peer, began: Now): Moment | undefined {
+  #confirmedCompleteAsOf({ complete, isLeaf, age, session }: Peer, began: Now): Moment | undefined {
     const isSuspected = this.#host.reader?.divergence.isSuspected === true
     if (!complete || ((isLeaf || isSuspected) && this.#host.complete())) return undefined
     // A replica at its memory limit has skipped items. This peer may lack them too, so matching it
@@ -370,7 +371,7 @@ export class Sessions {
     else clock.recordPeerOffset(peer.id, offset)
     if (theirs.writer === undefined) return
     const { actor, head } = theirs.writer
-    this.#host.trust.observeHead({ actor, counter: head })
+    this.#host.trust.recordTrustedDot({ actor, counter: head })
     if (actor === this.#host.writer()?.actor) this.#host.retireActor('a peer writes under it')
   }
 
@@ -383,7 +384,7 @@ export class Sessions {
     if (session?.emptySearch !== undefined)
       peer.standstill.searched(session.emptySearch.isConclusive, this.#host.now().mono)
     peer.session = undefined
-    this.#addAbortedTime(peer.id, session?.dropStaged() ?? 0)
+    this.#addWastedBufferingTime(peer.id, session?.dropStaged() ?? 0)
     this.#countSession(receipt)
     this.#recordResult(peer, receipt)
     schedule.onSessionEnded(peer, receipt)
@@ -394,7 +395,7 @@ export class Sessions {
     const wasInterrupted = session?.pull !== undefined && !peer.postponed
     if (session?.receivedChanges === true || wasInterrupted) schedule.resumePostponedPull()
     proofs.onSessionEnded(peer, session, receipt)
-    if (peer.waiting.length === 0) return this.#restartForPendingProofs(peer, receipt)
+    if (peer.waiting.length === 0) return this.#restartForPendingSyncChecks(peer, receipt)
     // A `repair` command arrived during an automatic session. It gets a session of its own, if the
     // link is still up.
     if (session?.isManual !== true && peers.get(peer.id) === peer)
@@ -402,14 +403,15 @@ export class Sessions {
     for (const id of peer.waiting.splice(0)) {
       this.#host.emit({ type: 'repaired', id, peer: peer.id, receipt })
     }
-    this.#restartForPendingProofs(peer, receipt)
+    this.#restartForPendingSyncChecks(peer, receipt)
   }
 
   /**
-   * Starts another session if proofs were requested during the last one: a proof needs a session
-   * that began after the request. A session that got no response is retried later.
+   * Starts another session if catch-up checks (`proofs`) were requested during the last one: a
+   * check needs a session that began after the request. A session that got no response is retried
+   * later.
    */
-  #restartForPendingProofs(peer: Peer, receipt: RepairResult): void {
+  #restartForPendingSyncChecks(peer: Peer, receipt: RepairResult): void {
     const answered = receipt.outcome === 'equal' || receipt.outcome === 'repaired'
     const linked = this.#parts.peers.get(peer.id) === peer
     if (answered && linked && peer.proofs.length > 0 && peer.session === undefined) {
@@ -421,12 +423,12 @@ export class Sessions {
    * How long a pull may buffer its chunks to commit them atomically. The initial sync buffers none:
    * it has no write order to preserve, and makes its progress visible instead.
    */
-  #stagingBudgetMs({ id }: Peer): number {
+  #pullBufferingBudgetMs({ id }: Peer): number {
     if (!this.#host.complete()) return -1
     return orderTimeoutMs(this.#host.options.settings) - (this.#abortedMs.get(id) ?? 0)
   }
 
-  #addAbortedTime(peer: string, ms: number): void {
+  #addWastedBufferingTime(peer: string, ms: number): void {
     if (ms === 0) return
     if (this.#abortedMs.size >= MEMBERS_MAX) this.#abortedMs.clear()
     this.#abortedMs.set(peer, (this.#abortedMs.get(peer) ?? 0) + ms)

@@ -1,7 +1,7 @@
 /**
- * A replica at its memory limit differs from its peer for as long as it is full. Once a pull and a
- * range reconciliation ("search") have found nothing to repair, the two only compare digests until
- * one of them changes (R19 skip-when-full).
+ * Pauses anti-entropy with a peer while one side is at its memory limit. That side skips items, so
+ * the digests keep differing. Once a pull and a range reconciliation ("search") have found nothing
+ * to repair, the two sides only compare digests until either changes (R19 skip-when-full).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

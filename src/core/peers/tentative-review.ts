@@ -1,6 +1,7 @@
 /**
- * Checks tentative removals (`map/tentative-log.ts`) against the clocks of peers
- * (E19 tentative-removal).
+ * Checks tentative removals against the clocks of peers (E19 tentative-removal). A removal is
+ * tentative if its item was purged as expired while no peer had confirmed the local clock
+ * (`map/tentative-log.ts`).
  *
  * If the items have also expired by a peer's clock, their removal is final. Otherwise it is
  * revoked: the dots leave the causal context, so this replica no longer reports them as removed,
@@ -55,16 +56,19 @@ export class TentativeReview {
 
   /** Whether removals must be withheld from a peer for now, in both anti-entropy and gossip. */
   mustWithholdRemovals(peer: Peer): boolean {
-    return this.#entries.some((entry) => this.#verdictByClock(entry, peer) === 'revoke')
+    return this.#entries.some((entry) => this.#verdictByPeerClock(entry, peer) === 'revoke')
   }
 
   /** Records the clock from a peer's digest, and checks the tentative removals against it. */
   onPeerClock(peer: Peer, clock: number): void {
     this.#clocks.set(peer, clock - this.#host.now().mono)
-    this.#commitVerdicts(peer, (entry) => this.#verdictByClock(entry, peer))
+    this.#commitVerdicts(peer, (entry) => this.#verdictByPeerClock(entry, peer))
   }
 
-  /** Records that a peer has the same causal context, and so no more revoked items to send back. */
+  /**
+   * Records that a peer's causal context equals the local one. The peer then has no wrongly purged
+   * items left to send back.
+   */
   onContextsEqual(peer: Peer): void {
     if (!this.#entries.some(({ isRevoked }) => isRevoked)) return
     const { options, replica } = this.#host
@@ -77,7 +81,7 @@ export class TentativeReview {
     })
   }
 
-  #verdictByClock({ isRevoked, expiredBy }: TentativeEntry, peer: Peer): Verdict {
+  #verdictByPeerClock({ isRevoked, expiredBy }: TentativeEntry, peer: Peer): Verdict {
     if (isRevoked) return 'keep'
     const clock = this.#host.now().mono + (this.#clocks.get(peer) ?? -Infinity)
     return expiredBy <= clock + this.#host.options.settings.expiry.skew ? 'drop' : 'revoke'
@@ -97,12 +101,12 @@ export class TentativeReview {
       run: (change) => void (revoked = applyVerdicts(change, verdictOn)),
       done: (committed) => {
         this.#isCommitting = !committed
-        if (committed && revoked > 0) this.#onRevoked(peer, revoked)
+        if (committed && revoked > 0) this.#onRemovalsRevoked(peer, revoked)
       },
     })
   }
 
-  #onRevoked(peer: Peer, count: number): void {
+  #onRemovalsRevoked(peer: Peer, count: number): void {
     this.#peersInSync.clear()
     this.#host.emit({
       type: 'log',
@@ -121,7 +125,7 @@ function applyVerdicts(change: Change, verdictOn: (entry: TentativeEntry) => Ver
   let revoked = 0
   for (const [slot, entry] of entries) {
     const verdict = verdictOn(entry)
-    if (verdict === 'close') markDead(change, decodeTentativeDots(entry))
+    if (verdict === 'close') markDotsSeen(change, decodeTentativeDots(entry))
     if (verdict === 'close' || verdict === 'drop') entries.delete(slot)
     if (verdict !== 'revoke') continue
     entries.set(slot, { ...entry, isRevoked: true })
@@ -134,7 +138,7 @@ function applyVerdicts(change: Change, verdictOn: (entry: TentativeEntry) => Ver
   return revoked
 }
 
-function markDead(change: Change, dots: ContextPart): void {
+function markDotsSeen(change: Change, dots: ContextPart): void {
   for (const [actor, set] of dots)
     for (const { from, to } of intervals.rangesOf(set)) change.markSeen(actor, from, to)
   // The write-order watermarks could not advance past these missing dots, so a full comparison with

@@ -1,10 +1,11 @@
 /**
- * Detects that a reader has diverged (L8 reader-divergence): it has dots that its member lacks, or
- * the member holds items that the reader will never accept. Between peers, a pull in the other
- * direction repairs both cases, but no daemon pulls from a reader.
+ * Detects that a read-only leaf (reader) has diverged from the member that it mirrors
+ * (L8 reader-divergence). Either the reader has dots that the member lacks, or the member holds
+ * items that the reader will never accept. Between peers, a pull in the other direction repairs
+ * both cases, but no daemon pulls from a reader.
  *
- * Changes in flight, or a lagging member, look the same for a while. So a difference counts only by
- * how long the same dots have differed, and only against a complete member.
+ * Changes in flight, or a lagging member, cause the same differences for a while. So the reader
+ * counts as diverged only if the same dots keep differing, and only if the member is fully synced.
  *
  * Rules: docs/internals/maps.md#readers
  */
@@ -23,7 +24,10 @@ import type { Now } from '../now.ts'
  */
 const SUSPECT_MS = 5_000
 export const DIVERGED_MS = 10 * 60_000
-/** Caps how much the time between two sessions counts, since the reader may have been offline. */
+/**
+ * The most that one interval between two sessions adds to the age of a difference. The reader may
+ * have been offline in between.
+ */
 const SESSION_GAP_MS_MAX = 2 * 60_000
 const NOTHING: ContextPart = new Map()
 
@@ -43,7 +47,7 @@ class Difference {
   /** The dots that have differed since `#since`. */
   #lasting = NOTHING
   #since: Now = { wall: 0, mono: 0 }
-  /** How long they have differed, up to the latest session that found them. */
+  /** How long the dots in `#lasting` have differed, as of the latest session that found them. */
   lastedMs = 0
   /**
    * The part of `lastedMs` during which the member was up to date, so that its lag cannot be the
@@ -83,8 +87,8 @@ export class Divergence {
   readonly #host: { now(): Now; emit(effect: CoreEffect): void }
   #wasDiverged = false
   /**
-   * Whether the member's latest digest says that it is partitioned or full, so that it may lack
-   * changes that others have.
+   * Whether the member may lack changes that others have: its latest digest says that it is
+   * partitioned, or at its memory limit.
    */
   #mayLag = false
 

@@ -1,9 +1,9 @@
 /**
- * Defers removals that reach a read-only leaf (reader) too early. A member's changes can remove an
- * expiry record before its values, or the tombstone of a counter reset before a counter update that
- * it cancels. A writable replica rewrites such an item
- * (E9 keep-last-record, K19 keep-needed-tombstone). A reader creates no dots, so it retains the
- * item for as long as it is needed (L7 defer-early-removals).
+ * Defers removals that reach a read-only leaf (reader) too early. Replication can remove the record
+ * that holds a key's TTL while the key's values remain. It can also remove the tombstone of a
+ * counter reset while an update that the reset cancels remains. A writable replica rewrites the
+ * removed item (E9 keep-last-record, K19 keep-needed-tombstone). A reader cannot write, so it
+ * retains the item for as long as it is needed (L7 defer-early-removals).
  *
  * Retained items are in `replica.kept`, and are excluded from digests and removals. After a restart
  * they are ordinary items until anti-entropy removes them again.
@@ -23,7 +23,7 @@ export class EarlyRemovals {
   readonly #submit: (work: Work) => void
   /** The retained items, by the client-visible key that they belong to. */
   readonly #byKey = new Map<string, Item[]>()
-  /** Kept items that the commit being built removes permanently. */
+  /** Retained items whose deferred removal takes effect in the commit that is being built. */
   #released = new Set<Item>()
 
   constructor({ kept }: Replica, submit: (work: Work) => void) {
@@ -57,8 +57,8 @@ export class EarlyRemovals {
   }
 
   /**
-   * The names of the expiry records that a change removes while their values remain, so that the
-   * values may become visible again. Must be called before `apply`.
+   * The storage keys of the TTL records that a change removes while their values remain. Without
+   * its record, an expired value would become visible again. Must be called before `apply`.
    */
   findExpiryRecordsStillNeeded(change: Change): string[] {
     return change.cells.hasKinds
@@ -78,8 +78,8 @@ export class EarlyRemovals {
   }
 
   /**
-   * Removes all kept items. Called when the digests are equal, which shows that the member serves
-   * the same values without them.
+   * Applies all deferred removals. Called when this replica's digest equals its member's, which
+   * shows that the member serves the same values without the retained items.
    */
   release(): void {
     if (this.#kept.size === 0) return

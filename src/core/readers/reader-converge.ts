@@ -1,6 +1,6 @@
 /**
- * Checks whether the linked readers have all changes of this member. This is only the spread phase
- * of `converge.ts`, because there is nothing to gather from a reader.
+ * Checks whether the linked read-only leaves (readers) have all changes of this member. Unlike
+ * `converge.ts`, it does not pull from them first, because a reader has no writes of its own.
  *
  * Rules: docs/internals/maps.md#readers
  */
@@ -27,7 +27,7 @@ interface Query {
   /** The deadline, in monotonic time. */
   by: number
   rows: ReaderSyncState[]
-  /** The rows that still wait for a response, by peer id. */
+  /** The result rows of the readers that have not responded yet, by peer id. */
   open: Map<string, ReaderSyncState>
 }
 

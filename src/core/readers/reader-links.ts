@@ -45,12 +45,12 @@ const BYTES_PER_PAUSE_MS = 4096
 const PULLS_MAX = 64
 const TURN_MS = 10_000
 /**
- * The limit of removals that all sessions together may track (`removed-since.ts`), and each
- * session's guaranteed share.
+ * An open session remembers every item that is removed while it runs (`removed-since.ts`). These
+ * are the limit for all sessions together, and each session's guaranteed share.
  */
 const REMOVALS_MAX = 2 ** 20
 const REMOVALS_EACH_MIN = 4096
-/** How often timeouts are checked, while there are any. */
+/** How often the readers' timeouts are checked, while any timeout is running. */
 const SWEEP_MS = 1_000
 
 export interface ReaderLinksHost {
@@ -60,8 +60,8 @@ export interface ReaderLinksHost {
   /** Builds this replica's digest as of the initiator's clock. */
   buildDigest(clock: number): Digest
   /** The dependencies that all responders of this replica have in common. */
-  answering: Omit<ResponderHost, 'send' | 'mayPull' | 'isSentToNeighbour' | 'violation'>
-  /** Whether the format is provisional, so that no data may be sent. */
+  answering: Omit<ResponderHost, 'send' | 'mayPull' | 'isBeingSentToNeighbour' | 'violation'>
+  /** Whether this daemon may still revert its data format. No data may be sent meanwhile. */
   isProvisional(): boolean
   send<T extends LinkType>(peer: { id: string }, type: T, body: LinkBodies[T]): number
   emit(effect: CoreEffect): void
@@ -132,7 +132,7 @@ export class ReaderLinks {
         isReader: true,
         send: (type, body) => this.#send(reader, type, body),
         mayPull: () => this.#tryAcquirePullSlot(reader),
-        isSentToNeighbour: () => false,
+        isBeingSentToNeighbour: () => false,
         violation: (what) => this.#closeForViolation(reader, `a malformed ${what}`),
       }),
       hello: undefined,

@@ -1,12 +1,13 @@
 /**
  * Resync: repairs a reader that has diverged (L8 reader-divergence).
  *
- * 1. A proof against the member finds the current differences. The member must be complete.
- * 2. The shell saves the items that the member lacks, because a former writer may hold the only
- *    copies (L9 fixed-role).
+ * 1. An anti-entropy session with the member finds the current differences. The member must be
+ *    fully synced.
+ * 2. The daemon saves the items that the member lacks to a file. If this reader was once a writer,
+ *    it may hold the only copies (L9 fixed-role).
  * 3. One commit drops those items, and resets the causal context to exactly the dots of the
  *    remaining items, as after a loss of records (R8 loss-detection).
- * 4. A second proof pulls the missing items. If it is interrupted, later sessions continue.
+ * 4. A second session pulls the missing items. If it is interrupted, later sessions continue.
  *
  * Rules: docs/internals/maps.md#readers
  */
@@ -64,7 +65,9 @@ export class Resync {
     })
   }
 
-  /** Handles the shell's response to the effect `dropping`. No file means that saving failed. */
+  /**
+   * Continues the resync once the items to drop are saved. `file` is undefined if saving failed.
+   */
   onKeysSaved(file: string | undefined): void {
     const run = this.#run
     if (run?.saving === undefined) return
@@ -86,7 +89,7 @@ export class Resync {
   #syncWithMember({ by }: Run, done: (member: Peer | undefined) => void): void {
     const [member] = this.#host.peers.values()
     if (member === undefined) return done(undefined)
-    this.#host.proofs.request(member, by, (outcome) =>
+    this.#host.proofs.requestSyncCheck(member, by, (outcome) =>
       done(outcome === 'late' || outcome === 'link-lost' ? undefined : member),
     )
   }

@@ -132,8 +132,9 @@ export class ClockMonitor {
   }
 
   /**
-   * The time to use for purging. Until the clock is confirmed, this is no later than the slowest
-   * leaf's clock, because that leaf would revoke the purge (E19 tentative-removal).
+   * The time to use for purging expired items. Until peers confirm the local clock, it is capped at
+   * the slowest leaf's clock. Otherwise the purge would have to be undone when that leaf reports
+   * its clock (E19 tentative-removal).
    */
   purgeTime({ wall, mono }: Now): number {
     return this.#agreed ? wall : Math.min(wall, mono + this.#slowestLeaf)

@@ -9,13 +9,14 @@
  * A leaf is never more complete than its member, and cannot confirm a member that has finished its
  * initial sync. Otherwise a partitioned hub and its leaf would confirm each other forever.
  *
- * In a new fleet no daemon is complete, so one, the founder, *claims* to be: the one that knows no
- * peer, or is configured as the first. If its disk is replaced, it would claim so again, wrongly.
- * So it makes the claim only after it has tried each known address once, and withdraws the claim
- * while a peer has changes that it lacks. The claim ends when a complete peer confirms it.
+ * In a new fleet no daemon is complete, so the founder *claims* completeness: it assumes it without
+ * a peer's confirmation. The founder is the daemon that knows no peer, or is configured as the
+ * first. After a disk replacement its claim would be wrong. So it first dials each known address
+ * once, and withdraws the claim while a peer has changes that it lacks. The claim becomes final
+ * when a complete peer confirms it.
  *
- * Identically configured daemons have no first one. Each of them may make the claim once, when all
- * have met (`daemon/members/formation.ts`).
+ * If all daemons of a new fleet have the same configuration, there is no founder. Each may then
+ * make the claim once, after all have met (`daemon/members/formation.ts`).
  */
 import type { ActorId } from '../dots/bytes.ts'
 import type { Context } from '../dots/context.ts'
@@ -64,8 +65,9 @@ export class CompletenessTracker {
   /** Whether each known address has been dialled once. */
   #isSearched: boolean
   /**
-   * The earlier time as of which a fleet's first daemon claims to have all data. Set if it knows of
-   * other members or has lagged behind one, because it may then lack the latest writes.
+   * The past time up to which a fleet's first daemon assumes that it has all data; undefined means
+   * the present. Set if the daemon knows of other members or has lagged behind one, because it may
+   * then lack the latest writes.
    */
   #claimsAsOf: Moment | undefined
 
@@ -92,7 +94,7 @@ export class CompletenessTracker {
     }
     this.#claim = claims ? 'waits' : 'none'
     this.#isSearched = !hasPeers || searches !== true
-    if (begins && !isNew) this.confirm({ wall, mono })
+    if (begins && !isNew) this.markCompleteAsOf({ wall, mono })
     if (this.mayAssumeComplete(() => false)) this.assumeComplete(wall, mono)
   }
 
@@ -113,12 +115,12 @@ export class CompletenessTracker {
   }
 
   assumeComplete(wall: number, mono: number): void {
-    this.confirm(this.#claimsAsOf ?? { wall, mono })
+    this.markCompleteAsOf(this.#claimsAsOf ?? { wall, mono })
     this.#claim = 'holds'
   }
 
   /** Stops assuming that this replica is complete, because a peer has changes that it lacks. */
-  withdrawClaim(wall: number): void {
+  stopAssumingComplete(wall: number): void {
     if (this.#claim === 'none') return
     this.#claimsAsOf ??= { wall }
     this.#claim = 'withdrawn'
@@ -126,10 +128,10 @@ export class CompletenessTracker {
   }
 
   /**
-   * Makes the claim final once this replica has all changes of a complete peer, so that the peer's
-   * later writes do not withdraw it.
+   * Called once this replica has all changes of a complete peer. Its completeness is then no longer
+   * a mere assumption, so the peer's later writes do not revoke it.
    */
-  finalizeClaim(): void {
+  finalizeAssumedCompleteness(): void {
     if (this.#claim === 'holds') this.#claim = 'none'
   }
 
@@ -142,13 +144,13 @@ export class CompletenessTracker {
   state(mono: number, freshMs: number): Completeness {
     if (this.asOf === 0) return { state: 'syncing' }
     const fresh = this.#confirmedAt !== undefined && mono - this.#confirmedAt <= freshMs
-    return this.isAlone || fresh
+    return this.isOnlyMember || fresh
       ? { state: 'complete' }
       : { state: 'complete-as-of', asOf: this.asOf }
   }
 
   /** Whether there is no other member that could confirm this replica. */
-  get isAlone(): boolean {
+  get isOnlyMember(): boolean {
     return this.#alone || this.isLast
   }
 
@@ -173,7 +175,7 @@ export class CompletenessTracker {
     }
   }
 
-  confirm({ wall, mono }: Moment): void {
+  markCompleteAsOf({ wall, mono }: Moment): void {
     this.asOf = Math.max(this.asOf, wall)
     if (mono !== undefined) this.#confirmedAt = Math.max(this.#confirmedAt ?? mono, mono)
     this.#claim = 'none'
@@ -218,7 +220,7 @@ export class CompletenessTracker {
       target.missing.delete(actor)
     }
     this.#target = undefined
-    this.confirm(target.asOf)
+    this.markCompleteAsOf(target.asOf)
     return true
   }
 }

@@ -79,7 +79,7 @@ export class FormatSwitch {
     const isOld = meta.format2 === undefined
     this.#isShared = isOld || meta.format2?.isShared === true
     if (!isOld) replica.format = 2
-    if (this.#mustSwitch) this.#finalizeFormat2()
+    if (this.#mustSwitchToFormat2) this.#finalizeFormat2()
     const waitMs =
       replica.context.dots === 0 ? 0 : SETTLE_INTERVALS * options.settings.repair.interval
     this.#settledAt = host.now().mono + waitMs
@@ -91,7 +91,7 @@ export class FormatSwitch {
     return this.#host.replica.format
   }
 
-  get #mustSwitch(): boolean {
+  get #mustSwitchToFormat2(): boolean {
     const isFinal = this.#isShared && this.#activeFormat === 2
     return !isFinal && !this.#isReverting && this.#host.options.isFormatFinal?.() === true
   }
@@ -155,7 +155,7 @@ export class FormatSwitch {
 
   /** Runs after every event. Upgrades to data format 2, or reverts to format 1, if that is due. */
   advance(): void {
-    if (this.#mustSwitch) this.#switchToFormat2('the fleet has leaves or named maps')
+    if (this.#mustSwitchToFormat2) this.#switchToFormat2('the fleet has leaves or named maps')
     if (!this.#isShared && this.#maxOfferedFormat === 1 && this.#blockingKey === undefined)
       this.#revertToFormat1()
     if (this.#activeFormat === 2 || this.#maxOfferedFormat === 1 || !this.#host.isComplete()) return
@@ -163,7 +163,7 @@ export class FormatSwitch {
     if (members === undefined || this.#membersBlockingUpgrade().length > 0) return
     const peers = [...this.#host.peers()]
     if (peers.length === 0) {
-      if (!members.hasOthers && !this.#hasMetFormat1) this.#switchProvisionally()
+      if (!members.hasOthers && !this.#hasMetFormat1) this.#useFormat2Provisionally()
     } else if (this.#host.now().mono >= this.#settledAt && this.#host.knowsMembers()) {
       if (peers.every(({ formatMax }) => formatMax >= 2))
         this.#switchToFormat2('all members can read it')
@@ -197,7 +197,7 @@ export class FormatSwitch {
     this.#host.options.members?.describe({ format: this.#maxOfferedFormat })
   }
 
-  #switchProvisionally(): void {
+  #useFormat2Provisionally(): void {
     this.#host.replica.format = 2
     this.#isShared = false
     this.#host.store()
@@ -232,7 +232,8 @@ export class FormatSwitch {
       this.#isReverting = false
       this.#isShared = true
       replica.format = 1
-      // The removal log may hold keys that format 1 rejects, and no peer has the deleted items.
+      // Clear the log of deleted items: it may hold keys that format 1 rejects. No peer needs it,
+      // because no peer has received those items.
       replica.removals.clear()
       this.#host.store()
       const message = 'went back to format 1, which no peer had left'

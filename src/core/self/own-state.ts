@@ -19,8 +19,8 @@ import type { MapIdentity } from './map-identity.ts'
 /** How far the persisted completeness time may lag behind the one in memory. */
 const PERSIST_INTERVAL_MS = 60_000
 /**
- * The lag allowed for a map with leaves. It is longer because a member may hold a thousand such
- * maps (N5 leaf-pacing).
+ * Replaces `PERSIST_INTERVAL_MS` for a map with leaves. It is longer because a member may hold a
+ * thousand such maps (N5 leaf-pacing).
  */
 const PERSIST_INTERVAL_WITH_LEAVES_MS = 10 * 60_000
 
@@ -83,7 +83,7 @@ export class OwnState {
    * is needed only while no other commit comes.
    */
   advance(): void {
-    this.#endLoss()
+    this.#clearDataLossIfRepaired()
     const { completeness, options } = this.#host
     const intervalMs =
       options.members?.hasLeaves === true ? PERSIST_INTERVAL_WITH_LEAVES_MS : PERSIST_INTERVAL_MS
@@ -94,7 +94,7 @@ export class OwnState {
     this.requestCommit()
   }
 
-  #endLoss(): void {
+  #clearDataLossIfRepaired(): void {
     if (!this.#host.loss.endIfRepaired()) return
     const message = 'connected peers have sent back the lost records that they had'
     this.#host.emit({ type: 'log', level: 'info', message, fields: {} })

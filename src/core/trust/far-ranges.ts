@@ -1,15 +1,16 @@
 /**
  * Guards against reports of dots that their actor may never have written (R15 far-range).
  *
- * A range of dead dots has no contents to validate. If a flipped bit made a peer report dots far
- * beyond its actor's real counter, a daemon that accepted them would treat the actor's next writes
- * as removed. So a range that reaches *far* beyond every known head of its actor is ignored. It is
- * accepted when a second peer reports as much, or after a timeout, with an alarm.
+ * A range of dead dots (seen, but with no item left) has no contents to validate. A flipped bit
+ * could make a peer report dots far beyond their actor's real counter. A daemon that accepted them
+ * would treat the actor's next writes as removed. So a range that reaches *far* beyond its actor's
+ * highest known counter is ignored. It is accepted when a second peer reports as much, or after a
+ * timeout, with an alarm.
  *
  * The range is ignored as a whole: if the report is false, the actor will write into that range,
- * and those writes are not dead. Items are never delayed, because an item proves its own dot. A
- * second peer that got the range from the first has itself accepted it only with another witness,
- * or after the same timeout and alarm.
+ * and those writes are not dead. Items are never delayed, because an item proves its own dot. The
+ * second peer may have got the range from the first. That is safe, because it has applied the same
+ * check.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -57,7 +58,7 @@ export class ImplausibleRanges {
    * Records a trustworthy counter of an actor: one reported by the actor's own daemon, or by a
    * mutation that arrived with its contents.
    */
-  observeHead(actor: ActorId, head: number): void {
+  recordTrustedCounter(actor: ActorId, head: number): void {
     const before = this.#heads.get(actor) ?? 0
     if (before >= head) return
     this.#heads.delete(actor)

@@ -5,14 +5,15 @@
  * A peer that has a dot in its causal context but no item for it reports the item as removed. One
  * damaged replica that did so for every item would empty the fleet. So removals with no evidence
  * but a context are rate-limited: the keys that would lose items are counted over a sliding hour,
- * for all peers together. Two kinds are exempt: removals that the peer's removal log proves, and
- * values for which the peer has a later value of the same key. A daemon that was offline sees very
- * many of those, and so does one that receives only every second value of a key.
+ * for all peers together. Two kinds of removal are exempt:
+ * - those that the peer's removal log lists;
+ * - overwrites, where the peer has a later value of the same key. A daemon sees very many of these
+ *   if it was offline, or receives only every second value of a key.
  *
- * A pull or a delta may also report a mutation without its effect: an *unexplained* mutation. Each
- * may have deleted or overwritten an item. So the limit rises by the number of unexplained
- * mutations in the last hour, or in an unfinished catch-up, even across a restart. A peer that has
- * lost records reports none.
+ * A pull or a delta may also report a mutation's dot without saying what the mutation did. Such an
+ * *unexplained* mutation may have deleted or overwritten an item. So the limit rises by one for
+ * each of them in the last hour, or in an unfinished catch-up, even across a restart. A peer that
+ * has merely lost records reports no such mutations.
  *
  * Above the limit, removals are *held back*. The items stay until
  * - two peers vouch for their removal, or
@@ -25,12 +26,14 @@
  * it within the limit, has learnt of the removal from another peer, which may be damaged. It marks
  * the removal as hearsay (`hearsay-dots.ts`), and does not count as a witness.
  *
- * Safety, by induction over the time at which each replica began to vouch for a dot: a voucher is
- * the damaged replica itself, or knows a mutation that removed the item, or had two vouchers, at
- * most one of them damaged. So with one damaged replica, no two peers vouch for a removal that
- * never happened. The vouchers of a real removal are its writer and every daemon that received its
- * delta, also after restarts, because hearsay is persisted. If only one of them is left, the
- * removal waits for an operator or for the timeout.
+ * Safety: with one damaged replica, no two peers vouch for a removal that never happened. The proof
+ * is by induction over the time at which each replica began to vouch. A voucher is the damaged
+ * replica, or knows a mutation that removed the item, or had two earlier vouchers, of which at most
+ * one is damaged.
+ *
+ * Liveness: the writer of a real removal vouches for it, and so does every daemon that received its
+ * delta. This survives restarts, because the hearsay marks are persisted. If only one voucher is
+ * left, the removal waits for an operator or for the timeout.
  *
  * A held-back removal is not lost: the two replicas still differ, so the next comparison reports it
  * again, and the guard decides again. If very many keys differ, a comparison covers only some of
@@ -47,8 +50,8 @@ import type { Replica } from '../map/replica.ts'
 const MINUTE_MS = 60_000
 const WINDOW_MINUTES = 60
 /**
- * The fraction of all keys that may lose items per hour without proof of the removal. It applies if
- * it allows more than `removalsMax`.
+ * The hourly limit on keys that lose items to unverified removals, as a fraction of all keys. The
+ * larger of this limit and `removalsMax` applies.
  */
 const KEYS_FRACTION = 0.01
 /**
@@ -107,9 +110,12 @@ export class RemovalGuard {
   readonly #heldBack = new Map<Item, HeldBackItem>()
   /** The items of `#heldBack` by key. The key that has been held back for longest is first. */
   readonly #byKey = new Map<string, Item[]>()
-  /** How many keys lost items without proof, in a ring buffer with one slot per minute. */
+  /** How many keys lost items to unverified removals, in a ring buffer with one slot per minute. */
   readonly #emptied = new Int32Array(WINDOW_MINUTES)
-  /** How many mutations peers reported without their effect, in a ring buffer like `#emptied`. */
+  /**
+   * How many mutations are known only by their dot, not by what they removed. A ring buffer like
+   * `#emptied`.
+   */
   readonly #unexplained = new Int32Array(WINDOW_MINUTES)
   #minute = 0
   #index = 0
@@ -123,7 +129,7 @@ export class RemovalGuard {
   constructor(replica: Replica, settings: RemovalGuardSettings, mono: number) {
     this.#replica = replica
     this.#settings = settings
-    this.countUnexplainedMutations(unappliedDeadDots(replica), mono)
+    this.countUnexplainedMutations(unexplainedMutationsAtStartup(replica), mono)
   }
 
   /** Up to `most` keys with held-back items, oldest first. */
@@ -157,7 +163,7 @@ export class RemovalGuard {
    * Discards the pending removals that a peer reported, now that it has the same items as this
    * replica.
    */
-  withdrawClaims(peer: string): void {
+  discardRemovalsReportedBy(peer: string): void {
     for (const [item, claim] of this.#heldBack) if (claim.peer === peer) this.#drop(item)
   }
 
@@ -174,8 +180,8 @@ export class RemovalGuard {
   }
 
   /**
-   * Counts mutations that were reported without their effect. `mutations` is negative if the effect
-   * of some has arrived after all.
+   * Raises the removal limit by the number of mutations that are known only by their dot: each may
+   * have removed an item. A negative count undoes this once their removals are known.
    */
   countUnexplainedMutations(mutations: number, mono: number): void {
     this.#unexplained[this.#advanceWindow(mono)]! += mutations
@@ -204,11 +210,12 @@ export class RemovalGuard {
     return keys
   }
 
-  evaluateClaim(claim: RemovalClaim, mono: number): Verdict {
+  evaluateReportedRemoval(claim: RemovalClaim, mono: number): Verdict {
     const { items } = claim
     const verdicts = items.map((item) => this.#evaluateItem(claim, item, mono))
     const isHeldBack = verdicts.includes('hold')
-    if (isHeldBack && mono >= this.#approvedUntil && !this.#tryCountRemoval(mono)) return 'hold'
+    if (isHeldBack && mono >= this.#approvedUntil && !this.#tryConsumeRemovalQuota(mono))
+      return 'hold'
     for (const item of items) this.#drop(item)
     if (mono < this.#approvedUntil) return 'confirmed'
     if (isHeldBack) return 'fits'
@@ -254,7 +261,7 @@ export class RemovalGuard {
   /**
    * Counts one more key against the hourly removal limit. Returns false if the limit is reached.
    */
-  #tryCountRemoval(mono: number): boolean {
+  #tryConsumeRemovalQuota(mono: number): boolean {
     const slot = this.#advanceWindow(mono)
     const emptied = sum(this.#emptied)
     const part = Math.floor((this.#replica.keys + emptied) * KEYS_FRACTION)
@@ -266,7 +273,7 @@ export class RemovalGuard {
 
   /**
    * Advances the sliding window, and returns the current slot. The window is frozen during a
-   * catch-up, because the removals of a catch-up arrive last.
+   * catch-up, so that the raised limit still applies when the removals arrive at its end.
    */
   #advanceWindow(mono: number): number {
     const minute = Math.floor(mono / MINUTE_MS)
@@ -282,10 +289,10 @@ export class RemovalGuard {
 }
 
 /**
- * Counts the mutations that an earlier run learnt of without receiving their effect. The count is
- * derived from the stored watermarks.
+ * Counts the mutations whose dots an earlier run received without learning what they removed. The
+ * count is derived from the stored write-order watermarks.
  */
-function unappliedDeadDots(replica: Replica): number {
+function unexplainedMutationsAtStartup(replica: Replica): number {
   let dots = 0
   for (const actor of replica.watermarks.outOfOrder) {
     const { applied, exposed } = replica.watermarks.of(actor)

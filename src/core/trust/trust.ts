@@ -49,13 +49,13 @@ export interface PeerReportChecks {
   /** Reports a dot conflict: of two items with the same dot, `kept` stays and `lost` is dropped. */
   dotConflict(kept: Item, lost: Item): void
   /**
-   * Raises the removal limit by the number of missed mutations that left no item at the peer, and
-   * whose effect the peer did not report.
+   * Raises the mass-deletion limit by the number of mutations that the peer reported only as a dot.
+   * Each of them may have removed an item.
    */
   countUnexplainedMutations(mutations: number): void
   /**
-   * The keys with held-back removals from other peers that this peer has not been asked about yet
-   * (R13 removal-guard).
+   * The keys to ask this peer about, to confirm held-back removals that other peers reported. A
+   * peer is asked about each removal only once (R13 removal-guard).
    */
   keysToAsk(): Iterable<string>
   /** The number of items whose removal is held back, from all peers. */
@@ -74,7 +74,7 @@ export class Trust {
     this.#guard = new RemovalGuard(host.replica, host.settings.repair, host.now().mono)
   }
 
-  suspectClaimCounts(): Doubts {
+  suspectReportCounts(): Doubts {
     return {
       removals: this.#guard.keys,
       actors: this.#farRanges.countSuspectActors(this.#host.replica.context),
@@ -95,12 +95,12 @@ export class Trust {
 
   /** Called when a peer holds the same items as this replica. */
   onPeerInSync(peer: string): void {
-    this.#guard.withdrawClaims(peer)
+    this.#guard.discardRemovalsReportedBy(peer)
   }
 
   /** Records a trustworthy dot: one that arrived with its contents, or from its own writer. */
-  observeHead({ actor, counter }: Dot): void {
-    this.#farRanges.observeHead(actor, counter)
+  recordTrustedDot({ actor, counter }: Dot): void {
+    this.#farRanges.recordTrustedCounter(actor, counter)
   }
 
   createPeerChecks(peer: string): PeerReportChecks {
@@ -116,21 +116,21 @@ export class Trust {
 
   #evaluateRemoval(claim: RemovalClaim): 'hold' | 'heard' | 'confirmed' {
     const { peer } = claim
-    const verdict = this.#guard.evaluateClaim(claim, this.#host.now().mono)
+    const verdict = this.#guard.evaluateReportedRemoval(claim, this.#host.now().mono)
     if (verdict === 'confirmed') return 'confirmed'
     if (verdict === 'fits') {
-      this.#count('removalsUnproven', 1)
+      this.#incrementCounter('removalsUnproven', 1)
       return 'heard'
     }
     if (verdict === 'overdue') {
-      this.#count('removalsOverdue', 1)
+      this.#incrementCounter('removalsOverdue', 1)
       this.#logRateLimited('error', 'REMOVALS_APPLIED', { peer }, [
         'large deletions were held back for repair.removalHold, and are applied now:',
         'nobody refused them, and no second peer confirmed them independently',
       ])
       return 'heard'
     }
-    this.#count('removalsHeldBack', 1)
+    this.#incrementCounter('removalsHeldBack', 1)
     this.#logRateLimited('error', 'REMOVALS_HELD', { peer }, [
       'a peer says that very many keys were deleted, but nothing proves it. They are kept until a second peer confirms it',
       'independently, or until you decide: "hearsay removals"',
@@ -139,8 +139,9 @@ export class Trust {
   }
 
   /**
-   * Raises the removal limit by one per mutation of unknown effect. In an initial sync that is the
-   * entire history, so the increase is undone once no writer's mutations are out of order.
+   * Raises the mass-deletion limit by one per mutation that is known only by its dot. An initial
+   * sync reports the entire history that way, so its increase is undone once all writes are applied
+   * in order.
    */
   countUnexplainedMutations(mutations: number): void {
     if (!this.#host.wasComplete()) {
@@ -154,13 +155,13 @@ export class Trust {
     const belief = this.#farRanges.evaluateRange(range, seen, peer, this.#host.now().mono)
     const actor = toHex(range.actor)
     if (belief.overdue) {
-      this.#count('rangesOverdue', 1)
+      this.#incrementCounter('rangesOverdue', 1)
       this.#logRateLimited('error', 'RANGE_BELIEVED', { peer, actor, to: range.to }, [
         'a peer reports far more changes of a writer than all others. No second peer confirmed it in time, and it is',
         'accepted now. If it is false, new changes of this writer are ignored here: then restart the daemon of the writer',
       ])
     } else if (belief.range !== range) {
-      this.#count('rangesDoubted', 1)
+      this.#incrementCounter('rangesDoubted', 1)
       this.#logRateLimited('warn', 'RANGE_DOUBTED', { peer, actor, to: range.to }, [
         'a peer reports far more changes of a writer than all others. They are ignored until a second peer reports them, too',
       ])
@@ -169,7 +170,7 @@ export class Trust {
   }
 
   #reportDotConflict(peer: string, kept: Item, lost: Item): void {
-    this.#count('dotConflicts', 1)
+    this.#incrementCounter('dotConflicts', 1)
     const dot = `${toHex(kept.actor)}:${kept.counter}`
     this.#host.emit({ type: 'twin', peer, kept, lost })
     this.#logRateLimited('error', 'DOT_CONFLICT', { peer, dot }, [
@@ -188,7 +189,7 @@ export class Trust {
     return this.#guard.refuse()
   }
 
-  #count(name: string, by: number): void {
+  #incrementCounter(name: string, by: number): void {
     this.#host.count(name, by)
   }
 

@@ -25,14 +25,14 @@
  * | coverAnswer    | both      | the acknowledgement (`write-confirmations.ts`)                   |
  * | tourAsk        | both      | starts a fleet-wide convergence check (`fleet-converge.ts`)      |
  * | tourSpread     | both      | asks the receiver, then its subtree, to catch up with the sender |
- * | tourReport     | both      | progress: already visited, gathered, or done (with laggards)     |
+ * | tourReport     | both      | progress: already visited, subtree pulled, or done (laggards)    |
  * | stopping       | both      | the sender is draining, or has drained (`drain.ts`)              |
  * | memberDigest   | both      | after hello: hashes of the member list (`member-gossip.ts`)      |
  * | memberUpdates  | both      | member records that differ, or have changed                      |
  * | roundAsk       | both      | starts a round of garbage collection (`expiry/gc/round.ts`)      |
  * | roundReport    | both      | the participants, and their clocks                               |
- * | roundFence     | both      | tells the participants to set a fence (`expiry/gc/fence.ts`)     |
- * | roundHistory   | both      | up to which timestamp collection ran without some members        |
+ * | roundFence     | both      | participants watch for outside links (`expiry/gc/fence.ts`)      |
+ * | roundHistory   | both      | how far garbage was collected without every member's consent     |
  *
  * An unknown type is ignored, because it comes from a later release. A known type that cannot be
  * decoded is a protocol violation.

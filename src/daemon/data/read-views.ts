@@ -82,11 +82,11 @@ export class ReadViews {
     const replica = this.#replica()
     const timer = setTimeout(() => this.#close(id), VIEW_TIMEOUT_MS).unref()
     this.#pasts.set(id, { past: new SnapshotView(replica, onlyKey), timer })
-    replica.beforeChange = (change) => this.#saveCellsForViews(change, replica.memory.readerBytes)
+    replica.beforeChange = (change) => this.#copyOnWriteForViews(change, replica.memory.readerBytes)
     return id
   }
 
-  #saveCellsForViews(change: ItemChanges, bytesMax: number): void {
+  #copyOnWriteForViews(change: ItemChanges, bytesMax: number): void {
     let bytes = 0
     const smallestFirst = [...this.#pasts].sort(([, a], [, b]) => a.past.bytes - b.past.bytes)
     for (const [id, { past }] of smallestFirst) {

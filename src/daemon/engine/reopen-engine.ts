@@ -14,7 +14,7 @@ import { Engine } from '../../core/engine.ts'
 import { Loader } from '../../core/map/records/loader.ts'
 import { mergeBatches } from '../../core/map/records/raw-batch.ts'
 import type { RawBatch, RawRecord } from '../../core/map/records/raw-batch.ts'
-import { formatOf } from '../../core/map/records/record-layout.ts'
+import { storeFormatOf } from '../../core/map/records/record-layout.ts'
 import type { Meta } from '../../core/map/records/record-layout.ts'
 import { encodeReplica } from '../../core/map/records/records.ts'
 import type { Replica } from '../../core/map/replica.ts'
@@ -50,7 +50,7 @@ export async function reopenEngine(
   const { replica } = memory
   let { meta } = memory
   const commit = (batch: RawBatch): Promise<void> =>
-    data.writeInFormat(formatOf(meta), () => data.store.commit(batch, { sync: true }))
+    data.writeInFormat(storeFormatOf(meta), () => data.store.commit(batch, { sync: true }))
   const damage = loader.check()
   const isIntact = damage.length === 0 && map !== undefined
   if (isIntact && failed.puts.every((record) => isStored(record, stored))) {

@@ -44,8 +44,8 @@ export class Health {
   }
 
   /** Time since the map last changed, by the samples of `samplePeerTimes`. */
-  get quietMs(): number {
-    return this.#peers.quietMs(performance.now())
+  get msSinceMapChanged(): number {
+    return this.#peers.msSinceMapChanged(performance.now())
   }
 
   /**
@@ -76,7 +76,7 @@ export class Health {
     const { used_heap_size: heapUsedBytes, heap_size_limit: heapLimitBytes } = getHeapStatistics()
     return {
       upMs: this.#loop.upMs,
-      quietMs: this.quietMs,
+      quietMs: this.msSinceMapChanged,
       memory: { rssBytes: process.memoryUsage.rss(), heapUsedBytes, heapLimitBytes },
       eventLoop: {
         stalls: count,

@@ -40,7 +40,7 @@ export class HourSampler {
 
   /** Call this every second or so. */
   observe(facts: Facts, { wall, mono }: Now): void {
-    const settled = isSettled(facts, this.#comparedMs)
+    const settled = isFleetInSync(facts, this.#comparedMs)
     if (settled !== this.#settled) {
       this.#settled = settled
       this.#since = Math.floor(wall)
@@ -81,7 +81,10 @@ function updateMaxima(before: typeof NOTHING, { peers, members }: Facts): typeof
 }
 
 /** Nobody is missing, and all daemons have the same, or get what is being written within moments. */
-function isSettled({ completeness, quietMs, peers, members }: Facts, comparedMs: number): boolean {
+function isFleetInSync(
+  { completeness, quietMs, peers, members }: Facts,
+  comparedMs: number,
+): boolean {
   if (completeness.state !== 'complete' || members.some(isMissing)) return false
   return peers.every(({ lastDigest, behindMs = 0 }) => {
     if (lastDigest?.agreed === true) return true

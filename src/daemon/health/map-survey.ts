@@ -75,7 +75,7 @@ export class MapSurvey {
    * Why a leaf that holds these maps should prefer another member, by the latest survey
    * (L4 single-uplink).
    */
-  impairmentOf(names: Iterable<string>): Impairment | undefined {
+  reasonToAvoidThisMember(names: Iterable<string>): Impairment | undefined {
     if (this.#findings.size === 0) return undefined
     const all = [...names].flatMap((name) => this.#findings.get(name) ?? [])
     if (all.some(({ problems }) => problems.has('store-failing') || problems.has('unopened')))

@@ -43,7 +43,7 @@ export class PeerMonitor {
   readonly #arrivals = new Arrivals()
 
   /** Milliseconds since the map last changed, at the latest reading. */
-  quietMs(mono: number): number {
+  msSinceMapChanged(mono: number): number {
     return Math.max(0, Math.round(mono - this.#arrivals.changedAt))
   }
 

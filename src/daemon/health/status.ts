@@ -12,7 +12,7 @@ import type { CoreDriver } from '../engine/core-driver.ts'
 import type { Health } from './health.ts'
 import type { Cluster } from '../engine/cluster.ts'
 import type { Loss } from '../engine/load-engine.ts'
-import { toDoubtsView } from '../data/removals.ts'
+import { toSuspectReportsView } from '../data/removals.ts'
 import type { StoreChecker } from '../engine/store-check.ts'
 
 export interface StatusSources {
@@ -65,7 +65,7 @@ export async function buildStatus(sources: StatusSources): Promise<Status> {
     store: {
       ...disk,
       ...storeState(driver),
-      ...dataLossStatus(driver.loss, core.lossAt),
+      ...dataLossStatus(driver.lastDataLoss, core.lossAt),
       ...(checker.latest === undefined ? {} : { check: checker.latest }),
       ...(core.rolledBack === undefined ? {} : { rolledBack: core.rolledBack }),
     },
@@ -76,9 +76,9 @@ export async function buildStatus(sources: StatusSources): Promise<Status> {
       ...checker.counters(),
       watchers: sources.watchers,
     },
-    doubts: toDoubtsView(core.doubts),
+    doubts: toSuspectReportsView(core.doubts),
     ...observed,
-    memory: { ...observed.memory, ...driver.room },
+    memory: { ...observed.memory, ...driver.memoryRoom },
     transport: transport.counters(),
   }
 }

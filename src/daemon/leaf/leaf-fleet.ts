@@ -54,7 +54,7 @@ export class LeafFleet implements Fleet {
   async start({ maps, survey, fatal }: FleetHost): Promise<void> {
     const { config, network, roster, log } = this.#parts
     this.#hosted = maps
-    this.maps.follow(maps)
+    this.maps.followRoster(maps)
     const resyncs = new Resyncs(maps, (name) => this.maps.wantedMaps().get(name)?.resyncs ?? 0, log)
     this.#resyncs = resyncs
     roster.onChange(() => resyncs.check())
@@ -71,7 +71,7 @@ export class LeafFleet implements Fleet {
     const reporter = new Reporter({
       problems: () => survey.problems(),
       freeBytes: () => freeBytes(config.data).catch(() => undefined),
-      send: () => network.sendReport(),
+      send: () => network.sendHealthReport(),
     })
     this.#reporter = reporter
     await network.start({

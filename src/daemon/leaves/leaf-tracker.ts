@@ -14,7 +14,7 @@ import { MemberLinks } from './member-links.ts'
 import { truncateText, decode, LeafReport } from './messages.ts'
 import type { LeafRecord, MemberMessage } from './messages.ts'
 import { RemoteConvergence } from './remote-convergence.ts'
-import { replicationOfLeaves } from './replication.ts'
+import { replicationStatusByLeaf } from './replication.ts'
 import type { Replication } from './replication.ts'
 
 /** The engines are sampled at this period for each connected leaf, which bounds CPU and traffic. */
@@ -96,7 +96,7 @@ export class LeafTracker implements LeafObserver {
         leaf.report = { ...report, receivedAt: Date.now() }
         this.#updateRecord(leaf)
         // The run is known by now: a leaf sends it before its first report.
-        if (isFirst && previous !== undefined) void this.#challengeDuplicate(previous)
+        if (isFirst && previous !== undefined) void this.#probeForDuplicateLeaf(previous)
       },
       close: () => {
         if (this.#local.get(peer) !== leaf) return
@@ -128,7 +128,7 @@ export class LeafTracker implements LeafObserver {
       case 'records':
         for (const record of message.records) {
           this.records.merge(record)
-          void this.#challengeDuplicate(record)
+          void this.#probeForDuplicateLeaf(record)
         }
         return
       case 'duplicate':
@@ -145,7 +145,7 @@ export class LeafTracker implements LeafObserver {
    * answers, and the younger one does after that, their lives overlap: that needs no clock
    * (L11 younger-leaf-stops).
    */
-  async #challengeDuplicate({ peer, member, isConnected, run }: LeafRecord): Promise<void> {
+  async #probeForDuplicateLeaf({ peer, member, isConnected, run }: LeafRecord): Promise<void> {
     const leaf = this.#local.get(peer)
     const own = leaf?.link.run
     if (!leaf || !own || !run || !member || !isConnected || leaf.isChallenging === true) return
@@ -166,11 +166,11 @@ export class LeafTracker implements LeafObserver {
     const { self } = this.#host
     const periodMs = Math.min(SAMPLE_MS_PER_LEAF * this.#local.size, SAMPLE_MS_MAX)
     this.#sampleDueAt = performance.now() + periodMs
-    const replication = replicationOfLeaves((this.#local.size > 0 && this.#maps?.held()) || [])
+    const replication = replicationStatusByLeaf((this.#local.size > 0 && this.#maps?.held()) || [])
     for (const [peer, leaf] of this.#local) {
       leaf.replication = replication.get(peer)
       this.#updateRecord(leaf)
-      void this.#challengeDuplicate(this.records.get(peer)!)
+      void this.#probeForDuplicateLeaf(this.records.get(peer)!)
     }
     const now = Date.now()
     for (const { peer, member, isConnected, seenAt } of this.records.all()) {

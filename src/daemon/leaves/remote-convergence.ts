@@ -44,7 +44,7 @@ export class RemoteConvergence {
     const isNew = !this.#inProgress.has(id)
     this.#inProgress.add(id)
     // A map that closes or fails meanwhile confirms nothing.
-    const leaves = isNew ? await this.#collectStandings(from, request).catch(() => []) : []
+    const leaves = isNew ? await this.#collectLeafSyncStates(from, request).catch(() => []) : []
     if (isNew) this.#inProgress.delete(id)
     this.#host.links.send(from, { type: 'convergeAnswer', id, leaves })
   }
@@ -53,7 +53,7 @@ export class RemoteConvergence {
     this.#awaited.get(`${id} ${from}`)?.(leaves)
   }
 
-  async #collectStandings(from: PeerId, request: Request): Promise<LeafStanding[]> {
+  async #collectLeafSyncStates(from: PeerId, request: Request): Promise<LeafStanding[]> {
     const driver = this.#host.mapOf(request.map)?.driver
     if (driver === undefined) return []
     const withinMs = Math.ceil(STEP_SHARE * Math.min(request.withinMs, WAIT_MS_MAX))

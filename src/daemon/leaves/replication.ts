@@ -17,7 +17,7 @@ export interface Replication {
   diverged: string[]
 }
 
-export function replicationOfLeaves(maps: readonly HostedMap[]): Map<PeerId, Replication> {
+export function replicationStatusByLeaf(maps: readonly HostedMap[]): Map<PeerId, Replication> {
   const all = new Map<PeerId, Replication>()
   const of = (leaf: PeerId): Replication => {
     const one = all.get(leaf) ?? { backlog: { up: 0, down: 0 }, arrivedExpired: 0, diverged: [] }

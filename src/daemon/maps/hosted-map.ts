@@ -36,7 +36,7 @@ import type { Log } from '../../log.ts'
 import type { PeerId, Transport } from '../../net/transport.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import { VERSION } from '../../version.ts'
-import { toDoubtsView, toHeldRemovalsView } from '../data/removals.ts'
+import { toSuspectReportsView, toHeldRemovalsView } from '../data/removals.ts'
 import { resync, exportKeysToFile } from '../data/resync.ts'
 import type { ExportedLines } from '../data/resync.ts'
 import { KindsView } from '../data/views.ts'
@@ -150,7 +150,7 @@ export class HostedMap implements DaemonMap {
           this.#watchers.onMapReloaded()
           this.views.closeAll()
         },
-        saveDropped: (items) => this.#saveDropped(items),
+        saveDropped: (items) => this.#backUpItemsBeforeResync(items),
         fatal: this.#fatal,
         crashed,
       },
@@ -283,13 +283,13 @@ export class HostedMap implements DaemonMap {
   }
 
   room(): ReturnType<DaemonMap['room']> {
-    const { mapBytes, mapBytesMax, boundBy } = this.driver.room
+    const { mapBytes, mapBytesMax, boundBy } = this.driver.memoryRoom
     const free = Math.max(0, mapBytesMax - mapBytes)
     return boundBy === 'size' ? { free, size: mapBytesMax } : { free }
   }
 
   summary(): HeldMap {
-    const { mapBytes: bytes, mapBytesMax: bytesMax } = this.driver.room
+    const { mapBytes: bytes, mapBytesMax: bytesMax } = this.driver.memoryRoom
     const { keys, completeness } = this.driver.status()
     return { name: this.name, role: this.role, keys, bytes, bytesMax, completeness }
   }
@@ -315,18 +315,18 @@ export class HostedMap implements DaemonMap {
       completeness: view.completeness(now),
       order: view.order(now),
       clock: view.clock(now),
-      doubts: toDoubtsView(view.doubts()),
+      doubts: toSuspectReportsView(view.doubts()),
       counters: view.counters(),
       context: { dotsLost },
-      memory: driver.room,
+      memory: driver.memoryRoom,
       store: {
         ...storeState(driver),
-        ...dataLossStatus(driver.loss, view.lossAt),
+        ...dataLossStatus(driver.lastDataLoss, view.lossAt),
         ...(check && { check }),
         ...(rolledBack && { rolledBack }),
       },
       peers: this.peers(),
-      quietMs: this.health.quietMs,
+      quietMs: this.health.msSinceMapChanged,
       map: this.#mapStatus(),
       ...this.expiredOnArrival(),
     }
@@ -393,7 +393,7 @@ export class HostedMap implements DaemonMap {
     throw new HearsayError('BAD_REQUEST', message)
   }
 
-  async #saveDropped(items: readonly Item[]): Promise<string | undefined> {
+  async #backUpItemsBeforeResync(items: readonly Item[]): Promise<string | undefined> {
     const { log } = this.#parts
     try {
       const file = await exportKeysToFile(this, items, this.#host.exportedLines)

@@ -72,7 +72,7 @@ export class HostedMaps {
   get(asked: string): HostedMap {
     const map = this.find(asked)
     if (map !== undefined) return map
-    throw this.#notHeldError(this.#resolveName(asked))
+    throw this.#mapUnavailableError(this.#resolveName(asked))
   }
 
   /** `default` first if it is held, the others in the order of their names. */
@@ -81,7 +81,7 @@ export class HostedMaps {
     return this.#holdsDefault ? [this.default, ...named] : named
   }
 
-  get holdsDefault(): boolean {
+  get holdsDefaultMap(): boolean {
     return this.#holdsDefault
   }
 
@@ -140,15 +140,15 @@ export class HostedMaps {
   }
 
   /** The daemon stops: from now on the same maps run. */
-  async freeze(): Promise<void> {
+  async stopReconciling(): Promise<void> {
     this.#isFrozen = true
     clearTimeout(this.#retry)
     for (const name of this.#waits.awaitedNames()) this.#waits.settle(name, stoppingError())
     await this.#steps
   }
 
-  /** Call it after `freeze`. */
-  async closeNamed(imageBy?: number): Promise<void> {
+  /** Call it after `stopReconciling`. */
+  async closeNamedMaps(imageBy?: number): Promise<void> {
     await Promise.all([...this.#named.values()].map((map) => this.#closeOrLogError(map, imageBy)))
   }
 
@@ -176,7 +176,7 @@ export class HostedMaps {
     this.#host.memory.resize()
     if (wanted.has(DEFAULT_MAP) !== this.#holdsDefault) {
       this.#holdsDefault = !this.#holdsDefault
-      if (!this.#holdsDefault) this.default.endWatches(this.#notHeldError(DEFAULT_MAP))
+      if (!this.#holdsDefault) this.default.endWatches(this.#mapUnavailableError(DEFAULT_MAP))
       this.#notifyChanged(DEFAULT_MAP)
     }
     for (const name of this.#failures.keys()) if (!wanted.has(name)) this.#failures.delete(name)
@@ -185,7 +185,7 @@ export class HostedMaps {
     )
     await this.#runInParallel(outdated.values(), (map) => this.#close(map))
     const missing = [...wanted].filter(([name]) => name !== DEFAULT_MAP && !this.#named.has(name))
-    await this.#runInParallel(this.#takeAwaitedFirst(new Map(missing)), ([name, { role }]) =>
+    await this.#runInParallel(this.#takeAwaitedMapsFirst(new Map(missing)), ([name, { role }]) =>
       this.#open(name, role),
     )
     this.#hasStarted ||= !this.#isFrozen
@@ -198,7 +198,7 @@ export class HostedMaps {
   }
 
   /** Takes the maps out of `missing` one by one. Those that a request waits for come first. */
-  *#takeAwaitedFirst<T>(missing: Map<string, T>): Generator<[string, T]> {
+  *#takeAwaitedMapsFirst<T>(missing: Map<string, T>): Generator<[string, T]> {
     while (missing.size > 0) {
       const [first] = missing.keys()
       const name = this.#waits.awaitedNames().find((awaited) => missing.has(awaited)) ?? first!
@@ -237,7 +237,7 @@ export class HostedMaps {
 
   async #close(map: HostedMap): Promise<void> {
     this.#named.delete(map.name)
-    map.endWatches(this.#notHeldError(map.name))
+    map.endWatches(this.#mapUnavailableError(map.name))
     this.#notifyChanged(map.name)
     await this.#closeOrLogError(map)
   }
@@ -275,7 +275,7 @@ export class HostedMaps {
       this.#retry = setTimeout(() => void this.reconcile(), RETRY_MS)
   }
 
-  #notHeldError(name: string): HearsayError {
+  #mapUnavailableError(name: string): HearsayError {
     return (
       this.#failures.get(name) ?? new HearsayError('NO_SUCH_MAP', this.#source.whyNotHeld(name))
     )

@@ -13,7 +13,8 @@ import type { DaemonConfig } from '../../config/config.ts'
 import type { EngineOptions } from '../../core/settings.ts'
 import type { MapNetwork } from '../../net/map-network.ts'
 import type { PeerId, Transport } from '../../net/transport.ts'
-import type { FleetRoster, WantedMap } from '../../roster/fleet-roster.ts'
+import type { FleetRoster } from '../../roster/fleet-roster.ts'
+import type { WantedMap } from '../../roster/views.ts'
 import {
   mapPath,
   openMapDirectory,
@@ -65,7 +66,7 @@ export class RosterMaps implements MapSource {
   }
 
   /** From now on the maps follow the roster. */
-  follow(maps: HostedMaps): void {
+  followRoster(maps: HostedMaps): void {
     this.#maps = maps
     this.#parts.roster.onChange(() => {
       // The first leaf or map makes the format final (L3 leaf-prerequisites).
@@ -120,7 +121,7 @@ export class RosterMaps implements MapSource {
     const transport = network.transportOf(name)
     try {
       await this.applyRole(data, name, role)
-      const members = role === 'reader' ? undefined : this.#membersOf(name, transport)
+      const members = role === 'reader' ? undefined : this.#createMapMembers(name, transport)
       const options = {
         ...namedMapOptions(this.#parts.options, { map, role, members: members?.list }),
         restoredAt: await readRestoredAt(data.path),
@@ -155,7 +156,7 @@ export class RosterMaps implements MapSource {
     const running = new Set(this.#maps?.all().map(({ name }) => name))
     const ids = dropped.filter((name) => !running.has(name)).map((name) => mapId(cluster.id, name))
     if (ids.length === this.#swept) return
-    await this.#reportUnserved().catch((err: unknown) => {
+    await this.#warnOfUnservedRestoredMaps().catch((err: unknown) => {
       this.#parts.log.warn({ err }, 'a map that is not served could not be examined')
     })
     await removeMapDirectories(data, ids)
@@ -180,7 +181,7 @@ export class RosterMaps implements MapSource {
   }
 
   /** Whoever has restored a map expects it to be served. */
-  async #reportUnserved(): Promise<void> {
+  async #warnOfUnservedRestoredMaps(): Promise<void> {
     const { roster, log } = this.#parts
     const names = (await this.#findUnservedRestoredMaps()).map(({ name }) => name).sort()
     const dropped = names.filter((name) => roster.droppedMaps().has(name))
@@ -199,14 +200,14 @@ export class RosterMaps implements MapSource {
     }
   }
 
-  #membersOf(name: string, transport: Transport): MapMembers {
+  #createMapMembers(name: string, transport: Transport): MapMembers {
     const { config, cluster, roster, options, isGone } = this.#parts
     return new MapMembers({
       self: { peer: options.peerId, name: config.name, release: VERSION },
       hash: cluster.hash,
       forgetAfterMs: config.members?.forgetAfter ?? FORGET_AFTER_MS,
       transport,
-      holders: () => roster.holders(name),
+      holders: () => roster.membersAndWritersOf(name),
       isLeaf: (peer) => roster.grants.isLeaf(peer),
       ...(isGone && { isGone }),
     })

@@ -21,7 +21,7 @@ import type { AllowChange } from '../../api/requests.ts'
 import { HearsayError } from '../../errors.ts'
 import { isPeerId } from '../../net/address/addresses.ts'
 import type { PeerId } from '../../net/transport.ts'
-import { accessAdvice, isPermissionError } from '../../store/durable-files.ts'
+import { permissionErrorAdvice, isPermissionError } from '../../store/durable-files.ts'
 import { StateFile } from '../../store/state-file.ts'
 
 /** Peers in the file: more than any fleet has, and about 250 KiB on disk. */
@@ -202,7 +202,7 @@ function checksumOf({ version, inForce, added, removed }: AllowFileContent): str
 
 function badFileError(file: string, cause: unknown): HearsayError {
   if (isPermissionError(cause)) {
-    const message = `the allow list ${file} cannot be read: permission denied. ${accessAdvice()}`
+    const message = `the allow list ${file} cannot be read: permission denied. ${permissionErrorAdvice()}`
     return new HearsayError('BAD_ALLOW_LIST', message, { cause })
   }
   const reason =

@@ -24,7 +24,7 @@ import type { Health } from '../health/health.ts'
 import type { PeerTimes } from '../health/peer-monitor.ts'
 import { dotsAhead } from '../health/status.ts'
 import type { MapMembership } from './map-membership.ts'
-import { isHidden } from './member-states.ts'
+import { isHiddenFromLists } from './member-states.ts'
 import type { LinkedMember } from './member-states.ts'
 import type { Members } from './members.ts'
 
@@ -123,7 +123,7 @@ export class FleetAdmin implements Membership, MapMembership {
     const isListed =
       entry === undefined
         ? members.silent().some((one) => one.peer === peer)
-        : fleet || !(entry.isForgotten || isHidden(entry))
+        : fleet || !(entry.isForgotten || isHiddenFromLists(entry))
     if (!transport.forget(peer) && !isListed) {
       throw new HearsayError('UNKNOWN_PEER', `peer ${peer} is not known; \`members\` lists who is`)
     }

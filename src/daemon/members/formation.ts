@@ -8,7 +8,7 @@
 import type { MemberEntry } from '../../core/members/member-list.ts'
 import type { Formation } from '../../api/membership.ts'
 import type { Endpoint } from '../../net/dial/bootstrap.ts'
-import { isHidden } from './member-states.ts'
+import { isHiddenFromLists } from './member-states.ts'
 
 const CHECK_MS = 200
 /** How many addresses and members a status names. */
@@ -29,24 +29,24 @@ export function formationProgress(
     expected,
     met: reachable.filter(({ record }) => record.isNew && !record.isGone).length,
     unanswered: unanswered.slice(0, NAMED_MAX),
-    existing: existingMembers(entries).slice(0, NAMED_MAX),
+    existing: preexistingMemberNames(entries).slice(0, NAMED_MAX),
   }
 }
 
 /** Whether nothing is known of an existing fleet. */
 export function isNewFleet(entries: readonly MemberEntry[]): boolean {
-  return existingMembers(entries).length === 0
+  return preexistingMemberNames(entries).length === 0
 }
 
-function existingMembers(entries: readonly MemberEntry[]): string[] {
+function preexistingMemberNames(entries: readonly MemberEntry[]): string[] {
   return entries
-    .filter((entry) => !entry.record.isNew && !isHidden(entry))
+    .filter((entry) => !entry.record.isNew && !isHiddenFromLists(entry))
     .filter(({ record, isReachable }) => isReachable || record.replacedBy === undefined)
     .map(({ record }) => (record.name === '' ? record.peer : record.name))
 }
 
 /** Calls `formed` while nothing is waited for, until `current` has no formation any more. Returns a function that ends it. */
-export function awaitFormation(
+export function pollFleetFormation(
   current: () => Formation | undefined,
   formed: () => void,
 ): () => void {

@@ -28,12 +28,13 @@ import type { HostedMap } from '../maps/hosted-map.ts'
 import type { MapSource } from '../maps/hosted-maps.ts'
 import type { RosterMaps } from '../maps/roster-maps.ts'
 import type { FleetAdmin } from './fleet-admin.ts'
-import { awaitFormation, formationProgress } from './formation.ts'
+import { pollFleetFormation, formationProgress } from './formation.ts'
 import { awaitHandshake } from './greet.ts'
 import { awaitBootstrapDials } from './search.ts'
 import { networkTuning } from '../network-tuning.ts'
 
-type FollowedMaps = MapSource & Pick<RosterMaps, 'follow' | 'recheckHolders' | 'findUnlistedMaps'>
+type FollowedMaps = MapSource &
+  Pick<RosterMaps, 'followRoster' | 'recheckHolders' | 'findUnlistedMaps'>
 
 export interface MemberFleetParts {
   config: DaemonConfig
@@ -69,8 +70,8 @@ export class MemberFleet implements Fleet {
     this.#host = host
     this.#tracker.start(maps)
     this.#default = maps.default
-    this.maps.follow(maps)
-    this.#watchFleet()
+    this.maps.followRoster(maps)
+    this.#startPollingLeavesAndDepartures()
     await this.membership.roster?.start({
       transport: this.#transport,
       members: { all: () => this.membership.members() },
@@ -93,7 +94,7 @@ export class MemberFleet implements Fleet {
   }
 
   /** Tracks the leaves. A member that has left `default` has left every map (N3 holder-list). */
-  #watchFleet(): void {
+  #startPollingLeavesAndDepartures(): void {
     let known = ''
     this.#stopPolling = runEverySecond(() => {
       if (!this.hasMaps()) return
@@ -124,7 +125,7 @@ export class MemberFleet implements Fleet {
       members: this.membership.members(),
       recordOf: (leaf) => tracker.records.get(leaf),
       isConnectedHere: (leaf) => tracker.isConnectedHere(leaf),
-      roomOf: (map) => this.#host?.maps.find(map)?.driver.room,
+      roomOf: (map) => this.#host?.maps.find(map)?.driver.memoryRoom,
       skewMs: this.#config.expiry.skew,
       now: Date.now(),
     }
@@ -136,9 +137,9 @@ export class MemberFleet implements Fleet {
   }
 
   /** Why a leaf should prefer another member. */
-  impairmentOf(leaf: PeerId): Impairment | undefined {
+  reasonToAvoidThisMember(leaf: PeerId): Impairment | undefined {
     const maps = this.membership.roster?.grants.mapsOf(leaf) ?? []
-    return this.#host?.survey.impairmentOf(maps)
+    return this.#host?.survey.reasonToAvoidThisMember(maps)
   }
 
   hasMaps(): boolean {
@@ -179,7 +180,7 @@ export class MemberFleet implements Fleet {
     this.#endSearch =
       bootstrapExpect === undefined
         ? awaitBootstrapDials(this.#transport, bootstrap, searched)
-        : awaitFormation(() => this.#formation(), searched)
+        : pollFleetFormation(() => this.#formationProgress(), searched)
   }
 
   async connect(address: string): Promise<PeerId> {
@@ -192,7 +193,7 @@ export class MemberFleet implements Fleet {
 
   status(map: string): Partial<Status> {
     const members = this.membership.summary(this.#default.driver.map.hasKinds)
-    const formation = this.#formation()
+    const formation = this.#formationProgress()
     const roster = this.membership.roster?.summary()
     const leaves = this.hasMaps() && { leaves: this.#leavesStatus(map) }
     return { members, ...(formation && { formation }), ...(roster && { roster }), ...leaves }
@@ -215,7 +216,7 @@ export class MemberFleet implements Fleet {
     }
   }
 
-  #formation(): Formation | undefined {
+  #formationProgress(): Formation | undefined {
     const { bootstrapExpect } = this.#config
     if (bootstrapExpect === undefined || this.#default.completeness().state !== 'syncing')
       return undefined

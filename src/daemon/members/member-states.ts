@@ -53,7 +53,7 @@ export function buildMemberList(sources: MemberSources): Member[] {
   const ids = new Set([...linked.keys(), ...entries.keys(), ...book.keys()])
   const shown = [...ids].filter((peer) => {
     const entry = entries.get(peer)
-    const isThere = linked.has(peer) || entry === undefined || !isHidden(entry)
+    const isThere = linked.has(peer) || entry === undefined || !isHiddenFromLists(entry)
     return peer !== self && isThere && sources.allows(peer)
   })
   const members: Member[] = [
@@ -73,7 +73,12 @@ export function buildMemberList(sources: MemberSources): Member[] {
 }
 
 /** Whether the member is left out of lists: it has left or was forgotten, and has not returned. */
-export function isHidden({ record, isReachable, isForgotten, isOverdue }: MemberEntry): boolean {
+export function isHiddenFromLists({
+  record,
+  isReachable,
+  isForgotten,
+  isOverdue,
+}: MemberEntry): boolean {
   const showsReplaced = record.replacedBy !== undefined && !isOverdue
   return !isReachable && (isForgotten || (record.isGone && !showsReplaced))
 }
@@ -233,7 +238,7 @@ function markReplacedMembers(
     if (!isMissing(member) || name === undefined || lastSeen === undefined) return member
     const namesakes = present.filter((other) => other.name === name)
     if (namesakes.length === 0) return member
-    const isShared = namesakes.length > 1 || wasNameShared(member, entries)
+    const isShared = namesakes.length > 1 || hasUnreachableNamesake(member, entries)
     const successor = namesakes.find(
       ({ peer = '', addresses }) =>
         (entries.get(peer)?.firstSeen ?? 0) > lastSeen &&
@@ -245,7 +250,7 @@ function markReplacedMembers(
 }
 
 /** Whether a daemon that is unreachable now had the name of this member, and was no predecessor of it. */
-function wasNameShared(
+function hasUnreachableNamesake(
   { peer = '', name }: Member,
   entries: ReadonlyMap<PeerId, MemberEntry>,
 ): boolean {

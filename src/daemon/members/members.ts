@@ -12,7 +12,12 @@ import type { PeerId } from '../../net/transport.ts'
 import type { CacheFile } from '../../store/state-file.ts'
 import { createMemberFile } from './member-file.ts'
 import type { MemberLists, LocalNotes, SavedMember } from './member-file.ts'
-import { nameAndReleaseOf, isHidden, buildMemberList, summariseMembers } from './member-states.ts'
+import {
+  nameAndReleaseOf,
+  isHiddenFromLists,
+  buildMemberList,
+  summariseMembers,
+} from './member-states.ts'
 import type { LinkedMember } from './member-states.ts'
 import { readSystemClocks } from '../now.ts'
 
@@ -89,7 +94,7 @@ export class Members implements MemberView {
   start(host: MembersHost): void {
     this.#host = host
     // The last other member may be removed before the first upkeep.
-    this.#hadOthers = this.#hasOthers
+    this.#hadOthers = this.#hasOtherMembers
     for (const notes of this.#notes.values()) {
       // The setting may have changed since.
       notes.configuredAt = notes.configuredAt?.filter((one) => host.bootstrap.includes(one))
@@ -127,11 +132,11 @@ export class Members implements MemberView {
   /** Whether other members are expected, and no path leads to any of them. */
   isPartitioned(): boolean {
     const others = [...this.list.entries()].filter((entry) => entry !== this.list.self)
-    return this.hasFleet() && !others.some(({ isReachable }) => isReachable)
+    return this.mayOthersHaveData() && !others.some(({ isReachable }) => isReachable)
   }
 
   /** Whether some other member may have data. Only an operator or the member itself ends that, never silence. */
-  hasFleet(): boolean {
+  mayOthersHaveData(): boolean {
     const isOther = (entry: MemberEntry): boolean =>
       entry !== this.list.self && !hasDeparted(entry) && this.#allows(entry.record.peer)
     return [...this.list.entries()].some(isOther) || this.silent().length > 0
@@ -144,7 +149,7 @@ export class Members implements MemberView {
       ({ peer, state }) => peer !== undefined && state !== 'self' && state !== 'replaced',
     )
     const hasBootstrap = (this.#host?.bootstrap.length ?? 0) > 0
-    return isListed || this.hasFleet() || (hasBootstrap && !this.isLastMember())
+    return isListed || this.mayOthersHaveData() || (hasBootstrap && !this.isLastMember())
   }
 
   /** Members that are not listed, although nobody has said that they are gone. */
@@ -165,8 +170,8 @@ export class Members implements MemberView {
     return this.#host?.allows(peer) ?? true
   }
 
-  get #hasOthers(): boolean {
-    return this.list.hasOthers || this.hasFleet()
+  get #hasOtherMembers(): boolean {
+    return this.list.hasOthers || this.mayOthersHaveData()
   }
 
   /**
@@ -175,7 +180,7 @@ export class Members implements MemberView {
    */
   isLastMember(): boolean {
     const transport = this.#host?.transport
-    if (transport === undefined || this.#hasOthers || transport.neighbours().length > 0)
+    if (transport === undefined || this.#hasOtherMembers || transport.neighbours().length > 0)
       return false
     const endpoints = transport.bootstrapEndpoints()
     return this.#isSurvivor || (endpoints.length > 0 && endpoints.every(({ isOwn }) => isOwn))
@@ -189,12 +194,12 @@ export class Members implements MemberView {
     const linked = new Map(host.linked().map((member) => [member.peer, member]))
     const legacy = transport.legacyReports()
     this.list.reportLegacy(legacy.running)
-    this.#updateNotes(host, linked)
-    this.#retireRemoved(host)
+    this.#recordPeerDetails(host, linked)
+    this.#retireRemovedMembers(host)
     this.#reportIfLastMember(host)
     this.#purgeAddresses(transport, linked)
     // After the purge: a member that was forgotten only here makes no survivor when its record expires.
-    this.#hadOthers = this.#hasOthers
+    this.#hadOthers = this.#hasOtherMembers
     const members = buildMemberList({
       self: transport.self,
       addresses: transport.addresses(),
@@ -236,7 +241,7 @@ export class Members implements MemberView {
     this.#host?.changed()
   }
 
-  #updateNotes(
+  #recordPeerDetails(
     { transport, bootstrap }: MembersHost,
     linked: ReadonlyMap<PeerId, LinkedMember>,
   ): void {
@@ -256,7 +261,7 @@ export class Members implements MemberView {
    * Nothing waits for a removed member. While a daemon that has not heard of the removal still serves it, it would refute
    * that, so it is retired when no path leads to it.
    */
-  #retireRemoved(host: MembersHost): void {
+  #retireRemovedMembers(host: MembersHost): void {
     for (const { record } of [...this.list.entries(), ...this.list.silent()]) {
       if (record.isGone || this.isReachable(record.peer) || host.isRemoved?.(record.peer) !== true)
         continue
@@ -265,7 +270,7 @@ export class Members implements MemberView {
   }
 
   #reportIfLastMember(host: MembersHost): void {
-    this.#isSurvivor = !this.#hasOthers && (this.#isSurvivor || this.#hadOthers)
+    this.#isSurvivor = !this.#hasOtherMembers && (this.#isSurvivor || this.#hadOthers)
     const isLast = this.isLastMember()
     // Repeated, because a store that is opened again brings a new engine.
     if (isLast || this.#wasLast) host.last(isLast)
@@ -291,8 +296,8 @@ export class Members implements MemberView {
     this.#saved = { revision: this.list.revision, at: performance.now() }
     const lists = { listed: [] as SavedMember[], hidden: [] as SavedMember[] }
     for (const entry of this.list.entries()) {
-      const isListed = entry !== this.list.self && !isHidden(entry) && !entry.record.isGone
-      lists[isListed ? 'listed' : 'hidden'].push(this.#toSaved(entry))
+      const isListed = entry !== this.list.self && !isHiddenFromLists(entry) && !entry.record.isGone
+      lists[isListed ? 'listed' : 'hidden'].push(this.#toSavedMember(entry))
     }
     const silent = this.list
       .silent()
@@ -300,7 +305,7 @@ export class Members implements MemberView {
     this.#file.save({ ...lists, silent })
   }
 
-  #toSaved(entry: MemberEntry): SavedMember {
+  #toSavedMember(entry: MemberEntry): SavedMember {
     const { record, isReachable, isForgotten, isOverdue, firstSeen, lastSeen } = entry
     return {
       peer: record.peer,

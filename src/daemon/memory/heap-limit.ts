@@ -11,9 +11,9 @@ const LOW_MEMORY_BYTES = 512 * MiB
 
 export function oldGenerationLimit(): number {
   const whole = getHeapStatistics().heap_size_limit
-  const given = nodeSizeOption('max-old-space-size')
+  const given = readNodeSizeFlag('max-old-space-size')
   if (given !== undefined && given < whole) return given
-  const semiSpace = nodeSizeOption('max-semi-space-size') ?? defaultSemiSpace()
+  const semiSpace = readNodeSizeFlag('max-semi-space-size') ?? defaultSemiSpaceBytes()
   return Math.max(whole - 3 * 2 ** Math.ceil(Math.log2(semiSpace)), whole / 3)
 }
 
@@ -23,7 +23,7 @@ export function memorySeenByNode(): number {
   return allowed > 0 ? Math.min(allowed, totalmem()) : totalmem()
 }
 
-function defaultSemiSpace(): number {
+function defaultSemiSpaceBytes(): number {
   const memory = memorySeenByNode()
   if (memory <= LOW_MEMORY_BYTES) return MiB
   // V8 13 came with Node 24.
@@ -32,7 +32,7 @@ function defaultSemiSpace(): number {
 }
 
 /** The value of a size option of Node, in bytes. The last one counts, and 0 means the default. */
-export function nodeSizeOption(name: string): number | undefined {
+export function readNodeSizeFlag(name: string): number | undefined {
   const options = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ').replaceAll('_', '-')
   const last = [...options.matchAll(new RegExp(`--${name}="?(\\d+)`, 'g'))].at(-1)
   return Number(last?.[1] ?? 0) * MiB || undefined

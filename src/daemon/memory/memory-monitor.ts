@@ -89,7 +89,7 @@ export class MemoryMonitor {
     })
     this.#stopPolling = runEverySecond(() => {
       this.#measure(false)
-      this.#collectIfIdle()
+      this.#collectGarbageIfIdle()
     })
     this.#measure(true)
   }
@@ -123,13 +123,13 @@ export class MemoryMonitor {
   }
 
   /** The most that requests took around the latest collection. That is soon garbage, so it lowers no limit. */
-  #recentRequestPeak(): number {
+  #takePeakRequestBytes(): number {
     const before = this.#requestPeak
     this.#requestPeak = this.#host.takeRequestPeak()
     return Math.max(before, this.#requestPeak)
   }
 
-  #freeMemory(): FreeMemory {
+  #memoryLeftForRequests(): FreeMemory {
     const map = this.#host.mapBytes()
     const { heap, all } = this.#requestBounds
     return {
@@ -139,7 +139,7 @@ export class MemoryMonitor {
     }
   }
 
-  #collectIfIdle(): void {
+  #collectGarbageIfIdle(): void {
     if (performance.now() < this.#busyAt + IDLE_MS) return
     this.#busyAt = Infinity
     if (this.#memory.youngSize() >= YOUNG_SHARE_MIN * this.#memory.heapUsed())
@@ -150,14 +150,14 @@ export class MemoryMonitor {
    * V8 sweeps dead buffers concurrently, and counts them until its next collection begins. A young
    * collection promotes live objects, so none is forced while the heap is the tighter limit.
    */
-  #collectYoungIfNeeded(): void {
+  #collectYoungGenerationIfNeeded(): void {
     const allowed = this.#limit - this.#memory.external()
     if (allowed < WRITES_SHARE * this.#memory.heapLimit()) this.#memory.collect('young')
   }
 
   #measure(collected: boolean): void {
     const heap = this.#memory.heapUsed()
-    if (collected) this.#collectYoungIfNeeded()
+    if (collected) this.#collectYoungGenerationIfNeeded()
     const all = heap + this.#memory.external()
     const map = this.#host.mapBytes()
     const ofHeap = (share: number): number => share * this.#memory.heapLimit() - heap
@@ -165,7 +165,7 @@ export class MemoryMonitor {
     const bound = (share: number): number => map + Math.min(ofHeap(share), ofAll(share))
     const found = { writes: bound(WRITES_SHARE), peers: bound(PEERS_SHARE) }
     if (collected || found.writes > this.#bounds.writes) {
-      const passing = collected ? this.#recentRequestPeak() : 0
+      const passing = collected ? this.#takePeakRequestBytes() : 0
       const next = (old: number, now: number): number => Math.max(now, Math.min(old, now + passing))
       const { writes, peers } = this.#bounds
       this.#bounds = { writes: next(writes, found.writes), peers: next(peers, found.peers) }
@@ -176,6 +176,6 @@ export class MemoryMonitor {
       const other = this.#host.limit === undefined ? 'machine' : 'limits.memory'
       this.#boundBy = ofHeap(WRITES_SHARE) <= ofAll(WRITES_SHARE) ? 'heap' : other
     }
-    this.#host.measured(this.#bounds, () => this.#freeMemory())
+    this.#host.measured(this.#bounds, () => this.#memoryLeftForRequests())
   }
 }

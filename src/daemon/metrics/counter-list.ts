@@ -307,7 +307,7 @@ export const COUNTERS: readonly CounterEntry[] = [
 ]
 
 /** The sources of all counters in the list. */
-export function describedSources(): Set<string> {
+export function documentedCounterPaths(): Set<string> {
   return new Set(
     COUNTERS.flatMap(({ from }) =>
       typeof from === 'string' ? [from] : Object.values(from.values),

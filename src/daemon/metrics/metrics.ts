@@ -3,7 +3,7 @@ import { Counter, Gauge, Registry, collectDefaultMetrics } from 'prom-client'
 import type { Metric } from 'prom-client'
 import type { Leaf, Status } from '../../api/daemon.ts'
 import { FLEET_GAUGES, MEMBER_GAUGES } from './member-metrics.ts'
-import { COUNTERS, describedSources } from './counter-list.ts'
+import { COUNTERS, documentedCounterPaths } from './counter-list.ts'
 import type { CounterSource } from './counter-list.ts'
 import { CERTIFICATE_METRIC } from './certificate-metric.ts'
 import { HTTP_METRICS } from './http-metrics.ts'
@@ -26,7 +26,7 @@ type Setter = (status: Status, leaves: readonly Leaf[]) => void
 export class Metrics {
   readonly #registry = new Registry()
   readonly #setters: Setter[]
-  readonly #described = describedSources()
+  readonly #described = documentedCounterPaths()
   /** The counters of the status that `counter-list.ts` does not describe. */
   readonly #undescribed = new Map<string, Counter>()
   #rendering: Promise<unknown> = Promise.resolve()
@@ -64,7 +64,7 @@ export class Metrics {
 
   #render(status: Status, leaves: readonly Leaf[]): Promise<string> {
     for (const set of this.#setters) set(status, leaves)
-    this.#setUndescribedCounters(status)
+    this.#setUndocumentedCounters(status)
     return this.#registry.metrics()
   }
 
@@ -143,9 +143,9 @@ export class Metrics {
     return (status, leaves) => (values = read(status, leaves))
   }
 
-  #setUndescribedCounters(status: Status): void {
+  #setUndocumentedCounters(status: Status): void {
     for (const counter of this.#undescribed.values()) counter.reset()
-    const counts = counterSourcesOf(status).filter((source) => !this.#described.has(source))
+    const counts = counterPathsOf(status).filter((source) => !this.#described.has(source))
     for (const source of counts) {
       if (source === 'counters.watchers') continue
       let counter = this.#undescribed.get(source)
@@ -165,7 +165,7 @@ function readCounter(status: Status, source: CounterSource): number {
   return (counts as Record<string, number>)[name.join('.')] ?? 0
 }
 
-export function counterSourcesOf(status: Pick<Status, 'counters' | 'transport'>): CounterSource[] {
+export function counterPathsOf(status: Pick<Status, 'counters' | 'transport'>): CounterSource[] {
   return [
     ...Object.keys(status.counters).map((name): CounterSource => `counters.${name}`),
     ...Object.keys(status.transport).map((name): CounterSource => `transport.${name}`),

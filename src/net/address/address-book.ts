@@ -149,7 +149,7 @@ export class AddressBook {
    * Notes what others report about a peer. Returns whether something was new. It removes no other peer, and no address that
    * has worked.
    */
-  addReported(peer: PeerId, addresses: readonly string[]): boolean {
+  addReportedAddresses(peer: PeerId, addresses: readonly string[]): boolean {
     const known = this.#entries.get(peer)
     if (known === undefined && this.#entries.size >= BOOK_PEERS_MAX) return false
     const old = new Set(known === undefined ? [] : [...known.met, ...known.reported])
@@ -185,11 +185,11 @@ export class AddressBook {
   }
 
   /** The port that this daemon had last, if `address` names none. */
-  lastPort(address: string): number | undefined {
+  lastListenPort(address: string): number | undefined {
     return this.#ports.get(address)
   }
 
-  rememberPort(address: string, port: number): void {
+  rememberListenPort(address: string, port: number): void {
     if (this.#ports.get(address) === port) return
     this.#ports.delete(address)
     this.#ports.set(address, port)
@@ -239,10 +239,10 @@ export class AddressBook {
       const overTcp = addresses.filter((address) => !isWebSocket(address))
       return {
         peer,
-        ...storedAddresses(overTcp, known),
+        ...toStoredAddresses(overTcp, known),
         lastSeen,
         ...(overTcp.length < addresses.length && {
-          withWebSockets: storedAddresses(addresses, known),
+          withWebSockets: toStoredAddresses(addresses, known),
         }),
       }
     })
@@ -256,7 +256,7 @@ export class AddressBook {
   }
 }
 
-function storedAddresses(addresses: string[], { met }: Known): z.infer<typeof Addresses> {
+function toStoredAddresses(addresses: string[], { met }: Known): z.infer<typeof Addresses> {
   return {
     addresses: addresses.slice(0, ADVERTISED_ADDRESSES_MAX),
     more: addresses.slice(ADVERTISED_ADDRESSES_MAX),

@@ -29,7 +29,7 @@
  * text.) It learns nothing after that, and no stream is opened.
  *
  * The list of secrets can be changed while the node runs. New connections use the new list. The caller must close the
- * connections that were made with a removed secret; `accepts` tells which.
+ * connections that were made with a removed secret; `acceptsProtocol` tells which.
  *
  * All peers with a secret are equal. The allow list decides by peer id which of them may connect: at the gater of each
  * connection, and for the author of each gossip payload (`node.ts`, `libp2p-transport.ts`).
@@ -85,7 +85,7 @@ interface Handshake {
   roster?: HandshakeRoster
 }
 
-export function handshakeOf(secret: AdmissionSecret): Handshake {
+export function handshakeParametersOf(secret: AdmissionSecret): Handshake {
   return {
     protocol: PROTOCOL_PREFIX + secretLabelOf(secret),
     prologue: hmac(secret, 'hearsay/1 admission prologue'),
@@ -114,7 +114,7 @@ export function admissionEncrypters(
   const admissions =
     secrets.length === 0
       ? [{ protocol: PROTOCOL_PREFIX + OPEN_LABEL, prologue: OPEN_PROLOGUE }]
-      : secrets.map(handshakeOf)
+      : secrets.map(handshakeParametersOf)
   const encrypter = (admission: Handshake) => (components: NoiseComponents) =>
     new AdmissionEncrypter(components, admission, nonce, onHandshake)
   if (roster?.hasRoster !== true) return admissions.map(encrypter)
@@ -183,13 +183,13 @@ export class Admission {
   }
 
   /** Begins to offer the handshake with a roster, if one has come into force. */
-  offerRoster(): void {
+  offerRosterHandshake(): void {
     const isOffered = [...this.#protocols].some((protocol) => protocol.endsWith(ROSTER_SUFFIX))
     if (this.#roster?.hasRoster === true && !isOffered) this.replaceSecrets(this.#secrets)
   }
 
   /** Whether a connection with the encryption `protocol` would be accepted now. */
-  accepts(protocol: string | undefined): boolean {
+  acceptsProtocol(protocol: string | undefined): boolean {
     return protocol !== undefined && this.#protocols.has(protocol)
   }
 }

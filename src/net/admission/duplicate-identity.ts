@@ -71,7 +71,7 @@ export class DuplicateIdentity {
   }
 
   /** Keeps a stream until its connection is taken or dismissed. False if the connection is not quarantined. */
-  holdStreamIfUndecided(stream: Stream, connection: Connection): boolean {
+  holdStreamIfQuarantined(stream: Stream, connection: Connection): boolean {
     const hold = this.#quarantined.get(connection)
     hold?.(stream)
     return hold !== undefined

@@ -60,7 +60,7 @@ export class FleetGate {
 
   /** Whether a connection that has just opened may stay: secrets and lists may have changed during the handshake. */
   admitsConnection({ encryption, remotePeer }: Connection): boolean {
-    return this.#admission.accepts(encryption) && this.allows(remotePeer.toString())
+    return this.#admission.acceptsProtocol(encryption) && this.allows(remotePeer.toString())
   }
 
   onInboundConnection(): void {
@@ -77,14 +77,14 @@ export class FleetGate {
     assertListenAllowed(secrets, this.#options.listen)
     this.#admission.replaceSecrets(secrets)
     return this.#endConnections(
-      ({ encryption }) => !this.#admission.accepts(encryption),
+      ({ encryption }) => !this.#admission.acceptsProtocol(encryption),
       'its admission secret is no longer accepted',
     )
   }
 
   /** Closes the connections of peers that are no longer allowed, and returns these peers. */
   recheckAllowed(): PeerId[] {
-    this.#admission.offerRoster()
+    this.#admission.offerRosterHandshake()
     const ending = (reason: string): PeerId[] =>
       this.#endConnections(
         ({ remotePeer }) => this.#rejectionReason(remotePeer.toString()) === reason,

@@ -19,7 +19,7 @@ export class OwnHandshakes {
     this.#host = host
   }
 
-  isOwn(address: string): boolean {
+  isOwnAddress(address: string): boolean {
     return this.#addresses.has(endpointOf(address))
   }
 

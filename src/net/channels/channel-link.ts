@@ -52,7 +52,7 @@ export interface ChannelHost {
   down(channel: Channel, reason: string, silentMs: number): void
   message(channel: Channel, bytes: Uint8Array): void
   onGossip(channel: Channel, payload: Payload): void
-  notify(channel: Channel, event: 'progress' | 'gossipSkipped'): void
+  onChannelEvent(channel: Channel, event: 'progress' | 'gossipSkipped'): void
 }
 
 export interface ChannelLinkOptions extends Pick<Neighbour, 'peer' | 'address' | 'direction'> {
@@ -95,11 +95,11 @@ export class ChannelLink {
       up: () => undefined,
       message: (bytes: Uint8Array) => this.#receive(bytes),
       progress: () => this.#reportProgress(),
-      gossipSkipped: () => this.#reportSkipped(),
+      gossipSkipped: () => this.#reportSkippedGossip(),
       down: (reason: string, isViolation: boolean) => this.#onDown(reason, isViolation),
     }
     this.#link = new Link(stream, tuning, counters, events, this.#limits)
-    this.#link.openOn(stream)
+    this.#link.openOnDuplexStream(stream)
   }
 
   get isUp(): boolean {
@@ -111,14 +111,14 @@ export class ChannelLink {
     return { peer, address, direction, connectedAt: this.#link.connectedAt, gossip: true }
   }
 
-  closeUnwanted(): void {
+  closeUnwantedChannels(): void {
     for (const { map, role } of this.#byMap.values()) {
       if (this.#host.wantedRole(this, map) !== role) this.close(map, 'its grant has changed')
     }
   }
 
   /** Offers or accepts the channel of a map, if the host wants it now. May call `up`. */
-  openIfWanted(map: string): void {
+  openChannelIfWanted(map: string): void {
     const role = this.#host.wantedRole(this, map)
     if (role === undefined || !this.isUp) return
     const channel = this.#byMap.get(map)
@@ -129,10 +129,10 @@ export class ChannelLink {
     }
     if (this.#options.leads) {
       if (channel !== undefined) return
-      const { id } = this.#add(++this.#lastId, map, role)
+      const { id } = this.#addChannel(++this.#lastId, map, role)
       this.#sendOrClose({ kind: 'offer', channel: id, role, map })
     } else if (channel?.role === role && channel.connectedAt === undefined) {
-      if (this.#sendOrClose({ kind: 'accept', channel: channel.id })) this.#open(channel)
+      if (this.#sendOrClose({ kind: 'accept', channel: channel.id })) this.#markChannelUp(channel)
     }
   }
 
@@ -140,7 +140,7 @@ export class ChannelLink {
   close(map: string, reason: string): void {
     const channel = this.#byMap.get(map)
     if (channel === undefined || (!this.#options.leads && channel.connectedAt === undefined)) return
-    this.#remove(channel, reason)
+    this.#removeChannel(channel, reason)
     this.#sendOrClose({ kind: 'close', channel: channel.id })
   }
 
@@ -169,12 +169,12 @@ export class ChannelLink {
     this.#sendOrClose({ kind: 'status', channel: 0, ...status })
   }
 
-  sendRunInfo(run: Run): void {
+  sendProcessInfo(run: Run): void {
     this.#sendOrClose({ kind: 'run', channel: 0, ...run })
   }
 
   /** False if the link has no room for it now. */
-  sendReport(bytes: Uint8Array): boolean {
+  sendLeafReport(bytes: Uint8Array): boolean {
     return this.#link.send(
       'control',
       encodeChannelMessage({ kind: 'report', channel: 0, bytes }),
@@ -220,9 +220,9 @@ export class ChannelLink {
     if (message.kind === 'run') return (run ?? unexpected)(message)
     const channel = this.#byId.get(message.channel)
     if (channel === undefined) return
-    if (message.kind === 'close') return this.#remove(channel, 'the peer closed the channel')
+    if (message.kind === 'close') return this.#removeChannel(channel, 'the peer closed the channel')
     if (channel.connectedAt === undefined) {
-      if (message.kind === 'accept' && leads) return this.#open(channel)
+      if (message.kind === 'accept' && leads) return this.#markChannelUp(channel)
       throw protocolViolationError('a message on a channel that is not open')
     }
     if (message.kind === 'gossip' || message.kind === 'pubsub')
@@ -239,19 +239,19 @@ export class ChannelLink {
       throw protocolViolationError('too many offers')
     // Channels take turns, so the end of the last one may still be on its way.
     const last = this.#byMap.get(map)
-    if (last !== undefined) this.#remove(last, 'the peer closed the channel')
-    this.#add(id, map, role)
-    this.openIfWanted(map)
+    if (last !== undefined) this.#removeChannel(last, 'the peer closed the channel')
+    this.#addChannel(id, map, role)
+    this.openChannelIfWanted(map)
   }
 
-  #add(id: number, map: string, role: MapRole): Channel {
+  #addChannel(id: number, map: string, role: MapRole): Channel {
     const channel = { link: this, id, map, role, connectedAt: undefined, unsent: 0 }
     this.#byId.set(id, channel)
     this.#byMap.set(map, channel)
     return channel
   }
 
-  #open(channel: Channel): void {
+  #markChannelUp(channel: Channel): void {
     channel.connectedAt = Date.now()
     this.#host.up(channel)
   }
@@ -260,7 +260,7 @@ export class ChannelLink {
     return leafMessageBytesMax(role === 'writer' ? this.#host.sizeOf(map) : 0)
   }
 
-  #remove(channel: Channel, reason: string, silentMs = 0): void {
+  #removeChannel(channel: Channel, reason: string, silentMs = 0): void {
     this.#byId.delete(channel.id)
     this.#byMap.delete(channel.map)
     this.#host.down(channel, reason, silentMs)
@@ -270,21 +270,21 @@ export class ChannelLink {
     const { arriving, leaving } = this.#link.inFlight()
     for (const id of new Set([...arriving.map(peekChannelId), ...leaving])) {
       const channel = this.#byId.get(id ?? 0)
-      if (channel !== undefined) this.#host.notify(channel, 'progress')
+      if (channel !== undefined) this.#host.onChannelEvent(channel, 'progress')
     }
   }
 
-  #reportSkipped(): void {
+  #reportSkippedGossip(): void {
     for (const channel of this.#byId.values()) {
       if (channel.unsent === 0) continue
       channel.unsent = 0
-      this.#host.notify(channel, 'gossipSkipped')
+      this.#host.onChannelEvent(channel, 'gossipSkipped')
     }
   }
 
   #onDown(reason: string, isViolation: boolean): void {
     const silentMs = this.#link.silentMs || this.#silentMs
-    for (const channel of this.#byId.values()) this.#remove(channel, reason, silentMs)
+    for (const channel of this.#byId.values()) this.#removeChannel(channel, reason, silentMs)
     this.#options.down(reason, isViolation)
   }
 }

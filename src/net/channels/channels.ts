@@ -48,8 +48,8 @@ export class Channels implements ChannelHost {
       connect: (address) => options.connect(address),
       linkTo: (peer) => this.#links.get(peer),
       ownRole: (map) => (isLeaf ? (this.#roleOf(self, map) ?? 'reader') : 'member'),
-      started: (map) => this.#onStarted(map),
-      closed: (map) => this.#onClosed(map),
+      started: (map) => this.#onMapStarted(map),
+      closed: (map) => this.#onMapClosed(map),
       // A copy needs a second way to get here.
       isCopy: (id) => this.#memberLinks > 1 && this.#seen.put(toBinary(id), undefined),
       mayWrite: (author, map) => options.mayWrite(author, map),
@@ -72,7 +72,7 @@ export class Channels implements ChannelHost {
   add(link: ChannelLink): void {
     this.#links.set(link.peer, link)
     if (!link.isPeerLeaf) this.#memberLinks++
-    this.#openWanted(link)
+    this.#openWantedChannels(link)
   }
 
   /** Call it when a link has ended. */
@@ -87,8 +87,8 @@ export class Channels implements ChannelHost {
     const links = [...this.#links.values()].filter(
       (link) => link.isPeerLeaf || this.#options.isLeaf,
     )
-    for (const link of links) link.closeUnwanted()
-    queueMicrotask(() => links.forEach((link) => this.#openWanted(link)))
+    for (const link of links) link.closeUnwantedChannels()
+    queueMicrotask(() => links.forEach((link) => this.#openWantedChannels(link)))
   }
 
   /** Call it regularly. */
@@ -114,12 +114,12 @@ export class Channels implements ChannelHost {
   }
 
   up(channel: Channel): void {
-    this.#maps.get(channel.map)?.onUp(channel)
+    this.#maps.get(channel.map)?.onChannelUp(channel)
   }
 
   down(channel: Channel, reason: string, silentMs: number): void {
     if (this.#links.get(channel.link.peer) !== channel.link) return
-    this.#maps.get(channel.map)?.onDown(channel, reason, silentMs)
+    this.#maps.get(channel.map)?.onChannelDown(channel, reason, silentMs)
   }
 
   message(channel: Channel, bytes: Uint8Array): void {
@@ -130,8 +130,8 @@ export class Channels implements ChannelHost {
     this.#maps.get(channel.map)?.onGossip(channel, payload)
   }
 
-  notify(channel: Channel, event: 'progress' | 'gossipSkipped'): void {
-    this.#maps.get(channel.map)?.notify(channel, event)
+  onChannelEvent(channel: Channel, event: 'progress' | 'gossipSkipped'): void {
+    this.#maps.get(channel.map)?.onChannelEvent(channel, event)
   }
 
   /** No leaf writes `default`. */
@@ -141,18 +141,18 @@ export class Channels implements ChannelHost {
     return access === 'write' && map !== DEFAULT_MAP ? 'writer' : 'reader'
   }
 
-  #openWanted(link: ChannelLink): void {
+  #openWantedChannels(link: ChannelLink): void {
     const maps = link.isPeerLeaf ? (this.#options.grants?.mapsOf(link.peer) ?? []) : this.#started
-    for (const map of maps) link.openIfWanted(map)
+    for (const map of maps) link.openChannelIfWanted(map)
   }
 
-  #onStarted(map: string): void {
+  #onMapStarted(map: string): void {
     this.#started.add(map)
     this.#options.started?.()
-    queueMicrotask(() => this.#links.forEach((link) => link.openIfWanted(map)))
+    queueMicrotask(() => this.#links.forEach((link) => link.openChannelIfWanted(map)))
   }
 
-  #onClosed(map: string): void {
+  #onMapClosed(map: string): void {
     this.#maps.delete(map)
     this.#started.delete(map)
     for (const link of this.#links.values()) link.close(map, 'the map was closed')

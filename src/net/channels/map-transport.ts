@@ -99,7 +99,7 @@ export class MapTransport implements Transport {
   /** Sends a payload on every channel that carries its kind. */
   broadcast(author: PeerId, bytes: Uint8Array, kind: Payload['kind'] = 'gossip'): void {
     if (this.#channels.size === 0 || bytes.byteLength > GOSSIP_BYTES_MAX) return
-    this.#forwardPayload({ kind, id: this.#newId(), author, bytes }, this.self, 'forward')
+    this.#forwardPayload({ kind, id: this.#createPayloadId(), author, bytes }, this.self, 'forward')
   }
 
   async connect(address: string): Promise<PeerId> {
@@ -141,14 +141,14 @@ export class MapTransport implements Transport {
     return this.#paused.has(peer) ? undefined : this.#running?.role
   }
 
-  onUp(channel: Channel): void {
+  onChannelUp(channel: Channel): void {
     const { peer, address } = channel.link.neighbour
     this.#channels.set(peer, channel)
     const role = channel.link.isPeerLeaf ? channel.role : undefined
     this.#callHandler('linkUp', (handlers) => handlers.linkUp(peer, address, role))
   }
 
-  onDown(channel: Channel, reason: string, silentMs: number): void {
+  onChannelDown(channel: Channel, reason: string, silentMs: number): void {
     const { peer } = channel.link
     // A peer that closes each channel at once must not keep both ends busy. The pause also puts `linkDown` before the next `linkUp`.
     if (this.#running !== undefined && !this.#paused.has(peer)) this.#pause(peer, 0)
@@ -166,7 +166,7 @@ export class MapTransport implements Transport {
     this.#callHandler('message', (handlers) => handlers.message(link.peer, bytes))
   }
 
-  notify(channel: Channel, event: 'progress' | 'gossipSkipped'): void {
+  onChannelEvent(channel: Channel, event: 'progress' | 'gossipSkipped'): void {
     const { peer } = channel.link
     if (this.#channels.get(peer) !== channel) return
     this.#callHandler(event, (handlers) => handlers[event]?.(peer))
@@ -195,7 +195,7 @@ export class MapTransport implements Transport {
       counters.gossipRejected++
       if (isPeerLeaf) this.disconnect(from, 'it sent malformed gossip', REJECTED_PAUSE_MS)
     } else if (verdict !== undefined) {
-      const id = isPeerLeaf ? this.#newId() : received.id
+      const id = isPeerLeaf ? this.#createPayloadId() : received.id
       this.#forwardPayload({ kind, id, author, bytes }, from, verdict)
     }
   }
@@ -209,7 +209,7 @@ export class MapTransport implements Transport {
     }
   }
 
-  #newId(): Uint8Array {
+  #createPayloadId(): Uint8Array {
     const id = randomBytes(PAYLOAD_ID_BYTES)
     this.#network.isCopy(id)
     return id
@@ -226,7 +226,7 @@ export class MapTransport implements Transport {
 
   #resume(peer: PeerId): void {
     clearTimeout(this.#paused.get(peer))
-    if (this.#paused.delete(peer)) this.#network.linkTo(peer)?.openIfWanted(this.#map)
+    if (this.#paused.delete(peer)) this.#network.linkTo(peer)?.openChannelIfWanted(this.#map)
   }
 
   #callHandler<T>(name: string, call: (handlers: TransportHandlers) => T): T | undefined {

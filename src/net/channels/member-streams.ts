@@ -46,7 +46,7 @@ export class MemberStreams {
 
   linkUp(peer: PeerId, connection: Connection): void {
     this.#linked.set(peer, { connection, isAttempted: false, failures: 0 })
-    this.#open(peer)
+    this.#openStream(peer)
   }
 
   linkDown(peer: PeerId, reason: string, silentMs = 0): void {
@@ -57,13 +57,13 @@ export class MemberStreams {
   }
 
   openAll(): void {
-    for (const peer of this.#linked.keys()) this.#open(peer)
+    for (const peer of this.#linked.keys()) this.#openStream(peer)
   }
 
   onStreamOpened(stream: Stream, connection: Connection): void {
     const peer = connection.remotePeer.toString()
     const linked = this.#linked.get(peer)
-    if (linked?.connection !== connection || this.#isLeaderFor(peer)) {
+    if (linked?.connection !== connection || this.#isInitiatorFor(peer)) {
       return stream.abort(new Error('not the stream that was waited for'))
     }
     linked.link?.end('the peer opened another stream')
@@ -74,14 +74,14 @@ export class MemberStreams {
     for (const peer of this.#linked.keys()) this.linkDown(peer, 'closing')
   }
 
-  #isLeaderFor(peer: PeerId): boolean {
+  #isInitiatorFor(peer: PeerId): boolean {
     return this.#host.self < peer
   }
 
-  #open(peer: PeerId): void {
+  #openStream(peer: PeerId): void {
     const { channels, options, tuning } = this.#host
     const linked = this.#linked.get(peer)
-    if (linked?.isAttempted !== false || !this.#isLeaderFor(peer)) return
+    if (linked?.isAttempted !== false || !this.#isInitiatorFor(peer)) return
     if (!channels.hasNamedMaps && options.leaves?.hasLeaves?.() !== true) return
     linked.isAttempted = true
     const { signal, clear } = timeoutSignal(tuning.linkSetupMs)
@@ -93,16 +93,16 @@ export class MemberStreams {
         else stream.abort(new Error('the link is down'))
       })
       .catch((error: Error) => {
-        if (error.name !== 'UnsupportedProtocolError') this.#openLater(peer, linked)
+        if (error.name !== 'UnsupportedProtocolError') this.#reopenStreamLater(peer, linked)
       })
   }
 
-  #openLater(peer: PeerId, linked: Linked): void {
-    if (this.#linked.get(peer) !== linked || !this.#isLeaderFor(peer)) return
+  #reopenStreamLater(peer: PeerId, linked: Linked): void {
+    if (this.#linked.get(peer) !== linked || !this.#isInitiatorFor(peer)) return
     const delayMs = this.#host.tuning.reopenMs * 2 ** Math.min(linked.failures++, DOUBLINGS_MAX)
     linked.timer = setTimeout(() => {
       linked.isAttempted = false
-      this.#open(peer)
+      this.#openStream(peer)
     }, delayMs)
   }
 
@@ -110,14 +110,14 @@ export class MemberStreams {
     const { channels, options, tuning, counters, log } = this.#host
     const { remoteAddr, direction } = linked.connection
     const reports = options.leaves?.observer?.onMemberConnected(peer, (bytes) =>
-      link.sendReport(bytes),
+      link.sendLeafReport(bytes),
     )
     const link: ChannelLink = new ChannelLink(channels, {
       peer,
       address: String(remoteAddr),
       direction,
       stream,
-      leads: this.#isLeaderFor(peer),
+      leads: this.#isInitiatorFor(peer),
       isPeerLeaf: false,
       tuning,
       // Each map counts its own messages.
@@ -131,7 +131,7 @@ export class MemberStreams {
           counters.protocolViolations++
           log.warn({ peer, reason }, 'bad frame')
         }
-        this.#openLater(peer, linked)
+        this.#reopenStreamLater(peer, linked)
       },
     })
     linked.link = link

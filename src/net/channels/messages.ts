@@ -151,7 +151,7 @@ export function decodeChannelMessage(bytes: Uint8Array): ChannelMessage | undefi
     case 'report':
       return { kind, channel, bytes: rest }
     case 'run':
-      return { kind, channel, ...decodeRunInfo(rest) }
+      return { kind, channel, ...decodeProcessInfo(rest) }
     case 'gossip':
     case 'pubsub':
       return { kind, channel, ...decodePayload(rest) }
@@ -167,7 +167,7 @@ function decodeStatus([flags = 0, rank = 1]: Uint8Array): MemberStatus {
   return { impairment, isDuplicate: (flags & DUPLICATE) !== 0 }
 }
 
-function decodeRunInfo(rest: Uint8Array): Run {
+function decodeProcessInfo(rest: Uint8Array): Run {
   try {
     return { id: rest.subarray(0, RUN_ID_BYTES), upMs: varint.decode(rest, RUN_ID_BYTES) }
   } catch {

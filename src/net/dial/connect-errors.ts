@@ -111,7 +111,7 @@ export function classifyDialError(error: unknown): FailureCause {
 }
 
 /** The peers that answered a dial in place of the one that it named. */
-export function unexpectedPeers(error: unknown): string[] {
+export function mismatchedPeerIdsOf(error: unknown): string[] {
   return errorMessagesOf(error)
     .flatMap((message) => /identity key (\w+) does not match expected/.exec(message)?.[1] ?? [])
     .filter(isPeerId)

@@ -13,7 +13,7 @@
  */
 import type { AddressBook } from '../address/address-book.ts'
 import { endpointOf, parseAddress } from '../address/addresses.ts'
-import { classifyDialError, unexpectedPeers } from './connect-errors.ts'
+import { classifyDialError, mismatchedPeerIdsOf } from './connect-errors.ts'
 import type { Log } from '../../log.ts'
 import { shuffled, selectPeersToDial } from '../discovery/neighbourhood.ts'
 import type { RosterPort } from '../roster-port.ts'
@@ -111,7 +111,7 @@ export class Dialler {
     this.#bootstrap = [...new Set(addresses)].map((address) => {
       const target = this.#byAddress.get(address) ?? {
         bootstrap: address,
-        peer: parseAddress(address).peer ?? peerAt(this.#deps.book, address),
+        peer: parseAddress(address).peer ?? lastPeerSeenAt(this.#deps.book, address),
         failures: 0,
         dueAt: 0,
         dialling: false,
@@ -130,7 +130,7 @@ export class Dialler {
   start(): void {
     this.#running = true
     this.#scheduleExploratoryDial()
-    this.#scheduleFallback()
+    this.#scheduleFallbackDials()
     this.#tick()
   }
 
@@ -165,11 +165,11 @@ export class Dialler {
 
   /** A peer was announced on the network. */
   onPeerDiscovered(peer: PeerId, addresses: string[]): void {
-    this.#addDiscovered(peer, addresses)
+    this.#addDiscoveredPeer(peer, addresses)
     this.#tick()
   }
 
-  #addDiscovered(peer: PeerId, addresses: string[]): void {
+  #addDiscoveredPeer(peer: PeerId, addresses: string[]): void {
     const known = this.#discovered.delete(peer)
     if (!known && this.#discovered.size >= DISCOVERED_MAX) return
     this.#discovered.set(peer, { addresses, until: performance.now() + DISCOVERED_FOR_MS })
@@ -216,7 +216,7 @@ export class Dialler {
     this.#pruneExpired(now)
     const exploring = now >= this.#exploreAt
     if (exploring) this.#scheduleExploratoryDial()
-    let next = Math.min(this.#exploreAt, this.#dialFallback(now))
+    let next = Math.min(this.#exploreAt, this.#dialFallbackAddressesIfDue(now))
     for (const target of this.#targetsByPriority(exploring)) {
       const dueAt = Math.max(target.dueAt, this.#paused.get(target.peer ?? '') ?? 0)
       if (dueAt > now) next = Math.min(next, dueAt)
@@ -226,7 +226,7 @@ export class Dialler {
   }
 
   /** Begins a round of fallback addresses if one is due. Returns when the next one is. */
-  #dialFallback(now: number): number {
+  #dialFallbackAddressesIfDue(now: number): number {
     const { fallback, roster, linked, dial } = this.#deps
     if (fallback === undefined || roster?.hasRoster !== true) return Infinity
     const isAlone = linked().size === 0
@@ -244,13 +244,13 @@ export class Dialler {
       ),
     )
     void Promise.allSettled(dials).then(() => {
-      this.#scheduleFallback()
+      this.#scheduleFallbackDials()
       this.#tick()
     })
     return Infinity
   }
 
-  #scheduleFallback(): void {
+  #scheduleFallbackDials(): void {
     this.#fallback.pauseMs = this.#backoffMs(++this.#fallback.rounds)
     this.#fallback.endedAt = performance.now()
   }
@@ -276,7 +276,7 @@ export class Dialler {
     }
     const isFull = (): boolean => up.size + this.#dialling >= tuning.linksWanted
     const needed = new Set(
-      this.#deps.needsAllBootstrap?.() === true ? this.#unansweredBootstrap() : [],
+      this.#deps.needsAllBootstrap?.() === true ? this.#unansweredBootstrapTargets() : [],
     )
     yield* needed
     const bootstrap = this.#bootstrap.filter(
@@ -306,7 +306,7 @@ export class Dialler {
     }
   }
 
-  #unansweredBootstrap(): Target[] {
+  #unansweredBootstrapTargets(): Target[] {
     return this.#bootstrap.filter(
       ({ bootstrap = '', hasAnswered, dialling }) =>
         hasAnswered !== true && !dialling && !this.#deps.isOwn(bootstrap),
@@ -399,8 +399,9 @@ export class Dialler {
     if (!this.#running) return
     this.#logFailure(target, addresses, classifyDialError(error).reason)
     if (roster?.hasRoster !== true) return
-    for (const peer of unexpectedPeers(error)) {
-      if (peer !== self && !linked().has(peer)) this.#addDiscovered(peer, addresses.map(endpointOf))
+    for (const peer of mismatchedPeerIdsOf(error)) {
+      if (peer !== self && !linked().has(peer))
+        this.#addDiscoveredPeer(peer, addresses.map(endpointOf))
     }
   }
 
@@ -433,6 +434,6 @@ export class Dialler {
 const TICK_MS_MAX = 60_000
 
 /** The peer that was seen last at an address. Addresses are reused, so the book may have several. */
-function peerAt(book: AddressBook, address: string): PeerId | undefined {
+function lastPeerSeenAt(book: AddressBook, address: string): PeerId | undefined {
   return [...book.entries()].findLast(({ addresses }) => addresses.includes(address))?.peer
 }

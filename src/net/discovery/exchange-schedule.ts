@@ -23,22 +23,23 @@ export class ExchangeSchedule {
   }
 
   /** Never rejects. `leaving`: the link will be pruned. */
-  async sendTo(peer: PeerId, leaving = false): Promise<void> {
+  async sendPeerListTo(peer: PeerId, leaving = false): Promise<void> {
     try {
-      await this.#host.exchange?.sendTo(peer, leaving)
+      await this.#host.exchange?.sendPeerListTo(peer, leaving)
     } catch (error) {
       this.#host.log.debug({ peer, err: error }, 'peer exchange not sent')
     }
   }
 
-  sendToAll(): void {
+  broadcastPeerList(): void {
     clearTimeout(this.#timer)
     this.#timer = undefined
-    for (const peer of this.#host.neighbours()) void this.sendTo(peer)
+    for (const peer of this.#host.neighbours()) void this.sendPeerListTo(peer)
   }
 
-  sendToAllSoon(): void {
-    if (!this.#isStopped) this.#timer ??= setTimeout(() => this.sendToAll(), ANNOUNCE_DELAY_MS)
+  broadcastPeerListSoon(): void {
+    if (!this.#isStopped)
+      this.#timer ??= setTimeout(() => this.broadcastPeerList(), ANNOUNCE_DELAY_MS)
   }
 
   stop(): void {

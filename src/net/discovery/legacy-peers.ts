@@ -51,19 +51,19 @@ export class LegacyPeers {
     this.#lostAt.delete(peer)
   }
 
-  reports(): LegacyReports {
+  livenessReports(): LegacyReports {
     const lost = this.#host
       .reports()
       .flatMap((report) => [...(report.lost ?? []), ...(report.lostElsewhere ?? [])])
-    return { running: this.#reportedRunningPeers(), lost: new Set(lost) }
+    return { running: this.#peersReportedAlive(), lost: new Set(lost) }
   }
 
   /** The fields of the next message. */
-  lostPeerFields(neighbours: readonly PeerId[]): { lost: PeerId[]; lostElsewhere: PeerId[] } {
+  lostPeersToAdvertise(neighbours: readonly PeerId[]): { lost: PeerId[]; lostElsewhere: PeerId[] } {
     for (const peer of this.#lostAt.keys()) {
       if (!this.#host.isInBook(peer)) this.#lostAt.delete(peer)
     }
-    const running = this.#reportedRunningPeers()
+    const running = this.#peersReportedAlive()
     const here = [...this.#lostAt].filter(([peer, at]) => (running.get(peer)?.at ?? 0) < at)
     const elsewhere = new Set(this.#host.reports().flatMap(({ lost = [] }) => lost))
     for (const peer of [...neighbours, ...running.keys(), ...this.#lostAt.keys()]) {
@@ -78,7 +78,7 @@ export class LegacyPeers {
   }
 
   /** The neighbours of legacy neighbours, each with the time of the latest report that names it. */
-  #reportedRunningPeers(): Map<PeerId, About & { at: number }> {
+  #peersReportedAlive(): Map<PeerId, About & { at: number }> {
     const running = new Map<PeerId, About & { at: number }>()
     for (const { peers, at, isDelta } of this.#host.reports()) {
       if (isDelta) continue

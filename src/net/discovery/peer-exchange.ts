@@ -130,11 +130,11 @@ export class PeerExchange {
     if (isLost) this.legacy.markLost(peer)
   }
 
-  async sendTo(peer: PeerId, leaving = false): Promise<void> {
+  async sendPeerListTo(peer: PeerId, leaving = false): Promise<void> {
     const connection = this.#deps.connectionTo(peer)
     if (connection === undefined) return
     const neighbours = this.#deps.neighbours()
-    this.#pruneUnlinkedReports()
+    this.#dropMessagesOfUnlinkedPeers()
     const sent = this.#sent.get(peer) ?? { addresses: new Map<PeerId, string>(), fields: '' }
     this.#sent.set(peer, sent)
     const isDelta = this.#reports.get(peer)?.isDelta === true
@@ -146,7 +146,7 @@ export class PeerExchange {
       links: neighbours.length,
       accepts: this.#deps.accepts(),
       ...(leaving ? { leaving } : {}),
-      ...this.legacy.lostPeerFields(neighbours),
+      ...this.legacy.lostPeersToAdvertise(neighbours),
       ...(this.#deps.members === undefined ? {} : { memberList: true }),
     }
     const fieldsText = JSON.stringify(fields)
@@ -159,7 +159,7 @@ export class PeerExchange {
   }
 
   /** Drops the messages of peers whose link never came up. */
-  #pruneUnlinkedReports(): void {
+  #dropMessagesOfUnlinkedPeers(): void {
     for (const [peer, { at }] of this.#reports) {
       const isOld = performance.now() - at > LINK_EXPECTED_MS
       if (isOld && this.#deps.connectionTo(peer) === undefined) this.#reports.delete(peer)
@@ -185,7 +185,7 @@ export class PeerExchange {
           .filter((address) => local || !isLoopback(address))
           .filter((address) => address.length <= ADDRESS_LENGTH_MAX)
           .slice(0, ADVERTISED_ADDRESSES_MAX),
-        ...truncateFields(about(other)),
+        ...truncateNameAndRelease(about(other)),
       }))
     return shuffled(list, Math.random)
   }
@@ -204,7 +204,8 @@ export class PeerExchange {
     for (const { peer, addresses } of message.peers) {
       const usable = addresses.filter(isDialable).map(endpointOf)
       if (peer === this.#deps.self || usable.length === 0 || !isPeerId(peer)) continue
-      if (this.#deps.allows(peer) && this.#deps.book.addReported(peer, usable)) news.push(peer)
+      if (this.#deps.allows(peer) && this.#deps.book.addReportedAddresses(peer, usable))
+        news.push(peer)
     }
     if (news.length > 0) this.#deps.learned(news)
     if (message.leaving !== true) return
@@ -218,7 +219,7 @@ function joinSortedAddresses({ addresses }: ExchangeMessage['peers'][number]): s
   return addresses.toSorted().join()
 }
 
-function truncateFields({ name, release }: About): About {
+function truncateNameAndRelease({ name, release }: About): About {
   return {
     ...(name === undefined ? {} : { name: name.slice(0, WORD_LENGTH_MAX) }),
     ...(release === undefined ? {} : { release: release.slice(0, WORD_LENGTH_MAX) }),

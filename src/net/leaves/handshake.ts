@@ -9,7 +9,7 @@ import { createHmac } from 'node:crypto'
 import { noise } from '@chainsafe/libp2p-noise'
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
 import type { ConnectionEncrypter } from '@libp2p/interface'
-import { handshakeOf } from '../admission/admission.ts'
+import { handshakeParametersOf } from '../admission/admission.ts'
 import { coalesceWrites } from '../libp2p/patches/write-coalescing.ts'
 
 const LEAF_SUFFIX = '/leaf/1'
@@ -20,7 +20,7 @@ export function createLeafEncrypter(
   components: NoiseComponents,
 ): ConnectionEncrypter {
   const secret = createHmac('sha256', fingerprintKey).update('hearsay/1 leaf secret').digest()
-  const { protocol, prologue } = handshakeOf(secret)
+  const { protocol, prologue } = handshakeParametersOf(secret)
   const inner = noise({ prologueBytes: prologue })(components)
   const noMuxer = { skipStreamMuxerNegotiation: true }
   return {

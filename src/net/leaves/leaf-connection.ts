@@ -105,7 +105,7 @@ export class LeafConnection implements LeafLink {
   }
 
   /** Resolves when the leaf has named its process, or has had the time for that. */
-  async awaitRunInfo(): Promise<void> {
+  async awaitProcessInfo(): Promise<void> {
     if (this.run === undefined) await this.#waitForLeafOrTimeout()
   }
 

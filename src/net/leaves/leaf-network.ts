@@ -75,7 +75,7 @@ export interface LeafNetwork extends MapNetwork {
   /** Begins to dial, and does not wait for a link. */
   start(handlers?: LeafHandlers): Promise<void>
   /** Sends the report again. False if the link has no room for it now. */
-  sendReport(): boolean
+  sendHealthReport(): boolean
   status(): LeafLinkStatus
   /** The messages of all maps and of the roster together, and the failed dials. */
   counters(): TransportCounters
@@ -160,7 +160,7 @@ class Leaf implements LeafNetwork {
     this.#node = node
     const stepMs = pingAfterMs / CHECKS_PER_SILENCE
     this.#checkTimer = setInterval(() => this.#current?.link.checkLiveness(stepMs), stepMs)
-    this.#beginSearch()
+    this.#beginMemberSearch()
   }
 
   transportOf(map: string): Transport {
@@ -183,9 +183,9 @@ class Leaf implements LeafNetwork {
     return { wasRemoved, member: { peer, address, connectedAt, ...(impairment && { impairment }) } }
   }
 
-  sendReport(): boolean {
+  sendHealthReport(): boolean {
     const report = this.#handlers?.report()
-    return report === undefined || this.#current?.link.sendReport(report) !== false
+    return report === undefined || this.#current?.link.sendLeafReport(report) !== false
   }
 
   counters(): TransportCounters {
@@ -215,7 +215,7 @@ class Leaf implements LeafNetwork {
   }
 
   /** Sets the time of the next search. The jitter spreads the leaves of a member that has restarted. */
-  #scheduleSearch(): void {
+  #scheduleMemberSearch(): void {
     clearTimeout(this.#searchTimer)
     if (this.#search !== undefined || this.#closing.signal.aborted) return
     const { dialBackoffMinMs, dialBackoffMaxMs, moveAfterMs } = this.#tuning
@@ -223,13 +223,16 @@ class Leaf implements LeafNetwork {
       this.#current !== undefined && this.#current.impairment === undefined
         ? moveAfterMs
         : Math.min(dialBackoffMinMs * 2 ** ++this.#attempts, dialBackoffMaxMs)
-    this.#searchTimer = setTimeout(() => this.#beginSearch(), longestMs * (1 - Math.random() / 2))
+    this.#searchTimer = setTimeout(
+      () => this.#beginMemberSearch(),
+      longestMs * (1 - Math.random() / 2),
+    )
   }
 
-  #beginSearch(): void {
+  #beginMemberSearch(): void {
     this.#search = this.#findMember().finally(() => {
       this.#search = undefined
-      this.#scheduleSearch()
+      this.#scheduleMemberSearch()
     })
   }
 
@@ -338,7 +341,10 @@ class Leaf implements LeafNetwork {
         },
       })
       const uplink: Uplink = { link, impairment: undefined, upAt: performance.now() }
-      link.sendRunInfo({ id: this.#run.id, upMs: Math.round(uplink.upAt - this.#run.startedAt) })
+      link.sendProcessInfo({
+        id: this.#run.id,
+        upMs: Math.round(uplink.upAt - this.#run.startedAt),
+      })
     })
   }
 
@@ -348,7 +354,7 @@ class Leaf implements LeafNetwork {
     this.#hasWarned = false
     const { peer, address } = found.link.neighbour
     this.#options.log.info({ peer, address }, 'member connected')
-    this.sendReport()
+    this.sendHealthReport()
     this.#channels.add(found.link)
   }
 
@@ -361,7 +367,7 @@ class Leaf implements LeafNetwork {
 
   #onUplinkChanged({ upAt }: Uplink): void {
     if (performance.now() - upAt >= LINK_STABLE_MS) this.#attempts = 0
-    this.#scheduleSearch()
+    this.#scheduleMemberSearch()
   }
 }
 

@@ -155,7 +155,7 @@ export class Leaves {
    * (L11 younger-leaf-stops).
    */
   async #evictDuplicate(incumbent: LeafConnection, newcomer: LeafConnection): Promise<void> {
-    await newcomer.awaitRunInfo()
+    await newcomer.awaitProcessInfo()
     const [held, offered] = [incumbent.run, newcomer.run]
     const isSameProcess = held !== undefined && held.id === offered?.id
     if (isSameProcess || !incumbent.link.isUp || !newcomer.link.isUp) return

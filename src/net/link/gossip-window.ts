@@ -109,7 +109,7 @@ export class GossipWindow {
   }
 
   #flushQueue(now: number): void {
-    this.#dropOverdue(now)
+    this.#dropOverduePayloads(now)
     while (this.#waiting.length > 0 && this.#hasRoom(now)) {
       const payload = this.#waiting.shift()!
       this.#waitingBytes -= payload.bytes
@@ -128,7 +128,7 @@ export class GossipWindow {
     this.#pings.push({ position: this.#host.ping(), sent: this.#sent })
   }
 
-  #dropOverdue(now: number): void {
+  #dropOverduePayloads(now: number): void {
     const [oldest] = this.#waiting
     const isFull = this.#waitingBytes > this.#waitingBytesMax
     const waitMs = this.#behind === undefined ? WAIT_MS_MAX : MESSAGE_WAIT_MS_MAX

@@ -1,6 +1,6 @@
 /**
  * A link: two streams of one connection. This daemon sends on its own stream, and the peer on the other. A link that carries
- * channels has one stream for both directions instead (`openOn`).
+ * channels has one stream for both directions instead (`openOnDuplexStream`).
  *
  * A link is `opening` until both streams are open, then `up`, and at last `down`. In between it may be `leaving`: its user
  * has ended it, but the peer still reads the last messages. Both streams are closed when either of them fails, when the
@@ -176,12 +176,12 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   /** Monotonic time when something last arrived. */
-  get receivedAt(): number {
+  get lastReceivedAt(): number {
     return this.#receivedAt
   }
 
   /** Whether something was queued in this turn of the event loop, so that it cannot have been sent yet. */
-  get hasJustQueued(): boolean {
+  get hasQueuedThisTick(): boolean {
     return this.#state === 'up' && this.#queuedThisTick
   }
 
@@ -191,7 +191,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   /** Whether it finds out by itself that the peer is gone. `checkLiveness` must then be called regularly. */
-  get hasDetector(): boolean {
+  get hasFailureDetector(): boolean {
     return this.#acks !== undefined
   }
 
@@ -199,7 +199,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     return this.#acks !== undefined && this.#tuning.compression === true
   }
 
-  get hasInbound(): boolean {
+  get hasInboundStream(): boolean {
     return this.#inbound !== undefined
   }
 
@@ -218,7 +218,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     }
     this.#outbound = stream
     this.#endOnClose(stream)
-    this.#startIfOpen()
+    this.#startIfBothStreamsOpen()
   }
 
   /** Takes the stream that the peer opened. Call it in the handler of the stream, before its first `await`. */
@@ -226,11 +226,11 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#inbound = stream
     this.#received = read(stream)
     this.#endOnClose(stream)
-    this.#startIfOpen()
+    this.#startIfBothStreamsOpen()
   }
 
   /** Uses one open stream for both directions, with acknowledgements and gossip. The link is up when this returns. */
-  openOn(stream: MessageStream): void {
+  openOnDuplexStream(stream: MessageStream): void {
     const isPaced = this.#limits.readBytesPerSecond !== undefined
     this.#outbound = this.#inbound = stream
     this.#carriesGossip = true
@@ -248,7 +248,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     })
   }
 
-  #startIfOpen(): void {
+  #startIfBothStreamsOpen(): void {
     if (this.#state !== 'opening') return
     if (this.#outbound === undefined || this.#received === undefined) return
     if (this.#outbound.protocol !== this.#inbound?.protocol) {

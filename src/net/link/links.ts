@@ -95,7 +95,7 @@ export class Links {
     this.#events = options.events
     this.#log = options.log
     this.#duplicates = new DuplicateIdentity({
-      open: (peer) => this.#openConnections(peer),
+      open: (peer) => this.#openConnectionsOf(peer),
       take: (peer, connection) => this.#useConnection(peer, connection),
       streamOpened: (stream, connection) => this.onStreamOpened(stream, connection),
       send: (peer, bytes) => this.send(peer, 'control', bytes),
@@ -126,7 +126,9 @@ export class Links {
     const since = performance.now() - forMs
     return connections.filter((connection) => {
       const link = this.#peers.get(connection.remotePeer.toString())?.link
-      return link?.connection !== connection || (!link.hasDetector && link.receivedAt < since)
+      return (
+        link?.connection !== connection || (!link.hasFailureDetector && link.lastReceivedAt < since)
+      )
     })
   }
 
@@ -194,7 +196,7 @@ export class Links {
       if (this.#isLeaderFor(peer)) this.#createLink(peer, state, connection).open()
       else this.#startLeaderTimeout(peer, state)
     }
-    if (this.#isLeaderFor(peer) && this.#openConnections(peer).length > 1) {
+    if (this.#isLeaderFor(peer) && this.#openConnectionsOf(peer).length > 1) {
       state.settleTimer ??= setTimeout(() => {
         state.settleTimer = undefined
         this.#closeSurplusConnections(peer, state)
@@ -207,7 +209,7 @@ export class Links {
     const state = this.#peers.get(peer)
     if (state === undefined || this.#closed) return
     if (state.link?.connection === connection) state.link.end('the connection closed')
-    if (this.#openConnections(peer).length > 0) {
+    if (this.#openConnectionsOf(peer).length > 0) {
       this.#events.onConnectionsChanged(peer)
       return
     }
@@ -215,7 +217,7 @@ export class Links {
   }
 
   onStreamOpened(stream: Stream, connection: Connection): void {
-    if (this.#duplicates.holdStreamIfUndecided(stream, connection)) return undefined
+    if (this.#duplicates.holdStreamIfQuarantined(stream, connection)) return undefined
     if (this.#closed || !this.#isOpen(connection)) {
       return stream.abort(new Error('the connection is closing'))
     }
@@ -223,7 +225,7 @@ export class Links {
     const state = this.#stateOf(peer)
     if (this.#isLeaderFor(peer)) {
       const { link } = state
-      if (link?.connection === connection && !link.hasInbound) link.accept(stream)
+      if (link?.connection === connection && !link.hasInboundStream) link.accept(stream)
       else stream.abort(new Error('not the stream that was waited for'))
     } else {
       state.link?.end('the peer connected again')
@@ -248,7 +250,7 @@ export class Links {
   #closeGracefully(peer: PeerId, connections: readonly Connection[], reason: string): void {
     const link = this.#peers.get(peer)?.link
     const error = new Error(reason)
-    if (link === undefined || !link.hasJustQueued || !connections.includes(link.connection)) {
+    if (link === undefined || !link.hasQueuedThisTick || !connections.includes(link.connection)) {
       if (link !== undefined && connections.includes(link.connection)) link.end(reason)
       for (const connection of connections) connection.abort(error)
       return
@@ -281,7 +283,7 @@ export class Links {
     return this.#self < peer
   }
 
-  #openConnections(peer: PeerId): Connection[] {
+  #openConnectionsOf(peer: PeerId): Connection[] {
     return this.#connections(peer).filter((connection) => this.#isOpen(connection))
   }
 
@@ -363,7 +365,7 @@ export class Links {
       this.#tuning.reopenMs * 2 ** Math.max(0, state.failures - 1) * (0.5 + Math.random())
     state.cancelWait()
     const timer = setTimeout(() => {
-      const connection = this.#openConnections(peer).at(-1)
+      const connection = this.#openConnectionsOf(peer).at(-1)
       if (state.link === undefined && connection !== undefined) {
         this.#createLink(peer, state, connection).open()
       }
@@ -383,7 +385,7 @@ export class Links {
   /** Closes one of several connections to a peer. Only the leader does this, so that the two sides never close both. */
   #closeSurplusConnections(peer: PeerId, state: PeerState): void {
     const openedAt = (connection: Connection): number => this.#openedAt.get(connection) ?? 0
-    const connections = this.#openConnections(peer).sort((a, b) => openedAt(a) - openedAt(b))
+    const connections = this.#openConnectionsOf(peer).sort((a, b) => openedAt(a) - openedAt(b))
     const newest = connections.at(-1)
     if (newest === undefined || connections.length < 2) return
     const carrier = state.link?.connection

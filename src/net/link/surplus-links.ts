@@ -20,7 +20,7 @@ export interface SurplusParts {
 }
 
 /** Returns how many links are pruned. Their peers are notified first, so that they connect to others for a while. */
-export function pruneSurplus(
+export function pruneSurplusLinks(
   self: PeerId,
   { links, dialler, exchange, exchangeSchedule, dialFailures }: SurplusParts,
   { linksWanted: wanted, linksMax: max, linkGraceMs: graceMs }: Libp2pTransportTuning,
@@ -34,7 +34,7 @@ export function pruneSurplus(
   const pruned = selectLinksToPrune(self, views, bounds, performance.now(), Math.random)
   for (const peer of pruned) {
     dialler.pause(peer, PRUNE_BACKOFF_MS)
-    void exchangeSchedule.sendTo(peer, true).then(() => {
+    void exchangeSchedule.sendPeerListTo(peer, true).then(() => {
       dialFailures.recordPruned(peer)
       links.disconnect(peer, 'there are enough links')
     })

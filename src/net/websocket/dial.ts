@@ -10,7 +10,7 @@ import { parseAddress } from '../address/addresses.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import { WebSocketError } from '../dial/connect-errors.ts'
 import { WEBSOCKET_OPTIONS, WebSocketConnection } from './connection.ts'
-import { openSocket, withConnectError } from './open-socket.ts'
+import { openSocket, wrapConnectError } from './open-socket.ts'
 import { RATE_LIMITED, formatHttpStatus, TOO_MANY_REQUESTS } from './proxy.ts'
 import type { DialSettings } from './settings.ts'
 
@@ -47,7 +47,7 @@ async function openWebSocket(
   try {
     return {
       socket,
-      webSocket: await withConnectError('no WebSocket opened', upgrade(socket, url, signal)),
+      webSocket: await wrapConnectError('no WebSocket opened', upgrade(socket, url, signal)),
     }
   } catch (error) {
     socket.destroy()

@@ -45,7 +45,7 @@ class Opening {
       const plain = await (proxy === undefined
         ? this.#connect(url)
         : this.#connectThroughProxy(proxy, url))
-      return await withConnectError('TLS failed', this.#startTls(plain, url), this.#tlsAdvice)
+      return await wrapConnectError('TLS failed', this.#startTls(plain, url), this.#tlsAdvice)
     } catch (error) {
       for (const socket of this.#sockets.toReversed()) socket.destroy()
       throw error
@@ -79,13 +79,13 @@ class Opening {
 
   async #connectThroughProxy(proxy: URL, url: URL): Promise<Socket> {
     const name = `the proxy ${authorityOf(proxy)}`
-    const plain = await withConnectError(`${name} cannot be reached`, this.#connect(proxy))
-    const socket = await withConnectError(
+    const plain = await wrapConnectError(`${name} cannot be reached`, this.#connect(proxy))
+    const socket = await wrapConnectError(
       `TLS with ${name} failed`,
       this.#startTls(plain, proxy),
       this.#tlsAdvice,
     )
-    await withConnectError(`${name} opened no tunnel`, openTunnel(socket, proxy, url, this.#signal))
+    await wrapConnectError(`${name} opened no tunnel`, openTunnel(socket, proxy, url, this.#signal))
     return socket
   }
 
@@ -103,7 +103,7 @@ class Opening {
   }
 }
 
-export async function withConnectError<T>(
+export async function wrapConnectError<T>(
   failure: string,
   work: Promise<T>,
   advice: (code: string) => string = () => '',

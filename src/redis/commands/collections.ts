@@ -1,7 +1,7 @@
 /** What the collections share: their entries, scans, and random choices. */
 import { BY_TAG } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
-import { removePart } from '../../core/data-types/index.ts'
+import { removeCollectionElement } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { NOT_AN_INTEGER, SYNTAX } from './arguments.ts'
 import { readCommand, writeCommand } from './command.ts'
@@ -31,7 +31,7 @@ export function removeElementsCommand(tag: PartTag, event: string): WriteCommand
       // Only for WRONGTYPE: a key that has expired here may have been extended elsewhere.
       existsWithType(txn, key, BY_TAG[tag].kind)
       let removed = 0
-      for (const field of fields) if (removePart(txn, key, tag, field)) removed++
+      for (const field of fields) if (removeCollectionElement(txn, key, tag, field)) removed++
       if (removed > 0) notify(event, key)
       if (removed > 0 && !keyExists(txn, key)) notify('del', key)
       return removed

@@ -4,7 +4,7 @@ import {
   cellName,
   entriesInOrder,
   readUnexpiredCell,
-  removePart,
+  removeCollectionElement,
 } from '../../core/data-types/index.ts'
 import type { NewCollection } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
@@ -132,7 +132,7 @@ function smove(args: Arguments, notify: Notify): Write {
     if (from === to) return 1
     // First, because it may have to be called again.
     const isNew = addMember(txn, to, member)
-    removePart(txn, from, 'm', member)
+    removeCollectionElement(txn, from, 'm', member)
     notify('srem', from)
     if (!keyExists(txn, from)) notify('del', from)
     notify(isNew ? 'sadd' : undefined, to)
@@ -149,7 +149,7 @@ function spop(args: Arguments, notify: Notify): Write {
   if (count !== undefined && count < 0) throw new Failure(POSITIVE)
   return (txn) => {
     const chosen = randomEntries(txn, key, 'm', count ?? 1).map(({ field }) => field)
-    for (const member of chosen) removePart(txn, key, 'm', member)
+    for (const member of chosen) removeCollectionElement(txn, key, 'm', member)
     if (chosen.length > 0) notify('spop', key)
     if (chosen.length > 0 && !keyExists(txn, key)) notify('del', key)
     const reply: Reply = count === undefined ? (chosen[0] ?? null) : aggregateReply('set', chosen)

@@ -37,7 +37,7 @@ const ONLY_DEFAULT = {
   whyNotHeld: () => 'there is no such map',
   open: () => assert.fail('there is no named map'),
   removeDroppedMaps: () => Promise.resolve(),
-  follow: () => undefined,
+  followRoster: () => undefined,
   recheckHolders: () => undefined,
   findUnlistedMaps: () => Promise.resolve([]),
 }

@@ -116,7 +116,7 @@ describe('the status of a daemon', () => {
     assert.equal((await daemon.status()).store.failing, undefined)
   })
 
-  it("sets `settled` in the statistics of the last hour only if no daemon is missing or lagging", async () => {
+  it('sets `settled` in the statistics of the last hour only if no daemon is missing or lagging', async () => {
     await until('b is settled', () => b.lastHour().settled)
     const { since, intervalMs } = b.lastHour()
     assert.ok(since >= startedAfter && since <= Date.now(), `since ${since}`)
@@ -178,7 +178,10 @@ describe('the status of an unhealthy daemon', () => {
   }
 
   /** From parts that say this about themselves. */
-  function statusFrom(parts: Partial<Pick<CoreDriver, 'loss' | 'commitMs'>>, lossAt: number) {
+  function statusFrom(
+    parts: Partial<Pick<CoreDriver, 'lastDataLoss' | 'commitMs'>>,
+    lossAt: number,
+  ) {
     const driver = {
       ...parts,
       status: () => ({ ...core, lossAt }),
@@ -216,7 +219,7 @@ describe('the status of an unhealthy daemon', () => {
 
   it('includes every field that its subsystems report', async () => {
     const loss = { at: 10, items: 26, damage: ['a record'] }
-    const { link, status } = statusFrom({ loss, commitMs: 27 }, 10)
+    const { link, status } = statusFrom({ lastDataLoss: loss, commitMs: 27 }, 10)
     const { store, ...rest } = await status
     assert.deepEqual(store, {
       sizeBytes: 23,
@@ -272,8 +275,8 @@ describe('the status of an unhealthy daemon', () => {
   })
 
   it('reports whether lost data has been recovered, even if the loss occurred before the last restart', async () => {
-    const lossOf = async (loss: CoreDriver['loss'], lossAt: number) =>
-      (await statusFrom({ loss }, lossAt).status).store.loss
+    const lossOf = async (loss: CoreDriver['lastDataLoss'], lossAt: number) =>
+      (await statusFrom({ lastDataLoss: loss }, lossAt).status).store.loss
     const found = { at: 10, items: undefined, damage: ['a record'] }
     assert.deepEqual(await lossOf(found, 0), { at: 10, madeUp: true, damage: ['a record'] })
     assert.deepEqual(await lossOf(undefined, 10), { at: 10, madeUp: false })

@@ -143,7 +143,7 @@ describe('the integrity check of a running store', () => {
     assert.deepEqual((await checker().verify()).damage, [])
     await close()
     await open()
-    assert.equal(driver.loss, undefined)
+    assert.equal(driver.lastDataLoss, undefined)
     assert.equal(driver.map.keys, KEYS + written)
   })
 
@@ -262,12 +262,12 @@ describe('the integrity check of a running store', () => {
       await assert.rejects(write('in doubt'), { code: 'STORE_FAILED' })
       assert.equal(await driver.rewriteStore(data.store), false, 'two write it again')
       await until('the store is open again', () => driver.view.storeFailed === undefined)
-      assert.equal(driver.loss, undefined)
+      assert.equal(driver.lastDataLoss, undefined)
       assert.equal(driver.map.keys, KEYS + 1)
       await write('afterwards')
       await close()
       await open()
-      assert.equal(driver.loss, undefined)
+      assert.equal(driver.lastDataLoss, undefined)
       assert.equal(driver.map.keys, KEYS + 2)
     })
   }

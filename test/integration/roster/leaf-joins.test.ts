@@ -87,7 +87,7 @@ describe('a fleet with leaves and maps', function () {
       { name: 'default', bytesMax: undefined, role: 'reader', resyncs: 0 },
     ])
     assert.deepEqual(
-      roster.holders('pump').map(({ name }) => name),
+      roster.membersAndWritersOf('pump').map(({ name }) => name),
       ['hub', 'pump'],
     )
     await assert.rejects(roster.init({ newKey: true }), { code: 'NOT_A_MEMBER' })

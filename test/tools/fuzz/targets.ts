@@ -9,7 +9,7 @@ import { Responder } from '../../../src/core/anti-entropy/responder.ts'
 import { compareDigests, decodeDigest, makeDigest } from '../../../src/core/anti-entropy/digest.ts'
 import { PullInitiator } from '../../../src/core/anti-entropy/pull/pull-ask.ts'
 import { processRangeResponse } from '../../../src/core/anti-entropy/ranges/ranges.ts'
-import { decodeRangeClaims } from '../../../src/core/anti-entropy/ranges/range-codec.ts'
+import { decodeRangeSummaries } from '../../../src/core/anti-entropy/ranges/range-codec.ts'
 import { Loader } from '../../../src/core/map/records/loader.ts'
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
 import { Replica } from '../../../src/core/map/replica.ts'
@@ -156,7 +156,7 @@ class LinkUse {
     recent: () => new Map(),
     mayPull: () => true,
     isMetered: false,
-    isSentToNeighbour: () => false,
+    isBeingSentToNeighbour: () => false,
     complete: () => true,
     isCatchingUp: () => false,
     withholdsHearsayRemovals: () => false,
@@ -182,7 +182,7 @@ class LinkUse {
       case 'resolved':
         return this.#keyStates(message.body.actors, message.body.keys)
       case 'rangesAnswer': {
-        const claims = decodeRangeClaims(message.body)
+        const claims = decodeRangeSummaries(message.body)
         if (claims === undefined) return false
         const found = { keys: new Set<string>(), dots: [], partial: false }
         processRangeResponse(this.#replica, claims, found, () => true, SIZES, 1)

@@ -217,7 +217,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'the index keeps the members of a generation that has expired',
     world: 'expiry',
     file: 'data-types/read/ordered.js',
-    find: `hasLivenessChanged(order.alive, alive) ||`,
+    find: `hasGenerationExpiredOrRevived(order.alive, alive) ||`,
     replace: ``,
   },
   {

@@ -80,7 +80,7 @@ const MUTATIONS: readonly Mutation[] = [
     features: ['full map'],
     what: 'a pull advances the watermarks although an item was left out',
     file: 'anti-entropy/pull/pull-step.js',
-    find: `this.isCovered = pull.isCoveredBy(change);`,
+    find: `this.isCovered = pull.hasAllResponderDotsAfter(change);`,
     replace: `this.isCovered = true;`,
   },
   {

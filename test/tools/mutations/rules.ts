@@ -312,7 +312,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R13 restart',
     what: 'a start forgets the mutations that a catch-up has missed',
     file: 'trust/removal-guard.js',
-    find: `unappliedDeadDots(replica), mono`,
+    find: `unexplainedMutationsAtStartup(replica), mono`,
     replace: `0, mono`,
   },
   {
@@ -393,7 +393,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R18 peers',
     what: 'digests and answers to pulls do not wait for the sync of what they say',
     file: 'peers/link-sender.js',
-    find: `if (unsynced.hasAny && !SENT_AT_ONCE.has(type))`,
+    find: `if (unsynced.hasUnsyncedCommits && !SENT_AT_ONCE.has(type))`,
     replace: `if (false)`,
   },
   {

@@ -139,7 +139,7 @@ describe('the engine driver (fake clock)', () => {
     await driver.stop()
     log.take('info', /the store is open again/)
     assert.equal(reread.mock.callCount(), 1, 'watchers do not learn of the new map')
-    assert.equal(driver.loss?.items, 1, 'it has forgotten the loss of the start')
+    assert.equal(driver.lastDataLoss?.items, 1, 'it has forgotten the loss of the start')
     assert.equal(time.timers(), 0, 'a timer is left')
   })
 
@@ -149,13 +149,13 @@ describe('the engine driver (fake clock)', () => {
     mock.method(processMemory, 'collect', () => undefined)
     const driver = await drivers.open()
     await assert.rejects(put(driver, 'k'.repeat(2_000)), { code: 'KEY_TOO_LARGE' })
-    assert.ok(!driver.room.nearlyFull)
+    assert.ok(!driver.memoryRoom.nearlyFull)
     await assert.rejects(
       writeTo(driver, [{ op: 'put', key: 'k', value: new Uint8Array(10_000) }]),
       {
         code: 'MEMORY_FULL',
       },
     )
-    assert.ok(driver.room.nearlyFull)
+    assert.ok(driver.memoryRoom.nearlyFull)
   })
 })

@@ -218,9 +218,9 @@ describe('the peer monitor', () => {
     const watch = new PeerMonitor()
     watch.observe([], 5, 1_000)
     watch.observe([], 5, 3_000)
-    assert.equal(watch.quietMs(4_000), 3_000)
+    assert.equal(watch.msSinceMapChanged(4_000), 3_000)
     watch.observe([], 6, 5_000)
-    assert.equal(watch.quietMs(5_500), 500)
+    assert.equal(watch.msSinceMapChanged(5_500), 500)
   })
 })
 

@@ -76,7 +76,7 @@ describe('the health of a map', () => {
     const impairmentOf = (changes: Partial<PeerStatus>) => {
       const survey = surveyOf(withPeer({ behindMs: 30_000, ...changes }))
       survey.poll()
-      return [survey.impairmentOf(['m']), survey.impairmentOf(['other'])]
+      return [survey.reasonToAvoidThisMember(['m']), survey.reasonToAvoidThisMember(['other'])]
     }
     assert.deepEqual(impairmentOf({}), ['behind', undefined])
     assert.deepEqual(impairmentOf({ role: 'writer' }), [undefined, undefined])
@@ -87,7 +87,7 @@ describe('the health of a map', () => {
     const after = (ms: number) => {
       time.tick(ms)
       survey.poll()
-      return survey.impairmentOf(['m'])
+      return survey.reasonToAvoidThisMember(['m'])
     }
     assert.deepEqual([after(50_000), after(10_000)], ['store-failing', undefined])
   })

@@ -203,7 +203,7 @@ describe('the persisted member list', () => {
       look(before)
       time.tick(30 * DAY_MS)
       look(before)
-      assert.deepEqual([before.hasFleet(), before.isLastMember()], [true, false])
+      assert.deepEqual([before.mayOthersHaveData(), before.isLastMember()], [true, false])
       await before.stop()
       const members = await start([], more)
       time.tick(MINUTE_MS)
@@ -219,7 +219,7 @@ describe('the persisted member list', () => {
       it(`remembers that it has a fleet, but does not wait for a timed-out member until that member reconnects (${kind})`, async () => {
         const members = await cutOff(more)
         assert.deepEqual(look(members), shown)
-        assert.deepEqual([members.hasFleet(), members.isLastMember()], [true, false])
+        assert.deepEqual([members.mayOthersHaveData(), members.isLastMember()], [true, false])
         assert.deepEqual([members.list.expected(), members.list.size], [[], 1])
         link()
         assert.deepEqual(look(members), ['b linked', 'me self'])
@@ -237,7 +237,7 @@ describe('the persisted member list', () => {
           look(members)
           await members.stop()
           const again = await start([], more)
-          assert.deepEqual([look(again), again.hasFleet()], [['me self'], false])
+          assert.deepEqual([look(again), again.mayOthersHaveData()], [['me self'], false])
           await again.stop()
         })
       }
@@ -265,7 +265,7 @@ describe('the persisted member list', () => {
         ['b'],
       )
       members.forget('b', false)
-      assert.deepEqual([look(members), members.hasFleet()], [['me self'], false])
+      assert.deepEqual([look(members), members.mayOthersHaveData()], [['me self'], false])
       await members.stop()
     })
   })

@@ -6,7 +6,7 @@ import path from 'node:path'
 import { parse } from 'yaml'
 import { FLEET_GAUGES, MEMBER_GAUGES } from '../../../src/daemon/metrics/member-metrics.ts'
 import { dropProcessMetrics } from '../../../src/cli/commands/metrics.ts'
-import { COUNTERS, describedSources } from '../../../src/daemon/metrics/counter-list.ts'
+import { COUNTERS, documentedCounterPaths } from '../../../src/daemon/metrics/counter-list.ts'
 import { GAUGES, PEER_GAUGES } from '../../../src/daemon/metrics/metric-list.ts'
 import { FORWARD_METRICS } from '../../../src/cli/forward/metrics-file.ts'
 import { Metrics } from '../../../src/daemon/metrics/metrics.ts'
@@ -60,7 +60,7 @@ describe('metrics', () => {
   })
 
   it('lists every counter of the transport and of the core', () => {
-    const described = describedSources()
+    const described = documentedCounterPaths()
     const transport = Object.keys(zeroCounters()).filter(
       (name) => !described.has(`transport.${name}`),
     )

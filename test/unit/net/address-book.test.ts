@@ -41,8 +41,8 @@ describe('address book', () => {
     const book = await AddressBook.open(undefined, log)
     book.markSeen('p', [at(1)], [at(7), at(8)])
     book.markSeen('p', [at(2)])
-    assert.equal(book.addReported('p', [at(8), at(1)]), false, 'no news')
-    assert.equal(book.addReported('p', [at(9), at(1)]), true)
+    assert.equal(book.addReportedAddresses('p', [at(8), at(1)]), false, 'no news')
+    assert.equal(book.addReportedAddresses('p', [at(9), at(1)]), true)
     assert.deepEqual(book.get('p')!.addresses, [at(2), at(1), at(9), at(7), at(8)])
     book.markSeen('p', [at(9)])
     assert.equal(book.get('p')!.addresses[0], at(9))
@@ -63,7 +63,7 @@ describe('address book', () => {
     const worked = Array.from({ length: MET_ADDRESSES_MAX }, (_, i) => at(i + 1))
     for (const address of worked) book.markSeen('p', [address])
     const others = Array.from({ length: 2 * BOOK_ADDRESSES_PER_PEER_MAX }, (_, i) => at(100 + i))
-    book.addReported('p', others)
+    book.addReportedAddresses('p', others)
     book.markSeen('p', [], others)
     const { addresses } = book.get('p')!
     assert.deepEqual(addresses.slice(0, worked.length), worked.reverse())
@@ -73,8 +73,12 @@ describe('address book', () => {
   it('at capacity evicts the least recently seen peer for a peer that connects, but not for one learned from other peers', async () => {
     const book = await AddressBook.open(undefined, log)
     for (let i = 0; i < BOOK_PEERS_MAX; i++) book.markSeen(`p${i}`, [at(1)])
-    assert.equal(book.addReported('rumour', [at(1)]), false)
-    assert.equal(book.addReported('p5', [at(2)]), true, 'a full book takes no news of its peers')
+    assert.equal(book.addReportedAddresses('rumour', [at(1)]), false)
+    assert.equal(
+      book.addReportedAddresses('p5', [at(2)]),
+      true,
+      'a full book takes no news of its peers',
+    )
     book.markSeen('p0', [])
     book.markSeen('met', [at(1)])
     assert.equal(book.size, BOOK_PEERS_MAX)
@@ -86,7 +90,7 @@ describe('address book', () => {
     const book = await AddressBook.open(undefined, log)
     const now = performance.now()
     for (const peer of ['linked', 'met']) book.markSeen(peer, [at(1)])
-    book.addReported('heard', [at(1)])
+    book.addReportedAddresses('heard', [at(1)])
     const linked = (peer: string): boolean => peer === 'linked'
     book.expire(now + FORGET_AFTER_MS / 2 + 60_000, linked)
     assert.deepEqual(names(book).sort(), ['linked', 'met'])
@@ -115,12 +119,12 @@ describe('address book', () => {
     const book = await AddressBook.open(file, log)
     const others = Array.from({ length: 2 * ADVERTISED_ADDRESSES_MAX }, (_, i) => at(100 + i))
     book.markSeen('p', [at(1)], others)
-    book.rememberPort('/ip4/127.0.0.1/tcp/0', 4321)
+    book.rememberListenPort('/ip4/127.0.0.1/tcp/0', 4321)
     await book.close()
     const again = await AddressBook.open(file, log)
     assert.deepEqual(again.get('p')?.addresses, [at(1), ...others])
-    assert.equal(again.lastPort('/ip4/127.0.0.1/tcp/0'), 4321)
-    again.addReported('p', [at(99)])
+    assert.equal(again.lastListenPort('/ip4/127.0.0.1/tcp/0'), 4321)
+    again.addReportedAddresses('p', [at(99)])
     assert.equal(again.get('p')?.addresses[0], at(1), 'it is no longer known to have worked')
     await again.close()
 
@@ -173,15 +177,15 @@ describe('address book', () => {
 
   it('remembers the last bound port for a bounded number of listen addresses', async () => {
     const book = await AddressBook.open(undefined, log)
-    for (let port = 1; port <= 100; port++) book.rememberPort(`address ${port}`, port)
-    book.rememberPort('address 100', 7)
-    assert.equal(book.lastPort('address 100'), 7)
-    assert.equal(book.lastPort('address 99'), 99)
-    assert.equal(book.lastPort('address 1'), undefined)
-    book.rememberPort('address 85', 8)
-    book.rememberPort('address 101', 101)
+    for (let port = 1; port <= 100; port++) book.rememberListenPort(`address ${port}`, port)
+    book.rememberListenPort('address 100', 7)
+    assert.equal(book.lastListenPort('address 100'), 7)
+    assert.equal(book.lastListenPort('address 99'), 99)
+    assert.equal(book.lastListenPort('address 1'), undefined)
+    book.rememberListenPort('address 85', 8)
+    book.rememberListenPort('address 101', 101)
     assert.deepEqual(
-      [85, 86, 87].map((port) => book.lastPort(`address ${port}`)),
+      [85, 86, 87].map((port) => book.lastListenPort(`address ${port}`)),
       [8, undefined, 87],
     )
   })
@@ -220,7 +224,7 @@ describe('address book', () => {
     const ages = (book: AddressBook): [string, number][] =>
       Array.from(book.entries(), ({ peer, lastSeen }) => [peer, Date.now() - lastSeen])
 
-    it("loads peers in order of their last-seen times, which second-hand reports do not change", async () => {
+    it('loads peers in order of their last-seen times, which second-hand reports do not change', async () => {
       const expected: [string, number][] = [
         ['oldest', FORGET_AFTER_MS + 1_000],
         ['old', 5_000],
@@ -233,7 +237,7 @@ describe('address book', () => {
       }))
       await writeFile(file, JSON.stringify({ version: 1, peers: peers.reverse() }))
       const book = await AddressBook.open(file, log)
-      book.addReported('old', [at(1)])
+      book.addReportedAddresses('old', [at(1)])
       book.expire(performance.now(), () => false)
       assert.deepEqual(ages(book), expected)
     })
@@ -253,17 +257,17 @@ describe('address book', () => {
 
     it('keeps a peer for a week if it is known only from other peers', async () => {
       const book = await AddressBook.open(undefined, log)
-      book.addReported('p', [at(1)])
+      book.addReportedAddresses('p', [at(1)])
       book.expire(performance.now() + 7 * 24 * HOUR_MS, () => false)
       assert.deepEqual(names(book), ['p'])
     })
 
     const changes: [what: string, isWritten: boolean, change: (book: AddressBook) => unknown][] = [
       ['seeing a peer', true, (book) => book.markSeen('p', [])],
-      ['learning a new address', true, (book) => book.addReported('p', [at(2)])],
-      ['learning a known address again', false, (book) => book.addReported('p', [at(1)])],
-      ['listening on a new port', true, (book) => book.rememberPort('any', 2)],
-      ['listening on the same port again', false, (book) => book.rememberPort('any', 1)],
+      ['learning a new address', true, (book) => book.addReportedAddresses('p', [at(2)])],
+      ['learning a known address again', false, (book) => book.addReportedAddresses('p', [at(1)])],
+      ['listening on a new port', true, (book) => book.rememberListenPort('any', 2)],
+      ['listening on the same port again', false, (book) => book.rememberListenPort('any', 1)],
       ['forgetting a peer', true, (book) => book.forget('p')],
       ['forgetting an unknown peer', false, (book) => book.forget('q')],
       [
@@ -276,7 +280,7 @@ describe('address book', () => {
       it(`is ${isWritten ? '' : 'not '}saved within two seconds of ${what}`, async () => {
         const book = await AddressBook.open(file, log)
         book.markSeen('p', [at(1)])
-        book.rememberPort('any', 1)
+        book.rememberListenPort('any', 1)
         await book.close()
         time.assertNoTimers()
         await rm(file)

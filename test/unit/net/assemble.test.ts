@@ -204,10 +204,10 @@ describe('the assembled transport components', () => {
   it('cancel a scheduled peer-exchange message when one is sent immediately, and on shutdown', async () => {
     await start()
     const b = await link(B)
-    running.exchangeSchedule.sendToAll()
+    running.exchangeSchedule.broadcastPeerList()
     await time.pass(5_000)
     assert.equal(exchangesOn(b).length, 2, 'one for the link, and the early one')
-    running.exchangeSchedule.sendToAllSoon()
+    running.exchangeSchedule.broadcastPeerListSoon()
     running.exchangeSchedule.stop()
     await time.pass(5_000)
     assert.equal(exchangesOn(b).length, 2, 'a telling after the stop')
@@ -361,7 +361,11 @@ describe('the assembled transport components', () => {
         `${ADDRESS}/p2p/${B}`,
         ['open'],
       ],
-      ['close a new connection if its peer turns out to be connected already', ADDRESS, ['open', 'closed']],
+      [
+        'close a new connection if its peer turns out to be connected already',
+        ADDRESS,
+        ['open', 'closed'],
+      ],
     ] as const) {
       it(title, async () => {
         await start()

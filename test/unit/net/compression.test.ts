@@ -25,7 +25,7 @@ function documents(bytes: number): Buffer {
   return Buffer.from(lines.join('\n')).subarray(0, bytes)
 }
 
-type Stream = Parameters<Link['openOn']>[0]
+type Stream = Parameters<Link['openOnDuplexStream']>[0]
 
 function linkOn(stream: Stream, compression: boolean, limits?: Partial<LinkLimits>) {
   const [messages, ends, counters] = [[] as Buffer[], [] as string[], zeroCounters()]
@@ -39,7 +39,7 @@ function linkOn(stream: Stream, compression: boolean, limits?: Partial<LinkLimit
     ...MEMBER_LIMITS,
     ...limits,
   })
-  link.openOn(stream)
+  link.openOnDuplexStream(stream)
   return { link, messages, ends, counters }
 }
 

@@ -69,7 +69,7 @@ describe('dial loop', () => {
   }
 
   const know = (peer: string): boolean =>
-    book.addReported(peer, [`/ip4/10.0.0.1/tcp/${dials.size + 1}`])
+    book.addReportedAddresses(peer, [`/ip4/10.0.0.1/tcp/${dials.size + 1}`])
   const peers = (count: number, from = 0): string[] =>
     Array.from({ length: count }, (_, i) => `peer${i + from}`)
   const times = (peer: string): number[] => dials.get(peer) ?? []
@@ -199,7 +199,7 @@ describe('dial loop', () => {
     const before = times('moved').length
     // The next attempt would be in half a second at the earliest.
     alive = () => true
-    assert.ok(book.addReported('moved', ['/ip4/10.0.0.77/tcp/7']))
+    assert.ok(book.addReportedAddresses('moved', ['/ip4/10.0.0.77/tcp/7']))
     dialler.onAddressesLearned(['moved'])
     await until('the link', () => linked.has('moved'))
     assert.equal(times('moved').length, before + 1)

@@ -173,7 +173,7 @@ describe("a handshake with this daemon's own peer id", () => {
       })
       own.onHandshake({ peer: 'self', address, nonce, direction }, nonce)
       await turns()
-      assert.deepEqual([own.isOwn(address), reported], [isOwn, expected])
+      assert.deepEqual([own.isOwnAddress(address), reported], [isOwn, expected])
       assert.deepEqual(
         log.map(({ fields }) => fields),
         expected.map((one) => ({ code: 'DUPLICATE_IDENTITY', ...one })),

@@ -208,7 +208,7 @@ export class LeafFleet {
       message: (bytes) => received.push(decodeChannelMessage(bytes)!),
       down: () => undefined,
     })
-    link.openOn(stream)
+    link.openOnDuplexStream(stream)
     await until('the status', () => received.length > 0)
     const send: Rogue['send'] = (message) => link.send('control', encodeChannelMessage(message))
     const open = async (map: string): Promise<number> => {

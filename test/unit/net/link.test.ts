@@ -41,9 +41,12 @@ describe('a link', () => {
     it('accepts no message until both streams are open', async () => {
       link.open()
       await time.pass(100)
-      assert.deepEqual([events, link.hasInbound, link.send('control', LARGE)], [[], false, false])
+      assert.deepEqual(
+        [events, link.hasInboundStream, link.send('control', LARGE)],
+        [[], false, false],
+      )
       link.accept((await line.peerOpens(LINK_PROTOCOL)).near)
-      assert.deepEqual([events, link.hasInbound, link.state], [['up'], true, 'up'])
+      assert.deepEqual([events, link.hasInboundStream, link.state], [['up'], true, 'up'])
       assert.deepEqual([link.upAt, link.connectedAt], [performance.now(), Date.now()])
       time.assertNoTimers()
     })
@@ -96,14 +99,14 @@ describe('a link', () => {
     it('carries messages both ways, and counts them', async () => {
       for (const text of ['one', 'three']) {
         assert.ok(link.send('control', Buffer.from(text)))
-        assert.ok(link.hasJustQueued)
+        assert.ok(link.hasQueuedThisTick)
         await time.pass(10)
-        assert.ok(!link.hasJustQueued)
+        assert.ok(!link.hasQueuedThisTick)
       }
       theirs.far.send(frame('back'))
       await turns()
       assert.deepEqual([messagesOn(ours).map(String), events], [['one', 'three'], ['back']])
-      assert.equal(link.receivedAt, performance.now())
+      assert.equal(link.lastReceivedAt, performance.now())
       assert.deepEqual(counters, {
         ...zeroCounters(),
         messagesSent: 2,
@@ -179,7 +182,7 @@ describe('a link', () => {
     it('is reported down at once on a graceful close, and closes fully once the peer has read all data', async () => {
       link.send('control', Buffer.from('why'))
       link.closeGracefully('enough', 1_000, () => events.push('left'))
-      assert.ok(!link.hasJustQueued)
+      assert.ok(!link.hasQueuedThisTick)
       theirs.far.send(frame('late'))
       await turns()
       assert.deepEqual(events, ['down: enough'])

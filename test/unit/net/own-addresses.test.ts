@@ -36,8 +36,8 @@ describe('a daemon', () => {
       } as unknown as Transport
       const noted: unknown[] = []
       const make = withLastPortReuse(() => sockets, {
-        lastPort: () => last,
-        rememberPort: (...port) => noted.push(...port),
+        lastListenPort: () => last,
+        rememberListenPort: (...port) => noted.push(...port),
       })
       await make({})
         .createListener({} as never)

@@ -74,7 +74,7 @@ describe('an outgoing peer-exchange message', () => {
     neighbours = ['local', 'remote', a, b]
     excluded = b
     for (const peer of [a, b]) book.markSeen(peer, [NEAR, FAR])
-    for (const to of ['local', 'remote']) await exchange.sendTo(to)
+    for (const to of ['local', 'remote']) await exchange.sendPeerListTo(to)
     const [near, far] = reported.map(({ peers }) => peers.find(({ peer }) => peer === a)!.addresses)
     assert.deepEqual(near!.sort(), [FAR, NEAR])
     assert.deepEqual(far, [FAR], 'loopback of this machine is of no use elsewhere')
@@ -94,7 +94,7 @@ describe('an outgoing peer-exchange message', () => {
       book.markSeen(peer, [FAR])
       exchange.linkDown(peer, true)
     }
-    await exchange.sendTo('remote', true)
+    await exchange.sendPeerListTo('remote', true)
     const [telling] = reported
     assert.equal(telling!.peers.length, 32)
     assert.ok(telling!.peers.every((one) => one.addresses.length === ADVERTISED_ADDRESSES_MAX))
@@ -107,7 +107,7 @@ describe('an outgoing peer-exchange message', () => {
     const [longest, tooLong] = [200, 201].map((length) => `/dns/${'a'.repeat(length - 11)}/tcp/1`)
     neighbours = ['p']
     book.markSeen('p', [tooLong!, longest!])
-    await exchange.sendTo('remote')
+    await exchange.sendPeerListTo('remote')
     assert.deepEqual(reported[0]?.peers[0]?.addresses, [longest])
   })
 
@@ -118,7 +118,7 @@ describe('an outgoing peer-exchange message', () => {
     exchange.linkDown(parted, false)
     exchange.linkUp(back)
     book.forget(forgotten)
-    await exchange.sendTo('remote')
+    await exchange.sendPeerListTo('remote')
     assert.deepEqual(reported[0]!.lost, [lost])
   })
 })
@@ -172,7 +172,7 @@ describe('an incoming peer-exchange message', () => {
   }
 
   async function lossesReported(): Promise<object> {
-    await stateOf(exchange.sendTo(A))
+    await stateOf(exchange.sendPeerListTo(A))
     const { arrived, far } = line.opened(PEERS_PROTOCOL).at(-1)!
     assert.equal(far.remoteWriteStatus, 'closed')
     const [frame] = decode(arrived)
@@ -210,20 +210,20 @@ describe('an incoming peer-exchange message', () => {
     ])
   })
 
-  it("has its details of a peer merged with those from other senders, under the newest timestamp", async () => {
+  it('has its details of a peer merged with those from other senders, under the newest timestamp', async () => {
     await hear(A, {})
     await hear(B, { peers: [entry(X, { release: '1.0.0' }), entry(SELF), entry('no peer id')] })
     await time.pass(1_000)
     await hear(A, { peers: [entry(X, { name: 'db' })] })
     assert.deepEqual(
-      [...exchange.legacy.reports().running],
+      [...exchange.legacy.livenessReports().running],
       [[X, { name: 'db', release: '1.0.0', at: performance.now() }]],
     )
   })
 
   it('that lists a peer as lost is relayed one hop, unless that peer is known to be up', async () => {
     await hear(A, { lost: [X, B], lostElsewhere: [Y] })
-    assert.deepEqual(exchange.legacy.reports().lost, new Set([X, B, Y]))
+    assert.deepEqual(exchange.legacy.livenessReports().lost, new Set([X, B, Y]))
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [X] })
     await hear(B, { peers: [entry(X)] })
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [] })
@@ -271,7 +271,7 @@ describe('an incoming peer-exchange message', () => {
     await hear(A, { memberList: true })
     await hear(B, {})
     const sendTo = async (peer: string): Promise<string[][]> => {
-      await exchange.sendTo(peer)
+      await exchange.sendPeerListTo(peer)
       return reported.splice(0)
     }
     assert.deepEqual(await sendTo(A), [[B, X].sort()])
@@ -297,7 +297,7 @@ describe('an incoming peer-exchange message', () => {
       const { near, far } = await line.peerOpens()
       Object.assign(near, { [step]: fail })
       line.newStream = () => Promise.resolve(near)
-      assert.deepEqual([await stateOf(exchange.sendTo(A)), far.status], ['broken', 'reset'])
+      assert.deepEqual([await stateOf(exchange.sendPeerListTo(A)), far.status], ['broken', 'reset'])
     })
   }
 })

@@ -66,7 +66,7 @@ describe('a link on a slow network', () => {
         gossipSkipped: () => skipped++,
         down: (reason) => assert.fail(reason),
       })
-      link.openOn(stream)
+      link.openOnDuplexStream(stream)
       return link
     })
     const bytes = new Uint8Array(20_000)

@@ -55,7 +55,7 @@ describe('the periodic maintenance of a transport', () => {
           return { reopened: 2, peersToReconnect: done.hungUp.length === 0 ? [String(here)] : [] }
         },
       },
-      exchangeSchedule: { sendToAll: () => done.reported++ },
+      exchangeSchedule: { broadcastPeerList: () => done.reported++ },
     } as unknown as Running
     const counters = zeroCounters()
     const tuning = { ...TUNING_DEFAULTS, ...SOON }

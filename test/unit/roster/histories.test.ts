@@ -1,6 +1,6 @@
 /** Random histories with partitions, broken links, two admin machines, and removed members that keep trying. */
 import assert from 'node:assert/strict'
-import { confirmationsOf } from '../../../src/roster/views.ts'
+import { removalConfirmationsOf } from '../../../src/roster/views.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { Machine, meet } from './machines.ts'
 import { SCALE } from '../../harness/scale.ts'
@@ -90,7 +90,9 @@ class History {
         expected,
       )
       assert.deepEqual(one.names(), members[0]!.names())
-      assert.ok(confirmationsOf(one.roster).removed.every(({ unconfirmed }) => unconfirmed === 0))
+      assert.ok(
+        removalConfirmationsOf(one.roster).removed.every(({ unconfirmed }) => unconfirmed === 0),
+      )
     }
   }
 }

@@ -14,7 +14,7 @@ import { Roster } from '../../../src/roster/roster.ts'
 import { sign } from '../../../src/roster/signed.ts'
 import type { Signed } from '../../../src/roster/signed.ts'
 import { formatTicket, parseTicket } from '../../../src/roster/ticket.ts'
-import { confirmationsOf, mapsViewOf } from '../../../src/roster/views.ts'
+import { removalConfirmationsOf, mapsViewOf } from '../../../src/roster/views.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { Machine, meet } from './machines.ts'
 
@@ -75,7 +75,7 @@ describe('the roster (leaves, grants and maps)', function () {
       ofShop.flatMap((one) => decodeMessage(one).receipts),
       [],
     )
-    assert.deepEqual(confirmationsOf(first.roster).missingFor(other.peer), [])
+    assert.deepEqual(removalConfirmationsOf(first.roster).missingFor(other.peer), [])
     const [toRemoved = []] = await meet(first, other)
     assert.deepEqual(
       toRemoved.flatMap((one) => decodeMessage(one).records),

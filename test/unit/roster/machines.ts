@@ -38,7 +38,7 @@ export class Machine {
   }
 
   get proof(): Signed | undefined {
-    return this.roster.proofOf(this.peer)
+    return this.roster.membershipRecordOf(this.peer)
   }
 
   /** Knows the admin public key, and is on no roster. */

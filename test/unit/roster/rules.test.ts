@@ -6,7 +6,7 @@ import { MESSAGE_BYTES_MAX } from '../../../src/roster/limits.ts'
 import { sign } from '../../../src/roster/signed.ts'
 import { formatTicket, parseTicket } from '../../../src/roster/ticket.ts'
 import { redeemableTickets, takeOverTickets } from '../../../src/roster/tickets.ts'
-import { confirmationsOf } from '../../../src/roster/views.ts'
+import { removalConfirmationsOf } from '../../../src/roster/views.ts'
 import { mutateText } from '../../tools/fuzz/mutate.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { Machine, meet, MemoryChannel } from './machines.ts'
@@ -220,7 +220,7 @@ describe('the roster (the signed membership list)', function () {
   it('counts a member as having seen a removal only if that member signed the acknowledgement', async () => {
     const [b, c, x] = [await first.add('b'), await first.add('c'), await first.add('x')]
     const missing = () =>
-      confirmationsOf(first.roster)
+      removalConfirmationsOf(first.roster)
         .missingFor(x.peer)
         .map(({ name }) => name)
     await c.confirm()

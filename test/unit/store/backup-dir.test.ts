@@ -9,7 +9,7 @@ import type { BackupManifest, SnapshotPart } from '../../../src/api/daemon.ts'
 import { Backup, readBackupIdentity, readBackupMaps } from '../../../src/store/backup-dir.ts'
 import { writeBackup } from '../../../src/store/backup-writer.ts'
 import { openLevel } from '../../../src/store/level-open.ts'
-import { firstKeys } from '../../../src/store/level-records.ts'
+import { readFirstTwoKeys } from '../../../src/store/level-records.ts'
 import type { StoreRecord } from '../../../src/store/store.ts'
 import { isCode, put } from '../../integration/contract/store-model.ts'
 import { useWatchedDisk } from '../../harness/watched-disk.ts'
@@ -194,7 +194,7 @@ describe('a backup', () => {
         })),
       )
       const level = await openLevel(disk.at('backup/store'))
-      const [link] = await firstKeys(level)
+      const [link] = await readFirstTwoKeys(level)
       await level.close()
       assert.equal(link?.at(-1), commits, 'the number of the latest commit')
     })

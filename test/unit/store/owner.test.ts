@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
-import { describeOwner, removeOwner } from '../../../src/store/owner.ts'
+import { describeLockOwner, removeLockOwner } from '../../../src/store/owner.ts'
 import { useWatchedDisk } from '../../harness/watched-disk.ts'
 
 const UNUSED_PID = 2 ** 30
@@ -15,7 +15,7 @@ describe('the lock holder of a data directory', () => {
   it('is reported without a liveness check if it is on another host', async () => {
     write(FAR)
     assert.equal(
-      await describeOwner(disk.at('owner')),
+      await describeLockOwner(disk.at('owner')),
       `process ${UNUSED_PID} on host another-host, running since noon`,
     )
   })
@@ -34,15 +34,15 @@ describe('the lock holder of a data directory', () => {
           write(found)
         })
       }
-      assert.match(await describeOwner(disk.at('owner')), /^process 7 /)
+      assert.match(await describeLockOwner(disk.at('owner')), /^process 7 /)
       assert.ok(readAt[1]! - readAt[0]! > 20, 'the file was read again without a pause')
     })
   }
 
   it('can remove its owner file twice without an error', async () => {
     write(FAR)
-    await removeOwner(disk.at('owner'))
-    await removeOwner(disk.at('owner'))
+    await removeLockOwner(disk.at('owner'))
+    await removeLockOwner(disk.at('owner'))
     assert.deepEqual(disk.names(), [])
   })
 })

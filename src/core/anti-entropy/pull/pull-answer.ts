@@ -3,15 +3,17 @@
  *
  * `ctx0` is a snapshot of the responder's context, taken when the request arrives
  * (R2 context-before-items). The dots of `ctx0` that the initiator lacks are sent in chunks. Each
- * chunk is built synchronously from the items held at that moment. It states which dots it covers
- * (ranges), and which of them are held (their keys, each with all its held dots). All other dots in
- * its ranges are dead. A held dot is always listed in the chunk whose range contains it, so an
- * initiator that rejects the item knows to exclude the dot from its context.
+ * chunk is built synchronously from the items held at that moment.
+ *
+ * A chunk lists ranges of dots, and the key of every item in those ranges, with all live dots of
+ * that key. All other dots in its ranges are dead (removed or superseded). No live dot is left
+ * unlisted, so an initiator that rejects an item knows to keep its dot out of the context.
  *
  * Dots whose items are removed during the session are excluded from the ranges. The next pull
  * reports them (`removed-since.ts`).
  *
- * Dots younger than the pull delay are left to gossip, unless the initiator's link is new.
+ * Dots that are recent enough to be in flight are normally left to gossip. Some pulls include them,
+ * such as the first on a new link.
  *
  * A small pull is *atomic* if the initiator preserves write order (O4 atomic-pull): all its chunks
  * are planned when it opens, so together they are a consistent snapshot. They only reference their
@@ -125,19 +127,19 @@ export class PullResponder {
   }
 
   /** The actors in which the two contexts differ. */
-  get differing(): Iterable<ActorId> {
+  get differingActors(): Iterable<ActorId> {
     return this.#differing.keys()
   }
 
   /** Plans all chunks at once if the pull is small enough to be atomic. Returns whether it is. */
-  tryPlanAtomic(): boolean {
-    if (!this.#isSmall()) return false
+  tryPlanAtomicPull(): boolean {
+    if (!this.#fitsAtomicLimits()) return false
     while (this.#todo.length > 0) this.#planned.push(this.#planChunk())
     this.#planned.reverse()
     return true
   }
 
-  #isSmall(): boolean {
+  #fitsAtomicLimits(): boolean {
     const { atomic = ATOMIC } = this.#sizes
     let [count, bytes] = [0, 0]
     for (const item of this.#replica.heldOf(this.dots)) {
@@ -166,7 +168,7 @@ export class PullResponder {
     const chunk = this.#planChunk(isLarge ? LARGE_CHUNK_FACTOR * chunkBytes : chunkBytes).build(
       this.session,
     )
-    return { ...chunk, ...this.#removed.takeExposedWatermarks(this.#replica.watermarks) }
+    return { ...chunk, ...this.#removed.takeChangedWatermarks(this.#replica.watermarks) }
   }
 
   #planChunk(chunkBytes = this.#sizes.chunkBytes): ChunkBuilder {
@@ -231,7 +233,7 @@ class ChunkBuilder {
   /** Items that are their key's only sibling. This is the common case, so they bypass `#keys`. */
   readonly #lone: Item[] = []
   readonly #keys = new Map<string, ChunkKey>()
-  /** The dot that added the chunk's first key. */
+  /** The dot of the first item or removal that was added to the chunk. */
   #first: Dot | undefined
   #bytes = 0
 
@@ -294,9 +296,9 @@ class ChunkBuilder {
   }
 
   /**
-   * Adds a key to the chunk, and returns false if it does not fit. The first key always fits, with
-   * at least the item `cause`. So does every other key of the same dot, of which a dot conflict can
-   * produce several. Otherwise a chunk could make no progress, and would be resent forever.
+   * Adds a key to the chunk, with at least the item or removal `cause`. Returns false if it does
+   * not fit. The keys of the chunk's first dot always fit; after a dot conflict there can be
+   * several. Otherwise a chunk could make no progress, and would be resent forever.
    */
   #addKey(key: string, cause: Item | Removal): boolean {
     const named = this.#keys.get(key) ?? this.#promoteToKeyState(key, cause)

@@ -68,7 +68,7 @@ export class PullInitiator {
   }
 
   /** The actors in which the responder's context differs. */
-  get differing(): Iterable<ActorId> {
+  get differingActors(): Iterable<ActorId> {
     return this.#open?.keys() ?? []
   }
 
@@ -88,8 +88,8 @@ export class PullInitiator {
     return this.#order?.marks ?? new Map()
   }
 
-  /** Whether the request declared the initiator's watermarks as verified. */
-  get isVerified(): boolean {
+  /** Whether the request said that the initiator knows every actor's write-order watermark. */
+  get sentVerifiedWatermarks(): boolean {
     return this.#order?.isVerified === true
   }
 
@@ -109,11 +109,11 @@ export class PullInitiator {
       buckets: NONE,
       context: inline ? encodeContext(new Map(this.#reported)) : [],
       skipped: inline ? this.#skipped : [],
-      ...(inline && this.#buildOrderRequest()),
+      ...(inline && this.#buildWatermarkFields()),
     }
   }
 
-  #buildOrderRequest(): Pick<PullRequest, 'order'> {
+  #buildWatermarkFields(): Pick<PullRequest, 'order'> {
     if (this.#order === undefined) return {}
     return {
       order: { marks: encodeWatermarks(this.#order.marks), isVerified: this.#order.isVerified },
@@ -152,7 +152,7 @@ export class PullInitiator {
       buckets: packNumbers([...chosen]),
       context: encodeContext(context),
       skipped: this.#skipped,
-      ...(isWhole && this.#buildOrderRequest()),
+      ...(isWhole && this.#buildWatermarkFields()),
     }
   }
 
@@ -200,7 +200,7 @@ export class PullInitiator {
   }
 
   /** Whether the local context covers the responder's whole context snapshot after this change. */
-  isCoveredBy(change: Change): boolean {
+  hasAllResponderDotsAfter(change: Change): boolean {
     return [...(this.#open ?? [])].every(([actor, seen]) =>
       intervals.rangesOf(seen).every(({ from, to }) => change.unseen(actor, from, to).length === 0),
     )

@@ -2,8 +2,8 @@
  * The write-order part of a pull: the watermarks of both sides, and the dots that the missing
  * mutations have superseded.
  *
- * Only explicit watermarks (marks) are sent. For every other actor, each side derives the watermark
- * from the context that its peer sent.
+ * A watermark is sent only if it differs from the actor's highest counter in the sender's context.
+ * The receiver derives all other watermarks from that context.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -24,7 +24,7 @@ import {
   isInOrder,
   watermarkOrDefault,
   NO_MARKS,
-  presumedWatermarks,
+  guessWatermarks,
 } from '../../order/watermarks.ts'
 import type { Mark, Marks } from '../../order/watermarks.ts'
 import type { Exposure, OrderAnswer } from '../../wire/messages.ts'
@@ -39,17 +39,17 @@ export interface InitiatorState {
 }
 
 /**
- * Builds the `order` field of `pullOpen`. `differing`: the actors in which the contexts differ.
+ * Builds the `order` field of `pullOpen`. `differingActors`: the actors in which the contexts differ.
  * `peerHash`: the hash of the responder's peer id.
  */
-export function buildOrderResponse(
+export function buildWatermarkResponse(
   replica: Replica,
   peerHash: string,
   initiator: InitiatorState,
-  { differing, isPartial }: { differing: Iterable<ActorId>; isPartial: boolean },
+  { differingActors, isPartial }: { differingActors: Iterable<ActorId>; isPartial: boolean },
 ): Omit<OrderAnswer, 'isAtomic'> {
   const { state } = replica.watermarks
-  const actors = new Set([...differing, ...initiator.marks.keys(), ...state.marks.keys()])
+  const actors = new Set([...differingActors, ...initiator.marks.keys(), ...state.marks.keys()])
   const { isVerified } = state
   if (!initiator.isVerified) return { marks: encodeWatermarks(state.marks), isVerified }
   const marks = isVerified ? state.marks : unverifiedWatermarks(replica, peerHash, actors)
@@ -77,22 +77,22 @@ function unverifiedWatermarks(
 ): Marks {
   const marks = new Map<ActorId, Mark>()
   const gaps = new Map(Array.from(actors, (one) => [one, intervals.gaps(replica.context.get(one))]))
-  // Ignore the gaps left by revoked tentative removals (E19 tentative-removal). A replica at its
-  // memory limit may never refetch those dots, but their writes still count as applied.
+  // Undoing an expiry by a wrong clock leaves gaps in the context (E19 tentative-removal). Ignore
+  // them: those writes were applied, and a replica at its memory limit may never refetch them.
   const lost = replica.tentative.withoutRevoked(gaps)
   for (const actor of gaps.keys()) {
     const exposed = intervals.head(replica.context.get(actor))
-    if (!isIntactLocalActor(replica, peerHash, actor, lost.get(actor)))
+    if (!isOwnActorWithAllWrites(replica, peerHash, actor, lost.get(actor)))
       marks.set(actor, { applied: 0, exposed })
   }
   return marks
 }
 
 /**
- * Whether an actor is one of this daemon's own runs, with all its writes applied in order. That
- * holds for every run of this daemon, unless the store has lost writes.
+ * Whether an actor belongs to this daemon (each start creates one), and all its writes are applied
+ * in order. That holds for all of this daemon's actors, unless the store has lost writes.
  */
-function isIntactLocalActor(
+function isOwnActorWithAllWrites(
   { context, watermarks }: Replica,
   peerHash: string,
   actor: ActorId,
@@ -116,12 +116,15 @@ export class PullOrder {
   readonly #view: PeerView
   readonly #marks: Marks
   /**
-   * The responder's watermark for each actor that has an explicit watermark on either side, or in
-   * which the two contexts differ.
+   * The responder's watermarks, for the actors in which the two contexts differ, and for those
+   * whose watermark either side has sent.
    */
   readonly theirs = new Map<ActorId, Mark>()
   readonly #superseded: ContextPart | undefined
-  /** Per actor, the highest counter whose effects the responder's messages may have exposed. */
+  /**
+   * Per actor, the highest counter whose effects may be visible in the data that the responder
+   * sent.
+   */
   readonly #exposed = new Map<ActorId, number>()
 
   private constructor(pull: PullInitiator, view: PeerView, wire: OrderAnswer, parts: Decoded) {
@@ -131,7 +134,11 @@ export class PullOrder {
     this.#view = view
     this.#marks = parts.marks
     this.#superseded = parts.superseded
-    for (const actor of [...pull.differing, ...pull.sentWatermarks.keys(), ...parts.marks.keys()]) {
+    for (const actor of [
+      ...pull.differingActors,
+      ...pull.sentWatermarks.keys(),
+      ...parts.marks.keys(),
+    ]) {
       const mark = this.#watermarkOf(actor)
       this.theirs.set(actor, mark)
       this.#exposed.set(actor, mark.exposed)
@@ -150,12 +157,15 @@ export class PullOrder {
     return watermarkOrDefault(this.#marks, actor, this.#pull.headOf(actor))
   }
 
-  /** Whether the responder has applied all its writes in order. */
+  /** Whether the responder has applied the writes of every actor in order. */
   get isInOrder(): boolean {
     return [...this.#marks.values()].every(isInOrder)
   }
 
-  /** Records the `exposed` watermarks of a later message. Returns false if it has none. */
+  /**
+   * Records the responder's `exposed` watermarks (the highest counters whose effects may be
+   * visible) from a message after `pullOpen`. Returns false if the message has none.
+   */
   recordExposedWatermarks(exposure: Exposure | undefined): boolean {
     const marks = exposure && decodeWatermarks(exposure.marks)
     for (const [actor, { exposed }] of marks ?? NO_MARKS) this.#exposed.set(actor, exposed)
@@ -177,12 +187,12 @@ export class PullOrder {
   ahead(own: Change | Replica): Map<ActorId, number> {
     const { watermarks } = own
     const ahead = new Map<ActorId, number>()
-    // If neither side had verified watermarks at the request, none were exchanged, even if another
-    // session has verified the local ones since.
-    if (!this.isVerified && !this.#pull.isVerified) return ahead
+    // No watermarks were exchanged if neither side knew its own at the time of the request. That
+    // holds even if another session has established the local ones since.
+    if (!this.isVerified && !this.#pull.sentVerifiedWatermarks) return ahead
     for (const [actor, { applied }] of this.theirs) {
-      // An unverified responder reports its own writes as applied even if it lacks revoked ones
-      // (E19 tentative-removal), so check for gaps.
+      // A responder that does not know its watermarks reports all its own writes as applied. It may
+      // lack some that it expired by a wrong clock (E19 tentative-removal), so check for gaps.
       if (!this.isVerified && 'unseen' in own && hasGapUpTo(own, actor, applied)) continue
       if (applied > watermarks.of(actor).applied) ahead.set(actor, applied)
     }
@@ -203,16 +213,16 @@ export class PullOrder {
   }
 
   /**
-   * Completes a pull whose dots are all covered: removes the superseded items, and advances
-   * `applied` (O5 superseded-log). `next` is `commit` if more than `itemsMax` items must be
-   * removed, and `proof` if the list of superseded dots is missing.
+   * Completes a pull once all its dots have arrived: removes the superseded items, and advances the
+   * `applied` watermarks (O5 superseded-log). `next` says what else is needed: another `commit` if
+   * over `itemsMax` items must go, or `proof` (a range comparison) if they are not all known.
    */
   finish(change: Change, itemsMax: number): { removed: Item[]; next?: 'commit' | 'proof' } {
     const { watermarks } = change
     if (!watermarks.isVerified) return { removed: [], next: 'proof' }
     const ahead = this.ahead(change)
     if (ahead.size === 0) return { removed: [] }
-    // The list of superseded dots only reaches back to the watermarks in the request.
+    // The responder listed superseded dots only for writes above the watermarks in the request.
     const isBehindRequest = [...ahead.keys()].some(
       (actor) => watermarks.of(actor).applied < this.#pull.appliedWatermarkOf(actor),
     )
@@ -235,23 +245,23 @@ export class PullOrder {
   }
 
   /**
-   * Marks the local watermarks as verified, once a range comparison has proven that this replica
-   * has everything that the responder had. Writes that only this replica has count as out of order,
-   * except its own.
+   * Rebuilds the local watermarks from the responder's, once a range comparison has shown that this
+   * replica has everything that the responder had. Writes that the responder lacked count as out of
+   * order, unless this daemon made them.
    */
   verify(change: Change, peerHash: string): void {
     const { replica } = change
     const marks = new Map(this.#marks)
     for (const [actor, seen] of replica.context) {
       const head = change.head(actor)
-      const applied = isIntactLocalActor(replica, peerHash, actor)
+      const applied = isOwnActorWithAllWrites(replica, peerHash, actor)
         ? head
         : this.#watermarkOf(actor).applied
       if (applied !== intervals.head(seen) || marks.has(actor)) {
         marks.set(actor, { applied, exposed: head })
       }
     }
-    for (const [actor, mark] of this.isVerified ? NO_MARKS : presumedWatermarks(replica.context)) {
+    for (const [actor, mark] of this.isVerified ? NO_MARKS : guessWatermarks(replica.context)) {
       if (mark.applied < (marks.get(actor)?.applied ?? Infinity)) marks.set(actor, mark)
     }
     change.watermarks.verify(marks)

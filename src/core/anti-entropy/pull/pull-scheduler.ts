@@ -18,10 +18,10 @@ import type { Responder } from '../responder.ts'
 import type { TokenBucket } from './token-bucket.ts'
 
 /**
- * The number of pulls that may begin while the token bucket is overdrawn. A chunk delays the next
- * by at most a third of the session timeout (`token-bucket.ts`). With more pulls, each would time
- * out before its second chunk, and nothing behind a rejected item would ever arrive
- * (R16 fault-containment).
+ * While the token bucket is overdrawn, a pull may begin only if fewer than this many are running.
+ * Each chunk may delay the next by a third of the session timeout (`token-bucket.ts`). With more
+ * pulls, each would time out before its second chunk. If the initiator rejects the item in the
+ * first chunk, it would then never get the later ones (R16 fault-containment).
  */
 const OVERDRAWN_PULLS_MAX = 2
 
@@ -50,8 +50,8 @@ export class PullScheduler {
   #clientAt = -Infinity
 
   /**
-   * @param readers responders for read-only replicas: lowest priority, and take no slot
-   * (L5 reader-is-no-peer)
+   * @param readers the responders for read-only replicas. They are served last, and do not count
+   * towards `sessionsMax` (L5 reader-is-no-peer).
    */
   constructor(
     budget: TokenBucket,

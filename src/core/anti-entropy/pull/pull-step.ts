@@ -4,8 +4,8 @@
  *
  * The chunks of an atomic pull are staged (buffered), and committed together with its removals
  * (O4 atomic-pull). If staging takes too long or too much memory, each chunk is committed on
- * arrival, as in any other pull. Its actors are then out of order until the pull ends
- * (O8 bounded-wait).
+ * arrival, as in any other pull. The pulled writes may then be visible out of order until the pull
+ * ends (O8 bounded-wait).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -65,7 +65,7 @@ export class PullStep {
   readonly missing = new Map<ActorId, Intervals>()
   /**
    * The number of pulled mutations whose effect is unknown: they left no item, and no chunk said
-   * what they removed. Each raises the limit on unproven removals (R13 removal-guard).
+   * what they removed. The mass-deletion guard allows more removals for each (R13 removal-guard).
    */
   #unexplained = 0
   /**
@@ -237,8 +237,8 @@ export class PullStep {
       for (const { from, to } of intervals.rangesOf(reported)) {
         const dead = change.unseen(actor, from, to)
         const heard = intervals.subtract(dead, removed.get(actor) ?? intervals.EMPTY)
-        // Count even the writes with a logged delete: the log does not say what they had
-        // superseded.
+        // A write counts as unexplained even if the peer's log has the delete that removed it: the
+        // log does not say what that write had superseded.
         unexplained += intervals.count(dead)
         change.addHearsay(actor, heard)
         change.markSeen(actor, from, to)
@@ -265,14 +265,14 @@ export class PullStep {
         () => order.findSupersededItems(change, itemsMax),
         () => chunks.forEach((chunk) => this.#applyChunk(change, pull, chunk)),
       )
-      this.isCovered = pull.isCoveredBy(change)
+      this.isCovered = pull.hasAllResponderDotsAfter(change)
       if (!this.isCovered) return
       const { removed, next } = order.finish(change, itemsMax)
       this.#progress.countRemoved(removed)
       this.needsProof = next === 'proof'
       hasMore = next === 'commit'
-      // The peer has listed every dot that these mutations superseded, so undo their increase of
-      // the limit on unproven removals.
+      // The peer has listed every dot that the pulled mutations superseded. So take back the extra
+      // removals that the mass-deletion guard allowed for them.
       if (next === undefined && order.isInOrder)
         this.#channel.host.countUnexplainedMutations(-this.#unexplained)
     }

@@ -1,10 +1,11 @@
 /**
  * Tracks the dots whose items the responder has removed since the first request of a session.
  *
- * The session may not deliver the write that superseded such an item: it came after `ctx0`, or
- * after the bucket comparison and into a bucket that matched. So these dots are not reported as
- * dead until the next pull. Otherwise the initiator would learn of the removal without its
- * replacement, and would propagate it that way (R5 atomic-replacement).
+ * The session might not deliver the write that superseded such an item. That write may be newer
+ * than the pull's context snapshot, or belong to a bucket of actors that was already found equal.
+ * So these dots are not reported as removed until the next pull. Otherwise the initiator would
+ * learn of the removal without its replacement, and would propagate it that way
+ * (R5 atomic-replacement).
  *
  * A message built after `pullOpen` can expose the effects of later writes, so it lists the actors
  * whose watermarks have advanced (O6 exact-watermarks).
@@ -21,7 +22,7 @@ import type { Exposure } from '../../wire/messages.ts'
 
 export class RemovedSince {
   readonly session: number
-  /** Whether tracking began with an ordered pull, whose `pullOpen` carried watermarks. */
+  /** Whether the session's pull preserves write order, so that its messages carry watermarks. */
   readonly isOrdered: boolean
   readonly #dots = new MutableDotSet()
   readonly #advanced = new Set<ActorId>()
@@ -42,7 +43,7 @@ export class RemovedSince {
   }
 
   /** The watermarks that have changed since the last call, for the next message of the session. */
-  takeExposedWatermarks(watermarks: Watermarks): { exposure?: Exposure } {
+  takeChangedWatermarks(watermarks: Watermarks): { exposure?: Exposure } {
     if (!this.isOrdered) return {}
     const marks = new Map(Array.from(this.#advanced, (actor) => [actor, watermarks.of(actor)]))
     this.#advanced.clear()

@@ -38,7 +38,7 @@ export class TokenBucket {
     this.#bytes = Math.max(this.#bytes - bytes, -this.#debtMax)
   }
 
-  /** Monotonic time when tokens are available; the time of the last check if they already were. */
+  /** Monotonic time from which the bucket has tokens. Not in the future unless it is empty. */
   readyAt(): number {
     if (this.#bytes > 0) return this.#at
     return this.#at + Math.ceil((-this.#bytes / this.#perSecond) * 1000) + 1

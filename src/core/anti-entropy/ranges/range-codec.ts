@@ -11,7 +11,7 @@ import type { Bound as WireBound, Range as WireRange, Ranges } from '../../wire/
 import { BRANCHES, FINGERPRINT_BYTES, RANGES_MAX } from './ranges.ts'
 import type { Range, RangeClaim } from './ranges.ts'
 
-export function encodeRangeClaims(
+export function encodeRangeSummaries(
   claims: readonly RangeClaim[],
   session: number,
   clock: number,
@@ -31,7 +31,7 @@ export function encodeRangeClaims(
   return { session, clock, actors: table.actors, ranges }
 }
 
-export function decodeRangeClaims(wire: Ranges): RangeClaim[] | undefined {
+export function decodeRangeSummaries(wire: Ranges): RangeClaim[] | undefined {
   const actors = decodeActors(wire.actors)
   if (actors === undefined || wire.ranges.length > BRANCHES * (RANGES_MAX + 1)) return undefined
   const claims: RangeClaim[] = []

@@ -10,7 +10,7 @@ import type { SessionChannel } from '../session-channel.ts'
 import { computeDigestScope } from '../digest.ts'
 import type { PeerView } from '../peer-view.ts'
 import { initialRangeFingerprints, processRangeResponse, RANGES_MAX } from './ranges.ts'
-import { decodeRangeClaims, encodeRangeClaims } from './range-codec.ts'
+import { decodeRangeSummaries, encodeRangeSummaries } from './range-codec.ts'
 import type { Range, RangeClaim } from './ranges.ts'
 import type { SessionProgress } from '../session-progress.ts'
 
@@ -20,11 +20,11 @@ import type { SessionProgress } from '../session-progress.ts'
  */
 const ROUNDS_MAX = 12
 /**
- * The maximum number of range steps in a session. A step is repeated if it repaired something, but
- * was truncated.
+ * The maximum number of range comparisons in a session. A comparison is repeated if it hit a limit
+ * and still led to a repair.
  */
 const STEPS_MAX = 256
-/** The offset between the range steps of a session, so that session id plus offset is unique. */
+/** Spaces the step numbers (session id + n * this), so that nearby sessions do not share any. */
 const STEPS_APART = 2 ** 16
 
 export class RangeStep {
@@ -61,7 +61,9 @@ export class RangeStep {
   /** Whether to repeat the step: it was truncated, and it made progress. */
   get shouldRepeat(): boolean {
     return (
-      this.#isTruncated && this.#progress.changes > this.#changesBefore && this.#steps < STEPS_MAX
+      this.#isTruncated &&
+      this.#progress.changedItemCount > this.#changesBefore &&
+      this.#steps < STEPS_MAX
     )
   }
 
@@ -79,7 +81,7 @@ export class RangeStep {
     this.#isTruncated = false
     candidates.partial = false
     if (host.reader !== undefined) candidates.unmatched = []
-    this.#changesBefore = this.#progress.changes
+    this.#changesBefore = this.#progress.changedItemCount
     for (const key of host.keysToAsk()) candidates.keys.add(key)
     const scope = computeDigestScope(this.#scope.clock)
     const ranges: Range[] = [{ lower: boundAt(0, 0), upper: scope.settledEnd }]
@@ -94,7 +96,7 @@ export class RangeStep {
     this.#rounds++
     this.#channel.sendRequest(
       'rangesAsk',
-      encodeRangeClaims(claims, this.#channel.id, this.#scope.clock),
+      encodeRangeSummaries(claims, this.#channel.id, this.#scope.clock),
     )
   }
 
@@ -105,7 +107,7 @@ export class RangeStep {
   #onAnswer(wire: Ranges): void {
     const { id, host, receipt } = this.#channel
     const { candidates } = this.#progress
-    const answer = decodeRangeClaims(wire)
+    const answer = decodeRangeSummaries(wire)
     if (answer === undefined) return this.#channel.abortAsMalformed('ranges')
     const mayBeRemoved = (dot: Dot): boolean =>
       this.#scope.isAll || this.#view.hasSeen(dot) !== false
@@ -122,7 +124,7 @@ export class RangeStep {
     if (isTruncated || candidates.partial) this.#isTruncated = true
     if (next.length > 0 && this.#rounds < ROUNDS_MAX) return this.#sendRangeRequest(next)
     if (next.length > 0) this.#isTruncated = true
-    candidates.dots = this.#progress.withoutSkipped(candidates.dots)
+    candidates.dots = this.#progress.excludeDotsSkippedForMemory(candidates.dots)
     receipt.keysByRangeStep += candidates.keys.size + candidates.dots.length
     host.reader?.recordUnmatchedDots(candidates.unmatched ?? [], this.isExhaustive)
     this.#done()

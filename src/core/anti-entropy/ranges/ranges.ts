@@ -14,7 +14,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { toBinary } from '../../dots/bytes.ts'
-import { dotToMapKey, hashPrefix, lanesToBytes } from '../../map/item.ts'
+import { dotToMapKey, hashPrefix, int32sToBytes } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import { boundAt, itemToBound, compareBounds } from '../../map/replica.ts'
 import type { Bound, Replica } from '../../map/replica.ts'
@@ -24,7 +24,10 @@ import type { RepairSizes } from '../sizes.ts'
 export const BRANCHES = 16
 /** A range with more items is split, even if the peer requested a list. */
 const LIST_HARD_MAX = 256
-/** The minimum number of local items compared with each list, capped by `sizes.compared`. */
+/**
+ * The minimum number of local items to compare with each item list from the peer, unless
+ * `sizes.compared` is lower.
+ */
 const COMPARED_WITH_LIST_MIN = 64
 /** The maximum number of ranges in a message. The next range step finds what does not fit. */
 export const RANGES_MAX = 1024
@@ -80,7 +83,7 @@ function shortestBound(replica: Replica, item: Item, lowestRank: number): Bound 
 
 export function fingerprintRange(replica: Replica, range: Range): RangeClaim {
   const { count, lanes } = replica.sum(range.lower, range.upper)
-  const fingerprint = toBinary(lanesToBytes(lanes).subarray(0, FINGERPRINT_BYTES))
+  const fingerprint = toBinary(int32sToBytes(lanes).subarray(0, FINGERPRINT_BYTES))
   return { ...range, listed: false, fingerprint, count }
 }
 
@@ -99,7 +102,7 @@ export function respondToRanges(
     const mine = fingerprintRange(replica, theirs)
     if (mine.listed) continue
     if (theirs.listed) {
-      if (mine.count <= LIST_HARD_MAX) answer.push(buildItemListClaim(replica, theirs))
+      if (mine.count <= LIST_HARD_MAX) answer.push(summarizeRangeAsItemList(replica, theirs))
       else
         answer.push(
           ...splitRange(replica, theirs, BRANCHES).map((r) => fingerprintRange(replica, r)),
@@ -107,7 +110,7 @@ export function respondToRanges(
       continue
     }
     if (mine.fingerprint === theirs.fingerprint && mine.count === theirs.count) continue
-    if (mine.count <= sizes.listed) answer.push(buildItemListClaim(replica, theirs))
+    if (mine.count <= sizes.listed) answer.push(summarizeRangeAsItemList(replica, theirs))
     else
       answer.push(...splitRange(replica, theirs, BRANCHES).map((r) => fingerprintRange(replica, r)))
   }
@@ -119,9 +122,9 @@ export function respondToRanges(
  * added to `found`. An item that only the initiator holds is a candidate if the responder may have
  * removed it; otherwise the responder has yet to see it, and will pull it itself.
  *
- * If a listed range has very many local items, only one slice is compared, chosen by `step`, the
- * number of the range step. `step` also rotates a response whose follow-up ranges may not all fit.
- * Otherwise ranges that only the responder can repair could starve the others.
+ * If a listed range has very many local items, only one slice of them is compared. If the next
+ * ranges may not all fit into a message, processing starts at a varying offset. Otherwise ranges
+ * that only the responder can repair could starve the others. `step` seeds both choices.
  */
 export function processRangeResponse(
   replica: Replica,
@@ -135,12 +138,12 @@ export function processRangeResponse(
   const lists = answer.filter(({ listed }) => listed).length
   const least = Math.min(COMPARED_WITH_LIST_MIN, sizes.compared)
   const size = Math.max(Math.floor(sizes.compared / lists), least)
-  const from = answer.length * BRANCHES > RANGES_MAX ? hashStep(step) % answer.length : 0
+  const from = answer.length * BRANCHES > RANGES_MAX ? hashStepNumber(step) % answer.length : 0
   for (const theirs of [...answer.slice(from), ...answer.slice(0, from)]) {
     if (theirs.listed) {
-      const part = pickSlice(replica, theirs, size, step)
+      const part = pickSubrangeToCompare(replica, theirs, size, step)
       found.partial ||= part !== theirs
-      compareLists(replica, theirs, part, found, mayBeRemoved)
+      compareItemLists(replica, theirs, part, found, mayBeRemoved)
       continue
     }
     const mine = fingerprintRange(replica, theirs)
@@ -171,7 +174,7 @@ function itemsInRange(replica: Replica, range: Range): Item[] {
   return items
 }
 
-function buildItemListClaim(replica: Replica, { lower, upper }: Range): RangeClaim {
+function summarizeRangeAsItemList(replica: Replica, { lower, upper }: Range): RangeClaim {
   const entries = itemsInRange(replica, { lower, upper }).map((item) => ({
     dot: { actor: item.actor, counter: item.counter },
     hash: hashPrefix(item),
@@ -182,12 +185,12 @@ function buildItemListClaim(replica: Replica, { lower, upper }: Range): RangeCla
 /**
  * Picks the slice of `size` items that this step compares, or the whole range if it is that small.
  */
-function pickSlice(replica: Replica, range: Range, size: number, step: number): Range {
+function pickSubrangeToCompare(replica: Replica, range: Range, size: number, step: number): Range {
   const low = replica.rank(range.lower)
   const high = replica.rank(range.upper)
   if (high - low <= size) return range
   const parts = Math.ceil((high - low) / size)
-  const from = low + (hashStep(step) % parts) * size
+  const from = low + (hashStepNumber(step) % parts) * size
   const end = from + size < high ? replica.atRank(from + size) : undefined
   return {
     lower: itemToBound(replica.atRank(from)!),
@@ -196,17 +199,17 @@ function pickSlice(replica: Replica, range: Range, size: number, step: number): 
 }
 
 /**
- * Hashes a step number with MurmurHash3's finaliser. The steps with one peer may have a fixed
- * stride, and would otherwise always pick the same slices.
+ * Hashes a step number with MurmurHash3's finaliser. The step numbers used with one peer may have a
+ * fixed stride, so without hashing the same slice of a range could be picked every time.
  */
-function hashStep(step: number): number {
+function hashStepNumber(step: number): number {
   let mix = Math.imul(step ^ (step >>> 16), 0x85ebca6b)
   mix = Math.imul(mix ^ (mix >>> 13), 0xc2b2ae35)
   return (mix ^ (mix >>> 16)) >>> 0
 }
 
 /** Compares the peer's item list with the local items in `part` of its range. */
-function compareLists(
+function compareItemLists(
   replica: Replica,
   theirs: RangeClaim & { listed: true },
   part: Range,
@@ -220,9 +223,9 @@ function compareLists(
       const other = replica.held(dot.actor, dot.counter)
       const isInOtherPart = part !== theirs && other !== undefined && hashPrefix(other) === hash
       if (isInOtherPart) continue
-      // If the dot is held elsewhere in the index, or was removed with different content, it is a
-      // dot conflict (R14 dot-conflict). If it is simply dead here, the peer learns that in its own
-      // session. Unknown and conflicting dots become candidates for `resolve`.
+      // Unknown dots and dot conflicts become candidates for `resolve`. A dot conflicts if a
+      // different item with that dot is held here, or was removed here (R14 dot-conflict). If the
+      // same item was removed here, the peer learns that in its own session.
       const isDropped = replica.dropped.findConflictingItem(dot, hash) !== undefined
       if (other !== undefined) found.keys.add(other.key)
       else if (isDropped || !replica.context.covers(dot.actor, dot.counter)) found.dots.push(dot)

@@ -80,12 +80,12 @@ export class ResolveStep {
       pull?.order?.recordExposedWatermarks(wire.exposure) === true ? pull.order : undefined
     const accepted =
       pull?.isCovered === true && order
-        ? states.flatMap((one) => this.#restrictToPull(one, order))
+        ? states.flatMap((one) => this.#restrictToPullSnapshot(one, order))
         : states
     this.#channel.commit(0, (change) => {
-      const before = this.#progress.changes
+      const before = this.#progress.changedItemCount
       this.#applyKeys(change, accepted, wire.catchingUp)
-      if (this.#progress.changes === before) return
+      if (this.#progress.changedItemCount === before) return
       if (order === undefined) change.watermarks.markUnverified()
       else order.expose(change)
     })
@@ -96,10 +96,10 @@ export class ResolveStep {
    * Restricts a key state to what the peer had at the time of the pull. Applying single keys of
    * later writes would break their order (O7 search-as-of-pull).
    */
-  #restrictToPull(state: KeyState, order: PullOrder): KeyState[] {
+  #restrictToPullSnapshot(state: KeyState, order: PullOrder): KeyState[] {
     const isOld = (dot: Dot): boolean => this.#view.hasSeen(dot) === true
-    // A peer that was out of order may have had a removal at the time of the pull, and received its
-    // replacement only later (R5 atomic-replacement).
+    // A peer that applied writes out of order may have removed an item before the pull, and
+    // received the superseding write only afterwards (R5 atomic-replacement).
     const isDoubtful = !(order.isVerified && order.isInOrder) && state.removed.some(isOld)
     if (isDoubtful && !state.held.every(isOld)) {
       this.#progress.isUndecided = true

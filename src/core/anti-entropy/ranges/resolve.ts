@@ -6,20 +6,21 @@
  * its context, and held under no key). It also counts the dots that it has never seen and will pull
  * itself. Only a replica whose context has a dot can declare it removed (R4 seen-before-removed).
  *
- * If both hold a dot with different hashes, the dot was used twice: by a clone of a running
- * process, or by one restored from a snapshot. The item with the greater hash wins everywhere
- * (R14 dot-conflict). If that is the responder's, it sends it, under whatever key it has. Otherwise
- * it fetches the initiator's in its own next session. The same applies if the responder has removed
- * an item that differs from the initiator's (`dropped.ts`): it undoes the removal when it sees the
- * initiator's item. Otherwise a third replica could remove it here again before the initiator's
- * next session, forever.
+ * If both sides hold different items with the same dot, the dot was used twice: by a clone of a
+ * running process, or by a process restored from a snapshot. The item with the greater hash wins
+ * everywhere (R14 dot-conflict). A winning responder sends its item, under whatever key that has. A
+ * losing responder fetches the initiator's item in its own next session.
  *
- * A replica that is catching up may lack the value that superseded a dead dot. So may one that has
- * just restarted, and may have been catching up before. If it reported that dot as removed, the key
- * could become empty at the initiator (R5 atomic-replacement). So during that time it withholds
- * second-hand (hearsay) removals of keys of which it holds nothing. It also reports when it knows
- * that it is catching up. The initiator then does not empty a key for which the responder holds
- * another value.
+ * This also applies if the responder has already removed its item (`dropped.ts`). It undoes the
+ * removal when it receives the initiator's item. Otherwise a third replica could repeat the removal
+ * before each of the initiator's sessions, forever.
+ *
+ * A responder that is catching up, or has just restarted, may know that a dot was removed, yet lack
+ * the superseding value. Reporting that removal could empty the key at the initiator
+ * (R5 atomic-replacement). Two rules prevent this:
+ * - If such a responder holds no value for the key, it withholds removals that it only inferred
+ *   from another peer's context (`hearsay`).
+ * - If it holds a value and reports `catchingUp`, the initiator does not empty the key.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -64,19 +65,22 @@ export function encodeResolve(
 
 export interface ResolveOptions {
   /**
-   * Whether an item was removed after the session's pull, in a request with `asOfPull`
-   * (O7 search-as-of-pull).
+   * Whether the responder removed an item only after the session's pull. Applies to requests that
+   * must be answered as of that pull (`asOfPull`, O7 search-as-of-pull).
    */
   isRemovedLater(dot: Dot): boolean
   /** Dots whose items the initiator has skipped for lack of memory (R19 skip-when-full). */
   skipped: ContextPart
   /** Whether this replica is, or may be, still receiving changes from a peer. */
   catchingUp: boolean
-  /** Whether to withhold second-hand removals of keys of which this replica holds nothing. */
+  /**
+   * Whether to withhold a removal that this replica only inferred from another peer's context, if
+   * it holds no value for the key.
+   */
   withholdsHearsayRemovals: boolean
   /**
-   * Whether the initiator is a read-only leaf. No replica pulls from one, so its item cannot undo a
-   * removal here (L5 reader-is-no-peer).
+   * Whether the initiator is a read-only leaf. No replica pulls from such a leaf, so a dot conflict
+   * with its item cannot undo a removal here (L5 reader-is-no-peer).
    */
   isReader?: boolean
   /** Soft size limit of the response: it ends with the key that exceeds the limit. */

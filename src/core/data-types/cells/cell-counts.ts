@@ -2,8 +2,8 @@
  * Counts the cells (internal keys, see `cells.ts`) of each user-visible key. So a key with a
  * million members counts as one key, and its size is known without reading the members.
  *
- * Invariant: a key has an entry exactly if it has a stored cell other than the one under its own
- * name. Expiry records do not count.
+ * Invariant: a key has an entry exactly if an element or a format 1 TTL is stored for it. A string
+ * or counter value does not count, nor does a record written by EXPIRE or PERSIST.
  */
 import type { Dot, Item } from '../../map/item.ts'
 import { isCell, keyOfCell, parseCell, sumByTag, emptyCountsByTag } from './cells.ts'
@@ -20,19 +20,22 @@ const WRITERS_MAX = 16
 class KeyCells {
   t = 0
   /**
-   * Cells that hold both a tombstone and other items, and so may have no visible value. A read that
-   * finds a cell still visible removes it from this set.
+   * The fields or members that hold both a tombstone and other items, and so may have no visible
+   * value. A read that finds one still visible removes it from this set.
    */
   declare doubtful?: Set<string>
   /** A lower bound of the expiry times of all fields and members, in wall-clock milliseconds. */
   endsFrom = Infinity
-  /** The cell that the latest search for a visible element found. A hint that may be stale. */
+  /** The internal key of the visible element that was found last. A hint that may be stale. */
   declare shown?: string
-  /** The cell at which the latest delete stopped. Earlier cells probably hold only tombstones. */
+  /**
+   * Where an interrupted delete of a large collection resumes. The elements before this internal
+   * key probably hold only tombstones.
+   */
   declare cleared?: string | undefined
   /**
-   * Each actor's latest write to the key's cells, from which version tokens are built. Removals
-   * from before the daemon started are not included.
+   * Each actor's latest write to the key's elements or TTL, from which version tokens are built.
+   * Removals from before the daemon started are not included.
    */
   latest: (Dot & { ms: number })[]
 
@@ -41,12 +44,12 @@ class KeyCells {
   }
 }
 
-/** The number of non-empty cells of a key, by tag. */
+/** A key's number of stored elements of each collection type, and of format 1 TTLs (`t`). */
 export type CellCounts = KeyCells & ByTag
 
 export class CellCounter {
   readonly #keys = new Map<string, CellCounts>()
-  /** The total number of cells, excluding those under a key's own name. */
+  /** The total number of stored collection elements and format 1 TTLs, over all keys. */
   #cells = 0
   /**
    * The number of ordinary keys whose names begin with the cell prefix (`00 FF`). Keys of Redis
@@ -121,7 +124,7 @@ export class CellCounter {
     return cell.key
   }
 
-  /** Records that a delete, or the tombstone of a counter reset, has removed an item of a cell. */
+  /** Records a delete or a counter reset of the element `name` as a write to its collection. */
   removedBy(mutation: Dot, name: string, wallMs: number): void {
     const counts = isCell(name) ? this.#keys.get(keyOfCell(name)) : undefined
     if (counts !== undefined) recordLatestChange(counts, mutation, wallMs)

@@ -1,4 +1,4 @@
-/** Helpers with which write commands read the items of a cell. */
+/** Helpers with which write commands read the siblings of a string, hash field or set member. */
 import { KIND_PART } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
@@ -18,7 +18,7 @@ export function isUnexpiredForWrite(txn: WriteTransaction, item: Item): boolean 
   return isVisible(item, txn.wall) || (txn.clockInDoubt && isTombstone(item))
 }
 
-/** The items of a cell that a write must treat as live. */
+/** The siblings under the internal key `name` that a write must treat as unexpired. */
 export function liveItemsForWrite(txn: WriteTransaction, key: string, name: string): Item[] {
   return unexpiredCellItems(txn, key, name, txn.wall).filter((item) =>
     isUnexpiredForWrite(txn, item),
@@ -26,8 +26,8 @@ export function liveItemsForWrite(txn: WriteTransaction, key: string, name: stri
 }
 
 /**
- * Iterates a key's cells after the cursor `last`, except its TTL cells. With `isWanted`, it yields
- * only cells that have a matching item or a pending change.
+ * Iterates the internal keys of a key's string value and elements, after the cursor `last`. With
+ * `isWanted`, it skips elements that have neither a matching item nor a pending change.
  */
 export function* cellsAfter(
   view: MapView,
@@ -40,7 +40,7 @@ export function* cellsAfter(
   for (const tag of PART_TAGS) yield* findCells(view, { key, tag, after }, isWanted)
 }
 
-/** Whether an item holds counter state, and all of its shards belong to the daemon `peer`. */
+/** Whether an item holds counter state to which no daemon other than `peer` has contributed. */
 export function hasOnlyShardsOf(item: Item, peer: string): boolean {
   if (item.kind !== KIND_PART) return false
   const peers = contributingPeers(decodeItemCounts(item))

@@ -1,9 +1,9 @@
 /**
  * Cells: the internal keys that make up one user-visible key.
  *
- * A string or a counter is stored under the key's own name. Every other part of a key has a cell of
- * its own. To the core, a cell is an ordinary key, with siblings, gossip and anti-entropy. Its name
- * is:
+ * A string or a counter is stored under the key's own name. Each element of a collection, such as a
+ * hash field, has a cell of its own, and so does TTL metadata. To the core, a cell is an ordinary
+ * key, with siblings, gossip and anti-entropy. Its name is:
  *
  *     00 FF, key, 00, tag, field
  *
@@ -97,7 +97,7 @@ export function prefixOfCell(name: string, { key, tag, field }: Cell): string {
   return name.slice(0, name.length - field.length)
 }
 
-/** Whether a name is that of the cell that holds a generation's expiry records. */
+/** Whether an internal key holds the TTL changes (EXPIRE, PERSIST) of a user-visible key. */
 export function isExpiryRecordName(name: string): boolean {
   return isCell(name) && name.at(-GENERATION_BYTES - 1) === 'e' && parseCell(name)?.tag === 'e'
 }

@@ -3,9 +3,9 @@
  * minus the expired ones. `read/key-ends.ts` keeps each key's expiry time up to date.
  *
  * Invariant: after a commit, a key is in the expiry index exactly if it has stored items and a
- * finite expiry time. So a string without a TTL costs nothing. A string without siblings is not in
- * `#byKey` either: the index refers directly to the object that holds its TTL, which is the item
- * for a fixed TTL, and otherwise the generation.
+ * finite expiry time. So a string without a TTL costs nothing. A string with a TTL and a single
+ * value needs no entry in `#byKey`. The index refers directly to its item if the TTL is fixed, and
+ * otherwise to its generation (the object that tracks the key's current lifetime).
  */
 import { compareText } from '../../dots/bytes.ts'
 import { KIND_REGISTER, NEVER } from '../../map/item.ts'
@@ -67,7 +67,8 @@ export class KeyCounts {
   }
 
   /**
-   * Must be called before the deadline of a generation changes, because the index is sorted by it.
+   * Must be called before the expiry time of a key's TTL generation changes, because the index is
+   * sorted by that time.
    */
   beforeDeadlineChange(generation: End): void {
     this.touched.add(generation.key)
@@ -119,8 +120,8 @@ export class KeyCounts {
   }
 
   /**
-   * Counts the stored keys that have expired. The index is not ordered by key, so a range costs
-   * O(expired keys), and the result is undefined above `ENDED_MAX`.
+   * Counts the stored keys that have expired. With `range`, it scans all expired keys, because the
+   * index is not ordered by key. It then returns undefined if there are more than `ENDED_MAX`.
    */
   ended(
     database: number,

@@ -1,8 +1,8 @@
 /**
- * Converts the number of items in a range of names into the number of keys, in O(log n).
+ * Converts the number of stored items in a key range into the number of keys, in O(log n).
  *
- * Invariant: after a commit, a key that consists of exactly one non-tombstone item under its own
- * name has no entry here, and every other key has one. So a plain string costs nothing.
+ * Invariant: after a commit, only keys that do not count as exactly one item have entries here:
+ * collections, keys with several siblings, and tombstones. So a plain string costs nothing.
  */
 import { compareText } from '../../dots/bytes.ts'
 import { KIND_PART, KIND_REGISTER } from '../../map/item.ts'
@@ -15,15 +15,15 @@ interface Surplus {
   nth: number
 }
 
-function compareSurplus(a: Surplus, b: Surplus): number {
+function compareByKeyThenIndex(a: Surplus, b: Surplus): number {
   return compareText(a.key, b.key) || a.nth - b.nth
 }
 
 export class KeyRanks {
-  /** Keys that have only cells. */
+  /** Keys with no item under their own name, such as hashes and sets. */
   readonly #collections = new RangeIndex<string>({ compare: compareText })
   /** One entry for each sibling or tombstone that must not be counted as a key. */
-  readonly #surplus = new RangeIndex<Surplus>({ compare: compareSurplus })
+  readonly #surplus = new RangeIndex<Surplus>({ compare: compareByKeyThenIndex })
   readonly #unknown = new Set<string>()
 
   /**

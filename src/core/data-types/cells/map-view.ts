@@ -7,30 +7,34 @@ import type { PartTag } from '../../../api/data-types.ts'
 import type { CountChange } from '../../expiry/generation.ts'
 
 /**
- * A negative cache: for each collection type, the cell prefix of the collection that was last found
- * empty.
+ * A negative cache: for each collection type, the name prefix of the collection that was most
+ * recently found empty.
  */
 export type EmptyCollections = { [Tag in PartTag]?: string | undefined }
 
 /** A view of the map: the replica, an uncommitted change, or a write transaction. */
 export interface MapView {
-  /** The stored items of a cell, the winner first. */
+  /** The concurrent items stored under the internal key `name`, the winner first. */
   siblings(name: string): readonly Item[]
   /**
-   * Names of the key's cells with this tag, after `after`. Some of the cells may be empty by now.
+   * Names of the cells (internal keys) of `key` that have the type tag `tag`, starting after the
+   * name `after`. Some of these cells may no longer have items.
    */
   cells(key: string, tag: Tag, after?: string): Iterable<string>
   /** The committed state, without this view's pending changes. */
   readonly committed: Replica
-  /** Names of the key's cells with one tag that may differ from the committed ones. */
+  /** Names of the key's cells (internal keys) of type `tag` that may have uncommitted changes. */
   changed(key: string, tag: Tag): readonly ReadonlySet<string>[]
-  /** The same names as `changed`, in the order of the changes (`CellNames.changeLogFor`). */
+  /**
+   * The names that `changed` returns, as append-only logs in the order of the writes
+   * (`CellNames.changeLogFor`).
+   */
   logs(key: string, tag: Tag): readonly (readonly string[])[]
-  /** Pending changes to the item counts of the key's generations. */
+  /** Uncommitted changes to the number of items in each TTL generation of the key. */
   countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[]
   /**
-   * The deadlines of a key's generations when the snapshot was taken, if the key has changed since.
-   * Only snapshot views implement this.
+   * The expiry time that each TTL generation of the key had when the snapshot was taken. Undefined
+   * if the key has not changed since. Only snapshot views implement this.
    */
   pastDeadlines?(key: string): ReadonlyMap<string, number> | undefined
   /** Whether the map may contain anything other than plain strings. */
@@ -59,7 +63,7 @@ export class CommittedView implements MapView {
   }
 
   siblings(name: string): readonly Item[] {
-    // A map of plain strings has no cells to search for.
+    // Skip the lookup: a map of only plain strings has no collection elements or TTL entries.
     return isCell(name) && !this.hasKinds ? NONE : this.committed.siblings(name)
   }
 

@@ -40,12 +40,9 @@ export interface Ranks {
 export class Order implements Ranks {
   /** Names of cells whose committed items have changed since they were indexed. */
   readonly stale = new Set<string>()
-  /** Which generations were unexpired when the cells were indexed. */
+  /** For each TTL generation, whether it was unexpired when this index was last updated. */
   alive: ReadonlyMap<string, boolean> = new Map()
-  /**
-   * The logs of uncommitted changes that were applied to this index, each with the number of
-   * entries applied.
-   */
+  /** The uncommitted changes that this index reflects: the first `length` entries of each log. */
   included: { log: readonly string[]; length: number }[] = []
   readonly #tree = new RangeIndex<Ranked>({ compare: compareRanked })
   readonly #byField = new Map<string, Ranked>()
@@ -87,7 +84,10 @@ export class Order implements Ranks {
     return this.#from <= wallMs && wallMs < this.#until
   }
 
-  /** Narrows the validity interval: the score of a cell read at `wallMs` changes at `moment`. */
+  /**
+   * Narrows the time interval in which this index is valid, so that it ends or starts at `moment`,
+   * when a score changes. `wallMs` is the current time, and stays inside the interval.
+   */
   limitValidity(moment: number, wallMs: number): void {
     if (moment > wallMs) this.#until = Math.min(this.#until, moment)
     else this.#from = Math.max(this.#from, moment)
@@ -107,9 +107,9 @@ export class Order implements Ranks {
 }
 
 export class Orders {
-  /** The indexes, by the prefix of their cells. */
+  /** The rank index of each large collection, by the name prefix of its elements. */
   readonly kept = new Map<string, Order>()
-  /** The collections whose index is checked after the next commit. */
+  /** The collections whose rank index must be updated or dropped after the next commit. */
   readonly touched = new Map<string, { key: string; tag: PartTag }>()
   #items = 0
 

@@ -15,7 +15,7 @@ import {
 import { cellName } from './cells.ts'
 import type { MapView } from './map-view.ts'
 
-/** Whether the key has expired, and the ids of its expired generations, whose cells are hidden. */
+/** Whether a key has expired, and the ids of its expired TTL generations, which reads hide. */
 interface TtlState {
   isOver: boolean
   hidden: ReadonlySet<number>
@@ -42,8 +42,8 @@ export function keyTtlOf(view: MapView, key: string): { item: Item; until: numbe
 }
 
 /**
- * The deadlines of all concurrently written TTLs of a key. Each is a time at which some of the
- * key's cells may become hidden.
+ * The deadlines of all concurrently written TTLs of a key. At each deadline, some of the key's data
+ * may expire.
  */
 export function concurrentTtlDeadlines(view: MapView, key: string): number[] {
   return ttlItemsOf(view, key).map((item) => decodeKeyTtl(item).until ?? 0)
@@ -63,10 +63,10 @@ export function isKeyTtlExpired(view: MapView, key: string, wallMs: number): boo
 }
 
 /**
- * Whether the key's TTL hides a format 1 item. Tombstones apply to all generations, so they are
- * never hidden.
+ * Whether the key's TTL hides a format 1 item. Counter tombstones are never hidden, because they
+ * apply to all TTL generations.
  */
-export function isHiddenBy({ isOver: hasEnded, hidden }: TtlState, item: Item): boolean {
+export function isHiddenByKeyTtl({ isOver: hasEnded, hidden }: TtlState, item: Item): boolean {
   return (hasEnded || isInGenerations(item, hidden)) && !isTombstone(item)
 }
 

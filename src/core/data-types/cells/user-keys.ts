@@ -1,4 +1,7 @@
-/** Iterates and sizes user-visible keys, in a map where one key can have a million cells. */
+/**
+ * Lists user-visible keys and counts their elements. One key can have a million elements, each
+ * stored under an internal key (a cell).
+ */
 import type { Item } from '../../map/item.ts'
 import type { MapView } from './map-view.ts'
 import type { Replica } from '../../map/replica.ts'
@@ -12,7 +15,7 @@ import { cellGenerations } from '../../expiry/expiring.ts'
 import {
   entriesInOrder,
   entriesOf,
-  hasVisibleParts,
+  hasVisibleElements,
   hasValue,
   areAllCellsUnexpired,
   isTombstone,
@@ -21,14 +24,14 @@ import {
 } from '../read/reading.ts'
 
 export const CELLS = cellPrefix('').slice(0, 2)
-/** Sorts after every cell. */
+/** Sorts after the name of every cell (the internal key of a collection element or a TTL). */
 export const AFTER_CELLS = '\x01'
-/** Sorts after every key of another database. */
+/** Sorts after every key of the Redis databases 1 to 15. */
 const AFTER_DATABASES = `${CELLS}\0e`
 
 /**
- * Iterates the keys with stored items in byte order, starting at `from`. Keys of databases other
- * than 0 are included only if `from` is one of them.
+ * Iterates the keys with stored items in byte order, starting at `from`. Keys of the Redis
+ * databases 1 to 15 are skipped, unless `from` is in one of those databases.
  */
 export function keysFrom(replica: Replica, from: string): Generator<string, undefined> {
   return mergeSortedNames(nonCellNames(replica, from), keysWithCells(replica, from))
@@ -51,7 +54,7 @@ export function* keysIn(
   isReverse: boolean,
 ): Generator<string, undefined> {
   const { prefix } = interval
-  const hidden = hiddenPrefixFor(prefix)
+  const hidden = otherDatabasesPrefix(prefix)
   // Each character of a name is one byte, so this sorts after every name with the prefix.
   const end = `${prefix}\u0100`
   const before = interval.before < end ? interval.before : end
@@ -94,7 +97,7 @@ export function* mergeSortedNames(
 
 /** Iterates the stored names that are not cell names. */
 function* nonCellNames(replica: Replica, from: string): Generator<string, undefined> {
-  const hidden = hiddenPrefixFor(from)
+  const hidden = otherDatabasesPrefix(from)
   let last: string | undefined
   let start: string | undefined = from
   while (start !== undefined) {
@@ -123,7 +126,7 @@ function boundAfterCells(replica: Replica, { key, tag }: Cell): string {
 /** Iterates the keys that have cells, reading one cell per key. */
 function* keysWithCells(replica: Replica, from: string): Generator<string, undefined> {
   if (replica.cellCounts.keys === 0) return undefined
-  const hidden = hiddenPrefixFor(from)
+  const hidden = otherDatabasesPrefix(from)
   let start: string | undefined = boundBeforeCells(from)
   while (start !== undefined) {
     const items = replica.fromKey(start)
@@ -189,7 +192,7 @@ function* keysWithCellsBefore(
   return undefined
 }
 
-function hiddenPrefixFor(from: string): string | undefined {
+function otherDatabasesPrefix(from: string): string | undefined {
   return from.startsWith(DATABASES) ? undefined : DATABASES
 }
 
@@ -215,10 +218,13 @@ export function countVisibleElements(
   if (wallMs >= counts.endsFrom)
     replica.cellCounts.setEarliestExpiry(key, findEarliestExpiry(replica, key))
   const view = createCommittedView(replica)
-  if (!hasVisibleParts(view, { key, tag, generations: cellGenerations(view, key) }, wallMs))
+  if (!hasVisibleElements(view, { key, tag, generations: cellGenerations(view, key) }, wallMs))
     return 0
   if (areAllCellsUnexpired(view, key, wallMs)) {
-    return counts[tag] - countCancelledCells(replica, counts.doubtful, cellPrefix(key, tag), wallMs)
+    return (
+      counts[tag] -
+      countElementsHiddenByReset(replica, counts.doubtful, cellPrefix(key, tag), wallMs)
+    )
   }
   let size = 0
   for (const _ of entriesOf(view, key, tag, wallMs)) size++
@@ -271,8 +277,11 @@ function* decodeVisibleMembers(
   }
 }
 
-/** Counts the cells with this prefix that are hidden because a tombstone cancels their counter. */
-function countCancelledCells(
+/**
+ * Counts the elements with this name prefix that are hidden because their counter was fully reset.
+ * `doubtful` holds the names of the candidates.
+ */
+function countElementsHiddenByReset(
   replica: Replica,
   doubtful: Set<string> | undefined,
   prefix: string,
@@ -281,8 +290,8 @@ function countCancelledCells(
   let count = 0
   for (const name of doubtful ?? []) {
     const items = replica.findSiblings(name)
-    // At time 0 no tombstone has expired. A cell that is visible even then can never be hidden by
-    // its tombstones, so stop tracking it.
+    // At time 0 every tombstone is still in effect. An element that is visible even then can never
+    // be hidden by its tombstones, so stop tracking it.
     if (readCell(items, 0) !== undefined) doubtful!.delete(name)
     else if (name.startsWith(prefix) && readCell(items, wallMs) === undefined) count++
   }

@@ -3,9 +3,9 @@
  * three cases:
  *
  * - The tombstone of a counter reset expires after some days, and the increments that it cancelled
- *   would then count again (K3 repeat-resets). So the daemon that made them soon rewrites its
- *   counter item to include the reset. That daemon may be gone, so any other daemon does this once
- *   half of the tombstone's retention has passed.
+ *   would then count again (K3 repeat-resets). So the incrementing daemon soon copies the reset
+ *   into its counter item. That daemon may be gone, so any other daemon does this once half of the
+ *   tombstone's retention has passed.
  * - In format 1, a field or member would expire before its key if another daemon extended the key's
  *   TTL. Its writer rewrites it with the later expiry.
  * - Increments made while the clock was not trusted get a timestamp, so that their shards can later
@@ -27,7 +27,7 @@ import {
   hasLiveIncrements,
   isCompacted,
   mergeShards,
-  hasShardAt,
+  coversShardVersion,
   RETENTION_MS,
   shardsOfPeer,
   contributingPeers,
@@ -56,7 +56,7 @@ export function compactCell(txn: WriteTransaction, name: string): boolean {
     if (isTombstone(item)) continue
     const counts = decodeItemCounts(item)
     const peers = contributingPeers({ plus: counts.plus, minus: new Map() })
-    const missesResets = lacksResets(counts.minus, minus, peers)
+    const missesResets = lacksCounterResets(counts.minus, minus, peers)
     const expiresBeforeKey =
       keyTtl !== undefined &&
       item.expiry !== 0 &&
@@ -66,7 +66,7 @@ export function compactCell(txn: WriteTransaction, name: string): boolean {
     const isOld = isOwn && !isCompacted(counts.plus, txn.wall)
     const shouldRewrite = isOwn
       ? missesResets || expiresBeforeKey || isOld
-      : missesResets && isResetHalfExpired(item, items, txn.wall)
+      : missesResets && isTombstonePastHalfRetention(item, items, txn.wall)
     if (!shouldRewrite) {
       waits ||= missesResets
       continue
@@ -105,21 +105,21 @@ function rewriteCounterItem(
 }
 
 /**
- * Whether `minus` has a reset of a shard of one of `peers` that is missing from `own`, the resets
- * that one counter item already includes.
+ * Whether a counter item is missing a reset of the increments of `peers`. `own` holds the resets
+ * that the item includes, and `minus` all known resets.
  */
-function lacksResets(own: Shards, minus: Shards, peers: ReadonlySet<string>): boolean {
+function lacksCounterResets(own: Shards, minus: Shards, peers: ReadonlySet<string>): boolean {
   for (const [id, { actor, at }] of minus) {
-    if (peers.has(peerHashOfActor(actor)) && !hasShardAt(own, id, at)) return true
+    if (peers.has(peerHashOfActor(actor)) && !coversShardVersion(own, id, at)) return true
   }
   return false
 }
 
 /**
- * Whether one of `items`, typically the tombstone of a reset, expires before the given item and has
- * less than half of the tombstone retention period left.
+ * Whether a reset may be lost soon: one of `items`, typically a tombstone, has less than half of
+ * the tombstone retention period left, and expires before the given counter item.
  */
-function isResetHalfExpired(
+function isTombstonePastHalfRetention(
   { expiry: end }: Item,
   items: readonly Item[],
   wallMs: number,

@@ -16,7 +16,11 @@ import { visibleKeyType, createCommittedView } from '../read/reading.ts'
 import { peerHashOfActor } from '../../dots/dot.ts'
 import { compactCell } from './compaction.ts'
 import { cellsAfter } from '../cells/cell-items.ts'
-import { hidesCells, removeOrphanTtl, retireTtlCell } from '../format1/index.ts'
+import {
+  expiredTtlStillHidesData,
+  removeOrphanTtl,
+  cleanUpExpiredKeyTtl,
+} from '../format1/index.ts'
 import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
 import { boundAt, itemToBound } from '../../map/replica.ts'
@@ -31,8 +35,8 @@ const SCAN_PAUSE_MS = 20
 const TTL_WAIT_MS = 2_000
 const DATE_EVERY_MS = 60_000
 /**
- * Maximum number of counters queued to get a timestamp once the clock is trusted. A counter that
- * does not fit in the queue only has its shard compacted later.
+ * Maximum number of counters that wait for a trusted clock to timestamp their increments. Further
+ * counters are not queued, which merely delays their compaction.
  */
 const UNDATED_MAX = 65_536
 const UNDATED_BYTES_MAX = 2 * 1024 * 1024
@@ -108,7 +112,8 @@ export class Compactor {
   }
 
   /**
-   * Queues a TTL check if the key has no cell left but its TTL cell, so that this cell is removed.
+   * Queues a TTL check if a key's format 1 TTL has outlived all of its collection elements, so that
+   * the orphaned TTL can be removed.
    */
   #checkIfOnlyTtlIsLeft(key: string, mono: number): void {
     const counts = this.#host.replica.cellCounts.of(key)
@@ -177,7 +182,7 @@ export class Compactor {
   }
 
   /**
-   * Once the clock is trusted, timestamps the increments made while it was in doubt
+   * Once the clock is trusted, timestamps the increments that were made before then
    * (K6 delayed-compaction).
    */
   #timestampUndatedIncrements({ mono }: Now): void {
@@ -221,18 +226,19 @@ export class Compactor {
   }
 
   /**
-   * Whether an expired TTL cell must not be purged yet, because it hides other cells. If so,
-   * schedules a write that replaces it or deletes those cells.
+   * Whether an expired item must not be purged yet, because it is a format 1 TTL that still hides
+   * old data of its key. If so, schedules a write that replaces the TTL or deletes that data.
    */
   keeps(item: Item, { wall }: Now): boolean {
     const cell = isCell(item.key) ? parseCell(item.key) : undefined
     if (cell?.tag !== 't') return false
     const { key } = cell
-    if (!hidesCells(createCommittedView(this.#host.replica), key, item, wall)) return false
+    if (!expiredTtlStillHidesData(createCommittedView(this.#host.replica), key, item, wall))
+      return false
     if (!this.#pendingSweeps.has(key)) {
       this.#pendingSweeps.add(key)
       this.#host.submit((txn) => {
-        retireTtlCell(txn, key, item)
+        cleanUpExpiredKeyTtl(txn, key, item)
         this.#pendingSweeps.delete(key)
       })
     }

@@ -15,7 +15,7 @@ import { decodeItemCounts, isTombstone } from './item-counts.ts'
 import {
   hasLiveIncrements,
   mergeShards,
-  hasShardAt,
+  coversShardVersion,
   NO_SHARDS,
   shardsOfPeer,
   contributingPeers,
@@ -27,16 +27,16 @@ import type { Shard, Shards } from './shards.ts'
 const STEP_ITEMS = 2_000
 
 /**
- * Whether an item is a reset tombstone outside any generation. Tombstones of expired counts are
- * garbage collected with their generation instead.
+ * Whether an item is the tombstone of a counter reset, and belongs to no TTL generation. The
+ * tombstones of expired increments do belong to one, and are garbage collected with it.
  */
 function isResetTombstone(item: Item): boolean {
   return item.hasCounts && item.generation === undefined && isTombstone(item)
 }
 
 /**
- * A command that deletes about `bytes` of the oldest tombstones, and returns their number. If
- * `whose` is `own`, it deletes only tombstones that cancel nothing but this daemon's increments.
+ * A command that deletes about `bytes` of the oldest tombstones, and returns how many it deleted.
+ * If `whose` is `own`, it skips tombstones that cancel another daemon's increments.
  */
 export function deleteOldestTombstonesCommand(
   bytes: number,
@@ -84,13 +84,15 @@ function mergeAndDeleteTombstone(txn: WriteTransaction, tombstone: Item): void {
 }
 
 function missingShards(known: Shards, shards: Shards): [string, Shard][] {
-  return [...shards].filter(([id, { at }]) => !hasShardAt(known, id, at))
+  return [...shards].filter(([id, { at }]) => !coversShardVersion(known, id, at))
 }
 
 /**
- * The removal of a tombstone can arrive from a peer before the removal of the counter item that it
- * cancels, whose increments would then count again. Returns a command that recreates such
- * tombstones in the same commit (K19 keep-needed-tombstone), or undefined if there are none.
+ * Returns a command that recreates, in the same commit, the tombstones that `change` removes too
+ * early (K19 keep-needed-tombstone). Undefined if there are none.
+ *
+ * A peer's removal of a tombstone can arrive before its removal of the cancelled increments.
+ * Without the tombstone, those increments would count again.
  */
 export function restoreTombstonesCommand(change: Change): Command<void> | undefined {
   if (change.format === 1) return undefined

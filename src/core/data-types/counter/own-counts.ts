@@ -21,11 +21,12 @@ import { sumOfDecimals } from './decimals.ts'
 import { decodeItemCounts, isTombstone } from './item-counts.ts'
 
 /**
- * Selects the items of a cell to merge into the counter item that this daemon is about to write.
- * The daemon's items in other generations are excluded, because a peer's TTL or reset for such a
- * generation must still apply to them (E5 standalone-tombstone). Exception: all items are merged if
- * the daemon has a summary shard or is due for one, because that shard covers all of its older
- * shards (K6 delayed-compaction).
+ * Selects which of a counter's items to merge into the item that this daemon is about to write.
+ *
+ * This daemon's items in other TTL generations normally stay separate, so that a peer's TTL or
+ * reset for those generations still applies to them (E5 standalone-tombstone). They are merged only
+ * if the daemon has a summary shard or is due for one, because a summary shard covers all of the
+ * daemon's older shards (K6 delayed-compaction).
  */
 export function itemsToMerge(txn: WriteTransaction, items: Item[], generation: string): Item[] {
   const isOfOtherGeneration = (item: Item): boolean =>
@@ -53,9 +54,9 @@ export function withIncrement(
   // The timestamp must not precede the summary shard's cutoff, or merges would discard this shard
   // as already summarized (K6 delayed-compaction).
   const now = Math.max(wall, findSummaryShard(counts.plus, peer)?.at ?? 0)
-  const known = findOpenShard(txn, name, counts.plus)
-  // While the clock is not trusted, do not add to a shard that has a timestamp, because the shard
-  // would lose it. Start a new shard instead.
+  const known = findOwnWritableShard(txn, name, counts.plus)
+  // While the clock is not trusted, an increment would erase the timestamp of an existing shard. So
+  // start a new shard, unless the existing one has no timestamp either.
   const isRecent =
     known?.ms === Infinity || (!clockInDoubt && now - (known?.ms ?? 0) < RETENTION_MS)
   const isOpen = known !== undefined && isRecent && fitsInt64(known.sum + by.sum)
@@ -75,12 +76,17 @@ export function withIncrement(
 }
 
 /**
- * Finds the shard that this process may add to: one that still has the total that the process wrote
- * last (K7 shard-continuity). If the cell is no longer in the cache of latest increments, it is
- * enough that the item with that total is still stored, because a later increment would have
- * replaced that item.
+ * Finds the counter shard that this process may add to. The shard must include the process's latest
+ * increment (K7 shard-continuity).
+ *
+ * A cache normally identifies that increment. On a cache miss, a shard qualifies if the item that
+ * wrote its total is still stored, because a later increment would have replaced that item.
  */
-function findOpenShard(txn: WriteTransaction, name: string, plus: Shards): Shard | undefined {
+function findOwnWritableShard(
+  txn: WriteTransaction,
+  name: string,
+  plus: Shards,
+): Shard | undefined {
   const { actor, peer } = txn
   const at = txn.latestIncrementOf(name)
   for (const shard of plus.values()) {

@@ -1,12 +1,13 @@
 /**
- * Writes the tombstones with which a put or a delete resets a counter (K1 observed-reset,
- * E5 standalone-tombstone).
+ * Writes the tombstones with which a put or a delete resets a counter (K1 observed-reset, E5
+ * standalone-tombstone).
  *
- * A tombstone for unexpired increments belongs to no generation, because it must outlive the key's
- * new value. This also means that a counter that is reset every second keeps one tombstone per
- * incrementing daemon (K18 tombstone-limit), not one per generation. A tombstone for expired
- * increments matters only if a peer has extended their TTL, so it belongs to their generation and
- * is garbage collected with it.
+ * A tombstone for unexpired increments belongs to no TTL generation, because it must outlive the
+ * key's new value. So even frequent resets leave one tombstone per incrementing daemon
+ * (K18 tombstone-limit), not one per generation.
+ *
+ * A tombstone for expired increments matters only if a peer has extended their TTL. So it belongs
+ * to their generation, and is garbage collected with it.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -28,8 +29,8 @@ import { decodeItemCounts, isTombstone } from './item-counts.ts'
 const RUN_SHARDS_MAX = 8
 
 /**
- * Replaces the counter parts among `items` with tombstones. Returns the other items, which the
- * caller replaces or removes.
+ * Resets a counter: replaces the increments among `items` with tombstones. Returns the remaining
+ * values, which the caller replaces or removes.
  */
 export function replaceWithTombstones(
   txn: WriteTransaction,
@@ -76,7 +77,10 @@ function writeTombstones(txn: WriteTransaction, name: string, items: readonly It
   }
 }
 
-/** Replaces the counter parts among `items` with a tombstone that outlives the items in `dated`. */
+/**
+ * Replaces the counter items among `items` with one tombstone that cancels the shards in `seen`.
+ * The tombstone's expiry is computed from the items in `dated`.
+ */
 function writeTombstone(
   txn: WriteTransaction,
   name: string,

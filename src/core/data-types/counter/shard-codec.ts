@@ -47,7 +47,10 @@ function writeShard(
   wire.ldelim()
 }
 
-/** Undefined if decoding fails. This release then treats the item as unknown. */
+/**
+ * Decodes an item's counter shards. Undefined if they are malformed; the item is then treated as
+ * being of an unknown type.
+ */
 export function decodeCounts(bytes: Uint8Array, actor: ActorId): Counts | undefined {
   try {
     const limits = { plus: SHARDS_MAX, minus: SHARDS_MAX }

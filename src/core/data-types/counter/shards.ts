@@ -133,7 +133,7 @@ export function counterValue({ plus, minus }: Counts): bigint {
 export function counterFloatPart({ plus, minus }: Counts): string | undefined {
   const terms = []
   for (const [id, { decimal, at }] of plus) {
-    if (decimal !== undefined && !hasShardAt(minus, id, at))
+    if (decimal !== undefined && !coversShardVersion(minus, id, at))
       terms.push(decimal, negateDecimal(minus.get(id)?.decimal))
   }
   // `minus` may still list shards that `plus` has folded into a summary shard.
@@ -143,12 +143,12 @@ export function counterFloatPart({ plus, minus }: Counts): string | undefined {
 
 /** Whether any increment has not been reset. The value may still be 0. */
 export function hasLiveIncrements({ plus, minus }: Counts): boolean {
-  for (const [id, { at }] of plus) if (!hasShardAt(minus, id, at)) return true
+  for (const [id, { at }] of plus) if (!coversShardVersion(minus, id, at)) return true
   return false
 }
 
 /** Whether `shards` has version `at` or later of the shard `id`. */
-export function hasShardAt(shards: Shards, id: string, at: number): boolean {
+export function coversShardVersion(shards: Shards, id: string, at: number): boolean {
   const shard = shards.get(id)
   return shard !== undefined && shard.at >= at
 }
@@ -156,7 +156,7 @@ export function hasShardAt(shards: Shards, id: string, at: number): boolean {
 /** Whether `whole` covers every shard of `part`, directly or through a summary shard. */
 export function coversAllShards(whole: Shards, part: Shards): boolean {
   for (const [id, shard] of part) {
-    if (hasShardAt(whole, id, shard.at)) continue
+    if (coversShardVersion(whole, id, shard.at)) continue
     const past = findSummaryShard(whole, peerHashOfActor(shard.actor))
     if (past === undefined || shard.ms >= past.at) return false
   }

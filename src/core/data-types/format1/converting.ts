@@ -18,13 +18,12 @@ import { isVisible } from '../read/reading.ts'
 import { rewriteWithNewDot } from '../write/renewing.ts'
 import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
 import { removeKeyTtl, liveGenerationsOfKey, writeTtlCell } from './expiry-writes.ts'
-import { isHiddenBy, keyTtlOf, keyTtlState } from '../cells/ttl-cell.ts'
+import { isHiddenByKeyTtl, keyTtlOf, keyTtlState } from '../cells/ttl-cell.ts'
 import type { Format1Progress } from '../write/progress.ts'
 
 /**
- * Rewrites the values of a key that has a format 1 TTL in format 2. A format 2 expiry record cannot
- * extend a format 1 TTL, so the first EXPIRE or PERSIST of such a key must convert it
- * (E14 generation-zero).
+ * Converts the values of a key with a format 1 TTL to format 2. The first EXPIRE or PERSIST of such
+ * a key must do this, because format 2 cannot extend a format 1 TTL (E14 generation-zero).
  */
 export function convertFormat1Ttl(
   txn: WriteTransaction,
@@ -40,7 +39,7 @@ export function convertFormat1Ttl(
     !item.isFixed &&
     (hasEnd || item.expiry !== 0) &&
     isVisible(item, wall) &&
-    !isHiddenBy(state, item) &&
+    !isHiddenByKeyTtl(state, item) &&
     !isTombstone(item)
   if (state.isOver) return
   const hasCells = cellGenerations(txn, key).some(
@@ -128,8 +127,8 @@ function findLongNamedTombstones(replica: Replica): Item[] {
 }
 
 /**
- * Whether the item's name is too long for format 1, or, for a counter with a TTL, the name of its
- * TTL cell would be.
+ * Whether the item needs a name that is too long for format 1. A counter with a TTL needs two
+ * names: its own, and that of the internal key that stores the TTL.
  */
 function hasLongName(replica: Replica, item: Item): boolean {
   if (isExpiryRecordName(item.key) || isTombstone(item)) return false

@@ -43,10 +43,11 @@ export function prepareExpiryForWrite(
 }
 
 /**
- * Starts a new generation of an expired key. Its old cells are hidden, not removed, because a peer
- * may have extended the TTL (K9 hide-expired-cells). Cells whose writers did not know the TTL are
- * rewritten with an expiry that assigns them to the old generation. That expiry is far in the
- * future, because a TTL extension may still arrive.
+ * Starts a new TTL generation of an expired key. The old values are hidden, not removed, because a
+ * peer may have extended the TTL (K9 hide-expired-cells).
+ *
+ * Values that were written without knowledge of the TTL get an expiry that assigns them to the old
+ * generation. That expiry is far in the future, because a TTL extension may still arrive.
  */
 function beginGeneration(txn: WriteTransaction, key: string): void {
   const { over } = liveGenerationsOfKey(txn, key)
@@ -71,9 +72,9 @@ function beginGeneration(txn: WriteTransaction, key: string): void {
 }
 
 /**
- * Removes the TTL of a key that has no value left. A tombstone stays for as long as a peer may hold
- * an earlier TTL, at most some days, because that TTL would otherwise apply when the key is
- * recreated.
+ * Removes the TTL of a key that has no value left, and leaves a tombstone. Without it, an earlier
+ * TTL that a peer still holds would apply when the key is recreated. The tombstone lasts as long as
+ * a peer may hold such a TTL, but at most some days.
  */
 export function removeKeyTtl(txn: WriteTransaction, key: string): void {
   if (keyTtlOf(txn, key) === undefined) return
@@ -98,19 +99,19 @@ export function liveGenerationsOfKey(txn: WriteTransaction, key: string): Genera
 }
 
 /**
- * Returns the first expiry time at or after `until` that a visible item can have. The key's TTL
- * cell hides items whose expiry ends in the same digits as that of an expired generation.
+ * Returns the first expiry time at or after `until` that does not hide a new item. In format 1, the
+ * last four digits of an expiry identify a TTL generation, and ended generations are hidden.
  */
-export function firstUnhiddenExpiry(txn: WriteTransaction, key: string, until: number): number {
+export function firstUsableExpiry(txn: WriteTransaction, key: string, until: number): number {
   return pickGenerationExpiry(until, undefined, liveGenerationsOfKey(txn, key).over)
 }
 
-/** Replaces the TTL cell of a key. `expiry` is that of the key's cells. */
+/** Overwrites a key's format 1 TTL with `end`. `expiry` is when the key's items are purged. */
 export function writeTtlCell(txn: WriteTransaction, key: string, end: KeyTtl, expiry = 0): void {
   const name = cellName(key, 't')
   const old = txn.siblings(name)
-  // Even when the key no longer expires, record its latest former expiry: that determines how long
-  // the TTL cell's tombstone must be kept.
+  // When the key loses its TTL, still record its latest former expiry. That time determines how
+  // long a later tombstone of the TTL must be kept.
   const last = expiry === 0 ? ttlRetentionEnd(old) : 0
   const over = last > Math.max(0, ...end.over) ? [...end.over, last] : end.over
   txn.mutate(name, old, { value: encodeKeyTtl({ ...end, over }, expiry), expiry })
@@ -146,10 +147,15 @@ function createLeftoverFilter(
 }
 
 /**
- * Whether the expired TTL item `end` still hides other cells. If so, `retireTtlCell` must run
- * before the item is purged.
+ * Whether the expired TTL item `end` still hides old data of its key. If so, `cleanUpExpiredKeyTtl` must
+ * run before `end` is purged.
  */
-export function hidesCells(view: MapView, key: string, end: Item, wall: number): boolean {
+export function expiredTtlStillHidesData(
+  view: MapView,
+  key: string,
+  end: Item,
+  wall: number,
+): boolean {
   if (liveGenerations([end], wall).over.length > 0) return true
   // Another TTL or a new generation may have replaced the expired one.
   if (!isKeyTtlExpired(view, key, wall)) return false
@@ -161,11 +167,13 @@ export function hidesCells(view: MapView, key: string, end: Item, wall: number):
 }
 
 /**
- * Handles the expiry of the TTL item `end`, and thus of its generation's cells. If the key has
- * expired, its leftover cells are deleted first. If `end` also lists ended generations whose cells
- * expire later, a tombstone keeps that list, because one of them may still be live on a peer.
+ * Prepares the expired TTL item `end` for purging. If the key has expired, first deletes its values
+ * that would not expire by themselves.
+ *
+ * `end` may list earlier TTL generations whose items are still stored. A tombstone then keeps that
+ * list, because such a generation may still be live on a peer.
  */
-export function retireTtlCell(txn: WriteTransaction, key: string, end: Item): void {
+export function cleanUpExpiredKeyTtl(txn: WriteTransaction, key: string, end: Item): void {
   if (isKeyTtlExpired(txn, key, txn.wall)) deleteLeftoverCells(txn, key)
   const name = cellName(key, 't')
   const { over } = liveGenerations([end], txn.wall)

@@ -66,8 +66,9 @@ export function findLatestTtl(ends: readonly Item[]): { item: Item; until: numbe
 }
 
 /**
- * The generations that may still have unexpired cells, given the key's TTL items. A generation
- * survives if at least one unexpired item has it in `goesOn`.
+ * Merges a key's concurrent TTL items into two lists of TTL generations: live (`goesOn`) and ended
+ * (`over`). A generation is live if any unexpired TTL lists it as live. Generations whose items
+ * have all expired are omitted.
  */
 export function liveGenerations(ends: readonly Item[], wallMs: number): Generations {
   const goesOn: number[] = []
@@ -89,8 +90,8 @@ export function liveGenerations(ends: readonly Item[], wallMs: number): Generati
 }
 
 /**
- * The time until which a peer may hold one of these TTL items, or one that they replaced; 0 if none
- * had an expiry.
+ * The time until which a peer may still hold any of these TTL items, or their predecessors. 0 if
+ * none had an expiry.
  */
 export function ttlRetentionEnd(ends: readonly Item[]): number {
   const moments = ends.flatMap((item) => {

@@ -6,9 +6,9 @@ export { FORMAT_1 } from './rules.ts'
 export { convertFormat1Ttl, revertToFormat1Command } from './converting.ts'
 // For keys that still have a TTL cell, in either format.
 export {
-  hidesCells,
+  expiredTtlStillHidesData,
   removeKeyTtl,
   removeOrphanTtl,
-  retireTtlCell,
-  firstUnhiddenExpiry,
+  cleanUpExpiredKeyTtl,
+  firstUsableExpiry,
 } from './expiry-writes.ts'

@@ -45,10 +45,11 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
   setExpiry: writing.setExpiry,
 
   /**
-   * Removes the key's TTL before a STORE command overwrites the key, because the new members would
-   * inherit it. Removes the whole key instead if the write is atomic, or if the key is not a set
-   * and so cannot be an input of the command. Each step uses `txn.rules`, because the fleet may
-   * switch formats between commits.
+   * Prepares the destination of a STORE command. A set may also be an input of the command, so a
+   * non-atomic write removes only its TTL, which the new members would inherit. In all other cases
+   * the whole key is removed.
+   *
+   * Each step uses `txn.rules`, because the fleet may switch formats between commits.
    */
   prepareReplacement(start, key) {
     if (start.step.isAtomic || visibleKeyType(start, key, start.wall) !== 'set') {

@@ -67,8 +67,9 @@ export function beginIncrement(
 }
 
 /**
- * Replaces `observed`, or all string values of the key, with a new string that also records the
- * counter reset (K1 observed-reset). Returns its dot.
+ * Writes a string that supersedes the items in `observed`, by default all string values of the key.
+ * If the key was a counter, the string also records its reset (K1 observed-reset). Returns the
+ * string's dot.
  */
 export function replaceString(
   txn: WriteTransaction,
@@ -181,10 +182,12 @@ export function clearCell(
 /**
  * EXPIRE, and PERSIST with `until` 0. Returns whether the key exists.
  *
- * The TTL cell holds the key's deadline. The other cells have their own, somewhat later expiry, so
- * they are purged without a mutation. Extending the TTL rewrites only the cells that would expire
- * too early. PERSIST rewrites all cells, because a concurrent EXPIRE on a peer may be giving an
- * expiry to cells that have none here (K10 persist-rewrites-cells).
+ * The key's deadline is stored in an internal key, its TTL cell. Each value also has its own,
+ * somewhat later expiry, so it is purged without a mutation. Extending the TTL rewrites only the
+ * values that would expire too early.
+ *
+ * PERSIST rewrites all values, even those without an expiry, because a concurrent EXPIRE on a peer
+ * may be giving them one (K10 persist-rewrites-cells).
  */
 export function setExpiry(
   txn: WriteTransaction,
@@ -206,8 +209,8 @@ export function setExpiry(
   const expiry = until === 0 ? 0 : pickGenerationExpiry(later, progress.expiry ?? goesOn[0], over)
   progress.expiry = expiry
   const names = generationIdsOfExpiries([...goesOn, expiry])
-  // A cell may keep its expiry only if the last digits identify one of the key's live generations.
-  // When the key is recreated after expiring, all other cells have to be rewritten.
+  // An item may keep its expiry only if the last four digits are the id of a live TTL generation.
+  // Any other item would have to be rewritten when the key is recreated after expiring.
   const isRight = (held: number): boolean =>
     held >= until && held <= expiry && isExpiryOfGenerations(held, names)
   if (progress.isRenewed !== true) {
@@ -218,7 +221,7 @@ export function setExpiry(
     }
     const beforeYield = (): void => {
       // Write the new TTL now, because the old deadline may pass before the next commit. After a
-      // crash, compaction renews the remaining cells.
+      // crash, compaction extends the expiry of the remaining items.
       if (progress.generationsNamed === undefined) writeTtl()
     }
     rewriteCellExpiries(txn, key, progress, (held) => until !== 0 && isRight(held), beforeYield)
@@ -262,8 +265,8 @@ function rewriteCellExpiries(
       if (txn.step.isFull()) beforeYield?.()
       txn.step.yieldIfFull()
       rewriteWithNewDot(txn, name, item, { expiry })
-      // Keep the cell's old generation listed as live: a peer may consider it expired, because of a
-      // TTL that has not arrived here yet.
+      // Keep the item's old TTL generation listed as live. A peer may consider that generation
+      // expired, because of a TTL that has not arrived here yet.
       if (item.expiry !== 0 && generations.size < GENERATIONS_MAX) generations.add(item.expiry)
     }
     progress.cell = name
@@ -284,9 +287,9 @@ function isPlainRegister(item: Item): boolean {
 }
 
 /**
- * The expiry that an increment inherits when no TTL cell gives the key a deadline: that of the
- * winning register. Other increments are ignored, because their expiry may come from a TTL cell
- * that has not arrived yet.
+ * The expiry of the winning string value. A new increment inherits it if the key has no separately
+ * stored TTL. The expiries of other increments are ignored, because they may come from a TTL that
+ * has not arrived yet.
  */
 function expiryOfRegister(items: readonly Item[]): number {
   return items.find(({ kind }) => kind === KIND_REGISTER)?.expiry ?? 0

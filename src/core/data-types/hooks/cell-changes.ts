@@ -18,7 +18,7 @@ import {
 import type { Tag } from '../cells/cells.ts'
 import { updateKeyIndexes } from '../read/key-ends.ts'
 
-export { findRenewedCells } from '../write/renewed.ts'
+export { findCellsRewrittenWithSameValue } from '../write/renewed.ts'
 
 export class CellChanges {
   readonly counts = new CountChanges()
@@ -47,7 +47,10 @@ export class CellChanges {
     this.#names.add(item.key)
   }
 
-  /** Names of a key's cells with one tag, after `after`. Some may have no items any more. */
+  /**
+   * Names of the cells (internal keys) of `key` that have the type tag `tag`, starting after the
+   * name `after`. Some of these cells may no longer have items.
+   */
   *names(key: string, tag: Tag, after = ''): Generator<string> {
     const prefix = cellPrefix(key, tag)
     yield* cellNamesWithPrefix(this.#replica, prefix, after)
@@ -56,7 +59,7 @@ export class CellChanges {
     }
   }
 
-  /** Names of a key's cells with one tag that the change has touched. */
+  /** Names of the key's cells (internal keys) of type `tag` that this change has modified. */
   changed(key: string, tag: Tag): ReadonlySet<string> {
     return this.#names.namesWithPrefix(cellPrefix(key, tag))
   }
@@ -67,8 +70,9 @@ export class CellChanges {
   }
 
   /**
-   * Whether readers can observe the removal of a committed item. They were already notified of
-   * expiries up to `expiredUntil`, so removing such items is silent (E12 events-follow-visibility).
+   * Whether readers can observe the removal of a committed item. They cannot if the item expired by
+   * `expiredUntil`, because they were already notified of that expiry
+   * (E12 events-follow-visibility).
    */
   isRemovalVisible(item: Item, expiredUntil: number): boolean {
     if (item.isFixed) return item.expiry > expiredUntil
@@ -76,8 +80,8 @@ export class CellChanges {
     const cell = parseCell(item.key)
     const isRecord = cell?.tag === 'e'
     const generation = isRecord ? generations.get(cell.key, cell.field) : generations.of(item)
-    // Removing an expiry record matters only if its generation has values, whose deadline may then
-    // move earlier.
+    // An expiry record stores the TTL of one generation of the key. Removing it can make that
+    // generation's values expire earlier, so it matters only if there are any.
     if (isRecord && !generation?.values) return false
     return (generation?.deadline ?? Infinity) > expiredUntil
   }

@@ -14,28 +14,29 @@ export function isPlainString(item: Item): boolean {
   return item.kind === KIND_REGISTER && !isNonStringItem(item)
 }
 
-/** Whether the item is an expiry record, which readers never see. */
+/** Whether the item only stores a TTL (an expiry record). Readers never see such items. */
 export function isMetadata({ key }: Item): boolean {
   return isExpiryRecordName(key)
 }
 
 /**
- * Whether a peer's item must be accepted even above the memory limit. `replaced` returns the items
- * that it supersedes. Expiry records are exempt, because without one a generation would expire at
- * the wrong time (E11 collect-then-evict). So is a tombstone that supersedes something, because it
- * deletes a counter.
+ * Whether a peer's item must be accepted even above the memory limit. Two kinds are exempt:
+ *
+ * - An item that stores a TTL, or values would expire at the wrong time (E11 collect-then-evict).
+ * - A tombstone that supersedes items, because it deletes a counter. `replaced` returns those
+ *   items.
  */
 export function isExemptFromMemoryLimit(item: Item, replaced: () => readonly Item[]): boolean {
   return item.kind === KIND_RECORD || (isTombstone(item) && replaced().length > 0)
 }
 
 /**
- * Whether the local item `own`, which a peer no longer holds, is superseded by `shown`, the peer's
- * items of that cell.
+ * Whether a peer has superseded the local item `own`, which it no longer holds. `shown` are the
+ * peer's items under the same name.
  *
- * A register counts as superseded by any later value, possibly through intermediate values that no
- * replica still holds. An increment supersedes neither a register nor other daemons' increments. A
- * counter part is superseded only by items that include all its counts.
+ * A register is superseded by any later item except an increment, possibly through intermediate
+ * values that no replica still holds. A counter item is superseded only by items that include all
+ * of its increments and resets.
  */
 export function isSupersededBy(own: Item, shown: readonly Item[]): boolean {
   if (own.kind === KIND_PART) {

@@ -1,7 +1,7 @@
 /**
  * The secondary indexes of a replica, which spare the commands of the data types a full scan.
  *
- * The replica reports each inserted or removed item, and calls `recomputeDirty` at the end of a commit. The
+ * The replica reports each inserted or removed item, and calls `recomputeDirtyGenerations` at the end of a commit. The
  * indexes are neither persisted nor replicated.
  */
 import { GenerationIndex } from '../../expiry/generation-index.ts'
@@ -33,9 +33,9 @@ export class ReplicaIndexes {
   readonly tombstones = { items: 0, bytes: 0 }
   readonly #held: HeldItems
   readonly #tombstonesByName = new Map<string, number>()
-  /** Number of names with at least one held item that is not a tombstone. */
+  /** Number of internal keys with at least one stored item that is not a tombstone. */
   #names = 0
-  /** Number of keys that have both a string or counter and collection cells. */
+  /** Number of keys that hold collection elements as well as a string or counter. */
   #keysWithValueAndCells = 0
   /** Number of items that belong to counters and collections. */
   #itemsOfKinds = 0
@@ -89,7 +89,7 @@ export class ReplicaIndexes {
     this.keyCounts.count(item, 0)
   }
 
-  recomputeDirty(): void {
+  recomputeDirtyGenerations(): void {
     this.generations.settle()
   }
 
@@ -160,7 +160,10 @@ export class ReplicaIndexes {
     return this.#held.siblings(key).length > this.#countTombstones(key)
   }
 
-  /** Checks the size first, because even a lookup in an empty Map hashes the name. */
+  /**
+   * The number of tombstones under a name. Skips the lookup if the Map is empty, because even that
+   * lookup would hash the name.
+   */
   #countTombstones(name: string): number {
     return this.#tombstonesByName.size === 0 ? 0 : (this.#tombstonesByName.get(name) ?? 0)
   }

@@ -1,6 +1,6 @@
 /**
- * Counts the keys of a listing from the indexes: the stored keys in its range, minus the expired
- * ones.
+ * Counts the keys in a range without a scan: the indexes give the number of stored keys, and the
+ * number of expired ones to subtract.
  */
 import type { Replica } from '../../map/replica.ts'
 import { DATABASE_COUNT, DATABASES, databaseOf, databasePrefix } from '../cells/databases.ts'

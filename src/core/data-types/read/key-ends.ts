@@ -74,8 +74,8 @@ function visibleUntil(view: MapView, key: string, from: number): number {
 }
 
 /**
- * In format 1, concurrent writes can hide a key before its latest TTL: when another of its TTLs
- * ends, or an item of its string expires. Returns the next such time.
+ * The next time after `moment` at which one of a key's concurrent TTLs or string values expires. In
+ * format 1, the key can become invisible then, before its latest TTL ends.
  */
 function nextFormat1Expiry(view: MapView, key: string, moment: number): number {
   if (view.format > 1) return NEVER

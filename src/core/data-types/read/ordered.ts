@@ -37,7 +37,11 @@ export function getRankIndex(view: MapView, key: string, tag: PartTag, wallMs: n
     for (const moment of scoreChangeTimes(items, tag)) into.limitValidity(moment, wallMs)
   }
   let order = orders.kept.get(prefix)
-  if (order === undefined || hasLivenessChanged(order.alive, alive) || !order.isValidAt(wallMs)) {
+  if (
+    order === undefined ||
+    hasGenerationExpiredOrRevived(order.alive, alive) ||
+    !order.isValidAt(wallMs)
+  ) {
     order = new Order()
     if ([...alive.values()].includes(true)) {
       for (const name of findCells(view, { key, tag }, isUnexpired)) read(order, name)
@@ -48,7 +52,7 @@ export function getRankIndex(view: MapView, key: string, tag: PartTag, wallMs: n
     )
     if (items > UNINDEXED_MAX) orders.kept.set(prefix, order)
     else orders.kept.delete(prefix)
-    // Check the index again after the commit: a rejected write may leave the key small.
+    // Recheck after the commit: if the write is rejected, the key may be too small for an index.
     if (logs.length > 0) orders.touched.set(prefix, { key, tag })
   } else {
     markChangedCellsStale(order, logs)
@@ -78,8 +82,8 @@ function scoreChangeTimes(items: readonly Item[], tag: PartTag): number[] {
     .filter((at) => at !== 0 && rankScoreOf(items, tag, at - 1) !== rankScoreOf(items, tag, at))
 }
 
-/** Whether any generation has expired, or has become live again. */
-function hasLivenessChanged(
+/** Whether any TTL generation of the key has expired, or has become unexpired again. */
+function hasGenerationExpiredOrRevived(
   before: ReadonlyMap<string, boolean>,
   now: ReadonlyMap<string, boolean>,
 ): boolean {
@@ -88,8 +92,9 @@ function hasLivenessChanged(
 }
 
 /**
- * Marks cells as stale if their uncommitted changes differ between the index and the view that has
- * these `logs`. Logs are append-only, so of an already indexed log only the tail is new.
+ * Marks the elements that the rank index must re-read to reflect the uncommitted changes in `logs`,
+ * instead of those in `included`. Logs are append-only, so if a log is in both, only its new
+ * entries count.
  */
 function markChangedCellsStale(
   { stale, included }: Order,

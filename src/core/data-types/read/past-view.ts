@@ -33,7 +33,7 @@ export class SnapshotView implements MapView {
   readonly #cells = new Map<string, readonly Item[]>()
   readonly #names = new CellNames()
   readonly #counts = new CountChanges()
-  /** Each changed key, with the old deadlines of its generations. */
+  /** For each key changed since the snapshot, the old expiry times of its TTL generations. */
   readonly #keys = new Map<string, Map<string, number>>()
   #sortedKeys: string[] = []
   #unsortedKeys: string[] = []

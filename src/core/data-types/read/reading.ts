@@ -160,11 +160,11 @@ export function visibleKeyType(view: MapView, key: string, wallMs: number): KeyK
   if (!view.hasKinds) return undefined
   const generations = cellGenerations(view, key)
   return COLLECTION_TYPES.find(({ tag }) =>
-    hasVisibleParts(view, { key, tag, generations }, wallMs),
+    hasVisibleElements(view, { key, tag, generations }, wallMs),
   )?.kind
 }
 
-/** The generations in which a key has visible values, with their deadlines. The key must exist. */
+/** The expiry time of each TTL generation in which a key has visible values. The key must exist. */
 export function visibleGenerations(
   view: MapView,
   key: string,
@@ -186,10 +186,10 @@ export function visibleGenerations(
   }
   const generations = view.hasKinds ? cellGenerations(view, key) : []
   if (generations.length === 0) return shown
-  // The key's other cells may have no visible element, because writing the string may have reset
-  // all their counters. Their generations then do not count.
+  // Writing the string may have reset every counter in the key's collections, which leaves no
+  // visible element. The TTL generations of those collections then do not count.
   const isShown = ({ tag }: { tag: PartTag }): boolean =>
-    hasVisibleParts(view, { key, tag, generations }, wallMs)
+    hasVisibleElements(view, { key, tag, generations }, wallMs)
   if (string !== undefined && !COLLECTION_TYPES.some(isShown)) return shown
   for (const { id, deadline, counts } of generations) {
     if (deadline > wallMs && counts.parts > 0) add(id, deadline)
@@ -243,7 +243,7 @@ interface CellsOfKey {
  * Whether a collection has a visible element. Every command calls this, so it reads as few cells as
  * possible: a hash can have very many that are expired, or hold only tombstones.
  */
-export function hasVisibleParts(view: MapView, collection: CellsOfKey, wallMs: number): boolean {
+export function hasVisibleElements(view: MapView, collection: CellsOfKey, wallMs: number): boolean {
   const { key, tag, generations } = collection
   const isLive = ({ deadline, counts }: CellGeneration): boolean =>
     deadline > wallMs && counts.byTag[tag] > 0
@@ -258,7 +258,7 @@ export function hasVisibleParts(view: MapView, collection: CellsOfKey, wallMs: n
   }
   const prefix = cellPrefix(key, tag)
   if (view.empty?.[tag] === prefix) return false
-  if (scanForVisiblePart(view, collection, wallMs)) return true
+  if (scanForVisibleElement(view, collection, wallMs)) return true
   if (view.empty !== undefined) view.empty[tag] = prefix
   return false
 }
@@ -276,7 +276,7 @@ export function areAllCellsUnexpired(
   return generations.every(({ deadline }) => deadline > wallMs)
 }
 
-function scanForVisiblePart(
+function scanForVisibleElement(
   view: MapView,
   { key, tag, generations }: CellsOfKey,
   wallMs: number,
@@ -306,8 +306,8 @@ function scanForVisiblePart(
   const prefix = cellPrefix(key, tag)
   if (counts?.shown?.startsWith(prefix) === true) {
     if (isShown(counts.shown)) return true
-    // Resume after the cached cell, so that a bulk removal does not rescan the removed cells each
-    // time.
+    // Resume after the element that was last found visible, so that a bulk removal does not rescan
+    // the removed elements each time.
     if (shows(nextAfter(counts.shown.slice(prefix.length)))) return true
   }
   for (const names of changed) for (const name of names) if (isShown(name)) return shows(name)

@@ -27,7 +27,7 @@ import { countVisibleElements } from '../cells/user-keys.ts'
 
 export interface VisibleValue {
   kind: ValueKind
-  /** The item whose dot, time and writer are reported. For a collection, that of its first cell. */
+  /** The item whose dot, time and writer are reported. A collection uses its first element. */
   item: Item
   value: Uint8Array
   /** Wall-clock milliseconds; 0 for none. */
@@ -76,8 +76,8 @@ export function readVisibleValues(
 }
 
 /**
- * The visible values of a string, a counter or a hash field, without expiry times. `held`: the
- * items that no TTL of the key hides.
+ * The visible values of a string, a counter or a hash field, without expiry times. The caller must
+ * first remove from `held` the items that the key's TTL hides.
  */
 export function readVisibleCellValues(held: readonly Item[], wallMs: number): VisibleValue[] {
   const visible = held.filter((item) => isVisible(item, wallMs))

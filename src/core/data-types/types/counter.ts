@@ -27,7 +27,7 @@ import {
   parseRedisInteger,
   readUnexpiredCell,
 } from '../read/reading.ts'
-import { checkKind, refuseIfFixedTtl } from '../write/key-writes.ts'
+import { checkKeyType, refuseIfFixedTtl } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { requireFormat2, RefusedWrite } from '../write/refusals.ts'
 import type { Target } from '../write/format-rules.ts'
@@ -42,7 +42,7 @@ export const COUNTER_OPERATIONS: Operations<'incr' | 'incrfloat'> = {
 export function increment(txn: WriteTransaction, key: string, by: bigint, field?: string): bigint {
   const fast = field === undefined ? tryFastIncrement(txn, key, by) : undefined
   if (fast !== undefined) return fast
-  const exists = checkKind(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
+  const exists = checkKeyType(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
   const name = field === undefined ? key : cellName(key, 'f', field)
   const shown = readUnexpiredCell(txn, key, name, txn.wall)
   const current =
@@ -94,7 +94,7 @@ export function incrementFloat(
   by: string,
   field?: string,
 ): string {
-  const exists = checkKind(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
+  const exists = checkKeyType(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
   const name = field === undefined ? key : cellName(key, 'f', field)
   const shown = readUnexpiredCell(txn, key, name, txn.wall)
   const [current, decimal] = [

@@ -7,7 +7,7 @@ import { toBinary } from '../../dots/bytes.ts'
 import type { Item, Stamp } from '../../map/item.ts'
 import { cellName } from '../cells/cells.ts'
 import { cellValueBytes, decodeItemCounts, readUnexpiredCell } from '../read/reading.ts'
-import { checkKind, removePart } from '../write/key-writes.ts'
+import { checkKeyType, removeCollectionElement } from '../write/key-writes.ts'
 import { inheritedLifetime } from '../write/renewing.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { RefusedWrite } from '../write/refusals.ts'
@@ -24,7 +24,9 @@ export const HASH_OPERATIONS: Operations<'hset' | 'hdel' | 'hincr' | 'hincrfloat
       ? addFieldSibling(txn, key, toBinary(field), { value, anySiblings })
       : setField(txn, key, toBinary(field), value),
   }),
-  hdel: (txn, key, { field }) => ({ foundNothing: !removePart(txn, key, 'f', toBinary(field)) }),
+  hdel: (txn, key, { field }) => ({
+    foundNothing: !removeCollectionElement(txn, key, 'f', toBinary(field)),
+  }),
   hincr: (txn, key, { field, by = 1n }) => ({
     value: String(increment(txn, key, by, toBinary(field))),
   }),
@@ -40,7 +42,7 @@ export function setField(
   field: string,
   value: Uint8Array,
 ): boolean {
-  const exists = checkKind(txn, key, ['hash'])
+  const exists = checkKeyType(txn, key, ['hash'])
   return txn.rules.addPart(txn, { key, name: cellName(key, 'f', field), exists }, 'hash', value)
 }
 
@@ -67,7 +69,7 @@ function addFieldSibling(
       value: item.value(),
       expiry: item.expiry,
       counts: decodeItemCounts(item),
-      stampAfter: stampBefore(item),
+      stampAfter: timestampOneTickBefore(item),
       ...(lifetime && { lifetime }),
     })
   }
@@ -78,6 +80,6 @@ function addFieldSibling(
  * The timestamp one tick before the item's. Passed as `stampAfter`, it gives a copy the item's
  * original timestamp, so that the copy loses to the new value.
  */
-function stampBefore({ ms, tick }: Item): Stamp {
+function timestampOneTickBefore({ ms, tick }: Item): Stamp {
   return { ms, tick: tick - 1 }
 }

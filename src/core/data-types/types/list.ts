@@ -17,7 +17,7 @@ import type { MapView } from '../cells/map-view.ts'
 import type { Ranked, Ranks } from '../cells/orders.ts'
 import { normalizeRankRange, getRankIndex } from '../read/ordered.ts'
 import { cellValueBytes, readUnexpiredCell } from '../read/reading.ts'
-import { checkKind, removeElementsByRank } from '../write/key-writes.ts'
+import { checkKeyType, removeElementsByRank } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { checkValueSize, requireFormat2 } from '../write/refusals.ts'
 import { clearCell, lifetimeToJoin } from '../write/format2.ts'
@@ -89,15 +89,15 @@ export function pushElements(
   end: End,
   values: readonly Uint8Array[],
 ): number {
-  const exists = checkKind(txn, key, ['list'])
+  const exists = checkKeyType(txn, key, ['list'])
   requireFormat2(txn, 'lists')
   for (const value of values) checkValueSize(value, txn.limits)
   const ranks = exists ? getRankIndex(txn, key, 'list', txn.wall) : undefined
   const before = ranks?.size ?? 0
-  const { start, isTimed } = makeNamePrefix(txn, end, ranks && elementAtEnd(ranks, end)?.field)
+  const { start, isTimed } = makeElementIdPrefix(txn, end, ranks && elementAtEnd(ranks, end)?.field)
   let lifetime = lifetimeToJoin(txn, key, exists)
   for (const [at, value] of values.entries()) {
-    // The first element of a new list started a generation, which the others join.
+    // The first element of a new list started a TTL generation. Add the other elements to it.
     if (at === 1 && !exists) lifetime = lifetimeToJoin(txn, key, true)
     const counter = end === 'right' ? BigInt(txn.nextCounter) : UINT64_MAX - BigInt(txn.nextCounter)
     const name = start + encodeUint64(counter).slice(isTimed ? 1 : 0)
@@ -116,7 +116,7 @@ function elementAtEnd(ranks: Ranks, end: End): Ranked | undefined {
  * the clocks catch up. So those pushes share one position, and are ordered by a timestamp that
  * follows it in the name.
  */
-function makeNamePrefix(
+function makeElementIdPrefix(
   { wall, actor }: WriteTransaction,
   end: End,
   last: string | undefined,
@@ -158,7 +158,7 @@ function encodeUint64(number: bigint): string {
 
 /** LPOP and RPOP of one element. Undefined if there is none. */
 export function popElement(txn: WriteTransaction, key: string, end: End): Uint8Array | undefined {
-  if (!checkKind(txn, key, ['list'])) return undefined
+  if (!checkKeyType(txn, key, ['list'])) return undefined
   const part = elementAtEnd(getRankIndex(txn, key, 'list', txn.wall), end)!
   const value = elementAt(txn, key, part, txn.wall)
   clearCell(txn, key, cellName(key, 'list', part.field))

@@ -5,7 +5,7 @@
  */
 import { toBinary } from '../../dots/bytes.ts'
 import { cellName } from '../cells/cells.ts'
-import { checkKind, removePart } from '../write/key-writes.ts'
+import { checkKeyType, removeCollectionElement } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import type { CollectionModule, Operations } from './module.ts'
 
@@ -13,7 +13,9 @@ export const SET: CollectionModule = { copy: addMember }
 
 export const SET_OPERATIONS: Operations<'sadd' | 'srem'> = {
   sadd: (txn, key, { member }) => ({ added: addMember(txn, key, toBinary(member)) }),
-  srem: (txn, key, { member }) => ({ foundNothing: !removePart(txn, key, 'm', toBinary(member)) }),
+  srem: (txn, key, { member }) => ({
+    foundNothing: !removeCollectionElement(txn, key, 'm', toBinary(member)),
+  }),
 }
 
 /**
@@ -21,6 +23,6 @@ export const SET_OPERATIONS: Operations<'sadd' | 'srem'> = {
  * remove (K8 add-wins). Returns whether the member is new.
  */
 export function addMember(txn: WriteTransaction, key: string, member: string): boolean {
-  const exists = checkKind(txn, key, ['set'])
+  const exists = checkKeyType(txn, key, ['set'])
   return txn.rules.addPart(txn, { key, name: cellName(key, 'm', member), exists }, 'set')
 }

@@ -14,7 +14,7 @@ import { readUnexpiredCell } from '../read/reading.ts'
 import { encodeScore, mergeScores } from '../read/scores.ts'
 import type { ScorePolicy } from '../read/scores.ts'
 import { formatScore } from '../../../api/data-types.ts'
-import { checkKind, removePart } from '../write/key-writes.ts'
+import { checkKeyType, removeCollectionElement } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { requireFormat2, RefusedWrite } from '../write/refusals.ts'
 import { putElement } from '../write/format2.ts'
@@ -37,7 +37,7 @@ export const SORTED_SET_OPERATIONS: Operations<'zadd' | 'zincr' | 'zrem'> = {
     value: formatScore(incrementScore(txn, key, toBinary(member), by)),
   }),
   zrem: (txn, key, { member }) => ({
-    foundNothing: !removePart(txn, key, 'score', toBinary(member)),
+    foundNothing: !removeCollectionElement(txn, key, 'score', toBinary(member)),
   }),
 }
 
@@ -62,7 +62,7 @@ export function setScore(
   score: number,
   keep?: ScorePolicy,
 ): { before: number | undefined; after: number } {
-  const exists = checkSortedSet(txn, key)
+  const exists = checkKeyIsSortedSet(txn, key)
   const before = scoreAt(txn, key, member, txn.wall)
   if (before !== undefined && keep !== undefined) {
     if (keep === 'greater' ? score <= before : score >= before) return { before, after: before }
@@ -79,7 +79,7 @@ export function incrementScore(
   member: string,
   by: number,
 ): number {
-  const exists = checkSortedSet(txn, key)
+  const exists = checkKeyIsSortedSet(txn, key)
   const sum = (scoreAt(txn, key, member, txn.wall) ?? 0) + by
   if (Number.isNaN(sum)) throw new RefusedWrite('NOT_A_NUMBER', 'the score would not be a number')
   // Counter shards cannot hold infinity, so write an infinite result as a plain score.
@@ -96,8 +96,8 @@ export function incrementScore(
  * Rejects the write if the key has another type, or the store is in format 1. Returns whether the
  * key exists.
  */
-function checkSortedSet(txn: WriteTransaction, key: string): boolean {
-  const exists = checkKind(txn, key, ['zset'])
+function checkKeyIsSortedSet(txn: WriteTransaction, key: string): boolean {
+  const exists = checkKeyType(txn, key, ['zset'])
   requireFormat2(txn, 'sorted sets')
   return exists
 }

@@ -19,9 +19,11 @@ export type Until = number | 'keep' | { fixed: number }
 
 /**
  * SET: writes a register that replaces all of the key's items, including expired ones
- * (E4 delete-includes-expired). Deleting a large collection takes several commits. Without a TTL,
- * the string is written before them, and hides the collection meanwhile. With a TTL it is written
- * after them: a crash in between would leave cells that reappear when the string expires.
+ * (E4 delete-includes-expired).
+ *
+ * Deleting a large collection takes several commits. A string without a TTL is written first, and
+ * hides the collection meanwhile. A string with a TTL is written last. Otherwise a crash could
+ * leave elements that reappear when the string expires.
  */
 export function setString(
   txn: WriteTransaction,
@@ -41,7 +43,10 @@ export function setString(
   if (txn.hasKinds) txn.rules.removeAllParts(txn, key)
 }
 
-/** Replaces `observed`, or all string values of the key, with a new string. Returns its dot. */
+/**
+ * Writes a string that supersedes the items in `observed`, by default all string values of the key.
+ * Returns the string's dot.
+ */
 export function replaceString(
   txn: WriteTransaction,
   key: string,

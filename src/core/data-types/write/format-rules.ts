@@ -12,7 +12,7 @@ import type { Collection } from '../../../api/data-types.ts'
 import type { Dot, Item, Lifetime } from '../../map/item.ts'
 import type { Progress } from './progress.ts'
 
-/** The cell `name` of `key` that a write targets, and whether the key exists. */
+/** The target of a write: the user's `key`, the internal key `name`, and whether `key` exists. */
 export interface Target {
   key: string
   name: string
@@ -20,8 +20,8 @@ export interface Target {
 }
 
 /**
- * A member of a STORE command's result. `lifetime` is what `putResult` returned for the previous
- * member.
+ * A member of a STORE command's result. `lifetime` is the TTL generation and deadline that all
+ * members of the result share.
  */
 export interface ResultMember {
   name: string
@@ -29,7 +29,10 @@ export interface ResultMember {
   lifetime: Lifetime
 }
 
-/** The items that an increment adds to, the subset that it supersedes, and the new item's TTL. */
+/**
+ * The inputs of an increment: the counter's current `items`, those that the new item supersedes
+ * (`gone`), and the new item's TTL.
+ */
 export interface IncrementBase {
   items: Item[]
   gone: Item[]
@@ -44,8 +47,8 @@ export interface FormatRules<Txn> {
   readonly writesExpiringStringLast: boolean
 
   /**
-   * Replaces `observed`, or all string values of the key, with a new string. `until` is 0 for no
-   * TTL. Returns its dot.
+   * Writes a string that supersedes the items in `observed`, by default all string values of the
+   * key. `until` is its deadline; 0 for no TTL. Returns the string's dot.
    */
   putString(
     txn: Txn,
@@ -80,7 +83,10 @@ export interface FormatRules<Txn> {
   /** EXPIRE, and PERSIST with `until` 0. Returns whether the key exists. */
   setExpiry(txn: Txn, key: string, until: number, progress: Progress): boolean
 
-  /** The phases of `replacement.ts`: prepare, write each member, remove each old cell, finish. */
+  /**
+   * This method and the next three are the phases in which a STORE command overwrites a key
+   * (`replacement.ts`): prepare, write each new member, remove each old element, finish.
+   */
   prepareReplacement(txn: Txn, key: string): (txn: Txn) => unknown
   putResult(txn: Txn, key: string, member: ResultMember): Lifetime
   removeReplaced(txn: Txn, key: string, name: string, old: readonly Item[]): void

@@ -22,7 +22,7 @@ import { isTombstone } from '../counter/item-counts.ts'
 import { replaceWithTombstones } from '../counter/resets.ts'
 import { itemsToMerge } from '../counter/own-counts.ts'
 import { hasTtlCell } from '../cells/ttl-cell.ts'
-import { convertFormat1Ttl, removeKeyTtl, firstUnhiddenExpiry } from '../format1/index.ts'
+import { convertFormat1Ttl, removeKeyTtl, firstUsableExpiry } from '../format1/index.ts'
 import { hasValue, visibleKeyType, readUnexpiredCell, visibleGenerations } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
@@ -84,7 +84,7 @@ function putFixedString(
   until: number,
   observed?: readonly Item[],
 ): Dot {
-  const expiry = hasTtlCell(txn, key) ? firstUnhiddenExpiry(txn, key, until) : until
+  const expiry = hasTtlCell(txn, key) ? firstUsableExpiry(txn, key, until) : until
   return put(txn, key, { value, expiry, isFixed: true }, observed)
 }
 
@@ -113,8 +113,9 @@ function addPart(
 }
 
 /**
- * The generation that a write joins: the visible one with the latest deadline, or a new one if the
- * key does not exist (E1 generation-per-value).
+ * The TTL generation and deadline for a new value of a key. For an existing key, this is its
+ * visible generation that expires last. A new key starts a new generation
+ * (E1 generation-per-value).
  */
 export function lifetimeToJoin(txn: WriteTransaction, key: string, exists: boolean): Lifetime {
   let best = { generation: OWN_GENERATION, deadline: 0 }
@@ -145,15 +146,15 @@ export function putElement(
   const lifetime = cachedKeyState(txn, key)?.lifetime ?? lifetimeToJoin(txn, key, exists)
   const gone = replaceWithTombstones(txn, key, name, unexpiredItems(txn, key, name))
   txn.mutate(name, gone, value === undefined ? { lifetime } : { value, lifetime })
-  // Do not cache the generation if it is only the placeholder `OWN_GENERATION`, or if it is that of
-  // format 1 items (`GENERATION_ZERO`), whose deadline depends on which items remain.
+  // Two generation ids must not be cached. `OWN_GENERATION` is only a placeholder for a new id.
+  // `GENERATION_ZERO` stands for format 1 items, and its deadline depends on which of them remain.
   if (lifetime.generation === OWN_GENERATION || lifetime.generation === GENERATION_ZERO) return
   txn.latestPart = { key, kind, lifetime, next: txn.nextCounter }
 }
 
 /**
- * The key type and generation cached by the previous `putElement`, if still valid. Writing an
- * element changes neither.
+ * The key's data type and TTL generation, as cached by the previous `putElement`, which changes
+ * neither. Undefined if any other mutation has happened since.
  */
 export function cachedKeyState(txn: WriteTransaction, key: string): WriteTransaction['latestPart'] {
   const latest = txn.latestPart
@@ -167,7 +168,7 @@ function putResult(
 ): Lifetime {
   const gone = replaceWithTombstones(txn, key, name, txn.siblings(name))
   const item = txn.mutate(name, gone, value === undefined ? { lifetime } : { value, lifetime })!
-  // The first member begins a generation, and the others join it.
+  // The first member starts a TTL generation. Return its id for the remaining members.
   if (lifetime.generation !== OWN_GENERATION) return lifetime
   return { ...lifetime, generation: generationOf(item) }
 }

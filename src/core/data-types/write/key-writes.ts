@@ -23,13 +23,13 @@ import type { Progress } from './progress.ts'
  * Removes one element of a collection, even an expired one (E4 delete-includes-expired). Returns
  * whether it was visible.
  */
-export function removePart(
+export function removeCollectionElement(
   txn: WriteTransaction,
   key: string,
   tag: PartTag,
   field: string,
 ): boolean {
-  checkKind(txn, key, [BY_TAG[tag].kind])
+  checkKeyType(txn, key, [BY_TAG[tag].kind])
   return txn.rules.removePart(txn, key, cellName(key, tag, field))
 }
 
@@ -44,7 +44,7 @@ export function removeElementsByRank(
   progress: Progress,
   choose: (ranks: Ranks) => readonly Ranked[],
 ): number {
-  if (progress.ranked === undefined && !checkKind(txn, key, [BY_TAG[tag].kind])) return 0
+  if (progress.ranked === undefined && !checkKeyType(txn, key, [BY_TAG[tag].kind])) return 0
   const ranks = getRankIndex(txn, key, tag, txn.wall)
   const state = (progress.ranked ??= { parts: choose(ranks), at: 0, removed: 0 })
   // Only large removals yield, because an interrupted pipeline takes one commit per command.
@@ -89,7 +89,11 @@ export function refuseIfFixedTtl(txn: WriteTransaction, key: string): void {
 }
 
 /** Refuses a key of another type. Returns whether the key exists. */
-export function checkKind(txn: WriteTransaction, key: string, kinds: readonly KeyKind[]): boolean {
+export function checkKeyType(
+  txn: WriteTransaction,
+  key: string,
+  kinds: readonly KeyKind[],
+): boolean {
   const kind = cachedKeyState(txn, key)?.kind ?? visibleKeyType(txn, key, txn.wall)
   if (kind === undefined || kinds.includes(kind)) return kind !== undefined
   throw new RefusedWrite(

@@ -70,10 +70,12 @@ export function requireCapacityForMembers(
 }
 
 /**
- * Wraps a multi-commit command so that it can finish in a nearly full map. Its later steps may
- * reuse the memory that it has freed, and may grow the map up to the higher limit for writes from
- * peers. That limit is captured in the first step, because the command's own garbage on the heap
- * lowers it later.
+ * Wraps a multi-commit command so that it can finish when the map is near its memory limit. Its
+ * later steps may reuse the memory that it has freed. They may also grow the map up to the higher
+ * limit that applies to writes from peers.
+ *
+ * That limit is read once, in the first step, because the command's own heap garbage lowers it
+ * later.
  */
 export function withMemoryOverdraft<T>(command: Command<T>): Command<T> {
   let capacity: number | undefined

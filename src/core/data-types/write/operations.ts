@@ -30,8 +30,8 @@ export interface LocalResult extends Mutated {
   dot: Dot | undefined
   superseded: number
   /**
-   * After a put or a delete: the dots of the key's values. After another write: the dots of all its
-   * mutations but the last.
+   * The dots to report besides `dot`. For a put or a delete: those of all the key's items after the
+   * write. For any other write: those of its earlier mutations.
    */
   held: Dot[]
   /** The response of a data type operation. */

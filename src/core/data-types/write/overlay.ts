@@ -17,8 +17,8 @@ import type { EmptyCollections, MapView } from '../cells/map-view.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 
 /**
- * A change with one dot: it removes the items `gone` from the cell `name`, and adds `item` unless
- * it is a delete.
+ * One write, identified by one dot. It removes the items `gone` from the internal key `name`, and
+ * adds `item`. A delete has no `item`.
  */
 export interface Mutation {
   name: string
@@ -139,12 +139,12 @@ export class Overlay implements MapView {
     if (!isCell(name)) return
     this.#hasKinds = true
     this.#names.add(name)
-    this.#invalidateEmptyCache(name)
+    this.#invalidateEmptyCollectionCache(name)
   }
 
   /**
-   * Undoes all but the first `count` mutations. The cell logs record each undo as a new change, so
-   * the indexes that follow them stay consistent.
+   * Undoes all but the first `count` mutations. Each undo is appended to the logs of changed names,
+   * so that the rank indexes, which replay those logs, stay consistent.
    */
   protected truncate(count: number): void {
     for (const { name, item, gone } of this.#mutations.splice(count).reverse()) {
@@ -159,7 +159,7 @@ export class Overlay implements MapView {
    * Invalidates the cache of empty collections: a change to an element or to the key's TTL can make
    * a collection visible.
    */
-  #invalidateEmptyCache(name: string): void {
+  #invalidateEmptyCollectionCache(name: string): void {
     const { empty } = this
     for (const tag of PART_TAGS) {
       const prefix = empty[tag]

@@ -14,7 +14,7 @@ export interface Format1Progress {
   cell?: string | undefined
   /** The previous expiry times of the rewritten cells, which identify their generations. */
   generations?: Set<number>
-  /** How many of `generations` the new TTL cell lists; absent while the key has its old TTL. */
+  /** How many of `generations` the key's new TTL lists. Absent until that TTL is written. */
   generationsNamed?: number
   /** Whether all cells that existed at the start have been rewritten. */
   isRenewed?: boolean
@@ -40,7 +40,7 @@ export interface Progress extends Format1Progress {
    * (E4 delete-includes-expired), but reports the key as missing.
    */
   foundNothing?: boolean
-  /** Whether EXPIRE has written its expiry records, or has turned into a delete. */
+  /** Whether EXPIRE has already stored the new TTL, or has decided to delete the key instead. */
   hasRecords?: boolean
   isDelete?: boolean
   /**

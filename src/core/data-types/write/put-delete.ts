@@ -36,7 +36,7 @@ export interface LocalMutation {
   isFixed?: boolean
   /** The dots from a version token. If absent, the write supersedes all held items. */
   observed?: readonly Dot[] | undefined
-  /** Lifts `limits.siblings`, for a key that is restored unchanged. */
+  /** Allows more concurrent values than `limits.siblings`, so that an import can restore all. */
   anySiblings?: boolean
 }
 
@@ -50,10 +50,10 @@ export function putOrDelete(
   progress: Progress,
 ): void {
   const { op, key, value = NO_BYTES, observed } = mutation
-  if (observed !== undefined) writeWithToken(txn, mutation, observed, progress)
-  else if (txn.siblings(key).some(isFromNewerRelease) && isOnlyString(txn, key)) {
+  if (observed !== undefined) writeWithVersionToken(txn, mutation, observed, progress)
+  else if (txn.siblings(key).some(isFromNewerRelease) && hasNoCounterOrCollection(txn, key)) {
     const known = txn.siblings(key).filter((item) => !isFromNewerRelease(item))
-    writeWithToken(txn, { ...mutation, anySiblings: true }, known, progress)
+    writeWithVersionToken(txn, { ...mutation, anySiblings: true }, known, progress)
   } else if (op === 'put') setString(txn, key, value, requestedExpiry(mutation), progress)
   else {
     progress.foundNothing ??=
@@ -67,8 +67,8 @@ function requestedExpiry({ expiry = 0, isFixed = false }: LocalMutation): Until 
 }
 
 /**
- * Whether an item uses `field`, which is reserved for future releases to address part of a key.
- * Such an item is kept unless a token lists it.
+ * Whether a newer release wrote the item: only future releases may set `field`, to address part of
+ * a key. A put or delete keeps such an item unless its version token lists it.
  */
 function isFromNewerRelease({ field }: Item): boolean {
   return field !== ''
@@ -78,14 +78,14 @@ function isFromNewerRelease({ field }: Item): boolean {
  * Replaces or deletes the strings that a version token lists. The new value inherits the counter's
  * reset tombstones (K1 observed-reset).
  */
-function writeWithToken(
+function writeWithVersionToken(
   txn: WriteTransaction,
   mutation: LocalMutation,
   observed: readonly Dot[],
   progress: Progress,
 ): void {
   const { op, key, value = NO_BYTES, anySiblings = false } = mutation
-  checkToken(txn, key, observed)
+  checkVersionToken(txn, key, observed)
   const held = txn.rules.stringsOf(txn, key)
   const gone = held.filter((item) => observed.some((dot) => compareDots(dot, item) === 0))
   if (op === 'delete') {
@@ -103,8 +103,8 @@ function writeWithToken(
   progress.written = replaceString(txn, key, value, requestedExpiry(mutation), gone)
 }
 
-function checkToken(txn: WriteTransaction, key: string, observed: readonly Dot[]): void {
-  if (!isOnlyString(txn, key)) {
+function checkVersionToken(txn: WriteTransaction, key: string, observed: readonly Dot[]): void {
+  if (!hasNoCounterOrCollection(txn, key)) {
     const message =
       'a version token works only for plain strings, and this key has a counter or a collection'
     throw new RefusedWrite('WRONG_KIND', message)
@@ -123,7 +123,7 @@ function checkToken(txn: WriteTransaction, key: string, observed: readonly Dot[]
   }
 }
 
-function isOnlyString(txn: WriteTransaction, key: string): boolean {
+function hasNoCounterOrCollection(txn: WriteTransaction, key: string): boolean {
   if (!txn.hasKinds) return true
   for (const tag of PART_TAGS) {
     if (entriesOf(txn, key, tag, txn.wall).next().done !== true) return false

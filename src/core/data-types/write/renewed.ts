@@ -1,7 +1,7 @@
 /**
- * Detects renewed cells: cells rewritten without a visible change, by compaction or by a TTL
- * change. Watchers are not notified of them. A rewritten item keeps its contents and its timestamp,
- * except for the logical tick.
+ * Detects values that compaction or a TTL change rewrote without a visible change. The code calls
+ * them renewed cells, and watchers are not notified of them. A rewritten item keeps its contents
+ * and the wall-clock part of its timestamp.
  */
 import { toBinary } from '../../dots/bytes.ts'
 import type { Item } from '../../map/item.ts'
@@ -21,7 +21,7 @@ interface Changing {
   siblings(key: string): readonly Item[]
 }
 
-export function findRenewedCells(change: Changing): ReadonlySet<string> {
+export function findCellsRewrittenWithSameValue(change: Changing): ReadonlySet<string> {
   const renewed = new Set<string>()
   if (!change.cells.hasKinds || change.removed.size === 0) return renewed
   const replaced = new Set<string>()

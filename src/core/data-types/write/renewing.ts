@@ -50,7 +50,10 @@ export function rewriteWithNewDot(
   txn.mutate(name, copies, { ...cell, ...(lifetime && { lifetime }) })
 }
 
-/** The lifetime that keeps a copy in the same generation as `item` (E1 generation-per-value). */
+/**
+ * The TTL generation and deadline for a rewritten copy of `item`, which must stay in the same
+ * generation (E1 generation-per-value).
+ */
 export function inheritedLifetime(txn: WriteTransaction, item: Item): Lifetime | undefined {
   const isImplied =
     item.generation === undefined && txn.rules.generationOf(item) === GENERATION_ZERO
@@ -79,11 +82,11 @@ function findIdenticalCopies(txn: WriteTransaction, item: Item, held: readonly I
 }
 
 /**
- * A command that rewrites items unchanged under new dots. No peer has seen the new dots, so no peer
- * can report the items as removed (R13 removal-guard). It skips items that were removed in the
- * meantime, and items of a kind unknown to this release.
+ * A command that rewrites items unchanged under new dots. No peer has seen the new dots, so
+ * anti-entropy cannot conclude that a peer deleted the items (R13 removal-guard). The command skips
+ * items that were removed in the meantime, and items of a kind unknown to this release.
  */
-export function makeRenewCommand(items: readonly Item[]): Command<void> {
+export function makeRewriteWithNewDotsCommand(items: readonly Item[]): Command<void> {
   let at = 0
   return (txn) => {
     for (; at < items.length; at++) {

@@ -115,7 +115,7 @@ class Replacement {
     txn.step.expect(this.#mutationsMin)
     if (this.#isOld === undefined) {
       this.#prepare(txn)
-      this.#isOld = createSnapshotPredicate(txn, this.#key)
+      this.#isOld = createExistingItemFilter(txn, this.#key)
     }
     this.#makeRoom?.(txn)
   }
@@ -144,27 +144,27 @@ class Replacement {
       let visited = 0
       for (; at < PART_TAGS.length; at++, after = undefined) {
         const tag = PART_TAGS[at]!
-        if (!this.#hasOldParts(txn, tag)) continue
+        if (!this.#hasOldElements(txn, tag)) continue
         const start = cellPrefix(key, tag).length
         for (const name of findCellsSorted(txn, { key, tag, after }, () => true)) {
           if (this.#isLarge) txn.step.yieldIfFull()
           if (this.#mutationsMin > txn.step.wholeMax && ++visited > VISITED_MAX) txn.step.yieldNow()
-          if (!isSpared(tag, name.slice(start))) this.#removeOld(txn, name)
+          if (!isSpared(tag, name.slice(start))) this.#removeOldItems(txn, name)
           after = name
         }
       }
       // Remove the string last, because it hides collection cells.
-      this.#removeOld(txn, key)
+      this.#removeOldItems(txn, key)
     }
   }
 
-  #hasOldParts(txn: WriteTransaction, tag: PartTag): boolean {
+  #hasOldElements(txn: WriteTransaction, tag: PartTag): boolean {
     return cellGenerations(txn, this.#key).some(
       ({ id, counts }) => id !== this.#lifetime.generation && counts.byTag[tag] + counts.old > 0,
     )
   }
 
-  #removeOld(txn: WriteTransaction, name: string): void {
+  #removeOldItems(txn: WriteTransaction, name: string): void {
     const old = txn.siblings(name).filter(this.#isOld!)
     if (!old.every(isTombstone)) txn.rules.removeReplaced(txn, this.#key, name, old)
   }
@@ -176,7 +176,7 @@ function canBeStoreInput(tag: PartTag, result: PartTag): boolean {
 }
 
 /** Returns a predicate for the items that the key has now. It stays valid in later commits. */
-function createSnapshotPredicate(txn: WriteTransaction, key: string): (item: Item) => boolean {
+function createExistingItemFilter(txn: WriteTransaction, key: string): (item: Item) => boolean {
   const { committed } = txn
   const seen = committed.cellCounts.of(key) === undefined ? undefined : committed.context.snapshot()
   const changed = PART_TAGS.flatMap((tag) => txn.changed(key, tag)).flatMap((names) => [...names])

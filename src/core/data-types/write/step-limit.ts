@@ -99,8 +99,8 @@ export class StepLimit {
   }
 
   /**
-   * Allows an early yield, for work whose partial results no client sees: internal work, or work
-   * that is rolled back on a yield.
+   * Lets the command yield even though it would fit in one commit. Use this only if no client can
+   * see a partial result: for internal work, or work that is rolled back on a yield.
    */
   allowSplit(): void {
     this.#maySplit = true

@@ -44,7 +44,10 @@ export interface WriteRequest<T = unknown> {
   bytes: number
   /** Whether the write is atomic: it runs in one commit, or is rejected as too large. */
   isWhole: boolean
-  /** Requests of one stream apply in their order, even if one takes several commits. */
+  /**
+   * Identifies an ordered sequence of requests. Requests with the same `stream` run in order, even
+   * if one takes several commits.
+   */
   stream?: object | undefined
   /** The keys that it reads or writes, for `core/write-locks.ts`. */
   keys?: (() => Iterable<string>) | undefined
@@ -109,13 +112,14 @@ export class WriteTransaction extends Overlay {
   /** Whether this transaction's deletes are garbage collection (E17 lost-extension-alarm). */
   isCollecting = false
   /**
-   * Set if this transaction's deletes can be revoked later, because no peer has confirmed the local
-   * clock (E19 tentative-removal): the wall-clock time by which the deleted items had expired.
+   * The wall-clock time by which the items that this transaction deletes had expired. Set only if
+   * the deletes are revocable, because no peer has confirmed the local clock
+   * (E19 tentative-removal).
    */
   tentativeExpiry: number | undefined
   /**
-   * Caches the key type and generation that the latest `putElement` looked up. Valid until the next
-   * mutation, that is while `nextCounter` equals `next`.
+   * Caches the data type and TTL generation of the key that `putElement` last wrote. Valid until
+   * the next mutation, that is while `nextCounter` equals `next`.
    */
   latestPart: { key: string; kind: Collection; lifetime: Lifetime; next: number } | undefined
   readonly #host: TransactionHost

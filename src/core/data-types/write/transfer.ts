@@ -21,7 +21,7 @@ import { COLLECTIONS, isCollection } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
 import { MODULES } from '../types/all.ts'
 import { setString } from '../types/string.ts'
-import { removePart, removeKey, setExpiry } from './key-writes.ts'
+import { removeCollectionElement, removeKey, setExpiry } from './key-writes.ts'
 import { exemptMoveFromLimit, requireCapacityForTransfer, withMemoryOverdraft } from './map-room.ts'
 import { PAGE_PARTS, take, Yield } from './step-limit.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
@@ -30,7 +30,7 @@ import { isHalfRenamed, markHalfRenamed, removeRenameMarkers } from './rename-ma
 interface Transfer {
   from: string
   to: string
-  /** Whether `from` is removed. */
+  /** True for RENAME, which removes the source key; false for COPY. */
   isMove: boolean
 }
 
@@ -52,7 +52,7 @@ export function makeTransferCommand(transfer: Transfer): Command<void> {
     if (transferParts === undefined) {
       const kind = visibleKeyType(txn, from, txn.wall)
       if (!isCollection(kind)) return transferString(txn, transfer)
-      transferParts = makeTransferPartsCommand(txn, transfer, kind)
+      transferParts = makeTransferCollectionCommand(txn, transfer, kind)
     }
     transferParts(txn)
     if (isMove) removeRenameMarkers(txn, from)
@@ -68,7 +68,7 @@ function transferString(txn: WriteTransaction, { from, to, isMove }: Transfer): 
   if (isMove) removeKey(txn, from)
 }
 
-function makeTransferPartsCommand(
+function makeTransferCollectionCommand(
   start: WriteTransaction,
   { from, to, isMove }: Transfer,
   kind: Collection,
@@ -97,7 +97,7 @@ function makeTransferPartsCommand(
         if (needsTtl) setExpiry(txn, to, until, progress)
         needsTtl = false
         if (isMove) {
-          removePart(txn, from, tag, field)
+          removeCollectionElement(txn, from, tag, field)
           exemptMoveFromLimit(txn, first)
         }
         after = field

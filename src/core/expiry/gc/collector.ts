@@ -1,11 +1,12 @@
 /**
- * Garbage collection of expired keys: schedules rounds (`round.ts`), determines who must take part,
- * and deletes what a round allows (`verdict.ts`).
+ * Garbage collection of expired keys. A member may have extended a TTL, so the collector first asks
+ * the members to confirm, in a round (`round.ts`). This module schedules rounds, determines who
+ * must take part, and deletes what a round allows (`verdict.ts`).
  *
  * Expired values are hidden at once, so none of this changes what clients read. Any member can be
- * the collector. The last collector starts the next round, because the others back off longer. It
- * remembers each member's confirmation (`confirmations.ts`), so members can confirm in different
- * rounds.
+ * the collector. Normally the last collector starts the next round, because the others back off
+ * longer. The collector remembers each member's confirmation (`confirmations.ts`), so members can
+ * confirm in different rounds.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -23,7 +24,7 @@ import type { LinkMessage } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
 import type { Garbage } from '../generation-index.ts'
 import { generationCreatorDot } from '../generation.ts'
-import { Confirmations, confirmsGeneration } from './confirmations.ts'
+import { Confirmations, rulesOutUnseenTtlExtension } from './confirmations.ts'
 import { deleteGenerationsCommand } from './deleting.ts'
 import { Evictor } from './eviction.ts'
 import type { EvictionScope, EvictorHost } from './eviction.ts'
@@ -48,14 +49,14 @@ const PAUSE_ALONE_MS = 50
 /** A map counts as full at this fraction of its capacity. */
 const FULL_SHARE = 0.95
 /**
- * A key is hot, and slows its commands down, with this many expired siblings or generations, or
- * with this many expired members.
+ * Thresholds at which garbage slows down the commands on a key: the number of its expired siblings
+ * and TTL generations, and the number of elements in one expired collection.
  */
 const HOT_KEY_ITEMS = 8
 const HOT_KEY_CELLS = 1_000
 /**
- * The placeholder round id for a daemon without links, which sets its fence (`fence.ts`) around
- * itself without running a round.
+ * Placeholder round id. A daemon without peers runs no round to set its fence (`fence.ts`), the
+ * group of daemons that can know its new keys: that group is just the daemon itself.
  */
 const NO_ROUND = '\0'.repeat(ECHO_ID_BYTES)
 
@@ -69,7 +70,9 @@ export interface CollectorHost
 }
 
 export interface GarbageState extends Garbage {
-  /** Absent members that have not confirmed the oldest garbage. Empty while there is none. */
+  /**
+   * Absent members that have not confirmed that the oldest garbage has expired, if there is any.
+   */
   waitsFor: { peer: string; name: string }[]
 }
 
@@ -102,8 +105,8 @@ export class Collector {
   #returnRoundAt = Infinity
   #lastReturnRoundAt = -Infinity
   /**
-   * From the last round: the garbage that it left, the revision of the member list, and the absent
-   * members.
+   * The state at the last collection round: the bytes of garbage left, the revision of the member
+   * list, and the absent members.
    */
   #leftBytes = 0
   #revision = -1
@@ -115,15 +118,18 @@ export class Collector {
     const { options, replica } = host
     this.#host = host
     this.history = history
-    // A restored backup may lack a TTL extension that this daemon made later
-    // (E17 lost-extension-alarm).
+    // A restored backup may lack later TTL extensions. So values written before the restore may be
+    // deleted wrongly, and must be checked for lost extensions (E17 lost-extension-alarm).
     history.forcedAt = Math.max(history.forcedAt, options.restoredAt ?? 0)
     replica.memory.waitsFor = () =>
       this.state(host.now().wall).waitsFor.map(({ peer, name }) => name || peer)
     this.#fence = new Fence(options.peerId, NO_ROUND)
     this.#lostExtensions = new LostExtensions(host)
-    this.#mark = new HighWaterMark({ ...host, store: () => this.#storeHistory() }, history)
-    this.#evictor = new Evictor({ ...host, isTentative: () => this.isTentative }, this.#mark)
+    this.#mark = new HighWaterMark({ ...host, store: () => this.#persistGcHistory() }, history)
+    this.#evictor = new Evictor(
+      { ...host, isTentative: () => this.areRemovalsTentative },
+      this.#mark,
+    )
     this.#members = options.members && new MemberWatcher(options.members)
     this.#rounds = new Rounds({
       ...host,
@@ -145,7 +151,7 @@ export class Collector {
       const { peer, name } = record
       if (oldest === undefined || (isReachable && !this.#absent.has(peer))) continue
       const confirmation = this.#confirmations.latestFrom(peer)
-      if (confirmation?.isExact !== true || !confirmsGeneration(confirmation, oldest))
+      if (confirmation?.isExact !== true || !rulesOutUnseenTtlExtension(confirmation, oldest))
         waitsFor.push({ peer, name })
     }
     return { ...generations.garbage(wall), waitsFor }
@@ -155,7 +161,7 @@ export class Collector {
    * Whether removals based on the local clock are tentative until a peer's clock confirms them
    * (E19 tentative-removal).
    */
-  get isTentative(): boolean {
+  get areRemovalsTentative(): boolean {
     const { clock, options, policy } = this.#host
     if (clock.isConfirmed || policy.followsMember) return false
     return options.hasPeers || this.history.hadFleet || this.#memberIds().size > 1
@@ -169,7 +175,7 @@ export class Collector {
 
   /** Called when a peer's hello has arrived. */
   linked(peer: Peer): void {
-    this.#setHadFleet(true)
+    this.#setHadOtherMembers(true)
     this.#mark.sendTo(peer)
   }
 
@@ -193,13 +199,13 @@ export class Collector {
     return 'done'
   }
 
-  #setHadFleet(hadFleet: boolean): void {
+  #setHadOtherMembers(hadFleet: boolean): void {
     if (this.history.hadFleet === hadFleet) return
     this.history.hadFleet = hadFleet
-    this.#storeHistory()
+    this.#persistGcHistory()
   }
 
-  #storeHistory(): void {
+  #persistGcHistory(): void {
     if (this.#host.replica.format > 1) this.#host.store()
   }
 
@@ -224,11 +230,11 @@ export class Collector {
     const actor = this.#host.lastDot()?.actor
     for (const item of change.added) {
       if (this.#wantsEarlyRound || item.actor !== actor) continue
-      this.#wantsEarlyRound = this.#hasHotKey(generations.of(item)?.key, change.wall)
+      this.#wantsEarlyRound = this.#hasTooManyExpiredItems(generations.of(item)?.key, change.wall)
     }
   }
 
-  #hasHotKey(key: string | undefined, wall: number): boolean {
+  #hasTooManyExpiredItems(key: string | undefined, wall: number): boolean {
     if (key === undefined) return false
     const { replica } = this.#host
     const strings = replica.isAlone({ key }) ? [] : replica.siblings(key)
@@ -288,8 +294,8 @@ export class Collector {
       this.#wantsEarlyRound = false
       return this.#evictWithoutRound()
     }
-    // If members are absent, run the first round soon. It sets a fence (`fence.ts`), which lets
-    // keys created afterwards be collected without those members.
+    // If members are absent, run the first round soon. Keys created after that round can be
+    // collected without those members (`fence.ts`).
     this.#nextRoundAt ??=
       mono +
       (this.#isAnyMemberUnreachable() ? Math.min(interval, PAUSE_MS) : interval) *
@@ -302,7 +308,8 @@ export class Collector {
     }
     this.#wantsEarlyRound = false
     this.#nextRoundAt = mono + interval
-    // Run a round after a membership change even without garbage, to renew the fence (`fence.ts`).
+    // Run a round after a membership change even without garbage, so that keys created from now on
+    // can be collected without the absent members (`fence.ts`).
     const isDue =
       findGarbage(replica, wall).next().done !== true ||
       this.#revision !== options.members?.revision
@@ -317,8 +324,9 @@ export class Collector {
     const { replica, options, peers } = this.#host
     const { mono, wall } = this.#host.now()
     if (changes.hasLost) this.#confirmations.onMemberGone()
-    // Raise the high-water mark (`mark.ts`) when a member is dropped, except on a leaf: a leaf sees
-    // old departures as new after each restart, and its members have already raised the mark.
+    // A dropped member may return with TTL extensions, so check all current values for lost
+    // extensions from now on (`mark.ts`). A leaf skips this: it sees old departures as new after
+    // each restart, and the members have already raised the high-water mark.
     if (changes.hasForgotten && replica.format > 1 && !this.#host.policy.isWritingLeaf) {
       // A writer with a fast clock may have given a value a future timestamp.
       const held = replica.rank(boundAt(1, 0))
@@ -326,9 +334,9 @@ export class Collector {
     }
     if (changes.returned.length === 0 || options.metered === true) return
     if (replica.generations.garbage(wall).items === 0) return
-    // A member has reconnected. The current collector may go offline and take that member's
-    // confirmation with it, so each neighbour of the member, and each daemon with inbound links,
-    // runs a round of its own (E6 confirm-before-collect).
+    // A member has reconnected. Its confirmation is lost if the current collector goes offline. So
+    // the member's neighbours, and all daemons with inbound connections, each run a collection
+    // round of their own (E6 confirm-before-collect).
     const isVisited =
       changes.returned.some((peer) => peers.has(peer)) ||
       [...peers.values()].some(({ dialled }) => !dialled)
@@ -348,7 +356,7 @@ export class Collector {
   #evictWithoutRound(): void {
     if (this.#evictor.hasWaitingWrites) this.#evictor.evictAndResume(this.#evictionScope())
     else if (this.#host.replica.memory.isSkippingItems)
-      this.#evictor.evictForSkippedItems(this.#evictionScope())
+      this.#evictor.makeRoomForPeerItems(this.#evictionScope())
   }
 
   #evictionScope(): EvictionScope {
@@ -437,7 +445,10 @@ export class Collector {
     })
   }
 
-  /** Records the confirmations of a round that began at `version` of the generation index. */
+  /**
+   * Records that the participants of a collection round have confirmed. `version` is the version of
+   * the TTL index (`GenerationIndex`) when the round began.
+   */
   #recordConfirmations(
     present: readonly Participant[],
     version: number,
@@ -473,7 +484,7 @@ export class Collector {
     if (members!.silent().length > 0) return true
     if (this.#host.policy.isNamedMap) return !haveLeft
     if (others.length === 0 || !haveLeft) return this.history.hadFleet || hasPeers
-    this.#setHadFleet(false)
+    this.#setHadOtherMembers(false)
     return false
   }
 
@@ -486,8 +497,8 @@ export class Collector {
     const { replica, clock } = this.#host
     const now = this.#host.now()
 
-    // With a suspect clock and no peer to check it, collect only values whose TTL this daemon set
-    // after the last clock jump: those TTLs have really elapsed.
+    // With a suspect clock and no peer to check it, collect only keys that this daemon created
+    // after the last clock jump: their TTLs have really elapsed.
     const doubts =
       present.length === 1 && clock.state(now).doubt && !(isEveryone && present[0]!.isFull)
     return [...findGarbage(replica, now.wall)].filter(
@@ -512,7 +523,8 @@ export class Collector {
     this.#host.count('itemsCollected', deleted)
     this.#isRunning = false
     this.#leftBytes = replica.generations.garbage(wall).bytes
-    // Add jitter: collectors in lockstep would replace each other's fence in every round.
+    // Add jitter: collectors in lockstep would keep overwriting each other's participant set
+    // (`fence.ts`).
     const delay = this.#overlapsOtherRound ? options.random.float() : 0
     this.#overlapsOtherRound = false
     this.#nextRoundAt = mono + Math.max(gcIntervalMs(options), idleMs) * (1 + delay)
@@ -522,7 +534,8 @@ export class Collector {
     this.#earlyRoundAt =
       mono +
       (deleted === 0 && this.#leftBytes > 0 ? Math.max(purgeInterval, 2 * PAUSE_MS) : pauseMs)
-    // If all members took part, skip evicting generations: the next round can free them safely.
+    // If all members took part, do not evict keys whose TTL can be extended: the next round can
+    // free them safely.
     if (this.#evictor.hasWaitingWrites || peers.size > 0)
       this.#evictor.evictAndResume(this.#evictionScope(), {
         deleted,

@@ -1,6 +1,7 @@
 /**
- * Each member's latest confirmation in this daemon's rounds, so that members need not be online at
- * the same time (E6 confirm-before-collect).
+ * Before expired keys are deleted, the members confirm that they have not extended the TTLs. The
+ * collector keeps each member's latest confirmation, so members need not be online at the same time
+ * (E6 confirm-before-collect).
  *
  * Confirmations are not persisted. A restart only delays collection.
  *
@@ -9,24 +10,26 @@
 import type { Generation } from '../generation-index.ts'
 
 /**
- * A member's confirmation in a collection round: the member had all changes up to `version` of the
- * generation index, and the collector has everything that the member wrote before `clock`.
+ * What a garbage collection round established about one member. The member had all of the
+ * collector's changes up to `version` of the `GenerationIndex`. The collector has everything that
+ * the member wrote before `clock`.
  */
 export interface Confirmation {
   version: number
   /** Wall-clock milliseconds. */
   clock: number
   /**
-   * Whether the member expected the same members as the collector, and none has gone since.
-   * Otherwise the confirmation counts only towards a quorum (E16 exact-confirmation).
+   * True if the member had the same member list as the collector, and nobody has left it since.
+   * Otherwise the confirmation counts towards a quorum, but not unanimity (E16 exact-confirmation).
    */
   isExact: boolean
 }
 
 /**
- * Whether the confirmation rules out a TTL extension of this generation that the collector lacks.
+ * Whether the confirmation proves that the member has not extended this generation's TTL without
+ * the collector's knowledge.
  */
-export function confirmsGeneration(
+export function rulesOutUnseenTtlExtension(
   { version, clock }: Confirmation,
   generation: Generation,
 ): boolean {

@@ -14,9 +14,10 @@ import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
 
 /**
- * Returns a command that deletes the values of generations, or their expiry records if no values
- * are left. Records are deleted one round after the values, so that they hide the values until
- * those are gone everywhere. The command returns the number of deleted items.
+ * Returns a command that deletes expired TTL generations (lifetimes of keys), and returns the
+ * number of deleted items. It deletes a generation's values first. The expiry records, written by
+ * EXPIRE and PERSIST, follow one round later: they must hide the values until those are gone
+ * everywhere.
  *
  * `version` is the version of the generation index when the round began. A generation that has
  * changed since then is left for the next round.
@@ -70,8 +71,8 @@ export function deleteItemsCommand(items: readonly Item[]): Command<number> {
 }
 
 /**
- * Uses one dot per item, because a returning member accepts as many removals as it has missed
- * mutations (E10 dot-per-collected-item).
+ * Deletes each item under a dot of its own. A returning member holds back removals that far
+ * outnumber the dots that it missed (E10 dot-per-collected-item).
  */
 function deleteEachItem(txn: WriteTransaction, name: string, items: readonly Item[]): number {
   for (const item of items) txn.mutate(name, [item])
@@ -79,9 +80,9 @@ function deleteEachItem(txn: WriteTransaction, name: string, items: readonly Ite
 }
 
 /**
- * Returns a command that rewrites the expiry records and tombstones that a change removes while
- * they are still needed (E9 keep-last-record, K19 keep-needed-tombstone). Undefined if there are
- * none.
+ * A peer's change may remove TTL updates (expiry records) or counter tombstones that are still
+ * needed. Returns a command that writes them again, or undefined if there are none (E9
+ * keep-last-record, K19 keep-needed-tombstone).
  */
 export function undoPrematureRemovalsCommand(change: Change): Command<void> | undefined {
   if (!change.cells.hasKinds) return undefined
@@ -95,9 +96,9 @@ export function undoPrematureRemovalsCommand(change: Change): Command<void> | un
 }
 
 /**
- * Anti-entropy can remove the last expiry record of a generation before its values. The values
- * would then reappear with their original TTL, so the returned command rewrites the record in the
- * same commit (E9 keep-last-record). Undefined if the change removes no such record.
+ * Anti-entropy can remove a key's last TTL update (expiry record) before the values that it applies
+ * to. The values would then reappear with their original TTL, so the returned command rewrites the
+ * record in the same commit (E9 keep-last-record). Undefined if the change removes no such record.
  */
 function rewriteExpiryRecordsCommand(change: Change): Command<void> | undefined {
   const lost = new Map<string, Item[]>()
@@ -113,7 +114,7 @@ function rewriteExpiryRecordsCommand(change: Change): Command<void> | undefined 
   }
 }
 
-/** Yields the removed expiry records that leave a generation with values but no record. */
+/** Yields the removed TTL updates (expiry records) whose values remain without any such record. */
 export function* findPrematurelyRemovedExpiryRecords(change: Change): Generator<Item> {
   for (const item of change.removed) {
     const { key: name } = item

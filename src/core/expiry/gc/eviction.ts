@@ -1,8 +1,8 @@
 /**
- * Frees memory on a full daemon (E11 collect-then-evict). Local writes wait for a round of garbage
- * collection. If that frees too little, the daemon evicts expired keys without confirmation. It
- * also evicts while it is skipping values from peers, so that a hub without local writes does not
- * stay full.
+ * Frees memory at the memory limit (E11 collect-then-evict). Local writes wait for a round of
+ * garbage collection. If that frees too little, the daemon evicts expired keys without asking the
+ * other members. It also evicts when values from peers do not fit, so that a hub without local
+ * writes does not stay full.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -26,8 +26,8 @@ import { FREED_SHARE, findGarbage } from './verdict.ts'
 /** How long writes wait for a round. */
 const WRITES_WAIT_MS = 5_000
 /**
- * After an attempt that freed nothing, writes are rejected without waiting for
- * `expiry.purgeInterval`, but at least for this long.
+ * Minimum backoff after an eviction that freed nothing; `expiry.purgeInterval` applies if longer.
+ * During the backoff, writes that do not fit are rejected at once.
  */
 const BACKOFF_MS_MIN = 2_000
 /** The limit of members that one log line lists. */
@@ -58,7 +58,7 @@ export class Evictor {
   #waitsUntil: number | undefined
   /** Monotonic time until which writes are rejected without waiting. */
   #backoffUntil = -Infinity
-  /** Monotonic time before which `evictForSkippedItems` does not try again. */
+  /** Monotonic time before which `makeRoomForPeerItems` does not try again. */
   #retryForPeersAt = -Infinity
   #isEvicting = false
 
@@ -96,7 +96,7 @@ export class Evictor {
    * Evicts to make room for peers' values that were skipped for lack of memory. Used when no
    * collection round is due.
    */
-  evictForSkippedItems(scope: EvictionScope): void {
+  makeRoomForPeerItems(scope: EvictionScope): void {
     if (this.#host.now().mono < this.#retryForPeersAt) return
     this.evictAndResume(scope, { deleted: 0, mayEvictGenerations: false })
   }
@@ -133,8 +133,9 @@ export class Evictor {
   }
 
   /**
-   * Whether a request does not fit. A request of many small parts needs more memory than its size,
-   * so the need of the last rejected write serves as an estimate.
+   * Whether a request would exceed the memory limit. Many small elements take more memory than
+   * their size in the request, so the memory that the last rejected write needed also serves as an
+   * estimate.
    */
   #lacksRoom(requestBytes: number): boolean {
     const { bytes, memory } = this.#host.replica
@@ -182,7 +183,7 @@ export class Evictor {
     const absent = replica.memory.waitsFor()
     this.#mark.raiseToCover(evicted)
     const latest = evicted.reduce((ms, { deadline }) => Math.max(ms, deadline), 0)
-    // Cap the time at now: a generation without values can be evicted before its deadline.
+    // Cap the time at now: a TTL update whose values are gone can be evicted before its deadline.
     const expiredBy = Math.min(latest, this.#host.now().wall)
     this.#evict(
       deleteGenerationsCommand(evicted, replica.generations.version),
@@ -204,8 +205,8 @@ export class Evictor {
   }
 
   /**
-   * The last resort: deletes the tombstones of all daemons, if they are large enough to help
-   * (K18 tombstone-limit).
+   * The last resort: deletes counter tombstones no matter whose increments they cancel, if
+   * tombstones take enough memory for that to help (K18 tombstone-limit).
    */
   #evictAnyTombstones(_scope: EvictionScope, done: (count: number) => void): void {
     const { tombstones, memory } = this.#host.replica

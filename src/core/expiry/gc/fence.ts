@@ -1,9 +1,10 @@
 /**
- * Tracks which of this daemon's generations the absent members cannot know (E7 collection-fence).
+ * Tracks which keys created by this daemon cannot have reached the absent members
+ * (E7 collection-fence).
  *
- * A round sets a fence around its participants. The fence is intact while none of them has a link
- * to a daemon outside it. A generation created inside an intact fence cannot have reached another
- * member, so collecting it needs no confirmation from outside.
+ * A fence is the set of participants of a garbage collection round. It is intact until one of them
+ * connects to a daemon outside the set. No outsider can know a key created inside an intact fence,
+ * so collecting that key needs no confirmation from outside.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -48,9 +49,9 @@ export class Fence {
   }
 
   /**
-   * Replaces the fence with one around `members`. It is broken from the start if this daemon has
-   * had a link to any other daemon since the time `since`. That is when the round reached this
-   * daemon, which was before any participant set the fence.
+   * Starts a new fence: the set `members`, which is intact until one of them connects to an
+   * outsider. It is broken at once if this daemon was connected to an outsider at or after `since`.
+   * `since` is when the round reached this daemon, before any participant set the fence.
    */
   set(round: string, members: readonly string[], since: number, last: Dot | undefined): void {
     this.#round = round
@@ -62,8 +63,8 @@ export class Fence {
   }
 
   /**
-   * Returns the fence's state for this daemon's report in a collection round. If the current
-   * `actor` is newer than the fence, all its dots count as created inside the fence.
+   * Returns the fence's state for this daemon's report in a collection round. Dots of `actor` above
+   * `head` were created after the fence was set; `head` is 0 if the actor started later.
    */
   report(actor: string | undefined): Pick<Participant, 'fence' | 'fenceSize' | 'actor' | 'head'> {
     if (!this.#holds) return { fence: NONE, fenceSize: 0, actor: NONE, head: 0 }

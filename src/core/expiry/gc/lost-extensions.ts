@@ -33,7 +33,10 @@ export class LostExtensions {
     this.#host = host
   }
 
-  /** Logs the extended keys that a change removes. Call it before the change is applied. */
+  /**
+   * Logs keys that a change removes although their extended TTL has not run out. Call it before the
+   * change is applied.
+   */
   check(change: Change, mark: number): void {
     if (!change.cells.hasKinds) return
     const keys = new Set<string>()
@@ -44,7 +47,8 @@ export class LostExtensions {
       const generation = change.replica.generations.of(item)
       if (generation === undefined || generation.records === 0) continue
       if (generation.deadline <= change.wall || this.#counted.has(generation.name)) continue
-      // An existing tombstone belongs to a concurrent reset, so it has not replaced the item.
+      // Ignore tombstones that predate this change: they belong to concurrent counter resets, and
+      // so do not supersede the item.
       const successors = change
         .siblings(item.key)
         .filter((one) => !isTombstone(one) || change.added.has(one))

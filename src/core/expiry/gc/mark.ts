@@ -28,14 +28,14 @@ export class HighWaterMark {
     this.#history = history
   }
 
-  /** Milliseconds; 0 if it was never raised. */
+  /** The high-water mark, in wall-clock milliseconds; 0 if it was never raised. */
   get ms(): number {
     return this.#history.forcedAt
   }
 
   /**
-   * Raises the mark by at least 1, because daemons of 0.3.0 look for lost extensions only when it
-   * rises.
+   * Raises the high-water mark to `ms`, and always by at least 1: release 0.3.0 looks for lost TTL
+   * extensions only when the mark rises.
    */
   raise(ms: number): void {
     this.merge(Math.min(Math.max(this.ms + 1, Math.floor(ms)), Number.MAX_SAFE_INTEGER))

@@ -26,12 +26,15 @@ import type { Work } from '../../work.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 
 const ROUND_MS = 30_000
-/** Fractions of a daemon's timeout: the deadline for its children's reports, and their timeout. */
+/**
+ * Fractions of a daemon's timeout for a round: how long it waits for its children's reports, and
+ * the timeout that it passes on to its children.
+ */
 const REPORTS_FRACTION = 0.85
 const CHILD_FRACTION = 0.8
 /**
- * Rate limit: the minimum interval between rounds that a leaf starts. It is half the usual pause of
- * a collector.
+ * Minimum interval between the collection rounds that one leaf may start. It is half the pause that
+ * a collector normally leaves between rounds.
  */
 const LEAF_PAUSE_MS = 500
 
@@ -60,7 +63,7 @@ interface Round {
   id: string
   /** The peer from which the round arrived; absent on the daemon that started it. */
   parent: Peer | undefined
-  /** Whether the round skips metered links that were used within their interval. */
+  /** Whether the round skips a metered link if another round used it less than `idleMs` ago. */
   sparesMetered: boolean
   /**
    * Monotonic times: the round's arrival, its deadline, and the deadline for children's reports.
@@ -139,8 +142,8 @@ export class Rounds {
       : wire.participants
     if (participants.length === 0) return round?.echo?.onReport(peer)
     round?.echo?.onReport(peer, (done) => {
-      // Pull only the child's items, not its removals: a stale expiry record at the collector only
-      // delays deletion.
+      // Pull only the child's items, not its removals: if the collector keeps a superseded TTL
+      // update, that only delays deletion.
       this.#pullItems(peer, round.by, { itemsOnly: true }, (hasItems) => {
         if (hasItems) {
           round.children.push(peer)
@@ -153,8 +156,8 @@ export class Rounds {
   }
 
   /**
-   * Sets a fence around the participants of a round, and passes it down the tree. `from` is absent
-   * at the collector.
+   * Records a round's participants as the only daemons that can know new keys (`fence.ts`), and
+   * passes the list down the tree. `from` is the parent; the collector has none.
    */
   propagateFence(id: string, members: string[], from?: Peer): void {
     const round = this.#rounds.get(id)
@@ -185,14 +188,19 @@ export class Rounds {
     what: { itemsOnly: boolean },
     done: (hasItems: boolean) => void,
   ): void {
-    this.#host.proofs.request(peer, by, (outcome) => done(this.#isPullSufficient(outcome)), what)
+    this.#host.proofs.requestSyncCheck(
+      peer,
+      by,
+      (outcome) => done(this.#isCaughtUpEnoughForGc(outcome)),
+      what,
+    )
   }
 
   /**
-   * Whether the outcome of a pull is good enough for a collection round. A full daemon may stay
-   * behind: it skips values, but accepts every expiry record (E11 collect-then-evict).
+   * Whether the outcome of a pull is good enough for a collection round. A daemon at its memory
+   * limit may stay behind: it skips values, but accepts every TTL update (E11 collect-then-evict).
    */
-  #isPullSufficient(outcome: ProofOutcome): boolean {
+  #isCaughtUpEnoughForGc(outcome: ProofOutcome): boolean {
     if (outcome === 'behind') return this.#host.isSkippingItems()
     return outcome !== 'late' && outcome !== 'link-lost'
   }
@@ -243,8 +251,8 @@ export class Rounds {
   }
 
   /**
-   * Reports the participants. The sync barrier follows the clock reading, so every write that had
-   * begun by then is committed.
+   * Reports the round's participants. It reads the clock first and then waits for an fsync, so
+   * every write begun before the reported time is committed.
    */
   #finish(round: Round): void {
     const participants = [this.#host.self(), ...round.participants.splice(0)]
@@ -257,8 +265,8 @@ export class Rounds {
 }
 
 /**
- * Sanitizes a leaf's report: a leaf confirms only for itself, and may delay the next round no
- * longer than the interval in its hello (N4 map-isolation).
+ * Sanitizes the report of a leaf, which is not trusted. A leaf may report only for itself, and may
+ * delay the next round only by the interval that it declared in its handshake (N4 map-isolation).
  */
 function sanitizeLeafReport(leaf: Peer, [own]: readonly Participant[]): Participant[] {
   if (own?.peer !== leaf.id) return []

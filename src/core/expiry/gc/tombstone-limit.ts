@@ -59,9 +59,10 @@ export class TombstoneLimit {
   /** Deletes about `bytes` of tombstones. `done` receives the number deleted. */
   evictTombstones(bytes: number, whose: 'own' | 'all', done: (count: number) => void): void {
     const { replica } = this.#host
-    // Keep tombstones during the initial sync: this daemon may still lack the counter updates into
-    // which their resets must be copied. A full daemon is exempt, because it would never receive
-    // those updates, and peers that have them rewrite the tombstone (K19 keep-needed-tombstone).
+    // Keep tombstones during the initial sync. Deleting a tombstone copies its reset into the
+    // counter's other items, which may not have arrived yet. A daemon at its memory limit deletes
+    // tombstones anyway, because it would never receive those items. Peers that have the items then
+    // rewrite the tombstone (K19 keep-needed-tombstone).
     const mayForget = this.#host.isComplete() || replica.memory.isSkippingItems
     if (replica.format === 1 || replica.tombstones.items === 0 || !mayForget) return done(0)
     this.#host.write(deleteOldestTombstonesCommand(bytes, whose), (count = 0) => {

@@ -1,6 +1,6 @@
 /**
- * Which generations a round may delete (E6 confirm-before-collect, E7 collection-fence,
- * E8 quorum-and-hold).
+ * Decides which expired keys a garbage collection round may delete (E6 confirm-before-collect, E7
+ * collection-fence, E8 quorum-and-hold).
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -11,7 +11,7 @@ import type { CoreSettings } from '../../settings.ts'
 import type { Participant } from '../../wire/messages.ts'
 import type { Generation } from '../generation-index.ts'
 import { generationCreatorDot } from '../generation.ts'
-import { confirmsGeneration } from './confirmations.ts'
+import { rulesOutUnseenTtlExtension } from './confirmations.ts'
 import type { Confirmation } from './confirmations.ts'
 
 /**
@@ -23,16 +23,16 @@ export const GARBAGE_SHARE = 0.1
 export const FREED_SHARE = 0.05
 
 /**
- * While this replica lacks items, an expiry record without values is kept at least this long,
- * because its values may still exist on peers.
+ * How long a TTL update (expiry record) without values is kept while this replica lacks items. Its
+ * values may still exist on peers.
  */
 const ORPHAN_RETRY_MS = 10 * 60_000
 
 export interface Candidate {
   generation: Generation
   /**
-   * When the generation became garbage, in wall-clock milliseconds: its deadline, or the timestamp
-   * of its last expiry record if it has no values.
+   * When the TTL generation became garbage, in wall-clock milliseconds. That is its deadline or, if
+   * it has no values left, the timestamp of its latest TTL update.
    */
   since: number
 }
@@ -50,9 +50,11 @@ export interface Attendance {
 }
 
 /**
- * Yields the garbage of a replica. If the replica lacks items, an expiry record without values may
- * belong to them, and the peers that hold them would rewrite it at once (E9 keep-last-record). So
- * such a record waits for `ORPHAN_RETRY_MS`, unless its deadline has passed since it was written.
+ * Yields the garbage of a replica: expired TTL generations, and TTL updates without values.
+ *
+ * If the replica lacks items, the values of such an update may still exist on peers, which would
+ * rewrite the update at once (E9 keep-last-record). In that case the update is kept for
+ * `ORPHAN_RETRY_MS`, or until its deadline passes.
  */
 export function* findGarbage(replica: Replica, wall: number): Generator<Candidate> {
   const lacksItems = replica.memory.isSkippingItems || replica.context.gapCount > 0
@@ -79,9 +81,9 @@ export function withoutSlowClocks(
 }
 
 /**
- * Returns each actor's last counter before the fence (`fence.ts`) was set; absent members cannot
- * know any later dot. Undefined unless the fence is intact and all daemons inside it are present
- * (E7 collection-fence).
+ * Returns, for each participant's actor, the counter above which no absent member can know its dots
+ * (E7 collection-fence). Undefined unless the participants are exactly the daemons of one intact
+ * fence: a group that has had no outside connection since an earlier round.
  */
 export function computeFence(present: readonly Participant[]): Map<string, number> | undefined {
   const rounds = new Set(present.map(({ fence }) => toBinary(fence)))
@@ -91,8 +93,8 @@ export function computeFence(present: readonly Participant[]): Map<string, numbe
 }
 
 /**
- * Selects the generations to delete. `forced` ones are deleted although an absent member may have
- * extended their TTL.
+ * Selects the expired TTL generations to delete. `safe`: no member can have extended the TTL.
+ * `forced`: only a quorum has confirmed, so an absent member may have extended it.
  */
 export function selectDeletable(
   candidates: readonly Candidate[],
@@ -109,7 +111,7 @@ export function selectDeletable(
     if (generation.values > 0 && since > earliest) continue
     let [votes, exact] = [0, 0]
     for (const confirmation of confirmations) {
-      if (!confirmsGeneration(confirmation, generation)) continue
+      if (!rulesOutUnseenTtlExtension(confirmation, generation)) continue
       votes++
       if (confirmation.isExact) exact++
     }

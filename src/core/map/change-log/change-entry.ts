@@ -4,17 +4,16 @@
  *
  * 1. the added dots, one field per actor;
  * 2. the keys that lost values and gained none;
- * 3. the new dots of renewed cells (rewritten without a visible change);
- * 4. the old dots of those cells;
+ * 3. the new dots of items that were rewritten without a visible change;
+ * 4. the old dots of those items;
  * 5. only if a delete preceded an added item: for each key, the number of added dots before it.
  *
  * Dots and keys are each in write order, and section 5 interleaves them. Releases up to 0.4.0
  * ignore that section.
  *
- * The very first field is the commit's entry in the log of superseded dots
- * (`order/superseded-log.ts`). For compatibility it is encoded like the added dots of an actor
- * whose id is all zeros: releases up to 0.3.0 find no items for that actor, and so ignore the
- * field.
+ * The very first field lists the dots that the commit superseded (`order/superseded-log.ts`). For
+ * compatibility it is encoded like the added dots of an actor whose id is all zeros: releases up to
+ * 0.3.0 find no items for that actor, and so ignore the field.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import { groupRangesByActor } from '../../dots/codec.ts'
@@ -37,7 +36,7 @@ export interface Changed {
   readonly added: ReadonlySet<Item>
   readonly removed: ReadonlySet<Item>
   readonly mutations: readonly CellMutation[]
-  /** Cells that were rewritten without a visible change. */
+  /** The internal keys whose items were rewritten without a visible change. */
   readonly renewed?: ReadonlySet<string>
   readonly watermarks: { readonly logEntry: Uint8Array }
 }
@@ -53,7 +52,7 @@ export function stateIdAfter(entry: string): string {
 export function encodeEntry(change: Changed, before: string, after: string): string {
   const { renewed } = change
   const start = before + after + encodeSections([[NO_ACTOR + toBinary(change.watermarks.logEntry)]])
-  const { added, gone } = orderChanges(change)
+  const { added, gone } = listChangesInWriteOrder(change)
   const renewalOf = (items: ReadonlySet<Item>): string[] =>
     renewed?.size ? encodeDotFields([...items].filter(({ key }) => renewed.has(key))) : []
   const places = [...gone.values()].filter((place) => place < added.length)
@@ -71,10 +70,13 @@ export function encodeEntry(change: Changed, before: string, after: string): str
 /**
  * Returns the added items, and the deleted keys with their positions among them, in write order.
  */
-function orderChanges(change: Changed): { added: CellMutation[]; gone: Map<string, number> } {
+function listChangesInWriteOrder(change: Changed): {
+  added: CellMutation[]
+  gone: Map<string, number>
+} {
   const { renewed } = change
   const names = new Set<string>()
-  // An expiry record is removed only after its values, so its removal is invisible to readers.
+  // Skip removed TTL updates: their values are deleted first, so readers see no change.
   for (const item of change.removed) {
     if (!isMetadata(item) && renewed?.has(item.key) !== true) names.add(item.key)
   }
@@ -92,7 +94,10 @@ function orderChanges(change: Changed): { added: CellMutation[]; gone: Map<strin
   return { added, gone }
 }
 
-/** Number of added dots that precede the deleted key at `index`. `places` is section 5. */
+/**
+ * Number of added dots that precede the deleted key at `index`. `places` is the section of a log
+ * entry that stores these numbers.
+ */
 export function positionOfDelete(places: string, index: number): number {
   const at = index * LENGTH_BYTES
   return at < places.length ? decodeLength(places, at) : Infinity
@@ -141,15 +146,15 @@ export function parseEntrySections(entry: string): string[][] {
 }
 
 /**
- * Extracts the commit's entry in the log of superseded dots. Undefined if a release without write
- * ordering wrote the entry.
+ * Extracts the dots that a commit superseded, still encoded (`order/superseded-log.ts`). Undefined
+ * if the entry is from a release without write ordering.
  */
 export function extractSupersededDots(entry: string): Uint8Array | undefined {
   const [first] = splitEntryFields(entry)
   return first?.startsWith(NO_ACTOR) === true ? fromBinary(first.slice(ACTOR_BYTES)) : undefined
 }
 
-export function parseEntryRenewals(entry: string): Renewal[] {
+export function parseSameValueRewrites(entry: string): Renewal[] {
   // Fast path: few entries have more than one section.
   if (!entry.includes(SECTION)) return []
   const [, , fresh, old] = parseEntrySections(entry)

@@ -13,13 +13,14 @@
  * Otherwise a later commit removed the item, and that commit has its own entry. Only keys that lost
  * values and gained none are logged by name.
  *
- * A commit can renew cells: rewrite them without a visible change (`data-types/write/renewed.ts`).
- * A watcher is notified of such a cell only if it also missed the original write. So the entry
- * lists the cells' old dots too, which link the original write's entry to the rewritten items.
+ * A commit can rewrite items under new dots without a visible change
+ * (`data-types/write/renewed.ts`). A watcher is notified of such an item only if it also missed the
+ * original write. So the entry lists the old dots too, which link the original write's entry to the
+ * rewritten items.
  *
- * On disk the entries form a ring buffer of records. They reuse the record type of hearsay dots
- * (`hearsay-dots.ts`), with an actor id that begins with zeros, because release 0.1.0 ignores such
- * records but treats an unknown record type as corruption.
+ * On disk the entries form a ring buffer of records. Release 0.1.0 treats an unknown record type as
+ * corruption. So the entries reuse the record type of `hearsay-dots.ts`, with an actor id that
+ * begins with zeros, which that release ignores.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
@@ -29,7 +30,7 @@ import {
   decodeDotFields,
   encodeEntry,
   positionOfDelete,
-  parseEntryRenewals,
+  parseSameValueRewrites,
   parseEntrySections,
   stateIdAfter,
   stateIdBefore,
@@ -38,7 +39,7 @@ import {
 } from './change-entry.ts'
 import type { Changed } from './change-entry.ts'
 import type { Item } from '../item.ts'
-import { readHashLane, writeHashLane } from '../item.ts'
+import { readInt32BE, writeInt32BE } from '../item.ts'
 import type { RawBatch, RawRecord } from '../records/raw-batch.ts'
 import { addOrMoveToEnd } from '../write-order.ts'
 import { RenewalIndex } from './renewals.ts'
@@ -68,7 +69,9 @@ export class ChangeLog {
   #entries: string[] = []
   #evicted = 0
   #bytes = 0
-  /** The rewrites without a visible change (`renewals.ts`) of all entries, oldest first. */
+  /**
+   * Old and new dots of items that logged commits rewrote without a visible change; oldest first.
+   */
   #renewals: Renewal[] = []
   /** Built lazily for watchers, and invalidated when `#renewals` changes. */
   #renewalIndex: RenewalIndex | undefined
@@ -115,7 +118,7 @@ export class ChangeLog {
     }
     this.#loaded.clear()
     this.#entries = entries.reverse()
-    this.#renewals = this.#entries.flatMap(parseEntryRenewals)
+    this.#renewals = this.#entries.flatMap(parseSameValueRewrites)
     this.#renewalIndex = undefined
     this.#evicted = 0
     this.#bytes = entries.reduce((sum, entry) => sum + entry.length, 0)
@@ -144,7 +147,7 @@ export class ChangeLog {
     for (let left = this.#pendingEvictions; left > 0; left--) this.#evictOldest()
     this.#entries.push(entry)
     if (this.#pendingHasRenewals) {
-      this.#renewals.push(...parseEntryRenewals(entry))
+      this.#renewals.push(...parseSameValueRewrites(entry))
       this.#renewalIndex = undefined
     }
     this.#bytes += entry.length
@@ -212,7 +215,10 @@ export class ChangeLog {
     return (slot + entries) % entries
   }
 
-  /** The keys that an entry changed. Renewals in `reached` were already visited and are skipped. */
+  /**
+   * Yields the keys that a log entry changed. `reached` is the visited set for following items that
+   * later commits rewrote under new dots.
+   */
   *#keysChangedBy(entry: string, held: HeldItems, reached: Set<Renewal>): Generator<string> {
     const [added, gone = [], , , [places = ''] = []] = parseEntrySections(entry)
     const dots = decodeDotFields(added!)
@@ -224,9 +230,9 @@ export class ChangeLog {
     yield* gone.slice(next)
     if (this.#renewals.length === 0) return
     // These items may have been rewritten under new dots since, so follow the rewrites to find
-    // their keys. This may also yield other cells that the same commit rewrote.
+    // their keys. This may also yield other keys that the same commit rewrote.
     this.#renewalIndex ??= new RenewalIndex(this.#renewals)
-    for (const { fresh } of this.#renewalIndex.findTransitiveRenewals(dots, reached)) {
+    for (const { fresh } of this.#renewalIndex.findTransitiveRewrites(dots, reached)) {
       for (const { key } of resolveKeys(fresh, held)) yield key
     }
   }
@@ -245,8 +251,8 @@ export class ChangeLog {
 }
 
 /**
- * Whether a store record of type `h` holds a change log entry or auxiliary data (`encodeAuxRecord`), and
- * not the hearsay dots of an actor.
+ * Whether a store record holds a change log entry or auxiliary data (`encodeAuxRecord`). Both share
+ * the record type `h` with the per-actor records of `hearsay-dots.ts`.
  */
 export function isChangeLogRecord({ key }: RawRecord): boolean {
   return key.length === KEY_BYTES && key.subarray(1, 1 + ZEROS).every((byte) => byte === 0)
@@ -281,7 +287,7 @@ export function decodeWatermarksRecord(record: RawRecord): Uint8Array | undefine
 }
 
 function slotOfRecordKey(key: Uint8Array): number {
-  return readHashLane(key, 1 + ZEROS) >>> 0
+  return readInt32BE(key, 1 + ZEROS) >>> 0
 }
 
 /** Resolves dots to the keys of held items. `place` is the dot's index within `dots`. */
@@ -305,7 +311,7 @@ function encodeSlotRecord(slot: number, entry: string): RawRecord {
 function recordKey(slot: number): Uint8Array {
   const key = new Uint8Array(KEY_BYTES)
   key[0] = HEARSAY
-  writeHashLane(key, 1 + ZEROS, slot)
+  writeInt32BE(key, 1 + ZEROS, slot)
   return key
 }
 

@@ -1,7 +1,7 @@
 /**
- * An index of renewals, the rewrites of cells without a visible change
- * (`data-types/write/renewed.ts`), by the dots that they replaced. One `EXPIRE` per user session
- * makes thousands of renewals, so a resuming watcher must not scan all of them for each change.
+ * A renewal rewrites items under new dots without a visible change (`data-types/write/renewed.ts`).
+ * This index finds renewals by the dots that they replaced. One `EXPIRE` per user session makes
+ * thousands of renewals, so a resuming watcher must not scan all of them for each change.
  */
 import type { ActorId } from '../../dots/bytes.ts'
 import { rangesOf } from '../../dots/intervals.ts'
@@ -9,7 +9,7 @@ import type { Intervals, Range } from '../../dots/intervals.ts'
 
 export type Dots = ReadonlyMap<ActorId, Intervals>
 
-/** The old and new dots of the cells that one change log entry renewed. */
+/** The old and new dots of the items that one commit rewrote without a visible change. */
 export interface Renewal {
   entry: string
   old: Dots
@@ -18,7 +18,10 @@ export interface Renewal {
 
 interface Replaced extends Range {
   renewal: Renewal
-  /** Running maximum of `to`. Ranges rarely overlap, but a dot can return and be replaced again. */
+  /**
+   * The maximum `to` of this and all earlier ranges. Ranges can overlap, though rarely: a replaced
+   * item can reappear and be replaced again.
+   */
   reach: number
 }
 
@@ -45,10 +48,10 @@ export class RenewalIndex {
    * Yields the renewals that replaced any of these dots, directly or transitively. `reached` is the
    * visited set: its members are skipped, and yielded renewals are added to it.
    */
-  *findTransitiveRenewals(dots: Dots, reached: Set<Renewal>): Generator<Renewal> {
+  *findTransitiveRewrites(dots: Dots, reached: Set<Renewal>): Generator<Renewal> {
     const known = [dots]
     for (const some of known) {
-      for (const renewal of this.#findDirectRenewals(some)) {
+      for (const renewal of this.#findDirectRewrites(some)) {
         if (reached.has(renewal)) continue
         reached.add(renewal)
         known.push(renewal.fresh)
@@ -57,7 +60,7 @@ export class RenewalIndex {
     }
   }
 
-  *#findDirectRenewals(dots: Dots): Generator<Renewal> {
+  *#findDirectRewrites(dots: Dots): Generator<Renewal> {
     for (const [actor, intervals] of dots) {
       const replaced = this.#byActor.get(actor)
       if (replaced === undefined) continue

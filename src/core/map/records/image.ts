@@ -2,17 +2,16 @@
  * The image of a replica: a snapshot of its items, in blocks that load several times faster than
  * the store's records. It is only a cache.
  *
- * The first block is a header, called the label: the memory that the encoded items need, the layout
- * version, the item count and the sum of the item hashes. Every batch also writes the count and the
- * sum to the store (`record-layout.ts`), so the label shows whether the image is current, whichever
- * release has written to the store since. Everything other than items is always read from the
- * store.
+ * The first block is a header, called the label. It holds the memory that the encoded items need,
+ * the layout version, the item count and the sum of the item hashes. Every release writes that
+ * count and sum to the store with each commit (`record-layout.ts`), so comparing them shows whether
+ * the image is current. Everything other than items is always read from the store.
  *
  * The other blocks hold the items in dot order, each as a length (4 bytes, big-endian) followed by
  * the value of its record.
  */
 import { packNumbers, unpackNumbers } from '../../wire/numbers.ts'
-import { decodeItem, readHashLane, writeHashLane } from '../item.ts'
+import { decodeItem, readInt32BE, writeInt32BE } from '../item.ts'
 import type { Item } from '../item.ts'
 import type { Replica } from '../replica.ts'
 import { HASH_BYTES, writeItemValue } from './record-layout.ts'
@@ -24,7 +23,7 @@ const LENGTH_BYTES = 4
 /** A larger item has a block of its own. */
 const BLOCK_BYTES = 256 * 1024
 
-function makeImageLabel({ count, items }: Sums): number[] {
+function imageHeaderFields({ count, items }: Sums): number[] {
   return [VERSION, count, ...items.map((value) => value >>> 0)]
 }
 
@@ -32,8 +31,8 @@ function makeImageLabel({ count, items }: Sums): number[] {
  * Parses the image's header, and returns the bytes of slab memory that its items need. Returns
  * undefined if the header does not match the store's checksums.
  */
-export function readImageLabel(label: Uint8Array, sums: Sums): number | undefined {
-  const expected = makeImageLabel(sums)
+export function parseImageHeader(label: Uint8Array, sums: Sums): number | undefined {
+  const expected = imageHeaderFields(sums)
   const [slabBytes, ...found] = unpackNumbers(label, 1 + expected.length) ?? []
   return expected.every((number, at) => number === found[at]) ? slabBytes : undefined
 }
@@ -43,7 +42,7 @@ export function readImageLabel(label: Uint8Array, sums: Sums): number | undefine
  * one. The replica must not change during iteration.
  */
 export function* encodeImage(replica: Replica): Generator<Uint8Array, undefined> {
-  yield packNumbers([replica.slabs.liveBytes, ...makeImageLabel(computeChecksums(replica))])
+  yield packNumbers([replica.slabs.liveBytes, ...imageHeaderFields(computeChecksums(replica))])
   let block = new Uint8Array(BLOCK_BYTES)
   let used = 0
   for (const item of replica.fromDot('', 0)) {
@@ -54,7 +53,7 @@ export function* encodeImage(replica: Replica): Generator<Uint8Array, undefined>
       used = 0
     }
     if (needed > block.length) block = new Uint8Array(needed)
-    writeHashLane(block, used, length)
+    writeInt32BE(block, used, length)
     writeItemValue(item, block, used + LENGTH_BYTES)
     used += needed
   }
@@ -72,7 +71,7 @@ export function readImageBlock(block: Uint8Array, take: (item: Item) => boolean)
   let at = 0
   while (at + LENGTH_BYTES <= block.length) {
     const from = at + LENGTH_BYTES
-    at = from + (readHashLane(block, at) >>> 0)
+    at = from + (readInt32BE(block, at) >>> 0)
     if (at > block.length) return false
     for (let i = 0; i < HASH_BYTES; i++) hash[i] = block[from + i]!
     const item = decodeItem(block.subarray(from + HASH_BYTES, at), stored)

@@ -8,15 +8,15 @@ import { groupRangesByActor, dotToRange } from '../../dots/codec.ts'
 import { covers, decodeIntervals, EMPTY } from '../../dots/intervals.ts'
 import { isChangeLogRecord, decodeWatermarksRecord } from '../change-log/change-log.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
-import { compareDots, lanesToBytes } from '../item.ts'
+import { compareDots, int32sToBytes } from '../item.ts'
 import type { Format, Hash, Item } from '../item.ts'
-import { readImageBlock, readImageLabel } from './image.ts'
+import { readImageBlock, parseImageHeader } from './image.ts'
 import type { RawRecord } from './raw-batch.ts'
 import {
   addItemToSum,
   CONTEXT,
   decodeMeta,
-  formatOf,
+  storeFormatOf,
   matchesStoredHash,
   matchesRecordKey,
   HEARSAY,
@@ -45,8 +45,8 @@ export interface Loaded {
   /** The map id. Absent if the store is new, or the record is unreadable. */
   map: Uint8Array | undefined
   /**
-   * Human-readable descriptions of any corruption. If there is some, the replica has only the
-   * intact items and their dots (`record-layout.ts`).
+   * Human-readable descriptions of any corruption. A corrupt store loads as only its intact items
+   * and their dots (`record-layout.ts`).
    */
   damage: readonly string[]
   /** Number of missing or corrupt items; undefined if the stored count was lost too. */
@@ -80,7 +80,7 @@ export class Loader {
   #unreadable = 0
   readonly #sum: Sum = [0, 0, 0, 0]
   #last: Item | undefined
-  /** The context's intervals for the actor of `#last`. */
+  /** A cache of the causal context's counter intervals for the actor of the last loaded item. */
   #seen = EMPTY
 
   /**
@@ -115,7 +115,7 @@ export class Loader {
    * image's header (`label`) does not match the store.
    */
   expectImage(label: Uint8Array): boolean {
-    const slabBytes = this.#meta && readImageLabel(label, this.#meta.sums)
+    const slabBytes = this.#meta && parseImageHeader(label, this.#meta.sums)
     if (slabBytes !== undefined) this.#replica.slabs.reserve(slabBytes)
     return slabBytes !== undefined
   }
@@ -181,12 +181,12 @@ export class Loader {
   summary(): StoreSummary {
     const { context } = this.#replica
     return {
-      format: formatOf(this.#meta?.meta ?? NO_META),
+      format: storeFormatOf(this.#meta?.meta ?? NO_META),
       items: this.#intact,
       dots: context.dots,
       actors: context.actors,
       context: toBinary(context.hash()),
-      fingerprint: toBinary(lanesToBytes(this.#sum)),
+      fingerprint: toBinary(int32sToBytes(this.#sum)),
     }
   }
 
@@ -249,7 +249,7 @@ export class Loader {
       case CONTEXT:
         return this.#addContext(key, value)
       case HEARSAY:
-        return this.#addHearsay({ key, value })
+        return this.#addAuxiliaryRecord({ key, value })
       case ITEM:
         return this.#addItem(key, value)
       case META:
@@ -274,7 +274,7 @@ export class Loader {
     return true
   }
 
-  #addHearsay(record: RawRecord): boolean {
+  #addAuxiliaryRecord(record: RawRecord): boolean {
     if (isChangeLogRecord(record)) {
       if (this.#replica.tentative.load(record)) return true
       const watermarks = decodeWatermarksRecord(record)

@@ -4,12 +4,13 @@
  * | key                          | value                                                         |
  * |------------------------------|---------------------------------------------------------------|
  * | `c` actor (16)               | intervals of that actor in the context                        |
- * | `h` actor (16)               | intervals of its dots that are dead by hearsay (`hearsay-dots.ts`) |
+ * | `h` actor (16)               | its dots whose removal is known only from a peer's report     |
+ * |                              | (`hearsay-dots.ts`)                                           |
  * | `i` actor (16) counter (8)   | item hash (16), envelope                                      |
  * | `m`                          | its own hash (16), count and sum of all stored item hashes,   |
  * |                              | sum of the context, completeness, clock; in format 2 also `Format2` |
  * | `v`                          | map id (16)                                                   |
- * | `c` identity (16)            | nothing: the identity of a map without a key                  |
+ * | `c` identity (16)            | empty; the identity is that of a map without a network key    |
  * | `h` zeros (12) number (4)    | an entry of the change log (`change-log.ts`)                  |
  * | `h` zeros (12) 2^31 + n (4)  | tentative removals (`tentative-log.ts`)                       |
  * | `h` zeros (12) ones (4)      | the watermarks (`order/watermarks.ts`)                        |
@@ -26,8 +27,9 @@
  * because release 0.1.0 ignores such a record but treats an unknown record type as corruption. No
  * checksum covers the identity.
  *
- * No checksum covers the hearsay records either. If one is lost, this replica may confirm removals
- * that it knows only second-hand, which matters only if another replica is corrupt too.
+ * No checksum covers the `h` records of actors either. If one is lost, this replica may confirm a
+ * removal as if it had witnessed it, although a peer only reported it. That matters only if another
+ * replica is corrupt too.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -37,7 +39,7 @@ import { decodeIntervals } from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import { packNumbers, unpackNumbers } from '../../wire/numbers.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
-import { decodeItem, readHashLane, writeHashLane } from '../item.ts'
+import { decodeItem, readInt32BE, writeInt32BE } from '../item.ts'
 import type { Format, Hash, Item } from '../item.ts'
 import type { RawRecord } from './raw-batch.ts'
 import { allocPooledBytes } from '../../../util/latin1.ts'
@@ -51,8 +53,9 @@ export const MAP = 0x76
 export const HASH_BYTES = 16
 export const MAP_BYTES = 16
 /**
- * Number of fields in the metadata record, by format: format, count, two checksums of four lanes,
- * `completeAsOf`, `clock`, `lossAt`. Format 2 adds five.
+ * Number of fields in the metadata record, indexed by format version. Format 1 has the version, the
+ * item count, two checksums of four 32-bit words, `completeAsOf`, `clock` and `lossAt`. Format 2
+ * adds five fields.
  */
 const META_NUMBERS = [undefined, 13, 18]
 
@@ -61,8 +64,8 @@ export interface RoundHistory {
   /** The daemon has had a peer, and has not seen all other members leave. */
   hadFleet: boolean
   /**
-   * The timestamp up to which values may have been garbage collected without the confirmation of
-   * every member (`expiry/gc/mark.ts`).
+   * A high-water mark: expired values up to this timestamp may have been garbage collected although
+   * some member had not confirmed their expiry (`expiry/gc/mark.ts`).
    */
   forcedAt: number
 }
@@ -102,7 +105,7 @@ export type Sum = [number, number, number, number]
 export interface Sums {
   count: number
   items: Sum
-  /** The sum in `Context.hash`. */
+  /** The hash of the causal context (`Context.hash`). */
   context: Sum
 }
 
@@ -125,7 +128,7 @@ export function decodeStoredItem(value: Uint8Array, hash: Hash): Item | undefine
   return decodeItem(value.subarray(HASH_BYTES), hash)
 }
 
-export function formatOf({ format2 }: Meta): Format {
+export function storeFormatOf({ format2 }: Meta): Format {
   return format2 === undefined ? 1 : 2
 }
 
@@ -133,14 +136,14 @@ export function encodeMeta(meta: Meta, { count, items, context }: Sums, hash: Ha
   const unsigned = [...items, ...context].map((value) => value >>> 0)
   const { format2: more } = meta
   const numbers = packNumbers([
-    formatOf(meta),
+    storeFormatOf(meta),
     count,
     ...unsigned,
     meta.completeAsOf,
     meta.clock,
     meta.lossAt,
-    // 0.3.0 reads the third and fourth fields as the number and size of a quorum, and propagates
-    // the high-water mark only if that number is nonzero.
+    // Release 0.3.0 reads the third and fourth of these fields as the number and size of a quorum.
+    // It propagates `forcedAt` only if the third is nonzero.
     ...(more ? [+more.isShared, +more.hadFleet, Math.sign(more.forcedAt), 0, more.forcedAt] : []),
   ])
   const bytes = new Uint8Array(HASH_BYTES + numbers.length)
@@ -181,8 +184,8 @@ export function encodeItemKey({ actor, counter }: Item): Uint8Array {
   const key = new Uint8Array(1 + ACTOR_BYTES + 8)
   key[0] = ITEM
   for (let i = 0; i < ACTOR_BYTES; i++) key[1 + i] = actor.charCodeAt(i)
-  writeHashLane(key, 1 + ACTOR_BYTES, Math.floor(counter / 2 ** 32))
-  writeHashLane(key, 5 + ACTOR_BYTES, counter)
+  writeInt32BE(key, 1 + ACTOR_BYTES, Math.floor(counter / 2 ** 32))
+  writeInt32BE(key, 5 + ACTOR_BYTES, counter)
   return key
 }
 
@@ -193,10 +196,10 @@ export function encodeItemValue(item: Item): Uint8Array {
 }
 
 export function writeItemValue(item: Item, into: Uint8Array, at: number): void {
-  writeHashLane(into, at, item.lane0)
-  writeHashLane(into, at + 4, item.lane1)
-  writeHashLane(into, at + 8, item.lane2)
-  writeHashLane(into, at + 12, item.lane3)
+  writeInt32BE(into, at, item.lane0)
+  writeInt32BE(into, at + 4, item.lane1)
+  writeInt32BE(into, at + 8, item.lane2)
+  writeInt32BE(into, at + 12, item.lane3)
   into.set(item.envelope, at + HASH_BYTES)
 }
 
@@ -206,10 +209,10 @@ export function writeItemValue(item: Item, into: Uint8Array, at: number): void {
  */
 export function matchesStoredHash(item: Item, value: Uint8Array): boolean {
   return (
-    readHashLane(value, 0) === item.lane0 &&
-    readHashLane(value, 4) === item.lane1 &&
-    readHashLane(value, 8) === item.lane2 &&
-    readHashLane(value, 12) === item.lane3
+    readInt32BE(value, 0) === item.lane0 &&
+    readInt32BE(value, 4) === item.lane1 &&
+    readInt32BE(value, 8) === item.lane2 &&
+    readInt32BE(value, 12) === item.lane3
   )
 }
 
@@ -218,8 +221,8 @@ export function matchesRecordKey(item: Item, key: Uint8Array): boolean {
   for (let i = 0; i < ACTOR_BYTES; i++) {
     if (key[1 + i] !== item.actor.charCodeAt(i)) return false
   }
-  const high = readHashLane(key, 1 + ACTOR_BYTES) >>> 0
-  return high * 2 ** 32 + (readHashLane(key, 5 + ACTOR_BYTES) >>> 0) === item.counter
+  const high = readInt32BE(key, 1 + ACTOR_BYTES) >>> 0
+  return high * 2 ** 32 + (readInt32BE(key, 5 + ACTOR_BYTES) >>> 0) === item.counter
 }
 
 export function isIdentityRecord({ key, value }: RawRecord): boolean {
@@ -227,10 +230,10 @@ export function isIdentityRecord({ key, value }: RawRecord): boolean {
 }
 
 export function addItemToSum(sum: Sum, item: Item, sign: 1 | -1): void {
-  addLanes(sum, [item.lane0, item.lane1, item.lane2, item.lane3], sign)
+  addHashToSum(sum, [item.lane0, item.lane1, item.lane2, item.lane3], sign)
 }
 
-export function addLanes(sum: Sum, by: Sum, sign: 1 | -1): void {
+export function addHashToSum(sum: Sum, by: Sum, sign: 1 | -1): void {
   sum[0] = (sum[0] + sign * by[0]) | 0
   sum[1] = (sum[1] + sign * by[1]) | 0
   sum[2] = (sum[2] + sign * by[2]) | 0
@@ -238,10 +241,5 @@ export function addLanes(sum: Sum, by: Sum, sign: 1 | -1): void {
 }
 
 export function hashToSum(hash: Uint8Array): Sum {
-  return [
-    readHashLane(hash, 0),
-    readHashLane(hash, 4),
-    readHashLane(hash, 8),
-    readHashLane(hash, 12),
-  ]
+  return [readInt32BE(hash, 0), readInt32BE(hash, 4), readInt32BE(hash, 8), readInt32BE(hash, 12)]
 }

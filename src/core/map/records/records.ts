@@ -12,7 +12,7 @@ import type { RawBatch, RawRecord } from './raw-batch.ts'
 import {
   encodeActorKey,
   addItemToSum,
-  addLanes,
+  addHashToSum,
   CONTEXT,
   encodeMeta,
   HEARSAY,
@@ -51,13 +51,14 @@ export function encodeBatch(change: Change, meta: Meta, hash: Hash): RawBatch {
   const { context } = replica
   for (const [actor, after] of change.seenAfter) {
     const before = context.get(actor)
-    if (before.length > 0) addLanes(sums.context, hashToSum(context.encode(actor, before).hash), -1)
+    if (before.length > 0)
+      addHashToSum(sums.context, hashToSum(context.encode(actor, before).hash), -1)
     if (after.length === 0) {
       deletes.push(encodeActorKey(CONTEXT, actor))
       continue
     }
     const encoded = context.encode(actor, after)
-    addLanes(sums.context, hashToSum(encoded.hash), 1)
+    addHashToSum(sums.context, hashToSum(encoded.hash), 1)
     puts.push({ key: encodeActorKey(CONTEXT, actor), value: encoded.bytes })
   }
   for (const [actor, dots] of change.hearsay) {

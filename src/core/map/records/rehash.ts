@@ -17,10 +17,10 @@ import type { Meta } from './record-layout.ts'
 
 /**
  * Converts the records of an intact store for another cluster: sets the new map id, rehashes items
- * with the new key, and marks the replica as not yet synced. Dots, contents, context and hearsay
- * dots are preserved, so no item appears new or removed, and no second-hand removal appears
- * first-hand. The identity is deleted, because a map with a network key needs none. Only the
- * context is kept in memory.
+ * with the new key, and marks the replica as not yet synced. Dots, contents and the causal context
+ * are preserved, so no item appears new or removed. Removals known only from a peer's report stay
+ * marked as such. The map identity (`map-identity.ts`) is deleted, because a map with a network key
+ * needs none. Only the context is kept in memory.
  */
 export class Rehash {
   readonly #from: Hash

@@ -9,8 +9,8 @@ import type { Multiaddr } from '@multiformats/multiaddr'
 
 /** The ports of the last run, by the listen address with port 0. */
 export interface LastPorts {
-  lastPort(address: string): number | undefined
-  rememberPort(address: string, port: number): void
+  lastListenPort(address: string): number | undefined
+  rememberListenPort(address: string, port: number): void
 }
 
 const ANY_PORT = /\/tcp\/0(?=$|\/)/
@@ -28,9 +28,9 @@ export function withLastPortReuse<Components>(
       listener.listen = async (address) => {
         const text = String(address)
         if (!ANY_PORT.test(text)) return listen(address)
-        await listenPreferringLastPort(listen, address, ports.lastPort(text))
+        await listenPreferringLastPort(listen, address, ports.lastListenPort(text))
         const port = portOf(listener.getAddrs()[0])
-        if (port !== undefined) ports.rememberPort(text, port)
+        if (port !== undefined) ports.rememberListenPort(text, port)
       }
       return listener
     }

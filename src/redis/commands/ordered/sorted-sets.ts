@@ -1,7 +1,7 @@
 /** Sorted sets: the commands for single members, and pops. */
 import {
   incrementScore,
-  removePart,
+  removeCollectionElement,
   scoreAt,
   mergeScores,
   setScore,
@@ -119,7 +119,7 @@ function zrem(args: Arguments, notify: Notify): Write {
   const members = args.texts(2)
   return (txn) => {
     let removed = 0
-    for (const member of members) if (removePart(txn, key, 'score', member)) removed++
+    for (const member of members) if (removeCollectionElement(txn, key, 'score', member)) removed++
     if (removed > 0) notifyRemoval(txn, notify, 'zrem', key)
     return removed
   }

@@ -1,7 +1,7 @@
 /** Repair sessions: interrupted at every message, on maps that change, and in situations that have their own code path. */
 import assert from 'node:assert/strict'
 import { covers } from '../../../../src/core/dots/intervals.ts'
-import { Item, KEY_BYTES_MAX, lanesToBytes, makeRegister } from '../../../../src/core/map/item.ts'
+import { Item, KEY_BYTES_MAX, int32sToBytes, makeRegister } from '../../../../src/core/map/item.ts'
 import type { NewItem } from '../../../../src/core/map/item.ts'
 import type { Delta } from '../../../../src/core/map/delta.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
@@ -405,7 +405,7 @@ describe('repair', function () {
 function withFlippedBit(item: Item): Item {
   const bytes = item.envelope.slice()
   bytes[bytes.length - 1]! ^= 2
-  const hashBytes = lanesToBytes([item.lane0, item.lane1, item.lane2, item.lane3])
+  const hashBytes = int32sToBytes([item.lane0, item.lane1, item.lane2, item.lane3])
   return new Item(readHead(item.envelope), bytes, hashBytes)
 }
 
@@ -423,7 +423,9 @@ describe('a pull that skips recent writes because gossip will deliver them', () 
         // Every key is put twice. Its second put has seen the first.
         const [actor] = context
         const seen =
-          actor === undefined ? 0 : keys.filter((_, i) => covers(actor[1], firstCounterOf(i))).length
+          actor === undefined
+            ? 0
+            : keys.filter((_, i) => covers(actor[1], firstCounterOf(i))).length
         assert.equal(size, seen, 'a put is dead here before what replaced it has come')
       },
     })

@@ -39,7 +39,7 @@ class Side {
     recent: () => new Map(),
     mayPull: () => true,
     isMetered: false,
-    isSentToNeighbour: () => false,
+    isBeingSentToNeighbour: () => false,
     complete: () => true,
     isCatchingUp: () => false,
     withholdsHearsayRemovals: () => false,

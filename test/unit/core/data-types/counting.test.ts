@@ -17,7 +17,7 @@ import { KIND_PART } from '../../../../src/core/map/item.ts'
 import {
   addMember,
   increment,
-  removePart,
+  removeCollectionElement,
   removeKey,
   setExpiry,
   setField,
@@ -357,7 +357,7 @@ describe('a very large set or hash', () => {
     agree(fleet)
     // The next two wait for the commit of this one, and share the one after it.
     fleet.command(a, (txn) => addMember(txn, KEY, 'n'))
-    fleet.command(a, (txn) => removePart(txn, KEY, 'm', 'm'))
+    fleet.command(a, (txn) => removeCollectionElement(txn, KEY, 'm', 'm'))
     const seen = fleet.command(a, (txn) => {
       addMember(txn, KEY, 'm')
       return [...txn.cells(KEY, 'm')].length

@@ -4,7 +4,7 @@ import { RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
 import {
   cellValueBytes,
   readUnexpiredCell,
-  removePart,
+  removeCollectionElement,
   removeKey,
   setString,
   createCommittedView,
@@ -82,7 +82,7 @@ describe('sorted set ranks', () => {
         for (let score = 0; score < 10; score++) setScore(txn, 'z', String(score), score)
         incrementScore(txn, 'z', 'm', 5)
       },
-      one: (txn) => removePart(txn, 'z', 'score', 'm'),
+      one: (txn) => removeCollectionElement(txn, 'z', 'score', 'm'),
       other: (txn) => incrementScore(txn, 'z', 'm', 1),
     })
     for (const at of [wall, wall + 2 * RETENTION_MS, wall]) {

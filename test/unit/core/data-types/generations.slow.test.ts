@@ -17,7 +17,7 @@ import { readVisibleValues } from '../../../../src/core/data-types/read/shown.ts
 import {
   addMember,
   increment,
-  removePart,
+  removeCollectionElement,
   removeKey,
   setExpiry,
   setField,
@@ -188,8 +188,8 @@ describe('TTLs across a partition:', () => {
     fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
     agree(fleet)
     fleet.partition(a, b)
-    fleet.command(a, (txn) => removePart(txn, KEY, 'm', 'old'))
-    fleet.command(b, (txn) => removePart(txn, KEY, 'm', 'new'))
+    fleet.command(a, (txn) => removeCollectionElement(txn, KEY, 'm', 'old'))
+    fleet.command(b, (txn) => removeCollectionElement(txn, KEY, 'm', 'new'))
     fleet.pass(1_000)
     fleet.heal()
     agree(fleet)

@@ -9,7 +9,7 @@ import {
   databasePrefix,
   RefusedWrite,
   removeKey,
-  removePart,
+  removeCollectionElement,
   setExpiry,
   setField,
   setString,
@@ -41,7 +41,7 @@ const WRITES: Write[] = [
   (txn, key) => setField(txn, key, 'f', VALUE),
   (txn, key) => increment(txn, key, 1n, 'g'),
   (txn, key) => addMember(txn, key, 'm'),
-  (txn, key) => removePart(txn, key, 'f', 'g'),
+  (txn, key) => removeCollectionElement(txn, key, 'f', 'g'),
   (txn, key) => removeKey(txn, key),
   (txn, key) => setExpiry(txn, key, NOW + 1_000, {}),
 ]

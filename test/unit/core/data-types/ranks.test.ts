@@ -9,7 +9,7 @@ import { popElement, pushElements, trimList } from '../../../../src/core/data-ty
 import { incrementScore, setScore } from '../../../../src/core/data-types/types/sorted-set.ts'
 import { runCommandStep } from '../../../../src/core/data-types/write/attempt.ts'
 import {
-  removePart,
+  removeCollectionElement,
   removeKey,
   setExpiry,
 } from '../../../../src/core/data-types/write/key-writes.ts'
@@ -39,7 +39,7 @@ const write = fc.oneof<fc.Arbitrary<Command<unknown>>[]>(
       (txn) =>
         incrementScore(txn, 'z', m, by / 2),
   ),
-  member.map((m) => (txn) => removePart(txn, 'z', 'score', m)),
+  member.map((m) => (txn) => removeCollectionElement(txn, 'z', 'score', m)),
   fc.tuple(end, fc.integer({ min: 1, max: 12 })).map(
     ([at, n]) =>
       (txn) =>

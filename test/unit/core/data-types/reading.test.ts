@@ -9,7 +9,7 @@ import {
 } from '../../../../src/core/data-types/read/reading.ts'
 import {
   addMember,
-  removePart,
+  removeCollectionElement,
   setExpiry,
   setField,
 } from '../../../../src/core/data-types/index.ts'
@@ -79,8 +79,9 @@ describe('looking up the type of a key', () => {
       fleet.pass(1_000)
       const [reads] = fleet.command(node, (txn) =>
         readsOf(txn, () => {
-          for (const member of members) assert.ok(removePart(txn, KEY, 'm', member))
-          for (const member of members) assert.ok(!removePart(txn, KEY, 'm', `no ${member}`))
+          for (const member of members) assert.ok(removeCollectionElement(txn, KEY, 'm', member))
+          for (const member of members)
+            assert.ok(!removeCollectionElement(txn, KEY, 'm', `no ${member}`))
         }),
       )
       assert.ok(reads! < 50 * members.length, `${reads} reads`)
@@ -96,7 +97,7 @@ describe('looking up the type of a key', () => {
       const member = random.pick(members)
       if (random.chance(0.4)) addMember(txn, KEY, member)
       else if (random.chance(0.1)) setExpiry(txn, KEY, txn.wall + 100 * LIFE_MS, {})
-      else removePart(txn, KEY, 'm', member)
+      else removeCollectionElement(txn, KEY, 'm', member)
       const isThere = entriesOf(txn, KEY, 'm', txn.wall).next().done !== true
       const kind = visibleKeyType(txn, KEY, txn.wall)
       assert.equal(kind, isThere ? 'set' : undefined)
@@ -132,7 +133,7 @@ describe('the members of a set with uncommitted changes', () => {
   it('are scanned in order from any cursor', () => {
     const found = withSaved(['b', 'e', 'f'], (txn) => {
       addMembers(['g', 'd', 'a', 'c', 'b'])(txn)
-      removePart(txn, KEY, 'm', 'e')
+      removeCollectionElement(txn, KEY, 'm', 'e')
       return [undefined, 'c', 'g'].map((after) =>
         Array.from(membersAfter(txn, after), ({ field }) => field).join(''),
       )

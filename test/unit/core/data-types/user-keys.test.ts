@@ -17,7 +17,7 @@ import { keysFrom, countVisibleElements } from '../../../../src/core/data-types/
 import {
   addMember,
   increment,
-  removePart,
+  removeCollectionElement,
   removeKey,
   setExpiry,
   setField,
@@ -71,8 +71,10 @@ const KINDS = [
   (txn: WriteTransaction, key: string, part: string) => setField(txn, key, part, VALUE),
   (txn: WriteTransaction, key: string, part: string) => increment(txn, key, 1n, part),
   (txn: WriteTransaction, key: string, part: string) => addMember(txn, key, part),
-  (txn: WriteTransaction, key: string, part: string) => removePart(txn, key, 'f', part),
-  (txn: WriteTransaction, key: string, part: string) => removePart(txn, key, 'm', part),
+  (txn: WriteTransaction, key: string, part: string) =>
+    removeCollectionElement(txn, key, 'f', part),
+  (txn: WriteTransaction, key: string, part: string) =>
+    removeCollectionElement(txn, key, 'm', part),
   (txn: WriteTransaction, key: string) => removeKey(txn, key),
   (txn: WriteTransaction, key: string) => setExpiry(txn, key, NOW + 1_000, {}),
 ]
@@ -157,7 +159,7 @@ describe('user keys', () => {
     for (let i = 0; i < 100; i++) {
       for (const key of ['gone', 'there']) {
         world.do((txn) => increment(txn, key, 1n, String(i)))
-        world.do((txn) => removePart(txn, key, 'f', String(i)))
+        world.do((txn) => removeCollectionElement(txn, key, 'f', String(i)))
       }
     }
     world.do((txn) => increment(txn, 'there', 1n, 'x'))
@@ -199,7 +201,7 @@ describe('user keys', () => {
     assert.deepEqual(shown('s'), ['counter 12'])
     assert.deepEqual(shown('h'), ['hash of 2'])
     assert.deepEqual(shown('m'), ['set of 1'])
-    one.do((txn) => removePart(txn, 'h', 'f', 'b'))
+    one.do((txn) => removeCollectionElement(txn, 'h', 'f', 'b'))
     assert.deepEqual(shown('h'), ['hash of 1'])
     one.do((txn) => removeKey(txn, 'n'))
     assert.deepEqual(shown('n'), [])

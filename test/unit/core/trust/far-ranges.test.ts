@@ -23,7 +23,7 @@ describe('the guard against implausible dot ranges (R15)', () => {
       overdue: false,
     })
     assert.equal(far.evaluateRange(range(1, 2 ** 40), 7, 'p', 0).range, undefined)
-    far.observeHead(A, 20)
+    far.recordTrustedCounter(A, 20)
     assert.equal(far.evaluateRange(range(8, 2 ** 40), 7, 'p', 0).range, undefined)
     const context = new Context(hash)
     assert.equal(far.countSuspectActors(context), 1)

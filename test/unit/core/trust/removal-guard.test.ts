@@ -25,28 +25,30 @@ describe('the guard against mass removals (R13)', () => {
     const { guard, items } = guardOf(20, 10)
     for (const [i, one] of items.entries()) {
       assert.equal(
-        guard.evaluateClaim(claim('p', [one]), i * 1000),
+        guard.evaluateReportedRemoval(claim('p', [one]), i * 1000),
         i < 10 ? 'fits' : 'hold',
         `${i}`,
       )
     }
     assert.equal(guard.heldBackKeys().length, 10)
     // For the first ten, the hour has passed.
-    assert.equal(guard.evaluateClaim(claim('p', [items[15]!]), HOUR_MS + 1), 'fits')
+    assert.equal(guard.evaluateReportedRemoval(claim('p', [items[15]!]), HOUR_MS + 1), 'fits')
   })
 
   it('counts over a sliding window of an hour', () => {
     const { guard, items } = guardOf(20, 10)
     const at = (i: number): number => i * 10 * 60_000
     for (let i = 0; i < 20; i++) {
-      assert.equal(guard.evaluateClaim(claim('p', [items[i]!]), at(i)), 'fits')
+      assert.equal(guard.evaluateReportedRemoval(claim('p', [items[i]!]), at(i)), 'fits')
     }
-    assert.equal(guardOf(1, 0).guard.evaluateClaim(claim('p', [item(1)]), 0), 'hold')
+    assert.equal(guardOf(1, 0).guard.evaluateReportedRemoval(claim('p', [item(1)]), 0), 'hold')
   })
 
   it('allows the removal of 1% of the keys of a large map', () => {
     const { guard, items } = guardOf(1000, 0)
-    const verdicts = items.slice(0, 20).map((one) => guard.evaluateClaim(claim('p', [one]), 0))
+    const verdicts = items
+      .slice(0, 20)
+      .map((one) => guard.evaluateReportedRemoval(claim('p', [one]), 0))
     assert.deepEqual(
       verdicts,
       Array.from({ length: 20 }, (_, i) => (i < 10 ? 'fits' : 'hold')),
@@ -56,50 +58,51 @@ describe('the guard against mass removals (R13)', () => {
   it('accepts a removal that a second peer confirms, but not a repeat from the first', () => {
     const { guard, items } = guardOf(1, 0)
     const [one] = items as [Item]
-    assert.equal(guard.evaluateClaim(claim('p', [one]), 0), 'hold')
-    assert.equal(guard.evaluateClaim(claim('p', [one]), 1), 'hold')
-    assert.equal(guard.evaluateClaim(claim('q', [one]), 2), 'confirmed')
+    assert.equal(guard.evaluateReportedRemoval(claim('p', [one]), 0), 'hold')
+    assert.equal(guard.evaluateReportedRemoval(claim('p', [one]), 1), 'hold')
+    assert.equal(guard.evaluateReportedRemoval(claim('q', [one]), 2), 'confirmed')
   })
 
   it('does not count a second-hand report as a confirmation', () => {
     const { guard, items } = guardOf(1, 0)
     const [one] = items as [Item]
-    assert.equal(guard.evaluateClaim(claim('p', [one]), 0), 'hold')
-    assert.equal(guard.evaluateClaim(claim('q', [one], false), 1), 'hold')
-    assert.equal(guard.evaluateClaim(claim('r', [one]), 2), 'confirmed')
-    assert.equal(guard.evaluateClaim(claim('q', [one], false), 3), 'hold')
-    assert.equal(guard.evaluateClaim(claim('p', [one]), 4), 'hold')
-    assert.equal(guard.evaluateClaim(claim('r', [one]), 5), 'confirmed')
+    assert.equal(guard.evaluateReportedRemoval(claim('p', [one]), 0), 'hold')
+    assert.equal(guard.evaluateReportedRemoval(claim('q', [one], false), 1), 'hold')
+    assert.equal(guard.evaluateReportedRemoval(claim('r', [one]), 2), 'confirmed')
+    assert.equal(guard.evaluateReportedRemoval(claim('q', [one], false), 3), 'hold')
+    assert.equal(guard.evaluateReportedRemoval(claim('p', [one]), 4), 'hold')
+    assert.equal(guard.evaluateReportedRemoval(claim('r', [one]), 5), 'confirmed')
   })
 
   it('accepts only the removals that both peers report', () => {
     const { guard, items } = guardOf(2, 0)
     const [one, two] = items as [Item, Item]
-    assert.equal(guard.evaluateClaim(claim('p', [one, two]), 0), 'hold')
-    assert.equal(guard.evaluateClaim(claim('q', [one]), 1), 'confirmed')
+    assert.equal(guard.evaluateReportedRemoval(claim('p', [one, two]), 0), 'hold')
+    assert.equal(guard.evaluateReportedRemoval(claim('q', [one]), 1), 'confirmed')
     assert.deepEqual(guard.heldBackKeys()[0]!.items, [two])
   })
 
   it('does not combine reports about different values of a key', () => {
     const { guard, items } = guardOf(1, 0)
     const [one] = items as [Item]
-    assert.equal(guard.evaluateClaim(claim('p', [one]), 0), 'hold')
-    assert.equal(guard.evaluateClaim(claim('q', [item(9, one.key)]), 1), 'hold')
+    assert.equal(guard.evaluateReportedRemoval(claim('p', [one]), 0), 'hold')
+    assert.equal(guard.evaluateReportedRemoval(claim('q', [item(9, one.key)]), 1), 'hold')
   })
 
   it('releases a held removal after the hold timeout', () => {
     const { guard, items } = guardOf(1, 0)
     const [one] = items as [Item]
-    assert.equal(guard.evaluateClaim(claim('p', [one]), 0), 'hold')
-    assert.equal(guard.evaluateClaim(claim('p', [one]), 6 * HOUR_MS - 1), 'hold')
-    assert.equal(guard.evaluateClaim(claim('p', [one]), 6 * HOUR_MS), 'overdue')
+    assert.equal(guard.evaluateReportedRemoval(claim('p', [one]), 0), 'hold')
+    assert.equal(guard.evaluateReportedRemoval(claim('p', [one]), 6 * HOUR_MS - 1), 'hold')
+    assert.equal(guard.evaluateReportedRemoval(claim('p', [one]), 6 * HOUR_MS), 'overdue')
   })
 
   it('lists the held keys, the oldest first, each with its held items', () => {
     const { guard, items } = guardOf(3, 0)
     const [one, two, three] = items as [Item, Item, Item]
     const sibling = item(9, one.key)
-    for (const each of [one, two, sibling, three]) guard.evaluateClaim(claim('p', [each]), 0)
+    for (const each of [one, two, sibling, three])
+      guard.evaluateReportedRemoval(claim('p', [each]), 0)
     assert.deepEqual([guard.keys, guard.size], [3, 4])
     const named = (): (readonly Item[])[] => guard.heldBackKeys(2).map((held) => held.items)
     assert.deepEqual(named(), [[one, sibling], [two]])
@@ -112,21 +115,21 @@ describe('the guard against mass removals (R13)', () => {
 
   it('returns the held-back removals when an operator approves or refuses them', () => {
     const { guard, items } = guardOf(2, 0)
-    for (const one of items) guard.evaluateClaim(claim('p', [one]), 0)
+    for (const one of items) guard.evaluateReportedRemoval(claim('p', [one]), 0)
     assert.deepEqual(
       guard.approve(5).map(({ key }) => key),
       ['key1', 'key2'],
     )
     assert.deepEqual([guard.heldBackKeys(), guard.keys], [[], 0])
     assert.equal(
-      guard.evaluateClaim(claim('p', [items[0]!]), 6),
+      guard.evaluateReportedRemoval(claim('p', [items[0]!]), 6),
       'confirmed',
       'approved for an hour',
     )
-    assert.equal(guard.evaluateClaim(claim('p', [items[0]!]), 5 + HOUR_MS), 'hold')
+    assert.equal(guard.evaluateReportedRemoval(claim('p', [items[0]!]), 5 + HOUR_MS), 'hold')
     assert.equal(guard.refuse().length, 1)
     assert.equal(
-      guard.evaluateClaim(claim('p', [items[0]!]), 6),
+      guard.evaluateReportedRemoval(claim('p', [items[0]!]), 6),
       'hold',
       'a refusal ends the approval',
     )

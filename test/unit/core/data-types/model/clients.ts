@@ -4,7 +4,7 @@ import { RefusedWrite } from '../../../../../src/core/data-types/write/refusals.
 import {
   addMember,
   increment,
-  removePart,
+  removeCollectionElement,
   removeKey,
   setExpiry,
   setField,
@@ -109,9 +109,9 @@ export class Clients {
         else removeKey(txn, key)
       } else if (place === SCORE) {
         if (isSet) setScore(txn, key, field, number)
-        else removePart(txn, key, 'score', field)
+        else removeCollectionElement(txn, key, 'score', field)
       } else if (isSet) setField(txn, key, field, value)
-      else removePart(txn, key, 'f', field)
+      else removeCollectionElement(txn, key, 'f', field)
     })
     this.#say(site, `${isSet ? `set ${value.toString()}` : 'del'} ${key} ${field} was ${was}`)
   }
@@ -144,7 +144,7 @@ export class Clients {
     this.#account.replaced(site, place)
     if (x >= 0.8) {
       this.#say(site, `remove ${place.key} ${place.field}`)
-      site.write((txn) => removePart(txn, place.key, 'm', place.field!))
+      site.write((txn) => removeCollectionElement(txn, place.key, 'm', place.field!))
       return
     }
     this.#account.begins(site, place.key)

@@ -4,7 +4,7 @@ import { entriesOf, createCommittedView } from '../../../../../src/core/data-typ
 import {
   addMember,
   increment,
-  removePart,
+  removeCollectionElement,
   setExpiry,
 } from '../../../../../src/core/data-types/index.ts'
 import { RETENTION_MS } from '../../../../../src/core/data-types/counter/shards.ts'
@@ -147,7 +147,8 @@ export class ModelCluster implements Surroundings {
     const count = (times: number, site = here): void => {
       for (let i = 0; i < times; i++) site.write((txn) => increment(txn, key, 1n, field))
     }
-    const reset = (site: Site): unknown => site.write((txn) => removePart(txn, key, 'f', field))
+    const reset = (site: Site): unknown =>
+      site.write((txn) => removeCollectionElement(txn, key, 'f', field))
     // An increment takes the place of a tombstone that is only about its own daemon.
     count(1, away)
     this.#heal()
