@@ -187,7 +187,7 @@ describe('the status of an unhealthy daemon', () => {
       status: () => ({ ...core, lossAt }),
       view: { storeFailed: 'no space' },
       peers: () => new Map([['known', state]]),
-      room: { mapBytes: 16, mapBytesMax: 17, nearlyFull: true, boundBy: 'heap' },
+      memoryRoom: { mapBytes: 16, mapBytesMax: 17, nearlyFull: true, boundBy: 'heap' },
     }
     const { address, direction, connectedAt, gossip } = linkedPeer
     const link = { address, direction, connectedAt, gossip }

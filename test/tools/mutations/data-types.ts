@@ -225,8 +225,8 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'the index ignores that a tombstone expires',
     world,
     file: 'data-types/read/ordered.js',
-    find: `|| !order.isValidAt(wallMs)`,
-    replace: ``,
+    find: `!order.isValidAt(wallMs)`,
+    replace: `false`,
   },
   {
     name: 'K14 freed',

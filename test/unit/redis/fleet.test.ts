@@ -107,11 +107,11 @@ describe('Redis commands about the fleet:', () => {
 
   it('WAIT waits only for the writes of its own connection', async () => {
     const asked: unknown[] = []
-    const ask = async ({ target }: Question<'confirm'>) => {
+    const submitQuery = async ({ target }: Question<'confirm'>) => {
       asked.push(...target.dots)
       return { peers: ['b', 'c'] }
     }
-    Object.assign(redis.driver, { ask })
+    Object.assign(redis.driver, { submitQuery })
     await redis.client().say('SET other 1')
     assert.equal(await redis.client().say('SET own 1; WAIT 1 0'), '+OK; :2')
     assert.deepEqual(

@@ -21,13 +21,13 @@ describe('WAIT for the writes of a Redis client', () => {
   /** A core with a peer that has everything from the given question on. */
   function peerThatHasAllFrom(question: number) {
     const core = { questions: [] as Question[] }
-    const ask = async (asked: Question) => {
+    const submitQuery = async (asked: Question) => {
       core.questions.push(structuredClone(asked))
       const standing = core.questions.length >= question ? 'has-all' : 'behind'
       if (asked.type === 'confirm') return { peers: standing === 'has-all' ? ['b'] : [] }
       return { result: { peers: [{ peer: 'b', there: { standing } }] } }
     }
-    return { core, driver: { ask } as unknown as Pick<CoreDriver, 'submitQuery'> }
+    return { core, driver: { submitQuery } as unknown as Pick<CoreDriver, 'submitQuery'> }
   }
 
   async function outcomeOf(wait: Promise<number>): Promise<unknown> {

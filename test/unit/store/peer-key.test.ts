@@ -18,7 +18,7 @@ describe('the key of a peer', () => {
 
   const wrong: Record<string, () => Promise<Uint8Array>> = {
     'it cannot be decoded': async () => Buffer.from('nonsense'),
-    'its type is secp256k1': async () =>
+    'it has a key of type secp256k1': async () =>
       privateKeyToProtobuf(await generateKeyPair('secp256k1')),
     'its public half does not belong to its private half': async () =>
       privateKeyToProtobuf(await generateKeyPair('Ed25519')).fill(0, 4, 36),
