@@ -247,8 +247,9 @@ limits:
   # what they had. At least 17MiB, the largest message.
   inboxBytes: 64MiB
   # How much memory the daemon may use for its heap and the values of the map. When it is nearly full, writes that make the map
-  # larger are refused (MEMORY_FULL). From 64MiB. Default: three quarters of the memory of the machine or container. The heap has a
-  # limit of its own: raise it with NODE_OPTIONS=--max-old-space-size=MIB.
+  # larger are refused (MEMORY_FULL). From 64MiB. Default: three quarters of the memory of the machine or container, and less
+  # below 768MiB: 320MiB of 512, 128MiB of 256. The heap has a limit of its own:
+  # raise it with NODE_OPTIONS=--max-old-space-size=MIB.
   memory:
   # How many changed keys may wait for a slow reader of "watch". After that the reader must read the keys again.
   watchKeys: 10000

@@ -144,7 +144,7 @@ export interface DaemonConfig extends CoreSettings {
     heartbeat: number
   }
   limits: CoreSettings['limits'] & {
-    /** Limit of memory in use, in the heap and outside. If absent, three quarters of the machine's memory. */
+    /** Limit of memory in use, in the heap and outside. If absent, it follows from the machine's memory. */
     memory?: number
     /** Changed keys that one watcher has not read yet. */
     watchKeys: number

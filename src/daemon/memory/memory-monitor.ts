@@ -35,6 +35,11 @@ const REQUESTS_BYTES_MIN = 72 * MiB
  * the system.
  */
 const MACHINE_SHARE = 0.75
+/**
+ * A small machine keeps this much, but at most half. Garbage, code and the store's buffers take about 110 MiB beside a full map,
+ * whatever its size, and changes of peers may exceed the limit.
+ */
+const MACHINE_RESERVE_BYTES = 192 * MiB
 /** How often a garbage collection may be requested, milliseconds: with a large map it takes up to a second. */
 const COLLECT_INTERVAL_MS = 60_000
 /** If the map is smaller than this share of what it was at the last one, the next is worth it at once. */
@@ -46,7 +51,10 @@ const YOUNG_SHARE_MIN = 0.25
 
 /** How much memory the daemon may use. `setting`: `limits.memory`. */
 export function memoryLimit(setting: number | undefined, memory = processMemory): number {
-  return setting ?? Math.floor(memory.machineMemory() * MACHINE_SHARE)
+  if (setting !== undefined) return setting
+  const machine = memory.machineMemory()
+  const reserve = Math.min(MACHINE_RESERVE_BYTES, machine / 2)
+  return Math.floor(Math.min(machine * MACHINE_SHARE, machine - reserve))
 }
 
 export interface MemoryMonitorHost {

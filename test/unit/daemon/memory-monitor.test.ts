@@ -5,11 +5,13 @@ import type { MemoryBounds } from '../../../src/core/map/memory-bound.ts'
 import type { RequestMemory } from '../../../src/core/map/request-memory.ts'
 import { MemoryBudget } from '../../../src/daemon/memory/memory-budget.ts'
 import type { MemoryShare } from '../../../src/daemon/memory/memory-budget.ts'
+import { memoryLimit } from '../../../src/daemon/memory/memory-monitor.ts'
 import { LoadGuard } from '../../../src/daemon/memory/load-guard.ts'
 import type { Collection, ProcessMemory } from '../../../src/daemon/memory/process-memory.ts'
 import { useStoppedTime } from '../../harness/stopped-time.ts'
 
 const KEY_BYTES = 10
+const MIB = 1024 * 1024
 
 class Memory implements ProcessMemory {
   limit = 10_000
@@ -74,10 +76,11 @@ describe('the memory monitor', () => {
   }
 
   // `fatal`: the memory in use at which V8 aborts, or the kernel kills the process.
-  for (const { boundBy, limit, machine, fatal } of [
-    { boundBy: 'heap', limit: 9_000, machine: 1_000_000, fatal: 8_500 },
-    { boundBy: 'limits.memory', limit: 3_500, machine: 1_000_000, fatal: 4_000 },
-    { boundBy: 'machine', limit: undefined, machine: 2_800, fatal: 2_800 },
+  // `least`: the share of that which writes may use. A machine this small keeps half in reserve.
+  for (const { boundBy, limit, machine, fatal, least } of [
+    { boundBy: 'heap', limit: 9_000, machine: 1_000_000, fatal: 8_500, least: 0.7 },
+    { boundBy: 'limits.memory', limit: 3_500, machine: 1_000_000, fatal: 4_000, least: 0.7 },
+    { boundBy: 'machine', limit: undefined, machine: 4_200, fatal: 4_200, least: 0.45 },
   ]) {
     it(`rejects local writes, then replicated ones, before memory runs out, and reports the limit as "${boundBy}"`, () => {
       memory.machine = machine
@@ -86,7 +89,7 @@ describe('the memory monitor', () => {
       assert.equal(watch.room().nearlyFull, false)
       fill('writes')
       const refusedAt = used()
-      assert.ok(refusedAt > fatal * 0.7, `memory is wasted: writes are refused at ${refusedAt}`)
+      assert.ok(refusedAt > fatal * least, `memory is wasted: writes are refused at ${refusedAt}`)
       assert.ok(refusedAt <= (limit ?? Infinity), `${refusedAt} is above the setting`)
       assert.equal(watch.room().boundBy, boundBy)
       fill('peers')
@@ -165,8 +168,15 @@ describe('the memory monitor', () => {
     assert.equal(watch.room().mapBytesMax, before - 3_500, 'it has stayed')
   })
 
+  it('leaves a small machine room for the memory that the default limit does not count', () => {
+    const limitOn = (machineMiB: number): number => {
+      memory.machine = machineMiB * MIB
+      return memoryLimit(undefined, memory) / MIB
+    }
+    assert.deepEqual([256, 512, 1024, 8192].map(limitOn), [128, 320, 768, 6144])
+  })
+
   it('gives the requests of all maps one budget', () => {
-    const MIB = 1024 * 1024
     memory.limit = memory.machine = 1_000 * MIB
     start()
     const named = { bytes: 0, memory: new MemoryBound() }
