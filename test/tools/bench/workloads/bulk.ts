@@ -3,6 +3,7 @@
  *
  * - Import: hearsay runs `hearsay import` on an RDB file. A running Redis cannot load one, so it gets
  *   the same documents from `redis-cli --pipe`. The CPU time includes the command.
+ *   With `--beside`, the command of this build feeds the other build too.
  * - First sync: from the start of an empty node's process until it has every key on its disk.
  * - The latencies of a Redis client come from a second first sync, because hearsay gives clients
  *   priority, which would slow the first.
@@ -230,7 +231,7 @@ export const bulkWorkload: Workload = {
   async run(bench) {
     const [redisServer] = redis()
     if (redisServer === undefined) return bench.progress('bulk  left out: Redis is not installed')
-    const systems = [hearsay, ...bench.rivals.filter(({ name }) => name === RIVAL)]
+    const systems = [hearsay, ...bench.rivalsAmong(RIVAL)]
     const source = await prepareSource(redisServer, bench.size(10_000, 200_000))
     await measureDocuments(bench, systems, source)
     await measureIncr(bench, systems)
