@@ -27,7 +27,11 @@ interface Patch {
 }
 
 const PATCHES: Patch[] = [
-  { file: 'core/self/format.js', find: 'versionMax: this.#offered,', put: 'versionMax: 3,' },
+  {
+    file: 'core/self/format.js',
+    find: 'versionMax: this.#maxOfferedFormat,',
+    put: 'versionMax: 3,',
+  },
   {
     file: 'core/peer-links.js',
     find: 'this.peers.set(id, peer);',
@@ -35,8 +39,8 @@ const PATCHES: Patch[] = [
   },
   {
     file: 'core/peer-links.js',
-    find: 'this.#host.completeness.peerSeen();',
-    put: `this.#host.completeness.peerSeen(); ${send('peer.id', 'control')} ${send('peer.id', 'bulk')}`,
+    find: 'this.#host.completeness.onPeerSeen();',
+    put: `this.#host.completeness.onPeerSeen(); ${send('peer.id', 'control')} ${send('peer.id', 'bulk')}`,
   },
   {
     file: 'core/wire/link.js',
@@ -70,7 +74,7 @@ const PATCHES: Patch[] = [
 /** The current version of the protocol is not spoken any more. */
 const NOT_TODAYS: Patch = {
   file: 'core/self/format.js',
-  find: 'versionMin: this.#isShared ? this.#active : 1,',
+  find: 'versionMin: this.#isShared ? this.#activeFormat : 1,',
   put: 'versionMin: 3,',
 }
 

@@ -47,11 +47,7 @@ starts only with the key file of its fleet: keep a copy of that file.`,
 async function runBackup(dir: string, options: Options): Promise<void> {
   // Loaded only here: no other command opens a store.
   const { writeBackup } = await import('../../store/backup-writer.ts')
-  const {
-    toManifestJson: jsonOf,
-    mapNameOf: nameOf,
-    summarizeManifests: totalOf,
-  } = await import('../restore/manifests.ts')
+  const { toManifestJson, mapNameOf, summarizeManifests } = await import('../restore/manifests.ts')
   const [status, maps] = await withClient(options, async (client) => {
     const clients = await clientsByMap(client, options)
     const found = await [...clients.values()][0]!.status()
@@ -63,12 +59,12 @@ async function runBackup(dir: string, options: Options): Promise<void> {
     return [found, await writeBackup(dir, snapshots, identity)] as const
   })
   const namesOf = (is: (map: BackupManifest) => boolean): string =>
-    formatFirstNames(maps.filter(is).map(nameOf))
+    formatFirstNames(maps.filter(is).map(mapNameOf))
   const behind = namesOf(({ completeness }) => completeness.state !== 'complete')
   if (maps.length > 1 && behind !== '')
     printToStderr(`this daemon may lack the latest changes of these maps: ${behind}`)
-  if (options.json === true) return printJson(jsonOf(maps))
-  const { items, dots, asOf, inMaps } = totalOf(maps)
+  if (options.json === true) return printJson(toManifestJson(maps))
+  const { items, dots, asOf, inMaps } = summarizeManifests(maps)
   printToStderr(
     `${formatCount(items, 'value')} and ${formatCount(dots, 'change')} seen${inMaps}, as of ${asOf}, are in ${dir}`,
   )

@@ -134,7 +134,7 @@ async function forEachBackedUpMap<T extends object>(
   task: (client: ControlClient, map: BackedUpMap) => Promise<T>,
   show: (result: T, label: string) => Promise<void> | void,
 ): Promise<void> {
-  const { chooseMaps, mapNameOf: nameOf } = await import('../restore/manifests.ts')
+  const { chooseMaps, mapNameOf } = await import('../restore/manifests.ts')
   const chosen = daemonAddress(options).map
   const maps = await chooseMaps(dir, options.from ?? chosen)
   const results = new Map<string, T>()
@@ -142,7 +142,7 @@ async function forEachBackedUpMap<T extends object>(
   await withClient(options, async (client) => {
     const clients = await clientsByMap(client, options)
     for (const map of maps) {
-      const name = chosen ?? nameOf(map.manifest)
+      const name = chosen ?? mapNameOf(map.manifest)
       const target = clients.get(name)
       if (target === undefined) lacking.push(name)
       else {
@@ -168,24 +168,20 @@ async function runOfflineRestore(dir: string, options: Options): Promise<void> {
     throw new HearsayError('NEEDS_SOCKET', message)
   }
   const data = dataDirectory(options)
-  const {
-    chooseMaps,
-    toManifestJson: jsonOf,
-    summarizeManifests: totalOf,
-  } = await import('../restore/manifests.ts')
-  const { restoreDataDirectory: rejoin } = await import('../restore/rejoin.ts')
+  const { chooseMaps, toManifestJson, summarizeManifests } = await import('../restore/manifests.ts')
+  const { restoreDataDirectory } = await import('../restore/rejoin.ts')
   const chosen = await chooseMaps(dir, resolveMapName(processEnvironment(), options))
-  const maps = await rejoin(chosen, data, options.withIdentity === true)
-  if (options.json === true) return printJson({ data, manifest: jsonOf(maps) })
-  const { deriveCluster: clusterOf } = await import('../../daemon/engine/cluster.ts')
+  const maps = await restoreDataDirectory(chosen, data, options.withIdentity === true)
+  if (options.json === true) return printJson({ data, manifest: toManifestJson(maps) })
+  const { deriveCluster } = await import('../../daemon/engine/cluster.ts')
   const { cluster, role } = maps[0]!
-  const isLocal = cluster === Buffer.from(clusterOf(undefined).id).toString('hex')
+  const isLocal = cluster === Buffer.from(deriveCluster(undefined).id).toString('hex')
   const needsKey = !isLocal && role === undefined
   const systemd = isServiceDirectory(data)
   const setting = systemd ? 'the setting networkKey' : '--network-key'
   const key = needsKey ? ` with the key file of its fleet (${setting}), which no backup has` : ''
   const start = systemd ? `Run "systemctl start ${UNIT}"` : 'Start hearsayd'
-  const { items, asOf, inMaps } = totalOf(maps)
+  const { items, asOf, inMaps } = summarizeManifests(maps)
   printToStderr(
     `${data} now has the backup of ${asOf}, ${formatCount(items, 'value')}${inMaps}. ${start}${key}: its peers ` +
       'send what was written since, and it deletes what they have deleted since',

@@ -47,7 +47,10 @@ export interface SessionHost extends PeerReportChecks {
   staging: Staging
   /** How long an atomic pull may buffer its chunks. If negative, each is committed on arrival. */
   stagingMs: number
-  /** Absent unless this replica is a read-only leaf, and the peer reports that it has all data. */
+  /**
+   * Receives the differences that a read-only leaf finds against a complete peer. Undefined on
+   * other replicas, and while the peer is incomplete.
+   */
   readonly reader: DivergenceListener | undefined
   self(): Self
   mono(): number

@@ -139,8 +139,8 @@ export class MemoryBound {
   }
 
   /**
-   * Whether items from peers are being skipped for lack of memory, but certainly no TTL change (an
-   * item written by EXPIRE or PERSIST).
+   * Whether items from peers are being skipped for lack of memory, and none of them can be a TTL
+   * change (an item written by EXPIRE or PERSIST).
    */
   get isSkippingOnlyValues(): boolean {
     return this.isSkippingItems && !this.skipped.mayHaveRecords

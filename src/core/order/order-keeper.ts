@@ -32,7 +32,7 @@ export interface OrderStatus {
    * known members whose writes are out of order here.
    */
   members: Member[]
-  /** Whether only `members` are affected: the writes of all other daemons are in order. */
+  /** Whether write order is still guaranteed for every daemon that is not in `members`. */
   isPartial: boolean
   /** For how long write order has not been guaranteed (`state` has not been `kept`). */
   forMs: number

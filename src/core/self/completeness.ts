@@ -56,7 +56,7 @@ export class CompletenessTracker {
   #alone: boolean
   /** Whether this is the only remaining member, so that no peer can confirm it. */
   isLast = false
-  /** Monotonic time of the latest confirmation in this run. */
+  /** Monotonic time at which this run last verified that the replica has all of a peer's data. */
   #confirmedAt: number | undefined
   #offered: (Target & { peer: string }) | undefined
   #target: Target | undefined

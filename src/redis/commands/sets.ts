@@ -24,7 +24,7 @@ import {
   writeCommand,
 } from './command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
-import { storeResultWrite as storingResult } from './copying.ts'
+import { storeResultWrite } from './copying.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, aggregateReply } from '../resp/reply.ts'
@@ -78,7 +78,7 @@ function combineAndStoreCommand(combine: Combine, event: string): WriteCommand {
         tag: 'm',
         name: (member) => member,
       }
-      return storingResult(target, result, event, notify)
+      return storeResultWrite(target, result, event, notify)
     },
     ALL_KEYS,
   )

@@ -51,7 +51,7 @@ describe('behind nginx', function () {
     ['the default configuration', `location /v1/ { ${PASS} }`],
   ] as const) {
     describe(`with ${name}`, () => {
-      const own = `${name.split(' ').at(-1)}/`
+      const own = `${name.split(' ')[1]}/`
       let nginx: Nginx
       let map: Client
       const type = (line: string) =>

@@ -44,7 +44,7 @@ describe('the hint when no daemon answers', () => {
   const hint = (socket: string, where = at()) =>
     startHint(socket, where, 'hearsayd').replace(KEY, '')
 
-  it("considers the user socket and the system socket by default, but only the system socket for root", () => {
+  it('considers the user socket and the system socket by default, but only the system socket for root', () => {
     const [own, system] = [path.join(home, 'hearsay.sock'), systemSocket(at())]
     const found = findSocket(at({ XDG_RUNTIME_DIR: home }), undefined)
     assert.deepEqual([found.path, ...found.others].sort(), [own, system].sort())

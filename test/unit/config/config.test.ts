@@ -293,7 +293,7 @@ describe('config:', () => {
       assert.deepEqual(resolve(['# nothing', 'repair:', '  # interval: 5s', 'listen:']), defaults)
     })
 
-    it("paths relative to the config file, or to the working directory if set in an environment variable", () => {
+    it('paths relative to the config file, or to the working directory if set in an environment variable', () => {
       assert.equal(resolve(['data: d']).data, path.join(dir, 'd'))
       assert.equal(resolve(['networkKey: ~/k']).networkKey, '/home/ann/k')
       assert.equal(resolve([], { HEARSAY_DATA: 'd' }).data, '/here/d')

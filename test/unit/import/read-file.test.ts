@@ -413,12 +413,7 @@ describe('import: the file reader', () => {
       2,
       /has text after its closing "/,
     ],
-    [
-      'a line of the form "put key value"',
-      `put a ${SECRET}`,
-      undefined,
-      /text in another format/,
-    ],
+    ['a line of the form "put key value"', `put a ${SECRET}`, undefined, /text in another format/],
     [
       'a double-quoted .env value that contains a $ variable',
       `A=1\nPASSWORD="${SECRET}$HOME"\n`,

@@ -84,7 +84,7 @@ describe('leaf networking:', () => {
     assert.deepEqual(onWriter.gossip, [])
   })
 
-  it("opens a per-map channel once both ends replicate the map, and closes it without affecting other channels", async () => {
+  it('opens a per-map channel once both ends replicate the map, and closes it without affecting other channels', async () => {
     const member = await fleet().member()
     const leaf = await leafAt(member, { m: 'write', default: 'read' })
     const main = await Noted.start(leaf.network, 'default')

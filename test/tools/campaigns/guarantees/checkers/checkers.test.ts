@@ -94,7 +94,9 @@ describe('history checkers:', () => {
   const DISORDERS: Record<string, View> = {
     'a partly applied write': { places: { data: entries(1), pointer: entries(1, 2) } },
     'a gap in the sequence of writes': { places: { data: entries(1, 3) } },
-    'a transaction whose delete is missing': { places: { data: entries(1, ...windowAt(WINDOW + 1)) } },
+    'a transaction whose delete is missing': {
+      places: { data: entries(1, ...windowAt(WINDOW + 1)) },
+    },
     'list elements in the wrong order': { places: { list: entries(2, 1) } },
     'a transaction whose increment is missing': { ...at(WINDOW), counter: 0 },
   }
