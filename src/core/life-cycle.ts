@@ -14,32 +14,32 @@ import type { LinkMessage } from './wire/link.ts'
 export type Dispatched = 'done' | 'malformed' | 'unknown'
 
 export interface Part {
-  /** Monotonic time when this component next needs a `tick` or an `advance`. */
-  deadline?(now: Now): number
+  /** Monotonic time when this component next needs `onTick` or `afterEvents`. */
+  nextWakeupAt?(now: Now): number
   /** Called on every `tick` event, even if the timer fired for another component's deadline. */
-  tick?(now: Now): void
+  onTick?(now: Now): void
   /** Called after every batch of events, before the next commit begins. */
-  advance?(now: Now): void
+  afterEvents?(now: Now): void
   /** Called when a change is stored and applied, before its writes get their responses. */
-  committed?(change: Change, now: Now): void
+  onCommitted?(change: Change, now: Now): void
   /** Called when a peer's link opens. */
-  linkUp?(peer: Peer): void
+  onLinkUp?(peer: Peer): void
   /** Called when a peer's hello has arrived. */
-  linked?(peer: Peer): void
+  onPeerHello?(peer: Peer): void
   /**
    * Handles a peer's message if its type belongs to this component. Called only after the hello.
    */
-  message?(peer: Peer, message: LinkMessage): Dispatched
+  onMessage?(peer: Peer, message: LinkMessage): Dispatched
   /** Called when a peer's link has closed. `silentMs`: how long the peer had been silent. */
-  linkLost?(peer: Peer, silentMs: number): void
+  onLinkDown?(peer: Peer, silentMs: number): void
 }
 
 /** Calls a hook on each component that implements it, in order of registration. */
 export class LifeCycle implements Required<Part> {
   readonly #parts: Part[] = []
   /** These two hooks run after every batch of events, so they are looked up only once. */
-  readonly #deadlines: ((now: Now) => number)[] = []
-  readonly #advances: ((now: Now) => void)[] = []
+  readonly #wakeupHooks: ((now: Now) => number)[] = []
+  readonly #afterEventsHooks: ((now: Now) => void)[] = []
 
   /**
    * Appends components, skipping undefined entries (components that this replica does not have).
@@ -48,46 +48,46 @@ export class LifeCycle implements Required<Part> {
     for (const part of parts) {
       if (part === undefined) continue
       this.#parts.push(part)
-      if (part.deadline !== undefined) this.#deadlines.push(part.deadline.bind(part))
-      if (part.advance !== undefined) this.#advances.push(part.advance.bind(part))
+      if (part.nextWakeupAt !== undefined) this.#wakeupHooks.push(part.nextWakeupAt.bind(part))
+      if (part.afterEvents !== undefined) this.#afterEventsHooks.push(part.afterEvents.bind(part))
     }
   }
 
-  deadline(now: Now): number {
+  nextWakeupAt(now: Now): number {
     let deadline = Infinity
-    for (const deadlineOf of this.#deadlines) deadline = Math.min(deadline, deadlineOf(now))
+    for (const nextWakeupAt of this.#wakeupHooks) deadline = Math.min(deadline, nextWakeupAt(now))
     return deadline
   }
 
-  tick(now: Now): void {
-    for (const part of this.#parts) part.tick?.(now)
+  onTick(now: Now): void {
+    for (const part of this.#parts) part.onTick?.(now)
   }
 
-  advance(now: Now): void {
-    for (const advance of this.#advances) advance(now)
+  afterEvents(now: Now): void {
+    for (const afterEvents of this.#afterEventsHooks) afterEvents(now)
   }
 
-  committed(change: Change, now: Now): void {
-    for (const part of this.#parts) part.committed?.(change, now)
+  onCommitted(change: Change, now: Now): void {
+    for (const part of this.#parts) part.onCommitted?.(change, now)
   }
 
-  linkUp(peer: Peer): void {
-    for (const part of this.#parts) part.linkUp?.(peer)
+  onLinkUp(peer: Peer): void {
+    for (const part of this.#parts) part.onLinkUp?.(peer)
   }
 
-  linked(peer: Peer): void {
-    for (const part of this.#parts) part.linked?.(peer)
+  onPeerHello(peer: Peer): void {
+    for (const part of this.#parts) part.onPeerHello?.(peer)
   }
 
-  message(peer: Peer, message: LinkMessage): Dispatched {
+  onMessage(peer: Peer, message: LinkMessage): Dispatched {
     for (const part of this.#parts) {
-      const outcome = part.message?.(peer, message) ?? 'unknown'
+      const outcome = part.onMessage?.(peer, message) ?? 'unknown'
       if (outcome !== 'unknown') return outcome
     }
     return 'unknown'
   }
 
-  linkLost(peer: Peer, silentMs: number): void {
-    for (const part of this.#parts) part.linkLost?.(peer, silentMs)
+  onLinkDown(peer: Peer, silentMs: number): void {
+    for (const part of this.#parts) part.onLinkDown?.(peer, silentMs)
   }
 }

@@ -273,7 +273,7 @@ export function assembleEngineParts(
     compactor,
     keyDeadlines,
     purge,
-    { advance: assumeCompleteIfAllowed },
+    { afterEvents: assumeCompleteIfAllowed },
     members,
     questions,
     format,

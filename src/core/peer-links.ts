@@ -132,7 +132,7 @@ export class PeerLinks implements Part {
     peer.dialled = dialled
     peer.isLeaf = role === 'writer'
     this.peers.set(id, peer)
-    this.#host.lifeCycle.linkUp(peer)
+    this.#host.lifeCycle.onLinkUp(peer)
     this.greeting.sendHello(peer)
   }
 
@@ -155,7 +155,7 @@ export class PeerLinks implements Part {
     this.greeting.answerWaiters(peer, false)
     this.#catchUp.onPeerLeft(peer, this.#host.replica.context)
     peer.session?.fail('the link was lost', this.#host.now())
-    this.#host.lifeCycle.linkLost(peer, silentMs)
+    this.#host.lifeCycle.onLinkDown(peer, silentMs)
     this.#updateIdleMs()
     this.#host.clock.removePeer(id)
   }
@@ -203,7 +203,7 @@ export class PeerLinks implements Part {
     if (message.type === 'refused') return this.greeting.onRefused(peer, message.body)
     if (peer.hello === undefined)
       return this.#closeForViolation(peer, `${message.type} before hello`)
-    const outcome = this.#host.lifeCycle.message(peer, message)
+    const outcome = this.#host.lifeCycle.onMessage(peer, message)
     if (outcome === 'malformed') return this.#closeForViolation(peer, `a malformed ${message.type}`)
     if (outcome === 'done') return
     if (message.type === 'digestAsk') {
@@ -236,7 +236,7 @@ export class PeerLinks implements Part {
     }
   }
 
-  tick(now: Now): void {
+  onTick(now: Now): void {
     const { sessionTimeout } = this.#host.options.settings.repair
     for (const peer of this.peers.values()) {
       if (peer.hello === undefined) {
@@ -253,8 +253,8 @@ export class PeerLinks implements Part {
     }
   }
 
-  committed(change: Change): void {
-    for (const { answerer } of this.peers.values()) answerer.committed(change)
+  onCommitted(change: Change): void {
+    for (const { answerer } of this.peers.values()) answerer.onCommitted(change)
   }
 
   /**
@@ -271,7 +271,7 @@ export class PeerLinks implements Part {
     this.#host.sessions.recordStall()
   }
 
-  deadline(): number {
+  nextWakeupAt(): number {
     let deadline = Infinity
     for (const peer of this.peers.values()) {
       if (peer.hello === undefined) {
@@ -335,7 +335,7 @@ export class PeerLinks implements Part {
   #onHello(peer: Peer, hello: LinkBodies['hello']): void {
     if (!this.greeting.onHello(peer, hello)) return
     this.#host.completeness.onPeerSeen()
-    this.#host.lifeCycle.linked(peer)
+    this.#host.lifeCycle.onPeerHello(peer)
     this.#updateIdleMs()
     const now = this.#host.now()
     const isDue = now.mono >= peer.nextDigestAt || peer.proofs.length > 0

@@ -10,11 +10,12 @@ import { estimateItemBytes } from './map/item.ts'
 import type { Now } from './now.ts'
 import { MUTATION_OVERHEAD_BYTES } from './work.ts'
 import type { Work } from './work.ts'
+import type { Part } from './life-cycle.ts'
 
 const UNSYNCED_MS_MAX = 200
 const UNSYNCED_BYTES_MAX = 1024 * 1024
 
-export class Unsynced {
+export class Unsynced implements Part {
   readonly #submit: (work: Work) => void
   #any = false
   #bytes = 0
@@ -32,11 +33,11 @@ export class Unsynced {
     return this.#any
   }
 
-  deadline(): number {
+  nextWakeupAt(): number {
     return this.#syncAt
   }
 
-  tick({ mono }: Now): void {
+  onTick({ mono }: Now): void {
     if (mono >= this.#syncAt) this.requestSync()
   }
 
@@ -61,7 +62,7 @@ export class Unsynced {
   }
 
   /** Called when the store has acknowledged the commit in progress. */
-  committed(): void {
+  onCommitted(): void {
     if (this.#isSyncing) this.clear()
   }
 

@@ -175,7 +175,7 @@ export class Responder {
   }
 
   /** Records the dots that a commit has removed, for the session in progress. */
-  committed(change: Change): void {
+  onCommitted(change: Change): void {
     if (!this.pulling && this.isSilent) this.#removed = this.#compared = undefined
     this.#removed?.add(change.removed, change.watermarks.touched())
   }

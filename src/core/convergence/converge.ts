@@ -246,12 +246,12 @@ export class Converge {
     return this.#host.hasLoss() ? 'loss' : (readerStanding ?? standing)
   }
 
-  tick(): void {
+  onTick(): void {
     const { mono } = this.#host.now()
     for (const query of this.#queries.values()) if (query.by <= mono) this.#end(query)
   }
 
-  deadline(): number {
+  nextWakeupAt(): number {
     let deadline = Infinity
     for (const query of this.#queries.values()) deadline = Math.min(deadline, query.by)
     return deadline

@@ -101,20 +101,20 @@ export class Drain {
       isDrained: false,
     }
     for (const peer of this.#host.peers.values()) this.#sendStopping(peer)
-    this.advance()
+    this.afterEvents()
   }
 
   /** Called when a peer's hello has arrived. */
-  linked(peer: Peer): void {
+  onPeerHello(peer: Peer): void {
     this.#sendStopping(peer)
-    this.advance()
+    this.afterEvents()
   }
 
-  linkLost(peer: Peer): void {
+  onLinkDown(peer: Peer): void {
     this.#recordReplicatedDotCount(peer)
     this.#hasAllSources &&= peer.hello === undefined
     this.#run?.asks.delete(peer)
-    this.advance()
+    this.afterEvents()
   }
 
   onStopping(peer: Peer, { drained, leaves }: LinkBodies['stopping']): void {
@@ -129,7 +129,7 @@ export class Drain {
       for (const [other, ask] of run.asks) if (ask.dots !== dots) run.asks.delete(other)
       if (run.stored?.dots !== dots) run.stored = undefined
     }
-    this.advance()
+    this.afterEvents()
   }
 
   onResponse(peer: Peer, wire: LinkBodies['convergeAnswer']): void {
@@ -137,10 +137,10 @@ export class Drain {
     if (ask?.id !== wire.id) return
     ask.answer = decodeSyncStatus(wire)
     if (!wire.proven) ask.retryAt = this.#host.now().mono + RETRY_MS
-    this.advance()
+    this.afterEvents()
   }
 
-  deadline(): number {
+  nextWakeupAt(): number {
     const run = this.#run
     if (run === undefined) return Infinity
     const asks =
@@ -148,7 +148,7 @@ export class Drain {
     return Math.min(run.by, run.silentAt, ...asks.map((ask) => ask?.retryAt ?? Infinity))
   }
 
-  advance(): void {
+  afterEvents(): void {
     const run = this.#run
     if (run === undefined) return
     const { mono } = this.#host.now()

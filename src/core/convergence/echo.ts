@@ -72,15 +72,15 @@ export class Echo {
     })
   }
 
-  linkLost(peer: Peer): void {
+  onLinkDown(peer: Peer): void {
     if (this.#awaited.has(peer)) this.#abandonPeers([peer], 'link-lost')
   }
 
-  tick(mono: number): void {
-    if (mono >= this.deadline()) this.#abandonPeers([...this.#awaited], 'no-answer')
+  onTick(mono: number): void {
+    if (mono >= this.nextWakeupAt()) this.#abandonPeers([...this.#awaited], 'no-answer')
   }
 
-  deadline(): number {
+  nextWakeupAt(): number {
     return this.#awaited.size > 0 ? this.#reportsBy : Infinity
   }
 

@@ -147,19 +147,19 @@ export class FleetConvergenceCheck {
     )
   }
 
-  linkLost(peer: Peer): void {
+  onLinkDown(peer: Peer): void {
     for (const question of this.#questions.values()) {
       if (question.parent === peer) this.#questions.delete(question.id)
       else if (question.children.delete(peer)) this.#markUnresponsive(question, peer, 'link-lost')
-      else (question.spread ?? question.gather)?.linkLost(peer)
+      else (question.spread ?? question.gather)?.onLinkDown(peer)
     }
   }
 
-  tick(): void {
+  onTick(): void {
     const { mono } = this.#host.now()
     for (const question of this.#questions.values()) {
-      question.gather?.tick(mono)
-      question.spread?.tick(mono)
+      question.gather?.onTick(mono)
+      question.spread?.onTick(mono)
       if (mono < question.by || !this.#questions.delete(question.id)) continue
       if (question.client === undefined) continue
       this.#addLaggard(question, { ...this.#host.self, why: 'late' })
@@ -167,10 +167,10 @@ export class FleetConvergenceCheck {
     }
   }
 
-  deadline(): number {
+  nextWakeupAt(): number {
     let deadline = Infinity
     for (const { gather, by } of this.#questions.values()) {
-      deadline = Math.min(deadline, by, gather?.deadline() ?? Infinity)
+      deadline = Math.min(deadline, by, gather?.nextWakeupAt() ?? Infinity)
     }
     return deadline
   }

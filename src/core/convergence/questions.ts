@@ -9,7 +9,7 @@ import { WriteConfirmations } from './write-confirmations.ts'
 import { FleetConvergenceCheck } from './fleet-converge.ts'
 import type { FleetConvergenceCheckHost } from './fleet-converge.ts'
 import { Freshness } from './freshness.ts'
-import type { Dispatched } from '../life-cycle.ts'
+import type { Dispatched, Part } from '../life-cycle.ts'
 import type { Peer } from '../peers/peer.ts'
 import { Proofs } from '../peers/proofs.ts'
 import type { ProofsHost } from '../peers/proofs.ts'
@@ -17,7 +17,7 @@ import type { LinkMessage } from '../wire/link.ts'
 
 type QuestionsHost = Omit<FleetConvergenceCheckHost & DrainHost, 'proofs'> & ProofsHost
 
-export class Questions {
+export class Questions implements Part {
   readonly proofs: Proofs
   readonly converge: Converge
   readonly fleet: FleetConvergenceCheck
@@ -36,7 +36,7 @@ export class Questions {
   }
 
   /** Dispatches a message. Returns `unknown` if its type belongs to none of these parts. */
-  message(peer: Peer, message: LinkMessage): Dispatched {
+  onMessage(peer: Peer, message: LinkMessage): Dispatched {
     if (message.type === 'convergeAsk') this.converge.onRequest(peer, message.body)
     else if (message.type === 'convergeAnswer') {
       this.converge.onResponse(peer, message.body)
@@ -54,35 +54,35 @@ export class Questions {
   }
 
   /** Called when a peer's hello has arrived. */
-  linked(peer: Peer): void {
-    this.confirmations.linked(peer)
-    this.drain.linked(peer)
+  onPeerHello(peer: Peer): void {
+    this.confirmations.onPeerHello(peer)
+    this.drain.onPeerHello(peer)
   }
 
-  linkLost(peer: Peer): void {
-    this.proofs.linkLost(peer)
-    this.fleet.linkLost(peer)
-    this.confirmations.linkLost(peer)
-    this.drain.linkLost(peer)
+  onLinkDown(peer: Peer): void {
+    this.proofs.onLinkDown(peer)
+    this.fleet.onLinkDown(peer)
+    this.confirmations.onLinkDown(peer)
+    this.drain.onLinkDown(peer)
   }
 
-  tick(): void {
-    this.proofs.tick()
-    this.converge.tick()
-    this.fleet.tick()
-    this.confirmations.tick()
-    this.drain.advance()
+  onTick(): void {
+    this.proofs.onTick()
+    this.converge.onTick()
+    this.fleet.onTick()
+    this.confirmations.onTick()
+    this.drain.afterEvents()
   }
 
-  deadline(): number {
+  nextWakeupAt(): number {
     const { proofs, converge, fleet, confirmations, drain } = this
     // Hot path: this runs after every event, so it avoids allocating an array to loop over.
     return Math.min(
-      proofs.deadline(),
-      converge.deadline(),
-      fleet.deadline(),
-      confirmations.deadline(),
-      drain.deadline(),
+      proofs.nextWakeupAt(),
+      converge.nextWakeupAt(),
+      fleet.nextWakeupAt(),
+      confirmations.nextWakeupAt(),
+      drain.nextWakeupAt(),
     )
   }
 }

@@ -188,7 +188,7 @@ export class WriteConfirmations {
   }
 
   /** Sends the pending requests to a peer whose hello has just arrived. */
-  linked(peer: Peer): void {
+  onPeerHello(peer: Peer): void {
     for (const one of this.#confirmations.values())
       if (!one.on.has(peer.id)) this.#requestFromPeer(one, peer)
   }
@@ -271,16 +271,16 @@ export class WriteConfirmations {
   }
 
   /** Ends the waits that a commit has satisfied. */
-  committed(): void {
+  onCommitted(): void {
     if (this.#waits.length > 0) this.#resolveWaiters((wait) => this.#hasArrived(wait.target), true)
   }
 
-  linkLost(peer: Peer): void {
+  onLinkDown(peer: Peer): void {
     this.#waits = this.#waits.filter((wait) => wait.peer !== peer)
     for (const one of this.#confirmations.values()) if (one.parent?.peer === peer) this.#finish(one)
   }
 
-  tick(): void {
+  onTick(): void {
     const { mono } = this.#host.now()
     this.#resolveWaiters((wait) => wait.by <= mono, false)
     for (const wait of this.#waits) if (wait.fetchAt <= mono) this.#pullAwaitedWrite(wait, mono)
@@ -290,7 +290,7 @@ export class WriteConfirmations {
     }
   }
 
-  deadline(): number {
+  nextWakeupAt(): number {
     let deadline = Infinity
     for (const { by, fetchAt } of this.#waits) deadline = Math.min(deadline, by, fetchAt)
     for (const { by, relayAt } of this.#confirmations.values())

@@ -6,6 +6,7 @@ import { isTombstone } from '../data-types/counter/item-counts.ts'
 import { isMetadata } from '../data-types/hooks/item-rules.ts'
 import type { Change } from '../map/change.ts'
 import { NEVER } from '../map/item.ts'
+import type { Part } from '../life-cycle.ts'
 
 /**
  * The limit of tracked writers; the least recent is evicted. The metric `itemsArrivedExpired` still
@@ -23,7 +24,7 @@ export interface ExpiredArrival {
   at: number
 }
 
-export class ExpiredArrivals {
+export class ExpiredArrivals implements Part {
   readonly #self: string
   readonly #count: (name: string, by: number) => void
   readonly #wasComplete: () => boolean
@@ -42,7 +43,7 @@ export class ExpiredArrivals {
   /**
    * Counts a change's expired items. Call it after `Change.apply`, which indexes their deadlines.
    */
-  committed({ added, replica, wall }: Change): void {
+  onCommitted({ added, replica, wall }: Change): void {
     // Count nothing during the initial sync, which also copies items that expired at the peer.
     if (!this.#wasComplete()) return
     for (const item of added) {

@@ -10,6 +10,7 @@ import type { Now } from '../now.ts'
 import { isCell, parseCell } from '../data-types/cells/cells.ts'
 import { keyTtlOf } from '../data-types/cells/ttl-cell.ts'
 import { createCommittedView } from '../data-types/cells/map-view.ts'
+import type { Part } from '../life-cycle.ts'
 
 /** The number of expired keys that are reported in one batch. */
 const KEYS_PER_STEP = 10_000
@@ -20,7 +21,7 @@ interface End {
   deadline: number
 }
 
-export class KeyDeadlines {
+export class KeyDeadlines implements Part {
   readonly #replica: Replica
   readonly #changed: (keys: ReadonlySet<string>) => void
   /**
@@ -46,7 +47,7 @@ export class KeyDeadlines {
   }
 
   /** Monotonic time when the next key expires. */
-  deadline({ wall, mono }: Now): number {
+  nextWakeupAt({ wall, mono }: Now): number {
     if (Math.floor(wall) < this.#expiriesNotifiedUntil) return mono
     const old =
       this.#ends.size === 0 ? undefined : this.#expiringAfter(this.#expiriesNotifiedUntil).take()
@@ -58,7 +59,7 @@ export class KeyDeadlines {
     return mono + Math.max(first - wall, 0)
   }
 
-  committed(change: Change): void {
+  onCommitted(change: Change): void {
     if (!change.cells.hasKinds && this.#ends.size === 0) return
     for (const items of [change.added, change.removed]) {
       for (const { key: name } of items) {
@@ -69,7 +70,7 @@ export class KeyDeadlines {
   }
 
   /** Notifies watchers of the next batch of keys that have expired since the last call. */
-  advance({ wall }: Now): void {
+  afterEvents({ wall }: Now): void {
     const now = Math.floor(wall)
     // Fast path: this runs on every event, often many times per millisecond.
     if (this.#ends.size === 0 && !this.#replica.generations.expires)

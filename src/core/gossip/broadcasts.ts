@@ -13,6 +13,7 @@ import type { Work } from '../work.ts'
 import type { Delta } from '../map/delta.ts'
 import { Outbox } from './outbox.ts'
 import { RecentDots } from './recent-dots.ts'
+import type { Part } from '../life-cycle.ts'
 
 export interface BroadcastsHost {
   settings: CoreSettings
@@ -31,7 +32,7 @@ export interface BroadcastsHost {
   count(name: string, by: number): void
 }
 
-export class Broadcasts {
+export class Broadcasts implements Part {
   /** Dots that pulls omit, because gossip is probably still delivering them. */
   readonly recent: RecentDots
   readonly #host: BroadcastsHost
@@ -45,11 +46,11 @@ export class Broadcasts {
     this.recent = new RecentDots(host.settings.repair.pullDelay)
   }
 
-  deadline(): number {
-    return this.#outbox.deadline()
+  nextWakeupAt(): number {
+    return this.#outbox.nextWakeupAt()
   }
 
-  tick(): void {
+  onTick(): void {
     this.publishDue()
   }
 

@@ -13,6 +13,7 @@ import type { Item } from './item.ts'
 import type { Now } from '../now.ts'
 import type { CoreSettings } from '../settings.ts'
 import type { Work } from '../work.ts'
+import type { Part } from '../life-cycle.ts'
 
 /** Maximum items per purge pass. A pass blocks the event loop for a few milliseconds. */
 const PURGED_MAX = 250
@@ -52,7 +53,7 @@ interface PurgeHost {
   purgeTime(now: Now): number
 }
 
-export class Purge {
+export class Purge implements Part {
   readonly #host: PurgeHost
   readonly #replica: Replica
   readonly #settings: CoreSettings['expiry']
@@ -79,7 +80,7 @@ export class Purge {
   }
 
   /** Monotonic time when the next item expires or the next purge is due. */
-  deadline(now: Now): number {
+  nextWakeupAt(now: Now): number {
     if (this.#clockWentBack(now)) return now.mono
     // An idle named map needs no timer: there may be a thousand of them.
     if (!this.#replica.expires)
@@ -99,7 +100,7 @@ export class Purge {
     return this.#notifiedBefore.ms - 1
   }
 
-  advance(now: Now): void {
+  afterEvents(now: Now): void {
     const host = this.#host
     const until = boundAfterExpiry(now.wall)
     // Skip the scan within the same millisecond: this method runs on every event.

@@ -7,7 +7,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { Dispatched } from '../life-cycle.ts'
+import type { Dispatched, Part } from '../life-cycle.ts'
 import type { Hash } from '../map/item.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { Now } from '../now.ts'
@@ -44,7 +44,7 @@ interface Exchange {
   unsent: Set<string>
 }
 
-export class MemberGossip {
+export class MemberGossip implements Part {
   readonly #list: MemberList
   readonly #host: MemberGossipHost
   readonly #exchanges = new Map<Peer, Exchange>()
@@ -61,7 +61,7 @@ export class MemberGossip {
   }
 
   /** Starts the exchange with a peer whose hello has just arrived. */
-  linked(peer: Peer): void {
+  onPeerHello(peer: Peer): void {
     this.#list.linked(peer.id)
     if (!peer.hasMemberList) return
     this.#exchanges.set(peer, { isSynced: false, unsent: new Set() })
@@ -69,7 +69,7 @@ export class MemberGossip {
   }
 
   /** Called when a peer's link has closed. `silentMs`: how long the peer had been silent. */
-  linkLost(peer: Peer, silentMs: number): void {
+  onLinkDown(peer: Peer, silentMs: number): void {
     if (peer.hello === undefined) return
     const now = this.#host.now()
     this.#exchanges.delete(peer)
@@ -80,7 +80,7 @@ export class MemberGossip {
     )
   }
 
-  message(peer: Peer, { type, body }: LinkMessage): Dispatched {
+  onMessage(peer: Peer, { type, body }: LinkMessage): Dispatched {
     if (type === 'memberDigest') return this.#onDigest(peer, body) ? 'done' : 'malformed'
     if (type !== 'memberUpdates') return 'unknown'
     this.#onUpdates(peer, body)
@@ -141,15 +141,15 @@ export class MemberGossip {
   disableSendDelay(): void {
     this.#delayMs = 0
     this.#dueAt = -Infinity
-    this.advance()
+    this.afterEvents()
   }
 
-  deadline(): number {
+  nextWakeupAt(): number {
     return this.#dueAt
   }
 
   /** Sends the changed records if they are due. The engine calls it after every event. */
-  advance(): void {
+  afterEvents(): void {
     const now = this.#host.now()
     const isNew = this.#host.isNew()
     if (this.#list.self.record.isNew !== isNew) this.#list.describe({ isNew })

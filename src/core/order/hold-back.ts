@@ -28,6 +28,7 @@ import type { Work } from '../work.ts'
 import type { Staging } from './staging.ts'
 import { isInOrder } from './watermarks.ts'
 import type { WriteSpan } from './watermarks.ts'
+import type { Part } from '../life-cycle.ts'
 
 /**
  * The fraction of the staging memory (`staging.ts`) that the hold-back queue may use. The rest is
@@ -102,7 +103,7 @@ interface Queue {
   pulls: number
 }
 
-export class HoldBack {
+export class HoldBack implements Part {
   readonly #host: HoldBackHost
   readonly #queues = new Map<ActorId, Queue>()
   #bytes = 0
@@ -356,7 +357,7 @@ export class HoldBack {
     this.#host.submit({ bytes: 0, needsSync: false, run: () => undefined, done: () => undefined })
   }
 
-  tick(): void {
+  onTick(): void {
     const { mono } = this.#host.now()
     for (const [actor, queue] of this.#queues) {
       if (mono >= queue.heardAt + SILENT_MS_MAX) this.#abandonQueue(actor, queue)
@@ -365,7 +366,7 @@ export class HoldBack {
     }
   }
 
-  deadline(): number {
+  nextWakeupAt(): number {
     let deadline = Infinity
     for (const queue of this.#queues.values()) {
       const { pullAt, heardAt } = queue

@@ -18,6 +18,7 @@ import type { EngineOptions } from '../settings.ts'
 import type { Work } from '../work.ts'
 import { guessWatermarks } from './watermarks.ts'
 import type { OrderVerdict } from './watermarks.ts'
+import type { Part } from '../life-cycle.ts'
 
 export interface Member {
   peer: string
@@ -51,7 +52,7 @@ export interface OrderKeeperHost {
   count(name: string, by: number): void
 }
 
-export class OrderKeeper {
+export class OrderKeeper implements Part {
   readonly #host: OrderKeeperHost
   #olderMembers: Member[] = []
   /**
@@ -72,11 +73,11 @@ export class OrderKeeper {
     this.#host = host
   }
 
-  linked(): void {
+  onPeerHello(): void {
     this.#revision = -1
   }
 
-  linkLost(): void {
+  onLinkDown(): void {
     this.#revision = -1
   }
 
@@ -114,7 +115,7 @@ export class OrderKeeper {
   }
 
   /** Updates the order state, and submits a commit if it needs one. Called after every event. */
-  advance(): void {
+  afterEvents(): void {
     const { watermarks } = this.#host.replica
     this.#refreshLegacyMembers()
     if (watermarks.isKept && this.#lostAt === undefined) return

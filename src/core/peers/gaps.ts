@@ -70,7 +70,7 @@ export class GapTracker {
     return mono >= this.#askAt
   }
 
-  deadline(mono: number): number {
+  nextWakeupAt(mono: number): number {
     this.#refreshGaps(mono)
     return this.#askAt
   }

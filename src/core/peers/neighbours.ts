@@ -46,19 +46,19 @@ export class NeighbourTracker implements Part {
     this.#announceAt = Math.min(this.#announceAt, this.#host.now().mono + ANNOUNCE_DELAY_MS)
   }
 
-  linked(): void {
+  onPeerHello(): void {
     this.scheduleAnnouncement()
   }
 
-  linkLost(): void {
+  onLinkDown(): void {
     this.scheduleAnnouncement()
   }
 
-  deadline(): number {
+  nextWakeupAt(): number {
     return this.#announceAt
   }
 
-  tick({ mono }: Now): void {
+  onTick({ mono }: Now): void {
     if (mono < this.#announceAt) return
     this.#announceAt = Infinity
     if (!this.#host.policy.forwardsGossip) return
@@ -71,7 +71,7 @@ export class NeighbourTracker implements Part {
   }
 
   /** Records a peer's announcement. */
-  message(peer: Peer, { type, body }: LinkMessage): Dispatched {
+  onMessage(peer: Peer, { type, body }: LinkMessage): Dispatched {
     if (type !== 'neighbours') return 'unknown'
     if (peer.isLeaf) return 'done'
     const { nonces } = body

@@ -55,12 +55,12 @@ export class Proofs {
     return session?.heldBack === true ? 'held-removals' : 'unsettled'
   }
 
-  linkLost(peer: Peer): void {
+  onLinkDown(peer: Peer): void {
     resolveSyncChecks(peer.proofs.splice(0), 'link-lost')
     resolveSyncChecks(peer.proving.splice(0), 'link-lost')
   }
 
-  tick(): void {
+  onTick(): void {
     const { mono } = this.#host.now()
     for (const peer of this.#host.peers.values()) {
       const overdue = [...peer.proofs, ...peer.proving].filter((proof) => proof.by <= mono)
@@ -71,7 +71,7 @@ export class Proofs {
     }
   }
 
-  deadline(): number {
+  nextWakeupAt(): number {
     let deadline = Infinity
     for (const { proofs, proving } of this.#host.peers.values()) {
       for (const proof of proofs) deadline = Math.min(deadline, proof.by)

@@ -53,8 +53,8 @@ export class Schedule {
   }
 
   /** Monotonic time when the next request for a gap is due. */
-  deadline(): number {
-    return this.#gaps.deadline(this.#now().mono)
+  nextWakeupAt(): number {
+    return this.#gaps.nextWakeupAt(this.#now().mono)
   }
 
   /** Picks a peer from which to pull the dots that are missing in gaps, if such a pull is due. */

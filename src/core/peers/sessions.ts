@@ -36,6 +36,7 @@ import type { Peer } from './peer.ts'
 import type { Proofs } from './proofs.ts'
 import type { Schedule } from './schedule.ts'
 import { TentativeReview } from './tentative-review.ts'
+import type { Part } from '../life-cycle.ts'
 
 /** For this long after a stall, an incoming message may be stale from waiting in a buffer. */
 const BUFFERED_MS = 1_000
@@ -72,7 +73,7 @@ interface Parts {
   send: <T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]) => number
 }
 
-export class Sessions {
+export class Sessions implements Part {
   readonly rollback: RollbackDetector
   readonly tentative: TentativeReview
   readonly #host: SessionsHost
@@ -123,12 +124,12 @@ export class Sessions {
     this.#initiateSession(peer, false)
   }
 
-  deadline(): number {
-    return this.#parts.schedule.deadline()
+  nextWakeupAt(): number {
+    return this.#parts.schedule.nextWakeupAt()
   }
 
   /** Starts a session with one peer to fill gaps in the causal context, if one is due. */
-  tick(): void {
+  onTick(): void {
     const peer = this.#parts.schedule.pickPeerForGap()
     if (peer !== undefined) this.startComparison(peer)
   }
@@ -136,7 +137,7 @@ export class Sessions {
   /**
    * Pulls the items that were skipped for lack of memory, if a commit has freed enough for them.
    */
-  committed({ removed }: Change): void {
+  onCommitted({ removed }: Change): void {
     if (removed.size === 0) return
     const { memory, bytes, context } = this.#host.replica
     if (memory.room(bytes) === 0 || !memory.hasRoomForSkipped(bytes)) return

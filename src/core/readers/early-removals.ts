@@ -17,8 +17,9 @@ import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Work } from '../work.ts'
+import type { Part } from '../life-cycle.ts'
 
-export class EarlyRemovals {
+export class EarlyRemovals implements Part {
   readonly #kept: Set<Item>
   readonly #submit: (work: Work) => void
   /** The retained items, by the client-visible key that they belong to. */
@@ -66,7 +67,7 @@ export class EarlyRemovals {
       : []
   }
 
-  committed({ removed }: Change): void {
+  onCommitted({ removed }: Change): void {
     if (this.#kept.size === 0) return
     for (const item of removed) {
       if (!this.#kept.delete(item)) continue

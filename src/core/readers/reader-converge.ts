@@ -57,17 +57,17 @@ export class ReaderConvergenceCheck {
     }
   }
 
-  linkLost(peer: string): void {
+  onLinkDown(peer: string): void {
     for (const query of this.#queries)
       this.#recordReaderResult(query, peer, { standing: 'link-lost' })
   }
 
-  tick(): void {
+  onTick(): void {
     const { mono } = this.#host.now()
     for (const query of this.#queries) if (query.by <= mono) this.#end(query)
   }
 
-  deadline(): number {
+  nextWakeupAt(): number {
     let deadline = Infinity
     for (const { by } of this.#queries) deadline = Math.min(deadline, by)
     return deadline

@@ -24,6 +24,7 @@ import type { ReaderState } from '../status.ts'
 import { decodeLink } from '../wire/link.ts'
 import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
 import { ReaderConvergenceCheck } from './reader-converge.ts'
+import type { Part } from '../life-cycle.ts'
 
 /** The largest valid request is a causal context with a gap after each of a few million items. */
 const MESSAGE_BYTES_MAX = 8 * 1024 * 1024
@@ -82,7 +83,7 @@ interface Reader {
   compared: { at: number; dotsBehind: number; isDiverged: boolean } | undefined
 }
 
-export class ReaderLinks {
+export class ReaderLinks implements Part {
   readonly converge: ReaderConvergenceCheck
   readonly #host: ReaderLinksHost
   readonly #all = new Map<string, Reader>()
@@ -155,7 +156,7 @@ export class ReaderLinks {
     this.#awaitingHello.delete(reader)
     this.#inSession.delete(reader)
     this.#waiting.delete(reader)
-    this.converge.linkLost(id)
+    this.converge.onLinkDown(id)
   }
 
   /** Handles an event if it belongs to a reader's link. Returns whether it did. */
@@ -174,28 +175,28 @@ export class ReaderLinks {
    * Passes a commit to the open sessions, and aborts those that would track too many removals.
    * Their readers keep what they have received, and request the rest.
    */
-  committed(change: Change): void {
+  onCommitted(change: Change): void {
     if (this.#inSession.size === 0) return
     const removalsMax = Math.max(REMOVALS_EACH_MIN, REMOVALS_MAX / this.#inSession.size)
     for (const reader of this.#inSession) {
       reader.removals += change.removed.size
       if (reader.removals > removalsMax) this.#endSession(reader)
-      else reader.answerer.committed(change)
+      else reader.answerer.onCommitted(change)
     }
   }
 
-  tick(): void {
+  onTick(): void {
     const { mono } = this.#host.now()
     if (mono >= this.#sweepAt) this.#checkTimeouts(mono)
-    this.converge.tick()
+    this.converge.onTick()
     // Serve one request per tick, so that readers cannot starve clients and peers.
     for (const [reader, { message, bytes }] of this.#waiting) {
       if (mono >= reader.mayAskAt) return this.#handleRequest(reader, message, bytes)
     }
   }
 
-  deadline(): number {
-    let deadline = Math.min(this.#sweepAt, this.converge.deadline())
+  nextWakeupAt(): number {
+    let deadline = Math.min(this.#sweepAt, this.converge.nextWakeupAt())
     for (const { mayAskAt } of this.#waiting.keys()) deadline = Math.min(deadline, mayAskAt)
     return deadline
   }

@@ -22,6 +22,7 @@ import type { Proofs } from '../peers/proofs.ts'
 import type { CompletenessTracker } from '../self/completeness.ts'
 import type { Work } from '../work.ts'
 import type { Divergence } from './divergence.ts'
+import type { Part } from '../life-cycle.ts'
 
 export interface ResyncHost {
   replica: Replica
@@ -45,7 +46,7 @@ interface Run {
   itemsReceived: number
 }
 
-export class Resync {
+export class Resync implements Part {
   readonly #host: ResyncHost
   #run: Run | undefined
 
@@ -78,7 +79,7 @@ export class Resync {
     else this.#dropItems(run, items)
   }
 
-  committed({ added }: Change): void {
+  onCommitted({ added }: Change): void {
     if (this.#run !== undefined) this.#run.itemsReceived += added.size
   }
 

@@ -25,6 +25,7 @@ import type { Now } from '../now.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { EngineOptions } from '../settings.ts'
 import type { Hello } from '../wire/messages.ts'
+import type { Part } from '../life-cycle.ts'
 
 /**
  * A daemon that starts with existing data waits this many anti-entropy intervals before it switches
@@ -60,7 +61,7 @@ export interface FormatHost {
   runExclusively(command: Command<void>, done: () => void): void
 }
 
-export class FormatSwitch {
+export class FormatSwitch implements Part {
   readonly #host: FormatHost
   /** Whether a peer may have seen data in the active format. Format 1 always counts as shared. */
   #isShared: boolean
@@ -154,7 +155,7 @@ export class FormatSwitch {
   }
 
   /** Runs after every event. Upgrades to data format 2, or reverts to format 1, if that is due. */
-  advance(): void {
+  afterEvents(): void {
     if (this.#mustSwitchToFormat2) this.#switchToFormat2('the fleet has leaves or named maps')
     if (!this.#isShared && this.#maxOfferedFormat === 1 && this.#blockingKey === undefined)
       this.#revertToFormat1()

@@ -15,6 +15,7 @@ import type { ClockMonitor } from './clock.ts'
 import type { CompletenessTracker } from './completeness.ts'
 import type { LossTracker } from './loss.ts'
 import type { MapIdentity } from './map-identity.ts'
+import type { Part } from '../life-cycle.ts'
 
 /** How far the persisted completeness time may lag behind the one in memory. */
 const PERSIST_INTERVAL_MS = 60_000
@@ -38,7 +39,7 @@ interface OwnStateHost {
   emit(effect: CoreEffect): void
 }
 
-export class OwnState {
+export class OwnState implements Part {
   readonly #host: OwnStateHost
   readonly #meta: Meta
 
@@ -82,7 +83,7 @@ export class OwnState {
    * Requests a commit if the persisted metadata is stale. Every batch stores the metadata, so this
    * is needed only while no other commit comes.
    */
-  advance(): void {
+  afterEvents(): void {
     this.#clearDataLossIfRepaired()
     const { completeness, options } = this.#host
     const intervalMs =

@@ -16,6 +16,7 @@ import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
 import type { CoreSettings } from '../settings.ts'
 import type { DotRange } from '../dots/codec.ts'
+import type { Part } from '../life-cycle.ts'
 
 /** Rate-limits the log, so that a lasting problem is not reported at every comparison. */
 const REPORT_AGAIN_MS = 10 * 60_000
@@ -62,7 +63,7 @@ export interface PeerReportChecks {
   itemsHeldBack(): number
 }
 
-export class Trust {
+export class Trust implements Part {
   readonly #host: TrustHost
   readonly #guard: RemovalGuard
   readonly #farRanges = new ImplausibleRanges()
@@ -86,7 +87,7 @@ export class Trust {
     return this.#guard.heldBackKeys(most)
   }
 
-  committed({ removed }: Change): void {
+  onCommitted({ removed }: Change): void {
     this.#guard.onItemsRemoved(removed)
     if (!this.#countsFirstSync || this.#host.replica.watermarks.outOfOrder.length > 0) return
     this.#countsFirstSync = false

@@ -16,6 +16,7 @@
 import type { Now } from '../../now.ts'
 import type { Responder } from '../responder.ts'
 import type { TokenBucket } from './token-bucket.ts'
+import type { Part } from '../../life-cycle.ts'
 
 /**
  * While the token bucket is overdrawn, a pull may begin only if fewer than this many are running.
@@ -37,7 +38,7 @@ const CLIENT_ACTIVE_MS = 250
 /** A daemon that has had no client request for this long may send large chunks. */
 const IDLE_AFTER_MS = 2_000
 
-export class PullScheduler {
+export class PullScheduler implements Part {
   readonly #budget: TokenBucket
   readonly #sessionsMax: number
   readonly #responders: () => Iterable<Responder>
@@ -92,14 +93,14 @@ export class PullScheduler {
   }
 
   /** Monotonic time when the next chunk is due; infinite if no peer is waiting. */
-  deadline(): number {
+  nextWakeupAt(): number {
     if (this.#nextReadyResponder() === undefined) return Infinity
     const hasClients = this.#servedAt < this.#clientAt + CLIENT_ACTIVE_MS
     return Math.max(this.#budget.readyAt(), hasClients ? this.#servedAt + this.#pauseMs : -Infinity)
   }
 
-  tick({ mono }: Now): void {
-    if (mono >= this.deadline()) this.serve(mono)
+  onTick({ mono }: Now): void {
+    if (mono >= this.nextWakeupAt()) this.serve(mono)
   }
 
   #nextReadyResponder(): Responder | undefined {

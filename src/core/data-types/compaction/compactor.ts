@@ -27,6 +27,7 @@ import { boundAt, itemToBound } from '../../map/replica.ts'
 import type { Bound, Replica } from '../../map/replica.ts'
 import type { Now } from '../../now.ts'
 import type { Random } from '../../settings.ts'
+import type { Part } from '../../life-cycle.ts'
 
 const SCAN_INTERVAL_MS = 60 * 60_000
 /** Items per scan step, and the pause between steps. */
@@ -58,7 +59,7 @@ interface TtlCheck {
   at: number
 }
 
-export class Compactor {
+export class Compactor implements Part {
   readonly #host: CompactorHost
   /** Monotonic time of the next scan step; undefined while the map has only plain strings. */
   #scanAt: number | undefined
@@ -80,13 +81,13 @@ export class Compactor {
     if (host.replica.hasKinds) this.#scanAt = mono + this.#addJitter(TTL_WAIT_MS)
   }
 
-  deadline(): number {
+  nextWakeupAt(): number {
     const [next = Infinity] = this.#ttlChecks.values()
     const dateAt = this.#undated === undefined || this.#undated.size === 0 ? Infinity : this.#dateAt
     return Math.min(this.#scanAt ?? Infinity, this.#currentCheck?.at ?? next, dateAt)
   }
 
-  committed(change: Change, { mono }: Now): void {
+  onCommitted(change: Change, { mono }: Now): void {
     if (!change.cells.hasKinds) return
     this.#scanAt ??= mono + this.#addJitter(SCAN_INTERVAL_MS)
     for (const { key: name } of change.removed) {
@@ -121,9 +122,9 @@ export class Compactor {
       this.#enqueueTtlCheck(key, mono)
   }
 
-  advance(now: Now): void {
+  afterEvents(now: Now): void {
     // Fast path: this method runs on every event.
-    if (now.mono < this.deadline()) return
+    if (now.mono < this.nextWakeupAt()) return
     const names = this.#checkTtls(now)
     if (names.length > 0) this.#host.submit(makeCompactCommand(names))
     this.#timestampUndatedIncrements(now)

@@ -13,7 +13,7 @@
 import { ECHO_ID_BYTES } from '../../convergence/echo.ts'
 import { sameBytes, toBinary } from '../../dots/bytes.ts'
 import type { Dot } from '../../dots/dot.ts'
-import type { Dispatched } from '../../life-cycle.ts'
+import type { Dispatched, Part } from '../../life-cycle.ts'
 import type { Change } from '../../map/change.ts'
 import type { RoundHistory } from '../../map/records/record-layout.ts'
 import { boundAt } from '../../map/replica.ts'
@@ -76,7 +76,7 @@ export interface GarbageState extends Garbage {
   waitsFor: { peer: string; name: string }[]
 }
 
-export class Collector {
+export class Collector implements Part {
   readonly history: RoundHistory
   readonly #host: CollectorHost
   readonly #rounds: Rounds
@@ -169,26 +169,26 @@ export class Collector {
 
   // Links.
 
-  linkUp({ id }: Peer): void {
-    this.#fence.linked(id)
+  onLinkUp({ id }: Peer): void {
+    this.#fence.onLinkUp(id)
   }
 
   /** Called when a peer's hello has arrived. */
-  linked(peer: Peer): void {
+  onPeerHello(peer: Peer): void {
     this.#setHadOtherMembers(true)
     this.#mark.sendTo(peer)
   }
 
-  linkLost(peer: Peer): void {
-    this.#fence.linkLost(peer.id, this.#host.now().mono)
+  onLinkDown(peer: Peer): void {
+    this.#fence.onLinkDown(peer.id, this.#host.now().mono)
     const { peers, options } = this.#host
     if (peers.size === 0)
       this.#fence.set(NO_ROUND, [options.peerId], Infinity, this.#host.lastDot())
-    this.#rounds.linkLost(peer)
+    this.#rounds.onLinkDown(peer)
   }
 
   /** Dispatches a message. Returns `unknown` if its type does not belong to garbage collection. */
-  message(peer: Peer, { type, body }: LinkMessage): Dispatched {
+  onMessage(peer: Peer, { type, body }: LinkMessage): Dispatched {
     if (type === 'roundAsk') return this.#rounds.onRequest(peer, body) ? 'done' : 'malformed'
     if (type === 'roundReport') this.#rounds.onReport(peer, body)
     else if (type === 'roundFence')
@@ -220,7 +220,7 @@ export class Collector {
    * Called after a change is applied. Requests a round ahead of schedule if garbage grows fast, or
    * if one key has enough garbage to slow its commands down.
    */
-  committed(change: Change): void {
+  onCommitted(change: Change): void {
     const { replica } = this.#host
     const { generations, memory } = replica
     if (!generations.expires || this.#wantsEarlyRound || this.#isRunning) return
@@ -257,7 +257,7 @@ export class Collector {
     return waits
   }
 
-  deadline(): number {
+  nextWakeupAt(): number {
     const next = Math.min(
       this.#nextRoundAt ?? Infinity,
       this.#earlyRoundDeadline(),
@@ -265,8 +265,8 @@ export class Collector {
     )
     return Math.min(
       this.#isRunning ? Infinity : next,
-      this.#evictor.deadline(),
-      this.#rounds.deadline(),
+      this.#evictor.nextWakeupAt(),
+      this.#rounds.nextWakeupAt(),
     )
   }
 
@@ -276,16 +276,16 @@ export class Collector {
   }
 
   /** Runs after every event, and begins a round if one is due. */
-  advance(): void {
+  afterEvents(): void {
     const { replica, clock, options } = this.#host
     const { mono, wall } = this.#host.now()
-    this.#rounds.tick()
+    this.#rounds.onTick()
     if (clock.jumps !== this.#lastClockJump.jumps)
       this.#lastClockJump = { jumps: clock.jumps, last: this.#host.lastDot() }
     this.#handleMemberChanges()
-    this.#evictor.tombstones.advance()
+    this.#evictor.tombstones.afterEvents()
     // A daemon in its initial sync runs no rounds, so it must evict without one.
-    if (mono >= this.#evictor.deadline() || !this.#host.isComplete()) this.#evictWithoutRound()
+    if (mono >= this.#evictor.nextWakeupAt() || !this.#host.isComplete()) this.#evictWithoutRound()
     if (this.#isRunning) return
     const interval = gcIntervalMs(options)
     if (!replica.generations.expires) {

@@ -72,7 +72,7 @@ export class Evictor {
     return this.#waitsUntil !== undefined
   }
 
-  deadline(): number {
+  nextWakeupAt(): number {
     return this.#isEvicting ? Infinity : (this.#waitsUntil ?? Infinity)
   }
 

@@ -32,13 +32,13 @@ export class Fence {
     this.#members = new Set([self])
   }
 
-  linked(peer: string): void {
+  onLinkUp(peer: string): void {
     this.#linkedAt.delete(peer)
     this.#linkedAt.set(peer, Infinity)
     if (!this.#members.has(peer)) this.#holds = false
   }
 
-  linkLost(peer: string, mono: number): void {
+  onLinkDown(peer: string, mono: number): void {
     this.#linkedAt.set(peer, mono)
     for (const [old, at] of this.#linkedAt) {
       if (this.#linkedAt.size <= MEMBERS_MAX) break

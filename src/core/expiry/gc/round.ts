@@ -168,17 +168,17 @@ export class Rounds {
     }
   }
 
-  linkLost(peer: Peer): void {
-    for (const echo of this.#running) echo.linkLost(peer)
+  onLinkDown(peer: Peer): void {
+    for (const echo of this.#running) echo.onLinkDown(peer)
   }
 
-  tick(): void {
-    for (const echo of this.#running) echo.tick(this.#host.now().mono)
+  onTick(): void {
+    for (const echo of this.#running) echo.onTick(this.#host.now().mono)
   }
 
-  deadline(): number {
+  nextWakeupAt(): number {
     let deadline = Infinity
-    for (const echo of this.#running) deadline = Math.min(deadline, echo.deadline())
+    for (const echo of this.#running) deadline = Math.min(deadline, echo.nextWakeupAt())
     return deadline
   }
 

@@ -43,7 +43,7 @@ export class TombstoneLimit {
   }
 
   /** Runs after every event. Deletes this daemon's own tombstones if the threshold is exceeded. */
-  advance(): void {
+  afterEvents(): void {
     const { tombstones, memory } = this.#host.replica
     const [limit, step] = [TOMBSTONE_SHARE * memory.capacity, STEP_SHARE * memory.capacity]
     this.#leftBytes = Math.min(this.#leftBytes, tombstones.bytes)

@@ -141,7 +141,7 @@ export class ChangeLog {
   }
 
   /** Appends the pending entry, once its batch is in the store. */
-  committed(): void {
+  onCommitted(): void {
     const entry = this.#pending
     if (entry === undefined) return
     for (let left = this.#pendingEvictions; left > 0; left--) this.#evictOldest()

@@ -38,7 +38,7 @@ describe('core: the pull scheduler', () => {
     const served: string[] = []
     const responders = ['a', 'b', 'c'].map((name) => newResponder(name, served))
     const scheduler = new PullScheduler(budgetOf(CHUNK_BYTES / 2), SESSIONS_MAX, () => responders)
-    for (let mono = 0; served.length < 9; mono = scheduler.deadline()) scheduler.serve(mono)
+    for (let mono = 0; served.length < 9; mono = scheduler.nextWakeupAt()) scheduler.serve(mono)
     assert.equal(served.join(''), 'abcabcabc')
   })
 
@@ -49,21 +49,21 @@ describe('core: the pull scheduler', () => {
     ])
     scheduler.serve(5)
     assert.equal(served.length, 1)
-    assert.equal(scheduler.deadline(), 5)
+    assert.equal(scheduler.nextWakeupAt(), 5)
   })
 
   it('pauses between chunks while local clients are active', () => {
     const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => [newResponder('a', [])])
     const pauseAt = (mono: number): number => {
       scheduler.serve(mono)
-      return scheduler.deadline() - mono
+      return scheduler.nextWakeupAt() - mono
     }
     scheduler.noteClient(1_000)
     assert.ok(pauseAt(1_001) > 0)
     assert.ok(pauseAt(1_100) > 0)
     assert.equal(pauseAt(2_000), 0)
     scheduler.noteClient(2_001)
-    assert.ok(scheduler.deadline() > 2_000)
+    assert.ok(scheduler.nextWakeupAt() > 2_000)
   })
 
   it('pauses longer after a chunk with more keys while clients are active', () => {
@@ -72,7 +72,7 @@ describe('core: the pull scheduler', () => {
       const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => responders)
       scheduler.noteClient(1_000)
       scheduler.serve(1_000)
-      return scheduler.deadline() - 1_000
+      return scheduler.nextWakeupAt() - 1_000
     }
     assert.ok(pauseAfter(100) > 2 * pauseAfter(10))
     assert.ok(pauseAfter(0) > 0)
@@ -84,7 +84,7 @@ describe('core: the pull scheduler', () => {
     const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => responders)
     for (let call = 0; call < 3; call++) scheduler.serve(0)
     assert.equal(served.length, 2)
-    assert.equal(scheduler.deadline(), Infinity)
+    assert.equal(scheduler.nextWakeupAt(), Infinity)
   })
 
   it('admits only as many pulls as the rate limit lets it serve before they time out', () => {

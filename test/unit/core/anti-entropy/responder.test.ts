@@ -61,7 +61,7 @@ class Side {
     change.remove(old)
     change.add(item)
     change.apply()
-    this.answerer.committed(change)
+    this.answerer.onCommitted(change)
   }
 }
 

@@ -34,7 +34,7 @@ describe('outbox', () => {
     for (let i = 1; i <= 10; i++) {
       outbox.add([delta(i)])
       assert.deepEqual(counters(outbox.flushIfDue(i * 10)), [i])
-      assert.equal(outbox.deadline(), Infinity)
+      assert.equal(outbox.nextWakeupAt(), Infinity)
     }
   })
 
@@ -64,17 +64,17 @@ describe('outbox', () => {
     const payloads: Uint8Array[] = []
     const waits: number[] = []
     for (; mono < 1_000; mono++) {
-      const oldest = outbox.deadline() === Infinity ? mono : undefined
+      const oldest = outbox.nextWakeupAt() === Infinity ? mono : undefined
       outbox.add([delta(next++)])
       payloads.push(...outbox.flushIfDue(mono))
-      if (oldest !== undefined && outbox.deadline() < Infinity) {
-        waits.push(outbox.deadline() - oldest)
+      if (oldest !== undefined && outbox.nextWakeupAt() < Infinity) {
+        waits.push(outbox.nextWakeupAt() - oldest)
       }
     }
     assert.ok(payloads.length < 40, `${payloads.length} payloads`)
     assert.ok(Math.max(...waits) <= 50, `waited for ${Math.max(...waits)} ms`)
-    assert.ok(outbox.deadline() <= mono + 50)
-    payloads.push(...outbox.flushIfDue(outbox.deadline()))
+    assert.ok(outbox.nextWakeupAt() <= mono + 50)
+    payloads.push(...outbox.flushIfDue(outbox.nextWakeupAt()))
     assert.deepEqual(
       counters(payloads),
       Array.from({ length: next - 1 }, (_, i) => i + 1),

@@ -80,7 +80,7 @@ class Written {
     this.disk.write(batch)
     this.disk.sync()
     change.apply()
-    this.log.committed()
+    this.log.onCommitted()
   }
 
   put(...keys: string[]): void {

@@ -49,12 +49,12 @@ class Expired {
     this.#keeps = keeps
     const end = this.now.mono + ms
     for (;;) {
-      const at = this.purge.deadline(this.now)
+      const at = this.purge.nextWakeupAt(this.now)
       if (at > end) break
       this.#advance(at)
       this.passes++
       assert.ok(this.passes <= ITEMS, 'it runs again and again')
-      this.purge.advance(this.now)
+      this.purge.afterEvents(this.now)
     }
     this.#advance(end)
   }
