@@ -5,31 +5,45 @@ import { transformSync } from 'esbuild'
 import { EXPIRY_MUTATIONS } from './expiry.ts'
 import { KIND_MUTATIONS } from './data-types.ts'
 import { RULE_MUTATIONS } from './rules.ts'
+import type { Mutation } from './rules.ts'
 import { ORDER_MUTATIONS } from './order.ts'
 import { READER_MUTATIONS } from './readers.ts'
 
 const CORE = new URL('../../../src/core/', import.meta.url)
 
-describe('mutation testing:', () => {
-  for (const mutation of [
-    ...RULE_MUTATIONS,
-    ...KIND_MUTATIONS,
-    ...EXPIRY_MUTATIONS,
-    ...ORDER_MUTATIONS,
-    ...READER_MUTATIONS,
-  ]) {
-    it(`the patch of the mutant "${mutation.name}" applies to ${mutation.file} and parses`, () => {
-      const mutated = new Map<string, string>()
-      for (const { file, find, replace } of [mutation, ...(mutation.also ?? [])]) {
-        const code = mutated.get(file) ?? readFileSync(new URL(file, CORE), 'utf8')
-        assert.equal(code.split(find).length - 1, 1, `${file} has the place once`)
-        mutated.set(
-          file,
-          code.replace(find, () => replace),
-        )
-      }
-      // A mutant that names a private member which was renamed would fail to load, and count as caught.
-      for (const code of mutated.values()) transformSync(code, { logLevel: 'silent' })
-    })
+/** Throws unless each edit of a mutant finds its place exactly once, and the result parses. */
+function checkEdits(mutation: Mutation): void {
+  const mutated = new Map<string, string>()
+  for (const { file, find, replace } of [mutation, ...(mutation.also ?? [])]) {
+    const code = mutated.get(file) ?? readFileSync(new URL(file, CORE), 'utf8')
+    const places = code.split(find).length - 1
+    assert.equal(places, 1, `its text occurs ${places} times in ${file}`)
+    mutated.set(
+      file,
+      code.replace(find, () => replace),
+    )
   }
+  // A mutant that names a private member which was renamed would fail to load, and count as caught.
+  for (const code of mutated.values()) transformSync(code, { logLevel: 'silent' })
+}
+
+describe('mutation testing', () => {
+  it('has only patches that apply to the compiled core and parse', () => {
+    const mutations = [
+      ...RULE_MUTATIONS,
+      ...KIND_MUTATIONS,
+      ...EXPIRY_MUTATIONS,
+      ...ORDER_MUTATIONS,
+      ...READER_MUTATIONS,
+    ]
+    const stale = mutations.flatMap((mutation) => {
+      try {
+        checkEdits(mutation)
+        return []
+      } catch (error) {
+        return [`${mutation.name}: ${String(error)}`]
+      }
+    })
+    assert.deepEqual(stale, [])
+  })
 })
