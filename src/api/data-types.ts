@@ -6,20 +6,20 @@
  * All steps: docs/CONTRIBUTING.md#add-a-data-type
  */
 
-/** A key that consists of parts, each in a cell of its own. */
+/** A key that consists of parts, each in a subkey of its own. */
 export interface CollectionRow {
   /** The name of the type in messages. */
   readonly label: string
   /**
-   * The tag in the names of its cells (`core/data-types/cells/cells.ts`). Its first character is its own, from `f` to `s`: the cells of TTLs sort before and after. Since
-   * format 2 it is a word, so that no binary key of an earlier release is taken for a cell.
+   * The tag in the names of its subkeys (`core/data-types/keys/subkeys.ts`). Its first character is its own, from `f` to `s`: the subkeys of TTLs sort before and after. Since
+   * format 2 it is a word, so that no binary key of an earlier release is taken for a subkey.
    */
   readonly tag: string
   /** What one part is called in messages. */
   readonly part: string
   /** What its parts are called in JSON and in URLs. */
   readonly parts: string
-  /** The JSON fields of a part: the name of its cell, unless that is internal, and its value, if it has one. */
+  /** The JSON fields of a part: the name of its subkey, unless that is internal, and its value, if it has one. */
   readonly name?: 'field' | 'member'
   readonly value?: 'value' | 'score'
   /** The operations that take these fields to add a part, and the name to remove it. */

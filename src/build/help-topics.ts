@@ -89,20 +89,20 @@ function renderList({ ordered, items }: Tokens.List): string {
     .join('\n')
 }
 
-/** A table keeps its columns if they fit. Otherwise its first cells become terms, with the other cells below them. */
+/** A table keeps its columns if they fit. Otherwise its first subkeys become terms, with the other subkeys below them. */
 function renderTable({ header, rows }: Tokens.Table): string {
-  const [head = [], ...body] = [header, ...rows].map((cells) =>
-    cells.map(({ tokens }, column) => renderInline(tokens, column > 0)),
+  const [head = [], ...body] = [header, ...rows].map((subkeys) =>
+    subkeys.map(({ tokens }, column) => renderInline(tokens, column > 0)),
   )
   const widths = head.map((_, at) => Math.max(...[head, ...body].map((row) => row[at]!.length)))
   const aligned = [head, widths.map((width) => '-'.repeat(width)), ...body].map((row) =>
-    `${INDENT}${row.map((cell, at) => cell.padEnd(widths[at]!)).join(INDENT)}`.trimEnd(),
+    `${INDENT}${row.map((subkey, at) => subkey.padEnd(widths[at]!)).join(INDENT)}`.trimEnd(),
   )
   if (aligned.every((line) => line.length <= COLUMNS)) return aligned.join('\n')
   const rule = '-'.repeat(COLUMNS - INDENT.length)
   if (head.length === 2) return formatDefinitions([head, [rule], ...body])
   const labelled = body.map((row) =>
-    row.map((cell, at) => (at === 0 || cell === '' ? cell : `${head[at]}: ${cell}`)),
+    row.map((subkey, at) => (at === 0 || subkey === '' ? subkey : `${head[at]}: ${subkey}`)),
   )
   return formatDefinitions([head.slice(0, 1), [rule], ...labelled])
 }

@@ -8,7 +8,7 @@
  * A write acquires all its locks at once, in the commit in which it found them free, so it cannot
  * deadlock.
  */
-import { stripDatabasePrefix } from './data-types/cells/databases.ts'
+import { stripDatabasePrefix } from './data-types/keys/databases.ts'
 import type { WriteRequest } from './data-types/write/transaction.ts'
 
 type Lock = string | object

@@ -1,7 +1,7 @@
 /** The sizes that every daemon refuses. Found before the first write, they leave no file and no collection half imported. */
 import type { ImportedKey } from '../control/format/import-json.ts'
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../api/limits.ts'
-import { cellName } from '../core/data-types/cells/cells.ts'
+import { encodeSubkey } from '../core/data-types/keys/subkeys.ts'
 import { COLLECTION_TYPES } from '../api/data-types.ts'
 import type { CollectionType, Part } from '../api/data-types.ts'
 import { lengthForKeyLimit } from '../core/map/key-length.ts'
@@ -14,7 +14,7 @@ const ELEMENT_NAME_BYTES = 32
 
 /** What a part takes of `KEY_BYTES_MAX` besides its field or member. */
 export function partKeyOverheadBytes(key: string, { tag, name }: CollectionType): number {
-  return lengthForKeyLimit(cellName(key, tag)) + (name === undefined ? ELEMENT_NAME_BYTES : 0)
+  return lengthForKeyLimit(encodeSubkey(key, tag)) + (name === undefined ? ELEMENT_NAME_BYTES : 0)
 }
 
 /** Throws a `BadLine` if a key or one of its values exceeds a size limit. */
@@ -27,18 +27,18 @@ function describeExceededLimit({ key, siblings, operations }: ImportedKey): stri
   const over = (what: string, bytes: number, max: number) =>
     bytes > max ? `${what} ${bytes} bytes, at most ${max} are possible` : undefined
   let value = siblings.reduce((max, one) => Math.max(max, one.value.length), 0)
-  let cell = 0
+  let subkey = 0
   for (const one of operations ?? []) {
     const type = COLLECTION_TYPES.find(({ add }) => add === one.op)
     if (type === undefined) continue
     const part = one as Part
     const name = type.name === undefined ? 0 : part[type.name]!.length
-    cell = Math.max(cell, partKeyOverheadBytes(latin1Of(key), type) + name)
+    subkey = Math.max(subkey, partKeyOverheadBytes(latin1Of(key), type) + name)
     value = Math.max(value, part.value?.length ?? 0)
   }
   return (
     over('the key has', lengthForKeyLimit(latin1Of(key)), KEY_BYTES_MAX) ??
-    over('the key and the field or member together have', cell, KEY_BYTES_MAX) ??
+    over('the key and the field or member together have', subkey, KEY_BYTES_MAX) ??
     over('the value has', value, VALUE_BYTES_MAX)
   )
 }

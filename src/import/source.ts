@@ -5,7 +5,7 @@ import { stat } from 'node:fs/promises'
 import path from 'node:path'
 
 import { describeFileError } from '../config/yaml-file.ts'
-import { databaseOf, databasePrefix } from '../core/data-types/cells/databases.ts'
+import { databaseOf, databasePrefix } from '../core/data-types/keys/databases.ts'
 import { HearsayError } from '../errors.ts'
 import { latin1Of } from '../util/latin1.ts'
 import { errorCodeOf } from '../store/durable-files.ts'

@@ -54,7 +54,7 @@ const KINDS: Kind[] = [
     peer: (fleet) => fleet.join({ name: FAR }),
   },
   {
-    title: "a leaf's own map",
+    title: 'on a leaf node',
     map: 'own',
     async start(fleet, settings, bytesMax) {
       await fleet.found()

@@ -197,26 +197,26 @@ function viewOf(look: IndexedView, key: string): View {
     itemsOf(read(name, ...rest)).map((one) => answerOf(one)!)
   const type = answerOf(read('type')) as Type | 'none'
   if (type === 'none') return NO_KEY
-  const cells = new Map<string, string>()
-  if (type === 'string') cells.set('', answerOf(read('get'))!)
-  else if (type === 'set') for (const member of list('smembers')) cells.set(member, '')
+  const subkeys = new Map<string, string>()
+  if (type === 'string') subkeys.set('', answerOf(read('get'))!)
+  else if (type === 'set') for (const member of list('smembers')) subkeys.set(member, '')
   else if (type === 'list') {
     const elements = list('lrange', '0', '-1')
-    for (const element of elements) cells.set(element, '')
-    check(cells.size === elements.length, 'twice', () => `${key} is ${elements.join(' ')}`)
+    for (const element of elements) subkeys.set(element, '')
+    check(subkeys.size === elements.length, 'twice', () => `${key} is ${elements.join(' ')}`)
   } else if (type === 'zset') {
     for (const member of list('zrange', '0', '-1'))
-      cells.set(member, answerOf(read('zscore', member))!)
+      subkeys.set(member, answerOf(read('zscore', member))!)
   } else {
     const flat = list('hgetall')
-    for (let at = 0; at < flat.length; at += 2) cells.set(flat[at]!, flat[at + 1]!)
+    for (let at = 0; at < flat.length; at += 2) subkeys.set(flat[at]!, flat[at + 1]!)
   }
-  check(cells.size > 0, 'as Redis', () => `${key} is an empty ${type}`)
+  check(subkeys.size > 0, 'as Redis', () => `${key} is an empty ${type}`)
   if (type === 'zset' || type === 'list')
     checkRanks(look, key, type === 'zset' ? 'score' : 'list', look.wall)
   const deadline = Number(read('pexpiretime'))
   const isFixed = type === 'string' && hasFixedTtl(look, key, look.wall)
-  return { type, cells, deadline: deadline === -1 ? Infinity : deadline, isFixed }
+  return { type, subkeys, deadline: deadline === -1 ? Infinity : deadline, isFixed }
 }
 
 function argumentsOf(words: Words): Arguments {

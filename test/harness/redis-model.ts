@@ -12,10 +12,10 @@ export interface View {
   /** Absent if the key does not exist. */
   type?: Type
   /**
-   * A string or counter has the cell `''`, a hash its fields, a sorted set its members. The members of a set and the elements of
+   * A string or counter has the subkey `''`, a hash its fields, a sorted set its members. The members of a set and the elements of
    * a list, which are all different, have the value `''`. Sorted sets and lists are in their order.
    */
-  cells: ReadonlyMap<string, string>
+  subkeys: ReadonlyMap<string, string>
   /** Wall clock; `Infinity` without a TTL, and for a key that does not exist. */
   deadline: number
   /** It is a string with a fixed TTL. */
@@ -28,16 +28,16 @@ export type Effect =
   /** SET without KEEPTTL. */
   | { does: 'replace'; value: string; deadline: number }
   /** HSET, SADD, ZADD, SET with KEEPTTL. */
-  | { does: 'put'; cell: string; value: string; keeps?: Keeps }
-  | { does: 'add'; cell: string; value: string }
-  | { does: 'push'; cells: Words; isLeft: boolean }
-  /** Without cells: the whole key. */
-  | { does: 'remove'; cells?: Words }
+  | { does: 'put'; subkey: string; value: string; keeps?: Keeps }
+  | { does: 'add'; subkey: string; value: string }
+  | { does: 'push'; subkeys: Words; isLeft: boolean }
+  /** Without subkeys: the whole key. */
+  | { does: 'remove'; subkeys?: Words }
   | { does: 'expire'; deadline: number }
 
 export type Keeps = 'GT' | 'LT' | undefined
 
-export const NO_KEY: View = { cells: new Map(), deadline: Infinity }
+export const NO_KEY: View = { subkeys: new Map(), deadline: Infinity }
 export const REFUSED = '-'
 /** `expiry.fixedPrefixes`: a SET with a TTL gives such a key a fixed one. */
 export const FIXED_PREFIX = 'sensor'
@@ -57,8 +57,8 @@ export function hundredths(text: string): bigint {
   return BigInt(whole + fraction.padEnd(2, '0'))
 }
 
-function sumOf(view: View, cell: string, by: string): string {
-  const digits = String(hundredths(view.cells.get(cell) ?? '0') + hundredths(by))
+function sumOf(view: View, subkey: string, by: string): string {
+  const digits = String(hundredths(view.subkeys.get(subkey) ?? '0') + hundredths(by))
   return `${digits.slice(0, -2)}.${digits.slice(-2)}`.replace(/\.?0*$/, '')
 }
 
@@ -77,23 +77,23 @@ export function modelDoes(
 function redisDoes(words: Words, view: View, wall: number, format: number): [Effect, Answer] {
   const [name = '', , first = '', second = ''] = words
   const type = typeFor(words)
-  const exists = view.cells.size > 0
+  const exists = view.subkeys.size > 0
   if (exists && type !== undefined && type !== view.type) return [NOTHING, REFUSED]
   if (format < 2 && NEEDS_FORMAT_2.test(name)) return [NOTHING, REFUSED]
   if (type === 'zset') return sortedSetDoes(words, view)
-  if (type === 'list') return listDoes(words, [...view.cells.keys()])
-  const string = view.cells.get('') ?? null
-  const has = view.cells.has(first)
-  const adding = (cell: string, value: string): [Effect, Answer] =>
-    !name.endsWith('FLOAT') && view.cells.get(cell)?.includes('.') === true
+  if (type === 'list') return listDoes(words, [...view.subkeys.keys()])
+  const string = view.subkeys.get('') ?? null
+  const has = view.subkeys.has(first)
+  const adding = (subkey: string, value: string): [Effect, Answer] =>
+    !name.endsWith('FLOAT') && view.subkeys.get(subkey)?.includes('.') === true
       ? [NOTHING, REFUSED]
-      : [{ does: 'add', cell, value }, sumOf(view, cell, value)]
+      : [{ does: 'add', subkey, value }, sumOf(view, subkey, value)]
   const expiring = (ms: string): Effect =>
     Number(ms) > 0 ? { does: 'expire', deadline: wall + Number(ms) } : { does: 'remove' }
   switch (name) {
     case 'SET': {
       if (words.includes(exists ? 'NX' : 'XX')) return [NOTHING, null]
-      if (words.includes('KEEPTTL')) return [{ does: 'put', cell: '', value: first }, 'OK']
+      if (words.includes('KEEPTTL')) return [{ does: 'put', subkey: '', value: first }, 'OK']
       const px = words.indexOf('PX')
       const deadline = px < 0 ? Infinity : wall + Number(words[px + 1])
       return [{ does: 'replace', value: first, deadline }, 'OK']
@@ -122,10 +122,10 @@ function redisDoes(words: Words, view: View, wall: number, format: number): [Eff
       return adding(first, second)
     case 'HSET':
     case 'SADD':
-      return [{ does: 'put', cell: first, value: second }, flag(!has)]
+      return [{ does: 'put', subkey: first, value: second }, flag(!has)]
     case 'HDEL':
     case 'SREM':
-      return [{ does: 'remove', cells: [first] }, flag(has)]
+      return [{ does: 'remove', subkeys: [first] }, flag(has)]
     default:
       throw new TypeError(`the model has no command ${name}`)
   }
@@ -133,29 +133,32 @@ function redisDoes(words: Words, view: View, wall: number, format: number): [Eff
 
 function sortedSetDoes(words: Words, view: View): [Effect, Answer] {
   const [name = '', , first = '', second = ''] = words
-  const members = [...view.cells.keys()]
+  const members = [...view.subkeys.keys()]
   switch (name) {
     case 'ZADD': {
-      const [value = '', cell = ''] = words.slice(-2)
+      const [value = '', subkey = ''] = words.slice(-2)
       const keeps = first === 'GT' || first === 'LT' ? first : undefined
-      const old = view.cells.get(cell)
+      const old = view.subkeys.get(subkey)
       const stays = old !== undefined && !isConditionMet(keeps ?? '', Number(old), Number(value))
-      return [stays ? NOTHING : { does: 'put', cell, value, keeps }, flag(old === undefined)]
+      return [stays ? NOTHING : { does: 'put', subkey, value, keeps }, flag(old === undefined)]
     }
     case 'ZINCRBY':
-      return [{ does: 'add', cell: second, value: first }, sumOf(view, second, first)]
+      return [{ does: 'add', subkey: second, value: first }, sumOf(view, second, first)]
     case 'ZREM':
-      return [{ does: 'remove', cells: [first] }, flag(view.cells.has(first))]
+      return [{ does: 'remove', subkeys: [first] }, flag(view.subkeys.has(first))]
     case 'ZPOPMIN':
     case 'ZPOPMAX': {
-      const cells = name === 'ZPOPMIN' ? members.slice(0, 1) : members.slice(-1)
-      return [{ does: 'remove', cells }, cells.map((one) => `${one} ${view.cells.get(one)}`).join()]
+      const subkeys = name === 'ZPOPMIN' ? members.slice(0, 1) : members.slice(-1)
+      return [
+        { does: 'remove', subkeys },
+        subkeys.map((one) => `${one} ${view.subkeys.get(one)}`).join(),
+      ]
     }
     case 'ZREMRANGEBYRANK':
       return removing(between(members, first, second))
     case 'ZREMRANGEBYSCORE': {
       const isIn = (score: number): boolean => Number(first) <= score && score <= Number(second)
-      return removing(members.filter((one) => isIn(Number(view.cells.get(one)))))
+      return removing(members.filter((one) => isIn(Number(view.subkeys.get(one)))))
     }
     default:
       throw new TypeError(`the model has no command ${name}`)
@@ -168,17 +171,17 @@ function listDoes([name = '', , ...rest]: Words, elements: Words): [Effect, Answ
     case 'LPUSH':
     case 'RPUSH':
       return [
-        { does: 'push', cells: rest, isLeft: name === 'LPUSH' },
+        { does: 'push', subkeys: rest, isLeft: name === 'LPUSH' },
         String(elements.length + rest.length),
       ]
     case 'LPOP':
     case 'RPOP': {
-      const cells = name === 'LPOP' ? elements.slice(0, 1) : elements.slice(-1)
-      return [{ does: 'remove', cells }, cells[0] ?? null]
+      const subkeys = name === 'LPOP' ? elements.slice(0, 1) : elements.slice(-1)
+      return [{ does: 'remove', subkeys }, subkeys[0] ?? null]
     }
     case 'LTRIM': {
       const kept = between(elements, first, second)
-      return [{ does: 'remove', cells: elements.filter((one) => !kept.includes(one)) }, 'OK']
+      return [{ does: 'remove', subkeys: elements.filter((one) => !kept.includes(one)) }, 'OK']
     }
     case 'LREM':
       return removing(elements.filter((one) => one === second))
@@ -187,8 +190,8 @@ function listDoes([name = '', , ...rest]: Words, elements: Words): [Effect, Answ
   }
 }
 
-function removing(cells: Words): [Effect, Answer] {
-  return [{ does: 'remove', cells }, String(cells.length)]
+function removing(subkeys: Words): [Effect, Answer] {
+  return [{ does: 'remove', subkeys }, String(subkeys.length)]
 }
 
 /** Both ranks are included, and negative ones count from the end. */
@@ -210,37 +213,37 @@ function flag(is: boolean): string {
 
 /** `type`: that of the command. */
 export function viewAfter(view: View, effect: Effect, type: Type): View {
-  const cells = new Map(view.cells)
+  const subkeys = new Map(view.subkeys)
   switch (effect.does) {
     case 'nothing':
       return view
     case 'replace':
-      return { type, cells: new Map([['', effect.value]]), deadline: effect.deadline }
+      return { type, subkeys: new Map([['', effect.value]]), deadline: effect.deadline }
     case 'expire':
       return { ...view, deadline: effect.deadline }
     case 'push': {
-      const added = effect.cells.map((one) => [one, ''] as const)
-      const all = effect.isLeft ? [...added.toReversed(), ...cells] : [...cells, ...added]
-      return { ...view, type, cells: new Map(all) }
+      const added = effect.subkeys.map((one) => [one, ''] as const)
+      const all = effect.isLeft ? [...added.toReversed(), ...subkeys] : [...subkeys, ...added]
+      return { ...view, type, subkeys: new Map(all) }
     }
     case 'put':
-      cells.set(effect.cell, effect.value)
+      subkeys.set(effect.subkey, effect.value)
       break
     case 'add':
-      cells.set(effect.cell, sumOf(view, effect.cell, effect.value))
+      subkeys.set(effect.subkey, sumOf(view, effect.subkey, effect.value))
       break
     case 'remove':
-      if (effect.cells === undefined) return NO_KEY
-      for (const cell of effect.cells) cells.delete(cell)
+      if (effect.subkeys === undefined) return NO_KEY
+      for (const subkey of effect.subkeys) subkeys.delete(subkey)
   }
-  if (cells.size === 0) return NO_KEY
-  if (type !== 'zset') return { ...view, type, cells }
-  const sorted = [...cells].sort(([a, x], [b, y]) => Number(x) - Number(y) || (a < b ? -1 : 1))
-  return { ...view, type, cells: new Map(sorted) }
+  if (subkeys.size === 0) return NO_KEY
+  if (type !== 'zset') return { ...view, type, subkeys }
+  const sorted = [...subkeys].sort(([a, x], [b, y]) => Number(x) - Number(y) || (a < b ? -1 : 1))
+  return { ...view, type, subkeys: new Map(sorted) }
 }
 
 /** `5`, `a=1 b=2`, `x y` or `nil`. */
-export function cellsText({ type, cells }: View): string {
-  const parts = Array.from(cells, (pair) => pair.filter((part) => part !== '').join('='))
+export function elementsText({ type, subkeys }: View): string {
+  const parts = Array.from(subkeys, (pair) => pair.filter((part) => part !== '').join('='))
   return (type === 'zset' || type === 'list' ? parts : parts.sort()).join(' ') || 'nil'
 }

@@ -5,7 +5,7 @@ import path from 'node:path'
 import { PROJECT_ROOT } from '../harness/daemons.ts'
 import type { SimNode } from '../harness/fleet.ts'
 import { RedisFleet } from '../harness/redis-fleet.ts'
-import { cellsText } from '../harness/redis-model.ts'
+import { elementsText } from '../harness/redis-model.ts'
 import { DAY_MS } from './scenario.ts'
 
 const KEY = 'k'
@@ -46,9 +46,9 @@ class Trial {
     this.#passTo(atSecond)
     const [view, other] = this.#fleet.nodes.map((node) => this.#fleet.view(node, KEY))
     assert.deepEqual(view, other)
-    const { cells, deadline } = view!
+    const { subkeys, deadline } = view!
     const ttl = deadline === Infinity ? -1 : Math.round((deadline - this.#start) / 1000)
-    return [cellsText(view!), cells.size === 0 ? '' : String(ttl)]
+    return [elementsText(view!), subkeys.size === 0 ? '' : String(ttl)]
   }
 
   #passTo(second: number): void {

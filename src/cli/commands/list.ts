@@ -5,7 +5,7 @@ import { formatPartJson } from '../../control/format/parts.ts'
 import { COLLECTIONS } from '../../api/data-types.ts'
 import { HearsayError } from '../../errors.ts'
 import { bytesOfLatin1 } from '../../util/latin1.ts'
-import { DATABASE_COUNT, databasePrefix } from '../../core/data-types/cells/databases.ts'
+import { DATABASE_COUNT, databasePrefix } from '../../core/data-types/keys/databases.ts'
 import type {
   ControlClient,
   FolderOptions,

@@ -7,7 +7,7 @@ import type { ControlClient } from '../../control/client/client.ts'
 import { fromBinary } from '../../core/dots/bytes.ts'
 import * as intervals from '../../core/dots/intervals.ts'
 import type { Intervals } from '../../core/dots/intervals.ts'
-import { isExpiryRecordName, keyOfCell } from '../../core/data-types/cells/cells.ts'
+import { isExpiryRecordName, userKeyOf } from '../../core/data-types/keys/subkeys.ts'
 import { isTombstone } from '../../core/data-types/counter/item-counts.ts'
 import { compareDots } from '../../core/map/item.ts'
 import type { Item } from '../../core/map/item.ts'
@@ -68,7 +68,7 @@ export async function compareWithBackup(client: ControlClient, backup: Backup): 
   }
   const reported = new Set<string>()
   for (const name of removed) {
-    const key = keyOfCell(name)
+    const key = userKeyOf(name)
     if (keysNow.has(name)) found.replaced++
     else if (key === name || !reported.has(key)) {
       // Once for all the fields of a hash or the members of a set.

@@ -8,11 +8,11 @@ import {
 } from '../../control/format/restore-operations.ts'
 import { paginateParts, elementRestoreWrites } from '../../control/format/parts.ts'
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
-import { isNonStringItem, keyOfCell } from '../../core/data-types/cells/cells.ts'
+import { isNonStringItem, userKeyOf } from '../../core/data-types/keys/subkeys.ts'
 import { KNOWN_KINDS } from '../../core/data-types/write/renewing.ts'
 import { readVisibleValues } from '../../core/data-types/read/shown.ts'
-import { DATABASES } from '../../core/data-types/cells/databases.ts'
-import { keysFrom } from '../../core/data-types/cells/user-keys.ts'
+import { DATABASES } from '../../core/data-types/keys/databases.ts'
+import { keysFrom } from '../../core/data-types/keys/user-keys.ts'
 import type { Item } from '../../core/map/item.ts'
 import { decodeRecordContent } from '../../core/map/records/record-layout.ts'
 import { Replica } from '../../core/map/replica.ts'
@@ -107,7 +107,7 @@ async function readMap(
       const content = decodeRecordContent(record)
       if (typeof content === 'string' || !('item' in content)) continue
       const { item } = content
-      if (!keyOfCell(item.key).startsWith(prefix)) continue
+      if (!userKeyOf(item.key).startsWith(prefix)) continue
       if (!KNOWN_KINDS.has(item.kind)) throw unknownTypeError(item)
       if (!isNonStringItem(item) && item.expiry !== 0 && item.expiry <= Date.now()) expired++
       else items.push(item)

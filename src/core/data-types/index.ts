@@ -2,36 +2,36 @@
  * The entry point to the data types for the daemon and the Redis commands. `api/data-types.ts`
  * lists the types.
  */
-export { cellName, cellPrefix, isCell, keyOfCell, parseCell } from './cells/cells.ts'
-export type { Cell } from './cells/cells.ts'
+export { encodeSubkey, subkeyPrefix, isSubkey, userKeyOf, parseSubkey } from './keys/subkeys.ts'
+export type { Subkey } from './keys/subkeys.ts'
 export {
   DATABASE_COUNT,
   DATABASES,
   databaseOf,
   belongsToDatabase,
   databasePrefix,
-} from './cells/databases.ts'
-export { CommittedView, createCommittedView } from './cells/map-view.ts'
-export type { MapView } from './cells/map-view.ts'
-export { compareRanked } from './cells/orders.ts'
-export type { Ranked, Ranks } from './cells/orders.ts'
+} from './keys/databases.ts'
+export { CommittedView, createCommittedView } from './keys/map-view.ts'
+export type { MapView } from './keys/map-view.ts'
+export { compareRanked } from './keys/orders.ts'
+export type { Ranked, Ranks } from './keys/orders.ts'
 export {
   keysFrom,
   keysIn,
   mergeSortedNames,
   countVisibleElements,
   snapshotOfSet,
-} from './cells/user-keys.ts'
-export type { KeyInterval } from './cells/user-keys.ts'
+} from './keys/user-keys.ts'
+export type { KeyInterval } from './keys/user-keys.ts'
 export { parseDecimal } from './counter/decimals.ts'
 export { isTombstone } from './counter/item-counts.ts'
-export { isInGenerations, isKeyTtlExpired, keyTtlOf, keyTtlState } from './cells/ttl-cell.ts'
+export { isInGenerations, isKeyTtlExpired, keyTtlOf, keyTtlState } from './keys/ttl-subkey.ts'
 export { countKeys } from './read/key-count.ts'
 export { updateKeyIndexes } from './read/key-ends.ts'
 export { SnapshotView } from './read/past-view.ts'
 export { normalizeRankRange, getRankIndex } from './read/ordered.ts'
 export {
-  cellValueBytes,
+  mergedValueBytes,
   parseDecimalBytes,
   entriesInOrder,
   entriesOf,
@@ -40,11 +40,11 @@ export {
   parseRedisInteger,
   isVisible,
   visibleKeyType,
-  readUnexpiredCell,
+  readMergedValue,
 } from './read/reading.ts'
-export type { CellValue, KeyKind } from './read/reading.ts'
+export type { MergedValue, KeyKind } from './read/reading.ts'
 export { encodeScore, mergeScores } from './read/scores.ts'
-export { readVisibleValues, readVisibleCellValues } from './read/shown.ts'
+export { readVisibleValues, visibleValuesOfSiblings } from './read/shown.ts'
 export type { VisibleValue } from './read/shown.ts'
 export { MODULES } from './types/all.ts'
 export { increment, incrementFloat } from './types/counter.ts'
@@ -56,7 +56,7 @@ export { incrementScore, scoreAt, setScore } from './types/sorted-set.ts'
 export { setString } from './types/string.ts'
 export { Operations } from './write/operations.ts'
 export type { LocalOperation, LocalResult } from './write/operations.ts'
-export { clearCell } from './write/format2.ts'
+export { clearInternalKey } from './write/format2.ts'
 export {
   removeCollectionElement,
   removeKey,

@@ -6,15 +6,15 @@
  */
 import { NEVER } from '../map/item.ts'
 import type { Item } from '../map/item.ts'
-import { isHiddenByKeyTtl, keyTtlOf, keyTtlState } from '../data-types/cells/ttl-cell.ts'
+import { isHiddenByKeyTtl, keyTtlOf, keyTtlState } from '../data-types/keys/ttl-subkey.ts'
 import {
-  CellCounts,
+  SubkeyCounts,
   expiresWithGeneration,
   generationOf,
   latestDeadline,
   expiryRecordName,
 } from './generation.ts'
-import type { MapView } from '../data-types/cells/map-view.ts'
+import type { MapView } from '../data-types/keys/map-view.ts'
 
 /**
  * When a TTL generation (one lifetime of a key) expires. If the generation is not indexed yet,
@@ -74,7 +74,7 @@ export function createUnexpiredFilter(
 }
 
 /** The siblings of one string, hash field or set member, except those hidden by the key's TTL. */
-export function unexpiredCellItems(
+export function unexpiredSiblings(
   view: MapView,
   key: string,
   name: string,
@@ -92,22 +92,22 @@ function hasNoGeneration({ generation }: Item): boolean {
   return generation === undefined
 }
 
-export interface CellGeneration {
+export interface SubkeyGeneration {
   id: string
   deadline: number
-  counts: CellCounts
+  counts: SubkeyCounts
 }
 
 /** Returns the TTL generations to which a key's hash fields or set members belong. */
-export function cellGenerations(view: MapView, key: string): CellGeneration[] {
-  const all = new Map<string, CellGeneration>()
-  const add = (id: string, counts: CellCounts, deadline: number): void => {
+export function subkeyGenerations(view: MapView, key: string): SubkeyGeneration[] {
+  const all = new Map<string, SubkeyGeneration>()
+  const add = (id: string, counts: SubkeyCounts, deadline: number): void => {
     let one = all.get(id)
-    if (one === undefined) all.set(id, (one = { id, deadline, counts: new CellCounts() }))
+    if (one === undefined) all.set(id, (one = { id, deadline, counts: new SubkeyCounts() }))
     one.counts.add(counts)
     one.deadline = Math.max(one.deadline, deadline)
   }
-  for (const { id, cells } of view.committed.generations.withCells(key)) add(id, cells!, 0)
+  for (const { id, subkeys } of view.committed.generations.withSubkeys(key)) add(id, subkeys!, 0)
   for (const changes of view.countChanges(key)) {
     for (const [id, change] of changes ?? []) add(id, change, change.deadline)
   }

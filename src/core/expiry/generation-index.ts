@@ -13,11 +13,11 @@ import type { Item } from '../map/item.ts'
 import { compareText } from '../dots/bytes.ts'
 import { RangeIndex } from '../map/range-index.ts'
 import type { Cursor } from '../map/range-index.ts'
-import { cellPrefix, keyOfCell, parseCell } from '../data-types/cells/cells.ts'
+import { subkeyPrefix, userKeyOf, parseSubkey } from '../data-types/keys/subkeys.ts'
 import { PART_TAGS } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
 import {
-  CellCounts,
+  SubkeyCounts,
   expiresWithGeneration,
   generationOf,
   latestDeadline,
@@ -27,8 +27,8 @@ import { GenerationTable } from './generation-table.ts'
 
 /** The approximate memory of one entry. */
 const ENTRY_BYTES = 200
-/** Extra memory of a hash, set or other collection: its item counts here and in `CellCounter`. */
-const CELLS_BYTES = 400
+/** Extra memory of a hash, set or other collection: its item counts here and in `SubkeyCountIndex`. */
+const SUBKEYS_BYTES = 400
 /** The index sums sizes in 32 bits, so it counts them in units of this many bytes. */
 const SIZE_UNIT = 64
 
@@ -38,7 +38,7 @@ interface HeldItems {
 }
 
 /** Aggregates over the fields and members of a generation. */
-class Cells extends CellCounts {
+class Subkeys extends SubkeyCounts {
   /**
    * For the items that expire with the generation: their number, their memory, their latest
    * deadline, and how many have that deadline.
@@ -63,7 +63,7 @@ export class Generation {
   bytes = 0
   /** The value of `GenerationIndex.version` when this generation last changed. */
   changedAt = 0
-  cells: Cells | undefined = undefined
+  subkeys: Subkeys | undefined = undefined
 
   constructor(key: string, id: string) {
     this.key = key
@@ -139,7 +139,7 @@ export class GenerationIndex {
   }
 
   get bytes(): number {
-    return this.#table.size * ENTRY_BYTES + this.#collections * CELLS_BYTES
+    return this.#table.size * ENTRY_BYTES + this.#collections * SUBKEYS_BYTES
   }
 
   /** Whether any generation is garbage, or has a deadline. */
@@ -158,20 +158,28 @@ export class GenerationIndex {
   /** The generation that determines an item's deadline, if it has an entry. */
   of(item: Item): Generation | undefined {
     if (this.#table.size === 0 || !expiresWithGeneration(item)) return undefined
-    const key = keyOfCell(item.key)
+    const key = userKeyOf(item.key)
     // Building the generation id of a plain string is slow, and few of them have an entry.
     if (item.generation === undefined && !this.#table.has(key)) return undefined
     return this.#table.get(key, generationOf(item))
   }
 
-  withCells(key: string): readonly Generation[] {
+  withSubkeys(key: string): readonly Generation[] {
     return this.#table.collectionGenerations(key)
+  }
+
+  /** The name of `withSubkeys` up to 0.4.0, for users of the library. */
+  withCells(key: string): readonly Generation[] {
+    return this.withSubkeys(key)
   }
 
   /** The highest timestamp among a generation's items, in milliseconds. */
   writtenAt(generation: Generation): number {
     const items = [...this.#stringItemsOf(generation), ...this.#expiryRecordsOf(generation)]
-    return items.reduce((latest, { ms }) => Math.max(latest, ms), generation.cells?.writtenAt ?? 0)
+    return items.reduce(
+      (latest, { ms }) => Math.max(latest, ms),
+      generation.subkeys?.writtenAt ?? 0,
+    )
   }
 
   /** The generations with values whose deadline is after `wall`, earliest first. */
@@ -198,13 +206,13 @@ export class GenerationIndex {
 
   /** Counts an added (1) or removed (-1) item. Call `settle` before the next read. */
   count(item: Item, by: 1 | -1): void {
-    const cell = parseCell(item.key)
-    if (cell === undefined) return this.#markStringChanged(item)
-    const { key, tag, field } = cell
+    const subkey = parseSubkey(item.key)
+    if (subkey === undefined) return this.#markStringChanged(item)
+    const { key, tag, field } = subkey
     if (tag === 't') return
     const generation = this.#getOrCreateForUpdate(key, tag === 'e' ? field : generationOf(item))
     if (tag === 'e') generation.records += by
-    else this.#updateCellCounts(generation, item, tag, by)
+    else this.#updateSubkeyCounts(generation, item, tag, by)
   }
 
   /**
@@ -221,22 +229,23 @@ export class GenerationIndex {
     internGenerationId(generation, item)
   }
 
-  #updateCellCounts(generation: Generation, item: Item, tag: PartTag, by: 1 | -1): void {
-    if (generation.cells === undefined) {
-      generation.cells = new Cells()
+  #updateSubkeyCounts(generation: Generation, item: Item, tag: PartTag, by: 1 | -1): void {
+    if (generation.subkeys === undefined) {
+      generation.subkeys = new Subkeys()
       this.#collections++
-      this.#table.onCellsChanged(generation)
+      this.#table.onSubkeysChanged(generation)
     }
-    const { cells } = generation
-    cells.count(item, tag, by)
+    const { subkeys } = generation
+    subkeys.count(item, tag, by)
     if (!expiresWithGeneration(item)) return
     internGenerationId(generation, item)
-    cells.writtenAt = Math.max(cells.writtenAt, item.ms)
-    cells.items += by
-    cells.bytes += by * estimateItemBytes(item)
+    subkeys.writtenAt = Math.max(subkeys.writtenAt, item.ms)
+    subkeys.items += by
+    subkeys.bytes += by * estimateItemBytes(item)
     const deadline = item.deadline()
-    if (deadline > cells.latest && by > 0) Object.assign(cells, { latest: deadline, atLatest: 1 })
-    else if (deadline === cells.latest) cells.atLatest += by
+    if (deadline > subkeys.latest && by > 0)
+      Object.assign(subkeys, { latest: deadline, atLatest: 1 })
+    else if (deadline === subkeys.latest) subkeys.atLatest += by
   }
 
   #getOrCreateForUpdate(key: string, id: string): Generation {
@@ -263,24 +272,24 @@ export class GenerationIndex {
     if (this.#changed.size === 0) return
     this.version++
     for (const generation of this.#changed) {
-      if (generation.cells?.isEmpty === true) this.#dropCellCounts(generation)
+      if (generation.subkeys?.isEmpty === true) this.#dropSubkeyCounts(generation)
       this.#onChange(generation)
       this.#recompute(generation)
-      const { values, records, deadline, cells } = generation
+      const { values, records, deadline, subkeys } = generation
       if (values > 0) {
         if (deadline !== NEVER) this.#byDeadline.insert(generation)
       } else if (records > 0) {
         this.#empty.add(generation)
         this.#updateEmptyGenerationTotals(generation, 1)
-      } else if (cells === undefined) this.#table.delete(generation)
+      } else if (subkeys === undefined) this.#table.delete(generation)
     }
     this.#changed.clear()
   }
 
-  #dropCellCounts(generation: Generation): void {
-    generation.cells = undefined
+  #dropSubkeyCounts(generation: Generation): void {
+    generation.subkeys = undefined
     this.#collections--
-    this.#table.onCellsChanged(generation)
+    this.#table.onSubkeysChanged(generation)
   }
 
   #stringItemsOf(generation: Generation): Item[] {
@@ -292,17 +301,20 @@ export class GenerationIndex {
   }
 
   #recompute(generation: Generation): void {
-    const { cells } = generation
+    const { subkeys } = generation
     const strings = this.#stringItemsOf(generation)
     const records = this.#expiryRecordsOf(generation)
     generation.changedAt = this.version
-    generation.values = strings.length + (cells?.items ?? 0)
-    generation.bytes = ENTRY_BYTES + (cells === undefined ? 0 : CELLS_BYTES + cells.bytes)
+    generation.values = strings.length + (subkeys?.items ?? 0)
+    generation.bytes = ENTRY_BYTES + (subkeys === undefined ? 0 : SUBKEYS_BYTES + subkeys.bytes)
     for (const item of [...strings, ...records]) generation.bytes += estimateItemBytes(item)
     if (records.length > 0) generation.deadline = latestDeadline(records)
     else if (generation.values === 0) generation.deadline = NEVER
     else
-      generation.deadline = Math.max(latestDeadline(strings), this.#latestCellDeadline(generation))
+      generation.deadline = Math.max(
+        latestDeadline(strings),
+        this.#latestSubkeyDeadline(generation),
+      )
   }
 
   /**
@@ -310,20 +322,20 @@ export class GenerationIndex {
    * needed only if the key has no TTL update, and all elements with the cached deadline were
    * removed.
    */
-  #latestCellDeadline(generation: Generation): number {
-    const { cells, key } = generation
-    if (cells === undefined || cells.items === 0) return 0
-    if (cells.atLatest > 0) return cells.latest
-    cells.latest = 0
-    for (const prefix of PART_TAGS.map((tag) => cellPrefix(key, tag))) {
+  #latestSubkeyDeadline(generation: Generation): number {
+    const { subkeys, key } = generation
+    if (subkeys === undefined || subkeys.items === 0) return 0
+    if (subkeys.atLatest > 0) return subkeys.latest
+    subkeys.latest = 0
+    for (const prefix of PART_TAGS.map((tag) => subkeyPrefix(key, tag))) {
       for (const item of this.#held.fromKey(prefix)) {
         if (!item.key.startsWith(prefix)) break
         const deadline = generation.has(item) ? item.deadline() : -1
-        if (deadline > cells.latest) Object.assign(cells, { latest: deadline, atLatest: 1 })
-        else if (deadline === cells.latest) cells.atLatest++
+        if (deadline > subkeys.latest) Object.assign(subkeys, { latest: deadline, atLatest: 1 })
+        else if (deadline === subkeys.latest) subkeys.atLatest++
       }
     }
-    return cells.latest
+    return subkeys.latest
   }
 }
 

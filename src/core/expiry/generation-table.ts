@@ -7,14 +7,14 @@
 interface Entry {
   readonly key: string
   readonly id: string
-  readonly cells: object | undefined
+  readonly subkeys: object | undefined
 }
 
 const NONE: readonly never[] = []
 
 /** The generations of a key that has more than one, by id. */
 class GenerationsById<T> extends Map<string, T> {
-  withCells: readonly T[] = NONE
+  withSubkeys: readonly T[] = NONE
 }
 
 export class GenerationTable<T extends Entry> {
@@ -46,8 +46,8 @@ export class GenerationTable<T extends Entry> {
   /** The generations of a key that have fields or members. */
   collectionGenerations(key: string): readonly T[] {
     const found = this.#byKey.get(key)
-    if (found instanceof GenerationsById) return found.withCells
-    return found?.cells === undefined ? NONE : [found]
+    if (found instanceof GenerationsById) return found.withSubkeys
+    return found?.subkeys === undefined ? NONE : [found]
   }
 
   /** Adds a generation, which must not have hash fields or set members yet. */
@@ -58,7 +58,7 @@ export class GenerationTable<T extends Entry> {
     else if (found instanceof GenerationsById) found.set(entry.id, entry)
     else {
       const several = new GenerationsById<T>().set(found.id, found).set(entry.id, entry)
-      several.withCells = this.collectionGenerations(entry.key)
+      several.withSubkeys = this.collectionGenerations(entry.key)
       this.#byKey.set(entry.key, several)
     }
   }
@@ -66,11 +66,11 @@ export class GenerationTable<T extends Entry> {
   /**
    * Must be called when a generation gains its first hash field or set member, or loses its last.
    */
-  onCellsChanged(entry: T): void {
+  onSubkeysChanged(entry: T): void {
     const found = this.#byKey.get(entry.key)
     if (!(found instanceof GenerationsById)) return
-    const others = found.withCells.filter((one) => one !== entry)
-    found.withCells = entry.cells === undefined ? others : [...others, entry]
+    const others = found.withSubkeys.filter((one) => one !== entry)
+    found.withSubkeys = entry.subkeys === undefined ? others : [...others, entry]
   }
 
   /** Removes a generation, which must have no hash fields or set members left. */

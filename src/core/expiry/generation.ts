@@ -16,12 +16,12 @@ import { ACTOR_BYTES } from '../dots/dot.ts'
 import { GENERATION_BYTES, KIND_REGISTER, OWN_GENERATION } from '../map/item.ts'
 import type { Dot, Item } from '../map/item.ts'
 import {
-  cellName,
+  encodeSubkey,
   isNonStringItem,
-  parseCell,
+  parseSubkey,
   sumByTag,
   emptyCountsByTag,
-} from '../data-types/cells/cells.ts'
+} from '../data-types/keys/subkeys.ts'
 import { isPartTag, PART_TAGS } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
 import { isTombstone } from '../data-types/counter/item-counts.ts'
@@ -66,12 +66,12 @@ export function generationCreatorDot(generation: string): Dot {
  * Caches the last result of `expiryRecordName`. A large write calls it for every element, and a
  * reused string is hashed only once.
  */
-let record = { key: '', generation: '', name: cellName('', 'e') }
+let record = { key: '', generation: '', name: encodeSubkey('', 'e') }
 
 /** The internal key under which a generation's TTL updates (expiry records) are stored. */
 export function expiryRecordName(key: string, generation: string): string {
   if (record.key !== key || record.generation !== generation) {
-    record = { key, generation, name: cellName(key, 'e', generation) }
+    record = { key, generation, name: encodeSubkey(key, 'e', generation) }
   }
   return record.name
 }
@@ -82,7 +82,7 @@ export function latestDeadline(items: readonly Item[]): number {
 }
 
 /** Item counts for the fields and members of one generation, which avoid a scan. */
-export class CellCounts {
+export class SubkeyCounts {
   /** The number of items in data format 2, by collection type. Tombstones are not counted. */
   readonly byTag = emptyCountsByTag()
   /**
@@ -110,7 +110,7 @@ export class CellCounts {
     }
   }
 
-  add({ byTag, old, timed, tombstones }: CellCounts): void {
+  add({ byTag, old, timed, tombstones }: SubkeyCounts): void {
     for (const tag of PART_TAGS) this.byTag[tag] += byTag[tag]
     this.old += old
     this.timed += timed
@@ -119,7 +119,7 @@ export class CellCounts {
 }
 
 /** The change that uncommitted writes make to the counts of a generation. */
-export class CountChange extends CellCounts {
+export class CountChange extends SubkeyCounts {
   /** The latest deadline among the added items. */
   deadline = 0
 }
@@ -133,15 +133,15 @@ export class CountChanges {
   }
 
   count(item: Item, by: 1 | -1): void {
-    const cell = parseCell(item.key)
-    if (cell === undefined || !isPartTag(cell.tag)) return
+    const subkey = parseSubkey(item.key)
+    if (subkey === undefined || !isPartTag(subkey.tag)) return
     this.#keys ??= new Map()
-    let changes = this.#keys.get(cell.key)
-    if (changes === undefined) this.#keys.set(cell.key, (changes = new Map()))
+    let changes = this.#keys.get(subkey.key)
+    if (changes === undefined) this.#keys.set(subkey.key, (changes = new Map()))
     const generation = generationOf(item)
     let change = changes.get(generation)
     if (change === undefined) changes.set(generation, (change = new CountChange()))
-    change.count(item, cell.tag, by)
+    change.count(item, subkey.tag, by)
     // Drop empty entries: a key that is repeatedly created and deleted gets a new generation each
     // time.
     if (change.isEmpty) changes.delete(generation)

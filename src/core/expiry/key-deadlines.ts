@@ -7,9 +7,9 @@ import { RangeIndex } from '../map/range-index.ts'
 import type { Cursor } from '../map/range-index.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
-import { isCell, parseCell } from '../data-types/cells/cells.ts'
-import { keyTtlOf } from '../data-types/cells/ttl-cell.ts'
-import { createCommittedView } from '../data-types/cells/map-view.ts'
+import { isSubkey, parseSubkey } from '../data-types/keys/subkeys.ts'
+import { keyTtlOf } from '../data-types/keys/ttl-subkey.ts'
+import { createCommittedView } from '../data-types/keys/map-view.ts'
 import type { Part } from '../life-cycle.ts'
 
 /** The number of expired keys that are reported in one batch. */
@@ -39,7 +39,7 @@ export class KeyDeadlines implements Part {
     this.#changed = changed
     this.#replica = replica
     this.#expiriesNotifiedUntil = Math.floor(wall)
-    for (const key of replica.cellCounts.names()) this.#refreshDeadline(key)
+    for (const key of replica.subkeyCounts.names()) this.#refreshDeadline(key)
   }
 
   get expiriesNotifiedUntil(): number {
@@ -60,11 +60,11 @@ export class KeyDeadlines implements Part {
   }
 
   onCommitted(change: Change): void {
-    if (!change.cells.hasKinds && this.#ends.size === 0) return
+    if (!change.subkeys.hasKinds && this.#ends.size === 0) return
     for (const items of [change.added, change.removed]) {
       for (const { key: name } of items) {
-        const cell = isCell(name) ? parseCell(name) : undefined
-        if (cell?.tag === 't') this.#refreshDeadline(cell.key)
+        const subkey = isSubkey(name) ? parseSubkey(name) : undefined
+        if (subkey?.tag === 't') this.#refreshDeadline(subkey.key)
       }
     }
   }

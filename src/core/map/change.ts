@@ -12,7 +12,10 @@ import { intervalsOfActor } from '../dots/context.ts'
 import { MutableDotSet } from '../dots/growing-set.ts'
 import * as intervals from '../dots/intervals.ts'
 import { invariant } from '../invariant.ts'
-import { CellChanges, findCellsRewrittenWithSameValue } from '../data-types/hooks/cell-changes.ts'
+import {
+  SubkeyChanges,
+  findKeysRewrittenWithSameValue,
+} from '../data-types/hooks/subkey-changes.ts'
 import { isPlainString } from '../data-types/hooks/item-rules.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import { requiresFormat2, estimateItemBytes, compareWinnerFirst } from './item.ts'
@@ -20,7 +23,7 @@ import type { Dot, Format, Item } from './item.ts'
 import type { Removal } from './removal-log.ts'
 import type { Replica } from './replica.ts'
 import { addOrMoveToEnd, sortInWriteOrder } from './write-order.ts'
-import type { CellMutation } from './write-order.ts'
+import type { KeyMutation } from './write-order.ts'
 import { TentativeChange } from './tentative-log.ts'
 import { WatermarkChange } from '../order/watermark-change.ts'
 import { groupRangesByActor, dotToRange } from '../dots/codec.ts'
@@ -39,7 +42,7 @@ export class Change {
   readonly #seen = new MutableDotSet()
   /** Dots whose removal is known only from a peer's report (`hearsay-dots.ts`). */
   readonly hearsay = new MutableDotSet()
-  readonly cells: CellChanges
+  readonly subkeys: SubkeyChanges
   readonly watermarks: WatermarkChange
   readonly tentative: TentativeChange
   /** Dots of removed items to delete from the causal context, so that peers resend those items. */
@@ -47,8 +50,8 @@ export class Change {
   readonly #addedByKey = new Map<string, Item[]>()
   readonly #addedByDot = new Map<ActorId, Map<number, Item>>()
   readonly #removals: Removal[] = []
-  readonly #deletes: CellMutation[] = []
-  #mutations: readonly CellMutation[] | undefined
+  readonly #deletes: KeyMutation[] = []
+  #mutations: readonly KeyMutation[] | undefined
   readonly #dropped = new Set<Item>()
   readonly #readmitted = new Set<Item>()
   readonly #purged = new Set<Item>()
@@ -69,7 +72,7 @@ export class Change {
     this.replica = replica
     this.wall = wall
     this.tentative = new TentativeChange(replica.tentative)
-    this.cells = new CellChanges(replica)
+    this.subkeys = new SubkeyChanges(replica)
     this.watermarks = new WatermarkChange(replica.watermarks, this)
   }
 
@@ -255,7 +258,7 @@ export class Change {
     this.added.add(item)
     this.#hasFormat2 ||= requiresFormat2(item)
     this.#growth += estimateItemBytes(item)
-    this.cells.add(item)
+    this.subkeys.add(item)
     const byKey = this.#addedByKey.get(item.key)
     if (byKey === undefined) this.#addedByKey.set(item.key, [item])
     else byKey.push(item)
@@ -268,7 +271,7 @@ export class Change {
   remove(item: Item): void {
     if (this.removed.has(item)) return
     this.#growth -= estimateItemBytes(item)
-    this.cells.remove(item)
+    this.subkeys.remove(item)
     if (!this.added.delete(item)) {
       this.removed.add(item)
       return
@@ -286,7 +289,7 @@ export class Change {
       'an item is restored that was not removed',
     )
     this.#growth += estimateItemBytes(item)
-    this.cells.add(item)
+    this.subkeys.add(item)
     this.#dropped.delete(item)
   }
 
@@ -365,7 +368,7 @@ export class Change {
     }
     for (const item of this.added) if (!placed.has(item)) this.replica.insert(item)
     this.replica.settle()
-    this.cells.applied(this.#removals, this.wall)
+    this.subkeys.applied(this.#removals, this.wall)
     const { seenAfter } = this
     if (this.#forgetsDeadDots || this.#forgotten !== undefined)
       this.replica.context.remove(seenAfter)
@@ -394,11 +397,11 @@ export class Change {
    * when the change is complete, and before `apply`.
    */
   get renewed(): ReadonlySet<string> {
-    return (this.#renewed ??= findCellsRewrittenWithSameValue(this))
+    return (this.#renewed ??= findKeysRewrittenWithSameValue(this))
   }
 
   /** Added items and known deletes, in write order. Cached like `renewed`. */
-  get mutations(): readonly CellMutation[] {
+  get mutations(): readonly KeyMutation[] {
     return (this.#mutations ??= sortInWriteOrder(
       [...this.added, ...this.#removals, ...this.#deletes],
       this.replica.context,
@@ -413,7 +416,7 @@ export class Change {
   keysChanged(expiredUntil = -Infinity): Set<string> {
     const gone = new Set<string>()
     for (const item of this.removed) {
-      if (!this.#purged.has(item) && this.cells.isRemovalVisible(item, expiredUntil))
+      if (!this.#purged.has(item) && this.subkeys.isRemovalVisible(item, expiredUntil))
         gone.add(item.key)
     }
     const keys = new Set<string>()

@@ -1,24 +1,26 @@
 /**
  * The key length limit. From format 2 on, it is the same in every Redis database
- * (`data-types/cells/databases.ts`).
+ * (`data-types/keys/databases.ts`).
  */
 
 export const KEY_BYTES_MAX = 1024
 
 /**
  * Outside database 0, an internal key begins with one of these prefixes and the database number.
- * `OF_KEY` is for top-level keys. `OF_CELL` is for cells (such as hash fields and set members),
+ * `OF_KEY` is for top-level keys. `OF_SUBKEY` is for subkeys (such as hash fields and set members),
  * whose names escape zero bytes.
  */
 const OF_KEY = '\0\xff\0d'
-const OF_CELL = '\0\xff\0\xff\xff\0\xffd'
-/** Length of the prefix `00 FF` that marks a cell (such as a hash field), even in database 0. */
-const CELL_MARK_BYTES = 2
+const OF_SUBKEY = '\0\xff\0\xff\xff\0\xffd'
+/** Length of the prefix `00 FF` that marks a subkey (such as a hash field), even in database 0. */
+const SUBKEY_MARK_BYTES = 2
 
 /** The length that counts towards `KEY_BYTES_MAX`: that of the same name in database 0. */
 export function lengthForKeyLimit(name: string): number {
   if (name.startsWith(OF_KEY)) return name.length - OF_KEY.length - 1
-  return name.startsWith(OF_CELL) ? name.length - OF_CELL.length - 1 + CELL_MARK_BYTES : name.length
+  return name.startsWith(OF_SUBKEY)
+    ? name.length - OF_SUBKEY.length - 1 + SUBKEY_MARK_BYTES
+    : name.length
 }
 
 /** Whether a name is too long for format 1. */

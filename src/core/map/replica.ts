@@ -133,7 +133,9 @@ export class Replica {
   beforeChange: ((change: ItemChanges) => void) | undefined
   readonly #indexes = new ReplicaIndexes(this)
   // The secondary indexes, for readers.
-  readonly cellCounts = this.#indexes.cellCounts
+  readonly subkeyCounts = this.#indexes.subkeyCounts
+  /** The name of `subkeyCounts` up to 0.4.0, for users of the library. */
+  readonly cellCounts = this.subkeyCounts
   readonly orders = this.#indexes.orders
   readonly keyCounts = this.#indexes.keyCounts
   readonly generations = this.#indexes.generations

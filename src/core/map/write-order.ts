@@ -9,7 +9,7 @@ import type { Context } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
 
 /** A put or delete of the internal key `key`. Only a put has a timestamp (`ms`). */
-export interface CellMutation extends Dot {
+export interface KeyMutation extends Dot {
   readonly key: string
   readonly ms?: number
 }
@@ -20,10 +20,10 @@ export interface CellMutation extends Dot {
  * daemon's writes in order across a restart: its new actor cannot be in `before` while writes of
  * its old actor are still to be applied (O3 run-chaining).
  */
-export function sortInWriteOrder(mutations: CellMutation[], before: Context): CellMutation[] {
+export function sortInWriteOrder(mutations: KeyMutation[], before: Context): KeyMutation[] {
   mutations.sort((a, b) => a.counter - b.counter)
   if (mutations.every(({ actor }) => actor === mutations[0]!.actor)) return mutations
-  const runs = new Map<ActorId, { ms: number; mutations: CellMutation[] }>()
+  const runs = new Map<ActorId, { ms: number; mutations: KeyMutation[] }>()
   for (const mutation of mutations) {
     let run = runs.get(mutation.actor)
     if (run === undefined) runs.set(mutation.actor, (run = { ms: Number.MAX_VALUE, mutations: [] }))

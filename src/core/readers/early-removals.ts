@@ -10,7 +10,7 @@
  *
  * Rules: docs/internals/maps.md#readers
  */
-import { keyOfCell } from '../data-types/cells/cells.ts'
+import { userKeyOf } from '../data-types/keys/subkeys.ts'
 import { findPrematurelyRemovedTombstones } from '../data-types/counter/forgetting.ts'
 import { findPrematurelyRemovedExpiryRecords } from '../expiry/gc/deleting.ts'
 import type { Change } from '../map/change.ts'
@@ -39,9 +39,9 @@ export class EarlyRemovals implements Part {
   deferRemovals(change: Change): void {
     const released = this.#released
     if (released.size > 0) this.#released = new Set()
-    if (!change.cells.hasKinds || change.forgetsDeadDots) return
+    if (!change.subkeys.hasKinds || change.forgetsDeadDots) return
     for (const { key: name } of this.#kept.size > 0 ? [...change.added, ...change.removed] : []) {
-      for (const item of this.#byKey.get(keyOfCell(name)) ?? []) change.remove(item)
+      for (const item of this.#byKey.get(userKeyOf(name)) ?? []) change.remove(item)
     }
     for (const item of [
       ...findPrematurelyRemovedExpiryRecords(change),
@@ -51,7 +51,7 @@ export class EarlyRemovals implements Part {
       if (released.has(item) || change.held(item.actor, item.counter) !== undefined) continue
       change.restore(item)
       if (this.#kept.has(item)) continue
-      const key = keyOfCell(item.key)
+      const key = userKeyOf(item.key)
       this.#kept.add(item)
       this.#byKey.set(key, [...(this.#byKey.get(key) ?? []), item])
     }
@@ -62,7 +62,7 @@ export class EarlyRemovals implements Part {
    * its record, an expired value would become visible again. Must be called before `apply`.
    */
   findExpiryRecordsStillNeeded(change: Change): string[] {
-    return change.cells.hasKinds
+    return change.subkeys.hasKinds
       ? Array.from(findPrematurelyRemovedExpiryRecords(change), ({ key }) => key)
       : []
   }
@@ -71,7 +71,7 @@ export class EarlyRemovals implements Part {
     if (this.#kept.size === 0) return
     for (const item of removed) {
       if (!this.#kept.delete(item)) continue
-      const key = keyOfCell(item.key)
+      const key = userKeyOf(item.key)
       const rest = this.#byKey.get(key)!.filter((other) => other !== item)
       if (rest.length === 0) this.#byKey.delete(key)
       else this.#byKey.set(key, rest)

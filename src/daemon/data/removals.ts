@@ -6,7 +6,7 @@
 import { fromBinary } from '../../core/dots/bytes.ts'
 import type { CoreStatus } from '../../core/status.ts'
 import type { EngineView } from '../../core/view.ts'
-import { keyOfCell } from '../../core/data-types/index.ts'
+import { userKeyOf } from '../../core/data-types/index.ts'
 import type { Doubts } from '../../api/daemon.ts'
 import type { HeldRemovals } from '../../api/daemon.ts'
 
@@ -24,7 +24,7 @@ export function toHeldRemovalsView(
 ): HeldRemovals {
   const keys = new Map<string, HeldRemovals['keys'][number]>()
   for (const { key: name, peer, since, items } of view.removalsHeld(KEYS_NAMED_MAX)) {
-    const key = keyOfCell(name)
+    const key = userKeyOf(name)
     const known = keys.get(key)
     if (known !== undefined) known.siblings += items.length
     else {

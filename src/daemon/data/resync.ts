@@ -1,7 +1,7 @@
 /** The resync of a reader (L8 reader-divergence), as clients see it. */
 import path from 'node:path'
 import type { DaemonMap, EntryView, Resynced } from '../../api/daemon.ts'
-import { keyOfCell } from '../../core/data-types/index.ts'
+import { userKeyOf } from '../../core/data-types/index.ts'
 import { fromBinary } from '../../core/dots/bytes.ts'
 import type { Item } from '../../core/map/item.ts'
 import { HearsayError } from '../../errors.ts'
@@ -42,7 +42,7 @@ export async function exportKeysToFile(
 ): Promise<string> {
   const file = path.join(map.path, `resync-${new Date().toISOString().replaceAll(':', '')}.jsonl`)
   let text = ''
-  for (const key of new Set(items.map((item) => keyOfCell(item.key)))) {
+  for (const key of new Set(items.map((item) => userKeyOf(item.key)))) {
     const entry = map.get(fromBinary(key))
     if (entry !== undefined) text += `${[...exportedLines(map, entry)].join('')}\n`
     if (text.length < PIECE_BYTES) continue

@@ -54,8 +54,8 @@ export function encodeToken(
  * changes give the same token.
  */
 export function latestDotsOfKey(replica: Replica, key: string): Dot[] {
-  const ofParts: Dot[] = replica.cellCounts.of(key)?.latest ?? []
-  const records = [...replica.generations.withCells(key)].flatMap((generation) =>
+  const ofParts: Dot[] = replica.subkeyCounts.of(key)?.latest ?? []
+  const records = [...replica.generations.withSubkeys(key)].flatMap((generation) =>
     generation.records > 0 ? replica.siblings(generation.name) : [],
   )
   return ofParts.concat(records).sort(compareDots)

@@ -2,8 +2,8 @@
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../api/limits.ts'
 import { makePart } from '../../control/format/parts.ts'
 import { buildRestoreOperations } from '../../control/format/restore-operations.ts'
-import { isCell } from '../../core/data-types/cells/cells.ts'
-import { DATABASE_COUNT, databasePrefix } from '../../core/data-types/cells/databases.ts'
+import { isSubkey } from '../../core/data-types/keys/subkeys.ts'
+import { DATABASE_COUNT, databasePrefix } from '../../core/data-types/keys/databases.ts'
 import { COLLECTIONS } from '../../api/data-types.ts'
 import type { Collection, CollectionType } from '../../api/data-types.ts'
 import { lengthForKeyLimit } from '../../core/map/key-length.ts'
@@ -129,7 +129,7 @@ export class Converter {
       return skippedValue('key', ` in a database above ${DATABASE_COUNT - 1}`)
     }
     if (name === '') return skippedValue('key', ' without a name')
-    if (database === 0 && isCell(name))
+    if (database === 0 && isSubkey(name))
       return skippedValue('key', ' beginning with the bytes 00 ff')
     if (lengthForKeyLimit(this.#fullName(key)) > KEY_BYTES_MAX)
       return skippedValue('key', LONG_NAME)

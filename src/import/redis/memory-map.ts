@@ -6,7 +6,7 @@
  */
 import { VALUE_BYTES_MAX } from '../../api/limits.ts'
 import { runCommandStep } from '../../core/data-types/write/attempt.ts'
-import { cellValueBytes, visibleKeyType } from '../../core/data-types/read/reading.ts'
+import { mergedValueBytes, visibleKeyType } from '../../core/data-types/read/reading.ts'
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { Collection } from '../../api/data-types.ts'
 import { MODULES } from '../../core/data-types/types/all.ts'
@@ -88,9 +88,9 @@ export class MemoryMap {
 
   *#entries(key: string, kind: Collection): Generator<Entry> {
     const type = COLLECTIONS[kind]
-    for (const { field, value: cell } of entriesAt(this.#view, key, type.tag)) {
+    for (const { field, value: subkey } of entriesAt(this.#view, key, type.tag)) {
       const name = bytesOfLatin1(type.name === undefined ? '' : field)
-      const value = MODULES[kind].merged?.(cell) ?? cellValueBytes(cell)
+      const value = MODULES[kind].merged?.(subkey) ?? mergedValueBytes(subkey)
       yield type.value === undefined ? { name } : { name, value }
     }
   }

@@ -24,7 +24,7 @@ interface Slot {
   /** The line of the last command that wrote the key. */
   line: number
   skipped: Skipped | undefined
-  /** The expiry of a collection. In the map, each new TTL would rewrite all its cells, which takes quadratic time. */
+  /** The expiry of a collection. In the map, each new TTL would rewrite all its subkeys, which takes quadratic time. */
   expiresAt: number | undefined
 }
 

@@ -1,7 +1,7 @@
 /** Commands that Redis lacks: the state of the fleet, and concurrent values. Every client can read these replies. */
 import { CONVERGED_TIMEOUT_MS } from '../../api/limits.ts'
-import { cellName, readVisibleCellValues } from '../../core/data-types/index.ts'
-import { unexpiredCellItems } from '../../core/expiry/expiring.ts'
+import { encodeSubkey, visibleValuesOfSiblings } from '../../core/data-types/index.ts'
+import { unexpiredSiblings } from '../../core/expiry/expiring.ts'
 import { pollUntilConverged } from '../../api/ask-until.ts'
 import type { Arguments } from './arguments.ts'
 import { readCommand, connectionCommand } from './command.ts'
@@ -47,9 +47,9 @@ function siblingsReply(view: ReadView, args: Arguments): Reply {
   const isField = args.length > 2
   const isHere = isField ? existsWithType(view, key, 'hash') : stringAt(view, key) !== undefined
   if (!isHere) return []
-  const name = isField ? cellName(key, 'f', args.text(2)) : key
-  const items = unexpiredCellItems(view, key, name, view.wall)
-  return readVisibleCellValues(items, view.wall).map(({ value }) => value)
+  const name = isField ? encodeSubkey(key, 'f', args.text(2)) : key
+  const items = unexpiredSiblings(view, key, name, view.wall)
+  return visibleValuesOfSiblings(items, view.wall).map(({ value }) => value)
 }
 
 export const FLEET: Commands = {

@@ -1,9 +1,9 @@
 /** Hashes. */
 import {
-  cellValueBytes,
-  cellName,
+  mergedValueBytes,
+  encodeSubkey,
   increment,
-  readUnexpiredCell,
+  readMergedValue,
   RefusedWrite,
   setField,
 } from '../../core/data-types/index.ts'
@@ -28,8 +28,8 @@ import { entriesAt, elementNamesAt } from '../db/results.ts'
 
 function readHashField(view: ReadView, key: string, field: string): Uint8Array | null {
   if (!existsWithType(view, key, 'hash')) return null
-  const value = readUnexpiredCell(view, key, cellName(key, 'f', field), view.wall)
-  return value === undefined ? null : cellValueBytes(value)
+  const value = readMergedValue(view, key, encodeSubkey(key, 'f', field), view.wall)
+  return value === undefined ? null : mergedValueBytes(value)
 }
 
 function setFieldsWrite(args: Arguments, notify: Notify, name: string, reply?: Reply): Write {
@@ -55,7 +55,7 @@ function incrementField(txn: WriteTransaction, key: string, by: bigint, field: s
   }
 }
 
-const fieldValueReply = ({ field, value }: Entry): Reply[] => [field, cellValueBytes(value)]
+const fieldValueReply = ({ field, value }: Entry): Reply[] => [field, mergedValueBytes(value)]
 
 export const HASHES: Commands = {
   hset: writeCommand(-4, (args, notify) => setFieldsWrite(args, notify, 'hset')),
@@ -96,7 +96,7 @@ export const HASHES: Commands = {
   ),
   hkeys: readCommand(2, (view, args) => elementNamesAt(view, args.key(1), 'f')),
   hvals: readCommand(2, (view, args) =>
-    Array.from(entriesAt(view, args.key(1), 'f'), ({ value }) => cellValueBytes(value)),
+    Array.from(entriesAt(view, args.key(1), 'f'), ({ value }) => mergedValueBytes(value)),
   ),
   // oxlint-disable-next-line require-yield -- one page is one step
   hscan: scanCommand(-3, function* (view, args, cursors) {

@@ -1,8 +1,8 @@
 /** Keys of any data type. Rules: docs/internals/expiry.md#the-rules */
 import { COLLECTIONS, isCollection, PART_TAGS } from '../../api/data-types.ts'
 import {
-  cellValueBytes,
-  cellName,
+  mergedValueBytes,
+  encodeSubkey,
   DATABASE_COUNT,
   parseRedisInteger,
   visibleKeyType,
@@ -92,7 +92,7 @@ function randomKey(view: IndexedView, { database }: Arguments): string | null {
 
 /** Whether only tombstones are left of a key. It needs no search. */
 function isDeleted(replica: Replica, key: string): boolean {
-  return replica.hasOnlyTombstones(key) && replica.cellCounts.of(key) === undefined
+  return replica.hasOnlyTombstones(key) && replica.subkeyCounts.of(key) === undefined
 }
 
 /**
@@ -146,7 +146,7 @@ function encodingAt(view: ReadView, key: string): string | null {
   const kind: KeyKind | undefined = visibleKeyType(view, key, view.wall)
   if (kind === undefined) return null
   if (isCollection(kind)) return ENCODINGS[COLLECTIONS[kind].order ?? 'unordered']
-  const bytes = cellValueBytes(stringAt(view, key)!)
+  const bytes = mergedValueBytes(stringAt(view, key)!)
   if (parseRedisInteger(bytes) !== undefined) return 'int'
   return bytes.length <= 44 ? 'embstr' : 'raw'
 }
@@ -156,10 +156,10 @@ function estimateKeyMemory(view: ReadView, key: string): number | null {
   if (!keyExists(view, key)) return null
   const bytesIn = (name: string): number =>
     view.siblings(name).reduce((sum, item) => sum + estimateItemBytes(item), 0)
-  let bytes = bytesIn(key) + bytesIn(cellName(key, 't'))
+  let bytes = bytesIn(key) + bytesIn(encodeSubkey(key, 't'))
   for (const tag of PART_TAGS) {
     const sample: number[] = []
-    for (const name of view.cells(key, tag)) if (sample.push(bytesIn(name)) === SAMPLES_MAX) break
+    for (const name of view.subkeys(key, tag)) if (sample.push(bytesIn(name)) === SAMPLES_MAX) break
     const sum = sample.reduce((all, one) => all + one, 0)
     bytes += sample.length < SAMPLES_MAX ? sum : (sum / SAMPLES_MAX) * countElements(view, key, tag)
   }

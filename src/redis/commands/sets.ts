@@ -1,9 +1,9 @@
 /** Sets. */
 import {
   addMember,
-  cellName,
+  encodeSubkey,
   entriesInOrder,
-  readUnexpiredCell,
+  readMergedValue,
   removeCollectionElement,
 } from '../../core/data-types/index.ts'
 import type { NewCollection } from '../../core/data-types/index.ts'
@@ -33,7 +33,7 @@ import { existsWithType, keyExists } from '../db/values.ts'
 import { collectMembers, elementNamesAt, randomEntries, snapshotOfMembers } from '../db/results.ts'
 
 function hasMember(view: ReadView, key: string, member: string): number {
-  return readUnexpiredCell(view, key, cellName(key, 'm', member), view.wall) === undefined ? 0 : 1
+  return readMergedValue(view, key, encodeSubkey(key, 'm', member), view.wall) === undefined ? 0 : 1
 }
 
 /** Makes one set of several. Later writes do not change the result. */

@@ -1,5 +1,5 @@
 /** MULTI: commands that run together, after everything that was written before; and WATCH. */
-import { keyOfCell } from '../../core/data-types/index.ts'
+import { userKeyOf } from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { Reservation } from '../../core/map/request-memory.ts'
@@ -47,7 +47,7 @@ class Watch {
   }
 
   #isChanged(names: Iterable<string>): boolean {
-    for (const name of names) if (this.#keys.has(keyOfCell(name))) return true
+    for (const name of names) if (this.#keys.has(userKeyOf(name))) return true
     return false
   }
 }

@@ -1,12 +1,12 @@
 /** The keys of a client's database, as the client and as the core name them. */
-import { isCell, databasePrefix } from '../../core/data-types/index.ts'
+import { isSubkey, databasePrefix } from '../../core/data-types/index.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 
 export { databaseOf, belongsToDatabase, databasePrefix } from '../../core/data-types/index.ts'
 
 export function coreKey(database: number, key: string): string {
   if (database !== 0) return databasePrefix(database) + key
-  if (isCell(key)) throw new Refusal('ERR keys that begin with the bytes 00 ff are reserved')
+  if (isSubkey(key)) throw new Refusal('ERR keys that begin with the bytes 00 ff are reserved')
   return key
 }
 

@@ -10,7 +10,7 @@ import {
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
 import { isOrderedPartTag } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
-import { cellGenerations } from '../../core/expiry/expiring.ts'
+import { subkeyGenerations } from '../../core/expiry/expiring.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { outOfMemoryMessage } from '../../core/map/request-memory.ts'
 import type { Footprint, RequestMemory } from '../../core/map/request-memory.ts'
@@ -107,7 +107,7 @@ function createTransactionView(txn: WriteTransaction): IndexedView {
       return txn.hasKinds
     },
     siblings: (name) => txn.siblings(name),
-    cells: (key, tag, after) => txn.cells(key, tag, after),
+    subkeys: (key, tag, after) => txn.subkeys(key, tag, after),
     committed,
     budget: txn.budget,
     changed: (key, tag) => txn.changed(key, tag),
@@ -124,7 +124,7 @@ function createTransactionView(txn: WriteTransaction): IndexedView {
   }
 }
 
-/** How many parts a collection has. Inside a write, it reads only the cells that differ from the committed ones. */
+/** How many parts a collection has. Inside a write, it reads only the subkeys that differ from the committed ones. */
 export function countElements(view: ReadView, key: string, tag: PartTag): number {
   const { committed, wall } = view
   if (isOrderedPartTag(tag)) return getRankIndex(view, key, tag, wall).size
@@ -136,12 +136,12 @@ export function countElements(view: ReadView, key: string, tag: PartTag): number
   return size
 }
 
-/** Whether an uncommitted TTL may show or hide cells that have not changed themselves. */
+/** Whether an uncommitted TTL may show or hide subkeys that have not changed themselves. */
 function hasUncommittedTtlChange(view: ReadView, key: string): boolean {
   if (view.changed(key, 't').some(({ size }) => size > 0)) return true
-  const deadlines = new Map(cellGenerations(view, key).map(({ id, deadline }) => [id, deadline]))
+  const deadlines = new Map(subkeyGenerations(view, key).map(({ id, deadline }) => [id, deadline]))
   return view.committed.generations
-    .withCells(key)
+    .withSubkeys(key)
     .some(
       ({ id, deadline }) => deadline > view.wall !== (deadlines.get(id) ?? deadline) > view.wall,
     )

@@ -173,7 +173,7 @@ export function readRankRange(view: ReadView, ranks: Ranks, start: number, end: 
 /** Different parts of a hash or a set at random; with a negative count, ones that may repeat. Throws WRONGTYPE. */
 export function randomEntries(view: ReadView, key: string, tag: PartTag, count: number): Entry[] {
   if (!existsWithType(view, key, BY_TAG[tag].kind)) return []
-  const size = view.committed.cellCounts.of(key)?.[tag] ?? 0
+  const size = view.committed.subkeyCounts.of(key)?.[tag] ?? 0
   view.budget.reserve(sampleSize(count, size) * replyBytesPerEntry(tag))
   const wanted = Math.abs(count)
   if (isWorthSampling(view, key, tag, wanted)) {

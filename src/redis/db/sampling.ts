@@ -3,8 +3,8 @@
  * visible. If that keeps failing, few are visible, and the caller reads those.
  */
 import type { PartTag } from '../../api/data-types.ts'
-import { cellPrefix, keyOfCell, readUnexpiredCell } from '../../core/data-types/index.ts'
-import type { CellValue } from '../../core/data-types/index.ts'
+import { subkeyPrefix, userKeyOf, readMergedValue } from '../../core/data-types/index.ts'
+import type { MergedValue } from '../../core/data-types/index.ts'
 import { belongsToDatabase, databasePrefix } from './databases.ts'
 import type { ReadView } from './read-view.ts'
 import { keyExists } from './values.ts'
@@ -12,11 +12,11 @@ import { keyExists } from './values.ts'
 /** Draws that may fail, and further ones for each entry that is wanted. */
 const MISSES_MAX = 64
 const MISSES_EACH = 4
-const CELLS = cellPrefix('').slice(0, 2)
+const SUBKEY_PREFIX = subkeyPrefix('').slice(0, 2)
 
 export interface Entry {
   field: string
-  value: CellValue
+  value: MergedValue
 }
 
 /** The held items whose names share a prefix, by their ranks. */
@@ -29,7 +29,7 @@ const randomIndex = (count: number): number => Math.floor(Math.random() * count)
 
 /** Whether to draw `count` entries of a collection is quicker than to read all. */
 export function isWorthSampling(view: ReadView, key: string, tag: PartTag, count: number): boolean {
-  return view.committed.ranksWith(cellPrefix(key, tag)).count >= MISSES_MAX + MISSES_EACH * count
+  return view.committed.ranksWith(subkeyPrefix(key, tag)).count >= MISSES_MAX + MISSES_EACH * count
 }
 
 /** `count` visible entries of a collection, each as likely as any other. Undefined if too many draws have failed. */
@@ -39,16 +39,16 @@ export function sampleEntries(
   tag: PartTag,
   { count, mayRepeat }: { count: number; mayRepeat: boolean },
 ): Entry[] | undefined {
-  const prefix = cellPrefix(key, tag)
+  const prefix = subkeyPrefix(key, tag)
   const ranks = view.committed.ranksWith(prefix)
   const entries: Entry[] = []
   const drawn = new Set<string>()
   for (let misses = 0; entries.length < count;) {
-    const name = sampleCellName(view, ranks, view.changed(key, tag))
+    const name = sampleInternalKey(view, ranks, view.changed(key, tag))
     const value =
       name === undefined || drawn.has(name)
         ? undefined
-        : readUnexpiredCell(view, key, name, view.wall)
+        : readMergedValue(view, key, name, view.wall)
     if (name === undefined || value === undefined) {
       if (++misses > MISSES_MAX + MISSES_EACH * count) return undefined
       continue
@@ -59,8 +59,8 @@ export function sampleEntries(
   return entries
 }
 
-/** Draws the name of a committed or an uncommitted cell. Undefined where a name stands a second time, so that each has one chance. */
-function sampleCellName(
+/** Draws the name of a committed or an uncommitted subkey. Undefined where a name stands a second time, so that each has one chance. */
+function sampleInternalKey(
   { committed }: ReadView,
   { first, count }: Ranks,
   changed: readonly ReadonlySet<string>[],
@@ -87,23 +87,24 @@ function sampleCellName(
 export function sampleKey(view: ReadView, database: number): string | undefined {
   const { committed } = view
   const prefix = databasePrefix(database)
-  const cells = committed.ranksWith(cellPrefix(prefix).slice(0, -1))
+  const subkeys = committed.ranksWith(subkeyPrefix(prefix).slice(0, -1))
   const all = committed.ranksWith(prefix)
-  // In database 0, the cells and the other databases stand in the middle of the strings.
-  const between = database === 0 ? committed.ranksWith(CELLS) : { first: Infinity, count: 0 }
+  // In database 0, the subkeys and the other databases stand in the middle of the strings.
+  const between =
+    database === 0 ? committed.ranksWith(SUBKEY_PREFIX) : { first: Infinity, count: 0 }
   const strings = all.count - between.count
-  const keys = strings + Math.min(cells.count, committed.cellCounts.keys)
+  const keys = strings + Math.min(subkeys.count, committed.subkeyCounts.keys)
   if (keys === 0) return undefined
   for (let misses = 0; misses < MISSES_MAX; misses++) {
     const at = randomIndex(keys)
     const string = all.first + at
     const rank =
       at >= strings
-        ? cells.first + randomIndex(cells.count)
+        ? subkeys.first + randomIndex(subkeys.count)
         : string < between.first
           ? string
           : string + between.count
-    const key = keyOfCell(committed.nameAtRank(rank)!)
+    const key = userKeyOf(committed.nameAtRank(rank)!)
     if (belongsToDatabase(database, key) && keyExists(view, key)) return key
   }
   // Nearly all have expired, as in a cache at rest.

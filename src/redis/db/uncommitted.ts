@@ -4,8 +4,8 @@
  */
 import {
   visibleKeyType,
-  keyOfCell,
-  readUnexpiredCell,
+  userKeyOf,
+  readMergedValue,
   createCommittedView,
 } from '../../core/data-types/index.ts'
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
@@ -62,7 +62,7 @@ export class UncommittedKeys {
         ? txn.namesChanged()
         : txn.mutations.slice(this.#mark).map(({ name }) => name)
     const before = createCommittedView(txn.committed)
-    for (const key of new Set(Array.from(names, keyOfCell))) {
+    for (const key of new Set(Array.from(names, userKeyOf))) {
       if (!belongsToDatabase(this.#database, key)) continue
       const wasThere = visibleKeyType(before, key, txn.wall) !== undefined
       this.#differences.set(key, visibleKeyType(txn, key, txn.wall) !== undefined, wasThere)
@@ -93,7 +93,7 @@ export function elementCountDelta(view: MapView, key: string, tag: PartTag, wall
   const before = createCommittedView(view.committed)
   for (const log of logs) {
     for (const name of log.slice(parts.read.get(log))) {
-      const shows = (one: MapView): boolean => readUnexpiredCell(one, key, name, wall) !== undefined
+      const shows = (one: MapView): boolean => readMergedValue(one, key, name, wall) !== undefined
       parts.differences.set(name, shows(view), shows(before))
     }
     parts.read.set(log, log.length)

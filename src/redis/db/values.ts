@@ -1,19 +1,19 @@
 /** Strings and expiry times in the form of Redis. */
 import {
-  cellValueBytes,
+  mergedValueBytes,
   keyExpiryTime,
   visibleKeyType,
-  readUnexpiredCell,
+  readMergedValue,
 } from '../../core/data-types/index.ts'
-import type { CellValue, KeyKind, WriteTransaction } from '../../core/data-types/index.ts'
+import type { MergedValue, KeyKind, WriteTransaction } from '../../core/data-types/index.ts'
 import type { ReadView } from './read-view.ts'
 import { Failure } from '../resp/reply.ts'
 
 export const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong kind of value'
 
 /** The string of a key; undefined if the key does not exist. Throws WRONGTYPE for a collection. */
-export function stringAt(view: ReadView, key: string): CellValue | undefined {
-  const value = readUnexpiredCell(view, key, key, view.wall)
+export function stringAt(view: ReadView, key: string): MergedValue | undefined {
+  const value = readMergedValue(view, key, key, view.wall)
   if (value === undefined && view.hasKinds && visibleKeyType(view, key, view.wall) !== undefined) {
     throw new Failure(WRONG_TYPE)
   }
@@ -22,7 +22,7 @@ export function stringAt(view: ReadView, key: string): CellValue | undefined {
 
 export function bytesAt(view: ReadView, key: string): Uint8Array | null {
   const value = stringAt(view, key)
-  return value === undefined ? null : cellValueBytes(value)
+  return value === undefined ? null : mergedValueBytes(value)
 }
 
 /** Whether the key exists. Throws WRONGTYPE if it has another type. */

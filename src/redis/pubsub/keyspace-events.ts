@@ -6,19 +6,19 @@
  */
 import { BY_TAG } from '../../api/data-types.ts'
 import {
-  cellName,
+  encodeSubkey,
   isKeyTtlExpired,
   isTombstone,
   isVisible,
   keyTtlOf,
-  parseCell,
+  parseSubkey,
   listEndOf,
-  readUnexpiredCell,
+  readMergedValue,
   keyTtlState,
   isInGenerations,
 } from '../../core/data-types/index.ts'
-import type { Cell } from '../../core/data-types/index.ts'
-import { unexpiredCellItems } from '../../core/expiry/expiring.ts'
+import type { Subkey } from '../../core/data-types/index.ts'
+import { unexpiredSiblings } from '../../core/expiry/expiring.ts'
 import type { Generation } from '../../core/expiry/generation-index.ts'
 import type { Item } from '../../core/map/item.ts'
 import { databaseOf, userKey } from '../db/databases.ts'
@@ -120,26 +120,27 @@ export class KeyspaceEvents {
     const now = view()
     const emitted = new Set<string>()
     for (const name of names) {
-      const cell = parseCell(name)
-      const key = cell?.key ?? name
+      const subkey = parseSubkey(name)
+      const key = subkey?.key ?? name
       if (this.#pendingByKey.has(key)) {
         this.#changedWhilePending.set(key, view)
         continue
       }
-      if (this.#notifyExpired(now, key, cell)) continue
-      const event = cell === undefined ? eventOfString(now, key) : eventOfCell(now, name, cell)
+      if (this.#notifyExpired(now, key, subkey)) continue
+      const event =
+        subkey === undefined ? eventOfString(now, key) : eventOfSubkey(now, name, subkey)
       if (event === undefined || emitted.has(event + key)) continue
       emitted.add(event + key)
       this.#emit(event, key)
-      const isLast = cell !== undefined && !keyExists(now, key)
+      const isLast = subkey !== undefined && !keyExists(now, key)
       if (isLast && !emitted.has(`del${key}`)) this.#emit('del', key)
       if (isLast) emitted.add(`del${key}`)
     }
   }
 
   /** Says `expired` once, although the core may name the key again. Returns whether that is all that has happened. */
-  #notifyExpired(view: ReadView, key: string, cell: Cell | undefined): boolean {
-    const end = causeOfExpiry(view, key, cell)
+  #notifyExpired(view: ReadView, key: string, subkey: Subkey | undefined): boolean {
+    const end = causeOfExpiry(view, key, subkey)
     if (end === undefined || keyExists(view, key)) return false
     const deadline = 'id' in end ? end.deadline : 0
     if (this.#notifiedDeadlines.get(end) !== deadline) this.#emit('expired', key)
@@ -156,51 +157,55 @@ export class KeyspaceEvents {
   }
 }
 
-/** The expired generation, or the TTL of format 1, that may be why the core has named a key or one of its cells. */
+/** The expired generation, or the TTL of format 1, that may be why the core has named a key or one of its subkeys. */
 function causeOfExpiry(
   view: ReadView,
   key: string,
-  cell: Cell | undefined,
+  subkey: Subkey | undefined,
 ): Generation | Item | undefined {
   const { generations } = view.committed
-  const isOfKey = cell === undefined || cell.tag === 'e'
-  const values = view.siblings(isOfKey ? key : cellName(key, cell.tag, cell.field))
+  const isOfKey = subkey === undefined || subkey.tag === 'e'
+  const values = view.siblings(isOfKey ? key : encodeSubkey(key, subkey.tag, subkey.field))
   const all = [
     ...values.flatMap((item) => (isTombstone(item) ? [] : (generations.of(item) ?? []))),
-    ...(isOfKey ? generations.withCells(key) : []),
+    ...(isOfKey ? generations.withSubkeys(key) : []),
   ]
   const expired = all.filter(({ deadline }) => deadline <= view.wall)
   const [latest] = expired.sort((a, b) => b.deadline - a.deadline)
   if (latest !== undefined) return latest
   if (isKeyTtlExpired(view, key, view.wall)) return keyTtlOf(view, key)!.item
   // A string of format 1 has its own TTL.
-  const strings = cell === undefined ? values.filter((item) => !isVisible(item, view.wall)) : []
+  const strings = subkey === undefined ? values.filter((item) => !isVisible(item, view.wall)) : []
   return strings.sort((a, b) => b.expiry - a.expiry)[0]
 }
 
 function eventOfString(view: ReadView, key: string): string | undefined {
-  const value = readUnexpiredCell(view, key, key, view.wall)
+  const value = readMergedValue(view, key, key, view.wall)
   if (typeof value?.number === 'string') return 'incrbyfloat'
   if (value !== undefined) return value.number === undefined ? 'set' : 'incrby'
   return keyExists(view, key) ? undefined : 'del'
 }
 
-function eventOfCell(view: ReadView, name: string, { key, tag, field }: Cell): string | undefined {
+function eventOfSubkey(
+  view: ReadView,
+  name: string,
+  { key, tag, field }: Subkey,
+): string | undefined {
   if (tag === 't' || tag === 'e') {
     if (!keyExists(view, key)) return undefined
     return expiryAt(view, key) === 0 ? 'persist' : 'expire'
   }
-  const isHere = readUnexpiredCell(view, key, name, view.wall) !== undefined
+  const isHere = readMergedValue(view, key, name, view.wall) !== undefined
   if (!isHere && wasAlreadyHidden(view, key, name)) return undefined
   if (isHere && tag === 'list' && listEndOf(field) === 'left') return 'lpush'
   const { add, remove } = BY_TAG[tag]
   return isHere ? add : (remove ?? 'lrem')
 }
 
-/** Whether a changed cell was hidden already, so that readers see no change. */
+/** Whether a changed subkey was hidden already, so that readers see no change. */
 function wasAlreadyHidden(view: ReadView, key: string, name: string): boolean {
   const items = view.siblings(name)
-  if (items.length > 0 && unexpiredCellItems(view, key, name, view.wall).length === 0) return true
+  if (items.length > 0 && unexpiredSiblings(view, key, name, view.wall).length === 0) return true
   const wasHidden = (item: Item): boolean =>
     !isVisible(item, view.wall) &&
     isInGenerations(item, keyTtlState(view, key, item.expiry - 1).hidden)

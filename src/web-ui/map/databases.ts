@@ -1,5 +1,5 @@
 /**
- * The numbered databases of Redis clients. The keys of all but database 0 have a prefix (`core/data-types/cells/databases.ts`),
+ * The numbered databases of Redis clients. The keys of all but database 0 have a prefix (`core/data-types/keys/databases.ts`),
  * which the page keeps in its requests, and does not show.
  */
 export const DATABASE_NUMBERS = Array.from({ length: 16 }, (_, number) => number)

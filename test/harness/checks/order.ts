@@ -18,7 +18,7 @@ import { short } from '../fleet-text.ts'
 import type { SimCluster, Observer, SimNode } from '../fleet.ts'
 import { readBatch } from './batch-account.ts'
 import { check } from './check-failure.ts'
-import { isExpiryRecordName } from '../../../src/core/data-types/cells/cells.ts'
+import { isExpiryRecordName } from '../../../src/core/data-types/keys/subkeys.ts'
 import { isTombstone } from '../../../src/core/data-types/counter/item-counts.ts'
 
 interface Mutation extends Dot {

@@ -1,5 +1,5 @@
-/** The ranks of a sorted set or a list say what its cells say. */
-import type { MapView } from '../../../src/core/data-types/cells/map-view.ts'
+/** The ranks of a sorted set or a list say what its subkeys say. */
+import type { MapView } from '../../../src/core/data-types/keys/map-view.ts'
 import { getRankIndex } from '../../../src/core/data-types/read/ordered.ts'
 import { entriesOf } from '../../../src/core/data-types/read/reading.ts'
 import { mergeScores } from '../../../src/core/data-types/read/scores.ts'

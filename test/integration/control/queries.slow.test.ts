@@ -133,7 +133,7 @@ function randomQueries(served: ServedMap): void {
   const replace = useReplacements()
 
   /** Writes keys, of which some are deleted or have expired. Returns the visible ones of each database. */
-  async function fill(random: Seeded, hasKeysWithCellPrefix: boolean) {
+  async function fill(random: Seeded, hasKeysWithSubkeyPrefix: boolean) {
     const maps = Array.from({ length: 16 }, () => new Map<string, Fields | undefined>())
     const used = new Set<string>()
     const all: Operation[] = []
@@ -142,7 +142,7 @@ function randomQueries(served: ServedMap): void {
       const database = random.pick(DATABASE_NUMBERS)
       const name = word(random, 1, 4)
       const whole = databasePrefix(database) + name
-      if (used.has(whole) || (!hasKeysWithCellPrefix && name.startsWith('\0\xff'))) continue
+      if (used.has(whole) || (!hasKeysWithSubkeyPrefix && name.startsWith('\0\xff'))) continue
       used.add(whole)
       const key = bytes(whole)
       const { writes, fields } = drawKey(random, key)
@@ -153,7 +153,7 @@ function randomQueries(served: ServedMap): void {
       else maps[database]!.set(name, fields)
       if (fate === 'has a TTL') all.push({ op: 'expire', key, expiresAt: now + 9 * HOUR_MS })
     }
-    if (hasKeysWithCellPrefix) {
+    if (hasKeysWithSubkeyPrefix) {
       all.push({ op: 'put', key: bytes('\0\xffaaaaa'), value: bytes('1') })
       maps[0]!.set('\0\xffaaaaa', undefined)
     }

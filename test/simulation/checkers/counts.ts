@@ -1,6 +1,6 @@
 /** What a replica counts without reading must be what a reader finds. */
 import { PART_TAGS } from '../../../src/api/data-types.ts'
-import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
+import { userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
 import {
   countKeys,
   entriesOf,
@@ -34,5 +34,5 @@ export function checkCounts(replica: Replica, keys: Iterable<string>, wall: numb
 
 /** The keys of which a replica holds an item, visible or not. */
 export function keysIn(replica: Replica): string[] {
-  return [...new Set(Array.from(replica.fromKey(''), ({ key }) => keyOfCell(key)))]
+  return [...new Set(Array.from(replica.fromKey(''), ({ key }) => userKeyOf(key)))]
 }

@@ -1,5 +1,5 @@
 /** What a single node collects because its clock is fast stays on its peers until it really expires (E19). */
-import { isExpiryRecordName, keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
+import { isExpiryRecordName, userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
 import { generationOf } from '../../../src/core/expiry/generation.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
@@ -41,7 +41,7 @@ export class FastClockChecker implements Observer {
         const item = isCollected === true ? replica.held(dot.actor, dot.counter) : undefined
         const isValue = item !== undefined && !isExpiryRecordName(item.key)
         const deadline = isValue
-          ? (replica.generations.get(keyOfCell(item.key), generationOf(item))?.deadline ?? 0)
+          ? (replica.generations.get(userKeyOf(item.key), generationOf(item))?.deadline ?? 0)
           : 0
         // An item that any other write has removed may go.
         this.#early.set(

@@ -17,7 +17,7 @@ import { ListOrder } from './list-order.ts'
 import type { Timed } from './list-order.ts'
 import type { Exchange } from '../../harness/redis-fleet.ts'
 import {
-  cellsText,
+  elementsText,
   FIXED_PREFIX,
   hundredths,
   modelDoes,
@@ -53,7 +53,7 @@ interface Write extends Timed {
   stamp: Stamp
   label: string
   type: Type
-  cell: string
+  subkey: string
   /** In hundredths. Zero for a member of a set, and for an element of a list. */
   value: bigint
   keeps: Keeps
@@ -138,25 +138,25 @@ export class KeyOracle {
     const joined = possible
       .filter(({ earliest, latest }) => earliest <= before.deadline && before.deadline <= latest)
       .flatMap(({ write }) => write.generations)
-    const isNew = effect.does === 'replace' || before.cells.size === 0
+    const isNew = effect.does === 'replace' || before.subkeys.size === 0
     const generations = isNew
       ? [this.#begin(effect.does === 'replace' ? effect.deadline : Infinity)]
       : [...new Set(joined)]
     const heard = this.#writes.filter((write) => mayKnow(stamp.knew, write.stamp))
     const time = { atLeast: wall, atMost: Math.max(wall, ...heard.map(({ atMost }) => atMost)) }
     if (effect.does === 'push')
-      this.#order.pushed(effect.cells, { ...time, label, isLeft: effect.isLeft })
+      this.#order.pushed(effect.subkeys, { ...time, label, isLeft: effect.isLeft })
     const isFixed =
       effect.does === 'replace' &&
       effect.deadline !== Infinity &&
       this.#key.startsWith(FIXED_PREFIX)
-    for (const cell of cellsOf(effect) ?? ['']) {
+    for (const subkey of subkeysOf(effect) ?? ['']) {
       const write: Write = {
         ...time,
         stamp,
         label,
         type,
-        cell,
+        subkey,
         value: effect.does === 'push' ? 0n : hundredths(effect.value),
         keeps: effect.does === 'put' ? effect.keeps : undefined,
         isIncrement: effect.does === 'add',
@@ -259,9 +259,10 @@ export class KeyOracle {
 
   /** SET, DEL and the removal of a part also remove what has expired on their node: elsewhere it may have been extended. */
   #remove(stamp: Stamp, label: string, type: Type, effect: Effect, live: Verdict[]): void {
-    const cells = cellsOf(effect)
+    const subkeys = subkeysOf(effect)
     for (const write of this.#writes) {
-      const isMeant = cells === undefined || (write.type === type && cells.includes(write.cell))
+      const isMeant =
+        subkeys === undefined || (write.type === type && subkeys.includes(write.subkey))
       if (!isMeant || !mayKnow(stamp.knew, write.stamp)) continue
       write.mayBeRemovedBy.push(stamp)
       const isHeld = surelyKnows(stamp.knew, write.stamp) && !write.mayBeCollected
@@ -297,9 +298,11 @@ export class KeyOracle {
   #check(who: string, wall: number, view: View, verdicts: Verdict[]): Set<Write> {
     const at = (): string => `${who} at ${timeText(wall)} has ${this.#key} = ${viewText(view)}`
     const shown: Verdict[] = []
-    for (const [cell, text] of view.cells) {
-      const ofCell = verdicts.filter(({ write }) => write.type === view.type && write.cell === cell)
-      shown.push(...(text === '' ? addsOf(ofCell, at) : partsOf(text, ofCell, at)))
+    for (const [subkey, text] of view.subkeys) {
+      const ofSubkey = verdicts.filter(
+        ({ write }) => write.type === view.type && write.subkey === subkey,
+      )
+      shown.push(...(text === '' ? addsOf(ofSubkey, at) : partsOf(text, ofSubkey, at)))
     }
     for (const { write, ban } of shown) {
       check(ban === undefined, ban?.[0] ?? '', () => `${at()}, with ${write.label}, ${ban![1]}`)
@@ -309,22 +312,22 @@ export class KeyOracle {
     const live = verdicts.filter(({ mustBeLive }) => mustBeLive)
     for (const one of verdicts) {
       if (!one.mustBeLive && (!one.isExtended || this.isExcused || this.mayAlarmFollow)) continue
-      const { type, cell, isIncrement, value, label } = one.write
+      const { type, subkey, isIncrement, value, label } = one.write
       if (view.type !== undefined && hides(view.type, type)) continue
       // Of concurrent strings one is shown, and one add of a member is as good as another.
       const isThere = isIncrement
         ? shown.includes(one)
-        : (value === 0n && view.cells.has(cell)) ||
-          shown.some(({ write }) => write.cell === cell && !write.isIncrement)
+        : (value === 0n && view.subkeys.has(subkey)) ||
+          shown.some(({ write }) => write.subkey === subkey && !write.isIncrement)
       const property = one.mustBeLive ? 'lost' : 'lost without an alarm'
       check(isThere && type === view.type, property, () => `${at()}, without ${label}`)
     }
-    if (view.type === 'list') this.#order.read([...view.cells.keys()], at)
+    if (view.type === 'list') this.#order.read([...view.subkeys.keys()], at)
     for (const { write } of view.type === 'zset' ? shown : []) {
       const isRight = write.isIncrement || mayWin(write, verdicts)
       check(isRight, 'wrong winner', () => `${at()}, with ${write.label}`)
     }
-    if (view.cells.size > 0) {
+    if (view.subkeys.size > 0) {
       const least = Math.max(wall + 1, ...[...live, ...shown].map(({ earliest }) => earliest))
       const most = Math.max(...verdicts.map(({ ban, latest }) => (ban === undefined ? latest : 0)))
       check(view.deadline >= least, 'TTL too short', () => `${at()}, not ${untilText(least)}`)
@@ -338,18 +341,18 @@ function hides(shown: Type, other: Type): boolean {
   return TYPES.indexOf(shown) < TYPES.indexOf(other)
 }
 
-/** The cells that a command writes or removes. Undefined for the whole key. */
-function cellsOf(effect: Effect): readonly string[] | undefined {
-  if ('cell' in effect) return [effect.cell]
-  return 'cells' in effect ? effect.cells : undefined
+/** The subkeys that a command writes or removes. Undefined for the whole key. */
+function subkeysOf(effect: Effect): readonly string[] | undefined {
+  if ('subkey' in effect) return [effect.subkey]
+  return 'subkeys' in effect ? effect.subkeys : undefined
 }
 
 /** Concurrent ZADDs of a member give the score that one machine would have after taking them in the order of their times. */
 function mayWin(winner: Write, verdicts: readonly Verdict[]): boolean {
   const rivals = verdicts
     .filter(
-      ({ write: { type, cell, isIncrement }, ban }) =>
-        type === 'zset' && cell === winner.cell && !isIncrement && ban === undefined,
+      ({ write: { type, subkey, isIncrement }, ban }) =>
+        type === 'zset' && subkey === winner.subkey && !isIncrement && ban === undefined,
     )
     .sort((a, b) => a.write.atLeast - b.write.atLeast)
   const commute = rivals.every(
@@ -391,12 +394,12 @@ function checkAsRedis(
   const mayShorten = hasSeveral && effect.does === 'remove'
   const isUncovered =
     mayUncover &&
-    cellsOf(effect) !== undefined &&
-    view.cells.size === 0 &&
+    subkeysOf(effect) !== undefined &&
+    view.subkeys.size === 0 &&
     after.type !== before.type
   const isSame =
     after.type === view.type &&
-    cellsText(after) === cellsText(view) &&
+    elementsText(after) === elementsText(view) &&
     (after.deadline === view.deadline ||
       (after.deadline < view.deadline ? mayShorten : mayOutlast && effect.does === 'expire'))
   const isRight = answer === expected && (isSame || isUncovered)
@@ -465,12 +468,12 @@ function latestOf({ generations, ttls }: Write, known: Known): number {
 }
 
 /** The writes whose sum a number is: increments, and at most one string. */
-function partsOf(text: string, ofCell: Verdict[], at: () => string): Verdict[] {
+function partsOf(text: string, ofSubkey: Verdict[], at: () => string): Verdict[] {
   check(/^[1-9]\d*(?:\.\d?[1-9])?$/.test(text), 'digits', at)
   let rest = hundredths(text)
   const parts: Verdict[] = []
   // Each value is greater than all smaller ones together.
-  for (const one of ofCell.toSorted((a, b) => Number(b.write.value - a.write.value))) {
+  for (const one of ofSubkey.toSorted((a, b) => Number(b.write.value - a.write.value))) {
     if (one.write.value > rest) continue
     rest -= one.write.value
     parts.push(one)
@@ -481,11 +484,11 @@ function partsOf(text: string, ofCell: Verdict[], at: () => string): Verdict[] {
 }
 
 /** The add that shows a member, if only one can; the latest if none can. */
-function addsOf(ofCell: Verdict[], at: () => string): Verdict[] {
-  check(ofCell.length > 0, 'invented', () => `${at()}, with a member that nobody added`)
-  const possible = ofCell.filter(({ ban }) => ban === undefined)
+function addsOf(ofSubkey: Verdict[], at: () => string): Verdict[] {
+  check(ofSubkey.length > 0, 'invented', () => `${at()}, with a member that nobody added`)
+  const possible = ofSubkey.filter(({ ban }) => ban === undefined)
   if (possible.length > 0) return possible.length === 1 ? possible : []
-  return [ofCell.findLast(({ ban }) => ban?.[0] !== 'invented') ?? ofCell[0]!]
+  return [ofSubkey.findLast(({ ban }) => ban?.[0] !== 'invented') ?? ofSubkey[0]!]
 }
 
 function timeText(wall: number): string {
@@ -497,7 +500,7 @@ function untilText(deadline: number): string {
 }
 
 export function viewText(view: View): string {
-  return view.cells.size === 0
+  return view.subkeys.size === 0
     ? 'nil'
-    : `${view.type} ${cellsText(view)} ${untilText(view.deadline)}`
+    : `${view.type} ${elementsText(view)} ${untilText(view.deadline)}`
 }

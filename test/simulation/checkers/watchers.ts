@@ -1,10 +1,10 @@
 /** A watcher of every key on each node. It reads a key when it is told of a change, and so must always know what reads show. */
 import type { CoreEffect } from '../../../src/core/events.ts'
-import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
+import { userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { SimNode } from '../../harness/fleet.ts'
 import type { RedisFleet } from '../../harness/redis-fleet.ts'
-import { cellsText } from '../../harness/redis-model.ts'
+import { elementsText } from '../../harness/redis-model.ts'
 
 export class Watchers {
   readonly #fleet: RedisFleet
@@ -29,11 +29,11 @@ export class Watchers {
     isCommit: boolean,
   ): void {
     const names = effects.flatMap((effect) => (effect.type === 'changed' ? [...effect.keys] : []))
-    const notified = new Set(names.map(keyOfCell))
+    const notified = new Set(names.map(userKeyOf))
     const values = this.#values.get(node) ?? new Map<string, string>()
     this.#values.set(node, values)
     for (const key of keys) {
-      const [before, now] = [values.get(key), cellsText(this.#fleet.view(node, key))]
+      const [before, now] = [values.get(key), elementsText(this.#fleet.view(node, key))]
       values.set(key, now)
       if (before === undefined) continue
       check(now === before || notified.has(key), 'no event', () => {

@@ -10,7 +10,7 @@ import type { Observer } from '../../harness/fleet-options.ts'
 import type { SimNode } from '../../harness/fleet.ts'
 import { holdTheSame, RedisFleet, runOf } from '../../harness/redis-fleet.ts'
 import type { Exchange } from '../../harness/redis-fleet.ts'
-import { cellsText, typeFor } from '../../harness/redis-model.ts'
+import { elementsText, typeFor } from '../../harness/redis-model.ts'
 import type { Words } from '../../harness/redis-model.ts'
 import type { Causes } from '../causes.ts'
 import { checkCounts, keysIn } from '../checkers/counts.ts'
@@ -223,7 +223,7 @@ export class CommandClients implements Observer {
       key.isOld ||= exchange.format === 1
       const stamp = this.#knowledge.stamp(node, first)
       // In format 1 a write also races with the purge of its key, which each node does by itself.
-      if (key.hasTtl && before.cells.size === 0) key.isSerial = false
+      if (key.hasTtl && before.subkeys.size === 0) key.isSerial = false
       if (after.deadline !== Infinity) {
         key.hasTtl = true
         this.lastDeadline = Math.max(this.lastDeadline, after.deadline)
@@ -296,7 +296,7 @@ export class CommandClients implements Observer {
 
   expect(key: string, value: string): void {
     this.agree()
-    const found = cellsText(this.#fleet.view(this.#fleet.running[0]!, key))
+    const found = elementsText(this.#fleet.view(this.#fleet.running[0]!, key))
     check(found === value, 'expected', () => `${key} is ${found}, not ${value}`)
   }
 
@@ -318,7 +318,7 @@ export class CommandClients implements Observer {
       if (this.#hasOldRaces(key)) this.#checkPersisted(name, key)
   }
 
-  /** What format 1 promises despite races: a PERSIST that no later command saw keeps its cells (K10). */
+  /** What format 1 promises despite races: a PERSIST that no later command saw keeps its subkeys (K10). */
   #checkPersisted(name: string, { latest, stamps }: Key): void {
     const [node] = this.#fleet.running as [SimNode]
     for (const { stamp, exchange } of latest.values()) {
@@ -331,7 +331,7 @@ export class CommandClients implements Observer {
       )
         continue
       const view = this.#fleet.view(node, name)
-      const isKept = [...after.cells.keys()].every((cell) => view.cells.has(cell))
+      const isKept = [...after.subkeys.keys()].every((subkey) => view.subkeys.has(subkey))
       check(
         isKept,
         'lost',

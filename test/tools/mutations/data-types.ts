@@ -120,13 +120,13 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'to add a member that is there writes nothing',
     world,
     file: 'data-types/format1/writing.js',
-    find: `    txn.mutate(name, currentCellItems(txn, name), { expiry });`,
+    find: `    txn.mutate(name, currentSiblings(txn, name), { expiry });`,
     replace: `    if (isNew)
-        txn.mutate(name, currentCellItems(txn, name), { expiry });`,
+        txn.mutate(name, currentSiblings(txn, name), { expiry });`,
   },
   {
     name: 'K9',
-    what: 'cells whose writers did not know of the end of their key stay',
+    what: 'subkeys whose writers did not know of the end of their key stay',
     world,
     file: 'data-types/format1/expiry-writes.js',
     find: `(isVisible(item, wall) && !isInGenerations(item, names))`,
@@ -145,8 +145,8 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'a new life does not say that it has no end',
     world,
     file: 'data-types/format1/expiry-writes.js',
-    find: `writeTtlCell(txn, key, { until: 0, goesOn: [], over: [...generations] });`,
-    replace: `writeTtlCell(txn, key, { goesOn: [], over: [...generations] }, Math.max(...generations));`,
+    find: `writeTtlSubkey(txn, key, { until: 0, goesOn: [], over: [...generations] });`,
+    replace: `writeTtlSubkey(txn, key, { goesOn: [], over: [...generations] }, Math.max(...generations));`,
   },
   {
     name: 'K9 longest',
@@ -157,8 +157,8 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     replace: `if (latest === undefined)`,
   },
   {
-    name: 'K9 cells',
-    what: 'a key gets an end, and its cells get none that is later',
+    name: 'K9 subkeys',
+    what: 'a key gets an end, and its subkeys get none that is later',
     world,
     file: 'data-types/format1/writing.js',
     find: `(held) => until !== 0 && isRight(held)`,
@@ -166,7 +166,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'K10',
-    what: 'to remove the end of a key writes only those cells again that have one',
+    what: 'to remove the end of a key writes only those subkeys again that have one',
     world,
     file: 'data-types/format1/writing.js',
     find: `(held) => until !== 0 && isRight(held)`,

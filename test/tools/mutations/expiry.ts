@@ -100,9 +100,9 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'HDEL and SREM leave alone what has expired',
     world,
     file: 'data-types/write/format2.js',
-    find: `    clearCell(txn, key, name);
+    find: `    clearInternalKey(txn, key, name);
     return wasThere;`,
-    replace: `    if (wasThere) clearCell(txn, key, name);
+    replace: `    if (wasThere) clearInternalKey(txn, key, name);
     return wasThere;`,
   },
   {
@@ -272,7 +272,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E10',
-    what: 'the items of a cell are collected with one dot',
+    what: 'the items of a subkey are collected with one dot',
     world,
     file: 'expiry/gc/deleting.js',
     find: `    for (const item of items)
@@ -323,7 +323,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     name: 'E12',
     what: 'watchers are told when expired items are collected',
     world,
-    file: 'data-types/hooks/cell-changes.js',
+    file: 'data-types/hooks/subkey-changes.js',
     find: `Infinity) > expiredUntil;`,
     replace: `Infinity) > -Infinity;`,
   },
@@ -331,7 +331,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     name: 'E12 fixed',
     what: 'watchers are told when a value goes whose fixed TTL has ended',
     world,
-    file: 'data-types/hooks/cell-changes.js',
+    file: 'data-types/hooks/subkey-changes.js',
     find: `item.expiry > expiredUntil;`,
     replace: `true;`,
   },

@@ -22,11 +22,11 @@ describe('layering of the core:', () => {
     assert.deepEqual(matchesIn(isReplication, OF_DATA_TYPES), [])
   })
 
-  it('format 1 is imported only through its index, and its TTL codec by ttl-cell.ts', () => {
+  it('format 1 is imported only through its index, and its TTL codec by ttl-subkey.ts', () => {
     const internals = /format1\/(?!index\.ts)[\w-]+\.ts(?=')/g
     assert.deepEqual(
       matchesIn(() => true, internals),
-      ['data-types/cells/ttl-cell.ts: format1/expiry.ts'],
+      ['data-types/keys/ttl-subkey.ts: format1/expiry.ts'],
     )
   })
 

@@ -1,16 +1,16 @@
 /** How an operator sees the removals that are held back. */
 import assert from 'node:assert/strict'
 import { fromBinary } from '../../../src/core/dots/bytes.ts'
-import { cellName } from '../../../src/core/data-types/cells/cells.ts'
+import { encodeSubkey } from '../../../src/core/data-types/keys/subkeys.ts'
 import type { EngineView } from '../../../src/core/view.ts'
 import { toHeldRemovalsView } from '../../../src/daemon/data/removals.ts'
 
 describe('the list of removals that are held back', () => {
   it('groups the fields of a hash under its key, with wall-clock times', () => {
     const held = [
-      { key: cellName('hash', 'f', 'x'), peer: 'b', since: 100, items: [{}, {}] },
+      { key: encodeSubkey('hash', 'f', 'x'), peer: 'b', since: 100, items: [{}, {}] },
       { key: 'plain', peer: 'c', since: 200, items: [{}] },
-      { key: cellName('hash', 'f', 'y'), peer: 'b', since: 300, items: [{}] },
+      { key: encodeSubkey('hash', 'f', 'y'), peer: 'b', since: 300, items: [{}] },
     ]
     const view = { removalsHeld: () => held, doubts: () => ({ removals: 7 }) }
     assert.deepEqual(

@@ -1,6 +1,6 @@
 /** How a daemon recovers after a failed commit. */
 import assert from 'node:assert/strict'
-import { keysFrom } from '../../../src/core/data-types/cells/user-keys.ts'
+import { keysFrom } from '../../../src/core/data-types/keys/user-keys.ts'
 import { ITEM, MAP } from '../../../src/core/map/records/record-layout.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'

@@ -1,6 +1,6 @@
 /** A daemon whose store failed once and was opened again, and a peer that knew it before. */
 import assert from 'node:assert/strict'
-import { keysFrom } from '../../../src/core/data-types/cells/user-keys.ts'
+import { keysFrom } from '../../../src/core/data-types/keys/user-keys.ts'
 import { REOPEN_MIN_MS } from '../../../src/daemon/engine/core-driver.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { HearsayError } from '../../../src/errors.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import { toBinary } from '../../../src/core/dots/bytes.ts'
-import { keysFrom } from '../../../src/core/data-types/cells/user-keys.ts'
+import { keysFrom } from '../../../src/core/data-types/keys/user-keys.ts'
 import { Watchers } from '../../../src/daemon/data/watchers.ts'
 import type { WatchEvent } from '../../../src/api/daemon.ts'
 import { Views } from '../../../src/daemon/data/views.ts'

@@ -7,7 +7,7 @@ import type { WatchPosition } from '../../../src/core/map/change-log/missed.ts'
 import { boundAt } from '../../../src/core/map/replica.ts'
 import { Watchers } from '../../../src/daemon/data/watchers.ts'
 import type { OrderState, WatchEvent } from '../../../src/api/daemon.ts'
-import { DATABASES } from '../../../src/core/data-types/cells/databases.ts'
+import { DATABASES } from '../../../src/core/data-types/keys/databases.ts'
 import { soon } from '../../harness/turns.ts'
 
 /** A map in which commit number N leads to state N. Its log begins with `logFrom`. */

@@ -1,7 +1,7 @@
 /** The commands that ask about other daemons: HEARSAY.* and WAIT. */
 import assert from 'node:assert/strict'
 import type { Question } from '../../../src/core/asking.ts'
-import { cellName } from '../../../src/core/data-types/cells/cells.ts'
+import { encodeSubkey } from '../../../src/core/data-types/keys/subkeys.ts'
 import type { Fleet } from '../../../src/redis/commands/command.ts'
 import { dialogues, WRONG_TYPE } from '../../harness/redis-dialogues.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
@@ -50,7 +50,9 @@ describe('Redis commands about the fleet:', () => {
     await client.say('HSET h f early')
     redis.clock.tick(1)
     const value = Buffer.from('late')
-    await redis.driver.submitCommand((txn) => txn.mutate(cellName('h', 'f', 'f'), [], { value }))
+    await redis.driver.submitCommand((txn) =>
+      txn.mutate(encodeSubkey('h', 'f', 'f'), [], { value }),
+    )
     assert.equal(await client.say('HGET h f; HEARSAY.SIBLINGS h f'), '"late"; *["late" "early"]')
   })
 

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { toBinary } from '../../../src/core/dots/bytes.ts'
 import { COLLECTIONS, isCollection } from '../../../src/api/data-types.ts'
 import {
-  cellValueBytes,
+  mergedValueBytes,
   entriesOf,
   visibleKeyType,
-  readUnexpiredCell,
+  readMergedValue,
   runStep,
   readVisibleValues,
   UNFINISHED,
@@ -85,11 +85,11 @@ for (const [format, cases] of [
       const add = (name: string, value: string): unknown =>
         parts.set(name, [...(parts.get(name) ?? []), value])
       for (const key of keys) {
-        const string = readUnexpiredCell(view, key, key, Date.now())
-        if (string !== undefined) add('', toBinary(cellValueBytes(string)))
+        const string = readMergedValue(view, key, key, Date.now())
+        if (string !== undefined) add('', toBinary(mergedValueBytes(string)))
         for (const { kind, tag } of Object.values(COLLECTIONS)) {
           for (const { field, value } of entriesOf(view, key, tag, Date.now())) {
-            const text = toBinary(cellValueBytes(value))
+            const text = toBinary(mergedValueBytes(value))
             add(kind === 'list' ? text : field, `${kind} ${text}`)
           }
         }

@@ -33,7 +33,7 @@ describe('large Redis sets and hashes', () => {
         return findSiblings(name)
       }
       assert.match(await say(line), expected)
-      assert.ok(reads < 200, `${reads} cells were read`)
+      assert.ok(reads < 200, `${reads} subkeys were read`)
     })
   }
 

@@ -17,10 +17,10 @@
  */
 import { peerHashOfActor } from '../../dots/dot.ts'
 import type { Item } from '../../map/item.ts'
-import { keyOfCell } from '../cells/cells.ts'
+import { userKeyOf } from '../keys/subkeys.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { unexpiredCellItems } from '../../expiry/expiring.ts'
-import { keyTtlOf } from '../cells/ttl-cell.ts'
+import { unexpiredSiblings } from '../../expiry/expiring.ts'
+import { keyTtlOf } from '../keys/ttl-subkey.ts'
 import { itemsToMerge } from '../counter/own-counts.ts'
 import { decodeItemCounts, isTombstone, isVisible } from '../read/reading.ts'
 import {
@@ -35,18 +35,18 @@ import {
   mergeCounts,
 } from '../counter/shards.ts'
 import type { Counts, Shards } from '../counter/shards.ts'
-import { tombstoneExpiry, hasOnlyShardsOf } from '../cells/cell-items.ts'
+import { tombstoneExpiry, hasOnlyShardsOf } from '../keys/subkey-items.ts'
 import { rewriteWithNewDot } from '../write/renewing.ts'
 
 /**
- * Rewrites the items of a cell that this daemon should compact now. Returns whether work remains
+ * Rewrites the items of a subkey that this daemon should compact now. Returns whether work remains
  * for later.
  */
-export function compactCell(txn: WriteTransaction, name: string): boolean {
-  const key = keyOfCell(name)
+export function compactInternalKey(txn: WriteTransaction, name: string): boolean {
+  const key = userKeyOf(name)
   if (txn.clockInDoubt) return true
   if (!txn.rules.mayCompact(txn, key)) return false
-  const items = unexpiredCellItems(txn, key, name, txn.wall).filter((item) =>
+  const items = unexpiredSiblings(txn, key, name, txn.wall).filter((item) =>
     isVisible(item, txn.wall),
   )
   const { minus } = mergeCounts(items.map(decodeItemCounts))

@@ -9,13 +9,13 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { isCell, keyOfCell, parseCell, sumByTag } from '../cells/cells.ts'
+import { isSubkey, userKeyOf, parseSubkey, sumByTag } from '../keys/subkeys.ts'
 import type { Command } from '../write/transaction.ts'
-import { keyTtlOf } from '../cells/ttl-cell.ts'
+import { keyTtlOf } from '../keys/ttl-subkey.ts'
 import { visibleKeyType, createCommittedView } from '../read/reading.ts'
 import { peerHashOfActor } from '../../dots/dot.ts'
-import { compactCell } from './compaction.ts'
-import { cellsAfter } from '../cells/cell-items.ts'
+import { compactInternalKey } from './compaction.ts'
+import { subkeysAfter } from '../keys/subkey-items.ts'
 import {
   expiredTtlStillHidesData,
   removeOrphanTtl,
@@ -53,7 +53,7 @@ interface CompactorHost {
 /** The cursor of a TTL check in progress. */
 interface TtlCheck {
   key: string
-  /** The last cell checked. */
+  /** The last subkey checked. */
   last: string | undefined
   /** Monotonic time of the next step. */
   at: number
@@ -88,10 +88,10 @@ export class Compactor implements Part {
   }
 
   onCommitted(change: Change, { mono }: Now): void {
-    if (!change.cells.hasKinds) return
+    if (!change.subkeys.hasKinds) return
     this.#scanAt ??= mono + this.#addJitter(SCAN_INTERVAL_MS)
     for (const { key: name } of change.removed) {
-      if (isCell(name)) this.#checkIfOnlyTtlIsLeft(keyOfCell(name), mono)
+      if (isSubkey(name)) this.#checkIfOnlyTtlIsLeft(userKeyOf(name), mono)
     }
     for (const item of change.added) {
       const name = item.key
@@ -99,8 +99,8 @@ export class Compactor implements Part {
         if (item.hasCounts) this.#trackUndatedIncrement(name)
         continue
       }
-      const cell = isCell(name) ? parseCell(name) : undefined
-      if (cell?.tag === 't') this.#enqueueTtlCheck(cell.key, mono)
+      const subkey = isSubkey(name) ? parseSubkey(name) : undefined
+      if (subkey?.tag === 't') this.#enqueueTtlCheck(subkey.key, mono)
     }
   }
 
@@ -117,7 +117,7 @@ export class Compactor implements Part {
    * the orphaned TTL can be removed.
    */
   #checkIfOnlyTtlIsLeft(key: string, mono: number): void {
-    const counts = this.#host.replica.cellCounts.of(key)
+    const counts = this.#host.replica.subkeyCounts.of(key)
     if (counts !== undefined && counts.t > 0 && sumByTag(counts) === 0)
       this.#enqueueTtlCheck(key, mono)
   }
@@ -136,7 +136,7 @@ export class Compactor implements Part {
       (this.#scanCursor === undefined ? this.#addJitter(SCAN_INTERVAL_MS) : SCAN_PAUSE_MS)
   }
 
-  /** Runs one step of the queued TTL checks, and returns the cells that may need compaction. */
+  /** Runs one step of the queued TTL checks, and returns the subkeys that may need compaction. */
   #checkTtls({ mono, wall }: Now): string[] {
     const names: string[] = []
     const view = createCommittedView(this.#host.replica)
@@ -144,7 +144,7 @@ export class Compactor implements Part {
     for (;;) {
       const checked = (this.#currentCheck ??= this.#dequeueTtlCheck(mono))
       if (checked === undefined || checked.at > mono) return names
-      for (const name of cellsAfter(view, checked.key, checked.last)) {
+      for (const name of subkeysAfter(view, checked.key, checked.last)) {
         if (left-- === 0) {
           checked.at = mono + SCAN_PAUSE_MS
           return names
@@ -159,7 +159,7 @@ export class Compactor implements Part {
     }
   }
 
-  /** Whether only the key's TTL cell is left, because concurrent removals emptied the key. */
+  /** Whether only the key's TTL subkey is left, because concurrent removals emptied the key. */
   #hasOnlyTtl(key: string, wall: number): boolean {
     const view = createCommittedView(this.#host.replica)
     return keyTtlOf(view, key)?.until === 0 && visibleKeyType(view, key, wall) === undefined
@@ -202,7 +202,7 @@ export class Compactor implements Part {
     return peerHashOfActor(actor) === this.#host.peer
   }
 
-  /** Runs one step of the scan in expiry order, and returns the cells that may need compaction. */
+  /** Runs one step of the scan in expiry order, and returns the subkeys that may need compaction. */
   #scanStep({ wall }: Now): string[] {
     const names = new Set<string>()
     let left = SCAN_ITEMS
@@ -221,8 +221,8 @@ export class Compactor implements Part {
 
   /** Whether this daemon wrote the item, and the item would expire before its key does. */
   #expiresBeforeKey(item: Item): boolean {
-    if (!this.#isOwn(item) || parseCell(item.key)?.tag === 't') return false
-    const keyTtl = keyTtlOf(createCommittedView(this.#host.replica), keyOfCell(item.key))
+    if (!this.#isOwn(item) || parseSubkey(item.key)?.tag === 't') return false
+    const keyTtl = keyTtlOf(createCommittedView(this.#host.replica), userKeyOf(item.key))
     return keyTtl !== undefined && (keyTtl.until === 0 || item.expiry < keyTtl.until)
   }
 
@@ -231,9 +231,9 @@ export class Compactor implements Part {
    * old data of its key. If so, schedules a write that replaces the TTL or deletes that data.
    */
   keeps(item: Item, { wall }: Now): boolean {
-    const cell = isCell(item.key) ? parseCell(item.key) : undefined
-    if (cell?.tag !== 't') return false
-    const { key } = cell
+    const subkey = isSubkey(item.key) ? parseSubkey(item.key) : undefined
+    if (subkey?.tag !== 't') return false
+    const { key } = subkey
     if (!expiredTtlStillHidesData(createCommittedView(this.#host.replica), key, item, wall))
       return false
     if (!this.#pendingSweeps.has(key)) {
@@ -256,7 +256,7 @@ function makeCompactCommand(names: readonly string[]): Command<void> {
   return (txn) => {
     for (; at < names.length; at++) {
       txn.step.yieldIfFull()
-      compactCell(txn, names[at]!)
+      compactInternalKey(txn, names[at]!)
     }
   }
 }

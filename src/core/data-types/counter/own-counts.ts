@@ -1,10 +1,10 @@
 /**
- * Computes this daemon's counter state in a cell after an increment.
+ * Computes this daemon's counter state in a subkey after an increment.
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
 import type { Item } from '../../map/item.ts'
-import { hasOnlyShardsOf } from '../cells/cell-items.ts'
+import { hasOnlyShardsOf } from '../keys/subkey-items.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import {
   hasOldShards,

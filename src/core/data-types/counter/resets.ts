@@ -13,7 +13,7 @@
  */
 import { KIND_PART } from '../../map/item.ts'
 import type { Item, Lifetime } from '../../map/item.ts'
-import { tombstoneExpiry, isUnexpiredForWrite, hasOnlyShardsOf } from '../cells/cell-items.ts'
+import { tombstoneExpiry, isUnexpiredForWrite, hasOnlyShardsOf } from '../keys/subkey-items.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { deadlineOfItem, createUnexpiredFilter } from '../../expiry/expiring.ts'
 import { generationOf } from '../../expiry/generation.ts'

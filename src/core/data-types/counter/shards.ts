@@ -2,7 +2,7 @@
  * The state of a counter: a PN-counter CRDT with observed resets. Merging is commutative,
  * associative and idempotent.
  *
- * A *shard* holds the increments that one actor (one run of a daemon) made to one cell. After
+ * A *shard* holds the increments that one actor (one run of a daemon) made to one subkey. After
  * `RETENTION_MS` without an increment, the actor starts a new shard. A shard's id is the dot of its
  * first increment, and `sum` is its running total as of the actor's sequence number `at`. `plus`
  * holds the totals, `minus` the totals that resets had observed, and the value is the difference.
@@ -25,7 +25,7 @@ export const RETENTION_MS = 7 * 24 * 60 * 60_000
 /** A shard that has been idle this long is folded into its daemon's summary shard. */
 const PAST_AFTER_MS = 2 * RETENTION_MS
 /**
- * Maximum shards per daemon and cell. Further increments are rejected, so that a reset of several
+ * Maximum shards per daemon and subkey. Further increments are rejected, so that a reset of several
  * daemons' shards still fits the decoder's limit.
  */
 export const OWN_SHARDS_MAX = 4_096
@@ -114,7 +114,7 @@ export function sumShards(shards: Shards): bigint {
 }
 
 /**
- * Merges the counts of several items of one cell. `minus` is also merged into `plus`: an increment
+ * Merges the counts of several items of one subkey. `minus` is also merged into `plus`: an increment
  * that a reset observed did happen, even if no other item still has it.
  */
 export function mergeCounts(counts: readonly Counts[]): Counts {

@@ -7,18 +7,18 @@ import { NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { isTooLongForFormat1 } from '../../map/key-length.ts'
 import type { Replica } from '../../map/replica.ts'
-import { cellName, isExpiryRecordName, keyOfCell, parseCell } from '../cells/cells.ts'
+import { encodeSubkey, isExpiryRecordName, userKeyOf, parseSubkey } from '../keys/subkeys.ts'
 import { BY_TAG, isPartTag } from '../../../api/data-types.ts'
-import { cellsAfter } from '../cells/cell-items.ts'
+import { subkeysAfter } from '../keys/subkey-items.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
-import { cellGenerations } from '../../expiry/expiring.ts'
+import { subkeyGenerations } from '../../expiry/expiring.ts'
 import { generationOf } from '../../expiry/generation.ts'
 import type { Generation } from '../../expiry/generation-index.ts'
 import { isVisible } from '../read/reading.ts'
 import { rewriteWithNewDot } from '../write/renewing.ts'
 import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
-import { removeKeyTtl, liveGenerationsOfKey, writeTtlCell } from './expiry-writes.ts'
-import { isHiddenByKeyTtl, keyTtlOf, keyTtlState } from '../cells/ttl-cell.ts'
+import { removeKeyTtl, liveGenerationsOfKey, writeTtlSubkey } from './expiry-writes.ts'
+import { isHiddenByKeyTtl, keyTtlOf, keyTtlState } from '../keys/ttl-subkey.ts'
 import type { Format1Progress } from '../write/progress.ts'
 
 /**
@@ -42,10 +42,10 @@ export function convertFormat1Ttl(
     !isHiddenByKeyTtl(state, item) &&
     !isTombstone(item)
   if (state.isOver) return
-  const hasCells = cellGenerations(txn, key).some(
+  const hasSubkeys = subkeyGenerations(txn, key).some(
     ({ counts }) => (hasEnd ? counts.old : counts.timed) > 0,
   )
-  for (const name of hasCells ? cellsAfter(txn, key, progress.converted, isTimed) : [key]) {
+  for (const name of hasSubkeys ? subkeysAfter(txn, key, progress.converted, isTimed) : [key]) {
     txn.step.yieldIfFull()
     for (const item of txn.siblings(name).filter(isTimed)) {
       rewriteWithNewDot(txn, name, item, {
@@ -90,7 +90,7 @@ export function revertToFormat1Command(blocked: (key: string) => void): Command<
       const isWanted = (item: Item): boolean =>
         generation.has(item) && (item.generation !== undefined || deadline !== NEVER)
       txn.step.yieldIfFull()
-      const isString = generation.cells === undefined && !txn.siblings(key).some(hasShards)
+      const isString = generation.subkeys === undefined && !txn.siblings(key).some(hasShards)
       if (
         last === undefined &&
         !isString &&
@@ -98,14 +98,14 @@ export function revertToFormat1Command(blocked: (key: string) => void): Command<
         deadline !== NEVER &&
         generation.values > 0
       ) {
-        writeTtlCell(
+        writeTtlSubkey(
           txn,
           key,
           { until: deadline, goesOn: [], over: liveGenerationsOfKey(txn, key).over },
           deadline,
         )
       }
-      for (const name of cellsAfter(txn, key, last, isWanted)) {
+      for (const name of subkeysAfter(txn, key, last, isWanted)) {
         if (last !== undefined) txn.step.yieldIfFull()
         for (const item of txn.siblings(name).filter(isWanted)) {
           if (isExpired) txn.mutate(name, [item])
@@ -133,7 +133,7 @@ function findLongNamedTombstones(replica: Replica): Item[] {
 function hasLongName(replica: Replica, item: Item): boolean {
   if (isExpiryRecordName(item.key) || isTombstone(item)) return false
   if (isTooLongForFormat1(item.key)) return true
-  if (!item.hasCounts || !isTooLongForFormat1(cellName(keyOfCell(item.key), 't'))) return false
+  if (!item.hasCounts || !isTooLongForFormat1(encodeSubkey(userKeyOf(item.key), 't'))) return false
   return (replica.generations.of(item)?.deadline ?? NEVER) !== NEVER
 }
 
@@ -142,13 +142,13 @@ function findFormat2Key(replica: Replica, wall: number): string | undefined {
   for (const item of replica.fromKey('')) {
     const isNewType = item.generation !== undefined && needsFormat2(item)
     if (!isNewType && !hasLongName(replica, item)) continue
-    if ((replica.generations.of(item)?.deadline ?? NEVER) > wall) return keyOfCell(item.key)
+    if ((replica.generations.of(item)?.deadline ?? NEVER) > wall) return userKeyOf(item.key)
   }
   return undefined
 }
 
 function needsFormat2(item: Item): boolean {
-  const tag = parseCell(item.key)?.tag
+  const tag = parseSubkey(item.key)?.tag
   if (isPartTag(tag) && BY_TAG[tag].format > 1) return true
   return (
     item.hasCounts &&

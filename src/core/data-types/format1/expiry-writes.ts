@@ -1,14 +1,14 @@
 /**
- * Writes and removes the format 1 TTL cell of a key (`expiry.ts`), and deletes the leftovers of
+ * Writes and removes the format 1 TTL subkey of a key (`expiry.ts`), and deletes the leftovers of
  * earlier generations.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { KIND_PART } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { cellsAfter, tombstoneExpiry } from '../cells/cell-items.ts'
-import { cellName } from '../cells/cells.ts'
-import type { MapView } from '../cells/map-view.ts'
+import { subkeysAfter, tombstoneExpiry } from '../keys/subkey-items.ts'
+import { encodeSubkey } from '../keys/subkeys.ts'
+import type { MapView } from '../keys/map-view.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import {
   encodeKeyTtl,
@@ -18,7 +18,7 @@ import {
   pickGenerationExpiry,
   generationIdsOfExpiries,
 } from './expiry.ts'
-import { hasTtlCell, isInGenerations, isKeyTtlExpired, keyTtlOf } from '../cells/ttl-cell.ts'
+import { hasTtlSubkey, isInGenerations, isKeyTtlExpired, keyTtlOf } from '../keys/ttl-subkey.ts'
 import type { KeyTtl, Generations } from './expiry.ts'
 import { isVisible, visibleKeyType } from '../read/reading.ts'
 import { rewriteWithNewDot } from '../write/renewing.ts'
@@ -35,16 +35,16 @@ export function prepareExpiryForWrite(
 ): { expiry: number; isNew: boolean } {
   const isNew = isKeyTtlExpired(txn, key, txn.wall)
   if (isNew) beginGeneration(txn, key)
-  // The TTL cell holds only the tombstone of an earlier generation.
-  else if (hasTtlCell(txn, key) && keyTtlOf(txn, key) === undefined) {
-    writeTtlCell(txn, key, { until: 0, goesOn: [], over: liveGenerationsOfKey(txn, key).over })
+  // The TTL subkey holds only the tombstone of an earlier generation.
+  else if (hasTtlSubkey(txn, key) && keyTtlOf(txn, key) === undefined) {
+    writeTtlSubkey(txn, key, { until: 0, goesOn: [], over: liveGenerationsOfKey(txn, key).over })
   }
   return { expiry: keyTtlOf(txn, key)?.item.expiry ?? 0, isNew }
 }
 
 /**
  * Starts a new TTL generation of an expired key. The old values are hidden, not removed, because a
- * peer may have extended the TTL (K9 hide-expired-cells).
+ * peer may have extended the TTL (K9 hide-expired-subkeys).
  *
  * Values that were written without knowledge of the TTL get an expiry that assigns them to the old
  * generation. That expiry is far in the future, because a TTL extension may still arrive.
@@ -52,23 +52,23 @@ export function prepareExpiryForWrite(
 function beginGeneration(txn: WriteTransaction, key: string): void {
   const { over } = liveGenerationsOfKey(txn, key)
   if (over.length > GENERATIONS_MAX) {
-    deleteLeftoverCells(txn, key, true)
-    return writeTtlCell(txn, key, { until: 0, goesOn: [], over: [] })
+    deleteLeftoverSubkeys(txn, key, true)
+    return writeTtlSubkey(txn, key, { until: 0, goesOn: [], over: [] })
   }
-  const keyTtl = over[0] ?? ttlRetentionEnd(txn.siblings(cellName(key, 't')))
+  const keyTtl = over[0] ?? ttlRetentionEnd(txn.siblings(encodeSubkey(key, 't')))
   const names = generationIdsOfExpiries([...over, keyTtl])
   const expiry = pickGenerationExpiry(txn.wall + RETENTION_MS, keyTtl, over)
   const generations = new Set(over)
   const isUnaware = (item: Item): boolean =>
     isVisible(item, txn.wall) && !isInGenerations(item, names) && !isTombstone(item)
-  for (const name of cellsAfter(txn, key, undefined, isUnaware)) {
+  for (const name of subkeysAfter(txn, key, undefined, isUnaware)) {
     for (const item of txn.siblings(name).filter(isUnaware)) {
       txn.step.yieldIfFull()
       rewriteWithNewDot(txn, name, item, { expiry })
       generations.add(expiry)
     }
   }
-  writeTtlCell(txn, key, { until: 0, goesOn: [], over: [...generations] })
+  writeTtlSubkey(txn, key, { until: 0, goesOn: [], over: [...generations] })
 }
 
 /**
@@ -78,7 +78,7 @@ function beginGeneration(txn: WriteTransaction, key: string): void {
  */
 export function removeKeyTtl(txn: WriteTransaction, key: string): void {
   if (keyTtlOf(txn, key) === undefined) return
-  const name = cellName(key, 't')
+  const name = encodeSubkey(key, 't')
   const old = txn.siblings(name)
   const expiry = Math.min(ttlRetentionEnd(old), tombstoneExpiry(txn, old))
   if (expiry === 0) return void txn.mutate(name, old)
@@ -88,14 +88,14 @@ export function removeKeyTtl(txn: WriteTransaction, key: string): void {
 
 /** Removes the TTL of a key that has lost its last value, field or member. */
 export function removeOrphanTtl(txn: WriteTransaction, key: string): void {
-  // The cells of an expired key may still be live on a peer that extended its TTL
-  // (K9 hide-expired-cells).
-  if (!hasTtlCell(txn, key) || isKeyTtlExpired(txn, key, txn.wall)) return
+  // The subkeys of an expired key may still be live on a peer that extended its TTL
+  // (K9 hide-expired-subkeys).
+  if (!hasTtlSubkey(txn, key) || isKeyTtlExpired(txn, key, txn.wall)) return
   if (visibleKeyType(txn, key, txn.wall) === undefined) removeKeyTtl(txn, key)
 }
 
 export function liveGenerationsOfKey(txn: WriteTransaction, key: string): Generations {
-  return liveGenerations(txn.siblings(cellName(key, 't')), txn.wall)
+  return liveGenerations(txn.siblings(encodeSubkey(key, 't')), txn.wall)
 }
 
 /**
@@ -107,8 +107,8 @@ export function firstUsableExpiry(txn: WriteTransaction, key: string, until: num
 }
 
 /** Overwrites a key's format 1 TTL with `end`. `expiry` is when the key's items are purged. */
-export function writeTtlCell(txn: WriteTransaction, key: string, end: KeyTtl, expiry = 0): void {
-  const name = cellName(key, 't')
+export function writeTtlSubkey(txn: WriteTransaction, key: string, end: KeyTtl, expiry = 0): void {
+  const name = encodeSubkey(key, 't')
   const old = txn.siblings(name)
   // When the key loses its TTL, still record its latest former expiry. That time determines how
   // long a later tombstone of the TTL must be kept.
@@ -118,12 +118,12 @@ export function writeTtlCell(txn: WriteTransaction, key: string, end: KeyTtl, ex
 }
 
 /**
- * Deletes the cells of an expired key that would not expire by themselves, because their writers
- * did not know the TTL. With `all`, deletes the key's other format 1 cells too.
+ * Deletes the subkeys of an expired key that would not expire by themselves, because their writers
+ * did not know the TTL. With `all`, deletes the key's other format 1 subkeys too.
  */
-export function deleteLeftoverCells(txn: WriteTransaction, key: string, all = false): void {
+export function deleteLeftoverSubkeys(txn: WriteTransaction, key: string, all = false): void {
   const isLeft = createLeftoverFilter(txn, key, txn.wall, all)
-  for (const name of cellsAfter(txn, key, undefined, isLeft)) {
+  for (const name of subkeysAfter(txn, key, undefined, isLeft)) {
     const left = txn.siblings(name).filter(isLeft)
     if (left.length === 0) continue
     txn.step.yieldIfFull()
@@ -131,14 +131,14 @@ export function deleteLeftoverCells(txn: WriteTransaction, key: string, all = fa
   }
 }
 
-/** Returns a filter for the items that `deleteLeftoverCells` deletes. */
+/** Returns a filter for the items that `deleteLeftoverSubkeys` deletes. */
 function createLeftoverFilter(
   view: MapView,
   key: string,
   wall: number,
   all = false,
 ): (item: Item) => boolean {
-  const { goesOn, over } = liveGenerations(view.siblings(cellName(key, 't')), wall)
+  const { goesOn, over } = liveGenerations(view.siblings(encodeSubkey(key, 't')), wall)
   const names = generationIdsOfExpiries([...goesOn, ...over])
   return (item) =>
     item.generation === undefined &&
@@ -160,7 +160,7 @@ export function expiredTtlStillHidesData(
   // Another TTL or a new generation may have replaced the expired one.
   if (!isKeyTtlExpired(view, key, wall)) return false
   const isLeft = createLeftoverFilter(view, key, wall)
-  for (const name of cellsAfter(view, key, undefined, isLeft)) {
+  for (const name of subkeysAfter(view, key, undefined, isLeft)) {
     if (view.siblings(name).some(isLeft)) return true
   }
   return false
@@ -174,8 +174,8 @@ export function expiredTtlStillHidesData(
  * list, because such a generation may still be live on a peer.
  */
 export function cleanUpExpiredKeyTtl(txn: WriteTransaction, key: string, end: Item): void {
-  if (isKeyTtlExpired(txn, key, txn.wall)) deleteLeftoverCells(txn, key)
-  const name = cellName(key, 't')
+  if (isKeyTtlExpired(txn, key, txn.wall)) deleteLeftoverSubkeys(txn, key)
+  const name = encodeSubkey(key, 't')
   const { over } = liveGenerations([end], txn.wall)
   if (over.length === 0 || !txn.siblings(name).includes(end)) return
   const expiry = Math.max(...over)

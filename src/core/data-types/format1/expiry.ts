@@ -1,19 +1,19 @@
 /**
- * The TTL of a counter, hash or set in format 1: when the key expires, and which cells belong to an
+ * The TTL of a counter, hash or set in format 1: when the key expires, and which subkeys belong to an
  * earlier generation. It never affects a format 2 item.
  *
- * An expired key can be recreated before its old cells have expired. Those cells must not be
+ * An expired key can be recreated before its old subkeys have expired. Those subkeys must not be
  * removed: a partitioned daemon may have extended the TTL, and the removal would reach it later.
  * They are hidden instead.
  *
- * To tell old cells from new ones, each generation has an id, called its *name*: the last four
- * digits of its cells' expiry time. The key's TTL cell lists the ended generations that may still
- * have cells. If concurrent writes left siblings in the TTL cell, a generation is live if any
+ * To tell old subkeys from new ones, each generation has an id, called its *name*: the last four
+ * digits of its subkeys' expiry time. The key's TTL subkey lists the ended generations that may still
+ * have subkeys. If concurrent writes left siblings in the TTL subkey, a generation is live if any
  * sibling says so, and the latest deadline wins.
  *
- * The value of a TTL cell is `until;goes on;over`: the key's deadline, then the cell expiry times
+ * The value of a TTL subkey is `until;goes on;over`: the key's deadline, then the subkey expiry times
  * of the live generations and of the ended ones. Empty trailing parts are omitted. The TTL item's
- * own expiry is that of the current cells, so neither list repeats it.
+ * own expiry is that of the current subkeys, so neither list repeats it.
  */
 import type { Item } from '../../map/item.ts'
 
@@ -35,7 +35,7 @@ const TEXT = /^(\d{1,16})?(?:;([\d,]*))?(?:;([\d,]*))?$/
  */
 export const EXPIRY_MAX = Number.MAX_SAFE_INTEGER - NAMES
 
-/** The latest cell expiry of each live and each ended generation, in wall-clock milliseconds. */
+/** The latest subkey expiry of each live and each ended generation, in wall-clock milliseconds. */
 export interface Generations {
   goesOn: readonly number[]
   over: readonly number[]
@@ -141,7 +141,7 @@ function latestPerGeneration(expiries: readonly number[]): number[] {
 }
 
 /**
- * Encodes the value of a TTL cell. `expiry` is that of the TTL item and of its generation's cells;
+ * Encodes the value of a TTL subkey. `expiry` is that of the TTL item and of its generation's subkeys;
  * 0 for never.
  */
 export function encodeKeyTtl({ until, goesOn, over }: KeyTtl, expiry: number): Uint8Array {

@@ -4,16 +4,16 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { GENERATION_ZERO } from '../../expiry/generation.ts'
-import { hasOnlyShardsOf } from '../cells/cell-items.ts'
+import { hasOnlyShardsOf } from '../keys/subkey-items.ts'
 import { keyExpiryTime, visibleKeyType } from '../read/reading.ts'
 import type { FormatRules } from '../write/format-rules.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { isKeyTtlExpired } from '../cells/ttl-cell.ts'
+import { isKeyTtlExpired } from '../keys/ttl-subkey.ts'
 import * as writing from './writing.ts'
 
 export const FORMAT_1: FormatRules<WriteTransaction> = {
-  // The cells of an expired key may still be live on a peer that extended its TTL
-  // (K9 hide-expired-cells).
+  // The subkeys of an expired key may still be live on a peer that extended its TTL
+  // (K9 hide-expired-subkeys).
   removesExpired: false,
   mayCompact: (txn, key) => !isKeyTtlExpired(txn, key, txn.wall),
 
@@ -24,16 +24,17 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
   },
   putFixedString: (txn, key, value, until, observed) =>
     writing.replaceString(txn, key, value, { until, isFixed: true }, observed),
-  stringsOf: writing.currentCellItems,
+  stringsOf: writing.currentSiblings,
   removeStrings(txn, key, items) {
-    if (items.length > 0 && !isKeyTtlExpired(txn, key, txn.wall)) writing.clearCell(txn, key, items)
+    if (items.length > 0 && !isKeyTtlExpired(txn, key, txn.wall))
+      writing.clearInternalKey(txn, key, items)
   },
 
   addPart: (txn, { key, name }, _kind, value) =>
     value === undefined
       ? writing.addMember(txn, key, name)
       : writing.setField(txn, key, name, value),
-  removePart: writing.removeCell,
+  removePart: writing.removeSubkey,
   removeAllParts: writing.clearFields,
 
   beginIncrement(txn, { key, name }) {
@@ -64,7 +65,7 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
     return lifetime
   },
   removeReplaced(txn, key, name, old) {
-    if (old.length === txn.siblings(name).length) writing.removeCell(txn, key, name)
+    if (old.length === txn.siblings(name).length) writing.removeSubkey(txn, key, name)
   },
   endReplacement: () => undefined,
 

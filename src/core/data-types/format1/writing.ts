@@ -8,11 +8,11 @@
  */
 import { KIND_PART, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
-import { cellsAfter, tombstoneExpiry, isUnexpiredForWrite } from '../cells/cell-items.ts'
+import { subkeysAfter, tombstoneExpiry, isUnexpiredForWrite } from '../keys/subkey-items.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
-import { keyOfCell } from '../cells/cells.ts'
+import { userKeyOf } from '../keys/subkeys.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { visibleKeyType, readCell } from '../read/reading.ts'
+import { visibleKeyType, mergeSiblings } from '../read/reading.ts'
 import { rewriteWithNewDot } from '../write/renewing.ts'
 import { NO_SHARDS, mergeCounts } from '../counter/shards.ts'
 import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
@@ -21,15 +21,15 @@ import {
   removeOrphanTtl,
   prepareExpiryForWrite,
   liveGenerationsOfKey,
-  writeTtlCell,
+  writeTtlSubkey,
 } from './expiry-writes.ts'
 import {
   isInGenerations,
-  hasTtlCell,
+  hasTtlSubkey,
   isKeyTtlExpired,
   keyTtlOf,
   keyTtlState,
-} from '../cells/ttl-cell.ts'
+} from '../keys/ttl-subkey.ts'
 import {
   EXPIRY_MAX,
   isExpiryOfGenerations,
@@ -39,18 +39,18 @@ import {
 } from './expiry.ts'
 import type { Format1Progress } from '../write/progress.ts'
 
-/** The stored items of a cell, except those left from before the key expired and was recreated. */
-export function currentCellItems(txn: WriteTransaction, name: string): readonly Item[] {
+/** The stored items of a subkey, except those left from before the key expired and was recreated. */
+export function currentSiblings(txn: WriteTransaction, name: string): readonly Item[] {
   return filterLiveGenerations(
     txn.siblings(name),
-    keyTtlState(txn, keyOfCell(name), txn.wall).hidden,
+    keyTtlState(txn, userKeyOf(name), txn.wall).hidden,
   )
 }
 
 function filterLiveItems(
   txn: WriteTransaction,
   name: string,
-  items = currentCellItems(txn, name),
+  items = currentSiblings(txn, name),
 ): Item[] {
   return items.filter((item) => isUnexpiredForWrite(txn, item))
 }
@@ -84,19 +84,19 @@ export function replaceString(
     return dot
   }
   const shown = isKeyTtlExpired(txn, key, txn.wall) ? [] : filterLiveItems(txn, key)
-  const items = observed ?? currentCellItems(txn, key)
+  const items = observed ?? currentSiblings(txn, key)
   const minus = mergeCounts(shown.map(decodeItemCounts)).plus
   const counts = { plus: NO_SHARDS, minus }
-  const hasTtl = hasTtlCell(txn, key)
+  const hasTtl = hasTtlSubkey(txn, key)
   const { over } = liveGenerationsOfKey(txn, key)
   if (until === 0 || (minus.size === 0 && !hasTtl)) {
     txn.mutate(key, items, { value, expiry: until, isFixed, counts })
-    if (hasTtl) writeTtlCell(txn, key, { until, goesOn: [], over })
+    if (hasTtl) writeTtlSubkey(txn, key, { until, goesOn: [], over })
     return dot
   }
-  const expiry = pickGenerationExpiry(paddedCellExpiry(txn, until), undefined, over)
+  const expiry = pickGenerationExpiry(paddedSubkeyExpiry(txn, until), undefined, over)
   txn.mutate(key, items, { value, expiry, isFixed, counts })
-  writeTtlCell(txn, key, { until, goesOn: [], over }, expiry)
+  writeTtlSubkey(txn, key, { until, goesOn: [], over }, expiry)
   return dot
 }
 
@@ -109,10 +109,10 @@ export function setField(
 ): boolean {
   const { expiry } = prepareExpiryForWrite(txn, key)
   const shown = filterLiveItems(txn, name)
-  const isNew = readCell(shown, txn.wall) === undefined
+  const isNew = mergeSiblings(shown, txn.wall) === undefined
   const minus = mergeCounts(shown.map(decodeItemCounts)).plus
   const counts = { plus: NO_SHARDS, minus }
-  txn.mutate(name, currentCellItems(txn, name), { value, expiry, counts })
+  txn.mutate(name, currentSiblings(txn, name), { value, expiry, counts })
   return isNew
 }
 
@@ -122,33 +122,33 @@ export function setField(
  */
 export function addMember(txn: WriteTransaction, key: string, name: string): boolean {
   const { expiry } = prepareExpiryForWrite(txn, key)
-  const isNew = readCell(filterLiveItems(txn, name), txn.wall) === undefined
-  txn.mutate(name, currentCellItems(txn, name), { expiry })
+  const isNew = mergeSiblings(filterLiveItems(txn, name), txn.wall) === undefined
+  txn.mutate(name, currentSiblings(txn, name), { expiry })
   return isNew
 }
 
 /** HDEL or SREM of one field or member. Returns whether it existed. */
-export function removeCell(txn: WriteTransaction, key: string, name: string): boolean {
+export function removeSubkey(txn: WriteTransaction, key: string, name: string): boolean {
   if (isKeyTtlExpired(txn, key, txn.wall)) return false
-  const wasThere = readCell(filterLiveItems(txn, name), txn.wall) !== undefined
+  const wasThere = mergeSiblings(filterLiveItems(txn, name), txn.wall) !== undefined
   if (!wasThere) return false
-  clearCell(txn, name)
+  clearInternalKey(txn, name)
   removeOrphanTtl(txn, key)
   return true
 }
 
 /**
- * DEL. Returns whether the key existed. The TTL cell is removed last, because it may hide other
- * cells. A very large key takes several commits.
+ * DEL. Returns whether the key existed. The TTL subkey is removed last, because it may hide other
+ * subkeys. A very large key takes several commits.
  *
- * An expired key is left alone: its cells expire by themselves, and may still be live on a peer
- * (K9 hide-expired-cells).
+ * An expired key is left alone: its subkeys expire by themselves, and may still be live on a peer
+ * (K9 hide-expired-subkeys).
  */
 export function removeKey(txn: WriteTransaction, key: string): boolean {
   if (isKeyTtlExpired(txn, key, txn.wall)) return false
   const wasThere = visibleKeyType(txn, key, txn.wall) !== undefined
   clearFields(txn, key)
-  if (currentCellItems(txn, key).length > 0) clearCell(txn, key)
+  if (currentSiblings(txn, key).length > 0) clearInternalKey(txn, key)
   removeKeyTtl(txn, key)
   return wasThere
 }
@@ -156,23 +156,23 @@ export function removeKey(txn: WriteTransaction, key: string): boolean {
 export function clearFields(txn: WriteTransaction, key: string): void {
   const { hidden } = keyTtlState(txn, key, txn.wall)
   for (const tag of PART_TAGS) {
-    for (const name of txn.cells(key, tag)) {
+    for (const name of txn.subkeys(key, tag)) {
       const items = filterLiveGenerations(txn.siblings(name), hidden)
       // Skip the tombstones that an earlier commit of this command wrote.
       if (items.every(isTombstone)) continue
       txn.step.yieldIfFull()
-      clearCell(txn, name, items)
+      clearInternalKey(txn, name, items)
     }
   }
 }
 
-/** Removes items of a cell. A counter leaves a tombstone, which expires later. */
-export function clearCell(
+/** Removes items of a subkey. A counter leaves a tombstone, which expires later. */
+export function clearInternalKey(
   txn: WriteTransaction,
   name: string,
-  items: readonly Item[] = currentCellItems(txn, name),
+  items: readonly Item[] = currentSiblings(txn, name),
 ): void {
-  const shown = isKeyTtlExpired(txn, keyOfCell(name), txn.wall) ? [] : filterLiveItems(txn, name)
+  const shown = isKeyTtlExpired(txn, userKeyOf(name), txn.wall) ? [] : filterLiveItems(txn, name)
   const minus = mergeCounts(shown.map(decodeItemCounts)).plus
   if (minus.size === 0) return void txn.mutate(name, items)
   const counts = { plus: NO_SHARDS, minus }
@@ -182,12 +182,12 @@ export function clearCell(
 /**
  * EXPIRE, and PERSIST with `until` 0. Returns whether the key exists.
  *
- * The key's deadline is stored in an internal key, its TTL cell. Each value also has its own,
+ * The key's deadline is stored in an internal key, its TTL subkey. Each value also has its own,
  * somewhat later expiry, so it is purged without a mutation. Extending the TTL rewrites only the
  * values that would expire too early.
  *
  * PERSIST rewrites all values, even those without an expiry, because a concurrent EXPIRE on a peer
- * may be giving them one (K10 persist-rewrites-cells).
+ * may be giving them one (K10 persist-rewrites-subkeys).
  */
 export function setExpiry(
   txn: WriteTransaction,
@@ -204,8 +204,8 @@ export function setExpiry(
     return true
   }
   const { goesOn, over } = liveGenerationsOfKey(txn, key)
-  // The TTL cell must outlive every other cell.
-  const later = Math.max(progress.expiry ?? paddedCellExpiry(txn, until), ...goesOn)
+  // The TTL subkey must outlive every other subkey.
+  const later = Math.max(progress.expiry ?? paddedSubkeyExpiry(txn, until), ...goesOn)
   const expiry = until === 0 ? 0 : pickGenerationExpiry(later, progress.expiry ?? goesOn[0], over)
   progress.expiry = expiry
   const names = generationIdsOfExpiries([...goesOn, expiry])
@@ -216,7 +216,7 @@ export function setExpiry(
   if (progress.isRenewed !== true) {
     const generations = (progress.generations ??= new Set())
     const writeTtl = (): void => {
-      writeTtlCell(txn, key, { until, goesOn: [...goesOn, ...generations], over }, expiry)
+      writeTtlSubkey(txn, key, { until, goesOn: [...goesOn, ...generations], over }, expiry)
       progress.generationsNamed = generations.size
     }
     const beforeYield = (): void => {
@@ -224,7 +224,7 @@ export function setExpiry(
       // crash, compaction extends the expiry of the remaining items.
       if (progress.generationsNamed === undefined) writeTtl()
     }
-    rewriteCellExpiries(txn, key, progress, (held) => until !== 0 && isRight(held), beforeYield)
+    rewriteSubkeyExpiries(txn, key, progress, (held) => until !== 0 && isRight(held), beforeYield)
     const named = progress.generationsNamed
     if (named === undefined) {
       writeTtl()
@@ -232,19 +232,19 @@ export function setExpiry(
     }
     if (generations.size > named && keyTtlOf(txn, key)?.until === until) writeTtl()
     progress.isRenewed = true
-    progress.cell = undefined
+    progress.subkey = undefined
   }
-  // Cells that others wrote between the commits have the old expiry, so make a second pass, unless
+  // Subkeys that others wrote between the commits have the old expiry, so make a second pass, unless
   // the TTL has been changed again.
   if (keyTtlOf(txn, key)?.until !== until) return true
-  rewriteCellExpiries(txn, key, progress, (held) => (until === 0 ? held === 0 : isRight(held)))
+  rewriteSubkeyExpiries(txn, key, progress, (held) => (until === 0 ? held === 0 : isRight(held)))
   return true
 }
 
 /**
- * Rewrites the cells of a key with `progress.expiry`, except those whose expiry passes `isRight`.
+ * Rewrites the subkeys of a key with `progress.expiry`, except those whose expiry passes `isRight`.
  */
-function rewriteCellExpiries(
+function rewriteSubkeyExpiries(
   txn: WriteTransaction,
   key: string,
   progress: Format1Progress,
@@ -255,7 +255,7 @@ function rewriteCellExpiries(
   const { hidden } = keyTtlState(txn, key, txn.wall)
   const isWanted = ({ expiry: held }: Item): boolean =>
     !isRight(held) && !isExpiryOfGenerations(held, hidden)
-  for (const name of cellsAfter(txn, key, progress.cell, isWanted)) {
+  for (const name of subkeysAfter(txn, key, progress.subkey, isWanted)) {
     for (const item of filterLiveItems(
       txn,
       name,
@@ -269,7 +269,7 @@ function rewriteCellExpiries(
       // expired, because of a TTL that has not arrived here yet.
       if (item.expiry !== 0 && generations.size < GENERATIONS_MAX) generations.add(item.expiry)
     }
-    progress.cell = name
+    progress.subkey = name
   }
 }
 
@@ -278,7 +278,7 @@ function rewriteCellExpiries(
  * items.
  */
 function isPlainString(txn: WriteTransaction, key: string): boolean {
-  if (hasTtlCell(txn, key) || !filterLiveItems(txn, key).every(isPlainRegister)) return false
+  if (hasTtlSubkey(txn, key) || !filterLiveItems(txn, key).every(isPlainRegister)) return false
   return visibleKeyType(txn, key, txn.wall) === 'string'
 }
 
@@ -295,7 +295,7 @@ function expiryOfRegister(items: readonly Item[]): number {
   return items.find(({ kind }) => kind === KIND_REGISTER)?.expiry ?? 0
 }
 
-function paddedCellExpiry(txn: WriteTransaction, until: number): number {
+function paddedSubkeyExpiry(txn: WriteTransaction, until: number): number {
   const later = Math.ceil(until + Math.max(0, until - txn.wall) / 2)
   return Math.min(EXPIRY_MAX, later)
 }

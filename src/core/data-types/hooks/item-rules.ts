@@ -5,7 +5,7 @@
  */
 import { compareStamps, KIND_PART, KIND_RECORD, KIND_REGISTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { isNonStringItem, isExpiryRecordName } from '../cells/cells.ts'
+import { isNonStringItem, isExpiryRecordName } from '../keys/subkeys.ts'
 import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
 import { coversAllShards, mergeCounts } from '../counter/shards.ts'
 

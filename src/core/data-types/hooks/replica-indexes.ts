@@ -7,10 +7,10 @@
 import { GenerationIndex } from '../../expiry/generation-index.ts'
 import { estimateItemBytes } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { CellCounter } from '../cells/cell-counts.ts'
-import { isCell, isNonStringItem, isExpiryRecordName, keyOfCell } from '../cells/cells.ts'
-import { KeyCounts } from '../cells/key-counts.ts'
-import { Orders } from '../cells/orders.ts'
+import { SubkeyCountIndex } from '../keys/subkey-counts.ts'
+import { isSubkey, isNonStringItem, isExpiryRecordName, userKeyOf } from '../keys/subkeys.ts'
+import { KeyCounts } from '../keys/key-counts.ts'
+import { Orders } from '../keys/orders.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 
 /** The primary index. It is updated before each change is reported. */
@@ -22,7 +22,7 @@ interface HeldItems {
 }
 
 export class ReplicaIndexes {
-  readonly cellCounts = new CellCounter()
+  readonly subkeyCounts = new SubkeyCountIndex()
   readonly orders = new Orders()
   readonly keyCounts: KeyCounts = new KeyCounts(
     () => this.keys,
@@ -36,7 +36,7 @@ export class ReplicaIndexes {
   /** Number of internal keys with at least one stored item that is not a tombstone. */
   #names = 0
   /** Number of keys that hold collection elements as well as a string or counter. */
-  #keysWithValueAndCells = 0
+  #keysWithValueAndSubkeys = 0
   /** Number of items that belong to counters and collections. */
   #itemsOfKinds = 0
 
@@ -50,14 +50,19 @@ export class ReplicaIndexes {
     return this.generations.bytes + this.orders.bytes
   }
 
-  /** Whether any item belongs to a data type other than a plain string (`cells/cells.ts`). */
+  /** Whether any item belongs to a data type other than a plain string (`keys/subkeys.ts`). */
   get hasKinds(): boolean {
     return this.#itemsOfKinds > 0
   }
 
-  /** Keys with at least one held item. A key with many cells counts once. */
+  /** Keys with at least one held item. A key with many subkeys counts once. */
   get keys(): number {
-    return this.#names - this.cellCounts.cells + this.cellCounts.keys - this.#keysWithValueAndCells
+    return (
+      this.#names -
+      this.subkeyCounts.subkeys +
+      this.subkeyCounts.keys -
+      this.#keysWithValueAndSubkeys
+    )
   }
 
   /** Whether a name has held items, and all of them are tombstones. */
@@ -94,13 +99,13 @@ export class ReplicaIndexes {
   }
 
   /**
-   * Recounts `#keysWithValueAndCells` after a bulk load. The primary index already held all items
+   * Recounts `#keysWithValueAndSubkeys` after a bulk load. The primary index already held all items
    * during the inserts, so `insert` miscounted.
    */
   onLoaded(): void {
-    this.#keysWithValueAndCells = 0
-    for (const key of this.cellCounts.names())
-      if (this.#hasValue(key)) this.#keysWithValueAndCells++
+    this.#keysWithValueAndSubkeys = 0
+    for (const key of this.subkeyCounts.names())
+      if (this.#hasValue(key)) this.#keysWithValueAndSubkeys++
   }
 
   #updateItemTotals(item: Item, by: 1 | -1): void {
@@ -118,14 +123,14 @@ export class ReplicaIndexes {
     const tombstones = this.#countTombstones(name)
     if (isTombstone(item)) {
       this.#tombstonesByName.set(name, tombstones + 1)
-      this.cellCounts.removedBy(item, name, item.ms)
+      this.subkeyCounts.removedBy(item, name, item.ms)
       return
     }
     const isFirst = others === tombstones
     if (isFirst) this.#names++
-    const owner = this.cellCounts.add(item, isFirst)
-    if (owner !== undefined ? this.#hasValue(owner) : isFirst && this.#hasCells(name))
-      this.#keysWithValueAndCells++
+    const owner = this.subkeyCounts.add(item, isFirst)
+    if (owner !== undefined ? this.#hasValue(owner) : isFirst && this.#hasSubkeys(name))
+      this.#keysWithValueAndSubkeys++
   }
 
   #countRemovedItem(item: Item, others: number): void {
@@ -138,9 +143,9 @@ export class ReplicaIndexes {
     }
     const isLast = others === tombstones
     if (isLast) this.#names--
-    const owner = this.cellCounts.remove(item, isLast)
-    if (owner !== undefined ? this.#hasValue(owner) : isLast && this.#hasCells(name))
-      this.#keysWithValueAndCells--
+    const owner = this.subkeyCounts.remove(item, isLast)
+    if (owner !== undefined ? this.#hasValue(owner) : isLast && this.#hasSubkeys(name))
+      this.#keysWithValueAndSubkeys--
   }
 
   #updateKeyCounts(item: Item, keysBefore: number): void {
@@ -148,11 +153,11 @@ export class ReplicaIndexes {
     this.keyCounts.count(item, this.keys - keysBefore)
     // Have the key's expiry time recomputed: even a plain string affects it, if that string is the
     // key's only visible item.
-    if (this.keys === keysBefore) this.keyCounts.touched.add(keyOfCell(name))
-    if (!isCell(name)) return
+    if (this.keys === keysBefore) this.keyCounts.touched.add(userKeyOf(name))
+    if (!isSubkey(name)) return
     const hasTombstones = this.#tombstonesByName.has(name)
     if (hasTombstones || isTombstone(item))
-      this.cellCounts.setMayBeCancelled(name, hasTombstones && !this.hasOnlyTombstones(name))
+      this.subkeyCounts.setMayBeCancelled(name, hasTombstones && !this.hasOnlyTombstones(name))
   }
 
   /** Whether a key has a non-tombstone item under its own name. */
@@ -168,7 +173,7 @@ export class ReplicaIndexes {
     return this.#tombstonesByName.size === 0 ? 0 : (this.#tombstonesByName.get(name) ?? 0)
   }
 
-  #hasCells(key: string): boolean {
-    return this.cellCounts.keys > 0 && this.cellCounts.of(key) !== undefined
+  #hasSubkeys(key: string): boolean {
+    return this.subkeyCounts.keys > 0 && this.subkeyCounts.of(key) !== undefined
   }
 }

@@ -3,9 +3,9 @@
  * number of expired ones to subtract.
  */
 import type { Replica } from '../../map/replica.ts'
-import { DATABASE_COUNT, DATABASES, databaseOf, databasePrefix } from '../cells/databases.ts'
-import { AFTER_CELLS, CELLS, keysIn } from '../cells/user-keys.ts'
-import type { KeyInterval } from '../cells/user-keys.ts'
+import { DATABASE_COUNT, DATABASES, databaseOf, databasePrefix } from '../keys/databases.ts'
+import { AFTER_SUBKEYS, SUBKEY_PREFIX, keysIn } from '../keys/user-keys.ts'
+import type { KeyInterval } from '../keys/user-keys.ts'
 
 /** Sorts after every byte. */
 const END = '\u0100'
@@ -24,21 +24,24 @@ export function countKeys(
   if (keyCounts.ranks.hasUnknown) return undefined
   const database = databaseOf(prefix)
   if (prefix.startsWith(DATABASES) && !(database > 0 && database < DATABASE_COUNT)) return undefined
-  // Old releases allowed keys with the cell prefix. The indexes cannot tell them from cells.
-  if (database === 0 && !keysIn(replica, { prefix: CELLS, from, before }, false).next().done)
+  // Old releases allowed keys with the subkey prefix. The indexes cannot tell them from subkeys.
+  if (
+    database === 0 &&
+    !keysIn(replica, { prefix: SUBKEY_PREFIX, from, before }, false).next().done
+  )
     return undefined
   const isWhole = from === databasePrefix(database) && before === from + END
   const ended = keyCounts.ended(database, wallMs, isWhole ? undefined : { from, before })
   if (ended === undefined) return undefined
   const held =
     database === 0
-      ? countStoredKeys(replica, from, minString(before, CELLS)) +
-        countStoredKeys(replica, maxString(from, AFTER_CELLS), before)
+      ? countStoredKeys(replica, from, minString(before, SUBKEY_PREFIX)) +
+        countStoredKeys(replica, maxString(from, AFTER_SUBKEYS), before)
       : countStoredKeys(replica, from, before)
   return held - ended
 }
 
-/** Counts the stored keys in a range, which must not contain cell names. */
+/** Counts the stored keys in a range, which must not contain subkey names. */
 function countStoredKeys(replica: Replica, from: string, before: string): number {
   const rank = (name: string): number =>
     replica.rankOfName(name) + replica.keyCounts.ranks.keyCountCorrection(name)

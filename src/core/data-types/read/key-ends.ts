@@ -1,15 +1,15 @@
-/** Computes when each key stops being visible, for `cells/key-counts.ts`. */
+/** Computes when each key stops being visible, for `keys/key-counts.ts`. */
 import { KIND_PART, KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { LOAD_STEP_ITEMS } from '../../map/memory-bound.ts'
 import type { MemoryCheck } from '../../map/memory-bound.ts'
 import type { Replica } from '../../map/replica.ts'
-import { findCells, createCommittedView } from '../cells/map-view.ts'
-import type { MapView } from '../cells/map-view.ts'
+import { findSubkeys, createCommittedView } from '../keys/map-view.ts'
+import type { MapView } from '../keys/map-view.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { updateRankIndexes } from './ordered.ts'
 import { keyExpiryTime, isTombstone, visibleKeyType } from './reading.ts'
-import { concurrentTtlDeadlines } from '../cells/ttl-cell.ts'
+import { concurrentTtlDeadlines } from '../keys/ttl-subkey.ts'
 
 /**
  * Updates the indexes that depend on whole keys: the ranks, and the expiry times of the touched
@@ -28,7 +28,7 @@ export function updateKeyIndexes(
     const strings = replica.findSiblings(key)
     keyCounts.setEnd(key, computeKeyExpiry(replica, key, strings, wallMs), strings)
     const hasString = strings.length > 0 && !replica.hasOnlyTombstones(key)
-    keyCounts.ranks.update(key, strings, hasString || replica.cellCounts.of(key) !== undefined)
+    keyCounts.ranks.update(key, strings, hasString || replica.subkeyCounts.of(key) !== undefined)
     if (++count % LOAD_STEP_ITEMS === 0) checkMemory?.()
   }
   keyCounts.touched.clear()
@@ -40,7 +40,7 @@ function computeKeyExpiry(
   strings: readonly Item[],
   wallMs: number,
 ): number {
-  if (replica.cellCounts.of(key) === undefined) {
+  if (replica.subkeyCounts.of(key) === undefined) {
     const [only, other] = strings
     if (only === undefined || replica.hasOnlyTombstones(key)) return NEVER
     // Nearly every key with a TTL is a single string, or a counter with a single item.
@@ -65,7 +65,7 @@ function computeKeyExpiry(
 function visibleUntil(view: MapView, key: string, from: number): number {
   let moment = from
   while (visibleKeyType(view, key, moment) !== undefined) {
-    const ttl = keyExpiryTime(view, key, moment) || lastCellExpiry(view, key)
+    const ttl = keyExpiryTime(view, key, moment) || lastSubkeyExpiry(view, key)
     const expiry = Math.min(ttl, nextFormat1Expiry(view, key, moment))
     if (expiry <= moment || expiry === NEVER) return NEVER
     moment = expiry
@@ -85,18 +85,20 @@ function nextFormat1Expiry(view: MapView, key: string, moment: number): number {
 }
 
 /**
- * The latest expiry of a key's cells. In format 1 they can expire although the key has no TTL, if
+ * The latest expiry of a key's subkeys. In format 1 they can expire although the key has no TTL, if
  * the TTL has not arrived yet or was removed under a wrong clock.
  */
-function lastCellExpiry(view: MapView, key: string): number {
+function lastSubkeyExpiry(view: MapView, key: string): number {
   if (view.format > 1) return NEVER
-  if (view.committed.generations.withCells(key).some(({ cells }) => cells!.old > cells!.timed))
+  if (
+    view.committed.generations.withSubkeys(key).some(({ subkeys }) => subkeys!.old > subkeys!.timed)
+  )
     return NEVER
-  const cells = PART_TAGS.flatMap((tag) => [
-    ...findCells(view, { key, tag, after: undefined }, () => true),
+  const subkeys = PART_TAGS.flatMap((tag) => [
+    ...findSubkeys(view, { key, tag, after: undefined }, () => true),
   ])
   let last = 0
-  for (const name of [key, ...cells]) {
+  for (const name of [key, ...subkeys]) {
     for (const item of view.siblings(name)) {
       if (!isTombstone(item)) last = Math.max(last, item.expiry || NEVER)
     }

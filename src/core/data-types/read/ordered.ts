@@ -1,24 +1,24 @@
 /**
  * Access to sorted sets and lists by rank, in O(log n), also inside a write transaction.
  *
- * A key has one index (`cells/orders.ts`). It reflects the view that used it last, including that
- * view's uncommitted changes. Switching to another view re-reads only the cells that either view
+ * A key has one index (`keys/orders.ts`). It reflects the view that used it last, including that
+ * view's uncommitted changes. Switching to another view re-reads only the subkeys that either view
  * has changed.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { cellGenerations, createUnexpiredFilter } from '../../expiry/expiring.ts'
+import { subkeyGenerations, createUnexpiredFilter } from '../../expiry/expiring.ts'
 import type { Item } from '../../map/item.ts'
 import type { MemoryCheck } from '../../map/memory-bound.ts'
 import type { Replica } from '../../map/replica.ts'
-import { cellPrefix } from '../cells/cells.ts'
-import { findCells, createCommittedView } from '../cells/map-view.ts'
-import type { MapView } from '../cells/map-view.ts'
-import { Order, RANKED_BYTES } from '../cells/orders.ts'
-import type { Ranks } from '../cells/orders.ts'
+import { subkeyPrefix } from '../keys/subkeys.ts'
+import { findSubkeys, createCommittedView } from '../keys/map-view.ts'
+import type { MapView } from '../keys/map-view.ts'
+import { Order, RANKED_BYTES } from '../keys/orders.ts'
+import type { Ranks } from '../keys/orders.ts'
 import { BY_TAG } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
-import { readCell } from './reading.ts'
+import { mergeSiblings } from './reading.ts'
 import { mergeScores } from './scores.ts'
 
 /** A key with at most this many items has no index, which would take more memory than the items. */
@@ -27,9 +27,9 @@ const UNINDEXED_MAX = 8
 /** The rank index of a key's elements with this tag, even if another type wins for the key. */
 export function getRankIndex(view: MapView, key: string, tag: PartTag, wallMs: number): Ranks {
   const { orders } = view.committed
-  const prefix = cellPrefix(key, tag)
+  const prefix = subkeyPrefix(key, tag)
   const logs = view.logs(key, tag)
-  const alive = new Map(cellGenerations(view, key).map((one) => [one.id, one.deadline > wallMs]))
+  const alive = new Map(subkeyGenerations(view, key).map((one) => [one.id, one.deadline > wallMs]))
   const isUnexpired = createUnexpiredFilter(view, key, wallMs)
   const read = (into: Order, name: string): void => {
     const items = view.siblings(name).filter(isUnexpired)
@@ -44,7 +44,7 @@ export function getRankIndex(view: MapView, key: string, tag: PartTag, wallMs: n
   ) {
     order = new Order()
     if ([...alive.values()].includes(true)) {
-      for (const name of findCells(view, { key, tag }, isUnexpired)) read(order, name)
+      for (const name of findSubkeys(view, { key, tag }, isUnexpired)) read(order, name)
     }
     const items = logs.reduce(
       (sum, { length }) => sum + length,
@@ -55,7 +55,7 @@ export function getRankIndex(view: MapView, key: string, tag: PartTag, wallMs: n
     // Recheck after the commit: if the write is rejected, the key may be too small for an index.
     if (logs.length > 0) orders.touched.set(prefix, { key, tag })
   } else {
-    markChangedCellsStale(order, logs)
+    markChangedSubkeysStale(order, logs)
     for (const name of order.stale) read(order, name)
     order.stale.clear()
   }
@@ -64,10 +64,10 @@ export function getRankIndex(view: MapView, key: string, tag: PartTag, wallMs: n
   return order
 }
 
-/** The score by which a cell is ranked; undefined if the cell has no visible value. */
+/** The score by which a subkey is ranked; undefined if the subkey has no visible value. */
 function rankScoreOf(items: readonly Item[], tag: PartTag, wallMs: number): number | undefined {
-  const cell = readCell(items, wallMs)
-  return cell && (BY_TAG[tag].order === 'score' ? mergeScores(cell) : 0)
+  const subkey = mergeSiblings(items, wallMs)
+  return subkey && (BY_TAG[tag].order === 'score' ? mergeScores(subkey) : 0)
 }
 
 /**
@@ -96,7 +96,7 @@ function hasGenerationExpiredOrRevived(
  * instead of those in `included`. Logs are append-only, so if a log is in both, only its new
  * entries count.
  */
-function markChangedCellsStale(
+function markChangedSubkeysStale(
   { stale, included }: Order,
   logs: readonly (readonly string[])[],
 ): void {

@@ -1,27 +1,27 @@
 /**
  * A snapshot of the map, for snapshot isolation. It is copy-on-write: before a commit first changes
- * a cell, the snapshot saves the cell's items. Reads use them as an overlay on the replica, as they
+ * a subkey, the snapshot saves the subkey's items. Reads use them as an overlay on the replica, as they
  * do with an uncommitted write.
  */
 import { isOrderedPartTag } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
-import { cellGenerations } from '../../expiry/expiring.ts'
+import { subkeyGenerations } from '../../expiry/expiring.ts'
 import { CountChanges, generationOf } from '../../expiry/generation.ts'
 import { estimateItemBytes } from '../../map/item.ts'
 import type { Format, Item } from '../../map/item.ts'
 import type { ItemChanges, Replica } from '../../map/replica.ts'
-import { CellNames, cellPrefix, parseCell } from '../cells/cells.ts'
-import type { Tag } from '../cells/cells.ts'
-import { DATABASES } from '../cells/databases.ts'
-import { findCells, createCommittedView } from '../cells/map-view.ts'
-import type { MapView } from '../cells/map-view.ts'
-import { keysIn, mergeSortedNames, countVisibleElements } from '../cells/user-keys.ts'
-import type { KeyInterval } from '../cells/user-keys.ts'
+import { ChangedSubkeys, subkeyPrefix, parseSubkey } from '../keys/subkeys.ts'
+import type { Tag } from '../keys/subkeys.ts'
+import { DATABASES } from '../keys/databases.ts'
+import { findSubkeys, createCommittedView } from '../keys/map-view.ts'
+import type { MapView } from '../keys/map-view.ts'
+import { keysIn, mergeSortedNames, countVisibleElements } from '../keys/user-keys.ts'
+import type { KeyInterval } from '../keys/user-keys.ts'
 import { getRankIndex } from './ordered.ts'
-import { entriesOf, readUnexpiredCell } from './reading.ts'
+import { entriesOf, readMergedValue } from './reading.ts'
 
-/** The estimated overhead of a saved cell, besides its name and its items. */
-const CELL_BYTES = 300
+/** The estimated overhead of a saved subkey, besides its name and its items. */
+const SUBKEY_BYTES = 300
 
 export class SnapshotView implements MapView {
   readonly committed: Replica
@@ -30,8 +30,8 @@ export class SnapshotView implements MapView {
   /** The estimated memory that the snapshot retains. */
   bytes = 0
   readonly #onlyKey: string | undefined
-  readonly #cells = new Map<string, readonly Item[]>()
-  readonly #names = new CellNames()
+  readonly #subkeys = new Map<string, readonly Item[]>()
+  readonly #names = new ChangedSubkeys()
   readonly #counts = new CountChanges()
   /** For each key changed since the snapshot, the old expiry times of its TTL generations. */
   readonly #keys = new Map<string, Map<string, number>>()
@@ -46,26 +46,29 @@ export class SnapshotView implements MapView {
     this.#onlyKey = onlyKey
   }
 
-  /** Saves the cells that a change will modify. Must be called before each `Change.apply`. */
+  /** Saves the subkeys that a change will modify. Must be called before each `Change.apply`. */
   copyBeforeWrite({ added, removed }: ItemChanges): void {
-    for (const item of removed) this.#saveCell(item, 1)
-    for (const item of added) this.#saveCell(item, -1)
+    for (const item of removed) this.#saveSiblings(item, 1)
+    for (const item of added) this.#saveSiblings(item, -1)
   }
 
-  #saveCell(item: Item, undo: 1 | -1): void {
+  #saveSiblings(item: Item, undo: 1 | -1): void {
     const { key: name } = item
-    const key = parseCell(name)?.key ?? name
+    const key = parseSubkey(name)?.key ?? name
     if (key !== (this.#onlyKey ?? key)) return
     this.#counts.count(item, undo)
-    if (this.#cells.has(name)) return
+    if (this.#subkeys.has(name)) return
     if (!this.#keys.has(key)) {
       this.#keys.set(key, generationDeadlines(this.committed, key))
       this.#unsortedKeys.push(key)
     }
     const items = [...this.committed.findSiblings(name)]
-    this.#cells.set(name, items)
+    this.#subkeys.set(name, items)
     this.#names.add(name)
-    this.bytes += items.reduce((sum, one) => sum + estimateItemBytes(one), CELL_BYTES + name.length)
+    this.bytes += items.reduce(
+      (sum, one) => sum + estimateItemBytes(one),
+      SUBKEY_BYTES + name.length,
+    )
   }
 
   /** Whether the key may have changed since the snapshot. */
@@ -74,19 +77,19 @@ export class SnapshotView implements MapView {
   }
 
   siblings(name: string): readonly Item[] {
-    return this.#cells.get(name) ?? this.committed.siblings(name)
+    return this.#subkeys.get(name) ?? this.committed.siblings(name)
   }
 
-  cells(key: string, tag: Tag, after?: string): Iterable<string> {
-    return findCells(this, { key, tag, after }, () => true)
+  subkeys(key: string, tag: Tag, after?: string): Iterable<string> {
+    return findSubkeys(this, { key, tag, after }, () => true)
   }
 
   changed(key: string, tag: Tag): readonly ReadonlySet<string>[] {
-    return [this.#names.namesWithPrefix(cellPrefix(key, tag))]
+    return [this.#names.namesWithPrefix(subkeyPrefix(key, tag))]
   }
 
   logs(key: string, tag: Tag): readonly (readonly string[])[] {
-    const log = this.#names.changeLogFor(cellPrefix(key, tag))
+    const log = this.#names.changeLogFor(subkeyPrefix(key, tag))
     return log === undefined ? [] : [log]
   }
 
@@ -99,14 +102,14 @@ export class SnapshotView implements MapView {
   }
 
   /**
-   * The size of a collection in the snapshot. It reads only the changed cells, unless a TTL has
+   * The size of a collection in the snapshot. It reads only the changed subkeys, unless a TTL has
    * changed.
    */
   sizeOf(key: string, tag: PartTag, wallMs: number): number {
     if (isOrderedPartTag(tag)) return getRankIndex(this, key, tag, wallMs).size
     const now = createCommittedView(this.committed)
     const before = this.#keys.get(key)
-    const hidesOthers = cellGenerations(now, key).some(
+    const hidesOthers = subkeyGenerations(now, key).some(
       ({ id, deadline }) => deadline > wallMs !== (before?.get(id) ?? deadline) > wallMs,
     )
     let size = 0
@@ -114,9 +117,9 @@ export class SnapshotView implements MapView {
       for (const _ of entriesOf(this, key, tag, wallMs)) size++
       return size
     }
-    for (const name of this.#names.namesWithPrefix(cellPrefix(key, tag))) {
-      if (readUnexpiredCell(this, key, name, wallMs) !== undefined) size++
-      if (readUnexpiredCell(now, key, name, wallMs) !== undefined) size--
+    for (const name of this.#names.namesWithPrefix(subkeyPrefix(key, tag))) {
+      if (readMergedValue(this, key, name, wallMs) !== undefined) size++
+      if (readMergedValue(now, key, name, wallMs) !== undefined) size--
     }
     return size + countVisibleElements(this.committed, key, tag, wallMs)
   }
@@ -154,7 +157,7 @@ function generationDeadlines(replica: Replica, key: string): Map<string, number>
     .findSiblings(key)
     .map((item) => generations.get(key, generationOf(item)))
   const deadlines = new Map<string, number>()
-  for (const one of [...ofStrings, ...generations.withCells(key)]) {
+  for (const one of [...ofStrings, ...generations.withSubkeys(key)]) {
     if (one !== undefined && one.values + one.records > 0) deadlines.set(one.id, one.deadline)
   }
   return deadlines

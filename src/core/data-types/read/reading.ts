@@ -1,24 +1,24 @@
 /**
- * Reads the value of a key from its cells (docs/internals/data-types.md).
+ * Reads the value of a key from its subkeys (docs/internals/data-types.md).
  *
- * Concurrent writes can leave cells of several types under one key. `api/data-types.ts` defines
+ * Concurrent writes can leave subkeys of several types under one key. `api/data-types.ts` defines
  * which type wins. The others are hidden, not deleted.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import { KIND_PART, KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { cellName, cellPrefix } from '../cells/cells.ts'
+import { encodeSubkey, subkeyPrefix } from '../keys/subkeys.ts'
 import {
-  cellGenerations,
+  subkeyGenerations,
   deadlineOfItem,
   createUnexpiredFilter,
-  unexpiredCellItems,
+  unexpiredSiblings,
 } from '../../expiry/expiring.ts'
-import type { CellGeneration } from '../../expiry/expiring.ts'
-import { keyTtlOf, keyTtlState } from '../cells/ttl-cell.ts'
+import type { SubkeyGeneration } from '../../expiry/expiring.ts'
+import { keyTtlOf, keyTtlState } from '../keys/ttl-subkey.ts'
 import { GENERATION_ZERO, generationOf } from '../../expiry/generation.ts'
-import { findCellsSorted, findCells } from '../cells/map-view.ts'
-import type { MapView } from '../cells/map-view.ts'
+import { findSubkeysSorted, findSubkeys } from '../keys/map-view.ts'
+import type { MapView } from '../keys/map-view.ts'
 import {
   DECIMAL_CHARS_MAX,
   parseDecimal,
@@ -38,14 +38,14 @@ import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
 import { BY_TAG, COLLECTION_TYPES, PART_TAGS } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
 
-export { createCommittedView } from '../cells/map-view.ts'
-export type { MapView } from '../cells/map-view.ts'
+export { createCommittedView } from '../keys/map-view.ts'
+export type { MapView } from '../keys/map-view.ts'
 export { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
 
 export type KeyKind = 'string' | 'counter' | Collection
 
 /** The merged value of a string or a hash field. */
-export interface CellValue {
+export interface MergedValue {
   /** The winning register; absent if there are only increments. */
   register: Item | undefined
   /** All visible registers, the winner first. */
@@ -65,13 +65,13 @@ export function isVisible({ expiry }: Item, wallMs: number): boolean {
 }
 
 /**
- * Merges a cell's items into its value. The caller has filtered out the items that the key's TTL
+ * Merges a subkey's items into its value. The caller has filtered out the items that the key's TTL
  * hides. Returns undefined if no item is visible.
  */
-export function readCell(items: readonly Item[], wallMs: number): CellValue | undefined {
+export function mergeSiblings(items: readonly Item[], wallMs: number): MergedValue | undefined {
   const [only] = items
   if (only === undefined) return undefined
-  // Fast path: nearly every cell is a plain string, and this runs for every read.
+  // Fast path: nearly every subkey is a plain string, and this runs for every read.
   if (items.length === 1 && only.kind === KIND_REGISTER && !only.hasCounts) {
     if (!isVisible(only, wallMs)) return undefined
     return { register: only, registers: items, counts: NO_COUNTS, number: undefined }
@@ -92,10 +92,11 @@ export function readCell(items: readonly Item[], wallMs: number): CellValue | un
   return { register, registers, counts, number }
 }
 
-/** Whether `readCell` would return a value. It avoids decoding a single counter part. */
+/** Whether `mergeSiblings` would return a value. It avoids decoding a single counter part. */
 export function hasValue(items: readonly Item[], wallMs: number): boolean {
   const [only] = items
-  if (items.length !== 1 || only!.kind !== KIND_PART) return readCell(items, wallMs) !== undefined
+  if (items.length !== 1 || only!.kind !== KIND_PART)
+    return mergeSiblings(items, wallMs) !== undefined
   return isVisible(only!, wallMs) && !isTombstone(only!)
 }
 
@@ -137,28 +138,28 @@ export function parseRedisInteger(value: Uint8Array): bigint | undefined {
   return BigInt.asIntN(64, number) === number ? number : undefined
 }
 
-/** The visible value of one cell of a key. Undefined also if the key has expired. */
-export function readUnexpiredCell(
+/** The visible value of one subkey of a key. Undefined also if the key has expired. */
+export function readMergedValue(
   view: MapView,
   key: string,
   name: string,
   wallMs: number,
-): CellValue | undefined {
-  return readCell(unexpiredCellItems(view, key, name, wallMs), wallMs)
+): MergedValue | undefined {
+  return mergeSiblings(unexpiredSiblings(view, key, name, wallMs), wallMs)
 }
 
 /** Whether the key's visible value is a string with a fixed TTL (E18 fixed-ttl). */
 export function hasFixedTtl(view: MapView, key: string, wallMs: number): boolean {
   if (!view.siblings(key).some(({ isFixed }) => isFixed)) return false
-  return readUnexpiredCell(view, key, key, wallMs)?.register?.isFixed === true
+  return readMergedValue(view, key, key, wallMs)?.register?.isFixed === true
 }
 
 /** The visible type of a key; undefined if the key does not exist. */
 export function visibleKeyType(view: MapView, key: string, wallMs: number): KeyKind | undefined {
-  const string = readUnexpiredCell(view, key, key, wallMs)
+  const string = readMergedValue(view, key, key, wallMs)
   if (string !== undefined) return string.number === undefined ? 'string' : 'counter'
   if (!view.hasKinds) return undefined
-  const generations = cellGenerations(view, key)
+  const generations = subkeyGenerations(view, key)
   return COLLECTION_TYPES.find(({ tag }) =>
     hasVisibleElements(view, { key, tag, generations }, wallMs),
   )?.kind
@@ -174,8 +175,8 @@ export function visibleGenerations(
   const add = (id: string, deadline: number): void => {
     shown.set(id, Math.max(deadline, shown.get(id) ?? 0))
   }
-  const strings = unexpiredCellItems(view, key, key, wallMs)
-  const string = readCell(strings, wallMs)
+  const strings = unexpiredSiblings(view, key, key, wallMs)
+  const string = mergeSiblings(strings, wallMs)
   for (const item of strings) {
     if (string === undefined || !isVisible(item, wallMs)) continue
     // Skip a counter part whose increments a reset has cancelled.
@@ -184,7 +185,7 @@ export function visibleGenerations(
       continue
     add(generationOf(item), deadlineOfItem(view, key, item))
   }
-  const generations = view.hasKinds ? cellGenerations(view, key) : []
+  const generations = view.hasKinds ? subkeyGenerations(view, key) : []
   if (generations.length === 0) return shown
   // Writing the string may have reset every counter in the key's collections, which leaves no
   // visible element. The TTL generations of those collections then do not count.
@@ -209,7 +210,7 @@ function findVisibleFormat1Item(view: MapView, key: string, wallMs: number): Ite
     isUnexpired(item) &&
     !isTombstone(item)
   for (const tag of PART_TAGS) {
-    for (const name of findCells(view, { key, tag }, isWanted)) {
+    for (const name of findSubkeys(view, { key, tag }, isWanted)) {
       const item = view.siblings(name).find(isWanted)
       if (item !== undefined) return item
     }
@@ -225,7 +226,7 @@ export function keyExpiryTime(view: MapView, key: string, wallMs: number): numbe
   if (view.format === 1) {
     if (keyTtlState(view, key, wallMs).isOver) return 0
     return (
-      keyTtlOf(view, key)?.until ?? readUnexpiredCell(view, key, key, wallMs)?.register?.expiry ?? 0
+      keyTtlOf(view, key)?.until ?? readMergedValue(view, key, key, wallMs)?.register?.expiry ?? 0
     )
   }
   if (visibleKeyType(view, key, wallMs) === undefined) return 0
@@ -233,30 +234,34 @@ export function keyExpiryTime(view: MapView, key: string, wallMs: number): numbe
   return latest === NEVER ? 0 : latest
 }
 
-interface CellsOfKey {
+interface SubkeysOfKey {
   key: string
   tag: PartTag
-  generations: readonly CellGeneration[]
+  generations: readonly SubkeyGeneration[]
 }
 
 /**
- * Whether a collection has a visible element. Every command calls this, so it reads as few cells as
+ * Whether a collection has a visible element. Every command calls this, so it reads as few subkeys as
  * possible: a hash can have very many that are expired, or hold only tombstones.
  */
-export function hasVisibleElements(view: MapView, collection: CellsOfKey, wallMs: number): boolean {
+export function hasVisibleElements(
+  view: MapView,
+  collection: SubkeysOfKey,
+  wallMs: number,
+): boolean {
   const { key, tag, generations } = collection
-  const isLive = ({ deadline, counts }: CellGeneration): boolean =>
+  const isLive = ({ deadline, counts }: SubkeyGeneration): boolean =>
     deadline > wallMs && counts.byTag[tag] > 0
   if (generations.some(isLive)) {
     // The item counts prove that an element is visible, unless a tombstone may have reset it.
     if (!BY_TAG[tag].hasCounters || generations.every(({ counts }) => counts.tombstones === 0))
       return true
   } else {
-    const mayShowOld = ({ deadline, counts }: CellGeneration): boolean =>
+    const mayShowOld = ({ deadline, counts }: SubkeyGeneration): boolean =>
       counts.old > 0 && (counts.timed > 0 || deadline > wallMs)
     if (!generations.some(mayShowOld) || keyTtlState(view, key, wallMs).isOver) return false
   }
-  const prefix = cellPrefix(key, tag)
+  const prefix = subkeyPrefix(key, tag)
   if (view.empty?.[tag] === prefix) return false
   if (scanForVisibleElement(view, collection, wallMs)) return true
   if (view.empty !== undefined) view.empty[tag] = prefix
@@ -264,28 +269,28 @@ export function hasVisibleElements(view: MapView, collection: CellsOfKey, wallMs
 }
 
 /** Whether it is known, without a scan, that no TTL hides a field or member of the key. */
-export function areAllCellsUnexpired(
+export function areAllSubkeysUnexpired(
   view: MapView,
   key: string,
   wallMs: number,
-  generations: readonly CellGeneration[] = cellGenerations(view, key),
+  generations: readonly SubkeyGeneration[] = subkeyGenerations(view, key),
 ): boolean {
   const { isOver, hidden } = keyTtlState(view, key, wallMs)
-  const endsFrom = view.committed.cellCounts.of(key)?.endsFrom ?? 0
+  const endsFrom = view.committed.subkeyCounts.of(key)?.endsFrom ?? 0
   if (isOver || hidden.size > 0 || wallMs >= endsFrom) return false
   return generations.every(({ deadline }) => deadline > wallMs)
 }
 
 function scanForVisibleElement(
   view: MapView,
-  { key, tag, generations }: CellsOfKey,
+  { key, tag, generations }: SubkeysOfKey,
   wallMs: number,
 ): boolean {
-  const { cellCounts } = view.committed
-  const counts = cellCounts.of(key)
+  const { subkeyCounts } = view.committed
+  const counts = subkeyCounts.of(key)
   const changed = view.changed(key, tag)
   const held = counts?.[tag] ?? 0
-  if (counts !== undefined && areAllCellsUnexpired(view, key, wallMs, generations)) {
+  if (counts !== undefined && areAllSubkeysUnexpired(view, key, wallMs, generations)) {
     const most = changed.reduce((sum, { size }) => sum + size, 0)
     if (held > most + (counts.doubtful?.size ?? 0)) return true
   }
@@ -293,17 +298,17 @@ function scanForVisibleElement(
   const isShown = (name: string): boolean =>
     hasValue(view.siblings(name).filter(isUnexpired), wallMs)
   const shows = (name: string | undefined): boolean => {
-    if (name !== undefined) cellCounts.cacheVisibleCell(key, name)
+    if (name !== undefined) subkeyCounts.cacheVisibleSubkey(key, name)
     return name !== undefined
   }
   const nextAfter = (after?: string): string | undefined => {
     const next = entriesOf(view, key, tag, wallMs, after).next().value
-    return next && cellName(key, tag, next.field)
+    return next && encodeSubkey(key, tag, next.field)
   }
-  // Check the most recently changed cell first: all earlier changes may be deletes.
+  // Check the most recently changed subkey first: all earlier changes may be deletes.
   const latest = view.logs(key, tag).at(-1)?.at(-1)
   if (latest !== undefined && isShown(latest)) return true
-  const prefix = cellPrefix(key, tag)
+  const prefix = subkeyPrefix(key, tag)
   if (counts?.shown?.startsWith(prefix) === true) {
     if (isShown(counts.shown)) return true
     // Resume after the element that was last found visible, so that a bulk removal does not rescan
@@ -317,25 +322,25 @@ function scanForVisibleElement(
 /**
  * Iterates the elements of a collection after the given one. Uncommitted ones come last, unsorted.
  */
-export const entriesOf = createEntryIterator(findCells)
+export const entriesOf = createEntryIterator(findSubkeys)
 
 /** Iterates the elements of a collection after the given one in byte order, as a scan needs. */
-export const entriesInOrder = createEntryIterator(findCellsSorted)
+export const entriesInOrder = createEntryIterator(findSubkeysSorted)
 
-function createEntryIterator(cells: typeof findCells) {
+function createEntryIterator(subkeys: typeof findSubkeys) {
   return function* (
     view: MapView,
     key: string,
     tag: PartTag,
     wallMs: number,
     after?: string,
-  ): Generator<{ field: string; value: CellValue }, undefined> {
-    const last = after === undefined ? undefined : cellName(key, tag, after)
-    const start = cellPrefix(key, tag).length
+  ): Generator<{ field: string; value: MergedValue }, undefined> {
+    const last = after === undefined ? undefined : encodeSubkey(key, tag, after)
+    const start = subkeyPrefix(key, tag).length
     const isUnexpired = createUnexpiredFilter(view, key, wallMs)
     const changed = view.changed(key, tag)
     /**
-     * The committed item that matched last. Most cells have only one item, so this saves a lookup.
+     * The committed item that matched last. Most subkeys have only one item, so this saves a lookup.
      */
     let found: Item | undefined
     const mayShow = (item: Item): boolean => {
@@ -348,8 +353,8 @@ function createEntryIterator(cells: typeof findCells) {
       !changed.some((names) => names.has(name))
         ? [found]
         : view.siblings(name).filter(isUnexpired)
-    for (const name of cells(view, { key, tag, after: last }, mayShow)) {
-      const value = readCell(itemsOf(name), wallMs)
+    for (const name of subkeys(view, { key, tag, after: last }, mayShow)) {
+      const value = mergeSiblings(itemsOf(name), wallMs)
       if (value !== undefined) yield { field: name.slice(start), value }
     }
     return undefined
@@ -357,7 +362,7 @@ function createEntryIterator(cells: typeof findCells) {
 }
 
 /** The bytes of a string or a field: the value of its counter, or else of the winning register. */
-export function cellValueBytes({ number, register }: CellValue): Uint8Array {
+export function mergedValueBytes({ number, register }: MergedValue): Uint8Array {
   if (number !== undefined) return encodeNumberAsText(number)
   return register?.value() ?? new Uint8Array(0)
 }

@@ -1,12 +1,12 @@
 /**
- * The score in a cell of a sorted set. A register stores it as text, prefixed with `>` or `<` if
+ * The score in a subkey of a sorted set. A register stores it as text, prefixed with `>` or `<` if
  * ZADD had GT or LT. Increments are stored as decimal counter shards.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import { sumOfDecimals } from '../counter/decimals.ts'
 import { counterFloatPart } from '../counter/shards.ts'
 import { parseScoreText, formatScore } from '../../../api/data-types.ts'
-import type { CellValue } from './reading.ts'
+import type { MergedValue } from './reading.ts'
 
 /** Which of two concurrent scores wins. By default, the later one does. */
 export type ScorePolicy = 'greater' | 'less'
@@ -21,7 +21,7 @@ export function encodeScore(score: number, keep?: ScorePolicy): Uint8Array {
  * Merges concurrent scores by applying them in timestamp order, as a single server would.
  * Increments are added to the result (K13 zadd-order).
  */
-export function mergeScores({ registers, counts }: CellValue): number {
+export function mergeScores({ registers, counts }: MergedValue): number {
   let base: number | undefined
   for (const register of registers.toReversed()) {
     const text = toBinary(register.value())

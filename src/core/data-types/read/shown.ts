@@ -7,23 +7,23 @@
 import { KIND_PART, KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
-import { cellName, parseCell } from '../cells/cells.ts'
-import { deadlineOfItem, unexpiredCellItems } from '../../expiry/expiring.ts'
+import { encodeSubkey, parseSubkey } from '../keys/subkeys.ts'
+import { deadlineOfItem, unexpiredSiblings } from '../../expiry/expiring.ts'
 import {
   entriesInOrder,
   keyExpiryTime,
   isVisible,
   encodeNumberAsText,
   applyIncrementsToBase,
-  readCell,
+  mergeSiblings,
   createCommittedView,
 } from './reading.ts'
-import type { CellValue } from './reading.ts'
+import type { MergedValue } from './reading.ts'
 import type { SnapshotView } from './past-view.ts'
 import { hasLiveIncrements } from '../counter/shards.ts'
 import { COLLECTION_TYPES } from '../../../api/data-types.ts'
 import type { ValueKind } from '../../../api/data-types.ts'
-import { countVisibleElements } from '../cells/user-keys.ts'
+import { countVisibleElements } from '../keys/user-keys.ts'
 
 export interface VisibleValue {
   kind: ValueKind
@@ -48,28 +48,29 @@ export function readVisibleValues(
   wallMs: number,
   past?: SnapshotView,
 ): VisibleValue[] {
-  // A client may guess the internal name of a cell, but must not read it as a key.
-  if (replica.hasKinds && parseCell(key) !== undefined) return []
+  // A client may guess the internal name of a subkey, but must not read it as a key.
+  if (replica.hasKinds && parseSubkey(key) !== undefined) return []
   const view = past ?? createCommittedView(replica)
-  const held = unexpiredCellItems(view, key, key, wallMs)
+  const held = unexpiredSiblings(view, key, key, wallMs)
   const withExpiry = (one: VisibleValue): VisibleValue => {
     const isValue = one.kind === 'register' || one.kind === 'unknown'
     const expiry = isValue ? deadlineOfItem(view, key, one.item) : keyExpiryTime(view, key, wallMs)
     one.expiry = expiry === NEVER ? 0 : expiry
     return one
   }
-  const hasCells = view.hasKinds && (past ?? replica.cellCounts.of(key)) !== undefined
-  if (!hasCells && !held.some(({ hasCounts }) => hasCounts)) {
+  const hasSubkeys = view.hasKinds && (past ?? replica.subkeyCounts.of(key)) !== undefined
+  if (!hasSubkeys && !held.some(({ hasCounts }) => hasCounts)) {
     return held
       .filter((item) => isVisible(item, wallMs))
       .map((item) => withExpiry(toVisibleValue(item)))
   }
-  const all = readVisibleCellValues(held, wallMs)
+  const all = visibleValuesOfSiblings(held, wallMs)
   for (const { tag, kind } of COLLECTION_TYPES) {
     const size = past?.sizeOf(key, tag, wallMs) ?? countVisibleElements(replica, key, tag, wallMs)
     const [first] = size === 0 ? [] : entriesInOrder(view, key, tag, wallMs)
-    const cell = first && unexpiredCellItems(view, key, cellName(key, tag, first.field), wallMs)
-    const item = cell?.find((one) => isVisible(one, wallMs))
+    const subkey =
+      first && unexpiredSiblings(view, key, encodeSubkey(key, tag, first.field), wallMs)
+    const item = subkey?.find((one) => isVisible(one, wallMs))
     if (item !== undefined) all.push({ kind, item, value: NO_BYTES, expiry: 0, size })
   }
   return all.map(withExpiry)
@@ -79,24 +80,29 @@ export function readVisibleValues(
  * The visible values of a string, a counter or a hash field, without expiry times. The caller must
  * first remove from `held` the items that the key's TTL hides.
  */
-export function readVisibleCellValues(held: readonly Item[], wallMs: number): VisibleValue[] {
+export function visibleValuesOfSiblings(held: readonly Item[], wallMs: number): VisibleValue[] {
   const visible = held.filter((item) => isVisible(item, wallMs))
   const unknown = visible.filter((item) => item.kind !== KIND_PART && item.kind !== KIND_REGISTER)
-  const cell = readCell(held, wallMs)
-  if (cell === undefined) return unknown.map(toVisibleValue)
-  const registers = cell.registers.map(toVisibleValue)
-  const counter = visibleCounterValue(cell, visible)
+  const subkey = mergeSiblings(held, wallMs)
+  if (subkey === undefined) return unknown.map(toVisibleValue)
+  const registers = subkey.registers.map(toVisibleValue)
+  const counter = visibleCounterValue(subkey, visible)
   if (counter === undefined) return [...registers, ...unknown.map(toVisibleValue)]
   // A counter's value includes its numeric base string. A non-numeric string wins over the counter.
-  const rest = cell.number === undefined ? registers : registers.slice(1)
-  const isFirst = cell.number !== undefined
+  const rest = subkey.number === undefined ? registers : registers.slice(1)
+  const isFirst = subkey.number !== undefined
   return [...(isFirst ? [counter, ...rest] : [...rest, counter]), ...unknown.map(toVisibleValue)]
 }
 
-function visibleCounterValue(cell: CellValue, visible: readonly Item[]): VisibleValue | undefined {
-  if (!hasLiveIncrements(cell.counts)) return undefined
+function visibleCounterValue(
+  subkey: MergedValue,
+  visible: readonly Item[],
+): VisibleValue | undefined {
+  if (!hasLiveIncrements(subkey.counts)) return undefined
   const item = visible[0]!
-  const value = encodeNumberAsText(cell.number ?? applyIncrementsToBase(undefined, cell.counts)!)
+  const value = encodeNumberAsText(
+    subkey.number ?? applyIncrementsToBase(undefined, subkey.counts)!,
+  )
   return { kind: 'counter', item, value, expiry: 0 }
 }
 

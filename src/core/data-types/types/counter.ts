@@ -1,15 +1,15 @@
 /**
- * Counters: a PN-counter with resets (`counter/shards.ts`), added to the cell's string or field
+ * Counters: a PN-counter with resets (`counter/shards.ts`), added to the subkey's string or field
  * value.
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
 import { toBinary } from '../../dots/bytes.ts'
-import { cellGenerations, deadlineOfItem } from '../../expiry/expiring.ts'
+import { subkeyGenerations, deadlineOfItem } from '../../expiry/expiring.ts'
 import { generationOf } from '../../expiry/generation.ts'
 import { KIND_PART } from '../../map/item.ts'
-import { hasOnlyShardsOf } from '../cells/cell-items.ts'
-import { cellName } from '../cells/cells.ts'
+import { hasOnlyShardsOf } from '../keys/subkey-items.ts'
+import { encodeSubkey } from '../keys/subkeys.ts'
 import { decodeItemCounts } from '../counter/item-counts.ts'
 import { withIncrement } from '../counter/own-counts.ts'
 import type { Increment } from '../counter/own-counts.ts'
@@ -22,10 +22,10 @@ import {
   counterValue,
 } from '../counter/shards.ts'
 import {
-  cellValueBytes,
+  mergedValueBytes,
   parseDecimalBytes,
   parseRedisInteger,
-  readUnexpiredCell,
+  readMergedValue,
 } from '../read/reading.ts'
 import { checkKeyType, refuseIfFixedTtl } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
@@ -43,10 +43,10 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
   const fast = field === undefined ? tryFastIncrement(txn, key, by) : undefined
   if (fast !== undefined) return fast
   const exists = checkKeyType(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
-  const name = field === undefined ? key : cellName(key, 'f', field)
-  const shown = readUnexpiredCell(txn, key, name, txn.wall)
+  const name = field === undefined ? key : encodeSubkey(key, 'f', field)
+  const shown = readMergedValue(txn, key, name, txn.wall)
   const current =
-    shown === undefined ? 0n : (shown.number ?? parseRedisInteger(cellValueBytes(shown)))
+    shown === undefined ? 0n : (shown.number ?? parseRedisInteger(mergedValueBytes(shown)))
   if (typeof current !== 'bigint') {
     const what = field === undefined ? 'the value' : 'the field'
     throw new RefusedWrite('NOT_AN_INTEGER', `${what} is not a whole number of at most 64 bits`)
@@ -56,7 +56,7 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
     const message = 'the result would need more than 64 bits: nothing was changed'
     throw new RefusedWrite('OUT_OF_RANGE', message)
   }
-  addToCell(txn, { key, name, exists }, { sum: by })
+  writeIncrement(txn, { key, name, exists }, { sum: by })
   return value
 }
 
@@ -73,7 +73,7 @@ function tryFastIncrement(txn: WriteTransaction, key: string, by: bigint): bigin
   if (!hasOnlyShardsOf(part, txn.peer) || before.plus.size === 0 || before.minus.size > 0)
     return undefined
   const deadline = deadlineOfItem(txn, key, part)
-  if (deadline <= txn.wall || cellGenerations(txn, key).length > 0) return undefined
+  if (deadline <= txn.wall || subkeyGenerations(txn, key).length > 0) return undefined
   const value = counterValue(before) + by
   if (counterFloatPart(before) !== undefined || !fitsInt64(value) || !fitsInt64(by))
     return undefined
@@ -95,10 +95,10 @@ export function incrementFloat(
   field?: string,
 ): string {
   const exists = checkKeyType(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
-  const name = field === undefined ? key : cellName(key, 'f', field)
-  const shown = readUnexpiredCell(txn, key, name, txn.wall)
+  const name = field === undefined ? key : encodeSubkey(key, 'f', field)
+  const shown = readMergedValue(txn, key, name, txn.wall)
   const [current, decimal] = [
-    shown === undefined ? '0' : parseDecimalBytes(cellValueBytes(shown)),
+    shown === undefined ? '0' : parseDecimalBytes(mergedValueBytes(shown)),
     parseDecimal(by),
   ]
   if (current === undefined || decimal === undefined) {
@@ -112,12 +112,12 @@ export function incrementFloat(
     )
   }
   requireFormat2(txn, 'float counters')
-  addToCell(txn, { key, name, exists }, { sum: 0n, decimal })
-  return toBinary(cellValueBytes(readUnexpiredCell(txn, key, name, txn.wall)!))
+  writeIncrement(txn, { key, name, exists }, { sum: 0n, decimal })
+  return toBinary(mergedValueBytes(readMergedValue(txn, key, name, txn.wall)!))
 }
 
 /** Rewrites this daemon's shards with the increment applied. */
-export function addToCell(txn: WriteTransaction, target: Target, by: Increment): void {
+export function writeIncrement(txn: WriteTransaction, target: Target, by: Increment): void {
   const { key, name } = target
   if (name === key) refuseIfFixedTtl(txn, key)
   const { items, gone, ttl } = txn.rules.beginIncrement(txn, target)

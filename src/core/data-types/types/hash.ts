@@ -1,12 +1,12 @@
 /**
- * Hashes: one cell for each field, which merges as a string or a counter does.
+ * Hashes: one subkey for each field, which merges as a string or a counter does.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { toBinary } from '../../dots/bytes.ts'
 import type { Item, Stamp } from '../../map/item.ts'
-import { cellName } from '../cells/cells.ts'
-import { cellValueBytes, decodeItemCounts, readUnexpiredCell } from '../read/reading.ts'
+import { encodeSubkey } from '../keys/subkeys.ts'
+import { mergedValueBytes, decodeItemCounts, readMergedValue } from '../read/reading.ts'
 import { checkKeyType, removeCollectionElement } from '../write/key-writes.ts'
 import { inheritedLifetime } from '../write/renewing.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
@@ -15,7 +15,7 @@ import { increment, incrementFloat } from './counter.ts'
 import type { CollectionModule, Operations } from './module.ts'
 
 export const HASH: CollectionModule = {
-  copy: (txn, key, field, cell) => setField(txn, key, field, cellValueBytes(cell)),
+  copy: (txn, key, field, subkey) => setField(txn, key, field, mergedValueBytes(subkey)),
 }
 
 export const HASH_OPERATIONS: Operations<'hset' | 'hdel' | 'hincr' | 'hincrfloat'> = {
@@ -43,7 +43,7 @@ export function setField(
   value: Uint8Array,
 ): boolean {
   const exists = checkKeyType(txn, key, ['hash'])
-  return txn.rules.addPart(txn, { key, name: cellName(key, 'f', field), exists }, 'hash', value)
+  return txn.rules.addPart(txn, { key, name: encodeSubkey(key, 'f', field), exists }, 'hash', value)
 }
 
 /**
@@ -56,8 +56,8 @@ function addFieldSibling(
   field: string,
   { value, anySiblings }: { value: Uint8Array; anySiblings: boolean },
 ): boolean {
-  const name = cellName(key, 'f', field)
-  const kept = readUnexpiredCell(txn, key, name, txn.wall)?.registers ?? []
+  const name = encodeSubkey(key, 'f', field)
+  const kept = readMergedValue(txn, key, name, txn.wall)?.registers ?? []
   if (kept.length >= txn.limits.siblings && !anySiblings) {
     const message = `the field would have more than ${txn.limits.siblings} concurrent values`
     throw new RefusedWrite('TOO_MANY_SIBLINGS', message)

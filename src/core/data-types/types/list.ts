@@ -1,5 +1,5 @@
 /**
- * Lists, for feeds and logs: one cell for each element, in the order of their names.
+ * Lists, for feeds and logs: one subkey for each element, in the order of their names.
  *
  *     position (8 bytes), actor (16), counter (8)
  *     position (8 bytes), time (8), folded actor (8), counter (7)     after an element whose position is far in the future
@@ -12,15 +12,15 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { sameBytes, toBinary } from '../../dots/bytes.ts'
-import { cellName } from '../cells/cells.ts'
-import type { MapView } from '../cells/map-view.ts'
-import type { Ranked, Ranks } from '../cells/orders.ts'
+import { encodeSubkey } from '../keys/subkeys.ts'
+import type { MapView } from '../keys/map-view.ts'
+import type { Ranked, Ranks } from '../keys/orders.ts'
 import { normalizeRankRange, getRankIndex } from '../read/ordered.ts'
-import { cellValueBytes, readUnexpiredCell } from '../read/reading.ts'
+import { mergedValueBytes, readMergedValue } from '../read/reading.ts'
 import { checkKeyType, removeElementsByRank } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { checkValueSize, requireFormat2 } from '../write/refusals.ts'
-import { clearCell, lifetimeToJoin } from '../write/format2.ts'
+import { clearInternalKey, lifetimeToJoin } from '../write/format2.ts'
 import type { Progress } from '../write/progress.ts'
 import type { CollectionModule, Operations, Outcome } from './module.ts'
 
@@ -48,8 +48,8 @@ const ZERO = 2n ** 63n
 const UINT64_MAX = 2n ** 64n - 1n
 
 export const LIST: CollectionModule = {
-  merged: cellValueBytes,
-  copy: (txn, key, _name, cell) => pushElements(txn, key, 'right', [cellValueBytes(cell)]),
+  merged: mergedValueBytes,
+  copy: (txn, key, _name, subkey) => pushElements(txn, key, 'right', [mergedValueBytes(subkey)]),
 }
 
 export const LIST_OPERATIONS: Operations<'lpush' | 'rpush' | 'lpop' | 'rpop' | 'ltrim' | 'lrem'> = {
@@ -78,8 +78,8 @@ export function elementAt(
   { field }: Ranked,
   wallMs: number,
 ): Uint8Array | undefined {
-  const cell = readUnexpiredCell(view, key, cellName(key, 'list', field), wallMs)
-  return cell && cellValueBytes(cell)
+  const subkey = readMergedValue(view, key, encodeSubkey(key, 'list', field), wallMs)
+  return subkey && mergedValueBytes(subkey)
 }
 
 /** LPUSH and RPUSH: pushes the values one after another. Returns the new length of the list. */
@@ -101,7 +101,7 @@ export function pushElements(
     if (at === 1 && !exists) lifetime = lifetimeToJoin(txn, key, true)
     const counter = end === 'right' ? BigInt(txn.nextCounter) : UINT64_MAX - BigInt(txn.nextCounter)
     const name = start + encodeUint64(counter).slice(isTimed ? 1 : 0)
-    txn.mutate(cellName(key, 'list', name), [], { value, lifetime })
+    txn.mutate(encodeSubkey(key, 'list', name), [], { value, lifetime })
   }
   return before + values.length
 }
@@ -161,7 +161,7 @@ export function popElement(txn: WriteTransaction, key: string, end: End): Uint8A
   if (!checkKeyType(txn, key, ['list'])) return undefined
   const part = elementAtEnd(getRankIndex(txn, key, 'list', txn.wall), end)!
   const value = elementAt(txn, key, part, txn.wall)
-  clearCell(txn, key, cellName(key, 'list', part.field))
+  clearInternalKey(txn, key, encodeSubkey(key, 'list', part.field))
   return value
 }
 

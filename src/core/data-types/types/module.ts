@@ -1,6 +1,6 @@
 /** The interface of a data type module. `all.ts` lists the modules. */
 import type { KindMutation, KindWritten, OperationName } from '../../../api/data-types.ts'
-import type { CellValue } from '../read/reading.ts'
+import type { MergedValue } from '../read/reading.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import type { Progress } from '../write/progress.ts'
 
@@ -29,7 +29,7 @@ export interface CollectionModule {
    * Merges the concurrent values of one element into the value that clients see. Omitted by sets,
    * whose members have no value, and by hashes, whose fields show their siblings.
    */
-  merged?(cell: CellValue): Uint8Array
+  merged?(subkey: MergedValue): Uint8Array
   /** Adds to `key` a field, member or element that was read from another key. */
-  copy(txn: WriteTransaction, key: string, name: string, cell: CellValue): void
+  copy(txn: WriteTransaction, key: string, name: string, subkey: MergedValue): void
 }

@@ -1,10 +1,10 @@
 /**
- * Sets: an observed-remove set with one cell for each member. An add wins over a concurrent remove.
+ * Sets: an observed-remove set with one subkey for each member. An add wins over a concurrent remove.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { toBinary } from '../../dots/bytes.ts'
-import { cellName } from '../cells/cells.ts'
+import { encodeSubkey } from '../keys/subkeys.ts'
 import { checkKeyType, removeCollectionElement } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import type { CollectionModule, Operations } from './module.ts'
@@ -24,5 +24,5 @@ export const SET_OPERATIONS: Operations<'sadd' | 'srem'> = {
  */
 export function addMember(txn: WriteTransaction, key: string, member: string): boolean {
   const exists = checkKeyType(txn, key, ['set'])
-  return txn.rules.addPart(txn, { key, name: cellName(key, 'm', member), exists }, 'set')
+  return txn.rules.addPart(txn, { key, name: encodeSubkey(key, 'm', member), exists }, 'set')
 }

@@ -1,5 +1,5 @@
 /**
- * Sorted sets: one cell per member, whose score is a register plus a counter (`read/scores.ts`).
+ * Sorted sets: one subkey per member, whose score is a register plus a counter (`read/scores.ts`).
  *
  * Among concurrent ZADDs the latest wins; with GT the greatest, with LT the least. Concurrent
  * increments add up. A removal affects only what it observed: a concurrent ZADD survives, and so
@@ -8,9 +8,9 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { toBinary } from '../../dots/bytes.ts'
-import { cellName } from '../cells/cells.ts'
-import type { MapView } from '../cells/map-view.ts'
-import { readUnexpiredCell } from '../read/reading.ts'
+import { encodeSubkey } from '../keys/subkeys.ts'
+import type { MapView } from '../keys/map-view.ts'
+import { readMergedValue } from '../read/reading.ts'
 import { encodeScore, mergeScores } from '../read/scores.ts'
 import type { ScorePolicy } from '../read/scores.ts'
 import { formatScore } from '../../../api/data-types.ts'
@@ -18,12 +18,12 @@ import { checkKeyType, removeCollectionElement } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { requireFormat2, RefusedWrite } from '../write/refusals.ts'
 import { putElement } from '../write/format2.ts'
-import { addToCell } from './counter.ts'
+import { writeIncrement } from './counter.ts'
 import type { CollectionModule, Operations } from './module.ts'
 
 export const SORTED_SET: CollectionModule = {
-  merged: (cell) => encodeScore(mergeScores(cell)),
-  copy: (txn, key, member, cell) => setScore(txn, key, member, mergeScores(cell)),
+  merged: (subkey) => encodeScore(mergeScores(subkey)),
+  copy: (txn, key, member, subkey) => setScore(txn, key, member, mergeScores(subkey)),
 }
 
 export const SORTED_SET_OPERATIONS: Operations<'zadd' | 'zincr' | 'zrem'> = {
@@ -47,8 +47,8 @@ export function scoreAt(
   member: string,
   wallMs: number,
 ): number | undefined {
-  const cell = readUnexpiredCell(view, key, cellName(key, 'score', member), wallMs)
-  return cell && mergeScores(cell)
+  const subkey = readMergedValue(view, key, encodeSubkey(key, 'score', member), wallMs)
+  return subkey && mergeScores(subkey)
 }
 
 /**
@@ -67,7 +67,7 @@ export function setScore(
   if (before !== undefined && keep !== undefined) {
     if (keep === 'greater' ? score <= before : score >= before) return { before, after: before }
   }
-  const name = cellName(key, 'score', member)
+  const name = encodeSubkey(key, 'score', member)
   putElement(txn, { key, name, exists }, 'zset', encodeScore(score, keep))
   return { before, after: score }
 }
@@ -84,9 +84,9 @@ export function incrementScore(
   if (Number.isNaN(sum)) throw new RefusedWrite('NOT_A_NUMBER', 'the score would not be a number')
   // Counter shards cannot hold infinity, so write an infinite result as a plain score.
   if (!Number.isFinite(sum)) return setScore(txn, key, member, sum).after
-  addToCell(
+  writeIncrement(
     txn,
-    { key, name: cellName(key, 'score', member), exists },
+    { key, name: encodeSubkey(key, 'score', member), exists },
     { sum: 0n, decimal: String(by) },
   )
   return scoreAt(txn, key, member, txn.wall)!

@@ -1,5 +1,5 @@
 /**
- * Strings: a multi-value register in the cell with the key's own name. Concurrent values stay as
+ * Strings: a multi-value register in the subkey with the key's own name. Concurrent values stay as
  * siblings.
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
@@ -9,7 +9,7 @@ import { refuseIfFixedTtl } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { checkValueSize } from '../write/refusals.ts'
 import type { Progress } from '../write/progress.ts'
-import { stripDatabasePrefix } from '../cells/databases.ts'
+import { stripDatabasePrefix } from '../keys/databases.ts'
 
 /**
  * The TTL of a new string: a deadline in wall-clock milliseconds, 0 for none, `keep` for the key's
@@ -39,7 +39,7 @@ export function setString(
     return
   }
   progress.written ??= replaceString(txn, key, value, until)
-  // A map of only plain strings has no collection cells to remove.
+  // A map of only plain strings has no collection subkeys to remove.
   if (txn.hasKinds) txn.rules.removeAllParts(txn, key)
 }
 

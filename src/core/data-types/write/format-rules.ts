@@ -43,7 +43,7 @@ export interface IncrementBase {
 export interface FormatRules<Txn> {
   /** Whether a delete also removes expired items (E4 delete-includes-expired). */
   readonly removesExpired: boolean
-  /** Whether SET with a TTL removes the key's collection cells before it writes the string. */
+  /** Whether SET with a TTL removes the key's collection subkeys before it writes the string. */
   readonly writesExpiringStringLast: boolean
 
   /**

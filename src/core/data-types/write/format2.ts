@@ -8,28 +8,28 @@
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
 import {
-  cellGenerations,
+  subkeyGenerations,
   createUnexpiredFilter,
-  unexpiredCellItems,
+  unexpiredSiblings,
 } from '../../expiry/expiring.ts'
 import { GENERATION_ZERO, generationOf, expiryRecordName } from '../../expiry/generation.ts'
 import { KIND_RECORD, NEVER, newLifetime, OWN_GENERATION } from '../../map/item.ts'
 import type { Dot, Item, Lifetime } from '../../map/item.ts'
-import { cellPrefix } from '../cells/cells.ts'
-import { findCells } from '../cells/map-view.ts'
-import { liveItemsForWrite, hasOnlyShardsOf } from '../cells/cell-items.ts'
+import { subkeyPrefix } from '../keys/subkeys.ts'
+import { findSubkeys } from '../keys/map-view.ts'
+import { liveItemsForWrite, hasOnlyShardsOf } from '../keys/subkey-items.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 import { replaceWithTombstones } from '../counter/resets.ts'
 import { itemsToMerge } from '../counter/own-counts.ts'
-import { hasTtlCell } from '../cells/ttl-cell.ts'
+import { hasTtlSubkey } from '../keys/ttl-subkey.ts'
 import { convertFormat1Ttl, removeKeyTtl, firstUsableExpiry } from '../format1/index.ts'
-import { hasValue, visibleKeyType, readUnexpiredCell, visibleGenerations } from '../read/reading.ts'
+import { hasValue, visibleKeyType, readMergedValue, visibleGenerations } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
 import type { NewItem, WriteTransaction } from './transaction.ts'
 import { checkValueSize } from './refusals.ts'
 import { Yield } from './step-limit.ts'
-import { estimateElementCount } from '../cells/user-keys.ts'
+import { estimateElementCount } from '../keys/user-keys.ts'
 import type { FormatRules, IncrementBase, ResultMember, Target } from './format-rules.ts'
 import type { Progress } from './progress.ts'
 import { copyDot } from '../../dots/dot.ts'
@@ -40,16 +40,16 @@ export const FORMAT_2: FormatRules<WriteTransaction> = {
   putString,
   putFixedString,
   stringsOf: (txn, key) => txn.siblings(key),
-  removeStrings: (txn, key, items) => clearCell(txn, key, key, items),
+  removeStrings: (txn, key, items) => clearInternalKey(txn, key, key, items),
   addPart,
   removePart,
-  removeAllParts: clearCells,
+  removeAllParts: clearSubkeys,
   beginIncrement,
   removeKey,
   setExpiry,
   prepareReplacement: () => () => undefined,
   putResult,
-  removeReplaced: clearCell,
+  removeReplaced: clearInternalKey,
   endReplacement: removeKeyTtl,
   generationOf,
   mayCompact: () => true,
@@ -67,9 +67,9 @@ function putString(
       ? lifetimeToJoin(txn, key, visibleKeyType(txn, key, txn.wall) !== undefined)
       : newLifetime(until)
   // A string without a TTL needs no generation, and is encoded as in format 1. The exception is a
-  // key with a format 1 TTL cell, which could hide such a string.
+  // key with a format 1 TTL subkey, which could hide such a string.
   const isPlain =
-    lifetime.generation === OWN_GENERATION && lifetime.deadline === NEVER && !hasTtlCell(txn, key)
+    lifetime.generation === OWN_GENERATION && lifetime.deadline === NEVER && !hasTtlSubkey(txn, key)
   return put(txn, key, isPlain ? { value } : { value, lifetime }, observed)
 }
 
@@ -84,7 +84,7 @@ function putFixedString(
   until: number,
   observed?: readonly Item[],
 ): Dot {
-  const expiry = hasTtlCell(txn, key) ? firstUsableExpiry(txn, key, until) : until
+  const expiry = hasTtlSubkey(txn, key) ? firstUsableExpiry(txn, key, until) : until
   return put(txn, key, { value, expiry, isFixed: true }, observed)
 }
 
@@ -106,7 +106,7 @@ function addPart(
   kind: Collection,
   value?: Uint8Array,
 ): boolean {
-  const isNew = readUnexpiredCell(txn, target.key, target.name, txn.wall) === undefined
+  const isNew = readMergedValue(txn, target.key, target.name, txn.wall) === undefined
   if (value !== undefined) checkValueSize(value, txn.limits)
   putElement(txn, target, kind, value)
   return isNew
@@ -128,7 +128,7 @@ export function lifetimeToJoin(txn: WriteTransaction, key: string, exists: boole
 }
 
 /**
- * The items of a cell that a write to it supersedes. Expired items stay, because a peer may have
+ * The items of a subkey that a write to it supersedes. Expired items stay, because a peer may have
  * extended their TTL (E1 generation-per-value).
  */
 function unexpiredItems(txn: WriteTransaction, key: string, name: string): readonly Item[] {
@@ -136,7 +136,7 @@ function unexpiredItems(txn: WriteTransaction, key: string, name: string): reado
   return items.length === 0 ? items : items.filter(createUnexpiredFilter(txn, key, txn.wall))
 }
 
-/** Writes one element of a collection, superseding the visible items of its cell. */
+/** Writes one element of a collection, superseding the visible items of its subkey. */
 export function putElement(
   txn: WriteTransaction,
   { key, name, exists }: Target,
@@ -183,64 +183,64 @@ function beginIncrement(txn: WriteTransaction, { key, name, exists }: Target): I
 }
 
 function removePart(txn: WriteTransaction, key: string, name: string): boolean {
-  const wasThere = hasValue(unexpiredCellItems(txn, key, name, txn.wall), txn.wall)
-  clearCell(txn, key, name)
+  const wasThere = hasValue(unexpiredSiblings(txn, key, name, txn.wall), txn.wall)
+  clearInternalKey(txn, key, name)
   return wasThere
 }
 
 function removeKey(txn: WriteTransaction, key: string): boolean {
   const wasThere = visibleKeyType(txn, key, txn.wall) !== undefined
-  clearCells(txn, key)
-  // Remove the string last, because it may hide collection cells.
-  clearCell(txn, key, key)
+  clearSubkeys(txn, key)
+  // Remove the string last, because it may hide collection subkeys.
+  clearInternalKey(txn, key, key)
   return wasThere
 }
 
-/** Removes all collection cells of a key, and its format 1 TTL. May yield. */
-function clearCells(txn: WriteTransaction, key: string): void {
-  if (cellGenerations(txn, key).length > 0) {
-    const { cellCounts } = txn.committed
+/** Removes all collection subkeys of a key, and its format 1 TTL. May yield. */
+function clearSubkeys(txn: WriteTransaction, key: string): void {
+  if (subkeyGenerations(txn, key).length > 0) {
+    const { subkeyCounts } = txn.committed
     // Resume from a cursor, so that a multi-commit delete does not rescan its own tombstones in
     // every commit.
-    const cleared = cellCounts.of(key)?.cleared
+    const cleared = subkeyCounts.of(key)?.cleared
     const isLarge = txn.step.expect(
       cleared === undefined ? estimateElementCount(txn, key) : Infinity,
     )
     for (const tag of PART_TAGS) {
-      if (cleared?.startsWith(cellPrefix(key, tag)))
+      if (cleared?.startsWith(subkeyPrefix(key, tag)))
         clearPartsAfter(txn, { key, tag, after: cleared }, isLarge)
       clearPartsAfter(txn, { key, tag }, isLarge)
     }
-    if (cleared !== undefined) cellCounts.saveDeleteCursor(key, undefined)
+    if (cleared !== undefined) subkeyCounts.saveDeleteCursor(key, undefined)
   }
-  if (hasTtlCell(txn, key)) removeKeyTtl(txn, key)
+  if (hasTtlSubkey(txn, key)) removeKeyTtl(txn, key)
 }
 
-/** Removes a key's elements of one collection type, starting after the cell `after`. May yield. */
+/** Removes a key's elements of one collection type, starting after the subkey `after`. May yield. */
 function clearPartsAfter(
   txn: WriteTransaction,
   { key, tag, after }: { key: string; tag: PartTag; after?: string },
   isLarge: boolean,
 ): void {
-  const hasValues = cellGenerations(txn, key).some(
+  const hasValues = subkeyGenerations(txn, key).some(
     ({ counts }) => counts.byTag[tag] > 0 || counts.old > 0,
   )
   if (!hasValues) return
   let last: string | undefined
-  for (const name of findCells(txn, { key, tag, after }, (item) => !isTombstone(item))) {
+  for (const name of findSubkeys(txn, { key, tag, after }, (item) => !isTombstone(item))) {
     const items = txn.siblings(name)
     if (items.every(isTombstone)) continue
     if (txn.step.isFull()) {
-      if (isLarge && last !== undefined) txn.committed.cellCounts.saveDeleteCursor(key, last)
+      if (isLarge && last !== undefined) txn.committed.subkeyCounts.saveDeleteCursor(key, last)
       throw new Yield()
     }
-    clearCell(txn, key, name, items)
+    clearInternalKey(txn, key, name, items)
     last = name
   }
 }
 
-/** Removes the items of a cell, or some of them. */
-export function clearCell(
+/** Removes the items of a subkey, or some of them. */
+export function clearInternalKey(
   txn: WriteTransaction,
   key: string,
   name: string,

@@ -6,8 +6,8 @@
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
-import { cellName } from '../cells/cells.ts'
-import type { Ranked, Ranks } from '../cells/orders.ts'
+import { encodeSubkey } from '../keys/subkeys.ts'
+import type { Ranked, Ranks } from '../keys/orders.ts'
 import { getRankIndex } from '../read/ordered.ts'
 import { hasFixedTtl, visibleKeyType } from '../read/reading.ts'
 import type { KeyKind } from '../read/reading.ts'
@@ -16,7 +16,7 @@ import type { PartTag } from '../../../api/data-types.ts'
 import type { WriteTransaction } from './transaction.ts'
 import { RefusedWrite } from './refusals.ts'
 import { STEP_MUTATIONS_MAX } from './step-limit.ts'
-import { clearCell, cachedKeyState } from './format2.ts'
+import { clearInternalKey, cachedKeyState } from './format2.ts'
 import type { Progress } from './progress.ts'
 
 /**
@@ -30,7 +30,7 @@ export function removeCollectionElement(
   field: string,
 ): boolean {
   checkKeyType(txn, key, [BY_TAG[tag].kind])
-  return txn.rules.removePart(txn, key, cellName(key, tag, field))
+  return txn.rules.removePart(txn, key, encodeSubkey(key, tag, field))
 }
 
 /**
@@ -54,7 +54,7 @@ export function removeElementsByRank(
     if (isLarge) txn.step.yieldIfFull()
     const { field, score } = state.parts[state.at]!
     if (ranks.get(field)?.score !== score) continue
-    clearCell(txn, key, cellName(key, tag, field))
+    clearInternalKey(txn, key, encodeSubkey(key, tag, field))
     state.removed++
   }
   return state.removed

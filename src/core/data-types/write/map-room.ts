@@ -6,8 +6,8 @@
  * An atomic write needs no such check, because it is rejected as a whole.
  */
 import { ITEM_BYTES, estimateItemBytes } from '../../map/item.ts'
-import { cellName } from '../cells/cells.ts'
-import { RANKED_BYTES } from '../cells/orders.ts'
+import { encodeSubkey } from '../keys/subkeys.ts'
+import { RANKED_BYTES } from '../keys/orders.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 import { visibleKeyType } from '../read/reading.ts'
 import { BY_TAG, COLLECTIONS, isCollection, PART_TAGS } from '../../../api/data-types.ts'
@@ -34,7 +34,7 @@ export function requireCapacityForTransfer(
   const kind = visibleKeyType(txn, from, txn.wall)
   if (txn.step.isAtomic || !isCollection(kind)) return
   const { committed } = txn
-  const count = committed.cellCounts.of(from)?.[COLLECTIONS[kind].tag] ?? 0
+  const count = committed.subkeyCounts.of(from)?.[COLLECTIONS[kind].tag] ?? 0
   const names = NAME_COPIES * count * (to.length - from.length)
   txn.budget.requireCapacity(
     names + (isMove ? 0 : committed.bytes),
@@ -63,7 +63,7 @@ export function requireCapacityForMembers(
     for (const name of members()) {
       needed += each + NAME_COPIES * name.length
       // When a sorted set replaces a set, the old members stay until the result is complete.
-      if (tag !== 'm') needed += cellMemoryBytes(txn, cellName(key, 'm', name))
+      if (tag !== 'm') needed += internalKeyMemoryBytes(txn, encodeSubkey(key, 'm', name))
     }
     return needed - keyMemoryBytes(txn, key)
   })
@@ -104,16 +104,17 @@ export function exemptMoveFromLimit(txn: WriteTransaction, first: number): void 
   )
 }
 
-/** The memory of a key in the map. Scans all of its cells. */
+/** The memory of a key in the map. Scans all of its subkeys. */
 function keyMemoryBytes(txn: WriteTransaction, key: string): number {
-  let bytes = cellMemoryBytes(txn, key)
+  let bytes = internalKeyMemoryBytes(txn, key)
   for (const tag of PART_TAGS) {
-    for (const name of txn.cells(key, tag)) bytes += cellMemoryBytes(txn, name, indexBytesOf(tag))
+    for (const name of txn.subkeys(key, tag))
+      bytes += internalKeyMemoryBytes(txn, name, indexBytesOf(tag))
   }
   return bytes
 }
 
-function cellMemoryBytes(txn: WriteTransaction, name: string, indexBytes = 0): number {
+function internalKeyMemoryBytes(txn: WriteTransaction, name: string, indexBytes = 0): number {
   let bytes = 0
   for (const item of txn.siblings(name))
     if (!isTombstone(item)) bytes += estimateItemBytes(item) + indexBytes

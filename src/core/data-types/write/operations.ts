@@ -10,7 +10,7 @@ import { lengthForKeyLimit, isTooLongForFormat1 } from '../../map/key-length.ts'
 import { checkValueLimit } from '../../map/refusal.ts'
 import type { WriteRejection, WriteLimits } from '../../map/refusal.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../work.ts'
-import { parseCell } from '../cells/cells.ts'
+import { parseSubkey } from '../keys/subkeys.ts'
 import { applyTypedWrite } from '../types/all.ts'
 import type { Outcome } from '../types/module.ts'
 import { putOrDelete } from './put-delete.ts'
@@ -163,7 +163,7 @@ function validateOperation(
     const message = `the key has ${lengthForKeyLimit(key)} bytes, at most ${KEY_BYTES_MAX} are possible`
     return { code: 'KEY_TOO_LARGE', message }
   }
-  if (parseCell(key) !== undefined) {
+  if (parseSubkey(key) !== undefined) {
     const message =
       'keys with the prefix 00 ff are reserved for fields and members: use another key'
     return { code: 'RESERVED_KEY', message }

@@ -11,9 +11,9 @@ import type { OrderVerdict } from '../../order/watermarks.ts'
 import { compareWinnerFirst } from '../../map/item.ts'
 import type { Dot, Format, Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
-import { CellNames, cellPrefix, isCell, isExpiryRecordName } from '../cells/cells.ts'
-import type { Tag } from '../cells/cells.ts'
-import type { EmptyCollections, MapView } from '../cells/map-view.ts'
+import { ChangedSubkeys, subkeyPrefix, isSubkey, isExpiryRecordName } from '../keys/subkeys.ts'
+import type { Tag } from '../keys/subkeys.ts'
+import type { EmptyCollections, MapView } from '../keys/map-view.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 
 /**
@@ -35,12 +35,12 @@ export class Overlay implements MapView {
   readonly empty: EmptyCollections = {}
   readonly #change: Change
   readonly #mutations: Mutation[] = []
-  /** The items of each cell that a mutation has changed. */
-  readonly #cells = new Map<string, readonly Item[]>()
-  readonly #names = new CellNames()
+  /** The items of each subkey that a mutation has changed. */
+  readonly #subkeys = new Map<string, readonly Item[]>()
+  readonly #names = new ChangedSubkeys()
   readonly #counts = new CountChanges()
   /**
-   * A one-entry cache: a write reads its cell several times in a row, and index lookups are slow.
+   * A one-entry cache: a write reads its subkey several times in a row, and index lookups are slow.
    */
   #lastLookup: { name: string; items: readonly Item[] } | undefined
   #hasKinds = false
@@ -65,14 +65,14 @@ export class Overlay implements MapView {
   }
 
   get hasKinds(): boolean {
-    return this.#hasKinds || this.#change.cells.hasKinds
+    return this.#hasKinds || this.#change.subkeys.hasKinds
   }
 
   siblings(name: string): readonly Item[] {
-    const changed = this.#cells.get(name)
+    const changed = this.#subkeys.get(name)
     if (changed !== undefined) return changed
-    // Fast path: every write looks up cells, and a map of only plain strings has none.
-    if (isCell(name) && !this.#change.cells.hasKinds) return NONE
+    // Fast path: every write looks up subkeys, and a map of only plain strings has none.
+    if (isSubkey(name) && !this.#change.subkeys.hasKinds) return NONE
     if (this.#lastLookup?.name !== name) {
       this.#lastLookup = { name, items: this.#change.siblings(name) }
     }
@@ -84,47 +84,55 @@ export class Overlay implements MapView {
     return this.#change.held(actor, counter)
   }
 
-  *cells(key: string, tag: Tag, after = ''): Generator<string> {
+  /** The name of `subkeys` up to 0.4.0, for users of the library. */
+  cells(key: string, tag: Tag, after?: string): Generator<string> {
+    return this.subkeys(key, tag, after)
+  }
+
+  *subkeys(key: string, tag: Tag, after = ''): Generator<string> {
     const change = this.#change
-    // The change also yields cells that an earlier write of this commit emptied, so deduplicate.
+    // The change also yields subkeys that an earlier write of this commit emptied, so deduplicate.
     const yielded = new Set<string>()
-    if (change.cells.hasKinds) {
-      for (const name of change.cells.names(key, tag, after)) {
-        if (this.#cells.has(name)) yielded.add(name)
+    if (change.subkeys.hasKinds) {
+      for (const name of change.subkeys.names(key, tag, after)) {
+        if (this.#subkeys.has(name)) yielded.add(name)
         yield name
       }
     }
-    if (this.#cells.size === 0) return
-    for (const name of this.#names.namesWithPrefix(cellPrefix(key, tag))) {
+    if (this.#subkeys.size === 0) return
+    for (const name of this.#names.namesWithPrefix(subkeyPrefix(key, tag))) {
       if (name > after && !yielded.has(name) && change.siblings(name).length === 0) yield name
     }
   }
 
   changed(key: string, tag: Tag): readonly ReadonlySet<string>[] {
     // Return both sets unmerged: this runs for every added member, and a commit can have very many.
-    return [this.#change.cells.changed(key, tag), this.#names.namesWithPrefix(cellPrefix(key, tag))]
+    return [
+      this.#change.subkeys.changed(key, tag),
+      this.#names.namesWithPrefix(subkeyPrefix(key, tag)),
+    ]
   }
 
   logs(key: string, tag: Tag): readonly (readonly string[])[] {
-    const prefix = cellPrefix(key, tag)
-    return [this.#change.cells.log(prefix), this.#names.changeLogFor(prefix)].filter(
+    const prefix = subkeyPrefix(key, tag)
+    return [this.#change.subkeys.log(prefix), this.#names.changeLogFor(prefix)].filter(
       (log) => log !== undefined,
     )
   }
 
   countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[] {
-    return [this.#change.cells.counts.of(key), this.#counts.of(key)]
+    return [this.#change.subkeys.counts.of(key), this.#counts.of(key)]
   }
 
-  /** The names of all cells that may differ from the committed ones. */
+  /** The names of all subkeys that may differ from the committed ones. */
   *namesChanged(): Generator<string> {
     const { added, removed } = this.#change
     for (const { key } of added) yield key
     for (const { key } of removed) if (!isExpiryRecordName(key)) yield key
-    yield* this.#cells.keys()
+    yield* this.#subkeys.keys()
   }
 
-  /** Appends a mutation. Call `setCell` after the last mutation of a cell. */
+  /** Appends a mutation. Call `setSiblings` after the last mutation of a subkey. */
   protected append(mutation: Mutation): void {
     this.#mutations.push(mutation)
     const { item, gone } = mutation
@@ -134,9 +142,9 @@ export class Overlay implements MapView {
     if (item.hasCounts) this.#hasKinds = true
   }
 
-  protected setCell(name: string, items: readonly Item[]): void {
-    this.#cells.set(name, items.length > 1 ? items.toSorted(compareWinnerFirst) : items)
-    if (!isCell(name)) return
+  protected setSiblings(name: string, items: readonly Item[]): void {
+    this.#subkeys.set(name, items.length > 1 ? items.toSorted(compareWinnerFirst) : items)
+    if (!isSubkey(name)) return
     this.#hasKinds = true
     this.#names.add(name)
     this.#invalidateEmptyCollectionCache(name)
@@ -151,7 +159,7 @@ export class Overlay implements MapView {
       if (item !== undefined) this.#counts.count(item, -1)
       for (const one of gone) this.#counts.count(one, 1)
       const others = this.siblings(name).filter((one) => one !== item && !gone.includes(one))
-      this.setCell(name, others.concat(gone))
+      this.setSiblings(name, others.concat(gone))
     }
   }
 

@@ -4,19 +4,19 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { Dot } from '../../map/item.ts'
-import type { Ranked } from '../cells/orders.ts'
+import type { Ranked } from '../keys/orders.ts'
 
 /** The progress of an EXPIRE or PERSIST of a format 1 key that spans several commits. */
 export interface Format1Progress {
-  /** The new expiry of the rewritten cells. */
+  /** The new expiry of the rewritten subkeys. */
   expiry?: number
-  /** The last cell that was rewritten. */
-  cell?: string | undefined
-  /** The previous expiry times of the rewritten cells, which identify their generations. */
+  /** The last subkey that was rewritten. */
+  subkey?: string | undefined
+  /** The previous expiry times of the rewritten subkeys, which identify their generations. */
   generations?: Set<number>
   /** How many of `generations` the key's new TTL lists. Absent until that TTL is written. */
   generationsNamed?: number
-  /** Whether all cells that existed at the start have been rewritten. */
+  /** Whether all subkeys that existed at the start have been rewritten. */
   isRenewed?: boolean
 
   /**
@@ -24,7 +24,7 @@ export interface Format1Progress {
    * their old TTL ends meanwhile.
    */
   convertsAt?: number
-  /** The last cell that was converted. */
+  /** The last subkey that was converted. */
   converted?: string
 }
 

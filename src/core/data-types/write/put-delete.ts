@@ -8,10 +8,10 @@
  * Rules: docs/internals/protocol.md#the-rules and docs/internals/data-types.md#the-rules
  */
 import { toHex } from '../../dots/bytes.ts'
-import { createUnexpiredFilter, unexpiredCellItems } from '../../expiry/expiring.ts'
+import { createUnexpiredFilter, unexpiredSiblings } from '../../expiry/expiring.ts'
 import { compareDots, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
-import { keyOfCell } from '../cells/cells.ts'
+import { userKeyOf } from '../keys/subkeys.ts'
 import { hasLiveIncrements, mergeCounts } from '../counter/shards.ts'
 import { removeOrphanTtl } from '../format1/index.ts'
 import { decodeItemCounts, entriesOf, isVisible, visibleKeyType } from '../read/reading.ts'
@@ -116,7 +116,7 @@ function checkVersionToken(txn: WriteTransaction, key: string, observed: readonl
       throw new RefusedWrite('BAD_TOKEN', message)
     }
     const name = txn.held(dot)?.key
-    if (name !== undefined && keyOfCell(name) !== key) {
+    if (name !== undefined && userKeyOf(name) !== key) {
       const message = `the version token names ${toHex(actor)}:${counter}, which belongs to another key`
       throw new RefusedWrite('BAD_TOKEN', message)
     }
@@ -128,7 +128,7 @@ function hasNoCounterOrCollection(txn: WriteTransaction, key: string): boolean {
   for (const tag of PART_TAGS) {
     if (entriesOf(txn, key, tag, txn.wall).next().done !== true) return false
   }
-  const visible = unexpiredCellItems(txn, key, key, txn.wall).filter((item) =>
+  const visible = unexpiredSiblings(txn, key, key, txn.wall).filter((item) =>
     isVisible(item, txn.wall),
   )
   return !hasLiveIncrements(mergeCounts(visible.map(decodeItemCounts)))

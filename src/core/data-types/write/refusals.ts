@@ -3,8 +3,8 @@ import { KEY_BYTES_MAX } from '../../map/item.ts'
 import { lengthForKeyLimit, keyTooLongMessage } from '../../map/key-length.ts'
 import { checkValueLimit } from '../../map/refusal.ts'
 import type { WriteRejection, WriteLimits } from '../../map/refusal.ts'
-import { parseCell } from '../cells/cells.ts'
-import type { MapView } from '../cells/map-view.ts'
+import { parseSubkey } from '../keys/subkeys.ts'
+import type { MapView } from '../keys/map-view.ts'
 import { COLLECTIONS } from '../../../api/data-types.ts'
 
 /** Rejects a write. The catcher must discard the transaction, or roll it back to its savepoint. */
@@ -45,11 +45,11 @@ export function checkLongName(view: MapView, name: string): void {
  * and the limit minus the encoding overhead.
  */
 function tooLongMessage(name: string, length: number): string {
-  const cell = parseCell(name)
+  const subkey = parseSubkey(name)
   const over = (given: number): string =>
     `${given} bytes, at most ${Math.max(0, KEY_BYTES_MAX - length + given)} are possible`
-  if (cell === undefined) return `the key has ${over(length)}`
-  const key = lengthForKeyLimit(cell.key)
-  if (cell.tag === COLLECTIONS.list.tag) return `the key has ${over(key)} for a list`
-  return `the key and the field or member together have ${over(key + cell.field.length)}`
+  if (subkey === undefined) return `the key has ${over(length)}`
+  const key = lengthForKeyLimit(subkey.key)
+  if (subkey.tag === COLLECTIONS.list.tag) return `the key has ${over(key)} for a list`
+  return `the key and the field or member together have ${over(key + subkey.field.length)}`
 }

@@ -1,19 +1,19 @@
 /**
  * Detects values that compaction or a TTL change rewrote without a visible change. The code calls
- * them renewed cells, and watchers are not notified of them. A rewritten item keeps its contents
+ * them renewed subkeys, and watchers are not notified of them. A rewritten item keeps its contents
  * and the wall-clock part of its timestamp.
  */
 import { toBinary } from '../../dots/bytes.ts'
 import type { Item } from '../../map/item.ts'
-import { isNonStringItem, isExpiryRecordName } from '../cells/cells.ts'
+import { isNonStringItem, isExpiryRecordName } from '../keys/subkeys.ts'
 import { generationOf } from '../../expiry/generation.ts'
 import { counterFloatPart } from '../counter/shards.ts'
-import { hasValue, readCell } from '../read/reading.ts'
-import type { CellValue } from '../read/reading.ts'
+import { hasValue, mergeSiblings } from '../read/reading.ts'
+import type { MergedValue } from '../read/reading.ts'
 
 /** The subset of `Change` that this module needs. */
 interface Changing {
-  readonly cells: { readonly hasKinds: boolean }
+  readonly subkeys: { readonly hasKinds: boolean }
   readonly wall: number
   readonly replica: Pick<Changing, 'siblings'>
   readonly added: ReadonlySet<Item>
@@ -21,9 +21,9 @@ interface Changing {
   siblings(key: string): readonly Item[]
 }
 
-export function findCellsRewrittenWithSameValue(change: Changing): ReadonlySet<string> {
+export function findKeysRewrittenWithSameValue(change: Changing): ReadonlySet<string> {
   const renewed = new Set<string>()
-  if (!change.cells.hasKinds || change.removed.size === 0) return renewed
+  if (!change.subkeys.hasKinds || change.removed.size === 0) return renewed
   const replaced = new Set<string>()
   for (const item of change.removed)
     if (isNonStringItem(item) && !isExpiryRecordName(item.key)) replaced.add(item.key)
@@ -31,7 +31,10 @@ export function findCellsRewrittenWithSameValue(change: Changing): ReadonlySet<s
     if (!replaced.delete(key)) continue
     const [before, after] = [change.replica.siblings(key), change.siblings(key)]
     if (hasValue(before, change.wall) !== hasValue(after, change.wall)) continue
-    const isAlike = haveSameValue(readCell(before, change.wall), readCell(after, change.wall))
+    const isAlike = haveSameValue(
+      mergeSiblings(before, change.wall),
+      mergeSiblings(after, change.wall),
+    )
     if (isAlike && isOfOneGeneration([...before, ...after])) renewed.add(key)
   }
   return renewed
@@ -46,7 +49,7 @@ function isOfOneGeneration(items: readonly Item[]): boolean {
   return new Set(named.map(generationOf)).size <= 1
 }
 
-function haveSameValue(a: CellValue | undefined, b: CellValue | undefined): boolean {
+function haveSameValue(a: MergedValue | undefined, b: MergedValue | undefined): boolean {
   if (a === undefined || b === undefined) return a === b
   if (a.number !== b.number || a.registers.length !== b.registers.length) return false
   // `number` does not include the score of a sorted set member.

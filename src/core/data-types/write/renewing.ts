@@ -6,9 +6,9 @@
 import { sameBytes } from '../../dots/bytes.ts'
 import { KIND_PART, KIND_RECORD, KIND_REGISTER } from '../../map/item.ts'
 import type { Item, Lifetime } from '../../map/item.ts'
-import { keyOfCell } from '../cells/cells.ts'
+import { userKeyOf } from '../keys/subkeys.ts'
 import type { NewItem, Command, WriteTransaction } from './transaction.ts'
-import { isInGenerations, keyTtlState } from '../cells/ttl-cell.ts'
+import { isInGenerations, keyTtlState } from '../keys/ttl-subkey.ts'
 import { GENERATION_ZERO, generationOf } from '../../expiry/generation.ts'
 import type { Counts } from '../counter/shards.ts'
 import { decodeItemCounts } from '../counter/item-counts.ts'
@@ -39,7 +39,7 @@ export function rewriteWithNewDot(
   const copies = held.length === 1 ? held : findIdenticalCopies(txn, item, held)
   // Siblings are sorted latest first.
   const [latest = item] = copies
-  const cell: NewItem = {
+  const subkey: NewItem = {
     kind: item.kind,
     value: item.value(),
     expiry,
@@ -47,7 +47,7 @@ export function rewriteWithNewDot(
     counts,
     stampAfter: latest,
   }
-  txn.mutate(name, copies, { ...cell, ...(lifetime && { lifetime }) })
+  txn.mutate(name, copies, { ...subkey, ...(lifetime && { lifetime }) })
 }
 
 /**
@@ -65,7 +65,7 @@ export function inheritedLifetime(txn: WriteTransaction, item: Item): Lifetime |
  * that generation may still be live on a peer.
  */
 function findIdenticalCopies(txn: WriteTransaction, item: Item, held: readonly Item[]): Item[] {
-  const { hidden } = keyTtlState(txn, keyOfCell(item.key), txn.wall)
+  const { hidden } = keyTtlState(txn, userKeyOf(item.key), txn.wall)
   const { value, tallies = NO_BYTES } = item.content()
   return held.filter((one) => {
     if (one === item) return true

@@ -8,12 +8,12 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { cellGenerations } from '../../expiry/expiring.ts'
+import { subkeyGenerations } from '../../expiry/expiring.ts'
 import { newLifetime } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { cellName, cellPrefix } from '../cells/cells.ts'
-import { findCellsSorted } from '../cells/map-view.ts'
-import { estimateElementCount } from '../cells/user-keys.ts'
+import { encodeSubkey, subkeyPrefix } from '../keys/subkeys.ts'
+import { findSubkeysSorted } from '../keys/map-view.ts'
+import { estimateElementCount } from '../keys/user-keys.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 import { visibleKeyType } from '../read/reading.ts'
 import { BY_TAG, PART_TAGS } from '../../../api/data-types.ts'
@@ -23,7 +23,7 @@ import { PAGE_PARTS, STEP_MUTATIONS_MAX, take } from './step-limit.ts'
 import { requireCapacityForMembers, withMemoryOverdraft } from './map-room.ts'
 import { requireFormat2 } from './refusals.ts'
 
-/** Maximum cells scanned per commit. */
+/** Maximum subkeys scanned per commit. */
 const VISITED_MAX = 5_000
 
 /** The members of a new set or sorted set. */
@@ -123,7 +123,7 @@ class Replacement {
   put(txn: WriteTransaction, member: string, value?: Uint8Array): void {
     if (this.#isLarge) txn.step.yieldIfFull()
     const key = this.#key
-    const name = cellName(key, this.#tag, member)
+    const name = encodeSubkey(key, this.#tag, member)
     this.#lifetime = txn.rules.putResult(txn, key, { name, value, lifetime: this.#lifetime })
   }
 
@@ -145,21 +145,21 @@ class Replacement {
       for (; at < PART_TAGS.length; at++, after = undefined) {
         const tag = PART_TAGS[at]!
         if (!this.#hasOldElements(txn, tag)) continue
-        const start = cellPrefix(key, tag).length
-        for (const name of findCellsSorted(txn, { key, tag, after }, () => true)) {
+        const start = subkeyPrefix(key, tag).length
+        for (const name of findSubkeysSorted(txn, { key, tag, after }, () => true)) {
           if (this.#isLarge) txn.step.yieldIfFull()
           if (this.#mutationsMin > txn.step.wholeMax && ++visited > VISITED_MAX) txn.step.yieldNow()
           if (!isSpared(tag, name.slice(start))) this.#removeOldItems(txn, name)
           after = name
         }
       }
-      // Remove the string last, because it hides collection cells.
+      // Remove the string last, because it hides collection subkeys.
       this.#removeOldItems(txn, key)
     }
   }
 
   #hasOldElements(txn: WriteTransaction, tag: PartTag): boolean {
-    return cellGenerations(txn, this.#key).some(
+    return subkeyGenerations(txn, this.#key).some(
       ({ id, counts }) => id !== this.#lifetime.generation && counts.byTag[tag] + counts.old > 0,
     )
   }
@@ -178,7 +178,8 @@ function canBeStoreInput(tag: PartTag, result: PartTag): boolean {
 /** Returns a predicate for the items that the key has now. It stays valid in later commits. */
 function createExistingItemFilter(txn: WriteTransaction, key: string): (item: Item) => boolean {
   const { committed } = txn
-  const seen = committed.cellCounts.of(key) === undefined ? undefined : committed.context.snapshot()
+  const seen =
+    committed.subkeyCounts.of(key) === undefined ? undefined : committed.context.snapshot()
   const changed = PART_TAGS.flatMap((tag) => txn.changed(key, tag)).flatMap((names) => [...names])
   const others = new Set([key, ...changed].flatMap((name) => txn.siblings(name)))
   return (item) => others.has(item) || seen?.covers(item.actor, item.counter) === true

@@ -10,7 +10,7 @@
  */
 import type { Change } from '../../map/change.ts'
 import type { WriteLimits } from '../../map/refusal.ts'
-import { parseCell } from '../cells/cells.ts'
+import { parseSubkey } from '../keys/subkeys.ts'
 import type { WriteBudget } from './budget.ts'
 import type { Mutation } from './overlay.ts'
 import { RefusedWrite } from './refusals.ts'
@@ -132,7 +132,7 @@ export class StepLimit {
     }
     if (item !== undefined) this.#work += item.hasCounts ? 5 : 3
     // Deleting a string with a TTL costs more, because its generation is removed with it.
-    else this.#work += gone[0]!.generation !== undefined && parseCell(name) === undefined ? 3 : 1
+    else this.#work += gone[0]!.generation !== undefined && parseSubkey(name) === undefined ? 3 : 1
   }
 }
 

@@ -20,7 +20,7 @@ import type { Dot, Hash, Item, Lifetime, Stamp } from '../../map/item.ts'
 import { isTooLongForFormat1 } from '../../map/key-length.ts'
 import { READ_ONLY } from '../../map/refusal.ts'
 import type { WriteLimits } from '../../map/refusal.ts'
-import { isExpiryRecordName } from '../cells/cells.ts'
+import { isExpiryRecordName } from '../keys/subkeys.ts'
 import { encodeCounts } from '../counter/shard-codec.ts'
 import type { Counts } from '../counter/shards.ts'
 import type { Collection } from '../../../api/data-types.ts'
@@ -126,7 +126,7 @@ export class WriteTransaction extends Overlay {
   /** The counter of the latest dot. */
   #head: number
   #headAtSavepoint: number
-  /** For each cell, the sequence number of its latest increment in this transaction. */
+  /** For each subkey, the sequence number of its latest increment in this transaction. */
   #increments: Map<string, number> | undefined
 
   constructor(host: TransactionHost, rules: FormatRules<WriteTransaction>) {
@@ -160,13 +160,13 @@ export class WriteTransaction extends Overlay {
     return this.#head + 1
   }
 
-  /** The sequence number of this process's latest increment of a cell, if it is still cached. */
+  /** The sequence number of this process's latest increment of a subkey, if it is still cached. */
   latestIncrementOf(name: string): number | undefined {
     return this.#increments?.get(name) ?? this.#host.writer.counted?.get(name)
   }
 
   /**
-   * Replaces the items `gone` of a cell with a new item, and returns it. Without `contents`, only
+   * Replaces the items `gone` of a subkey with a new item, and returns it. Without `contents`, only
    * removes them.
    */
   mutate(name: string, gone: readonly Item[], contents?: NewItem): Item | undefined {
@@ -184,7 +184,7 @@ export class WriteTransaction extends Overlay {
       const some = gone.slice(at, at + SUPERSEDES_MAX)
       this.#add({ name, dot, item: undefined, gone: some, isIncrement: false })
     }
-    this.setCell(name, kept)
+    this.setSiblings(name, kept)
     return item
   }
 

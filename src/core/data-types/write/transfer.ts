@@ -7,15 +7,15 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { cellPrefix } from '../cells/cells.ts'
-import { estimateElementCount } from '../cells/user-keys.ts'
+import { subkeyPrefix } from '../keys/subkeys.ts'
+import { estimateElementCount } from '../keys/user-keys.ts'
 import {
-  cellValueBytes,
+  mergedValueBytes,
   entriesInOrder,
   keyExpiryTime,
   hasFixedTtl,
   visibleKeyType,
-  readUnexpiredCell,
+  readMergedValue,
 } from '../read/reading.ts'
 import { COLLECTIONS, isCollection } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
@@ -60,11 +60,11 @@ export function makeTransferCommand(transfer: Transfer): Command<void> {
 }
 
 function transferString(txn: WriteTransaction, { from, to, isMove }: Transfer): void {
-  const string = readUnexpiredCell(txn, from, from, txn.wall)
+  const string = readMergedValue(txn, from, from, txn.wall)
   if (string === undefined) return
   const expiry = keyExpiryTime(txn, from, txn.wall)
   const until = hasFixedTtl(txn, from, txn.wall) ? { fixed: expiry } : expiry
-  setString(txn, to, cellValueBytes(string), until, {})
+  setString(txn, to, mergedValueBytes(string), until, {})
   if (isMove) removeKey(txn, from)
 }
 
@@ -110,7 +110,7 @@ function makeTransferCollectionCommand(
 /** The name of the key's last element in byte order, whether it is visible or not. */
 function lastField(txn: WriteTransaction, key: string, tag: PartTag): string {
   const { committed } = txn
-  const prefix = cellPrefix(key, tag)
+  const prefix = subkeyPrefix(key, tag)
   const { first, count } = committed.ranksWith(prefix)
   let last = count > 0 ? committed.nameAtRank(first + count - 1)! : prefix
   for (const names of txn.changed(key, tag)) for (const name of names) if (name > last) last = name

@@ -53,7 +53,7 @@ const FULL_SHARE = 0.95
  * and TTL generations, and the number of elements in one expired collection.
  */
 const HOT_KEY_ITEMS = 8
-const HOT_KEY_CELLS = 1_000
+const HOT_KEY_SUBKEYS = 1_000
 /**
  * Placeholder round id. A daemon without peers runs no round to set its fence (`fence.ts`), the
  * group of daemons that can know its new keys: that group is just the daemon itself.
@@ -242,11 +242,11 @@ export class Collector implements Part {
       (item) => (replica.generations.of(item)?.deadline ?? Infinity) <= wall,
     )
     const collections = replica.generations
-      .withCells(key)
+      .withSubkeys(key)
       .filter(({ deadline }) => deadline <= wall)
     return (
       expired.length + collections.length >= HOT_KEY_ITEMS ||
-      collections.some(({ values }) => values >= HOT_KEY_CELLS)
+      collections.some(({ values }) => values >= HOT_KEY_SUBKEYS)
     )
   }
 

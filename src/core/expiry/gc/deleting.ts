@@ -3,8 +3,8 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { cellsAfter } from '../../data-types/cells/cell-items.ts'
-import { isExpiryRecordName, parseCell } from '../../data-types/cells/cells.ts'
+import { subkeysAfter } from '../../data-types/keys/subkey-items.ts'
+import { isExpiryRecordName, parseSubkey } from '../../data-types/keys/subkeys.ts'
 import { restoreTombstonesCommand } from '../../data-types/counter/forgetting.ts'
 import type { Command, WriteTransaction } from '../../data-types/write/transaction.ts'
 import { writeExpiryRecord } from '../../data-types/write/format2.ts'
@@ -45,11 +45,11 @@ export function deleteGenerationsCommand(
       }
       const isWanted = (item: Item): boolean => generation.has(item)
       const names =
-        generation.cells === undefined ? [key] : cellsAfter(txn, key, begun?.last, isWanted)
-      for (const cell of names) {
+        generation.subkeys === undefined ? [key] : subkeysAfter(txn, key, begun?.last, isWanted)
+      for (const subkey of names) {
         if (begun !== undefined) txn.step.yieldIfFull()
-        count += deleteEachItem(txn, cell, txn.siblings(cell).filter(isWanted))
-        begun = { last: cell, deadline }
+        count += deleteEachItem(txn, subkey, txn.siblings(subkey).filter(isWanted))
+        begun = { last: subkey, deadline }
       }
     }
     return count
@@ -85,7 +85,7 @@ function deleteEachItem(txn: WriteTransaction, name: string, items: readonly Ite
  * keep-last-record, K19 keep-needed-tombstone).
  */
 export function undoPrematureRemovalsCommand(change: Change): Command<void> | undefined {
-  if (!change.cells.hasKinds) return undefined
+  if (!change.subkeys.hasKinds) return undefined
   const commands = [rewriteExpiryRecordsCommand(change), restoreTombstonesCommand(change)].filter(
     (one) => one !== undefined,
   )
@@ -108,7 +108,7 @@ function rewriteExpiryRecordsCommand(change: Change): Command<void> | undefined 
   if (lost.size === 0) return undefined
   return (txn) => {
     for (const [name, records] of lost) {
-      const { key, field: generation } = parseCell(name)!
+      const { key, field: generation } = parseSubkey(name)!
       writeExpiryRecord(txn, key, { generation, deadline: latestDeadline(records) })
     }
   }
@@ -119,7 +119,7 @@ export function* findPrematurelyRemovedExpiryRecords(change: Change): Generator<
   for (const item of change.removed) {
     const { key: name } = item
     if (!isExpiryRecordName(name) || change.siblings(name).length > 0) continue
-    const { key, field } = parseCell(name)!
+    const { key, field } = parseSubkey(name)!
     if (generationHasValues(change, key, field)) yield item
   }
 }
@@ -127,7 +127,10 @@ export function* findPrematurelyRemovedExpiryRecords(change: Change): Generator<
 function generationHasValues(change: Change, key: string, id: string): boolean {
   if (change.siblings(key).some((item) => expiresWithGeneration(item) && generationOf(item) === id))
     return true
-  const all = [change.replica.generations.get(key, id)?.cells, change.cells.counts.of(key)?.get(id)]
+  const all = [
+    change.replica.generations.get(key, id)?.subkeys,
+    change.subkeys.counts.of(key)?.get(id),
+  ]
   return (
     all.reduce((sum, counts) => sum + (counts ? counts.parts + counts.old - counts.timed : 0), 0) >
     0

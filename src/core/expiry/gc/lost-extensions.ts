@@ -10,7 +10,7 @@
  */
 import { fromBinary } from '../../dots/bytes.ts'
 import type { CoreEffect } from '../../events.ts'
-import { isExpiryRecordName } from '../../data-types/cells/cells.ts'
+import { isExpiryRecordName } from '../../data-types/keys/subkeys.ts'
 import { isSupersededBy } from '../../data-types/hooks/item-rules.ts'
 import type { Change } from '../../map/change.ts'
 import { isTombstone } from '../../data-types/counter/item-counts.ts'
@@ -38,7 +38,7 @@ export class LostExtensions {
    * change is applied.
    */
   check(change: Change, mark: number): void {
-    if (!change.cells.hasKinds) return
+    if (!change.subkeys.hasKinds) return
     const keys = new Set<string>()
     for (const item of change.removed) {
       const remover = change.removers.get(item)

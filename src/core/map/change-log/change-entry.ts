@@ -22,7 +22,7 @@ import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { decodeIntervals, encodeIntervals } from '../../dots/intervals.ts'
 import { isMetadata } from '../../data-types/hooks/item-rules.ts'
 import type { Item } from '../item.ts'
-import type { CellMutation } from '../write-order.ts'
+import type { KeyMutation } from '../write-order.ts'
 import type { Dots, Renewal } from './renewals.ts'
 
 export const STATE_BYTES = 8
@@ -35,7 +35,7 @@ const NO_ACTOR = '\0'.repeat(ACTOR_BYTES)
 export interface Changed {
   readonly added: ReadonlySet<Item>
   readonly removed: ReadonlySet<Item>
-  readonly mutations: readonly CellMutation[]
+  readonly mutations: readonly KeyMutation[]
   /** The internal keys whose items were rewritten without a visible change. */
   readonly renewed?: ReadonlySet<string>
   readonly watermarks: { readonly logEntry: Uint8Array }
@@ -71,7 +71,7 @@ export function encodeEntry(change: Changed, before: string, after: string): str
  * Returns the added items, and the deleted keys with their positions among them, in write order.
  */
 function listChangesInWriteOrder(change: Changed): {
-  added: CellMutation[]
+  added: KeyMutation[]
   gone: Map<string, number>
 } {
   const { renewed } = change
@@ -81,7 +81,7 @@ function listChangesInWriteOrder(change: Changed): {
     if (!isMetadata(item) && renewed?.has(item.key) !== true) names.add(item.key)
   }
   if (names.size > 0) for (const { key } of change.added) names.delete(key)
-  const added: CellMutation[] = []
+  const added: KeyMutation[] = []
   const gone = new Map<string, number>()
   for (const mutation of change.mutations) {
     const { key, ms } = mutation
@@ -103,7 +103,7 @@ export function positionOfDelete(places: string, index: number): number {
   return at < places.length ? decodeLength(places, at) : Infinity
 }
 
-function encodeDotFields(items: readonly CellMutation[]): string[] {
+function encodeDotFields(items: readonly KeyMutation[]): string[] {
   const ranges = coalesceDots(items)
   // Fast path: nearly every commit has a single range.
   if (ranges.length === 1) {
@@ -126,7 +126,7 @@ function encodeSections(all: readonly (readonly string[])[]): string {
 }
 
 /** Coalesces dots into ranges. A writer's dots are usually consecutive. */
-function coalesceDots(added: readonly CellMutation[]): DotRange[] {
+function coalesceDots(added: readonly KeyMutation[]): DotRange[] {
   const ranges: DotRange[] = []
   let last: DotRange | undefined
   for (const { actor, counter } of added) {

@@ -1,9 +1,9 @@
 /** Unions, intersections and differences of sorted sets. A set counts as one whose scores are 1. */
 import {
-  cellName,
+  encodeSubkey,
   compareRanked,
   visibleKeyType,
-  readUnexpiredCell,
+  readMergedValue,
 } from '../../../core/data-types/index.ts'
 import type { Ranked } from '../../../core/data-types/index.ts'
 import type { ReadView } from '../../db/read-view.ts'
@@ -32,7 +32,8 @@ function readCombinationInput(view: ReadView, key: string): Input {
     return {
       size: collectionSizeAt(view, key, 'm'),
       weight: 1,
-      scoreOf: (member) => readUnexpiredCell(view, key, cellName(key, 'm', member), view.wall) && 1,
+      scoreOf: (member) =>
+        readMergedValue(view, key, encodeSubkey(key, 'm', member), view.wall) && 1,
       members: () => membersAsRanked(view, key),
       snapshot: () => snapshotAsRanked(view, key),
     }

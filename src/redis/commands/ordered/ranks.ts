@@ -1,7 +1,7 @@
 /** What sorted sets and lists share: ranks, pops, and writes that take several commits. */
 import {
-  cellName,
-  clearCell,
+  encodeSubkey,
+  clearInternalKey,
   visibleKeyType,
   getRankIndex,
   STEP_MUTATIONS_MAX,
@@ -80,7 +80,7 @@ export function createPopStep<T>(
       const parts = readRankRange(txn, ranks, first, first + some)
       for (const part of isLast ? parts.reverse() : parts) {
         popped.push(read(txn, key, part))
-        clearCell(txn, key, cellName(key, COLLECTIONS[kind].tag, part.field))
+        clearInternalKey(txn, key, encodeSubkey(key, COLLECTIONS[kind].tag, part.field))
       }
       if (popped.length === count || some === size) break
       txn.step.yieldIfFull()

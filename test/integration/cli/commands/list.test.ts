@@ -1,6 +1,6 @@
 /** What `list` selects, and how it shows keys to people and to programs. */
 import assert from 'node:assert/strict'
-import { databasePrefix } from '../../../../src/core/data-types/cells/databases.ts'
+import { databasePrefix } from '../../../../src/core/data-types/keys/databases.ts'
 import { blind, utf8 } from '../../../harness/control.ts'
 import { describeEachMap } from '../../../harness/each-map.ts'
 import { lines, promptAtDaemon, said } from '../../../harness/prompt.ts'

@@ -1,6 +1,6 @@
 /** What `hearsay restore --dry-run` reports about the values of a backup. */
 import assert from 'node:assert/strict'
-import { cellName } from '../../../../src/core/data-types/cells/cells.ts'
+import { encodeSubkey } from '../../../../src/core/data-types/keys/subkeys.ts'
 import { mapId } from '../../../../src/daemon/engine/cluster.ts'
 import { writeBackup } from '../../../../src/store/backup-writer.ts'
 import { describeEachMap } from '../../../harness/each-map.ts'
@@ -65,7 +65,7 @@ and 3 values of the map are not in the backup: they stay
   }
 
   it('counts each concurrent value separately, but lists a deleted hash only once', async () => {
-    const backup = ['a', 'a', 'b', 'b', cellName('h', 'f', 'x'), cellName('h', 'f', 'y')]
+    const backup = ['a', 'a', 'b', 'b', encodeSubkey('h', 'f', 'x'), encodeSubkey('h', 'f', 'y')]
     assert.deepEqual(
       JSON.parse(await compare(backup, ['a', null, null, null, null, null], ' --json')),
       { items: 6, held: 1, replaced: 1, deleted: ['b', 'b', 'h'], unknown: 0, newer: 0 },
@@ -73,7 +73,7 @@ and 3 values of the map are not in the backup: they stay
   })
 
   it('counts each deleted field of a hash', async () => {
-    const backup = [cellName('h', 'f', 'x'), cellName('h', 'f', 'y')]
+    const backup = [encodeSubkey('h', 'f', 'x'), encodeSubkey('h', 'f', 'y')]
     assert.match(await compare(backup, [null, null]), /2 values were deleted since[^]*:\n {2}h\n$/)
   })
 

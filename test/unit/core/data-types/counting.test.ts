@@ -1,15 +1,15 @@
 /** Counters, hashes and sets in simulated fleets, under partitions, restarts and data loss. */
 import assert from 'node:assert/strict'
-import { cellName } from '../../../../src/core/data-types/cells/cells.ts'
+import { encodeSubkey } from '../../../../src/core/data-types/keys/subkeys.ts'
 import {
-  cellValueBytes,
+  mergedValueBytes,
   decodeItemCounts,
   entriesOf,
   visibleKeyType,
-  readCell,
+  mergeSiblings,
   createCommittedView,
 } from '../../../../src/core/data-types/read/reading.ts'
-import { keyTtlOf } from '../../../../src/core/data-types/cells/ttl-cell.ts'
+import { keyTtlOf } from '../../../../src/core/data-types/keys/ttl-subkey.ts'
 import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
 import { shardId, RETENTION_MS, NO_SHARDS } from '../../../../src/core/data-types/counter/shards.ts'
 import type { Shard } from '../../../../src/core/data-types/counter/shards.ts'
@@ -30,8 +30,8 @@ const KEY = binary('likes')
 const MINUTE_MS = 60_000
 
 function valueOf(fleet: SimCluster, node: SimNode, name = KEY): string | undefined {
-  const cell = readCell(node.live.replica.siblings(name), fleet.now(node).wall)
-  return cell && Buffer.from(cellValueBytes(cell)).toString()
+  const subkey = mergeSiblings(node.live.replica.siblings(name), fleet.now(node).wall)
+  return subkey && Buffer.from(mergedValueBytes(subkey)).toString()
 }
 
 function agree(fleet: SimCluster): void {
@@ -191,8 +191,8 @@ describe('a key with a TTL', () => {
     fleet.restart(b)
     fleet.pass(10 * MINUTE_MS)
     for (const node of [a, b]) {
-      const cell = node.live.replica.siblings(cellName(KEY, 'm', 'late'))
-      assert.ok(readCell(cell, fleet.now(node).wall) !== undefined)
+      const subkey = node.live.replica.siblings(encodeSubkey(KEY, 'm', 'late'))
+      assert.ok(mergeSiblings(subkey, fleet.now(node).wall) !== undefined)
     }
   })
 
@@ -330,8 +330,8 @@ describe('a very large set or hash', () => {
     fleet.pass(5 * MINUTE_MS)
     for (const node of [a, b]) {
       const { replica } = node.live
-      const cell = replica.siblings(cellName(KEY, 'm', '!'))
-      assert.ok(readCell(cell, fleet.now(node).wall) !== undefined)
+      const subkey = replica.siblings(encodeSubkey(KEY, 'm', '!'))
+      assert.ok(mergeSiblings(subkey, fleet.now(node).wall) !== undefined)
     }
   })
 
@@ -360,7 +360,7 @@ describe('a very large set or hash', () => {
     fleet.command(a, (txn) => removeCollectionElement(txn, KEY, 'm', 'm'))
     const seen = fleet.command(a, (txn) => {
       addMember(txn, KEY, 'm')
-      return [...txn.cells(KEY, 'm')].length
+      return [...txn.subkeys(KEY, 'm')].length
     })
     agree(fleet)
     assert.deepEqual(seen, [2])
@@ -377,7 +377,7 @@ describe('a very large set or hash', () => {
     )
     fleet.pass(1_000)
     assert.deepEqual(written, [])
-    assert.equal(a.live.replica.siblings(cellName(KEY, 'm', '0')).length, 0)
+    assert.equal(a.live.replica.siblings(encodeSubkey(KEY, 'm', '0')).length, 0)
     fleet.command(a, (txn) => removeKey(txn, KEY))
   })
 })

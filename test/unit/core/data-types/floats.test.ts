@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
 import {
-  cellValueBytes,
-  readUnexpiredCell,
+  mergedValueBytes,
+  readMergedValue,
   removeCollectionElement,
   removeKey,
   setString,
@@ -44,7 +44,7 @@ function after({ before = () => undefined, one, other, isOld = false }: Race): [
 function valueAfter(race: Race): string {
   const [node, wall] = after(race)
   return toBinary(
-    cellValueBytes(readUnexpiredCell(createCommittedView(node.live.replica), 'k', 'k', wall)!),
+    mergedValueBytes(readMergedValue(createCommittedView(node.live.replica), 'k', 'k', wall)!),
   )
 }
 

@@ -3,14 +3,14 @@
  * extended during a partition.
  */
 import assert from 'node:assert/strict'
-import { cellName } from '../../../../src/core/data-types/cells/cells.ts'
+import { encodeSubkey } from '../../../../src/core/data-types/keys/subkeys.ts'
 import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
 import { Operations } from '../../../../src/core/data-types/write/operations.ts'
 import {
-  cellValueBytes,
+  mergedValueBytes,
   entriesOf,
   visibleKeyType,
-  readUnexpiredCell,
+  readMergedValue,
   createCommittedView,
 } from '../../../../src/core/data-types/read/reading.ts'
 import { readVisibleValues } from '../../../../src/core/data-types/read/shown.ts'
@@ -163,8 +163,8 @@ describe('TTLs across a partition:', () => {
         fleet.pass(40 * MINUTE_MS)
         for (const node of [a, b]) {
           const { wall: now } = fleet.now(node)
-          const shown = readUnexpiredCell(createCommittedView(node.live.replica), KEY, KEY, now)
-          assert.deepEqual(shown && cellValueBytes(shown), new Uint8Array(value))
+          const shown = readMergedValue(createCommittedView(node.live.replica), KEY, KEY, now)
+          assert.deepEqual(shown && mergedValueBytes(shown), new Uint8Array(value))
         }
       })
     }
@@ -242,7 +242,7 @@ describe('TTLs across a partition:', () => {
     for (const node of [a, b]) {
       const { wall: now } = fleet.now(node)
       assert.equal(
-        readUnexpiredCell(createCommittedView(node.live.replica), KEY, KEY, now)?.number,
+        readMergedValue(createCommittedView(node.live.replica), KEY, KEY, now)?.number,
         7n,
       )
     }
@@ -280,7 +280,7 @@ describe('TTLs across a partition:', () => {
     fleet.command(node, (txn) => addMember(txn, KEY, 'old'))
     for (const value of ['x', '1;2;3;4', ';NaN', '9'.repeat(200_000), `;;${'1,'.repeat(2_000)}`]) {
       fleet.command(node, (txn) =>
-        txn.mutate(cellName(KEY, 't'), txn.siblings(cellName(KEY, 't')), {
+        txn.mutate(encodeSubkey(KEY, 't'), txn.siblings(encodeSubkey(KEY, 't')), {
           value: Buffer.from(value),
         }),
       )

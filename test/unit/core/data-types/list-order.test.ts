@@ -1,6 +1,6 @@
 /** Concurrent pushes are ordered by time, also after a push from a clock that was ahead (K15). */
 import assert from 'node:assert/strict'
-import { createCommittedView } from '../../../../src/core/data-types/cells/map-view.ts'
+import { createCommittedView } from '../../../../src/core/data-types/keys/map-view.ts'
 import { getRankIndex } from '../../../../src/core/data-types/read/ordered.ts'
 import { elementAt, pushElements, trimList } from '../../../../src/core/data-types/types/list.ts'
 import { runCommandStep } from '../../../../src/core/data-types/write/attempt.ts'

@@ -1,4 +1,4 @@
-/** A resuming watcher learns that a key has expired, although its cells expire later. */
+/** A resuming watcher learns that a key has expired, although its subkeys expire later. */
 import assert from 'node:assert/strict'
 
 import { addMember, setExpiry } from '../../../../src/core/data-types/index.ts'

@@ -1,10 +1,10 @@
 /**
- * The rank index matches the cells in every view: committed, inside a transaction, and after a
+ * The rank index matches the subkeys in every view: committed, inside a transaction, and after a
  * rejected write.
  */
 import fc from 'fast-check'
-import { createCommittedView } from '../../../../src/core/data-types/cells/map-view.ts'
-import type { MapView } from '../../../../src/core/data-types/cells/map-view.ts'
+import { createCommittedView } from '../../../../src/core/data-types/keys/map-view.ts'
+import type { MapView } from '../../../../src/core/data-types/keys/map-view.ts'
 import { popElement, pushElements, trimList } from '../../../../src/core/data-types/types/list.ts'
 import { incrementScore, setScore } from '../../../../src/core/data-types/types/sorted-set.ts'
 import { runCommandStep } from '../../../../src/core/data-types/write/attempt.ts'

@@ -44,7 +44,7 @@ function expired(had: (txn: WriteTransaction) => void): { fleet: SimCluster; nod
   return { fleet, node }
 }
 
-/** How many cells and items a command reads. */
+/** How many subkeys and items a command reads. */
 function readsOf(txn: WriteTransaction, run: () => void): number {
   let reads = 0
   const siblings = txn.siblings.bind(txn)

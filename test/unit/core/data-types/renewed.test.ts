@@ -2,7 +2,7 @@
  * Internal rewrites, by compaction or for a TTL change, do not reach watchers as changes of fields.
  */
 import assert from 'node:assert/strict'
-import { keyOfCell } from '../../../../src/core/data-types/cells/cells.ts'
+import { userKeyOf } from '../../../../src/core/data-types/keys/subkeys.ts'
 import {
   addMember,
   increment,
@@ -25,8 +25,8 @@ function twoNodes(): { fleet: SimCluster; a: SimNode; b: SimNode; told: Map<SimN
     after: (node, _event, effects) => {
       for (const effect of effects) {
         if (effect.type !== 'changed') continue
-        // A watcher gets each key of a user once for all its cells.
-        told.get(node)!.push(...new Set(Array.from(effect.keys, keyOfCell)))
+        // A watcher gets each key of a user once for all its subkeys.
+        told.get(node)!.push(...new Set(Array.from(effect.keys, userKeyOf)))
       }
     },
   })
@@ -46,7 +46,7 @@ function missed(node: SimNode, since: WatchPosition): string[] {
   for (let position = since; ;) {
     const step = node.live.missedSince(position)
     assert.ok(step !== undefined, 'the log knows the state')
-    for (const name of step.keys) keys.add(keyOfCell(name))
+    for (const name of step.keys) keys.add(userKeyOf(name))
     if (step.isAll) return [...keys]
     position = step.position
   }

@@ -1,6 +1,6 @@
-/** User keys on top of cells: listing, counting, types and sizes. */
+/** User keys on top of subkeys: listing, counting, types and sizes. */
 import assert from 'node:assert/strict'
-import { keyOfCell, parseCell } from '../../../../src/core/data-types/cells/cells.ts'
+import { userKeyOf, parseSubkey } from '../../../../src/core/data-types/keys/subkeys.ts'
 import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
 import { beginTransaction } from '../../../../src/core/data-types/write/attempt.ts'
 import type { KeyKind } from '../../../../src/core/data-types/read/reading.ts'
@@ -8,12 +8,12 @@ import {
   entriesOf,
   isTombstone,
   visibleKeyType,
-  readUnexpiredCell,
+  readMergedValue,
   createCommittedView,
 } from '../../../../src/core/data-types/read/reading.ts'
 import { readVisibleValues } from '../../../../src/core/data-types/read/shown.ts'
-import { DATABASES } from '../../../../src/core/data-types/cells/databases.ts'
-import { keysFrom, countVisibleElements } from '../../../../src/core/data-types/cells/user-keys.ts'
+import { DATABASES } from '../../../../src/core/data-types/keys/databases.ts'
+import { keysFrom, countVisibleElements } from '../../../../src/core/data-types/keys/user-keys.ts'
 import {
   addMember,
   increment,
@@ -48,18 +48,18 @@ class UserKeysFixture {
     change.apply()
   }
 
-  /** As who walks through all cells finds them. */
+  /** As who walks through all subkeys finds them. */
   naive(from: string): string[] {
-    const keys = new Set(Array.from(this.replica.fromKey(''), ({ key }) => keyOfCell(key)))
+    const keys = new Set(Array.from(this.replica.fromKey(''), ({ key }) => userKeyOf(key)))
     return [...keys]
       .filter((key) => key >= from && (from.startsWith(DATABASES) || !key.startsWith(DATABASES)))
       .sort((a, b) => (a < b ? -1 : 1))
   }
 }
 
-/** As who reads all cells finds it. */
+/** As who reads all subkeys finds it. */
 function naiveKind(txn: WriteTransaction, key: string): KeyKind | undefined {
-  const value = readUnexpiredCell(txn, key, key, NOW)
+  const value = readMergedValue(txn, key, key, NOW)
   if (value !== undefined) return value.number === undefined ? 'string' : 'counter'
   if ([...entriesOf(txn, key, 'f', NOW)].length > 0) return 'hash'
   return [...entriesOf(txn, key, 'm', NOW)].length > 0 ? 'set' : undefined
@@ -96,7 +96,7 @@ describe('user keys', () => {
         const prefix = prefixes[Math.floor(random.float() * prefixes.length)]!
         return prefix + someText(random, 1 + Math.floor(random.float() * 3))
       })
-      const keys = some.filter((key) => parseCell(key) === undefined)
+      const keys = some.filter((key) => parseSubkey(key) === undefined)
       for (let step = 0; step < 80; step++) {
         const key = keys[Math.floor(random.float() * keys.length)]!
         const command = KINDS[Math.floor(random.float() * KINDS.length)]!
@@ -117,7 +117,7 @@ describe('user keys', () => {
           assert.deepEqual([...keysFrom(replica, from)], world.naive(from), `seed ${seed}`)
         }
         const there = [...replica.fromKey('')].filter((item) => !isTombstone(item))
-        const all = new Set(there.map(({ key }) => keyOfCell(key)))
+        const all = new Set(there.map(({ key }) => userKeyOf(key)))
         assert.equal(replica.keys, all.size, `seed ${seed}`)
         for (const key of keys) {
           for (const tag of ['f', 'm'] as const) {
@@ -151,7 +151,7 @@ describe('user keys', () => {
     }
     assert.equal(countVisibleElements(world.replica, 's', 'm', NOW), 100)
     assert.equal(countVisibleElements(world.replica, 'h', 'f', NOW), 100)
-    assert.ok(reads < 10, `${reads} cells were read`)
+    assert.ok(reads < 10, `${reads} subkeys were read`)
   })
 
   it('report their type without reading deleted counter fields', () => {
@@ -181,7 +181,7 @@ describe('user keys', () => {
         assert.equal(visibleKeyType(txn, key, NOW), 'hash')
       })
     }
-    assert.ok(reads < 100, `${reads} cells were read`)
+    assert.ok(reads < 100, `${reads} subkeys were read`)
   })
 
   it('are shown with their type, and their value or size', () => {
@@ -208,6 +208,6 @@ describe('user keys', () => {
     one.do((txn) => setExpiry(txn, 'm', NOW + 10, {}))
     assert.deepEqual(shown('m'), ['set of 1'])
     assert.deepEqual(shown('m', NOW + 10), [])
-    assert.deepEqual(shown('\0\xffm\0ma'), [], 'a cell is no key')
+    assert.deepEqual(shown('\0\xffm\0ma'), [], 'a subkey is no key')
   })
 })

@@ -264,7 +264,10 @@ describe('garbage collection', () => {
     world.limit(a, 2_000)
     const line = `SADD s ${Array.from({ length: 20 }, (_, i) => i).join(' ')}`
     for (const _attempt of [1, 2]) world.do(a, line)
-    assert.deepEqual([world.refusals(), world.fleet.view(a, 's').cells.size], [['MEMORY_FULL'], 20])
+    assert.deepEqual(
+      [world.refusals(), world.fleet.view(a, 's').subkeys.size],
+      [['MEMORY_FULL'], 20],
+    )
   })
 
   it('lets a peer at its memory limit apply the delete of a counter, and counts the bytes of the tombstone', () => {

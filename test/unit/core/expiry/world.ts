@@ -30,7 +30,7 @@ export class ExpiryFixture {
   }
 
   shows(node: SimNode, key: string): string {
-    return [...this.fleet.view(node, key).cells].map((cell) => cell.join('')).join()
+    return [...this.fleet.view(node, key).subkeys].map((subkey) => subkey.join('')).join()
   }
 
   held(): number[] {

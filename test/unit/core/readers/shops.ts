@@ -4,7 +4,7 @@ import type { Answer, Question } from '../../../../src/core/asking.ts'
 import type { CoreEffect } from '../../../../src/core/events.ts'
 import { RedisFleet } from '../../../harness/redis-fleet.ts'
 import type { FleetShape } from '../../../harness/redis-fleet.ts'
-import { cellsText } from '../../../harness/redis-model.ts'
+import { elementsText } from '../../../harness/redis-model.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 
 export const MINUTE_MS = 60_000
@@ -44,7 +44,7 @@ export class Shops extends RedisFleet {
   }
 
   read(node: SimNode, key: string): string {
-    return cellsText(this.view(node, key))
+    return elementsText(this.view(node, key))
   }
 
   completeness(node: SimNode): string {

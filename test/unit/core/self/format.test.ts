@@ -1,6 +1,6 @@
 /** The switch of a fleet to format 2 (E13), in simulated fleets. */
 import assert from 'node:assert/strict'
-import { databasePrefix } from '../../../../src/core/data-types/cells/databases.ts'
+import { databasePrefix } from '../../../../src/core/data-types/keys/databases.ts'
 import { removeKey } from '../../../../src/core/data-types/write/key-writes.ts'
 import { setString } from '../../../../src/core/data-types/types/string.ts'
 import { increment, incrementFloat } from '../../../../src/core/data-types/types/counter.ts'
@@ -100,11 +100,11 @@ describe('the upgrade to data format 2', () => {
     fill(fleet, a)
     for (const node of fleet.nodes) upgrade(fleet, node)
     run(fleet, b, 'INCR counter', 'HSET hash g 2', 'SADD set c')
-    const cells = (): unknown[] => KEYS.map((key) => fleet.view(a, key).cells)
-    const before = cells()
+    const subkeys = (): unknown[] => KEYS.map((key) => fleet.view(a, key).subkeys)
+    const before = subkeys()
     run(fleet, a, ...KEYS.map((key) => `EXPIRE ${key} 20000`))
     fleet.pass(19_000_000)
-    assert.deepEqual(cells(), before)
+    assert.deepEqual(subkeys(), before)
     fleet.pass(1_100_000)
     assert.deepEqual([a.live.replica.size, b.live.replica.size], [0, 0])
   })
@@ -125,7 +125,7 @@ describe('the upgrade to data format 2', () => {
     fleet.pass(SETTLE_MS)
     assert.deepEqual(formats(fleet), [1, 1])
     assert.deepEqual(views(fleet, old), before)
-    assert.equal(fleet.view(old, 'gone').cells.size, 0)
+    assert.equal(fleet.view(old, 'gone').subkeys.size, 0)
     assert.equal(old.live.replica.hasFormat2, false)
   })
 

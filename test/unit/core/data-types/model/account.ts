@@ -1,14 +1,14 @@
 /** What clients did, and so what every daemon has to show once all have learned everything. It does not know how that is stored. */
 import { Big } from 'big.js'
 import type { Delta } from '../../../../../src/core/map/delta.ts'
-import { keyOfCell } from '../../../../../src/core/data-types/cells/cells.ts'
+import { userKeyOf } from '../../../../../src/core/data-types/keys/subkeys.ts'
 import {
   decodeItemCounts,
   isVisible,
-  readCell,
+  mergeSiblings,
   createCommittedView,
 } from '../../../../../src/core/data-types/read/reading.ts'
-import { isKeyTtlExpired, keyTtlOf } from '../../../../../src/core/data-types/cells/ttl-cell.ts'
+import { isKeyTtlExpired, keyTtlOf } from '../../../../../src/core/data-types/keys/ttl-subkey.ts'
 import { mergeCounts } from '../../../../../src/core/data-types/counter/shards.ts'
 import { peerHashOfActor } from '../../../../../src/core/dots/dot.ts'
 import type { Shards } from '../../../../../src/core/data-types/counter/shards.ts'
@@ -137,11 +137,11 @@ export class Account {
     }
   }
 
-  /** As long as cells of an expired key last, its TTL may be longer elsewhere, and nobody may remove them. */
+  /** As long as subkeys of an expired key last, its TTL may be longer elsewhere, and nobody may remove them. */
   removed(site: Site, items: readonly Item[]): void {
     for (const name of new Set(items.map(({ key }) => key))) {
       const view = createCommittedView(site.replica)
-      const key = keyOfCell(name)
+      const key = userKeyOf(name)
       if (isKeyTtlExpired(view, key, site.wall) && keyTtlOf(view, key)!.item.expiry > site.wall)
         continue
       const gone = items.filter(({ key }) => key === name)
@@ -191,7 +191,7 @@ export class Account {
 
   #checkCounter(site: Site, place: Place, fail: Fail): void {
     const items = site.replica.siblings(nameOf(place))
-    const register = readCell(items, site.now)?.register
+    const register = mergeSiblings(items, site.now)?.register
     const base = new Big(Buffer.from(register?.value() ?? []).toString() || '0')
     const left = this.#increments.filter((one) => one.place === place && !this.#reset.has(one))
     const exact = left.reduce((sum, { by }) => sum.plus(by), base).toFixed()

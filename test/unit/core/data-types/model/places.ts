@@ -1,5 +1,5 @@
 /** The keys that clients use in these worlds, with a few members and fields each. */
-import { cellName } from '../../../../../src/core/data-types/cells/cells.ts'
+import { encodeSubkey } from '../../../../../src/core/data-types/keys/subkeys.ts'
 
 export interface Place {
   key: string
@@ -30,6 +30,6 @@ export const MORTAL_COUNTER: Place = { key: MORTAL_HASH, field: 'n' }
 
 export function nameOf({ key, field }: Place): string {
   if (field === undefined) return key
-  if (key === SCORE.key) return cellName(key, 'score', field)
-  return cellName(key, key === SET || key === MORTAL_SET ? 'm' : 'f', field)
+  if (key === SCORE.key) return encodeSubkey(key, 'score', field)
+  return encodeSubkey(key, key === SET || key === MORTAL_SET ? 'm' : 'f', field)
 }

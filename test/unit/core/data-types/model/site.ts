@@ -3,20 +3,20 @@ import type { Intervals } from '../../../../../src/core/dots/intervals.ts'
 import type { Delta } from '../../../../../src/core/map/delta.ts'
 import type { WriteTransaction } from '../../../../../src/core/data-types/write/transaction.ts'
 import { beginTransaction } from '../../../../../src/core/data-types/write/attempt.ts'
-import { keyOfCell } from '../../../../../src/core/data-types/cells/cells.ts'
+import { userKeyOf } from '../../../../../src/core/data-types/keys/subkeys.ts'
 import {
-  readUnexpiredCell,
+  readMergedValue,
   createCommittedView,
 } from '../../../../../src/core/data-types/read/reading.ts'
 import { mergeScores } from '../../../../../src/core/data-types/read/scores.ts'
-import { isKeyTtlExpired, keyTtlOf } from '../../../../../src/core/data-types/cells/ttl-cell.ts'
+import { isKeyTtlExpired, keyTtlOf } from '../../../../../src/core/data-types/keys/ttl-subkey.ts'
 import { RETENTION_MS } from '../../../../../src/core/data-types/counter/shards.ts'
-import { compactCell } from '../../../../../src/core/data-types/compaction/compaction.ts'
+import { compactInternalKey } from '../../../../../src/core/data-types/compaction/compaction.ts'
 import {
   deleteOldestTombstonesCommand,
   restoreTombstonesCommand,
 } from '../../../../../src/core/data-types/counter/forgetting.ts'
-import { deleteLeftoverCells } from '../../../../../src/core/data-types/format1/expiry-writes.ts'
+import { deleteLeftoverSubkeys } from '../../../../../src/core/data-types/format1/expiry-writes.ts'
 import { Change } from '../../../../../src/core/map/change.ts'
 import { compareDots, decodeItem, dotToMapKey } from '../../../../../src/core/map/item.ts'
 import type { Format, Item } from '../../../../../src/core/map/item.ts'
@@ -166,11 +166,11 @@ export class Site {
     if (this.skew !== 0) return
     const { now } = this
     const view = createCommittedView(this.replica)
-    for (const key of new Set(this.names().map(keyOfCell))) {
+    for (const key of new Set(this.names().map(userKeyOf))) {
       const life = keyTtlOf(view, key)
       if (life === undefined || !isKeyTtlExpired(view, key, now) || life.item.expiry + GRACE >= now)
         continue
-      this.write((txn) => deleteLeftoverCells(txn, key))
+      this.write((txn) => deleteLeftoverSubkeys(txn, key))
     }
     this.change((change) => {
       for (const item of this.replica.fromDot('', 0)) {
@@ -181,22 +181,22 @@ export class Site {
 
   tidy(): void {
     this.write((txn) => {
-      for (const name of this.names()) compactCell(txn, name)
+      for (const name of this.names()) compactInternalKey(txn, name)
     })
   }
 
   /** What a reader sees at a place: the number, or, for a member, that it exists. */
   value(place: Place): string | undefined {
-    const cell = readUnexpiredCell(
+    const subkey = readMergedValue(
       createCommittedView(this.replica),
       place.key,
       nameOf(place),
       this.wall,
     )
-    if (cell === undefined) return undefined
-    if (place === SCORE) return String(mergeScores(cell))
-    if (cell.number !== undefined) return String(cell.number)
-    return Buffer.from(cell.register?.value() ?? []).toString()
+    if (subkey === undefined) return undefined
+    if (place === SCORE) return String(mergeScores(subkey))
+    if (subkey.number !== undefined) return String(subkey.number)
+    return Buffer.from(subkey.register?.value() ?? []).toString()
   }
 
   state(): string {

@@ -1,40 +1,40 @@
 /**
  * Lists user-visible keys and counts their elements. One key can have a million elements, each
- * stored under an internal key (a cell).
+ * stored under an internal key (a subkey).
  */
 import type { Item } from '../../map/item.ts'
 import type { MapView } from './map-view.ts'
 import type { Replica } from '../../map/replica.ts'
-import { cellPrefix, isCell, parseCell, sumByTag } from './cells.ts'
+import { subkeyPrefix, isSubkey, parseSubkey, sumByTag } from './subkeys.ts'
 import { getRankIndex } from '../read/ordered.ts'
 import { isOrderedPartTag } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
-import type { Cell } from './cells.ts'
+import type { Subkey } from './subkeys.ts'
 import { DATABASES } from './databases.ts'
-import { cellGenerations } from '../../expiry/expiring.ts'
+import { subkeyGenerations } from '../../expiry/expiring.ts'
 import {
   entriesInOrder,
   entriesOf,
   hasVisibleElements,
   hasValue,
-  areAllCellsUnexpired,
+  areAllSubkeysUnexpired,
   isTombstone,
-  readCell,
+  mergeSiblings,
   createCommittedView,
 } from '../read/reading.ts'
 
-export const CELLS = cellPrefix('').slice(0, 2)
-/** Sorts after the name of every cell (the internal key of a collection element or a TTL). */
-export const AFTER_CELLS = '\x01'
+export const SUBKEY_PREFIX = subkeyPrefix('').slice(0, 2)
+/** Sorts after the name of every subkey (the internal key of a collection element or a TTL). */
+export const AFTER_SUBKEYS = '\x01'
 /** Sorts after every key of the Redis databases 1 to 15. */
-const AFTER_DATABASES = `${CELLS}\0e`
+const AFTER_DATABASES = `${SUBKEY_PREFIX}\0e`
 
 /**
  * Iterates the keys with stored items in byte order, starting at `from`. Keys of the Redis
  * databases 1 to 15 are skipped, unless `from` is in one of those databases.
  */
 export function keysFrom(replica: Replica, from: string): Generator<string, undefined> {
-  return mergeSortedNames(nonCellNames(replica, from), keysWithCells(replica, from))
+  return mergeSortedNames(plainKeys(replica, from), keysWithSubkeys(replica, from))
 }
 
 /** The keys with `prefix` in the half-open range [`from`, `before`). */
@@ -62,8 +62,8 @@ export function* keysIn(
   if (hidden !== undefined && from.startsWith(hidden)) from = AFTER_DATABASES
   const keys = isReverse
     ? mergeSortedNames(
-        nonCellNamesBefore(replica, before, hidden),
-        keysWithCellsBefore(replica, before, hidden),
+        plainKeysBefore(replica, before, hidden),
+        keysWithSubkeysBefore(replica, before, hidden),
         true,
       )
     : keysFrom(replica, from)
@@ -95,8 +95,8 @@ export function* mergeSortedNames(
   return undefined
 }
 
-/** Iterates the stored names that are not cell names. */
-function* nonCellNames(replica: Replica, from: string): Generator<string, undefined> {
+/** Iterates the stored names that are not subkey names. */
+function* plainKeys(replica: Replica, from: string): Generator<string, undefined> {
   const hidden = otherDatabasesPrefix(from)
   let last: string | undefined
   let start: string | undefined = from
@@ -105,9 +105,9 @@ function* nonCellNames(replica: Replica, from: string): Generator<string, undefi
     start = undefined
     for (const { key } of items) {
       if (key === last) continue
-      if (isCell(key)) {
-        const cell = parseCell(key)
-        if (cell !== undefined) start = boundAfterCells(replica, cell)
+      if (isSubkey(key)) {
+        const subkey = parseSubkey(key)
+        if (subkey !== undefined) start = boundAfterSubkeys(replica, subkey)
         else if (hidden !== undefined && key.startsWith(hidden)) start = AFTER_DATABASES
         if (start !== undefined) break
       }
@@ -118,30 +118,33 @@ function* nonCellNames(replica: Replica, from: string): Generator<string, undefi
   return undefined
 }
 
-function boundAfterCells(replica: Replica, { key, tag }: Cell): string {
-  if (!replica.cellCounts.hasKeysWithCellPrefix) return AFTER_CELLS
-  return cellPrefix(key, tag.slice(0, -1) + String.fromCharCode(tag.charCodeAt(tag.length - 1) + 1))
+function boundAfterSubkeys(replica: Replica, { key, tag }: Subkey): string {
+  if (!replica.subkeyCounts.hasKeysWithSubkeyPrefix) return AFTER_SUBKEYS
+  return subkeyPrefix(
+    key,
+    tag.slice(0, -1) + String.fromCharCode(tag.charCodeAt(tag.length - 1) + 1),
+  )
 }
 
-/** Iterates the keys that have cells, reading one cell per key. */
-function* keysWithCells(replica: Replica, from: string): Generator<string, undefined> {
-  if (replica.cellCounts.keys === 0) return undefined
+/** Iterates the keys that have subkeys, reading one subkey per key. */
+function* keysWithSubkeys(replica: Replica, from: string): Generator<string, undefined> {
+  if (replica.subkeyCounts.keys === 0) return undefined
   const hidden = otherDatabasesPrefix(from)
-  let start: string | undefined = boundBeforeCells(from)
+  let start: string | undefined = boundBeforeSubkeys(from)
   while (start !== undefined) {
     const items = replica.fromKey(start)
     start = undefined
     for (const { key: name } of items) {
-      if (!name.startsWith(CELLS)) return undefined
-      const cell = parseCell(name)
-      if (cell === undefined) {
+      if (!name.startsWith(SUBKEY_PREFIX)) return undefined
+      const subkey = parseSubkey(name)
+      if (subkey === undefined) {
         if (!name.startsWith(DATABASES)) continue
         start = AFTER_DATABASES
-      } else if (hidden !== undefined && cell.key.startsWith(hidden)) {
-        start = boundBeforeCells(AFTER_DATABASES)
+      } else if (hidden !== undefined && subkey.key.startsWith(hidden)) {
+        start = boundBeforeSubkeys(AFTER_DATABASES)
       } else {
-        yield cell.key
-        start = cellPrefix(cell.key, 'u')
+        yield subkey.key
+        start = subkeyPrefix(subkey.key, 'u')
       }
       break
     }
@@ -153,18 +156,18 @@ function nameBefore(replica: Replica, name: string): string | undefined {
   return replica.nameAtRank(replica.rankOfName(name) - 1)
 }
 
-/** `nonCellNames` in descending order. */
-function* nonCellNamesBefore(
+/** `plainKeys` in descending order. */
+function* plainKeysBefore(
   replica: Replica,
   before: string,
   hidden: string | undefined,
 ): Generator<string, undefined> {
   let end = before
   for (let name; (name = nameBefore(replica, end)) !== undefined;) {
-    const cell = parseCell(name)
-    if (cell !== undefined) {
-      end = replica.cellCounts.hasKeysWithCellPrefix
-        ? cellPrefix(cell.key, cell.tag)
+    const subkey = parseSubkey(name)
+    if (subkey !== undefined) {
+      end = replica.subkeyCounts.hasKeysWithSubkeyPrefix
+        ? subkeyPrefix(subkey.key, subkey.tag)
         : AFTER_DATABASES
     } else if (hidden !== undefined && name.startsWith(hidden)) end = hidden
     else yield (end = name)
@@ -172,21 +175,21 @@ function* nonCellNamesBefore(
   return undefined
 }
 
-/** `keysWithCells` in descending order. */
-function* keysWithCellsBefore(
+/** `keysWithSubkeys` in descending order. */
+function* keysWithSubkeysBefore(
   replica: Replica,
   before: string,
   hidden: string | undefined,
 ): Generator<string, undefined> {
-  if (replica.cellCounts.keys === 0) return undefined
-  let end = boundBeforeCells(before)
+  if (replica.subkeyCounts.keys === 0) return undefined
+  let end = boundBeforeSubkeys(before)
   for (let name; (name = nameBefore(replica, end)) !== undefined && name >= AFTER_DATABASES;) {
-    const key = parseCell(name)?.key
+    const key = parseSubkey(name)?.key
     if (key === undefined) end = name
-    else if (hidden !== undefined && key.startsWith(hidden)) end = boundBeforeCells(hidden)
+    else if (hidden !== undefined && key.startsWith(hidden)) end = boundBeforeSubkeys(hidden)
     else {
       yield key
-      end = boundBeforeCells(key)
+      end = boundBeforeSubkeys(key)
     }
   }
   return undefined
@@ -196,9 +199,9 @@ function otherDatabasesPrefix(from: string): string | undefined {
   return from.startsWith(DATABASES) ? undefined : DATABASES
 }
 
-/** A name that sorts before the cells of this key, and after those of all keys before it. */
-function boundBeforeCells(key: string): string {
-  return cellPrefix(key).slice(0, -1)
+/** A name that sorts before the subkeys of this key, and after those of all keys before it. */
+function boundBeforeSubkeys(key: string): string {
+  return subkeyPrefix(key).slice(0, -1)
 }
 
 /**
@@ -211,19 +214,19 @@ export function countVisibleElements(
   tag: PartTag,
   wallMs: number,
 ): number {
-  const counts = replica.cellCounts.of(key)
+  const counts = replica.subkeyCounts.of(key)
   if (counts === undefined || counts[tag] === 0) return 0
   if (isOrderedPartTag(tag))
     return getRankIndex(createCommittedView(replica), key, tag, wallMs).size
   if (wallMs >= counts.endsFrom)
-    replica.cellCounts.setEarliestExpiry(key, findEarliestExpiry(replica, key))
+    replica.subkeyCounts.setEarliestExpiry(key, findEarliestExpiry(replica, key))
   const view = createCommittedView(replica)
-  if (!hasVisibleElements(view, { key, tag, generations: cellGenerations(view, key) }, wallMs))
+  if (!hasVisibleElements(view, { key, tag, generations: subkeyGenerations(view, key) }, wallMs))
     return 0
-  if (areAllCellsUnexpired(view, key, wallMs)) {
+  if (areAllSubkeysUnexpired(view, key, wallMs)) {
     return (
       counts[tag] -
-      countElementsHiddenByReset(replica, counts.doubtful, cellPrefix(key, tag), wallMs)
+      countElementsHiddenByReset(replica, counts.doubtful, subkeyPrefix(key, tag), wallMs)
     )
   }
   let size = 0
@@ -236,25 +239,25 @@ export function countVisibleElements(
  * unexpired elements count.
  */
 export function estimateElementCount(view: MapView, key: string, wallMs = -Infinity): number {
-  const cells = view.committed.cellCounts.of(key)
-  if (cells === undefined) return 0
+  const subkeys = view.committed.subkeyCounts.of(key)
+  if (subkeys === undefined) return 0
   let items = 0
-  for (const { deadline, counts } of cellGenerations(view, key)) {
+  for (const { deadline, counts } of subkeyGenerations(view, key)) {
     if (deadline > wallMs) items += counts.parts + counts.old
   }
-  // Both are upper bounds: items include siblings, and cells include tombstones.
-  return Math.min(items, sumByTag(cells))
+  // Both are upper bounds: items include siblings, and subkeys include tombstones.
+  return Math.min(items, sumByTag(subkeys))
 }
 
 /** A snapshot of a set's visible members, in byte order. Later writes do not affect it. */
 export function snapshotOfSet(view: MapView, key: string, wallMs: number): Iterable<string> {
   const isChanged = (['m', 'e', 't'] as const).some((tag) => view.logs(key, tag).length > 0)
-  if (isChanged || !areAllCellsUnexpired(view, key, wallMs)) {
+  if (isChanged || !areAllSubkeysUnexpired(view, key, wallMs)) {
     return Array.from(entriesInOrder(view, key, 'm', wallMs), ({ field }) => field)
   }
   // Items are immutable, so collect references now, which is cheap, and decode them lazily.
   const { committed } = view
-  const prefix = cellPrefix(key, 'm')
+  const prefix = subkeyPrefix(key, 'm')
   let left = committed.ranksWith(prefix).count
   const items: Item[] = []
   for (const item of committed.fromKey(prefix)) {
@@ -292,8 +295,8 @@ function countElementsHiddenByReset(
     const items = replica.findSiblings(name)
     // At time 0 every tombstone is still in effect. An element that is visible even then can never
     // be hidden by its tombstones, so stop tracking it.
-    if (readCell(items, 0) !== undefined) doubtful!.delete(name)
-    else if (name.startsWith(prefix) && readCell(items, wallMs) === undefined) count++
+    if (mergeSiblings(items, 0) !== undefined) doubtful!.delete(name)
+    else if (name.startsWith(prefix) && mergeSiblings(items, wallMs) === undefined) count++
   }
   return count
 }
@@ -301,7 +304,7 @@ function countElementsHiddenByReset(
 /** The earliest expiry of a field or member; Infinity if there is none. */
 function findEarliestExpiry(replica: Replica, key: string): number {
   let end = Infinity
-  const [prefix, last] = [cellPrefix(key), cellPrefix(key, 't')]
+  const [prefix, last] = [subkeyPrefix(key), subkeyPrefix(key, 't')]
   for (const item of replica.fromKey(prefix)) {
     if (!item.key.startsWith(prefix) || item.key === last) break
     if (item.expiry !== 0 && !isTombstone(item)) end = Math.min(end, item.expiry)

@@ -1,8 +1,8 @@
 /** The read interface through which the data types access the map. */
 import type { Format, Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
-import { cellPrefix, cellNamesWithPrefix, isCell } from './cells.ts'
-import type { Tag } from './cells.ts'
+import { subkeyPrefix, subkeysWithPrefix, isSubkey } from './subkeys.ts'
+import type { Tag } from './subkeys.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import type { CountChange } from '../../expiry/generation.ts'
 
@@ -17,17 +17,17 @@ export interface MapView {
   /** The concurrent items stored under the internal key `name`, the winner first. */
   siblings(name: string): readonly Item[]
   /**
-   * Names of the cells (internal keys) of `key` that have the type tag `tag`, starting after the
-   * name `after`. Some of these cells may no longer have items.
+   * Names of the subkeys of `key` that have the type tag `tag`, starting after the
+   * name `after`. Some of these subkeys may no longer have items.
    */
-  cells(key: string, tag: Tag, after?: string): Iterable<string>
+  subkeys(key: string, tag: Tag, after?: string): Iterable<string>
   /** The committed state, without this view's pending changes. */
   readonly committed: Replica
-  /** Names of the key's cells (internal keys) of type `tag` that may have uncommitted changes. */
+  /** Names of the key's subkeys of type `tag` that may have uncommitted changes. */
   changed(key: string, tag: Tag): readonly ReadonlySet<string>[]
   /**
    * The names that `changed` returns, as append-only logs in the order of the writes
-   * (`CellNames.changeLogFor`).
+   * (`ChangedSubkeys.changeLogFor`).
    */
   logs(key: string, tag: Tag): readonly (readonly string[])[]
   /** Uncommitted changes to the number of items in each TTL generation of the key. */
@@ -64,11 +64,11 @@ export class CommittedView implements MapView {
 
   siblings(name: string): readonly Item[] {
     // Skip the lookup: a map of only plain strings has no collection elements or TTL entries.
-    return isCell(name) && !this.hasKinds ? NONE : this.committed.siblings(name)
+    return isSubkey(name) && !this.hasKinds ? NONE : this.committed.siblings(name)
   }
 
-  cells(key: string, tag: Tag, after?: string): Iterable<string> {
-    return cellNamesWithPrefix(this.committed, cellPrefix(key, tag), after)
+  subkeys(key: string, tag: Tag, after?: string): Iterable<string> {
+    return subkeysWithPrefix(this.committed, subkeyPrefix(key, tag), after)
   }
 
   changed(): readonly never[] {
@@ -89,13 +89,13 @@ export function createCommittedView(replica: Replica): MapView {
 }
 
 /**
- * How many non-matching items a scan skips before it checks that it is still within the cell
+ * How many non-matching items a scan skips before it checks that it is still within the subkey
  * prefix. Reading an item's key takes several times as long as reading its expiry.
  */
 const SKIPPED_MAX = 100
 
-/** The cells of a key with one tag, after the name `after`. */
-interface CellRange {
+/** The subkeys of a key with one tag, after the name `after`. */
+interface SubkeyRange {
   key: string
   tag: Tag
   after?: string | undefined
@@ -104,24 +104,28 @@ interface CellRange {
 type Wanted = (item: Item) => boolean
 
 /**
- * Iterates the names of the cells that have an item matching `isWanted`, or an uncommitted change.
- * New cells come last, unsorted: a write often needs only the first name, and sorting for each
+ * Iterates the names of the subkeys that have an item matching `isWanted`, or an uncommitted change.
+ * New subkeys come last, unsorted: a write often needs only the first name, and sorting for each
  * write of a commit would take quadratic time.
  */
-export function* findCells(view: MapView, range: CellRange, isWanted: Wanted): Generator<string> {
-  yield* findCommittedCells(view, range, isWanted)
-  yield* findUncommittedCells(view, range)
-}
-
-/** Like `findCells`, but in byte order. */
-export function* findCellsSorted(
+export function* findSubkeys(
   view: MapView,
-  range: CellRange,
+  range: SubkeyRange,
   isWanted: Wanted,
 ): Generator<string> {
-  const added = [...findUncommittedCells(view, range)].sort()
+  yield* findCommittedSubkeys(view, range, isWanted)
+  yield* findUncommittedSubkeys(view, range)
+}
+
+/** Like `findSubkeys`, but in byte order. */
+export function* findSubkeysSorted(
+  view: MapView,
+  range: SubkeyRange,
+  isWanted: Wanted,
+): Generator<string> {
+  const added = [...findUncommittedSubkeys(view, range)].sort()
   let next = 0
-  for (const name of findCommittedCells(view, range, isWanted)) {
+  for (const name of findCommittedSubkeys(view, range, isWanted)) {
     while (next < added.length && added[next]! < name) yield added[next++]!
     yield name
   }
@@ -129,16 +133,16 @@ export function* findCellsSorted(
 }
 
 /**
- * Iterates the matching committed cells. A key can have a million cells of which few match, so the
+ * Iterates the matching committed subkeys. A key can have a million subkeys of which few match, so the
  * others are skipped as cheaply as possible.
  */
-function* findCommittedCells(
+function* findCommittedSubkeys(
   view: MapView,
-  { key, tag, after = '' }: CellRange,
+  { key, tag, after = '' }: SubkeyRange,
   isWanted: Wanted,
 ): Generator<string> {
   const { committed } = view
-  const prefix = cellPrefix(key, tag)
+  const prefix = subkeyPrefix(key, tag)
   const changed = view.changed(key, tag)
   const isChanged = (name: string): boolean => changed.some((names) => names.has(name))
   const skippedMax = changed.every(({ size }) => size === 0) ? SKIPPED_MAX : 0
@@ -156,9 +160,9 @@ function* findCommittedCells(
   }
 }
 
-function* findUncommittedCells(
+function* findUncommittedSubkeys(
   view: MapView,
-  { key, tag, after = '' }: CellRange,
+  { key, tag, after = '' }: SubkeyRange,
 ): Generator<string> {
   const changed = view.changed(key, tag)
   for (const [at, names] of changed.entries()) {

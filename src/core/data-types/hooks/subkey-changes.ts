@@ -1,5 +1,5 @@
 /**
- * Tracks which cells and generations one uncommitted change (`map/change.ts`) affects. The change
+ * Tracks which subkeys and generations one uncommitted change (`map/change.ts`) affects. The change
  * reports each item that it adds or removes.
  *
  * Rules: docs/internals/expiry.md#the-rules
@@ -9,22 +9,22 @@ import type { Item } from '../../map/item.ts'
 import type { Removal } from '../../map/removal-log.ts'
 import type { Replica } from '../../map/replica.ts'
 import {
-  CellNames,
-  cellPrefix,
-  cellNamesWithPrefix,
+  ChangedSubkeys,
+  subkeyPrefix,
+  subkeysWithPrefix,
   isNonStringItem,
-  parseCell,
-} from '../cells/cells.ts'
-import type { Tag } from '../cells/cells.ts'
+  parseSubkey,
+} from '../keys/subkeys.ts'
+import type { Tag } from '../keys/subkeys.ts'
 import { updateKeyIndexes } from '../read/key-ends.ts'
 
-export { findCellsRewrittenWithSameValue } from '../write/renewed.ts'
+export { findKeysRewrittenWithSameValue } from '../write/renewed.ts'
 
-export class CellChanges {
+export class SubkeyChanges {
   readonly counts = new CountChanges()
   readonly #replica: Replica
-  /** Cells with items that were added or removed. */
-  readonly #names = new CellNames()
+  /** Subkeys with items that were added or removed. */
+  readonly #names = new ChangedSubkeys()
   #addsKinds = false
 
   constructor(replica: Replica) {
@@ -48,23 +48,23 @@ export class CellChanges {
   }
 
   /**
-   * Names of the cells (internal keys) of `key` that have the type tag `tag`, starting after the
-   * name `after`. Some of these cells may no longer have items.
+   * Names of the subkeys of `key` that have the type tag `tag`, starting after the
+   * name `after`. Some of these subkeys may no longer have items.
    */
   *names(key: string, tag: Tag, after = ''): Generator<string> {
-    const prefix = cellPrefix(key, tag)
-    yield* cellNamesWithPrefix(this.#replica, prefix, after)
+    const prefix = subkeyPrefix(key, tag)
+    yield* subkeysWithPrefix(this.#replica, prefix, after)
     for (const name of this.#names.namesWithPrefix(prefix)) {
       if (name > after && this.#replica.siblings(name).length === 0) yield name
     }
   }
 
-  /** Names of the key's cells (internal keys) of type `tag` that this change has modified. */
+  /** Names of the key's subkeys of type `tag` that this change has modified. */
   changed(key: string, tag: Tag): ReadonlySet<string> {
-    return this.#names.namesWithPrefix(cellPrefix(key, tag))
+    return this.#names.namesWithPrefix(subkeyPrefix(key, tag))
   }
 
-  /** The name of each touched cell with this prefix, in the order of the changes. */
+  /** The name of each touched subkey with this prefix, in the order of the changes. */
   log(prefix: string): readonly string[] | undefined {
     return this.#names.changeLogFor(prefix)
   }
@@ -77,9 +77,9 @@ export class CellChanges {
   isRemovalVisible(item: Item, expiredUntil: number): boolean {
     if (item.isFixed) return item.expiry > expiredUntil
     const { generations } = this.#replica
-    const cell = parseCell(item.key)
-    const isRecord = cell?.tag === 'e'
-    const generation = isRecord ? generations.get(cell.key, cell.field) : generations.of(item)
+    const subkey = parseSubkey(item.key)
+    const isRecord = subkey?.tag === 'e'
+    const generation = isRecord ? generations.get(subkey.key, subkey.field) : generations.of(item)
     // An expiry record stores the TTL of one generation of the key. Removing it can make that
     // generation's values expire earlier, so it matters only if there are any.
     if (isRecord && !generation?.values) return false
@@ -89,6 +89,6 @@ export class CellChanges {
   /** Updates the per-key indexes after the change was applied to the replica. */
   applied(removals: readonly Removal[], wall: number): void {
     updateKeyIndexes(this.#replica, wall)
-    for (const removal of removals) this.#replica.cellCounts.removedBy(removal, removal.key, wall)
+    for (const removal of removals) this.#replica.subkeyCounts.removedBy(removal, removal.key, wall)
   }
 }

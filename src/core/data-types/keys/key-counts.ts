@@ -11,7 +11,7 @@ import { compareText } from '../../dots/bytes.ts'
 import { KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { RangeIndex } from '../../map/range-index.ts'
-import { isCell, isNonStringItem, keyOfCell } from './cells.ts'
+import { isSubkey, isNonStringItem, userKeyOf } from './subkeys.ts'
 import { DATABASE_COUNT, databaseOf } from './databases.ts'
 import { KeyRanks } from './key-ranks.ts'
 
@@ -19,7 +19,7 @@ import { KeyRanks } from './key-ranks.ts'
 const SAMPLES_MAX = 100
 /** The maximum number of expired keys that a range count scans, which takes a few milliseconds. */
 const ENDED_MAX = 50_000
-/** A pseudo-database for keys that begin with the cell prefix. No Redis client sees them. */
+/** A pseudo-database for keys that begin with the subkey prefix. No Redis client sees them. */
 const RESERVED = DATABASE_COUNT
 
 interface End {
@@ -33,7 +33,7 @@ function compare(a: End, b: End): number {
 }
 
 function databaseSlotOf(key: string): number {
-  if (!isCell(key)) return 0
+  if (!isSubkey(key)) return 0
   const database = databaseOf(key)
   return database > 0 && database < DATABASE_COUNT ? database : RESERVED
 }
@@ -59,11 +59,11 @@ export class KeyCounts {
    * Counts an added or removed item. `keys` is the resulting change in the number of stored keys.
    */
   count(item: Item, keys: number): void {
-    const key = keyOfCell(item.key)
+    const key = userKeyOf(item.key)
     const isPlain = item.kind === KIND_REGISTER && item.expiry === 0 && !isNonStringItem(item)
     if (!isPlain || (this.#byKey.size > 0 && this.#byKey.has(key))) this.touched.add(key)
     if (item.isFixed) this.#removeSingleStringEntry(item)
-    if (keys !== 0 && isCell(key)) this.#held[databaseSlotOf(key)]! += keys
+    if (keys !== 0 && isSubkey(key)) this.#held[databaseSlotOf(key)]! += keys
   }
 
   /**

@@ -1,5 +1,5 @@
 /**
- * Reads a key's TTL cell, the internal key in which format 1 stores the TTL. A key keeps that cell
+ * Reads a key's TTL subkey, the internal key in which format 1 stores the TTL. A key keeps that subkey
  * after the fleet has switched to format 2, so reads in both formats consult it. Reads of a key
  * without one never call into `format1/`.
  */
@@ -12,7 +12,7 @@ import {
   isExpiryOfGenerations,
   generationIdsOfExpiries,
 } from '../format1/expiry.ts'
-import { cellName } from './cells.ts'
+import { encodeSubkey } from './subkeys.ts'
 import type { MapView } from './map-view.ts'
 
 /** Whether a key has expired, and the ids of its expired TTL generations, which reads hide. */
@@ -25,10 +25,10 @@ const NO_ITEMS: readonly Item[] = []
 const WITHOUT_TTL: TtlState = { isOver: false, hidden: new Set() }
 
 function ttlItemsOf(view: MapView, key: string): readonly Item[] {
-  return view.hasKinds ? view.siblings(cellName(key, 't')) : NO_ITEMS
+  return view.hasKinds ? view.siblings(encodeSubkey(key, 't')) : NO_ITEMS
 }
 
-export function hasTtlCell(view: MapView, key: string): boolean {
+export function hasTtlSubkey(view: MapView, key: string): boolean {
   return ttlItemsOf(view, key).length > 0
 }
 

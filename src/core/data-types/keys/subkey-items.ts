@@ -3,8 +3,8 @@ import { KIND_PART } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { unexpiredCellItems } from '../../expiry/expiring.ts'
-import { findCells } from './map-view.ts'
+import { unexpiredSiblings } from '../../expiry/expiring.ts'
+import { findSubkeys } from './map-view.ts'
 import type { MapView } from './map-view.ts'
 import { isVisible } from '../read/reading.ts'
 import { RETENTION_MS, contributingPeers } from '../counter/shards.ts'
@@ -20,7 +20,7 @@ export function isUnexpiredForWrite(txn: WriteTransaction, item: Item): boolean 
 
 /** The siblings under the internal key `name` that a write must treat as unexpired. */
 export function liveItemsForWrite(txn: WriteTransaction, key: string, name: string): Item[] {
-  return unexpiredCellItems(txn, key, name, txn.wall).filter((item) =>
+  return unexpiredSiblings(txn, key, name, txn.wall).filter((item) =>
     isUnexpiredForWrite(txn, item),
   )
 }
@@ -29,7 +29,7 @@ export function liveItemsForWrite(txn: WriteTransaction, key: string, name: stri
  * Iterates the internal keys of a key's string value and elements, after the cursor `last`. With
  * `isWanted`, it skips elements that have neither a matching item nor a pending change.
  */
-export function* cellsAfter(
+export function* subkeysAfter(
   view: MapView,
   key: string,
   last: string | undefined,
@@ -37,7 +37,7 @@ export function* cellsAfter(
 ): Generator<string> {
   if (last === undefined) yield key
   const after = last === key ? undefined : last
-  for (const tag of PART_TAGS) yield* findCells(view, { key, tag, after }, isWanted)
+  for (const tag of PART_TAGS) yield* findSubkeys(view, { key, tag, after }, isWanted)
 }
 
 /** Whether an item holds counter state to which no daemon other than `peer` has contributed. */

@@ -1,13 +1,13 @@
 /**
- * Counts the cells (internal keys, see `cells.ts`) of each user-visible key. So a key with a
+ * Counts the subkeys (internal keys, see `subkeys.ts`) of each user-visible key. So a key with a
  * million members counts as one key, and its size is known without reading the members.
  *
  * Invariant: a key has an entry exactly if an element or a format 1 TTL is stored for it. A string
  * or counter value does not count, nor does a record written by EXPIRE or PERSIST.
  */
 import type { Dot, Item } from '../../map/item.ts'
-import { isCell, keyOfCell, parseCell, sumByTag, emptyCountsByTag } from './cells.ts'
-import type { ByTag } from './cells.ts'
+import { isSubkey, userKeyOf, parseSubkey, sumByTag, emptyCountsByTag } from './subkeys.ts'
+import type { ByTag } from './subkeys.ts'
 import { DATABASES } from './databases.ts'
 
 /** The number of actors whose latest change of a key is tracked. The least recent is evicted. */
@@ -17,7 +17,7 @@ const WRITERS_MAX = 16
  * A class, because V8 stores all fields of an instance inline. An object literal with a spread
  * takes several times the memory.
  */
-class KeyCells {
+class KeySubkeys {
   t = 0
   /**
    * The fields or members that hold both a tombstone and other items, and so may have no visible
@@ -45,15 +45,15 @@ class KeyCells {
 }
 
 /** A key's number of stored elements of each collection type, and of format 1 TTLs (`t`). */
-export type CellCounts = KeyCells & ByTag
+export type SubkeyCounts = KeySubkeys & ByTag
 
-export class CellCounter {
-  readonly #keys = new Map<string, CellCounts>()
+export class SubkeyCountIndex {
+  readonly #keys = new Map<string, SubkeyCounts>()
   /** The total number of stored collection elements and format 1 TTLs, over all keys. */
-  #cells = 0
+  #subkeys = 0
   /**
-   * The number of ordinary keys whose names begin with the cell prefix (`00 FF`). Keys of Redis
-   * databases other than 0 have that prefix too, but do not count: they sort before all cells.
+   * The number of ordinary keys whose names begin with the subkey prefix (`00 FF`). Keys of Redis
+   * databases other than 0 have that prefix too, but do not count: they sort before all subkeys.
    */
   #lookalikes = 0
 
@@ -61,11 +61,11 @@ export class CellCounter {
     return this.#keys.size
   }
 
-  get cells(): number {
-    return this.#cells
+  get subkeys(): number {
+    return this.#subkeys
   }
 
-  get hasKeysWithCellPrefix(): boolean {
+  get hasKeysWithSubkeyPrefix(): boolean {
     return this.#lookalikes > 0
   }
 
@@ -73,66 +73,66 @@ export class CellCounter {
     return this.#keys.keys()
   }
 
-  of(key: string): Readonly<CellCounts> | undefined {
+  of(key: string): Readonly<SubkeyCounts> | undefined {
     return this.#keys.get(key)
   }
 
   /**
-   * Counts an added item. `isFirst`: it is the first item of its cell. Returns the key if this is
-   * the key's first cell.
+   * Counts an added item. `isFirst`: it is the first item of its subkey. Returns the key if this is
+   * the key's first subkey.
    */
   add(item: Item, isFirst: boolean): string | undefined {
-    if (!isCell(item.key)) return undefined
-    const cell = parseCell(item.key)
-    if (cell === undefined) {
+    if (!isSubkey(item.key)) return undefined
+    const subkey = parseSubkey(item.key)
+    if (subkey === undefined) {
       if (isFirst && !item.key.startsWith(DATABASES)) this.#lookalikes++
       return undefined
     }
-    if (cell.tag === 'e') return undefined
-    const known = this.#keys.get(cell.key)
+    if (subkey.tag === 'e') return undefined
+    const known = this.#keys.get(subkey.key)
     if (known !== undefined) recordLatestChange(known, item, item.ms)
-    const counts = known ?? Object.assign(new KeyCells(item), emptyCountsByTag())
+    const counts = known ?? Object.assign(new KeySubkeys(item), emptyCountsByTag())
     if (isFirst) {
-      counts[cell.tag]++
-      this.#cells++
+      counts[subkey.tag]++
+      this.#subkeys++
     }
-    if (cell.tag !== 't' && item.expiry !== 0) {
+    if (subkey.tag !== 't' && item.expiry !== 0) {
       counts.endsFrom = Math.min(counts.endsFrom, item.expiry)
     }
     if (known !== undefined) return undefined
-    this.#keys.set(cell.key, counts)
-    return cell.key
+    this.#keys.set(subkey.key, counts)
+    return subkey.key
   }
 
   /**
-   * Counts a removed item. `isLast`: it was the last item of its cell. Returns the key if this was
-   * the key's last cell.
+   * Counts a removed item. `isLast`: it was the last item of its subkey. Returns the key if this was
+   * the key's last subkey.
    */
   remove(item: Item, isLast: boolean): string | undefined {
-    if (!isCell(item.key)) return undefined
-    const cell = parseCell(item.key)
-    if (cell === undefined) {
+    if (!isSubkey(item.key)) return undefined
+    const subkey = parseSubkey(item.key)
+    if (subkey === undefined) {
       if (isLast && !item.key.startsWith(DATABASES)) this.#lookalikes--
       return undefined
     }
-    if (!isLast || cell.tag === 'e') return undefined
-    const counts = this.#keys.get(cell.key)!
-    counts[cell.tag]--
-    this.#cells--
+    if (!isLast || subkey.tag === 'e') return undefined
+    const counts = this.#keys.get(subkey.key)!
+    counts[subkey.tag]--
+    this.#subkeys--
     if (sumByTag(counts) + counts.t > 0) return undefined
-    this.#keys.delete(cell.key)
-    return cell.key
+    this.#keys.delete(subkey.key)
+    return subkey.key
   }
 
   /** Records a delete or a counter reset of the element `name` as a write to its collection. */
   removedBy(mutation: Dot, name: string, wallMs: number): void {
-    const counts = isCell(name) ? this.#keys.get(keyOfCell(name)) : undefined
+    const counts = isSubkey(name) ? this.#keys.get(userKeyOf(name)) : undefined
     if (counts !== undefined) recordLatestChange(counts, mutation, wallMs)
   }
 
-  /** Records whether a changed cell now has both a tombstone and other items. */
+  /** Records whether a changed subkey now has both a tombstone and other items. */
   setMayBeCancelled(name: string, isDoubtful: boolean): void {
-    const counts = this.#keys.get(keyOfCell(name))
+    const counts = this.#keys.get(userKeyOf(name))
     if (counts === undefined) return
     if (isDoubtful) (counts.doubtful ??= new Set()).add(name)
     else counts.doubtful?.delete(name)
@@ -143,8 +143,8 @@ export class CellCounter {
     if (counts !== undefined) counts.cleared = name
   }
 
-  /** Caches a visible cell, so that the next search of the key can start there. */
-  cacheVisibleCell(key: string, name: string): void {
+  /** Caches a visible subkey, so that the next search of the key can start there. */
+  cacheVisibleSubkey(key: string, name: string): void {
     const counts = this.#keys.get(key)
     if (counts !== undefined) counts.shown = name
   }
@@ -159,7 +159,7 @@ export class CellCounter {
   }
 }
 
-function recordLatestChange(counts: CellCounts, { actor, counter }: Dot, ms: number): void {
+function recordLatestChange(counts: SubkeyCounts, { actor, counter }: Dot, ms: number): void {
   const known = counts.latest.find((one) => one.actor === actor)
   if (known === undefined) {
     const all = counts.latest.concat({ actor, counter, ms })

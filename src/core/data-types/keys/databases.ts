@@ -1,12 +1,12 @@
 /**
  * Redis databases 0 to 15. Database 0 is the map that HTTP and the command line show. Key K of
  * database N is stored under the internal key `00 FF 00`, tag `d`, one byte N, K. That is not a
- * valid cell name (`cells.ts`), and listings show it only on request.
+ * valid subkey name (`subkeys.ts`), and listings show it only on request.
  */
-import { cellPrefix, isCell } from './cells.ts'
+import { subkeyPrefix, isSubkey } from './subkeys.ts'
 
 /** The prefix of the keys of all databases but 0. */
-export const DATABASES = cellPrefix('', 'd')
+export const DATABASES = subkeyPrefix('', 'd')
 export const DATABASE_COUNT = 16
 
 /** The prefix of a database's internal keys. */
@@ -21,7 +21,7 @@ export function databaseOf(key: string): number {
 
 /** Whether an internal key belongs to this database. */
 export function belongsToDatabase(database: number, key: string): boolean {
-  return database === 0 ? !isCell(key) : key.startsWith(databasePrefix(database))
+  return database === 0 ? !isSubkey(key) : key.startsWith(databasePrefix(database))
 }
 
 /** Strips the database prefix from an internal key. */

@@ -6,7 +6,7 @@ import type { Item } from '../../map/item.ts'
 import { RangeIndex } from '../../map/range-index.ts'
 import { isOrderedPartTag } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
-import { parseCell, prefixOfCell } from './cells.ts'
+import { parseSubkey, prefixOfSubkey } from './subkeys.ts'
 
 /** The approximate memory of one element in an index. */
 export const RANKED_BYTES = 130
@@ -38,7 +38,7 @@ export interface Ranks {
 }
 
 export class Order implements Ranks {
-  /** Names of cells whose committed items have changed since they were indexed. */
+  /** Names of subkeys whose committed items have changed since they were indexed. */
   readonly stale = new Set<string>()
   /** For each TTL generation, whether it was unexpired when this index was last updated. */
   alive: ReadonlyMap<string, boolean> = new Map()
@@ -121,13 +121,13 @@ export class Orders {
     return this.#items * RANKED_BYTES
   }
 
-  /** Counts an added (1) or removed (-1) item, and marks its cell as stale. */
+  /** Counts an added (1) or removed (-1) item, and marks its subkey as stale. */
   count({ key: name }: Item, by: 1 | -1): void {
-    const cell = parseCell(name)
-    if (cell === undefined || !isOrderedPartTag(cell.tag)) return
-    const prefix = prefixOfCell(name, cell)
+    const subkey = parseSubkey(name)
+    if (subkey === undefined || !isOrderedPartTag(subkey.tag)) return
+    const prefix = prefixOfSubkey(name, subkey)
     this.#items += by
-    this.touched.set(prefix, { key: cell.key, tag: cell.tag })
+    this.touched.set(prefix, { key: subkey.key, tag: subkey.tag })
     this.kept.get(prefix)?.stale.add(name)
   }
 }

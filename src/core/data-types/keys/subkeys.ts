@@ -1,16 +1,16 @@
 /**
- * Cells: the internal keys that make up one user-visible key.
+ * Subkeys: the internal keys that make up one user-visible key.
  *
  * A string or a counter is stored under the key's own name. Each element of a collection, such as a
- * hash field, has a cell of its own, and so does TTL metadata. To the core, a cell is an ordinary
+ * hash field, has a subkey of its own, and so does TTL metadata. To the core, a subkey is an ordinary
  * key, with siblings, gossip and anti-entropy. Its name is:
  *
  *     00 FF, key, 00, tag, field
  *
- * A zero byte in the key is escaped as `00 FF`. So cells sort by key and then by field, and every
+ * A zero byte in the key is escaped as `00 FF`. So subkeys sort by key and then by field, and every
  * name is unambiguous.
  *
- * | tag | cell | value |
+ * | tag | subkey | value |
  * |---|---|---|
  * | `e` | expiry records of the generation that the field names | empty (`generation.ts`) |
  * | `f` to `s` | an element of a collection (`api/data-types.ts`) | see its module in `types/` |
@@ -29,35 +29,35 @@ const BY_FIRST_CHARACTER = new Map(
   (['e', ...PART_TAGS, 't'] as const).map((tag) => [tag.charAt(0), tag]),
 )
 
-export interface Cell {
+export interface Subkey {
   key: string
   tag: Tag
   field: string
 }
 
 /**
- * Whether a name begins with the cell prefix. It runs for every item, so it only compares two
+ * Whether a name begins with the subkey prefix. It runs for every item, so it only compares two
  * bytes.
  */
-export function isCell(name: string): boolean {
+export function isSubkey(name: string): boolean {
   return name.charCodeAt(0) === 0 && name.charCodeAt(1) === 0xff
 }
 
 /** Whether an item belongs to anything other than a plain string. */
 export function isNonStringItem({ key, hasCounts }: Item): boolean {
-  return hasCounts || isCell(key)
+  return hasCounts || isSubkey(key)
 }
 
 /**
- * One-entry caches of the cell prefix that was built last, and of the one that was parsed last. A
+ * One-entry caches of the subkey prefix that was built last, and of the one that was parsed last. A
  * large write needs the same prefix many times, and V8 hashes a reused string only once for all
  * `Map` lookups.
  */
 let prefixes: { key: string; byTag: Record<string, string> } = { key: '', byTag: {} }
 let parsed: { prefix: string; key: string; tag: PartTag } | undefined
 
-/** The prefix of the names of all cells of a key, or of those with one tag. */
-export function cellPrefix(key: string, tag = ''): string {
+/** The prefix of the names of all subkeys of a key, or of those with one tag. */
+export function subkeyPrefix(key: string, tag = ''): string {
   if (key !== prefixes.key) prefixes = { key, byTag: {} }
   let prefix = prefixes.byTag[tag]
   if (prefix === undefined) {
@@ -67,13 +67,13 @@ export function cellPrefix(key: string, tag = ''): string {
   return prefix
 }
 
-export function cellName(key: string, tag: Tag, field = ''): string {
-  return cellPrefix(key, tag) + field
+export function encodeSubkey(key: string, tag: Tag, field = ''): string {
+  return subkeyPrefix(key, tag) + field
 }
 
-/** Splits a cell name into key, tag and field. Returns undefined for a plain key. */
-export function parseCell(name: string): Cell | undefined {
-  if (!isCell(name)) return undefined
+/** Splits a subkey name into key, tag and field. Returns undefined for a plain key. */
+export function parseSubkey(name: string): Subkey | undefined {
+  if (!isSubkey(name)) return undefined
   if (parsed !== undefined && name.startsWith(parsed.prefix)) {
     return { key: parsed.key, tag: parsed.tag, field: name.slice(parsed.prefix.length) }
   }
@@ -91,24 +91,24 @@ export function parseCell(name: string): Cell | undefined {
   return { key, tag, field }
 }
 
-/** The `cellPrefix` of an already parsed name. */
-export function prefixOfCell(name: string, { key, tag, field }: Cell): string {
+/** The `subkeyPrefix` of an already parsed name. */
+export function prefixOfSubkey(name: string, { key, tag, field }: Subkey): string {
   if (parsed?.key === key && parsed.tag === tag) return parsed.prefix
   return name.slice(0, name.length - field.length)
 }
 
 /** Whether an internal key holds the TTL changes (EXPIRE, PERSIST) of a user-visible key. */
 export function isExpiryRecordName(name: string): boolean {
-  return isCell(name) && name.at(-GENERATION_BYTES - 1) === 'e' && parseCell(name)?.tag === 'e'
+  return isSubkey(name) && name.at(-GENERATION_BYTES - 1) === 'e' && parseSubkey(name)?.tag === 'e'
 }
 
 /** The user-visible key to which an internal name belongs. */
-export function keyOfCell(name: string): string {
-  return parseCell(name)?.key ?? name
+export function userKeyOf(name: string): string {
+  return parseSubkey(name)?.key ?? name
 }
 
-/** Iterates the names of non-empty cells with `prefix` in byte order, after `after`. */
-export function* cellNamesWithPrefix(
+/** Iterates the names of non-empty subkeys with `prefix` in byte order, after `after`. */
+export function* subkeysWithPrefix(
   items: { fromKey(key: string): Iterable<Item> },
   prefix: string,
   after = '',
@@ -122,7 +122,7 @@ export function* cellNamesWithPrefix(
   }
 }
 
-/** One count for each collection type, indexed by the type's cell tag. */
+/** One count for each collection type, indexed by the type's subkey tag. */
 export type ByTag = Record<PartTag, number>
 
 const ZEROS = Object.fromEntries(PART_TAGS.map((tag) => [tag, 0])) as ByTag
@@ -139,17 +139,17 @@ export function sumByTag(counts: Readonly<ByTag>): number {
 
 const NONE: ReadonlySet<string> = new Set()
 
-/** A set of changed cell names, grouped by the prefix of their key and tag. */
-export class CellNames {
+/** A set of changed subkey names, grouped by the prefix of their key and tag. */
+export class ChangedSubkeys {
   /** Allocated lazily, because writes of plain strings never need it. */
   #names: Map<string, Set<string>> | undefined
   #logs: Map<string, string[]> | undefined
 
-  /** Records a change of a cell. Plain keys are ignored. */
+  /** Records a change of a subkey. Plain keys are ignored. */
   add(name: string): void {
-    const cell = isCell(name) ? parseCell(name) : undefined
-    if (cell === undefined) return
-    const prefix = prefixOfCell(name, cell)
+    const subkey = isSubkey(name) ? parseSubkey(name) : undefined
+    if (subkey === undefined) return
+    const prefix = prefixOfSubkey(name, subkey)
     this.#names ??= new Map()
     const names = this.#names.get(prefix)
     if (names === undefined) this.#names.set(prefix, new Set([name]))
