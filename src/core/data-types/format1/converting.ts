@@ -1,5 +1,5 @@
 /**
- * Converts values between format 1 and format 2.
+ * Converts stored values between data format 1 (the legacy format) and data format 2.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -22,8 +22,9 @@ import { isHiddenByKeyTtl, keyTtlOf, keyTtlState } from '../keys/ttl-subkey.ts'
 import type { Format1Progress } from '../write/progress.ts'
 
 /**
- * Converts the values of a key with a format 1 TTL to format 2. The first EXPIRE or PERSIST of such
- * a key must do this, because format 2 cannot extend a format 1 TTL (E14 generation-zero).
+ * Converts the values of a key whose TTL was set in data format 1 to data format 2. The first
+ * EXPIRE or PERSIST of such a key must do this, because data format 2 cannot extend the old kind of
+ * TTL (E14 generation-zero).
  */
 export function convertFormat1Ttl(
   txn: WriteTransaction,
@@ -59,12 +60,12 @@ export function convertFormat1Ttl(
 }
 
 /**
- * A command that rewrites all format 2 data in format 1 (E13 format-switch), and deletes expired
- * data. No peer has seen the format 2 data, so the rewrites cannot conflict with a peer's writes.
- * Clients must not write meanwhile.
+ * Returns a command that downgrades the whole map to data format 1 (E13 format-switch), and deletes
+ * expired data. No peer has seen the data in format 2, so the rewrites cannot conflict with a
+ * peer's writes. Clients must not write meanwhile.
  *
- * If format 1 cannot represent some key, the command changes nothing and calls `blocked` with that
- * key.
+ * If data format 1 cannot represent some key, the command changes nothing and calls `onBlockingKey`
+ * with that key.
  */
 export function revertToFormat1Command(blocked: (key: string) => void): Command<void> {
   let generations: Generation[] | undefined
@@ -75,8 +76,8 @@ export function revertToFormat1Command(blocked: (key: string) => void): Command<
     const obstacle = generations === undefined ? findFormat2Key(txn.committed, txn.wall) : undefined
     if (obstacle !== undefined) return blocked(obstacle)
     generations ??= [...txn.committed.generations.all()]
-    // Delete the tombstones whose names are too long for format 1. This is safe, because no peer
-    // has seen the increments that they cancel.
+    // Delete the counter reset tombstones whose keys exceed the older format's length limit. This
+    // is safe, because no peer has seen the increments that were reset.
     tombstones ??= findLongNamedTombstones(txn.committed)
     for (; tombstones.length > 0; tombstones.pop()) {
       txn.step.yieldIfFull()
@@ -127,8 +128,8 @@ function findLongNamedTombstones(replica: Replica): Item[] {
 }
 
 /**
- * Whether the item needs a name that is too long for format 1. A counter with a TTL needs two
- * names: its own, and that of the internal key that stores the TTL.
+ * Whether storing the item in data format 1 would exceed that format's key length limit. A counter
+ * with a TTL must also leave room for the longer internal key that stores the TTL.
  */
 function hasLongName(replica: Replica, item: Item): boolean {
   if (isExpiryRecordName(item.key) || isTombstone(item)) return false
@@ -137,7 +138,7 @@ function hasLongName(replica: Replica, item: Item): boolean {
   return (replica.generations.of(item)?.deadline ?? NEVER) !== NEVER
 }
 
-/** Finds an unexpired key that format 1 cannot represent. */
+/** Finds an unexpired key that data format 1 cannot represent. */
 function findFormat2Key(replica: Replica, wall: number): string | undefined {
   for (const item of replica.fromKey('')) {
     const isNewType = item.generation !== undefined && needsFormat2(item)

@@ -1,6 +1,6 @@
 /**
- * Writes and removes the format 1 TTL subkey of a key (`expiry.ts`), and deletes the leftovers of
- * earlier generations.
+ * Writes and removes a key's TTL in data format 1 (`expiry.ts` has the layout), and deletes the
+ * items that an expired key leaves behind.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -26,8 +26,8 @@ import { RETENTION_MS } from '../counter/shards.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 
 /**
- * Returns the expiry for a new value of a key. If the key has expired, starts a new generation
- * first.
+ * Returns the expiry that a new item of the key must have. If the key has expired, first starts a
+ * new key generation (one lifetime of a key), and sets `isNew`.
  */
 export function prepareExpiryForWrite(
   txn: WriteTransaction,
@@ -35,7 +35,7 @@ export function prepareExpiryForWrite(
 ): { expiry: number; isNew: boolean } {
   const isNew = isKeyTtlExpired(txn, key, txn.wall)
   if (isNew) beginGeneration(txn, key)
-  // The TTL subkey holds only the tombstone of an earlier generation.
+  // Only the tombstone of a removed TTL is stored. Replace it with an explicit "no TTL".
   else if (hasTtlSubkey(txn, key) && keyTtlOf(txn, key) === undefined) {
     writeTtlSubkey(txn, key, { until: 0, goesOn: [], over: liveGenerationsOfKey(txn, key).over })
   }
@@ -43,11 +43,12 @@ export function prepareExpiryForWrite(
 }
 
 /**
- * Starts a new TTL generation of an expired key. The old values are hidden, not removed, because a
+ * Prepares an expired key for being recreated. The old values are hidden, not removed, because a
  * peer may have extended the TTL (K9 hide-expired-subkeys).
  *
- * Values that were written without knowledge of the TTL get an expiry that assigns them to the old
- * generation. That expiry is far in the future, because a TTL extension may still arrive.
+ * An item's expiry time also encodes its key generation. So values whose writers did not know of
+ * the TTL are rewritten with an expiry of the ended generation. That expiry is far in the future,
+ * because a TTL extension may still arrive.
  */
 function beginGeneration(txn: WriteTransaction, key: string): void {
   const { over } = liveGenerationsOfKey(txn, key)
@@ -72,9 +73,9 @@ function beginGeneration(txn: WriteTransaction, key: string): void {
 }
 
 /**
- * Removes the TTL of a key that has no value left, and leaves a tombstone. Without it, an earlier
- * TTL that a peer still holds would apply when the key is recreated. The tombstone lasts as long as
- * a peer may hold such a TTL, but at most some days.
+ * Replaces the TTL of an emptied key with a tombstone. Without the tombstone, an older TTL that a
+ * peer still stores would apply when the key is recreated. The tombstone expires when all such TTLs
+ * have expired, or after `RETENTION_MS` if that is sooner.
  */
 export function removeKeyTtl(txn: WriteTransaction, key: string): void {
   if (keyTtlOf(txn, key) === undefined) return
@@ -88,7 +89,7 @@ export function removeKeyTtl(txn: WriteTransaction, key: string): void {
 
 /** Removes the TTL of a key that has lost its last value, field or member. */
 export function removeOrphanTtl(txn: WriteTransaction, key: string): void {
-  // The subkeys of an expired key may still be live on a peer that extended its TTL
+  // Leave an expired key alone: its data may still be live on a peer that extended the TTL
   // (K9 hide-expired-subkeys).
   if (!hasTtlSubkey(txn, key) || isKeyTtlExpired(txn, key, txn.wall)) return
   if (visibleKeyType(txn, key, txn.wall) === undefined) removeKeyTtl(txn, key)
@@ -99,27 +100,31 @@ export function liveGenerationsOfKey(txn: WriteTransaction, key: string): Genera
 }
 
 /**
- * Returns the first expiry time at or after `until` that does not hide a new item. In format 1, the
- * last four digits of an expiry identify a TTL generation, and ended generations are hidden.
+ * Returns the first expiry time at or after `until` that is safe to give to a new item. Data
+ * format 1 uses the last four digits of an expiry as the id of a key generation, and reads hide all
+ * items with the id of an ended generation.
  */
 export function firstUsableExpiry(txn: WriteTransaction, key: string, until: number): number {
   return pickGenerationExpiry(until, undefined, liveGenerationsOfKey(txn, key).over)
 }
 
-/** Overwrites a key's format 1 TTL with `end`. `expiry` is when the key's items are purged. */
+/**
+ * Overwrites the key's stored TTL, in data format 1. `ttl.until` is the deadline that clients see.
+ * `itemExpiry` is when the stored items may be purged; 0 for never.
+ */
 export function writeTtlSubkey(txn: WriteTransaction, key: string, end: KeyTtl, expiry = 0): void {
   const name = encodeSubkey(key, 't')
   const old = txn.siblings(name)
-  // When the key loses its TTL, still record its latest former expiry. That time determines how
-  // long a later tombstone of the TTL must be kept.
+  // Even if the key no longer expires, remember when its previous TTLs run out. If the key is
+  // deleted later, `removeKeyTtl` must keep a tombstone until then.
   const last = expiry === 0 ? ttlRetentionEnd(old) : 0
   const over = last > Math.max(0, ...end.over) ? [...end.over, last] : end.over
   txn.mutate(name, old, { value: encodeKeyTtl({ ...end, over }, expiry), expiry })
 }
 
 /**
- * Deletes the subkeys of an expired key that would not expire by themselves, because their writers
- * did not know the TTL. With `all`, deletes the key's other format 1 subkeys too.
+ * Deletes the items of an expired key that were written without knowledge of its TTL, and so would
+ * outlive it. With `includeAll`, deletes all of the key's values in data format 1.
  */
 export function deleteLeftoverSubkeys(txn: WriteTransaction, key: string, all = false): void {
   const isLeft = createLeftoverFilter(txn, key, txn.wall, all)
@@ -131,7 +136,10 @@ export function deleteLeftoverSubkeys(txn: WriteTransaction, key: string, all = 
   }
 }
 
-/** Returns a filter for the items that `deleteLeftoverSubkeys` deletes. */
+/**
+ * Returns a predicate for the unexpired items that belong to no key generation listed in the key's
+ * TTL. With `includeAll`, it matches every item in data format 1. It never matches tombstones.
+ */
 function createLeftoverFilter(
   view: MapView,
   key: string,
@@ -147,8 +155,8 @@ function createLeftoverFilter(
 }
 
 /**
- * Whether the expired TTL item `end` still hides old data of its key. If so, `cleanUpExpiredKeyTtl` must
- * run before `end` is purged.
+ * Whether purging the expired `ttlItem` could make old values of its key visible again. If so,
+ * `cleanUpExpiredKeyTtl` must run first.
  */
 export function expiredTtlStillHidesData(
   view: MapView,
@@ -157,7 +165,7 @@ export function expiredTtlStillHidesData(
   wall: number,
 ): boolean {
   if (liveGenerations([end], wall).over.length > 0) return true
-  // Another TTL or a new generation may have replaced the expired one.
+  // The key may be live again, because it was recreated or got a later TTL.
   if (!isKeyTtlExpired(view, key, wall)) return false
   const isLeft = createLeftoverFilter(view, key, wall)
   for (const name of subkeysAfter(view, key, undefined, isLeft)) {
@@ -167,11 +175,12 @@ export function expiredTtlStillHidesData(
 }
 
 /**
- * Prepares the expired TTL item `end` for purging. If the key has expired, first deletes its values
- * that would not expire by themselves.
+ * Makes it safe to purge `ttlItem`, the expired item that stores a key's TTL. If the key has
+ * expired, deletes the values that would otherwise reappear.
  *
- * `end` may list earlier TTL generations whose items are still stored. A tombstone then keeps that
- * list, because such a generation may still be live on a peer.
+ * `ttlItem` may also hide values from earlier lifetimes of the key. These values must not be
+ * deleted, because they may still be live on a peer. So a tombstone replaces `ttlItem`, and hides
+ * them until they expire.
  */
 export function cleanUpExpiredKeyTtl(txn: WriteTransaction, key: string, end: Item): void {
   if (isKeyTtlExpired(txn, key, txn.wall)) deleteLeftoverSubkeys(txn, key)

@@ -1,41 +1,46 @@
 /**
- * The TTL of a counter, hash or set in format 1: when the key expires, and which subkeys belong to an
- * earlier generation. It never affects a format 2 item.
+ * How data format 1 (the legacy format) stores the TTL of a counter, hash or set. Such a TTL never
+ * affects an item in data format 2.
  *
- * An expired key can be recreated before its old subkeys have expired. Those subkeys must not be
- * removed: a partitioned daemon may have extended the TTL, and the removal would reach it later.
- * They are hidden instead.
+ * An expired key can be recreated while its old items are still stored. Those items must not be
+ * removed: a partitioned daemon may have extended the TTL, and the removal would reach that daemon
+ * later. They are hidden instead.
  *
- * To tell old subkeys from new ones, each generation has an id, called its *name*: the last four
- * digits of its subkeys' expiry time. The key's TTL subkey lists the ended generations that may still
- * have subkeys. If concurrent writes left siblings in the TTL subkey, a generation is live if any
- * sibling says so, and the latest deadline wins.
+ * To tell old items from new ones, each lifetime of the key, a *key generation*, has an id. Items
+ * have no field for this id, so it is encoded as the last four digits of their expiry time.
  *
- * The value of a TTL subkey is `until;goes on;over`: the key's deadline, then the subkey expiry times
- * of the live generations and of the ended ones. Empty trailing parts are omitted. The TTL item's
- * own expiry is that of the current subkeys, so neither list repeats it.
+ * The TTL is an item of its own, with the value `deadline;live;ended`. `live` and `ended` list one
+ * expiry time per generation, and reads hide the items of the ended generations. Empty trailing
+ * parts are omitted. The TTL item's own expiry identifies the current generation, so neither list
+ * repeats it.
+ *
+ * Among concurrent TTL items the latest deadline wins, and a generation is live if any of them
+ * lists it as live.
  */
 import type { Item } from '../../map/item.ts'
 
 const NAMES = 10_000
 /**
- * Maximum earlier generations per key. The merged lists of several daemons must fit in one TTL
- * value.
+ * How many earlier lifetimes of a key its stored TTL may list. The limit keeps the value within
+ * `TTL_VALUE_BYTES_MAX`, even after the lists of several daemons are merged.
  */
 export const GENERATIONS_MAX = 64
 /**
- * Maximum length of a TTL value. Peers may send anything: a longer or malformed value means no
- * expiry.
+ * The maximum length of an encoded TTL. Peers may send anything, so a longer or malformed value is
+ * read as "no TTL".
  */
 const TEXT_BYTES_MAX = 4_096
 const TEXT = /^(\d{1,16})?(?:;([\d,]*))?(?:;([\d,]*))?$/
 /**
- * The greatest allowed expiry. It leaves room to round up to any generation id (the last four
- * digits) within the safe integers.
+ * The greatest allowed expiry time. Encoding a key generation id in an expiry adds up to 9,999 ms,
+ * and the sum must still be a safe integer.
  */
 export const EXPIRY_MAX = Number.MAX_SAFE_INTEGER - NAMES
 
-/** The latest subkey expiry of each live and each ended generation, in wall-clock milliseconds. */
+/**
+ * The live and the ended generations (lifetimes) of a key. Each is represented by the time at which
+ * its last item expires, in wall-clock milliseconds.
+ */
 export interface Generations {
   goesOn: readonly number[]
   over: readonly number[]
@@ -43,8 +48,7 @@ export interface Generations {
 
 export interface KeyTtl extends Generations {
   /**
-   * The key's deadline in wall-clock milliseconds; 0 for never. Absent if no command has set it in
-   * this generation.
+   * The key's deadline in wall-clock milliseconds; 0 for never. Absent in the tombstone of a TTL.
    */
   until?: number
 }
@@ -66,9 +70,9 @@ export function findLatestTtl(ends: readonly Item[]): { item: Item; until: numbe
 }
 
 /**
- * Merges a key's concurrent TTL items into two lists of TTL generations: live (`goesOn`) and ended
- * (`over`). A generation is live if any unexpired TTL lists it as live. Generations whose items
- * have all expired are omitted.
+ * Merges a key's concurrent TTL items, each of which lists the key's generations (lifetimes) as
+ * live or ended. A generation is live if any TTL whose deadline has not passed lists it as live.
+ * Generations whose items have all expired are omitted.
  */
 export function liveGenerations(ends: readonly Item[], wallMs: number): Generations {
   const goesOn: number[] = []
@@ -90,8 +94,8 @@ export function liveGenerations(ends: readonly Item[], wallMs: number): Generati
 }
 
 /**
- * The time until which a peer may still hold any of these TTL items, or their predecessors. 0 if
- * none had an expiry.
+ * The latest expiry time that these TTL items have or list; 0 if there is none. Until that time, a
+ * peer may still store one of them, or an older TTL of the same key.
  */
 export function ttlRetentionEnd(ends: readonly Item[]): number {
   const moments = ends.flatMap((item) => {
@@ -114,8 +118,9 @@ function generationIdOfExpiry(expiry: number): number {
 }
 
 /**
- * Returns the first expiry time at or after `earliest` that has the same generation id (last four
- * digits) as `keyTtl`. Without `keyTtl`, returns the first whose id no expiry in `over` has.
+ * Rounds `earliest` up to an expiry time whose last four digits are the wanted key generation id.
+ * With `sameIdAs`, the id is that of this expiry time. Otherwise it is a new id, which no time in
+ * `endedExpiries` has.
  */
 export function pickGenerationExpiry(
   earliest: number,
@@ -141,8 +146,8 @@ function latestPerGeneration(expiries: readonly number[]): number[] {
 }
 
 /**
- * Encodes the value of a TTL subkey. `expiry` is that of the TTL item and of its generation's subkeys;
- * 0 for never.
+ * Encodes a key's TTL as `deadline;live;ended`. `itemExpiry` is the expiry of the item that will
+ * store the result; 0 for never. The decoder adds it to `live`, so it is left out here.
  */
 export function encodeKeyTtl({ until, goesOn, over }: KeyTtl, expiry: number): Uint8Array {
   const others = latestPerGeneration(goesOn).filter(

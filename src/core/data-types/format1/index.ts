@@ -1,10 +1,10 @@
 /**
- * The interface of format 1. Code outside this folder imports only this file, and reads TTL subkeys
- * through `keys/ttl-subkey.ts`.
+ * The entry point to data format 1, the legacy format of releases up to 0.2.0. Other code imports
+ * only this file. The exception is `keys/ttl-subkey.ts`, which reads this format's TTLs.
  */
 export { FORMAT_1 } from './rules.ts'
 export { convertFormat1Ttl, revertToFormat1Command } from './converting.ts'
-// For keys that still have a TTL subkey, in either format.
+// These are needed after the upgrade to data format 2 as well, because keys keep their old TTLs.
 export {
   expiredTtlStillHidesData,
   removeKeyTtl,

@@ -1,5 +1,5 @@
 /**
- * The `FormatRules` (`write/format-rules.ts`) of format 1. The longer methods are in `writing.ts`.
+ * Implements `FormatRules` for data format 1. The longer methods are in `writing.ts`.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -12,8 +12,8 @@ import { isKeyTtlExpired } from '../keys/ttl-subkey.ts'
 import * as writing from './writing.ts'
 
 export const FORMAT_1: FormatRules<WriteTransaction> = {
-  // The subkeys of an expired key may still be live on a peer that extended its TTL
-  // (K9 hide-expired-subkeys).
+  // A delete leaves expired items alone, because they may still be live on a peer that extended the
+  // TTL (K9 hide-expired-subkeys).
   removesExpired: false,
   mayCompact: (txn, key) => !isKeyTtlExpired(txn, key, txn.wall),
 
@@ -46,11 +46,11 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
   setExpiry: writing.setExpiry,
 
   /**
-   * Prepares the destination of a STORE command. A set may also be an input of the command, so a
-   * non-atomic write removes only its TTL, which the new members would inherit. In all other cases
-   * the whole key is removed.
+   * Clears the destination of a command such as SUNIONSTORE. Normally the whole key is removed. But
+   * a set may also be an input of the command, so its members must stay if the write can span
+   * several commits. Then only its TTL is removed, so that the result does not inherit that TTL.
    *
-   * Each step uses `txn.rules`, because the fleet may switch formats between commits.
+   * The returned command calls `txn.rules`, because the data format may change between commits.
    */
   prepareReplacement(start, key) {
     if (start.step.isAtomic || visibleKeyType(start, key, start.wall) !== 'set') {

@@ -1,5 +1,6 @@
 /**
- * Writes in format 1, which releases up to 0.2.0 can read. The caller has checked the key's type.
+ * Writes in data format 1, which releases up to 0.2.0 can read. The caller has checked the key's
+ * type.
  *
  * In this format EXPIRE rewrites values under new dots. So it can undo a concurrent delete, and its
  * cost grows with the size of the values.
@@ -39,7 +40,9 @@ import {
 } from './expiry.ts'
 import type { Format1Progress } from '../write/progress.ts'
 
-/** The stored items of a subkey, except those left from before the key expired and was recreated. */
+/**
+ * The siblings under an internal key, without those left over from an earlier lifetime of the key.
+ */
 export function currentSiblings(txn: WriteTransaction, name: string): readonly Item[] {
   return filterLiveGenerations(
     txn.siblings(name),
@@ -55,7 +58,9 @@ function filterLiveItems(
   return items.filter((item) => isUnexpiredForWrite(txn, item))
 }
 
-/** Returns the items that an increment adds to, and the expiry of the new item. */
+/**
+ * Returns the counter's current items, and the expiry for the item that will store the increment.
+ */
 export function beginIncrement(
   txn: WriteTransaction,
   key: string,
@@ -68,8 +73,8 @@ export function beginIncrement(
 
 /**
  * Writes a string that supersedes the items in `observed`, by default all string values of the key.
- * If the key was a counter, the string also records its reset (K1 observed-reset). Returns the
- * string's dot.
+ * Returns the string's dot. If the key was a counter, the new item also records which increments it
+ * cancels (K1 observed-reset).
  */
 export function replaceString(
   txn: WriteTransaction,
@@ -138,10 +143,10 @@ export function removeSubkey(txn: WriteTransaction, key: string, name: string): 
 }
 
 /**
- * DEL. Returns whether the key existed. The TTL subkey is removed last, because it may hide other
- * subkeys. A very large key takes several commits.
+ * DEL. Returns whether the key existed. A very large key takes several commits. The TTL is removed
+ * last, because removing it could reveal items from an earlier lifetime of the key.
  *
- * An expired key is left alone: its subkeys expire by themselves, and may still be live on a peer
+ * An expired key is left alone: its items expire by themselves, and may still be live on a peer
  * (K9 hide-expired-subkeys).
  */
 export function removeKey(txn: WriteTransaction, key: string): boolean {
@@ -166,7 +171,7 @@ export function clearFields(txn: WriteTransaction, key: string): void {
   }
 }
 
-/** Removes items of a subkey. A counter leaves a tombstone, which expires later. */
+/** Removes items under one internal key. Removing a counter leaves an expiring tombstone. */
 export function clearInternalKey(
   txn: WriteTransaction,
   name: string,
@@ -180,11 +185,11 @@ export function clearInternalKey(
 }
 
 /**
- * EXPIRE, and PERSIST with `until` 0. Returns whether the key exists.
+ * Implements EXPIRE, or PERSIST if `until` is 0. Returns whether the key exists.
  *
- * The key's deadline is stored in an internal key, its TTL subkey. Each value also has its own,
- * somewhat later expiry, so it is purged without a mutation. Extending the TTL rewrites only the
- * values that would expire too early.
+ * The key's deadline is stored in an item of its own. Each value also has an expiry, somewhat after
+ * the deadline, so that it is purged without a mutation. Extending the TTL rewrites only the values
+ * that would expire too early.
  *
  * PERSIST rewrites all values, even those without an expiry, because a concurrent EXPIRE on a peer
  * may be giving them one (K10 persist-rewrites-subkeys).
@@ -195,8 +200,8 @@ export function setExpiry(
   until: number,
   progress: Format1Progress,
 ): boolean {
-  // If an earlier step of this command ran, the key did exist, even if its new TTL has elapsed
-  // since. So report success.
+  // If an earlier commit of this command found the key, report success, even if the new TTL has
+  // elapsed since.
   if (visibleKeyType(txn, key, txn.wall) === undefined) return progress.expiry !== undefined
   if (isPlainString(txn, key)) {
     for (const item of filterLiveItems(txn, key))
@@ -204,13 +209,13 @@ export function setExpiry(
     return true
   }
   const { goesOn, over } = liveGenerationsOfKey(txn, key)
-  // The TTL subkey must outlive every other subkey.
+  // The item that stores the TTL must not expire before any of the key's values.
   const later = Math.max(progress.expiry ?? paddedSubkeyExpiry(txn, until), ...goesOn)
   const expiry = until === 0 ? 0 : pickGenerationExpiry(later, progress.expiry ?? goesOn[0], over)
   progress.expiry = expiry
   const names = generationIdsOfExpiries([...goesOn, expiry])
-  // An item may keep its expiry only if the last four digits are the id of a live TTL generation.
-  // Any other item would have to be rewritten when the key is recreated after expiring.
+  // An expiry time also encodes the id of a key generation. An item keeps its expiry only if that
+  // generation is live. Otherwise the item would need a rewrite when the key is next recreated.
   const isRight = (held: number): boolean =>
     held >= until && held <= expiry && isExpiryOfGenerations(held, names)
   if (progress.isRenewed !== true) {
@@ -220,8 +225,9 @@ export function setExpiry(
       progress.generationsNamed = generations.size
     }
     const beforeYield = (): void => {
-      // Write the new TTL now, because the old deadline may pass before the next commit. After a
-      // crash, compaction extends the expiry of the remaining items.
+      // Write the new TTL before yielding, or the key could expire under its old TTL before the
+      // next commit. If the daemon then crashes, the background compactor extends the remaining
+      // items.
       if (progress.generationsNamed === undefined) writeTtl()
     }
     rewriteSubkeyExpiries(txn, key, progress, (held) => until !== 0 && isRight(held), beforeYield)
@@ -234,15 +240,16 @@ export function setExpiry(
     progress.isRenewed = true
     progress.subkey = undefined
   }
-  // Subkeys that others wrote between the commits have the old expiry, so make a second pass, unless
-  // the TTL has been changed again.
+  // Items that other writers added while this command yielded may have the old expiry. Fix them in
+  // a second pass, unless the TTL has been changed again.
   if (keyTtlOf(txn, key)?.until !== until) return true
   rewriteSubkeyExpiries(txn, key, progress, (held) => (until === 0 ? held === 0 : isRight(held)))
   return true
 }
 
 /**
- * Rewrites the subkeys of a key with `progress.expiry`, except those whose expiry passes `isRight`.
+ * Rewrites the key's items with the expiry `progress.expiry`, except those whose current expiry
+ * `mayKeepExpiry` accepts. May yield.
  */
 function rewriteSubkeyExpiries(
   txn: WriteTransaction,
@@ -265,8 +272,8 @@ function rewriteSubkeyExpiries(
       if (txn.step.isFull()) beforeYield?.()
       txn.step.yieldIfFull()
       rewriteWithNewDot(txn, name, item, { expiry })
-      // Keep the item's old TTL generation listed as live. A peer may consider that generation
-      // expired, because of a TTL that has not arrived here yet.
+      // Record the key generation of the item's old expiry, so that the new TTL lists it as live. A
+      // peer may consider that generation ended, because of a TTL that has not arrived here yet.
       if (item.expiry !== 0 && generations.size < GENERATIONS_MAX) generations.add(item.expiry)
     }
     progress.subkey = name
@@ -287,22 +294,26 @@ function isPlainRegister(item: Item): boolean {
 }
 
 /**
- * The expiry of the winning string value. A new increment inherits it if the key has no separately
- * stored TTL. The expiries of other increments are ignored, because they may come from a TTL that
- * has not arrived yet.
+ * The expiry of the winning register among `items`; 0 if there is none. INCR on a string with a TTL
+ * gives the increment this expiry. Earlier increments are ignored, because their expiry may come
+ * from a TTL that has not arrived here yet.
  */
 function expiryOfRegister(items: readonly Item[]): number {
   return items.find(({ kind }) => kind === KIND_REGISTER)?.expiry ?? 0
 }
 
+/**
+ * The deadline plus half of the time left until it. With this slack, a small extension of the TTL
+ * need not rewrite the key's items.
+ */
 function paddedSubkeyExpiry(txn: WriteTransaction, until: number): number {
   const later = Math.ceil(until + Math.max(0, until - txn.wall) / 2)
   return Math.min(EXPIRY_MAX, later)
 }
 
 /**
- * Filters out the items of hidden generations. Tombstones stay, because they apply to all
- * generations.
+ * Filters out the items from ended lifetimes of the key. Counter tombstones stay, because they
+ * apply to all lifetimes.
  */
 function filterLiveGenerations(
   items: readonly Item[],

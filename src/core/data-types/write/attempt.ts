@@ -1,4 +1,4 @@
-/** Runs one step of a command in a transaction of its own. */
+/** Runs one step (one commit's share) of a write command, in a transaction of its own. */
 import type { Delta } from '../../map/delta.ts'
 import type { Dot } from '../../map/item.ts'
 import type { WriteRejection } from '../../map/refusal.ts'

@@ -1,8 +1,8 @@
 /**
  * Memory accounting for one write transaction. It enforces two limits:
  *
- * - Its mutations and reads must fit in request memory (`map/request-memory.ts`) until the commit
- *   ends.
+ * - Until the commit ends, its mutations and reads must fit in the memory for in-flight requests
+ *   (`map/request-memory.ts`).
  * - Its new items must fit in the map (`map/memory-bound.ts`).
  */
 import type { Change } from '../../map/change.ts'
@@ -13,20 +13,24 @@ import { isTombstone } from '../counter/item-counts.ts'
 import type { Mutation } from './overlay.ts'
 import { RefusedWrite } from './refusals.ts'
 
-/** Heap usage of a mutation until it is stored and sent, excluding its name. */
+/** Heap usage of a mutation until it is stored and sent, excluding its key. */
 const MUTATION_HEAP_BYTES = 1_000
 /** An in-flight item has three copies: in the map, in the store's batch, and in a message. */
 const COPIES = 3
 /**
- * A write within these limits is never rejected for request memory, so that a full daemon can still
- * delete in steps.
+ * A write within these limits is exempt from the memory limit for in-flight requests. So a daemon
+ * that is out of memory can still delete a large key, a small batch at a time.
  */
 const SMALL_WRITE = { mutations: 2_000, bytes: 1024 * 1024 }
-/** The factor by which a large command's footprint may grow between two yield points. */
+/**
+ * A safety margin: a large command's memory use may grow by this factor before the command next has
+ * a chance to yield.
+ */
 const HEADROOM = 1.1
 
 /**
- * Rejects a request for lack of request memory. A retry may succeed once earlier commands finish.
+ * Rejects a request because the memory for in-flight requests is used up. A retry may succeed once
+ * earlier commands finish.
  */
 export class NoRequestMemory extends RefusedWrite {
   constructor(what: string, advice: string) {
@@ -46,8 +50,8 @@ export class WriteBudget {
   #readHeap = 0
   #readExternal = 0
   #exemptGrowth = 0
-  // The savepoint is kept in separate numbers, not an object, so that taking one after each command
-  // of a pipeline allocates nothing.
+  // The savepoint is kept in separate numbers, not in an object, so that the savepoint after each
+  // command of a pipeline allocates nothing.
   #savedReadHeap = 0
   #savedReadExternal = 0
   #savedExemptGrowth = 0
@@ -58,12 +62,16 @@ export class WriteBudget {
     this.#room = change.replica.memory.capacity - change.bytes
   }
 
-  /** Charges a mutation, and refuses the write if request memory has no room for it. */
+  /**
+   * Adds a mutation's memory to this write's total, or subtracts it if `sign` is -1. Rejects the
+   * write if the total exceeds the memory available to in-flight requests.
+   */
   charge({ item }: Mutation, sign: 1 | -1 = 1): void {
     this.#writtenHeap += sign * (MUTATION_HEAP_BYTES + COPIES * (item?.key.length ?? 0))
     if (item !== undefined) {
       this.#writtenExternal += sign * COPIES * item.envelopeBytes
-      // Expiry records are not charged: setting a TTL is a way to free memory in a full map.
+      // The item that EXPIRE writes does not count towards the map's limit, because setting a TTL
+      // is a way to free memory in a full map.
       if (item.kind !== KIND_RECORD) this.itemBytes += sign * estimateItemBytes(item)
     }
     const isSmall =
@@ -72,7 +80,10 @@ export class WriteBudget {
     throw new NoRequestMemory('a write of this size', 'send several smaller ones')
   }
 
-  /** Charges what a command reads, and refuses the write if request memory has no room for it. */
+  /**
+   * Adds the memory of data that the command reads to this write's total. Rejects the write if the
+   * total exceeds the memory available to in-flight requests.
+   */
   reserve(heap: number, external = 0): void {
     this.#readHeap += heap
     this.#readExternal += external
@@ -80,7 +91,10 @@ export class WriteBudget {
     throw new NoRequestMemory('what this request reads', 'read less at once')
   }
 
-  /** Whether request memory has room for a few more mutations, and for a value of this size. */
+  /**
+   * Whether the memory for in-flight requests has room for a few more mutations, and for a value of
+   * `valueBytes`.
+   */
   hasHeadroom(valueBytes: number): boolean {
     const { heap, external } = this.#footprint
     return this.#change.replica.memory.requests.fits({
@@ -90,8 +104,8 @@ export class WriteBudget {
   }
 
   /**
-   * Calls `run`, then releases what it reserved. The data that it read must be unreferenced by
-   * then.
+   * Calls `run`, then releases the memory that `run` reserved for its reads. The data read must be
+   * unreferenced by then.
    */
   withTemporaryReservation<T>(run: () => T): T {
     const [heap, external] = [this.#readHeap, this.#readExternal]
@@ -104,8 +118,9 @@ export class WriteBudget {
   }
 
   /**
-   * Rejects the write unless the map has room for it plus `more()` bytes. `moreAtMost` is an upper
-   * bound, so that `more` is only called near the limit.
+   * Rejects the write unless the map has room for the mutations so far, plus `computeExtraBytes()`.
+   * That function may be slow, so it is called only if its upper bound `extraBytesMax` does not
+   * fit.
    */
   requireCapacity(moreAtMost: number, more: () => number): void {
     const growth = (): number => netGrowthBytes(this.#mutations) - this.#exemptGrowth + more()
@@ -114,7 +129,7 @@ export class WriteBudget {
     if (refusal !== undefined) throw new RefusedWrite(refusal.code, refusal.message)
   }
 
-  /** Allows the write to grow the map by `growth` bytes, even if the map is full. */
+  /** Allows the write to grow the map by `growthBytes`, even if the map is full. */
   exemptFromMemoryLimit(growth: number): void {
     this.#exemptGrowth += Math.max(0, growth)
   }
@@ -138,7 +153,7 @@ export class WriteBudget {
     this.#exemptGrowth = this.#savedExemptGrowth
   }
 
-  /** Reserves the write's request memory until its commit ends. */
+  /** Counts this write's memory as in use by in-flight requests until its commit ends. */
   holdForCommit(): void {
     this.#change.replica.memory.requests.holdForCommit(this.#footprint)
   }

@@ -1,10 +1,10 @@
 /**
- * The strategy interface by which a store format turns writes into items. `attempt.ts` picks one
- * per transaction: `format2.ts` is current, and `format1/rules.ts` serves fleets that still have a
- * daemon of 0.2.0 or earlier.
+ * The strategy interface by which a data format turns writes into items. `command-step.ts` picks
+ * the implementation for each transaction. `format2.ts` is the current format, and
+ * `format1/rules.ts` serves fleets that still have a daemon of 0.2.0 or earlier.
  *
- * The caller has checked the key's type. A method with unbounded work may yield (`step-limit.ts`),
- * and is then called again.
+ * The caller has checked the key's type. A method with unbounded work may yield
+ * (`commit-work-limit.ts`), and is then called again in the next commit.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -20,8 +20,8 @@ export interface Target {
 }
 
 /**
- * A member of a STORE command's result. `lifetime` is the TTL generation and deadline that all
- * members of the result share.
+ * One member that a command such as SUNIONSTORE writes to its destination. `name` is the member's
+ * internal key. All members of one result share the same `lifetime`.
  */
 export interface ResultMember {
   name: string
@@ -43,7 +43,7 @@ export interface IncrementBase {
 export interface FormatRules<Txn> {
   /** Whether a delete also removes expired items (E4 delete-includes-expired). */
   readonly removesExpired: boolean
-  /** Whether SET with a TTL removes the key's collection subkeys before it writes the string. */
+  /** Whether SET with a TTL deletes a collection under the same key before it writes the string. */
   readonly writesExpiringStringLast: boolean
 
   /**
@@ -57,7 +57,9 @@ export interface FormatRules<Txn> {
     until: number | 'keep',
     observed?: readonly Item[],
   ): Dot
-  /** Writes a string as `putString` does, with a fixed TTL (E18 fixed-ttl). */
+  /**
+   * Like `putString`, but with a fixed TTL: one that no later command can change (E18 fixed-ttl).
+   */
   putFixedString(
     txn: Txn,
     key: string,
@@ -65,9 +67,12 @@ export interface FormatRules<Txn> {
     until: number,
     observed?: readonly Item[],
   ): Dot
-  /** The string items of a key that a version token can refer to. */
+  /**
+   * The siblings stored under the key itself, without collection elements. A put or delete that
+   * names the versions it has read chooses among these.
+   */
   stringsOf(txn: Txn, key: string): readonly Item[]
-  /** Removes a subset of the items from `stringsOf`. */
+  /** Removes some of the items that `stringSiblings` returned. */
   removeStrings(txn: Txn, key: string, items: readonly Item[]): void
 
   /** Writes a field of a hash, or a member of a set. Returns whether it is new. */
@@ -80,20 +85,23 @@ export interface FormatRules<Txn> {
 
   /** DEL. Returns whether the key was visible. */
   removeKey(txn: Txn, key: string): boolean
-  /** EXPIRE, and PERSIST with `until` 0. Returns whether the key exists. */
+  /** Implements EXPIRE, or PERSIST if `until` is 0. Returns whether the key exists. */
   setExpiry(txn: Txn, key: string, until: number, progress: Progress): boolean
 
   /**
-   * This method and the next three are the phases in which a STORE command overwrites a key
-   * (`replacement.ts`): prepare, write each new member, remove each old element, finish.
+   * This method and the next three are the phases in which a command such as SUNIONSTORE overwrites
+   * a key (`key-replacement.ts`): prepare, write each new member, remove each old element, finish.
    */
   prepareReplacement(txn: Txn, key: string): (txn: Txn) => unknown
   putResult(txn: Txn, key: string, member: ResultMember): Lifetime
   removeReplaced(txn: Txn, key: string, name: string, old: readonly Item[]): void
   endReplacement(txn: Txn, key: string): void
 
-  /** The generation id of an item. Writes never merge items of different generations. */
+  /**
+   * The id of the key generation (one lifetime of a key) to which an item belongs. Writes never
+   * merge items of different generations.
+   */
   generationOf(item: Item): string
-  /** Whether compaction may rewrite the items of a key. */
+  /** Whether the background compaction of counters and TTLs may rewrite this key's items now. */
   mayCompact(txn: Txn, key: string): boolean
 }

@@ -1,8 +1,9 @@
 /**
- * Writes in format 2. Every value belongs to a generation, whose TTL is a separate expiry record.
- * So EXPIRE rewrites no values.
+ * Writes in data format 2, the current format. Every value belongs to a key generation (one
+ * lifetime of a key). EXPIRE stores a generation's new deadline in a separate item, the expiry
+ * record, and so rewrites no values.
  *
- * A key can still have format 1 items and a format 1 TTL from before the fleet switched. Writes
+ * A key can still have items and a TTL in data format 1, from before the fleet was upgraded. Writes
  * convert or remove them.
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
@@ -66,16 +67,17 @@ function putString(
     until === 'keep'
       ? lifetimeToJoin(txn, key, visibleKeyType(txn, key, txn.wall) !== undefined)
       : newLifetime(until)
-  // A string without a TTL needs no generation, and is encoded as in format 1. The exception is a
-  // key with a format 1 TTL subkey, which could hide such a string.
+  // A string without a TTL omits the key generation id, and so is encoded as in data format 1. But
+  // if the key still has a TTL in that format, the id is needed, or the old TTL could hide the
+  // string.
   const isPlain =
     lifetime.generation === OWN_GENERATION && lifetime.deadline === NEVER && !hasTtlSubkey(txn, key)
   return put(txn, key, isPlain ? { value } : { value, lifetime }, observed)
 }
 
 /**
- * Writes a string with a fixed TTL. The item carries the expiry itself, and belongs to no
- * generation (E18 fixed-ttl).
+ * Writes a string whose TTL can never be changed. So the item simply carries its own expiry time,
+ * and needs no key generation (E18 fixed-ttl).
  */
 function putFixedString(
   txn: WriteTransaction,
@@ -113,9 +115,9 @@ function addPart(
 }
 
 /**
- * The TTL generation and deadline for a new value of a key. For an existing key, this is its
- * visible generation that expires last. A new key starts a new generation
- * (E1 generation-per-value).
+ * Chooses the key generation (one lifetime of a key) and the deadline for a new value. A write to a
+ * missing key starts a new generation. Concurrent creations can leave a key with several unexpired
+ * generations; the write then joins the one that expires last (E1 generation-per-value).
  */
 export function lifetimeToJoin(txn: WriteTransaction, key: string, exists: boolean): Lifetime {
   let best = { generation: OWN_GENERATION, deadline: 0 }
@@ -128,15 +130,15 @@ export function lifetimeToJoin(txn: WriteTransaction, key: string, exists: boole
 }
 
 /**
- * The items of a subkey that a write to it supersedes. Expired items stay, because a peer may have
- * extended their TTL (E1 generation-per-value).
+ * The items of an element that a write to that element supersedes. Expired items stay, because a
+ * peer may have extended their TTL (E1 generation-per-value).
  */
 function unexpiredItems(txn: WriteTransaction, key: string, name: string): readonly Item[] {
   const items = txn.siblings(name)
   return items.length === 0 ? items : items.filter(createUnexpiredFilter(txn, key, txn.wall))
 }
 
-/** Writes one element of a collection, superseding the visible items of its subkey. */
+/** Writes one element of a collection, superseding its unexpired values. */
 export function putElement(
   txn: WriteTransaction,
   { key, name, exists }: Target,
@@ -146,15 +148,16 @@ export function putElement(
   const lifetime = cachedKeyState(txn, key)?.lifetime ?? lifetimeToJoin(txn, key, exists)
   const gone = replaceWithTombstones(txn, key, name, unexpiredItems(txn, key, name))
   txn.mutate(name, gone, value === undefined ? { lifetime } : { value, lifetime })
-  // Two generation ids must not be cached. `OWN_GENERATION` is only a placeholder for a new id.
-  // `GENERATION_ZERO` stands for format 1 items, and its deadline depends on which of them remain.
+  // Do not cache these two generation ids. `OWN_GENERATION` is only a placeholder for a new id.
+  // `GENERATION_ZERO` stands for items in data format 1, and its deadline depends on which of them
+  // remain.
   if (lifetime.generation === OWN_GENERATION || lifetime.generation === GENERATION_ZERO) return
   txn.latestPart = { key, kind, lifetime, next: txn.nextCounter }
 }
 
 /**
- * The key's data type and TTL generation, as cached by the previous `putElement`, which changes
- * neither. Undefined if any other mutation has happened since.
+ * The key's data type and lifetime, if the transaction's last mutation was a `putElement` on this
+ * key. The cache saves a lookup for each element of a large write.
  */
 export function cachedKeyState(txn: WriteTransaction, key: string): WriteTransaction['latestPart'] {
   const latest = txn.latestPart
@@ -168,7 +171,8 @@ function putResult(
 ): Lifetime {
   const gone = replaceWithTombstones(txn, key, name, txn.siblings(name))
   const item = txn.mutate(name, gone, value === undefined ? { lifetime } : { value, lifetime })!
-  // The first member starts a TTL generation. Return its id for the remaining members.
+  // The first member written starts a new key generation. Return its id, so that the other members
+  // of the result join it.
   if (lifetime.generation !== OWN_GENERATION) return lifetime
   return { ...lifetime, generation: generationOf(item) }
 }
@@ -176,8 +180,8 @@ function putResult(
 function beginIncrement(txn: WriteTransaction, { key, name, exists }: Target): IncrementBase {
   const lifetime = lifetimeToJoin(txn, key, exists)
   const items = itemsToMerge(txn, liveItemsForWrite(txn, key, name), lifetime.generation)
-  // Keep tombstones: a reset must outlive the generation of this increment
-  // (E5 standalone-tombstone).
+  // Do not supersede the tombstones of counter resets. The new item expires with the key, and the
+  // record of a reset must last longer (E5 standalone-tombstone).
   const gone = items.filter((item) => hasOnlyShardsOf(item, txn.peer) && !isTombstone(item))
   return { items, gone, ttl: { lifetime } }
 }
@@ -191,12 +195,13 @@ function removePart(txn: WriteTransaction, key: string, name: string): boolean {
 function removeKey(txn: WriteTransaction, key: string): boolean {
   const wasThere = visibleKeyType(txn, key, txn.wall) !== undefined
   clearSubkeys(txn, key)
-  // Remove the string last, because it may hide collection subkeys.
+  // If the key has both a string and a collection, reads show the string. Remove the string last,
+  // so that a half-deleted collection never shows.
   clearInternalKey(txn, key, key)
   return wasThere
 }
 
-/** Removes all collection subkeys of a key, and its format 1 TTL. May yield. */
+/** Removes all elements of a key, and any TTL that the key has in data format 1. May yield. */
 function clearSubkeys(txn: WriteTransaction, key: string): void {
   if (subkeyGenerations(txn, key).length > 0) {
     const { subkeyCounts } = txn.committed
@@ -216,7 +221,10 @@ function clearSubkeys(txn: WriteTransaction, key: string): void {
   if (hasTtlSubkey(txn, key)) removeKeyTtl(txn, key)
 }
 
-/** Removes a key's elements of one collection type, starting after the subkey `after`. May yield. */
+/**
+ * Removes a key's elements of one collection type, resuming after the internal key `after`. May
+ * yield.
+ */
 function clearPartsAfter(
   txn: WriteTransaction,
   { key, tag, after }: { key: string; tag: PartTag; after?: string },
@@ -239,7 +247,7 @@ function clearPartsAfter(
   }
 }
 
-/** Removes the items of a subkey, or some of them. */
+/** Removes items under one internal key, by default all. Removing a counter leaves tombstones. */
 export function clearInternalKey(
   txn: WriteTransaction,
   key: string,
@@ -251,8 +259,8 @@ export function clearInternalKey(
 }
 
 /**
- * EXPIRE and PERSIST: writes one expiry record for each visible generation of the key, without
- * rewriting its values (E2 expiry-record).
+ * EXPIRE and PERSIST: writes one expiry record (an item with the new deadline) for each unexpired
+ * generation of the key, without rewriting the values (E2 expiry-record).
  */
 function setExpiry(txn: WriteTransaction, key: string, until: number, progress: Progress): boolean {
   const deadline = until === 0 ? NEVER : until

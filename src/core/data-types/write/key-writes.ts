@@ -34,7 +34,7 @@ export function removeCollectionElement(
 }
 
 /**
- * Removes the sorted set members or list elements that `choose` selects, and returns their number.
+ * Removes the sorted set members or list elements that `select` returns, and returns their number.
  * A large removal takes several commits; a member whose score changes in between is kept.
  */
 export function removeElementsByRank(
@@ -68,7 +68,7 @@ export function removeKey(txn: WriteTransaction, key: string): boolean {
   return txn.rules.removeKey(txn, key)
 }
 
-/** EXPIRE, and PERSIST with `until` 0. Returns whether the key exists. */
+/** Implements EXPIRE, or PERSIST if `until` is 0. Returns whether the key exists. */
 export function setExpiry(
   txn: WriteTransaction,
   key: string,
@@ -81,14 +81,15 @@ export function setExpiry(
 }
 
 /**
- * Rejects a write that would change a fixed TTL, or carry it over to a new value (E18 fixed-ttl).
+ * Throws if the key has a fixed TTL: one that can neither be changed, nor kept for a new value as
+ * with KEEPTTL (E18 fixed-ttl).
  */
 export function refuseIfFixedTtl(txn: WriteTransaction, key: string): void {
   if (!hasFixedTtl(txn, key, txn.wall)) return
   throw new RefusedWrite('FIXED_TTL', 'the key has a fixed TTL: it can only be replaced or deleted')
 }
 
-/** Refuses a key of another type. Returns whether the key exists. */
+/** Rejects the write if the key has a type other than `allowedTypes`. Returns whether it exists. */
 export function checkKeyType(
   txn: WriteTransaction,
   key: string,

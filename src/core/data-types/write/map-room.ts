@@ -1,7 +1,7 @@
 /**
  * Memory admission for commands that replace a whole key. They can span several commits, and a
  * rejection in between would leave the key half written. So memory is checked before their first
- * step, and their later steps may exceed the normal limit.
+ * commit, and their later commits may exceed the normal limit.
  *
  * An atomic write needs no such check, because it is rejected as a whole.
  */
@@ -17,9 +17,9 @@ import type { Command, WriteTransaction } from './transaction.ts'
 
 /** A moved item has a new dot and timestamp, whose encoding can be longer by this much. */
 const MOVE_GROWTH_MAX = 32
-/** An upper bound on the memory of a stored member, excluding its name. */
+/** An upper bound on the memory of one set or sorted set member, excluding its internal key. */
 const PART_BYTES = ITEM_BYTES + 100
-/** An item stores its name twice: as a string, and in its envelope. */
+/** An item stores its internal key twice: as a string, and in its encoded form. */
 const NAME_COPIES = 2
 
 /**
@@ -70,12 +70,12 @@ export function requireCapacityForMembers(
 }
 
 /**
- * Wraps a multi-commit command so that it can finish when the map is near its memory limit. Its
- * later steps may reuse the memory that it has freed. They may also grow the map up to the higher
- * limit that applies to writes from peers.
+ * Wraps a multi-commit command so that it can finish when the map is near its memory limit. After
+ * its first commit, the command may reuse the memory that it has freed. It may also grow the map up
+ * to the higher limit that applies to writes from peers.
  *
- * That limit is read once, in the first step, because the command's own heap garbage lowers it
- * later.
+ * The higher limit depends on the free heap, which the command's own garbage reduces. So that limit
+ * is read only once, in the first commit.
  */
 export function withMemoryOverdraft<T>(command: Command<T>): Command<T> {
   let capacity: number | undefined
@@ -95,8 +95,8 @@ export function withMemoryOverdraft<T>(command: Command<T>): Command<T> {
 }
 
 /**
- * Allows the small growth from moving one element, even in a full map. `first` is the index of the
- * move's first mutation.
+ * Allows the small growth from moving one element in a RENAME, even in a full map. The move
+ * consists of the mutations from `firstMutationIndex` on.
  */
 export function exemptMoveFromLimit(txn: WriteTransaction, first: number): void {
   txn.budget.exemptFromMemoryLimit(
@@ -104,7 +104,7 @@ export function exemptMoveFromLimit(txn: WriteTransaction, first: number): void 
   )
 }
 
-/** The memory of a key in the map. Scans all of its subkeys. */
+/** The memory that a key takes, including all its elements. Scans the whole key. */
 function keyMemoryBytes(txn: WriteTransaction, key: string): number {
   let bytes = internalKeyMemoryBytes(txn, key)
   for (const tag of PART_TAGS) {

@@ -24,14 +24,15 @@ export type LocalOperation = LocalMutation | { op: 'typed'; key: string; write: 
 
 export interface LocalResult extends Mutated {
   /**
-   * The dot of a put's value, or of another write's last mutation. Absent if a removal found
-   * nothing.
+   * The dot that identifies this write. For a put, it is the dot of the new value; otherwise, that
+   * of the write's last mutation. Absent if a removal found nothing.
    */
   dot: Dot | undefined
   superseded: number
   /**
-   * The dots to report besides `dot`. For a put or a delete: those of all the key's items after the
-   * write. For any other write: those of its earlier mutations.
+   * More dots for the version token that the client gets back. After a put or a delete, these are
+   * the dots of all siblings that the key now has. After any other write, they are the dots of all
+   * its mutations but the last.
    */
   held: Dot[]
   /** The response of a data type operation. */
@@ -42,13 +43,13 @@ interface Done {
   progress: Progress
   held: Dot[] | undefined
   outcome: Outcome | undefined
-  /** This operation's mutations, if it is part of a batch. */
+  /** The dots of this operation's mutations. Set only if the batch has several operations. */
   mutated: Mutated | undefined
 }
 
 /**
- * A command made of operations. A batch is atomic: one rejection rejects all. A single operation
- * may span several commits.
+ * One or more operations that run as a single write command. Several operations are atomic: if one
+ * is rejected, all are. A single operation may span several commits.
  */
 export class Operations {
   readonly #all: readonly LocalOperation[]
@@ -118,7 +119,7 @@ export class Operations {
     this.#progress = {}
   }
 
-  /** The result of each operation. `all` holds the command's mutations across all its commits. */
+  /** The result of each operation. `commandDots` covers all commits of the command. */
   results(all: Mutated): LocalResult[] {
     return this.#done.map(({ progress, held, outcome, mutated = all }) => {
       const { dots, removed } = mutated

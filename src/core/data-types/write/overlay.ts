@@ -2,7 +2,7 @@
  * A write transaction's view of the map, in three layers: its own mutations, the pending commit,
  * and the committed replica.
  *
- * The overlay never modifies the lower layers, so a rejected write leaves no trace.
+ * The view never modifies the lower two layers, so a rejected write leaves no trace.
  */
 import { CountChanges } from '../../expiry/generation.ts'
 import type { CountChange } from '../../expiry/generation.ts'
@@ -35,12 +35,13 @@ export class Overlay implements MapView {
   readonly empty: EmptyCollections = {}
   readonly #change: Change
   readonly #mutations: Mutation[] = []
-  /** The items of each subkey that a mutation has changed. */
+  /** The current siblings under each internal key that this transaction has changed. */
   readonly #subkeys = new Map<string, readonly Item[]>()
   readonly #names = new ChangedSubkeys()
   readonly #counts = new CountChanges()
   /**
-   * A one-entry cache: a write reads its subkey several times in a row, and index lookups are slow.
+   * A one-entry cache: a write reads the same internal key several times in a row, and index
+   * lookups are slow.
    */
   #lastLookup: { name: string; items: readonly Item[] } | undefined
   #hasKinds = false
@@ -64,6 +65,7 @@ export class Overlay implements MapView {
     return this.#change.replica
   }
 
+  /** Whether the map may contain anything other than plain strings. */
   get hasKinds(): boolean {
     return this.#hasKinds || this.#change.subkeys.hasKinds
   }
@@ -71,7 +73,8 @@ export class Overlay implements MapView {
   siblings(name: string): readonly Item[] {
     const changed = this.#subkeys.get(name)
     if (changed !== undefined) return changed
-    // Fast path: every write looks up subkeys, and a map of only plain strings has none.
+    // Fast path: every write checks its key for a TTL or collection elements, and a map with only
+    // plain strings has no such internal keys.
     if (isSubkey(name) && !this.#change.subkeys.hasKinds) return NONE
     if (this.#lastLookup?.name !== name) {
       this.#lastLookup = { name, items: this.#change.siblings(name) }
@@ -84,14 +87,15 @@ export class Overlay implements MapView {
     return this.#change.held(actor, counter)
   }
 
-  /** The name of `subkeys` up to 0.4.0, for users of the library. */
+  /** An alias of `subkeys`, kept for library users: releases up to 0.4.0 had this name. */
   cells(key: string, tag: Tag, after?: string): Generator<string> {
     return this.subkeys(key, tag, after)
   }
 
   *subkeys(key: string, tag: Tag, after = ''): Generator<string> {
     const change = this.#change
-    // The change also yields subkeys that an earlier write of this commit emptied, so deduplicate.
+    // The pending commit also lists elements that an earlier write in it has deleted. If this
+    // transaction has recreated such an element, the second loop must not yield it again.
     const yielded = new Set<string>()
     if (change.subkeys.hasKinds) {
       for (const name of change.subkeys.names(key, tag, after)) {
@@ -105,14 +109,16 @@ export class Overlay implements MapView {
     }
   }
 
+  /** The internal keys of the key's elements of type `tag` that may have uncommitted changes. */
   changed(key: string, tag: Tag): readonly ReadonlySet<string>[] {
-    // Return both sets unmerged: this runs for every added member, and a commit can have very many.
+    // Do not merge the two sets: this runs for every added element, and a commit can add very many.
     return [
       this.#change.subkeys.changed(key, tag),
       this.#names.namesWithPrefix(subkeyPrefix(key, tag)),
     ]
   }
 
+  /** The same internal keys as `changed` returns, as append-only logs in write order. */
   logs(key: string, tag: Tag): readonly (readonly string[])[] {
     const prefix = subkeyPrefix(key, tag)
     return [this.#change.subkeys.log(prefix), this.#names.changeLogFor(prefix)].filter(
@@ -120,11 +126,12 @@ export class Overlay implements MapView {
     )
   }
 
+  /** The uncommitted changes to the key's element counts, by key generation id. */
   countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[] {
     return [this.#change.subkeys.counts.of(key), this.#counts.of(key)]
   }
 
-  /** The names of all subkeys that may differ from the committed ones. */
+  /** Iterates all internal keys that may have uncommitted changes. */
   *namesChanged(): Generator<string> {
     const { added, removed } = this.#change
     for (const { key } of added) yield key
@@ -132,7 +139,7 @@ export class Overlay implements MapView {
     yield* this.#subkeys.keys()
   }
 
-  /** Appends a mutation. Call `setSiblings` after the last mutation of a subkey. */
+  /** Appends a mutation. Call `setSiblings` after the last mutation of an internal key. */
   protected append(mutation: Mutation): void {
     this.#mutations.push(mutation)
     const { item, gone } = mutation
@@ -151,8 +158,8 @@ export class Overlay implements MapView {
   }
 
   /**
-   * Undoes all but the first `count` mutations. Each undo is appended to the logs of changed names,
-   * so that the rank indexes, which replay those logs, stay consistent.
+   * Undoes all but the first `keptCount` mutations. Each undo is appended to the logs of changed
+   * keys, so that the rank indexes, which replay those logs, stay consistent.
    */
   protected truncate(count: number): void {
     for (const { name, item, gone } of this.#mutations.splice(count).reverse()) {

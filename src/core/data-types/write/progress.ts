@@ -6,31 +6,42 @@
 import type { Dot } from '../../map/item.ts'
 import type { Ranked } from '../keys/orders.ts'
 
-/** The progress of an EXPIRE or PERSIST of a format 1 key that spans several commits. */
+/**
+ * The progress of a multi-commit EXPIRE or PERSIST. Only keys in data format 1 need it, because
+ * there a TTL change rewrites the key's items.
+ */
 export interface Format1Progress {
-  /** The new expiry of the rewritten subkeys. */
+  /** The new expiry time that the key's items are given. */
   expiry?: number
-  /** The last subkey that was rewritten. */
+  /** The cursor for resuming: the last internal key whose items were given the new expiry. */
   subkey?: string | undefined
-  /** The previous expiry times of the rewritten subkeys, which identify their generations. */
+  /**
+   * The expiry times that the rewritten items had before. Each also encodes a key generation id,
+   * which the new TTL must list as live.
+   */
   generations?: Set<number>
-  /** How many of `generations` the key's new TTL lists. Absent until that TTL is written. */
+  /**
+   * The size of `generations` when the new TTL was last written; absent before the first write. If
+   * the set has grown since, the TTL is written again.
+   */
   generationsNamed?: number
-  /** Whether all subkeys that existed at the start have been rewritten. */
+  /**
+   * Whether the first pass over the key's items is done. A second pass covers concurrent writes.
+   */
   isRenewed?: boolean
 
   /**
-   * The wall clock when the conversion to format 2 began. Items visible then are converted even if
-   * their old TTL ends meanwhile.
+   * The wall-clock time at which the conversion to data format 2 began. Items visible then are
+   * converted even if their old TTL ends meanwhile.
    */
   convertsAt?: number
-  /** The last subkey that was converted. */
+  /** The cursor for resuming: the last internal key that was converted to data format 2. */
   converted?: string
 }
 
 /**
- * The state that a write keeps between its steps. The caller starts with `{}`, and passes the same
- * object to each step.
+ * The state that a write keeps between its commits. The caller starts with `{}`, and passes the
+ * same object each time that it resumes the write.
  */
 export interface Progress extends Format1Progress {
   /** The dot of the string that a put has written. */
@@ -40,8 +51,9 @@ export interface Progress extends Format1Progress {
    * (E4 delete-includes-expired), but reports the key as missing.
    */
   foundNothing?: boolean
-  /** Whether EXPIRE has already stored the new TTL, or has decided to delete the key instead. */
+  /** Whether EXPIRE or PERSIST is past its first phase, which stores the new deadline. */
   hasRecords?: boolean
+  /** Whether EXPIRE was given a deadline in the past, and so deletes the key. */
   isDelete?: boolean
   /**
    * The elements that `removeElementsByRank` selected, the index of the next one, and the number

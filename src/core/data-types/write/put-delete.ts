@@ -1,9 +1,10 @@
 /**
- * Put and delete, with or without a version token.
+ * Put and delete, with or without a version token (the dots of the values that the client read).
  *
- * Both supersede exactly the items of the key that the writer observed: all held items, including
- * expired ones, or those listed in the version token. A dot in the token that this replica does not
- * hold is ignored: it could belong to any key, and a write must affect only its own key.
+ * Both supersede exactly the items of the key that the writer observed: those listed in the version
+ * token, or else all stored items, including expired ones. A dot in the token whose item this
+ * replica does not store is ignored: it could belong to any key, and a write must affect only its
+ * own key.
  *
  * Rules: docs/internals/protocol.md#the-rules and docs/internals/data-types.md#the-rules
  */
@@ -30,11 +31,14 @@ export interface LocalMutation {
   key: string
   /** The value of a put. */
   value?: Uint8Array
-  /** Wall-clock milliseconds; 0 for none. */
+  /** When the value expires, in wall-clock milliseconds; 0 for never. */
   expiry?: number
-  /** Whether `expiry` is a fixed TTL. */
+  /** Whether `expiry` is a fixed TTL, which no later command can change. */
   isFixed?: boolean
-  /** The dots from a version token. If absent, the write supersedes all held items. */
+  /**
+   * The dots of the values that the client has read, which this write supersedes. If absent, the
+   * write supersedes all stored values of the key.
+   */
   observed?: readonly Dot[] | undefined
   /** Allows more concurrent values than `limits.siblings`, so that an import can restore all. */
   anySiblings?: boolean
@@ -67,16 +71,17 @@ function requestedExpiry({ expiry = 0, isFixed = false }: LocalMutation): Until 
 }
 
 /**
- * Whether a newer release wrote the item: only future releases may set `field`, to address part of
- * a key. A put or delete keeps such an item unless its version token lists it.
+ * Whether a newer release wrote the item. This release always leaves `field` empty: it is reserved
+ * for future data types. A put or delete keeps such an item, unless its version token lists the
+ * item.
  */
 function isFromNewerRelease({ field }: Item): boolean {
   return field !== ''
 }
 
 /**
- * Replaces or deletes the strings that a version token lists. The new value inherits the counter's
- * reset tombstones (K1 observed-reset).
+ * Replaces or deletes only those values of the key whose dots are in `observed`. If the key was
+ * once a counter, the record of its reset is preserved (K1 observed-reset).
  */
 function writeWithVersionToken(
   txn: WriteTransaction,

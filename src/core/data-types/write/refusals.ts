@@ -17,7 +17,10 @@ export class RefusedWrite extends Error {
   }
 }
 
-/** Rejects a write that needs format 2 while the map is in format 1. `what` is a plural noun. */
+/**
+ * Rejects a write that needs data format 2 while the map is still in data format 1. `what` names
+ * the feature in the error message, as a plural noun.
+ */
 export function requireFormat2(view: MapView, what: string): void {
   if (view.format > 1) return
   const message = `${what} need format 2, but ${view.committed.whyFormat1()}`
@@ -30,8 +33,9 @@ export function checkValueSize({ length }: Uint8Array, limits: WriteLimits): voi
 }
 
 /**
- * Validates a name that is too long for format 1. Format 2 accepts it if only the database prefix
- * puts it over the limit.
+ * Checks an internal key that is longer than `KEY_BYTES_MAX`. Data format 1 always rejects such a
+ * key. Data format 2 does not count the prefix that selects the Redis database, so it may accept
+ * the key.
  */
 export function checkLongName(view: MapView, name: string): void {
   const length = lengthForKeyLimit(name)
@@ -41,8 +45,8 @@ export function checkLongName(view: MapView, name: string): void {
 }
 
 /**
- * Builds the error message for a name that is too long. It reports the length that the client sent,
- * and the limit minus the encoding overhead.
+ * Builds the error message for an internal key that is too long. The message gives the length that
+ * the client sent, and the limit minus the encoding overhead.
  */
 function tooLongMessage(name: string, length: number): string {
   const subkey = parseSubkey(name)

@@ -1,12 +1,13 @@
 /**
- * The marker of a RENAME that has moved only part of its key (K20 rename-marker).
+ * A marker that records an unfinished multi-commit RENAME (K20 rename-marker).
  *
- * When a client retries the RENAME after a crash, the destination must not be cleared, because it
- * holds the only copy of the moved part. The marker distinguishes such a retry from an ordinary
- * RENAME. It lists the generations of both keys, so recreating either key invalidates it.
+ * RENAME normally clears the destination first. A retry after a crash must not do so, because the
+ * destination has the only copy of the elements already moved. The marker identifies such a retry.
+ * It stores the generation ids of both keys. A key gets a new id whenever it is recreated, so
+ * recreating either key invalidates the marker.
  *
- * The marker is an empty counter tombstone under the source key. So every release replicates it,
- * hides it from clients, and drops it after some days.
+ * The marker is stored under the source key, disguised as a counter tombstone that cancels nothing.
+ * So every release replicates it, hides it from clients, and drops it after `RETENTION_MS`.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -31,15 +32,17 @@ export function isHalfRenamed(txn: WriteTransaction, from: string, to: string): 
 }
 
 /**
- * Writes the marker, unless it exists or nothing has moved yet. Format 1 has no generation ids, so
- * it gets no marker.
+ * Records that a RENAME has moved only part of `from` to `to`. Does nothing if that is already
+ * recorded, or if nothing has moved yet. Also does nothing in data format 1, which has no ids for
+ * the lifetimes of a key.
  */
 export function markHalfRenamed(txn: WriteTransaction, from: string, to: string): void {
   const [target] = visibleGenerations(txn, to, txn.wall).keys()
   if (target === undefined || target === GENERATION_ZERO || isHalfRenamed(txn, from, to)) return
   const value = fromBinary([target, ...visibleGenerations(txn, from, txn.wall).keys()].join(''))
   if (value.length > txn.limits.valueBytes) return
-  // A dummy shard: without one, readers would treat the item as a value from a newer release.
+  // The tombstone needs one counter shard, here with a sum of 0. Without any counter state, reads
+  // would treat the item as a value from a newer release.
   const shard = {
     actor: txn.actor,
     start: txn.nextCounter,
@@ -56,12 +59,15 @@ export function removeRenameMarkers(txn: WriteTransaction, from: string): void {
   if (markers.length > 0) txn.mutate(from, markers)
 }
 
-/** A marker is a tombstone with a value. The tombstone of a reset has none. */
+/**
+ * Finds the markers of unfinished RENAMEs of `key`. They are stored as counter tombstones with a
+ * value, whereas a real counter tombstone has no value.
+ */
 function findRenameMarkers(txn: WriteTransaction, key: string): Item[] {
   return txn.siblings(key).filter((item) => isTombstone(item) && item.value().length > 0)
 }
 
-/** The destination's generation, followed by those of the source. */
+/** Returns the key generation ids in a RENAME marker: the destination's, then the source's. */
 function decodeMarkerGenerations(marker: Item): string[] {
   const ids = toBinary(marker.value())
   return Array.from({ length: ids.length / GENERATION_BYTES }, (_, at) =>

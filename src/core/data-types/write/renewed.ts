@@ -1,7 +1,7 @@
 /**
- * Detects values that compaction or a TTL change rewrote without a visible change. The code calls
- * them renewed subkeys, and watchers are not notified of them. A rewritten item keeps its contents
- * and the wall-clock part of its timestamp.
+ * Detects no-op rewrites: values that compaction or a TTL change rewrote under a new dot, without a
+ * visible change. Watchers are not notified of them. A rewritten item keeps its contents and the
+ * wall-clock part of its timestamp.
  */
 import { toBinary } from '../../dots/bytes.ts'
 import type { Item } from '../../map/item.ts'
@@ -41,8 +41,9 @@ export function findKeysRewrittenWithSameValue(change: Changing): ReadonlySet<st
 }
 
 /**
- * Whether all items belong to one generation. If not, some may have expired, so that equal contents
- * do not prove that the visible value is unchanged.
+ * Whether all items belong to the same key generation (one lifetime of a key). Generations expire
+ * separately, so comparing values across generations could mistake an expired value for a visible
+ * one.
  */
 function isOfOneGeneration(items: readonly Item[]): boolean {
   const named = items.filter(({ generation }) => generation !== undefined)
@@ -52,7 +53,7 @@ function isOfOneGeneration(items: readonly Item[]): boolean {
 function haveSameValue(a: MergedValue | undefined, b: MergedValue | undefined): boolean {
   if (a === undefined || b === undefined) return a === b
   if (a.number !== b.number || a.registers.length !== b.registers.length) return false
-  // `number` does not include the score of a sorted set member.
+  // `number` misses increments of a sorted set score, so compare the float increments too.
   if (counterFloatPart(a.counts) !== counterFloatPart(b.counts)) return false
   return a.registers.every((one, index) => isSameRegister(one, b.registers[index]!))
 }

@@ -1,5 +1,5 @@
 /**
- * Renews items: rewrites the same contents under a new dot.
+ * Rewrites items under new dots, keeping their values.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -17,11 +17,11 @@ const NO_BYTES = new Uint8Array(0)
 export const KNOWN_KINDS: ReadonlySet<number> = new Set([KIND_REGISTER, KIND_PART, KIND_RECORD])
 
 /**
- * Rewrites an item under a new dot but with its old timestamp. With the current time it would win
- * over concurrent writes.
+ * Rewrites an item under a new dot but with its old timestamp. With the current time, the rewrite
+ * would win over concurrent writes.
  *
- * Two daemons may renew an item concurrently, which leaves two copies. This function merges such
- * copies; otherwise their number would double with each concurrent renewal.
+ * Two daemons may rewrite an item concurrently, which leaves two copies. This function merges such
+ * copies; otherwise their number would double with each concurrent rewrite.
  */
 export function rewriteWithNewDot(
   txn: WriteTransaction,
@@ -34,7 +34,7 @@ export function rewriteWithNewDot(
   }: { expiry?: number; counts?: Counts; lifetime?: Lifetime },
 ): void {
   const held = txn.siblings(name)
-  // The item is gone if an identical copy of it was renewed first, which merged the two.
+  // The rewrite of a duplicate sibling may already have superseded this item.
   if (!held.includes(item)) return
   const copies = held.length === 1 ? held : findIdenticalCopies(txn, item, held)
   // Siblings are sorted latest first.
@@ -51,8 +51,9 @@ export function rewriteWithNewDot(
 }
 
 /**
- * The TTL generation and deadline for a rewritten copy of `item`, which must stay in the same
- * generation (E1 generation-per-value).
+ * The key generation and deadline for a rewritten copy of `item`. The copy must stay in the item's
+ * generation, so that the same TTL applies to it (E1 generation-per-value). Undefined for an item
+ * in data format 1 that needs no explicit generation.
  */
 export function inheritedLifetime(txn: WriteTransaction, item: Item): Lifetime | undefined {
   const isImplied =
@@ -61,8 +62,9 @@ export function inheritedLifetime(txn: WriteTransaction, item: Item): Lifetime |
 }
 
 /**
- * Returns an item and its identical copies. An item of an earlier generation is not a copy, because
- * that generation may still be live on a peer.
+ * Returns `item` and the siblings that duplicate it, which concurrent rewrites leave behind. An
+ * equal sibling from another lifetime of the key is not a duplicate, because that lifetime may
+ * still be live on a peer.
  */
 function findIdenticalCopies(txn: WriteTransaction, item: Item, held: readonly Item[]): Item[] {
   const { hidden } = keyTtlState(txn, userKeyOf(item.key), txn.wall)

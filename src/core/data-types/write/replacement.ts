@@ -1,10 +1,12 @@
 /**
- * Replaces a key with a new set or sorted set, over several commits if necessary.
+ * Replaces a key with a new set or sorted set, as SUNIONSTORE and ZUNIONSTORE do. This may take
+ * several commits.
  *
- * The key may be an input of its own result. So new members are written first and old ones are
- * removed last, and a member in both the old and the new value is present in every commit
- * (K17 write-before-remove). The new members start a generation, so the old TTL does not apply to
- * them (E1 generation-per-value).
+ * The destination may also be an input, so a crash must not lose the members that it keeps.
+ * Therefore new members are written first, and old ones are removed last (K17 write-before-remove).
+ *
+ * The new members start a new lifetime of the key, so the old TTL does not apply to them
+ * (E1 generation-per-value).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -23,7 +25,7 @@ import { PAGE_PARTS, STEP_MUTATIONS_MAX, take } from './step-limit.ts'
 import { requireCapacityForMembers, withMemoryOverdraft } from './map-room.ts'
 import { requireFormat2 } from './refusals.ts'
 
-/** Maximum subkeys scanned per commit. */
+/** The maximum number of old elements to scan in one commit. */
 const VISITED_MAX = 5_000
 
 /** The members of a new set or sorted set. */
@@ -80,7 +82,10 @@ export function makeReplaceCommand<T>(
   })
 }
 
-/** Call `begin`, `put` for each member, and `end`. Each is called again if it yields. */
+/**
+ * Overwrites one key with a new set or sorted set. Call `prepareKey`, then `putMember` for each
+ * member, then `removeOldValue`. If a call yields, repeat it in the next commit.
+ */
 class Replacement {
   readonly #key: string
   readonly #tag: PartTag
@@ -94,8 +99,8 @@ class Replacement {
   readonly #mutationsMin: number
 
   /**
-   * `names` lists all members of the result, and is given only when memory is low. Old members that
-   * are not in it are then removed first, to make room.
+   * `newMembers` lists all members of the new collection, and is given only when memory is low. The
+   * key's other members are then removed first, to make room.
    */
   constructor(
     txn: WriteTransaction,
@@ -133,8 +138,8 @@ class Replacement {
   }
 
   /**
-   * A command that removes the items that the key had at the start. Later additions by peers stay,
-   * because the result could not include them.
+   * Returns a command that removes the items that the key had when the replacement began. Items
+   * that peers add later stay, because they were not inputs of the new collection.
    */
   #makeRemoveCommand(isSpared: (tag: PartTag, member: string) => boolean): Command<void> {
     let at = 0
@@ -153,7 +158,8 @@ class Replacement {
           after = name
         }
       }
-      // Remove the string last, because it hides collection subkeys.
+      // If the key has both a string and a collection, reads show the string. Remove the string
+      // last, so that no old elements show meanwhile.
       this.#removeOldItems(txn, key)
     }
   }
@@ -170,12 +176,18 @@ class Replacement {
   }
 }
 
-/** Whether a collection with `tag` can be an input of a STORE whose result has the tag `result`. */
+/**
+ * Whether a collection of type `tag` can be an input of a command such as ZUNIONSTORE whose result
+ * has the type `resultTag`. A set (`m`) is a valid input for both sets and sorted sets.
+ */
 function canBeStoreInput(tag: PartTag, result: PartTag): boolean {
   return tag === result || tag === 'm'
 }
 
-/** Returns a predicate for the items that the key has now. It stays valid in later commits. */
+/**
+ * Returns a predicate that tells whether an item of the key already existed at the time of this
+ * call. The predicate may be used in later commits.
+ */
 function createExistingItemFilter(txn: WriteTransaction, key: string): (item: Item) => boolean {
   const { committed } = txn
   const seen =

@@ -1,9 +1,9 @@
 /**
  * Limits the work of one command in one commit, so that a large command does not block the daemon.
  *
- * A potentially large command calls `yieldIfFull` wherever it may be interrupted. Its mutations so
- * far are then committed, and it is called again for the next step. An atomic write never yields:
- * it is rejected if it is too large.
+ * A potentially large command calls `yieldIfFull` wherever it may be interrupted. If it yields, its
+ * mutations so far are committed, and it is called again in the next commit. Each such call is a
+ * *step*. An atomic write never yields: it is rejected if it is too large.
  *
  * A client's command yields only where an atomic write would be rejected. So a command that is
  * atomic inside MULTI is also atomic outside it.
@@ -19,10 +19,10 @@ import { RefusedWrite } from './refusals.ts'
 export const STEP_MUTATIONS_MAX = 1_000
 const STEP_BYTES_MAX = 4 * 1024 * 1024
 /**
- * The work limit for each step of a very large command: about 8 ms. The core has no clock, so work
- * is counted in units of one element removal. During V8's heap marking a step takes several times
- * as long. Shorter steps would waste CPU time: a commit and its message cost as much as 200
- * removals.
+ * The work limit for each commit of a very large command: about 8 ms. The core has no clock, so
+ * work is counted in units of one element removal. During V8's heap marking the same work takes
+ * several times as long. A lower limit would waste CPU time: a commit and its message cost as much
+ * as 200 removals.
  */
 const SHORT_STEP_WORK = 750
 const ATOMIC_MUTATIONS_MAX = 10_000
@@ -33,8 +33,8 @@ export const PAGE_PARTS = 256
 export const UNFINISHED = Symbol('unfinished')
 
 /**
- * Unwinds the stack from a yield point to `runStep`, so that the functions in between need not know
- * about steps.
+ * Thrown to interrupt a command until the next commit. `runStep` catches it, so the functions in
+ * between need not handle the interruption.
  */
 export class Yield extends Error {}
 
@@ -84,6 +84,7 @@ export class StepLimit {
     return !this.#budget.hasHeadroom(nextBytes)
   }
 
+  /** Interrupts the command until the next commit, if it has done its share of work in this one. */
   yieldIfFull(): void {
     if (this.isFull()) throw new Yield()
   }
@@ -99,8 +100,9 @@ export class StepLimit {
   }
 
   /**
-   * Lets the command yield even though it would fit in one commit. Use this only if no client can
-   * see a partial result: for internal work, or work that is rolled back on a yield.
+   * Allows the command to be split over several commits even if it would fit in one. Clients must
+   * not see a partial result. So use this only for internal work, or if the caller rolls the
+   * interrupted work back.
    */
   allowSplit(): void {
     this.#maySplit = true
@@ -108,7 +110,7 @@ export class StepLimit {
 
   /**
    * Declares a lower bound on the command's total mutations. Returns whether that is too many for
-   * one commit. If so, steps are kept short, to limit the latency of other clients.
+   * one commit. If so, each commit is kept short, to limit the latency of other clients.
    */
   expect(mutations: number): boolean {
     if (mutations <= this.wholeMax) return false
@@ -122,8 +124,8 @@ export class StepLimit {
   }
 
   /**
-   * Counts the latest mutation, and rejects an atomic write over the limit. The relative costs
-   * added to `#work` come from measurements.
+   * Accounts for a mutation that was just added, and rejects an atomic write that now has too many.
+   * The weights are measured CPU costs, relative to removing one element.
    */
   count({ name, item, gone }: Mutation): void {
     if (this.isAtomic && this.#mutations.length > ATOMIC_MUTATIONS_MAX + this.#uncounted) {
@@ -131,7 +133,7 @@ export class StepLimit {
       throw new RefusedWrite('WRITE_TOO_LARGE', message)
     }
     if (item !== undefined) this.#work += item.hasCounts ? 5 : 3
-    // Deleting a string with a TTL costs more, because its generation is removed with it.
+    // Deleting a string with a TTL costs more, because its key generation is removed with it.
     else this.#work += gone[0]!.generation !== undefined && parseSubkey(name) === undefined ? 3 : 1
   }
 }

@@ -1,10 +1,10 @@
 /**
  * A write transaction: mutations that see each other, and change nothing until `apply`.
  *
- * A command reads the map through the transaction (`overlay.ts`), computes the new state of a key,
- * and calls `mutate`. It sees all earlier writes, including those not yet on disk. The transaction
- * assigns each mutation its dot and timestamp. `budget.ts` limits its memory, and `step-limit.ts`
- * its time.
+ * A command reads the map through the transaction (`transaction-view.ts`), computes the new state
+ * of a key, and calls `replaceItems`. The command sees all earlier writes, including those not yet
+ * on disk. The transaction assigns each mutation its dot and timestamp. `memory-budget.ts` limits
+ * the transaction's memory, and `commit-work-limit.ts` its time.
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
@@ -32,15 +32,15 @@ import { StepLimit } from './step-limit.ts'
 import type { FormatRules } from './format-rules.ts'
 
 /**
- * A write command. One that yields (`step-limit.ts`) is called again in the next commit, so it must
- * keep its progress outside the call.
+ * A write command. A command that yields (`commit-work-limit.ts`) is called again in the next
+ * commit, so it must keep its progress outside the call.
  */
 export type Command<T> = (txn: WriteTransaction) => T
 
 /** A client's command, with the metadata that the queue of local writes needs. */
 export interface WriteRequest<T = unknown> {
   run: Command<T>
-  /** The memory of its keys and values while it is queued. */
+  /** The memory that the command's keys and values take while it is queued. */
   bytes: number
   /** Whether the write is atomic: it runs in one commit, or is rejected as too large. */
   isWhole: boolean
@@ -49,7 +49,7 @@ export interface WriteRequest<T = unknown> {
    * if one takes several commits.
    */
   stream?: object | undefined
-  /** The keys that it reads or writes, for `core/write-locks.ts`. */
+  /** The keys that the command reads or writes. `core/write-locks.ts` uses them for locking. */
   keys?: (() => Iterable<string>) | undefined
 }
 
@@ -64,7 +64,10 @@ export interface TransactionHost {
   latestWall: number
   hash: Hash
   limits: WriteLimits
-  /** `expiry.fixedPrefixes`, as binary strings. */
+  /**
+   * The key prefixes for which a put's TTL is always fixed, that is, cannot be changed later. They
+   * come from the setting `expiry.fixedPrefixes`, converted to binary strings.
+   */
   fixedPrefixes?: readonly string[]
   /** Whether the write must fit in one commit. */
   isWhole: boolean
@@ -79,9 +82,9 @@ export interface NewItem {
   kind?: number
   value?: Uint8Array
   expiry?: number
-  /** Whether `expiry` is a fixed TTL. */
+  /** Whether `expiry` is a fixed TTL, which no later command can change. */
   isFixed?: boolean
-  /** Absent for an item of format 1. */
+  /** The key generation that the item belongs to, and its deadline. Absent in data format 1. */
   lifetime?: Lifetime
   counts?: Counts
   /** Whether `counts` includes a new increment by this process (K7 shard-continuity). */
@@ -105,28 +108,28 @@ export class WriteTransaction extends Overlay {
   readonly latestWall: number
   readonly limits: WriteLimits
   readonly fixedPrefixes: readonly string[] | undefined
-  /** The write rules of the store's format. */
+  /** The write rules of the map's current data format. */
   readonly rules: FormatRules<WriteTransaction>
   readonly budget: WriteBudget
   readonly step: StepLimit
   /** Whether this transaction's deletes are garbage collection (E17 lost-extension-alarm). */
   isCollecting = false
   /**
-   * The wall-clock time by which the items that this transaction deletes had expired. Set only if
-   * the deletes are revocable, because no peer has confirmed the local clock
-   * (E19 tentative-removal).
+   * Set if this transaction purges expired items before any peer has confirmed the local clock. All
+   * those items expire at or before this wall-clock time. If a peer's clock shows that the time has
+   * not come yet, the purge is revoked (E19 tentative-removal).
    */
   tentativeExpiry: number | undefined
   /**
-   * Caches the data type and TTL generation of the key that `putElement` last wrote. Valid until
-   * the next mutation, that is while `nextCounter` equals `next`.
+   * Caches the data type and lifetime of the collection that `putElement` last wrote to. Valid
+   * until the next mutation, that is, while `nextCounter` equals `next`.
    */
   latestPart: { key: string; kind: Collection; lifetime: Lifetime; next: number } | undefined
   readonly #host: TransactionHost
-  /** The counter of the latest dot. */
+  /** The counter of the latest dot that this actor has used. */
   #head: number
   #headAtSavepoint: number
-  /** For each subkey, the sequence number of its latest increment in this transaction. */
+  /** For each internal key, the dot counter of its latest increment in this transaction. */
   #increments: Map<string, number> | undefined
 
   constructor(host: TransactionHost, rules: FormatRules<WriteTransaction>) {
@@ -160,14 +163,14 @@ export class WriteTransaction extends Overlay {
     return this.#head + 1
   }
 
-  /** The sequence number of this process's latest increment of a subkey, if it is still cached. */
+  /** The dot counter of this process's latest increment of an internal key, if still cached. */
   latestIncrementOf(name: string): number | undefined {
     return this.#increments?.get(name) ?? this.#host.writer.counted?.get(name)
   }
 
   /**
-   * Replaces the items `gone` of a subkey with a new item, and returns it. Without `contents`, only
-   * removes them.
+   * Replaces the items `superseded` under an internal key with a new item, and returns that item.
+   * Without `contents`, only removes them.
    */
   mutate(name: string, gone: readonly Item[], contents?: NewItem): Item | undefined {
     if (isTooLongForFormat1(name) && !isExpiryRecordName(name)) checkLongName(this, name)

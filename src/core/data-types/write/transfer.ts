@@ -1,5 +1,6 @@
 /**
- * RENAME and COPY: transfers the contents of one key to another, over several commits if necessary.
+ * RENAME and COPY: moves or copies the contents of one key to another, over several commits if
+ * necessary.
  *
  * Each element is read just before it is copied, and a move removes it in the same commit
  * (K17 write-before-remove). So a write to the source between commits is never lost: it either
@@ -75,7 +76,7 @@ function makeTransferCollectionCommand(
 ): Command<void> {
   const { tag } = COLLECTIONS[kind]
   const until = keyExpiryTime(start, from, start.wall)
-  // Determine the last element up front, so that the transfer terminates however fast other clients
+  // Determine the last element up front, so that the command terminates however fast other clients
   // add to the key.
   const last = lastField(start, from, tag)
   const progress = {}
