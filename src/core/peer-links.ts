@@ -36,8 +36,8 @@ import { decodeLink, isForInitiator } from './wire/link.ts'
 import type { LinkBodies, LinkMessage } from './wire/link.ts'
 
 /**
- * A replica counts as complete (fully synced) for this many anti-entropy intervals after a complete
- * peer has confirmed it.
+ * After a replica has caught up with a fully synced peer, it reports itself as fully synced for
+ * this many anti-entropy intervals.
  */
 const CONFIRMED_INTERVALS = 3
 
@@ -50,7 +50,10 @@ export interface PeerLinksHost extends SessionsHost {
   sessions: Sessions
   neighbours: NeighbourTracker
   recent: RecentDots
-  /** Absent if there is a network key, which already identifies the map. */
+  /**
+   * The id that tells this map from unrelated maps. Undefined if the cluster has a shared network
+   * key, because the cluster id then serves that purpose.
+   */
   identity: MapIdentity | undefined
   format: FormatSwitch
   /** Whether the commit queue is idle. */
@@ -63,7 +66,7 @@ export class PeerLinks implements Part {
   readonly greeting: Greeting
   readonly pulls: PullScheduler
   readonly leafGuard: LeafGuard
-  /** The shortest comparison interval that any linked member has requested in its hello. */
+  /** The shortest interval between digest exchanges that a linked member requested in its hello. */
   #idleMs = 0
   readonly #host: PeerLinksHost
   readonly #catchUp: CatchUp
@@ -106,8 +109,9 @@ export class PeerLinks implements Part {
   }
 
   /**
-   * Whether gossip may be sent. It needs a linked peer or reader. It pauses while any peer must not
-   * yet learn of items that were purged by an unconfirmed clock (E19 tentative-removal).
+   * Whether gossip may be sent. False without any link. Also false while this replica has purged
+   * items as expired that are not known to have expired by the clock of some peer: gossip would
+   * spread those removals (E19 tentative-removal).
    */
   get mayGossip(): boolean {
     if (this.peers.size + this.readers.size === 0) return false
@@ -117,7 +121,7 @@ export class PeerLinks implements Part {
     )
   }
 
-  // Events.
+  // Link events.
 
   up(id: string, dialled: boolean, role: MapRole = 'member'): void {
     this.down(id)
@@ -141,7 +145,7 @@ export class PeerLinks implements Part {
     for (const peer of this.peers.values()) this.greeting.announceIdentity(peer)
   }
 
-  /** Tells all peers that this daemon has switched to another format. */
+  /** Tells all peers that this daemon has switched to another data format. */
   announceFormat(): void {
     for (const peer of this.peers.values()) this.greeting.announceFormat(peer)
   }
@@ -220,8 +224,9 @@ export class PeerLinks implements Part {
   }
 
   /**
-   * Inspects deltas from gossip: records each actor's highest counter, and detects another process
-   * that writes as this actor. Schedules a pull for items too large to be sent inline.
+   * Inspects received gossip before it is applied. Records each actor's highest counter, detects
+   * another process that writes under this daemon's actor id, and schedules a pull for items that
+   * were too large to be sent inline.
    */
   gossip(author: string, deltas: readonly Delta[]): void {
     const writer = this.#host.writer()
@@ -290,11 +295,11 @@ export class PeerLinks implements Part {
     const { clock, completeness, options, policy, reader, replica } = this.#host
     const { asOf } = completeness
     if (asOf > 0 && replica.memory.isSkippingItems) return { state: 'complete-as-of', asOf }
-    // A member on a metered link requests fewer digest comparisons. If all linked members do, a
-    // confirmation that this replica is up to date stays valid for longer.
+    // A member on a metered link requests a longer interval between digest exchanges. If every
+    // linked member has done so, the status "fully synced" must stay valid for longer too.
     const confirmedMs = CONFIRMED_INTERVALS * Math.max(comparisonIntervalMs(options), this.#idleMs)
-    // A writing leaf compares digests rarely, so report it as stale as soon as it loses its only
-    // link, instead of waiting for its last confirmation to expire.
+    // A leaf with write access has one link, and rarely compares digests. Report such a leaf as
+    // stale as soon as the link is lost, because the usual timeout would take minutes.
     const isCutOff = policy.isWritingLeaf && this.peers.size === 0
     const isInvalidated = clock.hasSlept(now) || isCutOff || reader?.divergence.isDiverged === true
     return completeness.state(now.mono, isInvalidated ? -Infinity : confirmedMs)
@@ -325,8 +330,9 @@ export class PeerLinks implements Part {
   }
 
   /**
-   * Whether to withhold second-hand removals (known only from a peer's report) that would empty a
-   * key, because the replacement values may not have arrived here yet (R5 atomic-replacement).
+   * Whether to hide from peers the removals that this replica learnt only from another peer. Such a
+   * removal may be half of an overwrite whose new value has not arrived here yet. Passing it on
+   * would leave the key empty (R5 atomic-replacement).
    */
   withholdsHearsayRemovals(): boolean {
     return this.#catchUp.mayLackSupersedingWrites(this.#host.replica.context, this.#host.now().mono)
@@ -387,7 +393,7 @@ export class PeerLinks implements Part {
     })
   }
 
-  /** The dependencies that the responders for peers and for readers have in common. */
+  /** The dependencies that the responders for peers and for read-only leaves have in common. */
   #responderDependencies(): ReaderLinksHost['answering'] {
     return {
       replica: this.#host.replica,

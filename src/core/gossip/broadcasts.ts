@@ -19,11 +19,14 @@ export interface BroadcastsHost {
   settings: CoreSettings
   now(): Now
   /**
-   * Whether gossip may be sent now. That needs a connected peer that may receive it, and a final
-   * choice of data format.
+   * Whether gossip may be sent now. Sending needs a linked peer that may receive gossip, and a
+   * final choice of data format.
    */
   mayPublish(): boolean
-  /** A named map's size limit for the inbox, else Infinity; see `MemoryBound.bufferBytes`. */
+  /**
+   * The limit that the map's configured size puts on buffered gossip, in bytes. Infinity for the
+   * default map, which has no configured size.
+   */
   bufferBytes(): number
   otherMembers(): number
   holdBack: HoldBack
@@ -62,7 +65,7 @@ export class Broadcasts implements Part {
   }
 
   /**
-   * Publishes the buffered gossip if its batching delay has passed, or a payload is nearly full.
+   * Publishes the queued deltas if their batching delay has passed, or they fill half a payload.
    */
   publishDue(): void {
     for (const bytes of this.#outbox.flushIfDue(this.#host.now().mono)) {
@@ -76,8 +79,8 @@ export class Broadcasts implements Part {
   }
 
   /**
-   * Queues received deltas for the next commit. Above `limits.inboxBytes` they are dropped, and
-   * anti-entropy fetches them later.
+   * Queues received deltas for the next commit. If the queue would exceed `limits.inboxBytes`, the
+   * deltas are dropped, and anti-entropy fetches them later.
    */
   receive(author: string, deltas: readonly Delta[], payloadBytes: number): void {
     const bytes = payloadBytes + deltas.length * MUTATION_OVERHEAD_BYTES
@@ -103,11 +106,13 @@ export class Broadcasts implements Part {
 }
 
 /**
- * The dots of the deltas, and the dots that they supersede. Pulls must omit both together, because
- * no replica may see a removal before its replacement (R5 atomic-replacement).
+ * Each delta's dot, and the dots that the delta supersedes. A pull that leaves a recent write to
+ * gossip must omit both kinds. Otherwise a replica would see a removal before its replacement
+ * (R5 atomic-replacement).
  */
 function ownAndSupersededDots(deltas: readonly Delta[]): Dot[] {
-  // The deltas' own dots come first: they are consecutive, and so form one interval.
+  // List the deltas' dots before the superseded dots: the former are consecutive, and so form one
+  // interval.
   const dots = deltas.map(({ dot }) => dot)
   for (const { supersedes } of deltas) for (const gone of supersedes) dots.push(gone)
   return dots

@@ -23,7 +23,7 @@ export class RecentDots {
   readonly #windowMs: number
   #runs: Run[] = []
 
-  /** @param forMs how long a dot counts as recent, in milliseconds */
+  /** @param windowMs how long a dot counts as recent */
   constructor(forMs: number) {
     this.#windowMs = forMs
   }

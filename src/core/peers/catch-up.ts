@@ -1,11 +1,12 @@
 /**
- * Tracks whether this replica is catching up: a peer has reported dots that have not arrived yet,
- * or has not reported yet.
+ * Tracks whether this replica is catching up: some peer has dots that are missing here, or has not
+ * yet said which dots it has.
  *
- * If a removal is hearsay (known only from a peer's report), the replacement value may be among the
- * missing dots (R5 atomic-replacement). So dots count as missing even after their peer has
- * disconnected, until a timeout (R16 fault-containment). The set of missing dots is not persisted,
- * so for one timeout after a restart, any dot is assumed to be missing.
+ * A replica can learn from a peer that a value was removed before it receives the value's
+ * replacement. It must not pass such a removal on while it is catching up (R5 atomic-replacement).
+ * So dots still count as missing after their peer has disconnected, until a timeout
+ * (R16 fault-containment). The missing dots are not persisted, so for one timeout after a restart,
+ * any dot may be missing.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -20,13 +21,12 @@ const DISCONNECTED_MAX = 64
 export class CatchUp {
   readonly #peers: ReadonlyMap<string, Peer>
   /**
-   * Monotonic start time of this run, if the replica started with removals that it knew only
-   * second-hand, from a peer.
+   * Monotonic time when this daemon started. Undefined if its store then had no removals that were
+   * learnt only from a peer, because a restart is harmless without them.
    */
   readonly #beganAt: number | undefined
   readonly #disconnected = new Set<Peer>()
 
-  /** @param beganAt monotonic start time, if the replica starts with second-hand removals */
   constructor(peers: ReadonlyMap<string, Peer>, beganAt: number | undefined) {
     this.#peers = peers
     this.#beganAt = beganAt
@@ -34,15 +34,18 @@ export class CatchUp {
 
   onPeerLeft(peer: Peer, context: Context): void {
     if (!peer.hasMore(context)) return
-    // Keep only one entry per leaf: a leaf can reconnect at will, and each entry holds its missing
-    // dots in memory (N4 map-isolation).
+    // Remember only the latest disconnect of an untrusted leaf daemon. Otherwise the leaf could
+    // fill this daemon's memory with sets of missing dots by reconnecting (N4 map-isolation).
     for (const one of this.#disconnected)
       if (peer.isLeaf && one.id === peer.id) this.#disconnected.delete(one)
     this.#disconnected.add(peer)
     evictOldest(this.#disconnected, DISCONNECTED_MAX)
   }
 
-  /** Whether this replica may have learnt of a value's removal, but not yet of its replacement. */
+  /**
+   * Whether an overwrite may have arrived only in part: the old value is known to be removed, but
+   * the new value is still missing here.
+   */
   mayLackSupersedingWrites(context: Context, mono: number): boolean {
     const hasJustBegun = this.#beganAt !== undefined && mono - this.#beganAt <= PERSISTENT_MS
     return hasJustBegun || this.isInProgress(context, mono)

@@ -1,8 +1,8 @@
 /**
  * Gaps: missing dots below the highest counter seen of their actor. Gossip reorders messages, so a
- * gap gets a short time to close by itself. Then peers are asked one at a time, with exponential
- * backoff. If every linked peer has the same gap, the dot is lost rather than late: only its
- * writer's disk had it.
+ * gap gets a short time to close by itself. Then the dots are requested from one peer at a time,
+ * with exponential backoff. If every linked peer has the same gap, the dot is lost rather than
+ * late: only its writer's disk had it.
  */
 import { backoff } from '../backoff.ts'
 import type { ActorId } from '../dots/bytes.ts'
@@ -51,6 +51,7 @@ export function countLostDots(
   return count
 }
 
+/** Decides when to pull the dots that are missing in gaps of the causal context. */
 export class GapTracker {
   readonly #context: Context
   readonly #delay: number

@@ -21,7 +21,10 @@ export const HELLO_TIMEOUT_MS = 15_000
 /** A peer's rejection message is truncated to this many characters for the log. */
 const REASON_MAX = 1024
 
-/** Caps the interval that a peer may request, at the maximum of `repair.interval`. */
+/**
+ * The longest interval between digest exchanges that a peer may request in its hello. Equals the
+ * maximum of `repair.interval`.
+ */
 const IDLE_MS_MAX = 3_600_000
 
 export interface HandshakeRejection {
@@ -34,10 +37,11 @@ export interface GreetingHost {
   emit(effect: CoreEffect): void
   count(name: string, by: number): void
   /**
-   * The formats that this daemon offers. They are also the protocol versions (`self/format.ts`).
+   * The data formats that this daemon supports. A data format number is also the protocol version
+   * (`self/format.ts`).
    */
   buildOffer(): FormatOffer
-  /** Records the formats that a peer offers. Returns false if this daemon must downgrade first. */
+  /** Records a peer's data formats. Returns false if this daemon must downgrade first. */
   negotiateFormat(theirs: FormatOffer): boolean
   /** The number of linked peers whose hello has arrived. */
   greeted(): number
@@ -53,7 +57,10 @@ export class Greeting {
   readonly #nonce: Uint8Array
   readonly #nonces = new Nonces()
 
-  /** @param identity absent if there is a network key, which already identifies the map */
+  /**
+   * @param identity the id of this map; undefined if the cluster has a shared network key, because
+   * the cluster id then tells maps apart
+   */
   constructor(options: EngineOptions, identity: MapIdentity | undefined, host: GreetingHost) {
     this.#options = options
     this.#identity = identity
@@ -92,10 +99,12 @@ export class Greeting {
     if (isNews && peer.hello?.release !== undefined) this.sendHello(peer)
   }
 
-  /** Tells a peer that this daemon has switched formats, or rejects a peer without that format. */
+  /**
+   * Tells a peer of a switch to another data format, or rejects a peer that does not support it.
+   */
   announceFormat(peer: Peer): void {
-    // Reject an incompatible peer from this side, with a reason. If it got a second hello with a
-    // format that it does not support, it would just close the link.
+    // Reject an incompatible peer from this side, with a reason. A peer that got a second hello
+    // with an unsupported data format would just close the link.
     const { formatMax: versionMax, hello } = peer
     const objection = hello && this.#checkVersion({ versionMin: 1, versionMax, name: hello.name })
     if (objection === undefined) this.sendHello(peer)
@@ -182,8 +191,8 @@ export class Greeting {
   }
 
   /**
-   * Rejects an inbound peer beyond `peersMax`. This is done here instead of in the transport, so
-   * that both sides can report the limit.
+   * Rejects an inbound peer beyond `peersMax`. The handshake checks this limit instead of the
+   * transport, so that both sides can report the limit.
    */
   #checkConnectionLimit(peer: Peer, hello: Hello): HandshakeRejection | undefined {
     const { name, peersMax = Infinity } = this.#options

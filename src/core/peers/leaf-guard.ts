@@ -1,5 +1,6 @@
 /**
- * The limits that a member enforces on the messages of a writing leaf (N4 map-isolation).
+ * The limits that a member enforces on the messages of a leaf with write access: an untrusted
+ * daemon that replicates only some maps (N4 map-isolation).
  *
  * Members trust each other to respect flow control and to report only real dots. A leaf may do
  * neither. A causal context never shrinks, so the worst-case growth from a message is estimated
@@ -38,7 +39,10 @@ const ANTI_ENTROPY_TYPES: ReadonlySet<LinkType> = new Set<LinkType>([
 const KEYS_MAX = 4096
 /** The memory overhead of a message in addition to its encoded size. */
 const MESSAGE_OVERHEAD_BYTES = 256
-/** Twice the default of `repair.windowBytes`. */
+/**
+ * How far a leaf's data may exceed a size limit, to allow for data in flight. Twice the default
+ * flow-control window, `repair.windowBytes`.
+ */
 const WINDOW_BYTES = 2 * 1024 * 1024
 /** An encoded range is three numbers of at least one byte each. */
 const RANGE_BYTES_MIN = 3
@@ -75,7 +79,10 @@ export class LeafGuard {
     return waiting > largest + WINDOW_BYTES ? 'more messages than the disk can store' : undefined
   }
 
-  /** Calls `handle` unless the message exceeds a limit. Returns false for a protocol violation. */
+  /**
+   * Calls `handle` unless the message exceeds a limit. Returns false if the excess is a protocol
+   * violation, for which the link must be closed.
+   */
   pass(leaf: Peer, message: LinkMessage, bytes: number, handle: () => void): boolean {
     if (bytes > CONTROL_BYTES_MAX && !ANTI_ENTROPY_TYPES.has(message.type)) return false
     if (countKeys(message) > KEYS_MAX) return false
@@ -102,8 +109,8 @@ export class LeafGuard {
   }
 
   /**
-   * Aborts a session that has received more than the map can hold, because a session buffers keys
-   * and chunks in memory. Returns false if it did.
+   * Adds a message's cost to its session's total. If the total exceeds what the map can hold,
+   * aborts the session and returns false, because a session buffers keys and chunks in memory.
    */
   #enforceSessionLimit(
     leaf: Peer,
@@ -138,8 +145,8 @@ export class LeafGuard {
     let items = type === 'chunk' ? countChunkKeys(body) - body.keys.length : 0
     for (const key of body.keys) items += key.items.length
     const ranges = type === 'chunk' ? body.ranges.length / RANGE_BYTES_MIN : 0
-    // A dot that the leaf lists as live without sending its item stays out of the causal context,
-    // so it splits an interval in two.
+    // A message can name a dot whose item it does not carry. That dot is not added to the causal
+    // context, so the hole can split an interval in two.
     const splits = body.keys.reduce((sum, { held }) => sum + (held?.length ?? 0) / 2, 0)
     const intervals = items + ranges + splits
     const actors = OPEN_ACTOR_BYTES * items + this.#bytesOfNewActors(body.actors.map(toBinary))

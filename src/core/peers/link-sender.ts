@@ -1,6 +1,6 @@
 /**
- * Sends messages to peers and readers. While a commit is unsynced, a message that could reveal it
- * is buffered until the next fsync (R18 sync-before-send).
+ * Sends messages to peers and read-only leaves. While a commit awaits its fsync, a message that
+ * could reveal the commit is buffered until the next fsync (R18 sync-before-send).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -52,7 +52,7 @@ export class LinkSender {
     return bytes.length
   }
 
-  /** Flushes the buffered messages once no commit is unsynced. */
+  /** Flushes the buffered messages if every commit has been fsynced. */
   flushIfSynced(): void {
     if (this.#unsynced.hasUnsyncedCommits || this.#unsent.size === 0) return
     for (const effects of this.#unsent.values()) effects.forEach((one) => this.#emit(one))

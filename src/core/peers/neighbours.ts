@@ -9,7 +9,7 @@
  * A suspect link is not reported, so the other neighbours route around it before it is declared
  * dead.
  *
- * Leaves are excluded: they forward nothing, and their member sends them every payload
+ * Leaf daemons are excluded: they forward nothing, and their upstream sends them every payload
  * (N2 map-channels).
  */
 import { fromBinary, toBinary } from '../dots/bytes.ts'
@@ -87,7 +87,7 @@ export class NeighbourTracker implements Part {
     return 'done'
   }
 
-  /** Whether a payload of this author may be new for one of our neighbours. */
+  /** Whether a payload of this author may be new to a neighbour of this daemon. */
   needsForwarding(author: string): boolean {
     if (!this.#host.policy.forwardsGossip) return false
     const publisher = this.#host.peers.get(author)

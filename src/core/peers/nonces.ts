@@ -3,10 +3,10 @@
  * generates at startup.
  *
  * A restarted daemon has a new nonce, and never reuses an old one. So if an old nonce reappears
- * after a newer one, both processes ran concurrently, and one must exit. All peers must choose the
- * same one, in whatever order they meet them, and so must the transport, which compares the same
- * nonces. Otherwise both would exit. The process with the greater nonce exits. A nonce begins with
- * the start time (`net/admission/start-nonce.ts`), so that is the younger process.
+ * after a newer one, both processes ran concurrently, and one of them must exit. Every peer must
+ * choose the same process, whichever it meets first. So must the transport, which compares the same
+ * nonces. Otherwise both processes would exit. The process with the greater nonce exits. A nonce
+ * begins with the start time (`net/admission/start-nonce.ts`), so that is the younger process.
  */
 import { evictOldest } from '../evict-oldest.ts'
 import { toBinary } from '../dots/bytes.ts'
@@ -19,7 +19,7 @@ const PEERS_MAX = 4096
 const NONCES_MAX = 16
 
 interface Known {
-  /** In the order in which they were first seen. */
+  /** The peer's nonces, in the order in which they were first seen. */
   seen: string[]
   refused: Set<string>
 }
@@ -28,9 +28,10 @@ export class Nonces {
   readonly #byPeer = new Map<string, Known>()
 
   /**
-   * Records the nonce of a hello, and returns whether its process is admitted.
-   * @param isOrdered false for version 0.1.0, whose nonces are purely random. Then the process that
-   * was seen later must exit.
+   * Records the startup nonce from a peer's hello. Returns false if the sender is a duplicate
+   * process that must exit.
+   * @param nonceHasStartTime false for version 0.1.0, whose nonces are purely random. Of two such
+   * processes, the second to connect here counts as the duplicate.
    */
   admit(peer: string, bytes: Uint8Array, isOrdered: boolean): boolean {
     const nonce = toBinary(bytes)

@@ -1,11 +1,13 @@
 /**
  * Decides which pulls may run concurrently. A slow link must not block other peers, and no item
- * should cross it twice (R17 slow-link-isolation).
+ * should cross a slow link twice (R17 slow-link-isolation).
  *
- * An initiator starts a second pull only when the first has run for a while, and starts it as a
- * probe: it requests only the opening message. That shows whether the two pulls overlap, and
- * measures the round-trip time. A responder on a slow link sends the same dots to one peer at a
- * time, if the other peers can get them from that one.
+ * An initiator starts a second pull only after the first has run for a while. The second pull
+ * starts as a probe: it requests only the list of missing dots, and no items yet. The response
+ * shows whether the two pulls overlap, and measures the round-trip time.
+ *
+ * A responder on a slow link does not send the same dots to two peers at once if those peers are
+ * linked, because the second peer can pull from the first.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -15,14 +17,14 @@ import type { Transfer } from '../anti-entropy/pull/transfer.ts'
 import type { Peer } from './peer.ts'
 
 /**
- * A round trip below this limit cannot share a slow link with a running pull, because such a pull
- * keeps about a second of data queued.
+ * A peer that responds within this time is not behind the same slow link as a running pull, because
+ * a pull keeps about a second of data queued on its link.
  */
 const FAST_ROUND_TRIP_MS = 250
 
 /**
- * When a pull may start. `probe`: request only its opening message, and then let `mayContinuePull`
- * decide whether to fetch the data.
+ * When a pull may start. `probe`: request only the list of missing dots now; `mayContinuePull` then
+ * decides whether to fetch the items.
  */
 export type PullStart = 'now' | 'probe' | 'later'
 
@@ -42,16 +44,17 @@ export function decidePullStart(
 ): PullStart {
   const others = otherPulls(peer, peers)
   if (others.length === 0) return 'now'
-  // An older release cannot be probed: it sends its chunks without waiting for a request.
+  // A peer too old to preserve write order cannot send only the list of missing dots: it always
+  // sends the items too.
   const mayProbe = peer.isOrdered
   if (isUrgent) return mayProbe && others.some((pull) => pull.isSlow(mono)) ? 'probe' : 'now'
   return mayProbe && others.every(({ since }) => mono - since >= YOUNG_MS) ? 'probe' : 'later'
 }
 
 /**
- * Whether a pull may fetch its data after its opening message. A pull that wants the same dots as
- * running pulls must overtake them. That is allowed only if its round trip was fast, they are all
- * slow, and none of them is itself overtaking.
+ * Whether a pull may fetch items, now that its missing dots are known. If other pulls are already
+ * fetching some of those dots, this pull may race them only if its round trip was fast, they are
+ * all slow, and none of them is already racing another pull.
  */
 export function mayContinuePull(peer: Peer, peers: Iterable<Peer>, mono: number): boolean {
   const pull = peer.session?.pull
@@ -66,8 +69,8 @@ export function mayContinuePull(peer: Peer, peers: Iterable<Peer>, mono: number)
 }
 
 /**
- * Whether an earlier transfer is sending some of the same dots to a neighbour of `peer`, from which
- * `peer` can pull them.
+ * Whether `requester` can get some of the dots of `transfer` from one of its neighbours, because
+ * this daemon is already sending those dots to that neighbour.
  */
 export function isBeingSentToNeighbour(
   peer: Peer,

@@ -20,7 +20,7 @@ import type * as messages from '../wire/messages.ts'
 import type { GapReport } from './gaps.ts'
 import { Standstill } from './standstill.ts'
 
-/** A pending request to prove that this replica has all changes of a peer. */
+/** A pending request to verify that this replica has all changes of a peer. */
 export interface ProofRequest {
   /** The deadline, in monotonic time. */
   by: number
@@ -32,26 +32,29 @@ export interface ProofRequest {
   done(outcome: ProofOutcome): void
 }
 
-/** A difference that lasts this long triggers range reconciliation, even while writes continue. */
+/**
+ * If two replicas differ for this long, range reconciliation runs even while writes continue. Also
+ * the timeout for dots that a peer has reported but not delivered.
+ */
 export const PERSISTENT_MS = 2 * 60_000
 /**
- * Once a pull has run this long, any data that it receives restarts the timeout for missing dots. A
- * shorter pull does not, because it may be a retry for dots that never arrive
- * (R16 fault-containment).
+ * A pull that runs longer than this is a real transfer, so its progress extends the wait for the
+ * peer's missing dots. A shorter pull may be a retry for dots that never arrive, and must not
+ * extend the wait forever (R16 fault-containment).
  */
 const LONG_PULL_MS = 2_000
 /** The minimum interval between range reconciliations with one peer. */
 const RANGES_EVERY_MS = 3_000
 /**
  * The minimum interval between range reconciliations while the difference cannot be repaired, for
- * example because the mass-deletion guard holds back the removals.
+ * example because a mass removal is quarantined.
  */
 const RANGES_EVERY_WHEN_HELD_BACK_MS = 60_000
 /**
- * The delay until the next comparison if the digests differed, or the peer is not complete yet. By
- * then the changes in flight have arrived, or were lost and are old enough to be pulled. The delay
- * doubles while the difference persists, up to the regular interval, so continuous writes cause no
- * more comparisons than an idle map.
+ * The delay until the next comparison if the digests differed, or the peer is not fully synced yet.
+ * By then the changes in flight have arrived, or were lost and are old enough to be pulled. The
+ * delay doubles while the difference persists, up to the regular interval, so continuous writes
+ * cause no more comparisons than an idle map.
  */
 const PROVISIONAL_RETRY_MS = 1_000
 
@@ -84,25 +87,25 @@ export class Peer {
   /** Whether this side opened the connection. */
   dialled = false
   /**
-   * Whether the peer is a writing leaf. A leaf is untrusted, so its reports about other daemons are
-   * ignored (N4 map-isolation).
+   * Whether the peer is a leaf (an edge daemon that replicates only some maps) with write access. A
+   * leaf is untrusted, so its reports about other daemons are ignored (N4 map-isolation).
    */
   isLeaf = false
   hello: Hello | undefined
   /** Ids of the `greet` requests that wait for the hello. */
   greetRequests: number[] = []
-  /** The identity of this map that was last sent to the peer. */
+  /** The map id in the last hello sent to the peer. If the id changes, the hello is sent again. */
   sentIdentity: string | undefined
   /** The deadline for the peer's hello, in monotonic time. */
   helloBy: number
   readonly #linkedAt: number
-  /** The nonces of the daemons that this peer reports as its neighbours. */
-  neighbours: ReadonlySet<string> = new Set()
   /**
-   * From the hello: whether the peer keeps a member list, and the minimum interval that it requests
-   * between comparisons that find no difference.
+   * The daemons that this peer is linked to, each identified by the startup nonce from its hello.
    */
+  neighbours: ReadonlySet<string> = new Set()
+  /** From the hello: whether the peer keeps a member list. */
   hasMemberList = false
+  /** From the hello: the minimum interval between digest exchanges while the replicas agree. */
   idleMs = 0
   /** From the hello: whether the peer preserves the order of writes. */
   isOrdered = false
@@ -112,7 +115,7 @@ export class Peer {
    */
   omitsSkipped = false
   readonly standstill = new Standstill()
-  /** The highest format that the peer offers; 0 before its hello. */
+  /** The highest data format that the peer offers; 0 before its hello. */
   formatMax = 0
   /** Whether the failure detector suspects the link. */
   isSuspect = false
@@ -121,16 +124,16 @@ export class Peer {
   /** Whether the peer has announced that it is leaving the fleet permanently. */
   leaves = false
   session: RepairSession | undefined
-  /** Ids of `repair` commands that wait for the running session, or for the next one. */
+  /** Ids of `repair` commands that wait for the running session, or for the next session. */
   waiting: number[] = []
   /**
-   * Requests to verify that this replica has all of the peer's changes. `proofs` wait for the next
-   * anti-entropy session; `proving` are served by the running one.
+   * Requests to verify that this replica has all of the peer's changes. Queued checks wait for the
+   * next anti-entropy session. Running checks belong to the current session.
    */
   proofs: ProofRequest[] = []
   proving: ProofRequest[] = []
   /**
-   * The monotonic start time of the latest session that proved that this replica had all of the
+   * The monotonic start time of the latest session that verified that this replica had all of the
    * peer's changes.
    */
   provenAt: number | undefined
@@ -139,7 +142,7 @@ export class Peer {
    * True for the first pull on a link.
    */
   includeRecent = true
-  /** Whether another session must start as soon as the running one ends. */
+  /** Whether another session must start as soon as the running session ends. */
   askAgain = false
   /** Monotonic time of the next comparison. */
   nextDigestAt: number
@@ -151,8 +154,9 @@ export class Peer {
   /** Whether a pull from this peer was postponed because of a pull from another peer. */
   postponed = false
   /**
-   * Whether the latest session found only removals that the mass-deletion guard already holds back
-   * (R13 removal-guard). Every range reconciliation will find them again.
+   * Whether the only differences in the latest session were removals that are quarantined until a
+   * mass removal is approved (R13 removal-guard). Range reconciliation would only find them again,
+   * so it runs less often.
    */
   onlyHeldBack = false
   /**
@@ -167,17 +171,21 @@ export class Peer {
    */
   dots: { seen: number; behind: number } | undefined
   lastReceipt: RepairResult | undefined
+  /** The peer's wall clock minus the local wall clock, in milliseconds. */
   clockOffset: number | undefined
+  /** Whether the peer has finished its initial sync, according to its latest digest. */
   complete = false
   /** How long ago the peer was last known to have all data, according to its latest digest. */
   age: Digest['age']
   /**
-   * Which of this replica's gaps the peer could fill, as of the latest pull that covered all
-   * actors.
+   * The gaps in the local causal context, and the dots that the peer offered, at the latest pull
+   * that compared the whole context. Used to find dots that no peer has.
    */
   gapReport: GapReport | undefined
   /**
-   * When the peer's latest watermarks were requested (monotonic), and whether they were verified.
+   * The latest request for the peer's watermarks (per-actor counters up to which writes were
+   * applied in order). `askedAt` is monotonic. `isVerified`: the peer knew its watermarks to be
+   * correct.
    */
   watermarks: { askedAt: number; isVerified: boolean } | undefined
   /**
@@ -205,10 +213,11 @@ export class Peer {
   #deliveredAt = -Infinity
   #wasFullyPulled = false
   /**
-   * The number of consecutive comparisons that differed, or found the peer not up to date. It sets
-   * the backoff.
+   * The number of consecutive digest exchanges that showed a difference or a stale peer. The delay
+   * until the next exchange doubles with each.
    */
   #backoffAttempts = 0
+  /** The number of consecutive digest differences that changes in flight cannot explain. */
   #settledDiffers = 0
   #differsSince: number | undefined
   /** How many dots the peer was behind this replica when range reconciliation was last planned. */
@@ -224,7 +233,8 @@ export class Peer {
   }
 
   /**
-   * Records the result of a digest comparison, and plans the session. `fill`: see `RepairSizes`.
+   * Records the peer's digest, and decides which phases the current session runs next.
+   * @param bulkSyncDotsMin the lag, in dots, from which the peer may count as syncing in bulk
    */
   compared(theirs: Digest, comparison: Comparison, now: Now, fill: number): Plan {
     const { contextsEqual, fingerprintsEqual, settledEqual } = comparison
@@ -260,8 +270,9 @@ export class Peer {
   }
 
   /**
-   * Whether the peer is catching up in bulk, so that range reconciliation should wait. True if it
-   * is at least `fill` dots behind, and has gained at least `fill` since the previous call, if any.
+   * Whether the peer is receiving a large backlog, so that range reconciliation should wait. True
+   * if its lag is at least `bulkSyncDotsMin` dots, and has shrunk by at least that many since the
+   * previous call, if any.
    */
   #isBulkSyncing(behind: number, fill: number): boolean {
     const before = this.#behind
@@ -319,7 +330,7 @@ export class Peer {
   }
 
   /**
-   * Assigns the waiting catch-up checks (`proofs`) to the new session. Returns whether it has any.
+   * Assigns the queued catch-up checks to the new session. Returns whether the session has checks.
    */
   assignPendingProofs(): boolean {
     this.proving.push(...this.proofs.splice(0))
@@ -332,14 +343,12 @@ export class Peer {
     if (this.unansweredSince !== undefined) this.unansweredSince = mono
   }
 
-  /**
-   * The number of dots in the peer's last report that are still missing; undefined while unknown.
-   */
+  /** How many of the peer's reported dots this replica still lacks; undefined before any report. */
   dotsBehind(context: Context): number | undefined {
     return this.#missing && countMissing(this.#missing, context)
   }
 
-  /** Monotonic time since which a reported dot has been missing; undefined if none is missing. */
+  /** Monotonic time since which this replica has lacked a dot that the peer reported, if any. */
   behindSince(context: Context): number | undefined {
     if ((this.dotsBehind(context) ?? 0) === 0) return undefined
     const first = this.#firstMissing
@@ -349,7 +358,7 @@ export class Peer {
 
   /**
    * Whether the peer has dots that are still in flight to this replica, or may have some because it
-   * has not reported yet. The wait for a dot times out after `PERSISTENT_MS`
+   * has not reported yet. The wait for a dot times out after `PERSISTENT_DIFFERENCE_MS`
    * (R16 fault-containment).
    */
   isAhead(context: Context, mono: number): boolean {
@@ -357,7 +366,10 @@ export class Peer {
     return since !== undefined && mono - Math.max(since, this.#deliveredAt) <= PERSISTENT_MS
   }
 
-  /** Records data from the peer. During a long pull, this extends the wait for the missing dots. */
+  /**
+   * Records that data has arrived from the peer. During a long pull, this restarts the timeout of
+   * `shouldWaitForMissingDots`.
+   */
   noteProgress(mono: number): void {
     if (mono - (this.session?.pull?.since ?? mono) > LONG_PULL_MS) this.#deliveredAt = mono
   }
@@ -365,8 +377,8 @@ export class Peer {
   #aheadSince(context: Context): number | undefined {
     if (this.#missing === undefined) return this.#linkedAt
     const partialContextAt = this.#sentPartialContext ? this.#missingAt : undefined
-    // A peer with a differing context may report its dots late, because most pulls are postponed
-    // while another peer's pull is running.
+    // The last case: the digests differed, but no pull has listed the missing dots yet. That can
+    // last a while, because most pulls are postponed while another peer's pull runs.
     return this.behindSince(context) ?? partialContextAt ?? this.#unreportedSince
   }
 
@@ -378,8 +390,8 @@ export class Peer {
   }
 
   /**
-   * Whether the peer may have more dots: reported dots are still missing, or its report is partial
-   * or pending.
+   * Whether the peer may have dots that this replica lacks. True if reported dots have not arrived,
+   * or if the peer's causal context differs and has not been received in full.
    */
   hasMore(context: Context): boolean {
     const isUnreported = this.#sentPartialContext || this.#unreportedSince !== undefined
@@ -391,7 +403,7 @@ export class Peer {
     this.#backoffAttempts = 0
   }
 
-  /** The delay until the next comparison, given the regular `interval`. */
+  /** The delay until the next digest exchange. `intervalMs` is the regular interval. */
   nextComparisonDelay(interval: number): number {
     if (this.#isUnrepairable) return interval
     // Compare again soon: range reconciliation starts only after two consecutive comparisons show a

@@ -1,10 +1,10 @@
 /**
- * Catch-up checks ("proofs"), which verify that this replica has all changes of a peer. Queues the
- * requests, and resolves them from the results of anti-entropy sessions.
+ * Catch-up checks, which verify that this replica has all changes of a peer. Queues the checks, and
+ * resolves them from the results of anti-entropy sessions.
  *
- * Only a session that began after the request can resolve it (`anti-entropy/session.ts`). So all
- * requests made during one session share the next. A session that compared nothing, because the
- * peer was busy or did not respond, is retried. Each request has its own deadline.
+ * A check needs a session that began after the check was requested (`anti-entropy/session.ts`). So
+ * all checks requested during one session share the next session. A session that compared nothing,
+ * because the peer was busy or did not respond, is retried. Each check has its own deadline.
  */
 import type { ProofOutcome } from '../answers.ts'
 import type { Peer, ProofRequest } from './peer.ts'
@@ -28,7 +28,7 @@ export class Proofs {
     this.#host = host
   }
 
-  /** @param by the deadline, in monotonic time */
+  /** @param deadlineAt in monotonic time */
   requestSyncCheck(
     peer: Peer,
     by: number,

@@ -46,13 +46,13 @@ export class Schedule {
     this.#gaps = new GapTracker(context, options.settings.repair.gapDelay)
   }
 
-  /** Monotonic time of the first comparison on a new link. */
+  /** Monotonic time of the first digest exchange on a new link. */
   firstComparisonAt(peer: string, { followsMember }: MapPolicy): number {
     const asksFirst = followsMember || this.#options.peerId < peer
     return this.#now().mono + (asksFirst ? 0 : SECOND_ASK_MS)
   }
 
-  /** Monotonic time when the next request for a gap is due. */
+  /** Monotonic time of the next pull for dots that are missing in gaps of the causal context. */
   nextWakeupAt(): number {
     return this.#gaps.nextWakeupAt(this.#now().mono)
   }
@@ -70,8 +70,8 @@ export class Schedule {
   }
 
   /**
-   * Pulls the missing predecessors of a write that is buffered for in-order delivery. Asks `author`
-   * if it is linked, and otherwise a random idle peer.
+   * Pulls the missing predecessors of a write that is buffered for in-order delivery. Pulls from
+   * `author` if linked, and otherwise from a random idle peer.
    */
   pullMissingWrites(author: string | undefined): void {
     const peer =
@@ -118,8 +118,8 @@ export class Schedule {
       return wait * (0.5 + random.float())
     }
     peer.failures = 0
-    // Count members and leaves separately. Only members confirm a member's completeness, so many
-    // leaves must not slow down the comparisons with members.
+    // Count cluster members and leaf daemons separately. Only a member can confirm that this
+    // replica is up to date, so many leaves must not slow down the digest exchanges with members.
     const alike = [...this.#peers.values()].filter(({ isLeaf }) => isLeaf === peer.isLeaf)
     const stretch = Math.max(1, alike.length / PEERS_PER_INTERVAL)
     return (
@@ -129,9 +129,9 @@ export class Schedule {
   }
 
   /**
-   * Resumes one pull that was postponed while a pull from another peer ran. Called if the finished
-   * pull received changes or was interrupted, because there may be more to fetch. Not called after
-   * an empty pull: gossip will then probably deliver the difference.
+   * Resumes one of the pulls that were postponed in favour of a pull that has now ended. Call this
+   * only if the ended pull received changes or was interrupted, because more may be missing. After
+   * an empty pull, gossip will probably deliver the rest.
    */
   resumePostponedPull(): void {
     for (const peer of this.#peers.values()) {
@@ -154,8 +154,8 @@ export class Schedule {
   }
 
   /**
-   * After a large item was pulled from `source`, sends a digest to the peers that are not linked to
-   * `source`. Its neighbours learn of the item directly.
+   * Makes peers pull a large item that this replica has just pulled from `source`, by sending them
+   * a digest. Skips the peers that are linked to `source`, which learn of the item from there.
    */
   announceLargeItems(source: Peer): void {
     for (const peer of this.#peers.values()) {

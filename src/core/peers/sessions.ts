@@ -38,7 +38,10 @@ import type { Schedule } from './schedule.ts'
 import { TentativeReview } from './tentative-review.ts'
 import type { Part } from '../life-cycle.ts'
 
-/** For this long after a stall, an incoming message may be stale from waiting in a buffer. */
+/**
+ * For this long after the process was paused, a received message may be outdated, because it waited
+ * in a socket buffer during the pause.
+ */
 const BUFFERED_MS = 1_000
 
 export interface SessionsHost {
@@ -53,8 +56,9 @@ export interface SessionsHost {
   reader: { divergence: Divergence; earlyRemovals: { release(): void } } | undefined
   now(): Now
   writer(): Writer | undefined
+  /** Whether this replica has ever finished its initial sync. */
   complete(): boolean
-  /** See `Engine.lossAt`. */
+  /** Wall-clock time when a loss of stored records was detected; 0 if none, or if repaired. */
   lossAt(): number
   emit(effect: CoreEffect): void
   submit(work: Work): void
@@ -81,8 +85,9 @@ export class Sessions implements Part {
   #nextSession = 1
   #stalledAt = -Infinity
   /**
-   * By peer id, how long aborted pulls had buffered their chunks for an atomic commit. This time is
-   * deducted from the next pull's buffering timeout, even after a reconnect (O8 bounded-wait).
+   * By peer id, the time that aborted pulls spent staging (buffering chunks for one atomic commit).
+   * It counts against the staging timeout of the next pull, even after a reconnect, so that
+   * repeated aborts cannot delay the data forever (O8 bounded-wait).
    */
   readonly #abortedMs = new Map<string, number>()
 
@@ -128,15 +133,13 @@ export class Sessions implements Part {
     return this.#parts.schedule.nextWakeupAt()
   }
 
-  /** Starts a session with one peer to fill gaps in the causal context, if one is due. */
+  /** Starts a session with one peer to fill gaps in the causal context, if such a pull is due. */
   onTick(): void {
     const peer = this.#parts.schedule.pickPeerForGap()
     if (peer !== undefined) this.startComparison(peer)
   }
 
-  /**
-   * Pulls the items that were skipped for lack of memory, if a commit has freed enough for them.
-   */
+  /** Pulls the items that were skipped for lack of memory, if a commit has freed enough. */
   onCommitted({ removed }: Change): void {
     if (removed.size === 0) return
     const { memory, bytes, context } = this.#host.replica
@@ -161,8 +164,8 @@ export class Sessions implements Part {
   }
 
   /**
-   * Builds this replica's digest as of the initiator's clock. `peer` is absent if the initiator is
-   * a read-only leaf.
+   * Builds this replica's digest. Both sides use `initiatorClock` to decide which items have
+   * expired, so that their digests cover the same items. `peer` is absent for a read-only leaf.
    */
   buildDigest(clock: number, peer?: Peer): Digest {
     return makeDigest(this.#host.replica, this.#ownDigestFields(peer), clock, this.#host.now().wall)
@@ -289,9 +292,9 @@ export class Sessions implements Part {
       onRangeStepStart: () => peer.onRangeStepStart(this.#host.now().mono),
       itemsRefused: (count) => this.#host.count('itemsRefused', count),
       ...trust.createPeerChecks(peer.id),
-      // Skip the check for implausibly high counters in a read-only leaf's initial sync: it has no
-      // second peer to confirm them (R15 far-range). A false range harms only this leaf, and is
-      // detected as divergence.
+      // During its initial sync, a read-only leaf accepts implausibly high counters, because it has
+      // no second peer to confirm them (R15 far-range). A wrong counter harms only this leaf, which
+      // later detects that it has diverged.
       ...(this.#host.policy.followsMember &&
         !this.#host.complete() && { believed: (range) => range }),
       onFinished: (receipt) => this.#onFinished(peer, receipt),
@@ -326,16 +329,18 @@ export class Sessions implements Part {
   }
 
   /**
-   * The time up to which this replica will be complete once it has all dots that the peer reports
-   * in this session. Undefined if the peer is itself incomplete. After the initial sync, also
-   * undefined if the peer is a leaf, or if this replica is a read-only leaf that may have diverged
-   * (L8 reader-divergence).
+   * The time as of which this replica will be fully synced once it has pulled all of the peer's
+   * dots. Undefined if the peer has not finished its own initial sync. After the local initial
+   * sync, also undefined if:
+   * - the peer is a leaf daemon;
+   * - this replica is a read-only leaf that may have diverged (L8 reader-divergence);
+   * - this replica skips items for lack of memory.
    */
   #confirmedCompleteAsOf({ complete, isLeaf, age, session }: Peer, began: Now): Moment | undefined {
     const isSuspected = this.#host.reader?.divergence.isSuspected === true
     if (!complete || ((isLeaf || isSuspected) && this.#host.complete())) return undefined
-    // A replica at its memory limit has skipped items. This peer may lack them too, so matching it
-    // does not prove completeness.
+    // A replica at its memory limit has skipped items. This peer may lack them too, so matching the
+    // peer does not show that this replica is fully synced.
     if (this.#host.replica.memory.isSkippingItems && this.#host.complete()) return undefined
     const wall = Math.max(1, Math.min(began.wall, this.#host.now().wall) - (age?.ms ?? 0))
     const isRecent = !isLeaf && age?.isStale !== true && session?.isOutdated !== true
@@ -397,8 +402,8 @@ export class Sessions implements Part {
     if (session?.receivedChanges === true || wasInterrupted) schedule.resumePostponedPull()
     proofs.onSessionEnded(peer, session, receipt)
     if (peer.waiting.length === 0) return this.#restartForPendingSyncChecks(peer, receipt)
-    // A `repair` command arrived during an automatic session. It gets a session of its own, if the
-    // link is still up.
+    // A `repair` command arrived during an automatic session. If the link is still up, the command
+    // gets a session of its own.
     if (session?.isManual !== true && peers.get(peer.id) === peer)
       return this.#initiateSession(peer, true)
     for (const id of peer.waiting.splice(0)) {
@@ -408,9 +413,9 @@ export class Sessions implements Part {
   }
 
   /**
-   * Starts another session if catch-up checks (`proofs`) were requested during the last one: a
-   * check needs a session that began after the request. A session that got no response is retried
-   * later.
+   * Starts another session if a caller asked, during the last session, whether this replica has
+   * caught up with the peer. Only a session that began after the request can tell. After an
+   * unsuccessful session, the normal retry does this instead.
    */
   #restartForPendingSyncChecks(peer: Peer, receipt: RepairResult): void {
     const answered = receipt.outcome === 'equal' || receipt.outcome === 'repaired'
@@ -421,8 +426,9 @@ export class Sessions implements Part {
   }
 
   /**
-   * How long a pull may buffer its chunks to commit them atomically. The initial sync buffers none:
-   * it has no write order to preserve, and makes its progress visible instead.
+   * How long a pull may stage (buffer) its chunks to commit them atomically. Negative during the
+   * initial sync, which commits each chunk on arrival: a new replica has no write order to
+   * preserve, and its progress should be visible.
    */
   #pullBufferingBudgetMs({ id }: Peer): number {
     if (!this.#host.complete()) return -1

@@ -1,7 +1,7 @@
 /**
  * Pauses anti-entropy with a peer while one side is at its memory limit. That side skips items, so
- * the digests keep differing. Once a pull and a range reconciliation ("search") have found nothing
- * to repair, the two sides only compare digests until either changes (R19 skip-when-full).
+ * the digests keep differing. Once a pull and a range reconciliation have found nothing to repair,
+ * the two sides only compare digests until either changes (R19 skip-when-full).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -14,17 +14,20 @@ const RETRY_MS_MIN = 60_000
 const RETRY_MS_MAX = 60 * 60_000
 
 /**
- * Whether anti-entropy with a peer is paused because one side is at its memory limit.
- * - `none`: neither side is full, or this side has room again.
- * - `moving`: a side has changed since the last comparison.
- * - `due`: neither side has changed; range reconciliation must verify that no removal is missing.
- * - `reached`: that is verified, so only digests are compared.
+ * The stages towards pausing anti-entropy with a peer while either replica is out of memory.
+ * - `none`: memory is not short, so anti-entropy runs normally.
+ * - `moving`: a replica is out of memory, but the replicas still change between digest exchanges.
+ * - `due`: the replicas have stopped changing. Range reconciliation must look for missed removals.
+ * - `reached`: range reconciliation found nothing. Anti-entropy is paused, except for digests.
  */
 export type StandstillPhase = 'none' | 'moving' | 'due' | 'reached'
 
 export class Standstill {
   phase: StandstillPhase = 'none'
-  /** A signature of both replicas at the last comparison. Expiry alone does not change it. */
+  /**
+   * The state of both replicas at the last digest exchange, joined into a string to detect a
+   * change. Expiry alone does not change the string.
+   */
   #states: string | undefined
   #searchAt = -Infinity
   #searches = 0

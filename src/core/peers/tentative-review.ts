@@ -1,6 +1,6 @@
 /**
  * Checks tentative removals against the clocks of peers (E19 tentative-removal). A removal is
- * tentative if its item was purged as expired while no peer had confirmed the local clock
+ * tentative if its item was purged as expired before any peer had confirmed the local clock
  * (`map/tentative-log.ts`).
  *
  * If the items have also expired by a peer's clock, their removal is final. Otherwise it is
@@ -32,9 +32,12 @@ interface ReviewHost {
 }
 
 /**
- * What to do with a tentative removal: `keep` leaves it undecided, `drop` makes it final, and
- * `revoke` undoes it. `close` ends a revocation: the dots were pulled again, or no member has them
- * and they count as removed after all.
+ * What to do about items that were purged as expired before a peer had confirmed the local clock.
+ * - `keep`: decide later.
+ * - `drop`: the purge was right, so delete its log entry.
+ * - `revoke`: the purge was too early, so forget the items' dots, and pull the items again.
+ * - `close`: stop waiting for revoked items. They have been pulled again, or no member has them and
+ *   they count as removed after all.
  */
 type Verdict = 'keep' | 'drop' | 'revoke' | 'close'
 
@@ -42,7 +45,9 @@ export class TentativeReview {
   readonly #host: ReviewHost
   /** Each peer's wall clock as an offset from the local monotonic clock, which does not jump. */
   readonly #clocks = new WeakMap<Peer, number>()
-  /** The peers whose causal context has equalled the local one since the latest revocation. */
+  /**
+   * The peers whose causal context has equalled the local context since a purge was last undone.
+   */
   readonly #peersInSync = new Set<string>()
   #isCommitting = false
 
@@ -54,20 +59,27 @@ export class TentativeReview {
     return [...this.#host.replica.tentative.entries.values()]
   }
 
-  /** Whether removals must be withheld from a peer for now, in both anti-entropy and gossip. */
+  /**
+   * Whether to hide all removals from a peer for now, in both anti-entropy and gossip. True while
+   * this replica has purged items that are not known to have expired by that peer's clock.
+   */
   mustWithholdRemovals(peer: Peer): boolean {
     return this.#entries.some((entry) => this.#verdictByPeerClock(entry, peer) === 'revoke')
   }
 
-  /** Records the clock from a peer's digest, and checks the tentative removals against it. */
+  /**
+   * Records the clock from a peer's digest. Purges of items that have expired by that clock too
+   * become final, and the other unconfirmed purges are undone.
+   */
   onPeerClock(peer: Peer, clock: number): void {
     this.#clocks.set(peer, clock - this.#host.now().mono)
     this.#commitVerdicts(peer, (entry) => this.#verdictByPeerClock(entry, peer))
   }
 
   /**
-   * Records that a peer's causal context equals the local one. The peer then has no wrongly purged
-   * items left to send back.
+   * Called when a peer's causal context equals the local context, so that the peer has none of the
+   * items that this replica purged too early and still lacks. Stops waiting for those items once
+   * they are back, or once every member has shown an equal context.
    */
   onContextsEqual(peer: Peer): void {
     if (!this.#entries.some(({ isRevoked }) => isRevoked)) return
@@ -119,7 +131,9 @@ export class TentativeReview {
   }
 }
 
-/** Returns the number of revoked removals. */
+/**
+ * Applies `decide` to each tentative removal. Returns the number of dots whose removal is undone.
+ */
 function applyVerdicts(change: Change, verdictOn: (entry: TentativeEntry) => Verdict): number {
   const { entries } = change.tentative
   let revoked = 0
@@ -141,8 +155,9 @@ function applyVerdicts(change: Change, verdictOn: (entry: TentativeEntry) => Ver
 function markDotsSeen(change: Change, dots: ContextPart): void {
   for (const [actor, set] of dots)
     for (const { from, to } of intervals.rangesOf(set)) change.markSeen(actor, from, to)
-  // The write-order watermarks could not advance past these missing dots, so a full comparison with
-  // a peer must verify them again (O9 order-recovery).
+  // These dots were missing for a while, so the watermarks (per-actor counters up to which writes
+  // were applied in order) could not advance past them. Mark the watermarks as unknown, so that a
+  // full comparison with a peer rebuilds them (O9 order-recovery).
   const { context, watermarks } = change.replica
   if (!watermarks.isKept || !context.includes(dots)) change.watermarks.markUnverified()
 }

@@ -1,11 +1,12 @@
 /**
- * Detects that a read-only leaf (reader) has diverged from the member that it mirrors
- * (L8 reader-divergence). Either the reader has dots that the member lacks, or the member holds
- * items that the reader will never accept. Between peers, a pull in the other direction repairs
- * both cases, but no daemon pulls from a reader.
+ * Detects that a read-only leaf has diverged from its upstream, the cluster member that it mirrors
+ * (L8 reader-divergence). Either the leaf has dots that the upstream lacks, or the upstream stores
+ * items that the leaf will never accept. Between peers, a pull in the other direction repairs both
+ * cases, but no daemon pulls from a read-only leaf.
  *
- * Changes in flight, or a lagging member, cause the same differences for a while. So the reader
- * counts as diverged only if the same dots keep differing, and only if the member is fully synced.
+ * Changes in flight, or a lagging upstream, cause the same differences for a while. So the leaf
+ * counts as diverged only if the same dots keep differing, and only if the upstream is fully
+ * synced.
  *
  * Rules: docs/internals/maps.md#readers
  */
@@ -19,14 +20,18 @@ import type { CoreEffect } from '../events.ts'
 import type { Now } from '../now.ts'
 
 /**
- * Longer than any change is in flight. Once a difference is this old, the member no longer confirms
- * that the reader is complete.
+ * After differing from its upstream for this long, a read-only leaf suspects divergence, and no
+ * longer takes a session as confirmation that it is fully synced. No change is in flight for this
+ * long.
  */
 const SUSPECT_MS = 5_000
+/**
+ * After differing from an up-to-date upstream for this long, a read-only leaf counts as diverged.
+ */
 export const DIVERGED_MS = 10 * 60_000
 /**
- * The most that one interval between two sessions adds to the age of a difference. The reader may
- * have been offline in between.
+ * The time between two sessions counts towards `DIVERGED_MS` only up to this limit, because the
+ * leaf may have been offline in between.
  */
 const SESSION_GAP_MS_MAX = 2 * 60_000
 const NOTHING: ContextPart = new Map()
@@ -34,24 +39,24 @@ const NOTHING: ContextPart = new Map()
 export interface DivergenceState {
   /** The wall-clock time when the divergence was first seen. */
   since: number
-  /** Changes that only the reader has. */
+  /** The number of changes that this leaf has and its upstream lacks. */
   changesAhead: number
-  /** A lower bound on the number of the member's items that the reader lacks. */
+  /** A lower bound on the number of the upstream's items that this leaf lacks. */
   itemsMissing: number
 }
 
-/** Tracks one kind of difference, and how long it has lasted. */
+/** A set of dots in which a read-only leaf differs from its upstream, and for how long. */
 class Difference {
   /** The differing dots that the latest session found. */
   latest = NOTHING
-  /** The dots that have differed since `#since`. */
+  /** The dots in which this leaf has differed from its upstream in every session since `#since`. */
   #lasting = NOTHING
   #since: Now = { wall: 0, mono: 0 }
-  /** How long the dots in `#lasting` have differed, as of the latest session that found them. */
+  /** How long the same dots have kept differing, measured at the latest session that found them. */
   lastedMs = 0
   /**
-   * The part of `lastedMs` during which the member was up to date, so that its lag cannot be the
-   * cause.
+   * Like `durationMs`, but counts only the time while the upstream was up to date. Replication lag
+   * of the upstream cannot explain a difference during that time.
    */
   unexplainedMs = 0
 
@@ -59,7 +64,7 @@ class Difference {
     return this.#lasting.size === 0 ? Infinity : this.#since.wall
   }
 
-  /** Records the differing dots from a session. `isWhole`: the session found all of them. */
+  /** Records the differing dots from a session. `isExhaustive`: the session found all of them. */
   note(found: ContextPart, now: Now, mayLag: boolean, isWhole = true): void {
     const still = intersect(this.#lasting, found)
     if (found.size > 0 || isWhole) this.latest = found
@@ -77,18 +82,18 @@ class Difference {
 }
 
 export class Divergence {
-  /** Dots that the member lacks. */
+  /** Dots that this leaf has and its upstream lacks. */
   readonly ahead = new Difference()
   /**
-   * Dots of the member's items that are removed here, or have different content here
-   * (R14 dot-conflict).
+   * Dots whose item the upstream stores, while this leaf has removed the item or stores different
+   * content under the same dot (R14 dot-conflict).
    */
   readonly unmatched = new Difference()
   readonly #host: { now(): Now; emit(effect: CoreEffect): void }
   #wasDiverged = false
   /**
-   * Whether the member may lack changes that others have: its latest digest says that it is
-   * partitioned, or at its memory limit.
+   * Whether the upstream may lag behind the cluster: its latest digest says that it is partitioned,
+   * or at its memory limit.
    */
   #mayLag = false
 
@@ -105,15 +110,15 @@ export class Divergence {
   }
 
   /**
-   * The sync state to report after this reader has proven that it has all of its member's changes:
-   * `has-all`, unless the two are known to differ.
+   * The result of a convergence check, given that this leaf has pulled all of its upstream's
+   * changes. `has-all` means converged, `unsettled` that the replicas differ for now.
    */
   get syncState(): 'has-all' | 'unsettled' | 'diverged' {
     if (this.isDiverged) return 'diverged'
     return this.isSuspected || this.unmatched.latest.size > 0 ? 'unsettled' : 'has-all'
   }
 
-  /** Undefined unless the reader has diverged. */
+  /** Undefined unless this leaf has diverged. */
   state(): DivergenceState | undefined {
     if (!this.isDiverged) return undefined
     return {

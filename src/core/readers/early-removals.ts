@@ -1,12 +1,16 @@
 /**
- * Defers removals that reach a read-only leaf (reader) too early. Replication can remove the record
- * that holds a key's TTL while the key's values remain. It can also remove the tombstone of a
- * counter reset while an update that the reset cancels remains. A writable replica rewrites the
- * removed item (E9 keep-last-record, K19 keep-needed-tombstone). A reader cannot write, so it
- * retains the item for as long as it is needed (L7 defer-early-removals).
+ * Defers removals that a read-only leaf cannot safely apply yet. Replication can remove:
+ * - the item that stores a key's TTL, while the key's values remain. The values would lose their
+ *   TTL.
+ * - the tombstone of a counter reset, while an increment from before the reset remains. The
+ *   increment would count again.
  *
- * Retained items are in `replica.kept`, and are excluded from digests and removals. After a restart
- * they are ordinary items until anti-entropy removes them again.
+ * A writable replica rewrites such an item under a new dot (E9 keep-last-record, K19
+ * keep-needed-tombstone). A read-only leaf cannot write, so it retains the removed item for as long
+ * as the item is needed (L7 defer-early-removals).
+ *
+ * The replica excludes retained items from digests and from further removals. After a restart they
+ * are ordinary items until anti-entropy removes them again.
  *
  * Rules: docs/internals/maps.md#readers
  */
@@ -22,9 +26,9 @@ import type { Part } from '../life-cycle.ts'
 export class EarlyRemovals implements Part {
   readonly #kept: Set<Item>
   readonly #submit: (work: Work) => void
-  /** The retained items, by the client-visible key that they belong to. */
+  /** The items whose removal is deferred, by the user key that they belong to. */
   readonly #byKey = new Map<string, Item[]>()
-  /** Retained items whose deferred removal takes effect in the commit that is being built. */
+  /** Items that the current commit finally removes. Their removal must not be deferred again. */
   #released = new Set<Item>()
 
   constructor({ kept }: Replica, submit: (work: Work) => void) {
@@ -33,8 +37,9 @@ export class EarlyRemovals implements Part {
   }
 
   /**
-   * Undoes the premature removals of a change, and removes the kept items that are no longer
-   * needed. Must be the last step of the change.
+   * Restores each TTL item or counter tombstone that `change` removes although remaining values
+   * depend on it. Also applies the deferred removals that have become safe. Must be the last step
+   * of the change.
    */
   deferRemovals(change: Change): void {
     const released = this.#released
@@ -58,8 +63,9 @@ export class EarlyRemovals implements Part {
   }
 
   /**
-   * The storage keys of the TTL records that a change removes while their values remain. Without
-   * its record, an expired value would become visible again. Must be called before `apply`.
+   * The internal keys of the TTL items that a change removes while their values remain. Watchers
+   * must be notified, because an expired value becomes visible again without its TTL. Must be
+   * called before `change.apply`.
    */
   findExpiryRecordsStillNeeded(change: Change): string[] {
     return change.subkeys.hasKinds
@@ -79,8 +85,8 @@ export class EarlyRemovals implements Part {
   }
 
   /**
-   * Applies all deferred removals. Called when this replica's digest equals its member's, which
-   * shows that the member serves the same values without the retained items.
+   * Applies all deferred removals. Called when this leaf's digest equals its upstream's: the
+   * upstream then serves the same values without the items whose removal was deferred here.
    */
   release(): void {
     if (this.#kept.size === 0) return

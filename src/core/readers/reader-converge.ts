@@ -1,6 +1,7 @@
 /**
- * Checks whether the linked read-only leaves (readers) have all changes of this member. Unlike
- * `converge.ts`, it does not pull from them first, because a reader has no writes of its own.
+ * Checks whether the linked read-only leaves have all changes of this daemon. Unlike the
+ * convergence check between peers, it does not pull from them first, because a read-only leaf has
+ * no writes of its own.
  *
  * Rules: docs/internals/maps.md#readers
  */
@@ -27,7 +28,7 @@ interface Query {
   /** The deadline, in monotonic time. */
   by: number
   rows: ReaderSyncState[]
-  /** The result rows of the readers that have not responded yet, by peer id. */
+  /** The entries of `rows` whose read-only leaf has not responded yet, by peer id. */
   open: Map<string, ReaderSyncState>
 }
 

@@ -1,11 +1,12 @@
 /**
- * A member's links to its readers (L5 reader-is-no-peer). A reader is not a peer: it only gets a
- * hello, and responses to its anti-entropy requests. Nothing that it sends reaches any other part
- * of the engine.
+ * The links from this daemon to the read-only leaves ("readers") that mirror it. A read-only leaf
+ * is not a peer: it gets only a hello, and responses to its anti-entropy requests. Nothing that it
+ * sends reaches any other component of the engine (L5 reader-is-no-peer).
  *
- * A reader has one request at a time, and is rate-limited: each request is followed by a pause that
- * grows with its cost, and an earlier request waits until the pause ends. Its pulls are served
- * after those of peers. An idle reader is in none of the sets that are iterated on each event.
+ * Each leaf is rate-limited to one request at a time. Every request is followed by a cooldown that
+ * grows with the request's cost, and the next request waits until the cooldown ends. Pulls of
+ * leaves are served after pulls of peers. An idle leaf is in none of the sets that are iterated on
+ * each event.
  *
  * Rules: docs/internals/maps.md#readers
  */
@@ -26,11 +27,14 @@ import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
 import { ReaderConvergenceCheck } from './reader-converge.ts'
 import type { Part } from '../life-cycle.ts'
 
-/** The largest valid request is a causal context with a gap after each of a few million items. */
+/**
+ * The size limit for a message from a read-only leaf. It leaves room for the largest valid request:
+ * a causal context with a few million gaps.
+ */
 const MESSAGE_BYTES_MAX = 8 * 1024 * 1024
 /**
- * The base pause after each request type. Every `BYTES_PER_PAUSE_MS` bytes of request and response
- * add a millisecond.
+ * Rate limit: how long a read-only leaf's next request is delayed after a request of each type.
+ * Every `BYTES_PER_COOLDOWN_MS` bytes of request and response add a millisecond.
  */
 const PAUSE_MS: Partial<Record<LinkType, number>> = {
   digestAsk: 2,
@@ -41,26 +45,29 @@ const PAUSE_MS: Partial<Record<LinkType, number>> = {
 const BYTES_PER_PAUSE_MS = 4096
 /**
  * The limit of concurrent pulls, excluding those that wait for a slow link. A further pull preempts
- * one that has run for `TURN_MS`.
+ * the oldest pull, if that has run for `PULL_TIME_SLICE_MS`.
  */
 const PULLS_MAX = 64
 const TURN_MS = 10_000
 /**
- * An open session remembers every item that is removed while it runs (`removed-since.ts`). These
- * are the limit for all sessions together, and each session's guaranteed share.
+ * The limit of removals that all open sessions together may track. Each session must remember every
+ * item that is removed while it runs.
  */
 const REMOVALS_MAX = 2 ** 20
+/** A session may always track this many removals, however many sessions are open. */
 const REMOVALS_EACH_MIN = 4096
-/** How often the readers' timeouts are checked, while any timeout is running. */
+/** How often the hello and session timeouts are checked, while any timeout is running. */
 const SWEEP_MS = 1_000
 
 export interface ReaderLinksHost {
   map: Uint8Array
   now(): Now
   buildHello(): LinkBodies['hello']
-  /** Builds this replica's digest as of the initiator's clock. */
+  /** Builds this replica's digest. `clock`, the initiator's, decides which items have expired. */
   buildDigest(clock: number): Digest
-  /** The dependencies that all responders of this replica have in common. */
+  /**
+   * The constructor options that are the same for every anti-entropy `Responder` of this replica.
+   */
   answering: Omit<ResponderHost, 'send' | 'mayPull' | 'isBeingSentToNeighbour' | 'violation'>
   /** Whether this daemon may still revert its data format. No data may be sent meanwhile. */
   isProvisional(): boolean
@@ -69,16 +76,17 @@ export interface ReaderLinksHost {
   count(name: string, by: number): void
 }
 
-/** Times are monotonic, except `compared.at`. */
+/** The link to one read-only leaf. Times are monotonic, except `lastDigest.at`. */
 interface Reader {
   readonly id: string
   readonly answerer: Responder
   hello: Hello | undefined
   helloBy: number
-  /** Rate limit: the earliest time at which the reader's next request is served. */
+  /** Rate limit: the earliest time at which the leaf's next request is served. */
   mayAskAt: number
-  /** When the reader's current pull began, and how many removals its session has tracked. */
+  /** When the leaf's current pull began. */
   pullsSince: number
+  /** How many removals the leaf's current session has tracked. */
   removals: number
   compared: { at: number; dotsBehind: number; isDiverged: boolean } | undefined
 }
@@ -88,9 +96,9 @@ export class ReaderLinks implements Part {
   readonly #host: ReaderLinksHost
   readonly #all = new Map<string, Reader>()
   readonly #awaitingHello = new Set<Reader>()
-  /** The readers whose responder holds session state. */
+  /** The leaves that have an open anti-entropy session. */
   readonly #inSession = new Set<Reader>()
-  /** Requests that are delayed by their reader's rate limit, oldest first. */
+  /** Requests that are delayed by their leaf's rate limit, oldest first. */
   readonly #waiting = new Map<Reader, { message: LinkMessage; bytes: number }>()
   #sweepAt = Infinity
   /** The size of the response that is being built. */
@@ -116,12 +124,12 @@ export class ReaderLinks implements Part {
     }))
   }
 
-  /** The responders that may have a chunk to send. */
+  /** The responders of the open sessions, which may have items to send for a pull. */
   *answerers(): Generator<Responder> {
     for (const { answerer } of this.#inSession) yield answerer
   }
 
-  // Events.
+  // Link events.
 
   up(id: string): void {
     this.down(id)
@@ -159,7 +167,7 @@ export class ReaderLinks implements Part {
     this.converge.onLinkDown(id)
   }
 
-  /** Handles an event if it belongs to a reader's link. Returns whether it did. */
+  /** Handles an event if it belongs to the link of a read-only leaf. Returns whether it did. */
   take(event: CoreEvent): boolean {
     const reader = this.#all.size > 0 && 'peer' in event ? this.#all.get(event.peer) : undefined
     if (reader === undefined) return false
@@ -172,8 +180,8 @@ export class ReaderLinks implements Part {
   }
 
   /**
-   * Passes a commit to the open sessions, and aborts those that would track too many removals.
-   * Their readers keep what they have received, and request the rest.
+   * Passes a commit to the open sessions, and aborts those that would track too many removals. The
+   * leaves of aborted sessions keep what they have received, and request the rest.
    */
   onCommitted(change: Change): void {
     if (this.#inSession.size === 0) return
@@ -189,7 +197,7 @@ export class ReaderLinks implements Part {
     const { mono } = this.#host.now()
     if (mono >= this.#sweepAt) this.#checkTimeouts(mono)
     this.converge.onTick()
-    // Serve one request per tick, so that readers cannot starve clients and peers.
+    // Serve one request per tick, so that read-only leaves cannot starve clients and peers.
     for (const [reader, { message, bytes }] of this.#waiting) {
       if (mono >= reader.mayAskAt) return this.#handleRequest(reader, message, bytes)
     }
@@ -201,14 +209,14 @@ export class ReaderLinks implements Part {
     return deadline
   }
 
-  /** Restarts the timeouts after this process has stalled, which is not the readers' fault. */
+  /** Restarts the timeouts after this process has stalled, which is not the leaves' fault. */
   restartTimeouts(): void {
     const { mono } = this.#host.now()
     for (const reader of this.#awaitingHello) reader.helloBy = mono + HELLO_TIMEOUT_MS
     for (const { answerer } of this.#inSession) answerer.restartTimeouts()
   }
 
-  // Messages.
+  // Messages from read-only leaves.
 
   #onMessage(reader: Reader, bytes: Uint8Array): void {
     const message = bytes.length > MESSAGE_BYTES_MAX ? 'malformed' : decodeLink(bytes)
@@ -230,8 +238,8 @@ export class ReaderLinks implements Part {
   }
 
   /**
-   * Accepts a reader's hello without checking format versions. That check is left to the reader,
-   * because the member always responds in its own format.
+   * Accepts a leaf's hello without checking its data formats. That check is left to the leaf,
+   * because this daemon always responds in its own data format.
    */
   #onHello(reader: Reader, hello: LinkBodies['hello']): void {
     if (!sameBytes(hello.map, this.#host.map)) return this.#closeForViolation(reader, 'another map')
@@ -274,18 +282,21 @@ export class ReaderLinks implements Part {
     else this.#scheduleTimeoutCheck()
   }
 
-  /** Sends a digest to a reader whose gossip was dropped, so that the reader pulls. */
+  /**
+   * Sends a digest to a read-only leaf after gossip to it was dropped. The leaf sees that the
+   * digest differs from its own, and pulls what it has missed.
+   */
   #onGossipSkipped(reader: Reader): void {
     reader.answerer.hasSkippedGossip = true
     if (reader.hello === undefined) return
     this.#send(reader, 'digestAsk', encodeDigest(this.#host.buildDigest(this.#host.now().wall), 0))
   }
 
-  // Limits.
+  // Limits on concurrent pulls, and timeouts.
 
   /**
-   * Whether a reader may start a pull. At the limit it may preempt the oldest pull, so that initial
-   * syncs do not starve other readers.
+   * Whether a leaf may start a pull. If all slots are taken, the oldest pull may be preempted, so
+   * that long initial syncs do not starve other leaves.
    */
   #tryAcquirePullSlot(reader: Reader): boolean {
     const { mono } = this.#host.now()
@@ -317,7 +328,7 @@ export class ReaderLinks implements Part {
 
   #send<T extends LinkType>(reader: Reader, type: T, body: LinkBodies[T]): number {
     const bytes = this.#host.send(reader, type, body)
-    // Chunks have their own rate limit, so they do not count towards the reader's request pause.
+    // The chunks of a pull have their own rate limit, so they do not delay the leaf's next request.
     if (type !== 'chunk') this.#answerBytes += bytes
     return bytes
   }

@@ -1,13 +1,13 @@
 /**
- * Resync: repairs a reader that has diverged (L8 reader-divergence).
+ * Repairs a read-only leaf that has diverged from its upstream, the cluster member that it mirrors
+ * (L8 reader-divergence).
  *
- * 1. An anti-entropy session with the member finds the current differences. The member must be
- *    fully synced.
- * 2. The daemon saves the items that the member lacks to a file. If this reader was once a writer,
- *    it may hold the only copies (L9 fixed-role).
+ * 1. An anti-entropy session finds the current differences. The upstream must be fully synced.
+ * 2. The daemon saves the items that the upstream lacks to a file. If this leaf once had write
+ *    access, it may store the only copies (L9 fixed-role).
  * 3. One commit drops those items, and resets the causal context to exactly the dots of the
  *    remaining items, as after a loss of records (R8 loss-detection).
- * 4. A second session pulls the missing items. If it is interrupted, later sessions continue.
+ * 4. A second session pulls the missing items. If that is interrupted, later sessions continue.
  *
  * Rules: docs/internals/maps.md#readers
  */
@@ -37,7 +37,7 @@ export interface ResyncHost {
 
 interface Run {
   id: number
-  /** The deadline for the sessions with the member, in monotonic time. */
+  /** Monotonic time by which both anti-entropy sessions of the resync must have ended. */
   by: number
   /** The items that are being saved to a file before they are dropped. */
   saving: Item[] | undefined
@@ -84,7 +84,7 @@ export class Resync implements Part {
   }
 
   /**
-   * Runs a session that fetches all of the member's changes. `done` receives the member, or
+   * Runs a session that fetches all of the upstream's changes. `done` receives the upstream, or
    * undefined if no session completed in time.
    */
   #syncWithMember({ by }: Run, done: (member: Peer | undefined) => void): void {
@@ -131,7 +131,7 @@ export class Resync implements Part {
   }
 
   /**
-   * Aborts running sessions: results based on the old causal context are invalid for the new one.
+   * Aborts running sessions: results based on the old causal context are invalid after its reset.
    */
   #abortSessions(): void {
     for (const peer of this.#host.peers.values()) peer.session?.fail('resync', this.#host.now())
