@@ -51,8 +51,8 @@ export interface PeerLinksHost extends SessionsHost {
   neighbours: NeighbourTracker
   recent: RecentDots
   /**
-   * The id that tells this map from unrelated maps. Undefined if the cluster has a shared network
-   * key, because the cluster id then serves that purpose.
+   * The random id that tells this map from unrelated maps. Undefined if the cluster has a shared
+   * network key, because the cluster id then serves that purpose.
    */
   identity: MapIdentity | undefined
   format: FormatSwitch

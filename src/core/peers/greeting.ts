@@ -58,8 +58,8 @@ export class Greeting {
   readonly #nonces = new Nonces()
 
   /**
-   * @param identity the id of this map; undefined if the cluster has a shared network key, because
-   * the cluster id then tells maps apart
+   * @param identity the random id that tells this map from unrelated maps; undefined if the cluster
+   * has a shared network key, because the cluster id then serves that purpose
    */
   constructor(options: EngineOptions, identity: MapIdentity | undefined, host: GreetingHost) {
     this.#options = options

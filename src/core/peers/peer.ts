@@ -94,7 +94,10 @@ export class Peer {
   hello: Hello | undefined
   /** Ids of the `greet` requests that wait for the hello. */
   greetRequests: number[] = []
-  /** The map id in the last hello sent to the peer. If the id changes, the hello is sent again. */
+  /**
+   * The map identity (a random id that tells unrelated maps apart) in the last hello sent to the
+   * peer. If the identity changes, the hello is sent again.
+   */
   sentIdentity: string | undefined
   /** The deadline for the peer's hello, in monotonic time. */
   helloBy: number

@@ -5,9 +5,9 @@
  * - the tombstone of a counter reset, while an increment from before the reset remains. The
  *   increment would count again.
  *
- * A writable replica rewrites such an item under a new dot (E9 keep-last-record, K19
- * keep-needed-tombstone). A read-only leaf cannot write, so it retains the removed item for as long
- * as the item is needed (L7 defer-early-removals).
+ * A writable replica rewrites such an item under a new dot (E9 keep-last-record,
+ * K19 keep-needed-tombstone). A read-only leaf cannot write, so it retains the removed item for as
+ * long as the item is needed (L7 defer-early-removals).
  *
  * The replica excludes retained items from digests and from further removals. After a restart they
  * are ordinary items until anti-entropy removes them again.
