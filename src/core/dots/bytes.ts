@@ -10,7 +10,10 @@ import { bytesOfLatin1, hexOfLatin1, latin1At } from '../../util/latin1.ts'
 /** The identity of one run of a daemon: a binary string of 16 bytes. */
 export type ActorId = string
 
-/** Up to this length a loop beats `latin1At`: V8 keeps such short concatenations flat. */
+/**
+ * Up to this length, concatenating characters is faster than `latin1At`, because V8 keeps such
+ * short strings flat.
+ */
 const SHORT_BYTES_MAX = 12
 /** Up to this length, typical of keys and actors, a loop beats `bytesOfLatin1`. */
 const LOOP_BYTES_MAX = 64
@@ -45,7 +48,10 @@ export function fromHex(hex: string): string | undefined {
   return toBinary(fromString(hex.toLowerCase(), 'base16'))
 }
 
-/** Unrolled for 16 bytes, the length of an actor or a hash: twice as fast as `latin1At`. */
+/**
+ * Converts 16 bytes (an actor id or a hash) to a binary string. Unrolled, which is twice as fast as
+ * `latin1At`.
+ */
 function toBinary16(b: Uint8Array, at: number): string {
   return String.fromCharCode(
     b[at]!,

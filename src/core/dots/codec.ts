@@ -18,6 +18,7 @@ type Bytes = Uint8Array<ArrayBuffer>
 /** Maximum number of dots in one list of a message. A longer list is malformed. */
 export const DOTS_MAX = 131_072
 
+/** The actors of a message that is being encoded. Dots refer to them by index. */
 export class ActorTable {
   readonly actors: Bytes[] = []
   readonly arena = new Arena()
@@ -49,7 +50,10 @@ export function decodeActors(actors: readonly Uint8Array[]): ActorId[] | undefin
   return actors.map(toBinary)
 }
 
-/** An absent field has no dots. Undefined if the bytes are malformed. */
+/**
+ * Decodes a list of dots from a protobuf field, using the actor table of its message. Returns an
+ * empty list if the field is absent, and undefined if the bytes are malformed.
+ */
 export function decodeDots(
   bytes: Uint8Array | undefined,
   actors: readonly ActorId[],

@@ -2,13 +2,13 @@
  * The causal context: every dot that this replica has seen. It is a version vector with gaps:
  * intervals of counters for each actor. The context normally only grows, because a replica that
  * forgot a dot would mistake a removed item for a new one. Dots are forgotten on purpose in two
- * cases, so that peers resend their items: when a read-only replica resyncs (L8 reader-divergence),
- * and when an expiry is revoked (E19 tentative-removal).
+ * cases, so that peers resend their items: when a read-only leaf resyncs (L8 reader-divergence),
+ * and when a purge by a wrong clock is undone (E19 tentative-removal).
  *
- * To save memory, the context has two tiers. `open` holds the actors that changed recently or have
- * gaps. Actors whose dots are exactly 1..head move in batches to `packed`, an immutable table that
- * is replaced as a whole. If an actor is in both, `open` takes precedence. A snapshot shares
- * `packed` and copies `open`.
+ * To save memory, the context has two tiers. The mutable tier, `open`, has the actors that changed
+ * recently or have gaps. Actors without gaps move in batches to `packed`, a compact version vector
+ * that is immutable and replaced as a whole. If an actor is in both tiers, `open` takes precedence.
+ * A snapshot shares `packed` and copies `open`.
  *
  * Each actor has a keyed hash of its id and its canonical intervals. The hash of a context is their
  * sum, taken as four 32-bit words, each modulo 2^32. So the hash depends only on the set of dots,
@@ -25,13 +25,14 @@ import { bucketOf, BUCKETS, PackedHeads } from './packed-heads.ts'
 export { bucketOf, BUCKETS } from './packed-heads.ts'
 
 /**
- * Actors without gaps are moved from `open` to `packed` once their number exceeds both this count
- * and the fraction `PACKABLE_PART` of the packed actors.
+ * Actors whose counters have no gaps are moved from the Maps to the compact version vector in
+ * batches. A batch must exceed this count, and also `GAPLESS_ACTORS_SHARE` of the vector.
  */
 const PACKABLE_MAX = 1024
 /**
- * An actor in `open` takes about 150 bytes. So allowing 1/64 as many as in `packed` adds 2.3 bytes
- * per packed actor, and keeps the total cost of rebuilding `packed` linear.
+ * Each batch of actors that joins the compact version vector must exceed this fraction of its size,
+ * which keeps the total cost of rebuilds linear. Until then an actor takes about 150 bytes in a
+ * Map, an overhead of 2.3 bytes per actor in the vector.
  */
 const PACKABLE_PART = 1 / 64
 /** Maximum number of actors with a pending hash update. Bounds memory during a long pull. */
@@ -42,9 +43,11 @@ const DIRTY_MAX = 4096
  */
 const ENCODED_MAX = 16
 
-/** Memory cost of a packed actor, of an open actor, and of each interval of an open actor. */
+/** Memory of one actor in the compact version vector: its id and its highest counter. */
 const PACKED_ACTOR_BYTES = 24
+/** Memory of one actor's entry in a Map, without its intervals. */
 export const OPEN_ACTOR_BYTES = 134
+/** Memory of one interval of counters. */
 export const INTERVAL_BYTES = 16
 
 const LANES = 4
@@ -59,13 +62,18 @@ interface Encoded {
 
 type OpenBucket = Map<ActorId, Intervals>
 
-/** The read-only interface shared by a context and its snapshots. */
+/** The read-only interface shared by a causal context and its snapshots. */
 export abstract class ContextView implements Iterable<[ActorId, Intervals]> {
-  /** Indexed by bucket. */
+  /**
+   * The mutable tier of the context: the seen counters of actors that changed recently or have
+   * gaps. There is one Map for each bucket (first byte of the actor id).
+   */
   protected open: (OpenBucket | undefined)[]
+  /** The immutable tier of the context: the highest counter of each actor that has no gaps. */
   protected packed: PackedHeads
   protected dotCount: number
   protected missingCount: number
+  /** The number of actors in each bucket. */
   protected readonly actorCounts: Uint32Array
 
   constructor(from?: ContextView) {
@@ -79,7 +87,7 @@ export abstract class ContextView implements Iterable<[ActorId, Intervals]> {
     this.actorCounts = from === undefined ? new Uint32Array(BUCKETS) : from.actorCounts.slice()
   }
 
-  /** Number of dots. */
+  /** The number of dots in the context. */
   get dots(): number {
     return this.dotCount
   }
@@ -89,11 +97,12 @@ export abstract class ContextView implements Iterable<[ActorId, Intervals]> {
     return this.missingCount
   }
 
-  /** Number of actors. */
+  /** The number of actors in the context. */
   get actors(): number {
     return this.actorCounts.reduce((sum, count) => sum + count, 0)
   }
 
+  /** The number of actors in a bucket, that is, with this first byte in their id. */
   actorsIn(bucket: number): number {
     return this.actorCounts[bucket]!
   }
@@ -104,7 +113,7 @@ export abstract class ContextView implements Iterable<[ActorId, Intervals]> {
     return counter >= 1 && counter <= this.packed.headOf(actor)
   }
 
-  /** `EMPTY` if the actor was never seen. */
+  /** The seen counters of an actor. Empty if the actor was never seen. */
   get(actor: ActorId): Intervals {
     const open = this.open[bucketOf(actor)]?.get(actor)
     if (open !== undefined) return open
@@ -130,6 +139,7 @@ export abstract class ContextView implements Iterable<[ActorId, Intervals]> {
     }
   }
 
+  /** Yields each actor whose id begins with the byte `bucket`, with its seen counters. */
   *bucket(bucket: number): Generator<[ActorId, Intervals], undefined> {
     const open = this.open[bucket]
     const end = this.packed.start(bucket + 1)
@@ -141,23 +151,33 @@ export abstract class ContextView implements Iterable<[ActorId, Intervals]> {
   }
 }
 
-/** The state of a context at one moment. */
+/** An immutable copy of a causal context. */
 export class ContextSnapshot extends ContextView {}
 
 export class Context extends ContextView {
   readonly #hash: (bytes: Uint8Array) => Uint8Array
-  /** Number of gapless actors in `open`, which are ready to be packed. */
+  /** The number of actors that have no gaps and wait to be moved to the compact version vector. */
   #packable = 0
   #openBytes = 0
-  /** Actors with a pending hash update, mapped to the intervals that the sums still reflect. */
+  /**
+   * The context's hash is updated lazily. For each actor that has changed since the last update,
+   * this Map has the old counters, whose hash must be subtracted.
+   */
   readonly #dirty = new Map<ActorId, Intervals>()
-  /** A ring buffer that caches recent encodings. `#encodedNext` is the next slot to overwrite. */
+  /**
+   * A ring buffer that caches the latest results of `encode`: an actor's dots as bytes and hash.
+   */
   readonly #encoded: Encoded[] = []
   #encodedNext = 0
   readonly #sums = new Int32Array(BUCKETS * LANES)
   readonly #total = new Int32Array(LANES)
 
-  /** @param hash keyed, 16 bytes long, and the same on all replicas that compare their contexts */
+  /**
+   * Creates an empty causal context.
+   *
+   * @param hash a keyed hash function with a 16-byte result. Replicas that compare their contexts
+   * must use the same key.
+   */
   constructor(hash: (bytes: Uint8Array) => Uint8Array) {
     super()
     this.#hash = hash
@@ -176,7 +196,9 @@ export class Context extends ContextView {
     this.grow(actor, intervals.union(this.get(actor), seen))
   }
 
-  /** Sets the seen dots of an actor. `after` must be a superset of its current dots. */
+  /**
+   * Replaces the seen counters of an actor with `superset`, which must include all current ones.
+   */
   grow(actor: ActorId, after: Intervals): void {
     const before = this.get(actor)
     const gained = intervals.count(after) - intervals.count(before)
@@ -189,7 +211,10 @@ export class Context extends ContextView {
       this.#packGaplessActors()
   }
 
-  /** Removes all dots of some actors. Rebuilds the context, because `packed` is immutable. */
+  /**
+   * Removes all dots of the given actors. Rebuilds the whole context, because its compact version
+   * vector is immutable.
+   */
   remove(actors: { has(actor: ActorId): boolean }): void {
     const others = [...this].filter(([actor]) => !actors.has(actor))
     this.open.fill(undefined)
@@ -210,7 +235,7 @@ export class Context extends ContextView {
     return int32sToBigEndian(this.#total)
   }
 
-  /** The hash of each bucket, truncated to 8 bytes: the first two 32-bit words of its sum. */
+  /** The concatenated hashes of all buckets of actors. Each is truncated to its first 8 bytes. */
   bucketHashes(): Uint8Array<ArrayBuffer> {
     this.#updateHashes()
     const lanes = this.#sums.filter((_, i) => i % LANES < BUCKET_HASH_BYTES / 4)
@@ -218,8 +243,8 @@ export class Context extends ContextView {
   }
 
   /**
-   * Returns the canonical encoding of an actor's dots and its keyed hash, which is the actor's term
-   * in the context hash.
+   * Returns the canonical encoding of an actor's dots, and its keyed hash. The hash of the context
+   * is the sum of these hashes.
    */
   encode(actor: ActorId, set: Intervals): Encoded {
     for (const known of this.#encoded) {
@@ -267,7 +292,7 @@ export class Context extends ContextView {
     this.#packable = 0
   }
 
-  /** Applies the pending hash updates of the dirty actors. */
+  /** Brings the context's hash up to date with the actors that have changed. */
   #updateHashes(): void {
     for (const [actor, before] of this.#dirty) {
       this.#addToHashSums(actor, before, -1)

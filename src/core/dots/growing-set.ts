@@ -8,8 +8,8 @@ import * as intervals from './intervals.ts'
 import type { Intervals } from './intervals.ts'
 
 /**
- * Capacity of the insert buffer. Each insert copies the buffer, which at this size costs less than
- * the rest of processing a dot.
+ * Capacity of the insert buffer, in interval endpoints. Each insert copies the buffer, which at
+ * this size costs less than the rest of processing a dot.
  */
 const RECENT_MAX = 1024
 
@@ -52,7 +52,6 @@ export class MutableIntervalSet {
 export class MutableDotSet implements Iterable<[ActorId, Intervals]> {
   readonly #sets = new Map<ActorId, MutableIntervalSet>()
 
-  /** Number of actors. */
   get size(): number {
     return this.#sets.size
   }
@@ -71,7 +70,7 @@ export class MutableDotSet implements Iterable<[ActorId, Intervals]> {
     return this.#sets.get(actor)?.covers(counter) === true
   }
 
-  /** Greatest counter of an actor; 0 if there is none. */
+  /** An actor's highest counter in this set; 0 if the set has no dot of the actor. */
   head(actor: ActorId): number {
     return this.#sets.get(actor)?.head ?? 0
   }

@@ -50,7 +50,7 @@ export function covers(set: Intervals, n: number): boolean {
   return at < set.length && set[at]! <= n
 }
 
-/** Greatest member; 0 if the set is empty. */
+/** The highest counter in the set; 0 if the set is empty. */
 export function head(set: Intervals): number {
   return set.length === 0 ? 0 : set[set.length - 1]!
 }
@@ -78,8 +78,8 @@ export function equals(a: Intervals, b: Intervals): boolean {
 }
 
 /**
- * Returns the set with [from, to] added, or the same list if it already covers that range. `from` >
- * `to` adds nothing.
+ * Returns the set with [from, to] added. Returns the same list if the set already covers the range,
+ * or if the range is empty.
  */
 export function addRange(set: Intervals, from: number, to: number): Intervals {
   if (from > to) return set
@@ -197,7 +197,10 @@ export function encodeIntervals(set: Intervals): Uint8Array<ArrayBuffer> {
   return packNumbers(steps)
 }
 
-/** `undefined` if the bytes are not a canonical encoding. Empty input is the empty set. */
+/**
+ * Decodes a set of counters. Returns undefined if the bytes are not a canonical encoding. Empty
+ * input is the empty set.
+ */
 export function decodeIntervals(bytes: Uint8Array): Intervals | undefined {
   if (hasPaddedVarint(bytes)) return undefined
   const steps = unpackNumbers(bytes, bytes.length)

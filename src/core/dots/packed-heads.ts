@@ -1,7 +1,7 @@
 /**
- * An immutable table of actors whose dots are exactly 1..head, sorted by actor. Each takes 24
- * bytes: the id as four 32-bit words, and the head as a double. A million such actors must fit in
- * memory, and a Map would take five times as much.
+ * A compact, immutable version vector, sorted by actor. It is for actors whose seen counters run
+ * from 1 without a gap. Each takes 24 bytes: the id as four 32-bit words, and the highest counter
+ * as a double. A million such actors must fit in memory, and a Map would take five times as much.
  */
 import type { ActorId } from './bytes.ts'
 import { ACTOR_BYTES } from './dot.ts'
@@ -20,7 +20,7 @@ export class PackedHeads {
 
   readonly #ids: Uint32Array
   readonly #heads: Float64Array
-  /** Start position of each bucket, plus a sentinel for the end of the last bucket. */
+  /** The index of each bucket's first actor, plus a sentinel for the end of the last bucket. */
   readonly #starts = new Uint32Array(BUCKETS + 1)
 
   private constructor(ids: Uint32Array, heads: Float64Array) {
@@ -38,7 +38,7 @@ export class PackedHeads {
     return this.#heads.length
   }
 
-  /** First position of a bucket. It ends where `bucket + 1` begins. */
+  /** The index of a bucket's first actor. The bucket ends where `bucket + 1` begins. */
   start(bucket: number): number {
     return this.#starts[bucket]!
   }
@@ -73,15 +73,15 @@ export class PackedHeads {
     return this.#heads[position]!
   }
 
-  /** 0 if the actor is not in the table. */
+  /** The highest counter of an actor; 0 if the actor is not in this version vector. */
   headOf(actor: ActorId): number {
     const position = this.#binarySearch(actor)
     return position < 0 ? 0 : this.#heads[position]!
   }
 
   /**
-   * Returns a copy of the table with these heads inserted or replaced. `updates` must be sorted by
-   * actor.
+   * Returns a copy of this version vector with the given entries inserted or replaced. `updates`
+   * must be sorted by actor.
    */
   with(updates: readonly (readonly [ActorId, number])[]): PackedHeads {
     const positions = updates.map(([actor]) => this.#binarySearch(actor))
@@ -107,9 +107,7 @@ export class PackedHeads {
     return new PackedHeads(ids, heads)
   }
 
-  /**
-   * Binary search. Returns the actor's position, or the bitwise complement of its insertion point.
-   */
+  /** Returns the actor's index, or the bitwise complement of its insertion point. */
   #binarySearch(actor: ActorId): number {
     const ids = this.#ids
     const a = actorIdWord(actor, 0)
@@ -130,7 +128,10 @@ export class PackedHeads {
   }
 }
 
-/** Big-endian words, so that they have the same order as the bytes. */
+/**
+ * Reads one of the four 32-bit words of an actor id. Big-endian, so that ids sort by words as they
+ * do by bytes.
+ */
 function actorIdWord(actor: ActorId, word: number): number {
   const at = word * 4
   return (

@@ -7,20 +7,20 @@ import type { ActorId } from './bytes.ts'
 
 export interface Writer {
   actor: ActorId
-  /** The greatest counter used so far. */
+  /** The sequence number of the latest dot that this actor has allocated. */
   head: number
   /**
-   * For each counter (a key, hash field or score), the sequence number of this actor's latest
-   * increment (K7 shard-continuity).
+   * An LRU cache: for each incremented value (a counter, hash field or score), by internal key, the
+   * sequence number of the dot of this actor's latest increment (K7 shard-continuity).
    */
   counted?: Map<string, number>
-  /** Total length of the keys of `counted`. */
+  /** Total length of the keys in the cache of latest increments (`counted`). */
   countedBytes?: number
 }
 
 /**
- * Capacity of the LRU cache `counted`. After an eviction, the next increment of that counter at
- * worst starts a new counter shard.
+ * Capacity of the cache of latest increments. If a CRDT counter's entry is evicted, its next
+ * increment at worst starts a new counter shard.
  */
 const COUNTED_MAX = 65_536
 const COUNTED_BYTES_MAX = 2 * 1024 * 1024

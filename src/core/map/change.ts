@@ -1,9 +1,9 @@
 /**
  * A change: everything that one commit does to the replica, computed before it is written to disk.
  *
- * It is a copy-on-write view of the replica in which later operations see earlier ones, so many
- * mutations, deltas and chunks can share one atomic batch. `apply` updates the replica only after
- * the batch is in the store, so a failed commit needs no rollback.
+ * A change is a copy-on-write view of the replica in which later operations see earlier ones. So
+ * many local writes, deltas and pulled chunks can share one atomic batch. `apply` updates the
+ * replica only after the batch is in the store, so a failed commit needs no rollback.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -30,17 +30,17 @@ import { groupRangesByActor, dotToRange } from '../dots/codec.ts'
 
 export class Change {
   readonly replica: Replica
-  /** Wall clock, milliseconds. */
+  /** The wall-clock time of this change, in milliseconds. */
   readonly wall: number
   readonly added = new Set<Item>()
   readonly removed = new Set<Item>()
   /**
-   * The cause of each removal, where known (E17 lost-extension-alarm): a local or remote command,
-   * or a peer's garbage collection.
+   * The cause of each removal, where known: a client's command on any daemon, or a peer's garbage
+   * collection (E17 lost-extension-alarm).
    */
   readonly removers = new Map<Item, 'command' | 'collector'>()
   readonly #seen = new MutableDotSet()
-  /** Dots whose removal is known only from a peer's report (`hearsay-dots.ts`). */
+  /** Dots whose removal is known only from a peer's report, and not from the delete itself. */
   readonly hearsay = new MutableDotSet()
   readonly subkeys: SubkeyChanges
   readonly watermarks: WatermarkChange
@@ -59,10 +59,12 @@ export class Change {
   #hasFormat2 = false
   #touched = false
   #forgetsDeadDots = false
-  /** Set inside `admitAsBatch` when the whole write or pull has passed the memory check. */
+  /**
+   * True while the items of a write or pull are added that has passed the memory check as a whole.
+   */
   #hasRoom = false
   /**
-   * Whether a held item was replaced by a conflicting item with the same dot (R14 dot-conflict).
+   * Whether a stored item was replaced by a different item with the same dot (R14 dot-conflict).
    */
   #hasDotConflict = false
   #seenAfter: ReadonlyMap<ActorId, Intervals> | undefined
@@ -76,7 +78,7 @@ export class Change {
     this.watermarks = new WatermarkChange(replica.watermarks, this)
   }
 
-  /** Approximate memory of the held items after this change. */
+  /** Approximate memory of the stored items and their indexes after this change. */
   get bytes(): number {
     return this.replica.bytes + this.#growth
   }
@@ -87,8 +89,8 @@ export class Change {
   }
 
   /**
-   * The storage format after this change. A peer's format 2 item can arrive before the message that
-   * announces the fleet's switch to format 2.
+   * The data format version after this change. A peer's item in data format 2 can arrive before the
+   * message that announces the cluster's switch to that format.
    */
   get format(): Format {
     return this.#hasFormat2 ? 2 : this.replica.format
@@ -103,7 +105,7 @@ export class Change {
     return this.#seen.covers(actor, counter) || this.replica.context.covers(actor, counter)
   }
 
-  /** Greatest counter seen of an actor; 0 if there is none. */
+  /** An actor's highest counter in the causal context after this change; 0 if there is none. */
   head(actor: ActorId): number {
     const before = intervals.head(this.replica.context.get(actor))
     return Math.max(before, this.#seen.head(actor))
@@ -116,7 +118,7 @@ export class Change {
     return item !== undefined && !this.removed.has(item) ? item : undefined
   }
 
-  /** Held items of a key after this change, the winner first. */
+  /** The stored items of a key after this change, the winner first. */
   siblings(key: string): Item[] {
     const before = this.replica.findSiblings(key)
     const added = this.#addedByKey.get(key)
@@ -128,15 +130,18 @@ export class Change {
       : [...kept, ...added].sort(compareWinnerFirst)
   }
 
-  /** Whether a peer's item fits the memory limit: see `MemoryBound.admits`. */
+  /**
+   * Whether a peer's item fits the memory limit. If not, the item is recorded as skipped. For the
+   * callbacks, see `MemoryLimiter.admitOrSkipItem`.
+   */
   admits(item: Item, replaced: () => readonly Item[], replaceable = replaced): boolean {
     if (this.exceedsHardLimit(item)) return false
     return this.#hasRoom || this.replica.memory.admits(this, item, replaced, replaceable)
   }
 
   /**
-   * Whether a peer's item exceeds the hard limit of a named map and must be skipped
-   * (N4 map-isolation).
+   * Whether a peer's item must be skipped because it exceeds a hard limit on map size or siblings.
+   * Only named maps, which untrusted daemons may write, have such limits (N4 map-isolation).
    */
   exceedsHardLimit(item: Item): boolean {
     const { replica } = this
@@ -146,9 +151,9 @@ export class Change {
   }
 
   /**
-   * Checks the memory limit once for a group of a peer's items, then calls `take` to add them. If
-   * the group fits as a whole, no item is skipped just because it precedes the removals that make
-   * room for it.
+   * Checks the memory limit once for a batch of a peer's items, net of the items that they
+   * supersede, then calls `addItems`. A check of each item alone could reject an item although a
+   * later removal in the batch frees enough memory.
    */
   admitAsBatch(items: readonly Item[], replaced: () => readonly Item[], take: () => void): void {
     const unseen = items.filter(({ actor, counter }) => !this.covers(actor, counter))
@@ -162,14 +167,14 @@ export class Change {
     this.#seen.addRange(actor, from, to)
   }
 
-  /** The actors whose dots this change has marked so far. */
+  /** The actors for which this change has added dots to the causal context so far. */
   seenActors(): Iterable<ActorId> {
     return this.#seen.actors()
   }
 
   /**
-   * The resulting context of each actor that this change touches. Cached, so read it only when the
-   * change is complete.
+   * The new causal context entry of each actor that this change affects. The result is cached, so
+   * read it only after the last operation on the change.
    */
   get seenAfter(): ReadonlyMap<ActorId, Intervals> {
     return (this.#seenAfter ??= this.#forgetsDeadDots ? this.#heldDots() : this.#changedDots())
@@ -204,8 +209,8 @@ export class Change {
   }
 
   /**
-   * Resets the context to exactly the dots of the held items, so that peers resend everything else
-   * (L8 reader-divergence).
+   * Resets the causal context to exactly the dots of the stored items, so that peers resend
+   * everything else (L8 reader-divergence).
    */
   forgetDeadDots(): void {
     this.#forgetsDeadDots = this.#touched = true
@@ -217,7 +222,8 @@ export class Change {
   }
 
   /**
-   * The dots of the items held after this change. Known actors without items map to the empty set.
+   * The dots of the items stored after this change. An actor that is in the causal context but has
+   * no items maps to the empty set.
    */
   #heldDots(): Map<ActorId, Intervals> {
     const stay = [...this.replica.fromDot('', 0)].filter((item) => !this.removed.has(item))
@@ -267,7 +273,9 @@ export class Change {
     byDot.set(item.counter, item)
   }
 
-  /** Removes a held item. Its dot stays in the context, which is what marks it as removed. */
+  /**
+   * Removes a stored item. Its dot stays in the causal context, which marks the item as removed.
+   */
   remove(item: Item): void {
     if (this.removed.has(item)) return
     this.#growth -= estimateItemBytes(item)
@@ -281,7 +289,7 @@ export class Change {
     this.#addedByDot.get(item.actor)!.delete(item.counter)
   }
 
-  /** Undoes the removal of an item that the replica holds (L7 defer-early-removals). */
+  /** Undoes this change's removal of an item that the replica stores (L7 defer-early-removals). */
   restore(item: Item): void {
     invariant(
       this.removed.delete(item),
@@ -293,7 +301,7 @@ export class Change {
     this.#dropped.delete(item)
   }
 
-  /** Replaces a held item with a conflicting item that has the same dot (R14 dot-conflict). */
+  /** Replaces a stored item with a different item that has the same dot (R14 dot-conflict). */
   replace(own: Item, other: Item): void {
     invariant(
       own.actor === other.actor && own.counter === other.counter,
@@ -306,15 +314,15 @@ export class Change {
   }
 
   /**
-   * Removes a held item when no superseding mutation is known. The item is cached, so that a
-   * conflict on its dot can still be detected (`dropped.ts`).
+   * Removes a stored item when no superseding mutation is known. The item goes into the cache of
+   * recently removed items, so that a different item with the same dot can still be detected.
    */
   drop(item: Item): void {
     this.remove(item)
     this.#dropped.add(item)
   }
 
-  /** Drops an expired item. It is already hidden from readers, so watchers are not notified. */
+  /** Removes an expired item. Reads already hide it, so watchers are not notified. */
   purge(item: Item): void {
     this.drop(item)
     this.#purged.add(item)
@@ -345,8 +353,9 @@ export class Change {
   }
 
   /**
-   * Records a peer's delete of `key`, so that watchers get its event in write order. The delete may
-   * have superseded a newer value than the one that this replica stored.
+   * Records a peer's delete of `key`, so that watchers get its event in write order. The removal
+   * log is not enough for that: it omits a delete whose superseded value never reached this
+   * replica.
    */
   noteDelete({ actor, counter }: Dot, key: string): void {
     this.#deletes.push({ actor, counter, key })
@@ -380,11 +389,12 @@ export class Change {
   }
 
   /**
-   * The plain string that can replace `removed` in place. Requires that the key has no other item
-   * before or after this change.
+   * Returns the added item that overwrites `removed`, if both are string values and each is the
+   * only item of the key. Such an overwrite can reuse the old item's slot in the key index.
    */
   #findInPlaceSuccessor(removed: Item): Item | undefined {
-    // After a dot conflict, an item of another key may still occupy the new item's dot.
+    // After a dot conflict, the new item may share its dot with a removed item of another key. The
+    // index by dot cannot store both, so all removals must precede the inserts.
     if (this.#hasDotConflict) return undefined
     const added = this.#addedByKey.get(removed.key)
     if (added?.length !== 1 || !isPlainString(removed) || !this.replica.isAlone(removed))
@@ -393,14 +403,18 @@ export class Change {
   }
 
   /**
-   * The internal keys whose items were rewritten without a visible change. Cached, so read it only
-   * when the change is complete, and before `apply`.
+   * The internal keys with a no-op rewrite: their items got new dots, but their values are
+   * unchanged. The result is cached, so read it only after the last operation on the change, and
+   * before `apply`.
    */
   get renewed(): ReadonlySet<string> {
     return (this.#renewed ??= findKeysRewrittenWithSameValue(this))
   }
 
-  /** Added items and known deletes, in write order. Cached like `renewed`. */
+  /**
+   * The puts of this change, and those of its deletes whose dots are known, in write order. The
+   * result is cached, so read it only after the last operation on the change, and before `apply`.
+   */
   get mutations(): readonly KeyMutation[] {
     return (this.#mutations ??= sortInWriteOrder(
       [...this.added, ...this.#removals, ...this.#deletes],
@@ -409,9 +423,9 @@ export class Change {
   }
 
   /**
-   * Keys whose visible value may have changed, in write order; removals without a known delete come
-   * last. Omits the removal of items that had expired by `expiredUntil`, which watchers already
-   * know. Call it before `apply`.
+   * The keys whose visible value may have changed, in write order. A key comes last if it lost an
+   * item to a mutation whose dot is unknown. The removal of an item that had expired by
+   * `expiredUntil` is ignored, because watchers were already notified. Call this before `apply`.
    */
   keysChanged(expiredUntil = -Infinity): Set<string> {
     const gone = new Set<string>()

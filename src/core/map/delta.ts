@@ -20,9 +20,12 @@ export interface Delta {
   supersedes: readonly Dot[]
   /** If the item is too large for gossip and only announced: its encoded size in bytes. Else 0. */
   announcedBytes: number
-  /** A delete by garbage collection, not by a client (E17 lost-extension-alarm). */
+  /** Whether this is a delete by garbage collection, not by a client (E17 lost-extension-alarm). */
   isCollected?: boolean
-  /** The write that this delta belongs to. Absent if the writer's release has no write ordering. */
+  /**
+   * The write that this delta belongs to. Absent if the writer runs an old release that does not
+   * order writes.
+   */
   write?: WriteSpan | undefined
   /**
    * Only in a daemon's first delta after a restart: its last dot before the restart
@@ -50,9 +53,8 @@ export function applyDeltas(
       for (const delta of deltas) unexplained += applyDelta(change, delta)
     })
   }
-  // Having seen every dot does not prove that the write was fully applied. Suppose a delta is
-  // skipped for lack of memory, and a later delta supersedes its item. The skipped delta's dot is
-  // then seen, but its removals are missing.
+  // Checking the dots is not enough. If delta A is skipped for lack of memory and a later delta
+  // supersedes A's item, then A's dot counts as seen although A was never applied.
   const isComplete =
     change.replica.memory.itemsLeftOut === skippedBefore &&
     deltas.every(({ dot }) => change.covers(dot.actor, dot.counter))
@@ -62,10 +64,10 @@ export function applyDeltas(
 /**
  * Merges a delta received by gossip. The merge is commutative and idempotent.
  *
- * Returns the change in the number of mutations whose dot is seen but whose effect is not applied
- * (R13 removal-guard). Each write that the delta supersedes but that never arrived counts +1: that
- * write may have removed an item that is still stored here. If the delta is itself such a missed
- * write, arriving late, it counts -1.
+ * Returns the change in the number of missed writes: those whose dot is seen, but whose delta was
+ * never applied. The mass-removal guard allows for them, because each may have removed an item that
+ * is still stored here (R13 removal-guard). The number rises by one for each unseen dot that this
+ * delta supersedes. It falls by one if this delta is itself a missed write that arrives late.
  */
 export function applyDelta(change: Change, delta: Delta): number {
   // A delta that only announces a large item is not applied: otherwise the superseded values would

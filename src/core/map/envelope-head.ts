@@ -1,17 +1,18 @@
 /**
- * A fast decoder for the envelope fields that an `Item` keeps. It runs for every received or loaded
- * item, and `Envelope.decode` spends most of its time allocating subarrays.
+ * A fast decoder for the header of an encoded item: the fields that an `Item` keeps in memory. It
+ * runs for every received or loaded item. The generated protobuf decoder, `Envelope.decode`, would
+ * spend most of its time allocating subarrays.
  *
- * Invariant: it throws on exactly the inputs on which `Envelope.decode` throws, so the value of an
- * accepted item can always be decoded later.
+ * Invariant: both decoders throw on exactly the same inputs, so the value of an accepted item can
+ * always be decoded later.
  */
 import { reader } from 'protons-runtime'
 import type { Reader } from 'protons-runtime'
 import { sliceToBinary } from '../dots/bytes.ts'
 
 /**
- * The fields of `Envelope` in `wire/messages.proto`. Absent byte fields default to empty, except
- * `generation`.
+ * The fields of an encoded item (`Envelope` in `wire/messages.proto`), with only the lengths of
+ * `field` and `value`. Absent byte fields default to empty, except `generation`.
  */
 export class EnvelopeHead {
   actor = ''
@@ -30,8 +31,8 @@ export class EnvelopeHead {
 }
 
 /**
- * Longer than any valid key, actor id or generation id. These fields are truncated to this length,
- * so that a malformed envelope cannot allocate a large string.
+ * Decoded keys, actor ids and key generation ids are truncated to this length, so that a malformed
+ * item cannot allocate a large string. Every valid one is shorter.
  */
 const NAME_BYTES_READ = 8192
 

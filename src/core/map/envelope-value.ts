@@ -1,6 +1,6 @@
 /**
- * A fast path that locates the value in an envelope. The full decoder allocates a subarray for
- * every field, which costs more than the rest of a read.
+ * A fast path that locates the value in an encoded item. The full protobuf decoder allocates a
+ * subarray for every field, which costs more than the rest of a read.
  *
  * Unusual varints and tags, which no release writes, fall back to the full decoder, so that both
  * paths agree.
@@ -8,7 +8,7 @@
 
 const VARINT = 0
 const BYTES = 2
-/** The wire type of each field of `Envelope`, by its number. */
+/** The protobuf wire type of each field of an encoded item (`Envelope`), by field number. */
 // prettier-ignore
 const WIRE_TYPES = [
   undefined, BYTES, VARINT, VARINT, BYTES, BYTES, VARINT, VARINT, VARINT, BYTES, BYTES, BYTES, VARINT, VARINT,
@@ -20,8 +20,8 @@ const WIDE_BYTES_MAX = 8
 const NARROW_BYTES_MAX = 4
 
 /**
- * Returns a view of the value of the envelope at `bytes[start..end)`. Undefined if it has no value,
- * or needs the full decoder.
+ * Returns a view of the value in the encoded item at `bytes[start..end)`. Returns undefined if the
+ * item has no value, or needs the full protobuf decoder.
  */
 export function findValue(bytes: Uint8Array, start: number, end: number): Uint8Array | undefined {
   let valueStart = -1

@@ -1,21 +1,21 @@
 /**
- * The key length limit. From format 2 on, it is the same in every Redis database
+ * The key length limit. From data format 2 on, the limit is the same in every Redis database
  * (`data-types/keys/databases.ts`).
  */
 
 export const KEY_BYTES_MAX = 1024
 
 /**
- * Outside database 0, an internal key begins with one of these prefixes and the database number.
- * `OF_KEY` is for top-level keys. `OF_SUBKEY` is for subkeys (such as hash fields and set members),
- * whose names escape zero bytes.
+ * Outside Redis database 0, an internal key begins with one of these prefixes and the database
+ * number. `DB_KEY_PREFIX` is for top-level keys. `DB_SUBKEY_PREFIX` is for subkeys (such as hash
+ * fields and set members), in which zero bytes are escaped.
  */
 const OF_KEY = '\0\xff\0d'
 const OF_SUBKEY = '\0\xff\0\xff\xff\0\xffd'
 /** Length of the prefix `00 FF` that marks a subkey (such as a hash field), even in database 0. */
 const SUBKEY_MARK_BYTES = 2
 
-/** The length that counts towards `KEY_BYTES_MAX`: that of the same name in database 0. */
+/** The length that an internal key would have in database 0. `KEY_BYTES_MAX` limits this length. */
 export function lengthForKeyLimit(name: string): number {
   if (name.startsWith(OF_KEY)) return name.length - OF_KEY.length - 1
   return name.startsWith(OF_SUBKEY)
@@ -23,14 +23,14 @@ export function lengthForKeyLimit(name: string): number {
     : name.length
 }
 
-/** Whether a name is too long for format 1. */
+/** Whether an internal key is too long for data format 1, which counts the database prefix. */
 export function isTooLongForFormat1(name: string): boolean {
   return name.length > KEY_BYTES_MAX
 }
 
 /**
- * The error message for a key that is too long for format 1. `why` explains why the map still uses
- * that format.
+ * The error message for a key that is too long for data format 1. `why` explains why the map still
+ * uses that format.
  */
 export function keyTooLongMessage(why: string): string {
   return `outside of database 0, keys of nearly ${KEY_BYTES_MAX} bytes need format 2, but ${why}`

@@ -12,17 +12,17 @@ interface Keyed {
 const DIGIT_CHARACTERS = 3
 const CHARACTER_VALUES = 257
 /**
- * Each item is sorted as the number digit * POSITIONS + input index, which fits in the 53 bits of a
- * double.
+ * Each item is sorted as the number `digit * INDEX_RANGE + input index`, which fits in the 53 bits
+ * of a double.
  */
 const POSITIONS = 2 ** 28
 /**
- * The longest common prefix that one step skips. Without a limit, keys that are prefixes of each
- * other take cubic time.
+ * Each radix sort pass first skips the prefix that all its keys share, up to this many characters.
+ * Without a limit, keys that are prefixes of each other would take cubic time.
  */
 const LOOKAHEAD = 64
 
-/** Stable: items with the same key keep their order. */
+/** Sorts items by key. The sort is stable: items with the same key keep their order. */
 export function sortedByKey<T extends Keyed>(items: readonly T[]): readonly T[] {
   // Fast path: keys that contain a time or a serial number are often already sorted.
   if (items.every(({ key }, at) => at === 0 || items[at - 1]!.key <= key)) return items

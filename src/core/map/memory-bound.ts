@@ -15,8 +15,8 @@
  * always accepted.
  *
  * A leaf (an untrusted daemon with access to only some named maps) can make any item look exempt
- * from these limits, or like an overwrite. So a named map is *confined*: above twice the higher
- * limit it accepts no item at all, and its buffers are bounded in proportion to its size
+ * from these limits, or like an overwrite. So a named map also has hard limits: above twice the
+ * higher limit it accepts no item at all, and its buffers are bounded in proportion to its size
  * (N4 map-isolation).
  *
  * Rules: docs/internals/protocol.md#the-rules
@@ -28,18 +28,18 @@ import type { WriteRejection } from './refusal.ts'
 import { RequestMemory } from './request-memory.ts'
 import { SkippedItems } from './skipped-items.ts'
 
-/** The limits for local writes and for writes from peers, in the units of `Replica.bytes`. */
+/** The sizes in bytes to which local writes, and writes from peers, may grow a map. */
 export interface MemoryBounds {
   writes: number
   peers: number
 }
 
 /**
- * Called between the steps of a load, with the bytes that the next step will allocate. Throws if
- * the map does not fit.
+ * A callback that runs periodically while a map is loaded from disk, with the bytes that the loader
+ * will allocate next. Throws if the map does not fit in memory.
  */
 export type MemoryCheck = (bytesToCome?: number) => void
-/** Items or keys per load step. */
+/** How many items or keys are loaded from disk between two memory checks. */
 export const LOAD_STEP_ITEMS = 1024
 const READER_BYTES = { least: 2 ** 20, most: 2 ** 26 }
 
@@ -59,13 +59,19 @@ const PULL_AGAIN_MS = 5 * 60_000
  */
 const LOG_SHARE = 1 / 16
 const LISTED_MEMBERS_MAX = 5
-/** Skipped items are retried when the limit grows by this factor. Measurement noise is smaller. */
+/**
+ * Items that were skipped for lack of memory are fetched again once the map's size limit has grown
+ * by this factor. The limit follows measurements of free memory, whose noise is smaller.
+ */
 const RAISED_FACTOR = 1.25
-/** Minimum buffer size of a named map, so that ordinary messages fit however small the map is. */
+/**
+ * The floor for buffer limits that scale with a map's capacity, so that ordinary messages fit
+ * however small the map is.
+ */
 const BUFFER_BYTES_MIN = 1024 * 1024
 /**
- * Sibling limit in a named map: one per possible member. Updating a key costs time for each
- * sibling.
+ * The maximum number of siblings of a key in a map that untrusted daemons may write: one for each
+ * possible member of the cluster. Updating a key costs time for each sibling.
  */
 const CONFINED_SIBLINGS_MAX = 4096
 
@@ -78,11 +84,13 @@ export class MemoryBound {
   /** The size limit for writes from peers at the time when an item was last skipped. */
   #boundWhenFull = Infinity
   /**
-   * Whether the hard limits apply. True for a named map, which untrusted leaf daemons may write.
+   * Whether the map's size, its buffers and the siblings of a key have limits from which nothing is
+   * exempt. True for every map but `default`, because untrusted daemons may write those maps.
    */
   isConfined = false
-  /** Counters since startup. */
+  /** The number of local writes rejected for lack of memory since startup. */
   writesRefused = 0
+  /** The number of peers' items skipped for lack of memory since startup. */
   itemsLeftOut = 0
   /** The bytes that the latest rejected write would have added to the map. */
   refusedBytes = 0
@@ -95,8 +103,8 @@ export class MemoryBound {
   }
 
   /**
-   * The size limit of each log of deletions. Such a log grows as the map shrinks, so without a
-   * limit deletes could consume the memory that they free.
+   * The size limit of each in-memory log, such as the change log and the removal log. These logs
+   * grow as keys are deleted, so without a limit deletes could consume the memory that they free.
    */
   get logBytes(): number {
     return LOG_SHARE * this.#bounds.writes
@@ -111,24 +119,24 @@ export class MemoryBound {
   }
 
   /**
-   * In a named map, the size limit that applies separately to the causal context, to the queue of
-   * received messages, and to staged changes. Other maps have no such limit.
+   * In a map that untrusted daemons may write, the size limit of each of these: the causal context,
+   * the queue of received messages, and the changes that cannot be applied yet. Otherwise Infinity.
    */
   get bufferBytes(): number {
     return this.isConfined ? Math.max(this.#bounds.writes, BUFFER_BYTES_MIN) : Infinity
   }
 
-  /** The bytes that local writes may still add to a map of size `bytes`. */
+  /** The bytes that local writes may still add to a map of size `mapBytes`. */
   room(bytes: number): number {
     return Math.max(0, this.#bounds.writes - bytes)
   }
 
-  /** The map's size limit for local writes. */
+  /** The map's size limit for local writes, in bytes. */
   get capacity(): number {
     return this.#bounds.writes
   }
 
-  /** The map's size limit for writes from peers. */
+  /** The map's size limit for writes from peers, in bytes. */
   get capacityForPeers(): number {
     return this.#bounds.peers
   }
@@ -139,16 +147,16 @@ export class MemoryBound {
   }
 
   /**
-   * Whether items from peers are being skipped for lack of memory, and none of them can be a TTL
-   * change (an item written by EXPIRE or PERSIST).
+   * Whether items from peers are being skipped for lack of memory, and it is certain that no TTL
+   * change (an item written by EXPIRE or PERSIST) was skipped.
    */
   get isSkippingOnlyValues(): boolean {
     return this.isSkippingItems && !this.skipped.mayHaveRecords
   }
 
   /**
-   * Returns `MEMORY_FULL` if a local write does not fit. The exact `growth` needs a lookup of every
-   * key, so it is only called near the limit.
+   * Returns `MEMORY_FULL` if a local write does not fit. `exactGrowthBytes` must look up every key
+   * of the write, so it is called only if the upper estimate, `growthBytesMax`, does not fit.
    */
   refusalFor(
     change: Sized,
@@ -171,9 +179,9 @@ export class MemoryBound {
   }
 
   /**
-   * Whether a peer's item fits the memory limit; if not, the item is recorded as skipped.
-   * `replaced` returns the local items that the new item is known to supersede. `replaceable`
-   * returns those that it might supersede; only a later pull can tell.
+   * Returns whether a peer's item fits the memory limit. If not, records the item as skipped.
+   * `superseded` returns the local items that the new item is known to supersede. `maybeSuperseded`
+   * returns those that it might supersede, which only a later pull can tell.
    */
   admits(
     change: Sized,
@@ -193,8 +201,9 @@ export class MemoryBound {
   }
 
   /**
-   * Whether a peer's item exceeds a hard limit of a named map; if so, it is recorded as skipped. No
-   * item is exempt. `siblings` is the number of items of its key.
+   * Whether a peer's item would exceed twice the map's size limit, or the sibling limit. If so,
+   * records the item as skipped. This check also applies to items that are exempt from the normal
+   * memory limit. `siblingCount` is the number of items that the key already has.
    */
   exceedsHardLimit(change: Sized, item: Item, siblings: number): boolean {
     const ceiling = 2 * Math.max(this.#bounds.peers, BUFFER_BYTES_MIN)
@@ -210,7 +219,7 @@ export class MemoryBound {
     this.#boundWhenFull = this.#bounds.peers
   }
 
-  /** Whether all of these items fit together. Unlike `admits`, it records nothing as skipped. */
+  /** Whether all of these items fit the memory limit together. Records nothing as skipped. */
   fitsAll(change: Sized, items: readonly Item[], replaced: () => readonly Item[]): boolean {
     const size = items.reduce((bytes, item) => bytes + estimateItemBytes(item), 0)
     return this.#fits(change, size, replaced)
@@ -223,22 +232,24 @@ export class MemoryBound {
     return growth <= 0 || change.bytes + growth <= peers
   }
 
-  /** Whether a map of this size has room for an item that was skipped. */
+  /**
+   * Whether a map of this size has room for at least one item that was skipped for lack of memory.
+   */
   hasRoomForSkipped(bytes: number): boolean {
     return this.isSkippingItems && this.skipped.roomNeeded <= this.#bounds.peers - bytes
   }
 
   /**
-   * Lets the next pull fetch as many skipped items as now fit. `bytes` is the map's current size.
+   * Lets the next pull fetch the items that were skipped for lack of memory, as many as now fit.
    */
   releaseSkipped(bytes: number): void {
     this.skipped.release(this.#bounds.peers - bytes)
   }
 
   /**
-   * Whether a pull may start now. Pulls in which the peer would resend items that were skipped for
-   * lack of memory are rate-limited. `omitsSkipped`: the peer leaves out the items that the request
-   * lists as skipped.
+   * Whether a pull from a peer may start now. While the map is full, a pull is rate-limited if it
+   * would bring the same items that did not fit before. `peerOmitsSkipped` says whether the peer
+   * can leave out those items on request.
    */
   mayPull(bytes: number, mono: number, omitsSkipped: boolean): boolean {
     if (!this.isSkippingItems || (omitsSkipped && !this.skipped.hasOverflowed)) return true

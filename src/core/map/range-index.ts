@@ -23,8 +23,10 @@ interface Laned {
   readonly lane3: number
 }
 
+/** A 128-bit hash, or a sum of such hashes, as four 32-bit words. */
 export type Lanes = readonly [number, number, number, number]
 
+/** The size of a set, and the sum of the hashes of its elements (`lanes`). */
 export interface Sum {
   readonly count: number
   readonly lanes: Lanes
@@ -78,7 +80,10 @@ class Node<T> extends Totals {
   }
 }
 
-/** Ascending iteration. Not a generator, which would take two to four times as long per item. */
+/**
+ * Iterates over the items of an index in ascending order. A generator would take two to four times
+ * as long per item.
+ */
 export class Cursor<T> implements IterableIterator<T> {
   #leaf: Node<T> | undefined
   #at: number
@@ -112,7 +117,7 @@ export class RangeIndex<T> implements Iterable<T> {
   readonly #compare: (a: T, b: T) => number
   readonly #lanes: boolean
   readonly #isMostlyAppended: boolean
-  /** Not private, so that the tests can walk the tree. */
+  /** The root of the tree. It is not a `#` field, so that tests can walk the tree. */
   private root: Node<T> = new Node<T>([], undefined, 0)
 
   constructor(options: RangeIndexOptions<T>) {
@@ -160,8 +165,8 @@ export class RangeIndex<T> implements Iterable<T> {
   }
 
   /**
-   * Inserts an item. Returns false, and changes nothing, if an equal one exists. `meet` is called
-   * with the new item's predecessor and successor.
+   * Inserts an item. Returns false, and changes nothing, if an equal item exists. `onNeighbour` is
+   * called with the new item's predecessor and successor.
    */
   insert(item: T, meet?: (neighbour: T) => void): boolean {
     if (!this.#insert(this.root, item, meet)) return false
@@ -184,8 +189,8 @@ export class RangeIndex<T> implements Iterable<T> {
   }
 
   /**
-   * Replaces `old` in place. No other item may sort between the two. Returns false if `old` is
-   * absent.
+   * Puts `item` in the slot of `old`. No other item may sort between the two. Returns false if
+   * `old` is absent.
    */
   replace(old: T, item: T): boolean {
     return this.#replace(this.root, old, item)
@@ -460,7 +465,7 @@ function leastItem<T>(node: Node<T>): T {
   return node.slots[0]!
 }
 
-/** Counts a node's slots below the bound. If `limit` is 1, slots at the bound count too. */
+/** Counts a node's slots below the bound. If `includeEqual` is 1, slots at the bound count too. */
 function countBelow<T>(node: Node<T>, bound: ItemBound<T>, limit: 0 | 1): number {
   const { slots } = node
   let low = 0
@@ -475,8 +480,8 @@ function countBelow<T>(node: Node<T>, bound: ItemBound<T>, limit: 0 | 1): number
 }
 
 /**
- * Calls `meet` with the items just before and after an insertion point. The previous leaf is never
- * needed, because `at` can be 0 only in the first leaf.
+ * Calls `onNeighbour` with the items just before and after an insertion point. The previous leaf is
+ * never needed, because `at` can be 0 only in the first leaf.
  */
 function visitNeighbours<T>(leaf: Node<T>, at: number, meet: (neighbour: T) => void): void {
   const before = leaf.slots[at - 1]

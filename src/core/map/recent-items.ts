@@ -1,6 +1,6 @@
 /**
- * A two-way set-associative cache of the items that readers looked up by key. A search in the
- * ordered index touches about twenty scattered items, mostly CPU cache misses.
+ * A two-way set-associative cache for lookups of items by key. It saves a search in the ordered
+ * index, which touches about twenty scattered items, mostly CPU cache misses.
  *
  * Each key hashes to a pair of slots, and a new entry evicts one of them, so memory is bounded.
  */
@@ -29,7 +29,7 @@ export class RecentItems {
     return second?.key === key ? second : undefined
   }
 
-  /** Caches an item that has no siblings. `items` is the number of items in the replica. */
+  /** Caches an item that has no siblings. The cache grows in proportion to `replicaItemCount`. */
   add(item: Item, items: number): void {
     // Resizing clears the cache, because every key hashes to different slots.
     if (this.#slots.length < Math.min(items * SLOTS_PER_ITEM, SLOTS_MAX)) {
@@ -51,7 +51,10 @@ export class RecentItems {
     if (this.#slots[slot]?.key === key) this.#slots[slot] = undefined
   }
 
-  /** The slot that holds the key's item, if it is cached. */
+  /**
+   * The slot in which the key's item is, if it is cached. On a miss, returns the key's second slot,
+   * so the caller must check the slot's content.
+   */
   #slotOf(key: string): number {
     const slot = this.#firstSlot(key)
     return this.#slots[slot]?.key === key ? slot : slot ^ 1

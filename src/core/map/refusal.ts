@@ -1,6 +1,6 @@
 /** Why a local write is refused. */
 
-/** `code` is a stable error code from `errors.ts`. */
+/** The error for a rejected write. `code` is a stable error code from `errors.ts`. */
 export interface WriteRejection {
   code:
     | 'EMPTY_KEY'

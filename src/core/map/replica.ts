@@ -1,5 +1,5 @@
 /**
- * The in-memory replica: the causal context, the held items, and their three sorted indexes (by
+ * The in-memory replica: the causal context, the stored items, and three sorted indexes (by
  * key, by dot, and by timestamp or expiry). `docs/internals/protocol.md` defines the terms, and the
  * rules R1 to R19.
  *
@@ -11,8 +11,8 @@
  *   (R18 sync-before-send exempts batches of only gossip). So every read, digest and response to a
  *   peer contains only durable local mutations (R6 durable-before-visible), and a consistent view
  *   of items and context (R2 context-before-items, R4 seen-before-removed).
- * - The dot of every held item is in the context. If a dot is in the context and its item is not
- *   held, the item was removed.
+ * - The dot of every stored item is in the context. If a dot is in the context and its item is not
+ *   stored, the item was removed.
  * - A removal leaves no tombstone: its dot in the context distinguishes removed from never seen.
  *   The tombstones of counters are ordinary items.
  */
@@ -49,9 +49,10 @@ import { rangesOf } from '../dots/intervals.ts'
 import { readHead } from './envelope-head.ts'
 
 /**
- * A position in the sort order of range-based set reconciliation. Items without an expiry sort by
- * (timestamp, dot) in space 0, and items with one by (expiry, dot) in space 1. So expired items
- * form a prefix of space 1, which a comparison can exclude with one bound.
+ * A position in the sort order of range-based set reconciliation. The order has two partitions
+ * (`space`). Partition 0 has the items without an expiry, by (timestamp, dot). Partition 1 has the
+ * others, by (expiry, dot). So expired items form a prefix of partition 1, which a comparison can
+ * exclude with one bound.
  */
 export interface Bound {
   space: number
@@ -67,7 +68,10 @@ export function itemToBound(item: Item): Bound {
     : { space: 1, ms: item.expiry, tick: 0, actor: item.actor, counter: item.counter }
 }
 
-/** The bound just before all items in `space` with a time of `ms` or later. */
+/**
+ * The lower bound of a reconciliation range that starts at the time `ms`. In partition 0 that time
+ * is a write timestamp, and in partition 1 an expiry time.
+ */
 export function boundAt(space: number, ms: number): Bound {
   return { space, ms, tick: 0, actor: '', counter: 0 }
 }
@@ -83,7 +87,7 @@ function compareByExpiryOrStamp(a: Item, b: Item): number {
   return b.expiry === 0 ? 1 : a.expiry - b.expiry || compareDots(a, b)
 }
 
-/** Returns a comparator of items against `bound` that allocates no `Bound` per item. */
+/** Returns a function that compares an item with `bound`, without allocating an object per item. */
 function comparatorFor(bound: Bound): (item: Item) => number {
   return (item) => {
     const space = item.expiry === 0 ? 0 : 1
@@ -107,11 +111,12 @@ const BY_ORDER: RangeIndexOptions<Item> = {
 }
 
 /**
- * Size limits for a named map, as fractions of its capacity: one for the cache of recently dropped
- * items, one for each slab. Without them, a thousand small maps that purge items would retain
- * gigabytes.
+ * The size limit of the cache of recently removed items, as a fraction of the map's capacity. It
+ * applies to all maps but `default`. Without this limit and `SLAB_SHARE`, a thousand small maps
+ * that purge items would retain gigabytes.
  */
 const DROPPED_SHARE = 1 / 64
+/** The size limit of a slab, as a fraction of the map's capacity. Not for the map `default`. */
 const SLAB_SHARE = 1 / 128
 
 export interface ItemChanges {
@@ -122,17 +127,24 @@ export interface ItemChanges {
 export class Replica {
   readonly context: Context
   readonly watermarks: Watermarks
+  /** The latest deletes, each with the dot that it removed. */
   readonly removals = new RemovalLog(() => this.memory.logBytes)
+  /** The purges of expired items that were made before a peer confirmed this daemon's clock. */
   readonly tentative = new TentativeLog(() => this.memory.logBytes)
+  /** Second-hand removals: dots whose removal is known only from a peer's report. */
   readonly hearsay = new HearsayDots()
+  /** Recently removed items, cached to detect a different item with the same dot. */
   readonly dropped = new Dropped(() => this.memory.bufferBytes * DROPPED_SHARE)
-  /** Items whose removal a read-only replica has deferred (`readers/early-removals.ts`). */
+  /**
+   * Expiry records and counter tombstones that a peer has removed, but that this read-only replica
+   * keeps until the values that depend on them are gone too (L7 defer-early-removals).
+   */
   readonly kept = new Set<Item>()
   readonly changes = new ChangeLog(undefined, () => this.memory.logBytes)
   /** A callback that runs before each change is applied. Set while a read view is open. */
   beforeChange: ((change: ItemChanges) => void) | undefined
   readonly #indexes = new ReplicaIndexes(this)
-  // The secondary indexes, for readers.
+  // The secondary indexes, exposed so that commands can query them.
   readonly subkeyCounts = this.#indexes.subkeyCounts
   /** The name of `subkeyCounts` up to 0.4.0, for users of the library. */
   readonly cellCounts = this.subkeyCounts
@@ -140,9 +152,9 @@ export class Replica {
   readonly keyCounts = this.#indexes.keyCounts
   readonly generations = this.#indexes.generations
   readonly tombstones = this.#indexes.tombstones
-  /** The format in which this replica writes (`self/format.ts`). It reads both. */
+  /** The data format version in which this replica writes. It can read versions 1 and 2. */
   format: Format = 1
-  /** A human-readable reason why the map is still in format 1. */
+  /** A human-readable reason why the map still uses data format 1. */
   whyFormat1 = (): string => 'this map has format 1'
   #byKey = new RangeIndex<Item>(BY_KEY)
   #byDot = new RangeIndex<Item>(BY_DOT)
@@ -151,12 +163,12 @@ export class Replica {
   readonly #recent = new RecentItems()
   /** Interned actor ids with reference counts, so that all items of an actor share one string. */
   readonly #actors = new Map<ActorId, { id: ActorId; items: number }>()
-  /** The envelopes of the held items. */
+  /** The off-heap memory for the encoded bytes of the stored items. */
   readonly slabs = new Slabs(
     (place) => this.#relocateEnvelope(place),
     () => this.memory.bufferBytes * SLAB_SHARE,
   )
-  /** How large the map may become. */
+  /** Enforces the map's memory limits on local writes and on items from peers. */
   readonly memory = new MemoryBound()
   /** Item counts of the keys that have more than one item. */
   readonly #siblingCounts = new Map<string, number>()
@@ -170,27 +182,27 @@ export class Replica {
     this.watermarks = new Watermarks(this.context)
   }
 
-  /** Number of held items. */
+  /** The number of stored items. */
   get size(): number {
     return this.#byDot.size
   }
 
-  /** Approximate memory of the held items and the secondary indexes. */
+  /** Approximate memory of the stored items and the secondary indexes. */
   get bytes(): number {
     return this.#bytes + this.#indexes.bytes
   }
 
-  /** Whether any item has its own expiry. */
+  /** Whether any stored item has an expiry time of its own (`Item.expiry`). */
   get expires(): boolean {
     return this.#expiringItems > 0
   }
 
-  /** Whether any string has a fixed TTL. */
+  /** Whether any stored string has a fixed TTL, which cannot be changed after the write. */
   get hasFixed(): boolean {
     return this.#fixedItems > 0
   }
 
-  /** Whether any item requires format 2. */
+  /** Whether any stored item requires data format 2. */
   get hasFormat2(): boolean {
     return this.#itemsOfFormat2 > 0
   }
@@ -205,13 +217,14 @@ export class Replica {
     return this.#indexes.keys
   }
 
+  /** The stored item with this dot, if any. */
   held(actor: ActorId, counter: number): Item | undefined {
     const probe: Dot = { actor, counter }
     const item = this.#byDot.from((entry) => compareDots(entry, probe)).take()
     return item !== undefined && item.counter === counter && item.actor === actor ? item : undefined
   }
 
-  /** Whether a held item has no siblings. O(1), because it runs for every item of a pull. */
+  /** Whether a stored item has no siblings. O(1), because this runs for every item of a pull. */
   isAlone({ key }: Pick<Item, 'key'>): boolean {
     return !this.#siblingCounts.has(key)
   }
@@ -227,7 +240,7 @@ export class Replica {
   }
 
   /**
-   * Every held item of a key, the winner first. Keys with one item are cached for repeated reads.
+   * All stored items of a key, the winner first. Keys with one item are cached for repeated reads.
    */
   siblings(key: string): Item[] {
     const recent = this.#recent.get(key)
@@ -249,7 +262,7 @@ export class Replica {
     return items.length > 1 ? items.sort(compareWinnerFirst) : items
   }
 
-  /** Held items in byte order of their keys, from the first key at or after `key`. */
+  /** Iterates over the stored items in byte order of their keys, starting at or after `key`. */
   fromKey(key: string): Iterable<Item> {
     return this.#byKey.from((entry) => (entry.key < key ? -1 : 1))
   }
@@ -259,24 +272,31 @@ export class Replica {
     return this.#byKey.rank((entry) => (entry.key < name ? -1 : 1))
   }
 
-  /** The first rank in key order, and the count, of the items whose key begins with `prefix`. */
+  /**
+   * Locates the items whose key begins with `prefix`. Returns their count, and the rank of the
+   * first one in key order.
+   */
   ranksWith(prefix: string): { first: number; count: number } {
     const first = this.rankOfName(prefix)
-    // Names are binary strings, so U+0100 sorts after every character in them.
+    // Keys are binary strings, so U+0100 sorts after every character in them.
     return { first, count: this.rankOfName(`${prefix}\u0100`) - first }
   }
 
+  /** The internal key of the item with this rank in key order. */
   nameAtRank(rank: number): string | undefined {
     return this.#byKey.at(rank)?.key
   }
 
-  /** Held items of `actor` from counter `from` on, ascending; continues with later actors. */
+  /**
+   * Iterates over the stored items in dot order, starting at or after the given dot. The iteration
+   * continues with later actors.
+   */
   fromDot(actor: ActorId, from: number): Cursor<Item> {
     const probe: Dot = { actor, counter: from }
     return this.#byDot.from((entry) => compareDots(entry, probe))
   }
 
-  /** Yields the held items whose dots are in `dots`. */
+  /** Yields the stored items whose dots are in `dots`. */
   *heldOf(dots: ContextPart): Generator<Item, undefined> {
     for (const [actor, set] of dots) {
       for (const { from, to } of rangesOf(set)) {
@@ -311,12 +331,15 @@ export class Replica {
     return groupRangesByActor(held)
   }
 
-  /** Held items in reconciliation order (see `Bound`), starting at `bound`. */
+  /**
+   * Iterates over the stored items from `bound` on. Items without an expiry come first, by
+   * timestamp. The others follow by expiry time.
+   */
   fromBound(bound: Bound): Iterable<Item> {
     return this.#byOrder.from(comparatorFor(bound))
   }
 
-  /** Count and fingerprint of the held items in [lower, upper). */
+  /** The count and the fingerprint (sum of hashes) of the stored items in [lower, upper). */
   sum(lower: Bound | undefined, upper: Bound | undefined): Sum {
     return this.#byOrder.sum(
       lower === undefined ? undefined : comparatorFor(lower),
@@ -324,11 +347,12 @@ export class Replica {
     )
   }
 
-  /** How many held items are before `bound`. */
+  /** The number of stored items that sort before `bound`. */
   rank(bound: Bound): number {
     return this.#byOrder.rank(comparatorFor(bound))
   }
 
+  /** The item with this rank in the sort order of range reconciliation (see `RangeBound`). */
   atRank(rank: number): Item | undefined {
     return this.#byOrder.at(rank)
   }
@@ -360,7 +384,7 @@ export class Replica {
     this.#byOrder = RangeIndex.fromSorted(items.sort(compareByExpiryOrStamp), BY_ORDER)
   }
 
-  /** Only for `Change`. */
+  /** Stores an item and indexes it. Only `Change.apply` may call this, after the commit. */
   insert(item: Item): void {
     this.#internActor(item)
     item.moveTo(this.slabs)
@@ -373,7 +397,7 @@ export class Replica {
     this.#byOrder.insert(item)
   }
 
-  /** Only for `Change`. */
+  /** Removes an item from all indexes. Only `Change.apply` may call this, after the commit. */
   remove(item: Item): void {
     this.#recent.invalidate(item.key)
     this.#byKey.delete(item)
@@ -384,7 +408,10 @@ export class Replica {
     this.#releaseEnvelope(item)
   }
 
-  /** Only for `Change`: overwrites a plain string that has no siblings. */
+  /**
+   * A faster equivalent of `remove` and `insert`, for overwriting a string value that has no
+   * siblings. Only `Change.apply` may call this, after the commit.
+   */
   replace(old: Item, item: Item): void {
     this.#internActor(item)
     item.moveTo(this.slabs)
@@ -401,8 +428,9 @@ export class Replica {
   }
 
   /**
-   * Updates the secondary indexes and compacts the slabs. Only `Change` calls this, after its last
-   * insert or removal.
+   * Finishes a batch of inserts and removals: updates the secondary indexes, compacts the slabs,
+   * and switches to data format 2 if an item requires it. Runs at the end of `Change.apply` and
+   * `load`.
    */
   settle(): void {
     this.#indexes.recomputeDirtyGenerations()

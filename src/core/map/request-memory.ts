@@ -19,13 +19,15 @@ export interface FreeMemory {
   heap: number
   all: number
   /**
-   * Whether the heap budget is used up, so that `heap` is only the guaranteed minimum for requests.
+   * Whether the heap is over its budget. `heap` then is not measured free memory, but a fixed
+   * minimum that keeps requests working.
    */
   isExhausted?: boolean
 }
 
 /**
- * A request up to this size is never rejected. Its client gets backpressure instead (`isTight`).
+ * A request up to this size is never rejected. If memory is low, its client gets backpressure
+ * instead.
  */
 export const SMALL_BYTES = 64 * 1024
 /**
@@ -40,9 +42,11 @@ export function outOfMemoryMessage(what: string, advice: string): string {
 
 export class RequestMemory {
   #spare = (): FreeMemory => ({ heap: Infinity, all: Infinity })
-  /** The reservations of this map. */
+  /** The memory reserved for this map's in-flight requests. */
   readonly #held: Footprint = { heap: 0, external: 0 }
-  /** The reservations of all maps that share the free memory. It includes `#held`. */
+  /**
+   * The memory reserved for the in-flight requests of all maps of the daemon, including this map.
+   */
   #total: Footprint = { heap: 0, external: 0 }
   #commit: Footprint = { heap: 0, external: 0 }
   #peak = 0
@@ -52,7 +56,10 @@ export class RequestMemory {
     this.#spare = spare
   }
 
-  /** Counts this map's reservations in `total`, which the maps of a daemon share. */
+  /**
+   * Counts the memory reserved for requests to this map in `total`, which all maps of a daemon
+   * share.
+   */
   shareTotal(total: Footprint): void {
     if (total === this.#total) return
     add(total, this.#held, 1)
@@ -96,6 +103,7 @@ export class RequestMemory {
     return !this.#fitsInFractionOfFreeMemory({ heap: 0, external: 0 }, WAITING_SHARE)
   }
 
+  /** Reserves memory for a request, without checking that it fits. `release` undoes this. */
   hold(footprint: Footprint): void {
     add(this.#held, footprint, 1)
     add(this.#total, footprint, 1)
@@ -106,7 +114,7 @@ export class RequestMemory {
     add(this.#total, footprint, -1)
   }
 
-  /** Reserves this memory until the current commit ends (`commitEnded`). */
+  /** Reserves memory for a write until the current commit ends. */
   holdForCommit(footprint: Footprint): void {
     this.hold(footprint)
     add(this.#commit, footprint, 1)
@@ -134,8 +142,8 @@ function add(sum: Footprint, { heap, external }: Footprint, sign: 1 | -1): void 
 export class Reservation {
   readonly #memory: () => RequestMemory
   /**
-   * The pool that holds the reservation. After a failed commit the daemon has a new
-   * `RequestMemory`.
+   * The budget in which the memory was reserved, and to which it must be released. That may no
+   * longer be the current budget, because a failed commit makes the daemon create a new one.
    */
   #holder: RequestMemory | undefined
   #footprint: Footprint = { heap: 0, external: 0 }

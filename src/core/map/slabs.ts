@@ -1,15 +1,14 @@
 /**
- * A slab allocator that keeps the envelopes of held items off the V8 heap. There they would make up
- * half of the heap, and every GC pause, even a short one, would visit all their pages.
+ * A slab allocator that keeps the encoded bytes of stored items off the V8 heap. There they would
+ * make up half of the heap, and every GC pause, even a short one, would visit all their pages.
  *
- * Slabs are append-only, and each envelope has a length prefix. Bytes are never overwritten, so
- * views stay valid. Releasing an envelope leaves a hole. When less than half of a slab is live, its
- * envelopes are moved and the garbage collector frees it. So slabs take at most about twice the
- * live size.
+ * Slabs are append-only, and each item has a length prefix. Bytes are never overwritten, so views
+ * stay valid. Releasing an item leaves a hole. When less than half of a slab is live, its items are
+ * moved and the garbage collector frees the slab. So slabs take at most about twice the live size.
  */
 import { findValue } from './envelope-value.ts'
 
-/** Longer envelopes get their own array, to limit the space wasted at the end of a slab. */
+/** A longer encoded item gets its own array, to limit the space wasted at the end of a slab. */
 const ENVELOPE_BYTES_MAX = 2048
 const LENGTH_BYTES = 2
 /** Slab sizes double, up to a size that can be evacuated in a fraction of a millisecond. */
@@ -19,8 +18,9 @@ const SLAB_BYTES_MAX = 64 * 1024
 export class Slab {
   readonly owner: Slabs
   readonly bytes: Uint8Array
-  /** Bytes appended, and bytes not yet released. */
+  /** The bytes appended so far, including those of released items. */
   used = 0
+  /** The bytes of the items that have not been released. */
   live = 0
 
   constructor(owner: Slabs, size: number) {
@@ -32,19 +32,22 @@ export class Slab {
     return this.bytes[at]! + 256 * this.bytes[at + 1]!
   }
 
-  /** A view, not a copy. */
+  /** The encoded item at this offset, as a view into the slab. */
   envelopeAt(at: number): Uint8Array {
     const from = at + LENGTH_BYTES
     return this.bytes.subarray(from, from + this.lengthAt(at))
   }
 
-  /** A view of the envelope's value, if `findValue` finds it. */
+  /**
+   * A view of the value of the item at this offset. Undefined if the item has no value, or needs
+   * the full protobuf decoder.
+   */
   valueAt(at: number): Uint8Array | undefined {
     const from = at + LENGTH_BYTES
     return findValue(this.bytes, from, from + this.lengthAt(at))
   }
 
-  /** Copies an envelope in, and returns its position; undefined if it does not fit. */
+  /** Appends a copy of an encoded item. Returns its offset, or undefined if it does not fit. */
   append(envelope: Uint8Array): number | undefined {
     const { length } = envelope
     const at = this.used
@@ -58,6 +61,7 @@ export class Slab {
     return at
   }
 
+  /** Yields the offset of every item in the slab, including released items. */
   *places(): Generator<number> {
     for (let at = 0; at < this.used; at += LENGTH_BYTES + this.lengthAt(at)) yield at
   }
@@ -75,15 +79,17 @@ export class Slabs {
   /** Empty slabs preallocated by `reserve`. */
   readonly #reserved: Slab[] = []
   #liveBytes = 0
-  /**
-   * Slabs to compact, because they are less than half full. `#released` has those with a release
-   * since the latest `compact` call, and `#releasedBefore` those from the interval before.
-   */
+  /** The slabs that lost an item since the latest `compact` call, and are less than half full. */
   #released = new Set<Slab>()
+  /**
+   * The slabs that were less than half full at the latest `compact` call. The next call empties
+   * them.
+   */
   #releasedBefore = new Set<Slab>()
 
   /**
-   * @param move relocates the envelope at a place by calling `add`, unless it was released
+   * @param relocate called for each item of a slab that is being compacted. If the item is still in
+   * use, the callback must copy it to another slab with `add`.
    * @param bytesMax returns the slab size limit, which applies if it is below `SLAB_BYTES_MAX`
    */
   constructor(move: (place: Place) => void, bytesMax = (): number => Infinity) {
@@ -106,7 +112,7 @@ export class Slabs {
     }
   }
 
-  /** Copies an envelope into a slab, and returns its place; undefined if it is too long. */
+  /** Copies an encoded item into a slab. Returns its location, or undefined if it is too long. */
   add(envelope: Uint8Array): Place | undefined {
     if (envelope.length > ENVELOPE_BYTES_MAX) return undefined
     this.#liveBytes += LENGTH_BYTES + envelope.length
@@ -128,9 +134,8 @@ export class Slabs {
   }
 
   /**
-   * After a commit, moves the remaining envelopes out of slabs that are less than half full. Each
-   * slab waits one extra commit, because a large delete in progress would remove the envelopes just
-   * moved.
+   * After a commit, moves the remaining items out of slabs that are less than half full. Each slab
+   * waits one extra commit, because a large delete in progress would remove the items just moved.
    */
   compact(): void {
     if (this.#released.size + this.#releasedBefore.size === 0) return

@@ -15,10 +15,12 @@ export interface KeyMutation extends Dot {
 }
 
 /**
- * Groups mutations by actor, and sorts each group by counter. Actors already in `before`, the
- * causal context before the commit, come first. New actors follow in timestamp order. This keeps a
- * daemon's writes in order across a restart: its new actor cannot be in `before` while writes of
- * its old actor are still to be applied (O3 run-chaining).
+ * Groups mutations by actor, and sorts each group by counter. Actors that were in the causal
+ * context before the commit come first, and new actors follow in timestamp order.
+ *
+ * This also orders a daemon's writes across a restart, which gives the daemon a new actor. Writes
+ * after the restart wait for those before it (O3 run-chaining). So if a commit has both, the later
+ * actor is always new to the context.
  */
 export function sortInWriteOrder(mutations: KeyMutation[], before: Context): KeyMutation[] {
   mutations.sort((a, b) => a.counter - b.counter)
@@ -34,7 +36,7 @@ export function sortInWriteOrder(mutations: KeyMutation[], before: Context): Key
   return [...runs.values()].sort((a, b) => a.ms - b.ms).flatMap((run) => run.mutations)
 }
 
-/** Adds a name or moves it to the end, so that the set is ordered by latest change. */
+/** Adds a key or moves it to the end, so that the set is ordered by latest change. */
 export function addOrMoveToEnd(names: Set<string>, name: string): void {
   names.delete(name)
   names.add(name)
