@@ -16,7 +16,7 @@ const ITEMS_MAX = 4096
 const BYTES_MAX = 8 * 1024 * 1024
 
 export class Dropped {
-  /** The oldest first. */
+  /** The removed items by dot, in order of removal. */
   readonly #byDot = new Map<string, Item>()
   readonly #bytesMax: () => number
   #bytes = 0
@@ -46,7 +46,10 @@ export class Dropped {
     this.#bytes -= estimateItemBytes(item)
   }
 
-  /** The dropped item with this dot, if its hash differs from `prefix`. */
+  /**
+   * Returns the recently removed item with this dot, if its contents differ from those of another
+   * item with the same dot. `otherHashPrefix` is the truncated hash of that other item.
+   */
   findConflictingItem(dot: Dot, prefix: string): Item | undefined {
     const item = this.#byDot.get(dotToMapKey(dot))
     return item === undefined || hashPrefix(item) === prefix ? undefined : item
@@ -54,10 +57,10 @@ export class Dropped {
 }
 
 /**
- * Whether a dropped item wins the conflict with another item of the same dot, whose hash is
- * `prefix`. The greater hash wins, as it does between held items; otherwise the two could replace
- * each other forever around a ring of replicas. An item with an expiry always loses, because it
- * disappears anyway.
+ * Resolves a conflict between two different items with the same dot, one of them already removed
+ * here. The greater hash wins, as it does between stored items. Otherwise replicas could replace
+ * the two with each other forever. A removed item with an expiry always loses: it disappears
+ * anyway.
  */
 export function winsDotConflict(dropped: Item, prefix: string): boolean {
   return dropped.expiry === 0 && hashPrefix(dropped) > prefix

@@ -1,13 +1,13 @@
 /**
- * Hearsay dots: dots whose removal this replica knows only from a peer's report. It saw neither
- * their items nor the mutations that removed them. So when another replica doubts such a removal
- * and asks for confirmation, this replica cannot confirm it independently: its own knowledge may
- * come from the very peer that is in doubt (R13 removal-guard).
+ * Second-hand removals: the dots whose removal this replica knows only from a peer's report. It saw
+ * neither their items nor the mutations that removed them. So when another replica doubts such a
+ * removal and asks for confirmation, this replica cannot confirm it independently: its own
+ * knowledge may come from the very peer that is in doubt (R13 removal-guard).
  *
- * Every replica has very many of these, since they include everything removed before it joined. So
+ * Every replica has very many such dots, since they include everything removed before it joined. So
  * the set is approximate, with false positives but no false negatives. Each actor has a bounded
  * number of intervals, and the smallest gaps are merged first. Beyond `ACTORS_MAX`, the oldest
- * actors move to a bitmap indexed by an id prefix, and all their dots count as hearsay. A false
+ * actors move to a bitmap indexed by an id prefix, and all their dots count as second-hand. A false
  * positive only discards a valid confirmation.
  *
  * Rules: docs/internals/protocol.md#the-rules
@@ -17,12 +17,16 @@ import type { ActorId } from '../dots/bytes.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 
-/** Maximum intervals per actor. Bounds its record, rewritten on each update, to about 600 bytes. */
+/**
+ * Maximum counter intervals per actor. Each update rewrites all of an actor's intervals on disk, so
+ * this limits that write to about 600 bytes.
+ */
 const INTERVALS_MAX = 64
-/** Maximum number of actors with their own intervals: about 5 MiB. */
+/** Maximum number of actors whose counter intervals are kept in memory. They take about 5 MiB. */
 const ACTORS_MAX = 4096
 /**
- * Size of the bitmap of evicted actors, indexed by the first 20 bits of an id, which are random.
+ * Size of the bitmap that remembers the actors beyond `ACTORS_MAX`, like a Bloom filter. It is
+ * indexed by the first 20 bits of an actor id, which are random.
  */
 const BITS = 2 ** 20
 const ALL_COUNTERS: Intervals = [1, Number.MAX_SAFE_INTEGER]
@@ -48,7 +52,7 @@ export class HearsayDots implements Iterable<[ActorId, Intervals]> {
     return isOld ? ALL_COUNTERS : intervals.EMPTY
   }
 
-  /** Returns the intervals that an actor would have with `dots` added, without changing the set. */
+  /** Returns the counters that an actor would have with `dots` added, without changing the set. */
   with(actor: ActorId, dots: Intervals): Intervals {
     return mergeClosestIntervals(intervals.union(this.get(actor), dots))
   }
@@ -64,7 +68,7 @@ export class HearsayDots implements Iterable<[ActorId, Intervals]> {
     this.#evicted[bit >>> 5]! |= 1 << (bit & 31)
   }
 
-  /** Actors that have their own intervals. */
+  /** Yields each actor with its counter intervals. Omits the actors that are only in the bitmap. */
   [Symbol.iterator](): Iterator<[ActorId, Intervals]> {
     return this.#byActor[Symbol.iterator]()
   }

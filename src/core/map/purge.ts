@@ -22,14 +22,14 @@ const PURGED_MAX = 250
  * purges a second, which keeps up with the maximum write rate, so expired items do not pile up.
  */
 const PAUSE_MS = 5
-/** The index position just before the first item that has an expiry. */
+/** In the replica's index by expiry time, the position just before the earliest item. */
 const FIRST = boundAt(1, 0)
 /**
- * The grace period before an item with a fixed TTL is purged (E18 fixed-ttl). It is one minute,
- * because the expiry cutoff of digests is rounded to the minute.
+ * The grace period before purging an item whose TTL can never be extended (E18 fixed-ttl). Digests
+ * leave out expired items only by whole minutes, so an expired item must stay for a minute.
  */
 const FIXED_GRACE_MS = 60_000
-/** Maximum number of expiries reported to watchers in one step. */
+/** Maximum number of expired keys that one call of `advanceExpiryCursor` collects for watchers. */
 const EXPIRIES_PER_STEP = 10_000
 
 interface PurgeHost {
@@ -39,8 +39,9 @@ interface PurgeHost {
   everyMs(): number
   submit(work: Work): void
   /**
-   * Whether an expired item must not be purged yet. That is so for a key's format 1 TTL if purging
-   * it would make the key's expired contents visible again (`data-types/compaction/compactor.ts`).
+   * Whether an expired item must not be purged yet. In data format 1, a key's TTL is a separate
+   * item that hides the key's data once expired. That item must stay until the data is deleted, or
+   * the data would reappear (`data-types/compaction/compactor.ts`).
    */
   keeps(item: Item): boolean
   changed(keys: Set<string>): void
@@ -57,15 +58,12 @@ export class Purge implements Part {
   readonly #host: PurgeHost
   readonly #replica: Replica
   readonly #settings: CoreSettings['expiry']
-  /**
-   * A position in expiry order. Watchers have been notified of every expiry before it, and of no
-   * others.
-   */
+  /** A position in expiry order. Watchers have been notified of exactly the expiries before it. */
   #notifiedBefore: Bound
   #nextPurgeAt: number
   /**
-   * The cursor of the next pass. It also advances past items that must stay, so a sweep visits each
-   * item once and terminates. Those items are retried after the usual interval.
+   * Where the next purge pass resumes its scan of expired items. The cursor also moves past items
+   * that cannot be purged yet, so the scan terminates. They are retried after the purge interval.
    */
   #purgeFrom = FIRST
   /** Monotonic time of the latest purge. */
@@ -141,8 +139,8 @@ export class Purge implements Part {
   }
 
   /**
-   * Whether the purge can be postponed. A map that is replicated to leaf daemons is purged less
-   * often while it is under half full, to save commits (N5 leaf-pacing).
+   * Whether the purge can be postponed. A daemon may serve a thousand maps to leaf devices. To save
+   * commits, such a map is purged less often while it is under half full (N5 leaf-pacing).
    */
   #mayDeferPurge(mono: number): boolean {
     const { bytes, memory } = this.#replica
@@ -157,7 +155,9 @@ export class Purge implements Part {
     return skew + (isFixed ? Math.min(grace, FIXED_GRACE_MS) : grace)
   }
 
-  /** Whether the clock was set back so far that reported expiries may lie in the future again. */
+  /**
+   * Whether the clock was set back to before the time up to which watchers were told of expiries.
+   */
   #clockWentBack(now: Now): boolean {
     return compareBounds(this.#notifiedBefore, boundAfterExpiry(now.wall)) > 0
   }
@@ -173,10 +173,10 @@ export class Purge implements Part {
 }
 
 /**
- * Moves the watchers' expiry cursor from `notified` towards `until` by one bounded step. Returns
- * the keys with an item that expired in between, and the new cursor. If the clock was set back, the
- * cursor moves backwards, latest expiry first, and the keys are those whose items are visible
- * again.
+ * Moves the watchers' expiry cursor from `notified` towards `until`, by a limited number of keys.
+ * Returns the keys with an item that expired in between, and the new cursor. If the clock was set
+ * back, the cursor moves backwards, latest expiry first, and the keys are those whose items are
+ * visible again.
  */
 export function advanceExpiryCursor(
   replica: Replica,
@@ -203,7 +203,7 @@ export function advanceExpiryCursor(
   return { keys, before: until }
 }
 
-/** The bound just after all items that have expired at `wall`. */
+/** In the index by expiry time, the position just after all items that have expired at `wall`. */
 function boundAfterExpiry(wall: number): Bound {
   return boundAt(1, Math.floor(wall) + 1)
 }

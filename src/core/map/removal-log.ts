@@ -5,7 +5,7 @@
  * in this log, the response to a pull includes that key, and the requesting peer removes the items
  * in the same round trip. The log is bounded and not persisted. On a miss, range-based set
  * reconciliation finds the key instead. Only deletes are logged: a put is an item, which identifies
- * its key for as long as it is held.
+ * its key for as long as it is stored.
  */
 import type { ActorId } from '../dots/bytes.ts'
 import { compareDots } from './item.ts'
@@ -31,7 +31,7 @@ type ByRemoved = Map<ActorId, Map<number, Removal>>
 export class RemovalLog {
   /** Entries by the delete's actor, sorted by counter. Nearly all arrive in this order. */
   readonly #byActor = new Map<ActorId, Removal[]>()
-  /** The actor of each removal, the oldest first. */
+  /** For each log entry, in order of arrival, the actor that made the delete. */
   readonly #arrivals: ActorId[] = []
   /** An index by the removed item's dot. Built lazily, because only set reconciliation needs it. */
   #byRemoved: ByRemoved | undefined

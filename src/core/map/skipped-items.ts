@@ -1,7 +1,7 @@
 /**
  * The dots of peers' items that were skipped because the map was full (R19 skip-when-full). Each
  * request for a pull includes this list, so that peers do not resend those items. Dots are grouped
- * in batches, so that freeing a little memory triggers only a little traffic.
+ * by arrival, so that freeing a little memory triggers only a little traffic.
  *
  * This is only a cache: an item that is missing from it is just sent again.
  *
@@ -12,12 +12,15 @@ import type { Dot } from '../dots/dot.ts'
 import { MutableDotSet } from '../dots/growing-set.ts'
 import { countWithin, rangesOf } from '../dots/intervals.ts'
 
-/** Total item size per batch: a fraction of the map's capacity, with a minimum. */
+/**
+ * Skipped items are fetched again in groups. A group's items add up to this fraction of the map's
+ * capacity, but at least to `GROUP_BYTES_MIN`.
+ */
 const BATCH_SHARE = 1 / 256
 const BATCH_BYTES_MIN = 16 * 1024
 /** The memory of this cache: a share of the map's capacity, within bounds. */
 const MEMORY = { share: 1 / 16, min: 256 * 1024, max: 4 * 1024 * 1024 }
-/** Estimated memory of each actor in a batch, and of each of its intervals. */
+/** Estimated memory of a set of skipped dots: per actor, and per counter interval. */
 const ACTOR_BYTES = 400
 const INTERVAL_BYTES = 32
 
@@ -27,14 +30,16 @@ export interface Skip {
   /** The free memory that the item needs in order to be accepted. */
   roomNeeded: number
   /**
-   * Whether the item was skipped at the hard memory limit of a named map (N4 map-isolation). Unlike
-   * the normal limit, that one also skips TTL changes (EXPIRE, PERSIST), so the item may be of any
-   * kind.
+   * Whether the item hit the map's hard limit (N4 map-isolation). The normal memory limit always
+   * admits the items that EXPIRE and PERSIST write, but the hard limit admits nothing.
    */
   isAnyKind: boolean
 }
 
-/** A group of skipped items. `bytes` is their total, and `roomNeeded` their minimum. */
+/**
+ * Items that were skipped for lack of memory, and will be fetched again together. `bytes` is their
+ * total size. `freeBytesNeeded` is the smallest requirement among them.
+ */
 class Batch implements Skip {
   readonly dots = new MutableDotSet()
   bytes = 0
@@ -58,12 +63,14 @@ class Batch implements Skip {
 
 export class SkippedItems {
   #batches: Batch[] = []
-  /** The aggregate of all batches, plus the sizes of items that overflowed the list. */
+  /** The union of all groups. Its totals also count items whose dots did not fit in this cache. */
   #all = new Batch()
-  /** Whether some dots did not fit in the list, so that every pull resends their items. */
+  /**
+   * Whether this cache had no room for some skipped dots, so that every pull resends their items.
+   */
   hasOverflowed = false
 
-  /** The least free memory with which some skipped item would fit; Infinity if none is skipped. */
+  /** How much memory must be free before any skipped item fits. Infinity if none is skipped. */
   get roomNeeded(): number {
     return this.#all.roomNeeded
   }
@@ -103,8 +110,8 @@ export class SkippedItems {
   }
 
   /**
-   * Clears the overflow flag, and removes about as many items from the list as fit into `room`. The
-   * next pull fetches them.
+   * Forgets about as many skipped items as fit into `freeBytes`, so that the next pull fetches
+   * them. Also clears `hasOverflowed`.
    */
   release(room: number): void {
     let left = room
@@ -115,7 +122,7 @@ export class SkippedItems {
     })
   }
 
-  /** Forgets the batches whose items have all arrived or were removed. */
+  /** Forgets each group of skipped items once the causal context covers all of its dots. */
   prune(context: ContextView): void {
     if (!this.hasOverflowed) this.#retainBatches((batch) => !batch.isCoveredBy(context))
   }

@@ -1,9 +1,9 @@
 /**
- * The log of tentative removals: the dots of items that were freed as expired while no peer had
- * confirmed the clock (E19 tentative-removal). `peers/tentative-review.ts` later finalizes or
- * revokes them.
+ * The log of tentative removals: purges of expired items that may have to be undone
+ * (E19 tentative-removal). A purge is tentative if no peer had confirmed that the local clock is
+ * right. `peers/tentative-review.ts` later compares clocks, and finalizes or undoes the purge.
  *
- * Each entry is a record of the store, in the same batch as its removals.
+ * Each log entry is a store record, written in the same batch as its purges.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -17,8 +17,8 @@ import { encodeAuxRecord, decodeAuxRecord } from './change-log/change-log.ts'
 import type { RawBatch, RawRecord } from './records/raw-batch.ts'
 
 /**
- * The first record number of this log. The change log uses the same kind of store key
- * (`encodeAuxRecord`), so this log starts above the numbers of that log's ring buffer.
+ * This log shares the store's numbered records with the change log (`encodeNumberedRecord`). The
+ * change log uses the low numbers, so this log starts far above them.
  */
 const FIRST_SLOT = 2 ** 31
 /**
@@ -31,7 +31,10 @@ const ENTRIES_MIN = 32
 const ENTRIES_MAX = 2048
 
 export interface TentativeEntry {
-  /** Whether the dots were removed from the context, so that peers may resend their items. */
+  /**
+   * Whether the purge was undone. The dots have then left the causal context, so that peers send
+   * the items again.
+   */
   isRevoked: boolean
   /** The wall-clock time by which all items of the entry had expired. */
   expiredBy: number
@@ -44,7 +47,7 @@ export function decodeTentativeDots({ dots }: TentativeEntry): ContextPart {
 }
 
 export class TentativeLog {
-  /** Entries by slot. */
+  /** The log entries, by the number of the store record that holds each. */
   readonly entries = new Map<number, TentativeEntry>()
   readonly #bytesMax: () => number
 
@@ -56,7 +59,7 @@ export class TentativeLog {
     return Math.min(Math.max(this.#bytesMax() / ENTRY_BYTES, ENTRIES_MIN), ENTRIES_MAX)
   }
 
-  /** Returns `dots` minus those whose removal was revoked. */
+  /** Returns `dots` without the dots of items whose purge was undone. */
   withoutRevoked(dots: ContextPart): ContextPart {
     const rest = new Map(dots)
     for (const entry of this.entries.values()) {
@@ -83,7 +86,7 @@ export class TentativeLog {
   }
 }
 
-/** One commit's updates to the log. Like its `Change`, it is a copy-on-write view. */
+/** One commit's updates to the log of tentative removals, as a copy-on-write view of the log. */
 export class TentativeChange {
   readonly #log: TentativeLog
   #after: Map<number, TentativeEntry> | undefined
@@ -98,7 +101,8 @@ export class TentativeChange {
   }
 
   /**
-   * Logs removals. A full log keeps its earlier entries, whose items peers are most likely to hold.
+   * Logs the dots of purged items, which had all expired by the time `expiredBy`. If the log is
+   * full, they are not logged: peers are more likely to still store the items of earlier entries.
    */
   add(removed: readonly Dot[], expiredBy: number): void {
     const slot = removed.length === 0 ? undefined : this.#findWritableSlot()
@@ -130,7 +134,7 @@ export class TentativeChange {
       if (!this.#after.has(slot)) deletes.push(encodeEntryRecord(slot, entry).key)
   }
 
-  /** Call it only when the batch is in the store. */
+  /** Applies the updates to the log in memory. Call it only after they are in the store. */
   apply(): void {
     if (this.#after === undefined) return
     this.#log.entries.clear()

@@ -52,8 +52,8 @@ export class ClockMonitor {
   /** Whether peers agreed with this clock at the last comparison, and it has not jumped since. */
   #agreed = false
   /**
-   * The slowest clock that a leaf has reported since peers last confirmed the local clock, as an
-   * offset from monotonic time. It is kept after that leaf disconnects.
+   * The wall time of the leaf whose clock is furthest behind, minus local monotonic time. Kept when
+   * that leaf disconnects. Reset to Infinity when peers confirm the local clock.
    */
   #slowestLeaf = Infinity
   #doubtSince: number
@@ -63,7 +63,7 @@ export class ClockMonitor {
   #latest: Now
   /** Whether this is the only remaining member, so that there is no clock to compare with. */
   isLast = false
-  /** How often the clock has jumped by more than the allowed skew in this run. */
+  /** The number of wall-clock jumps beyond the allowed skew since startup. */
   jumps = 0
 
   constructor(skew: number, hasPeersConfigured: boolean, now: Now, committedAt: number) {
@@ -92,7 +92,7 @@ export class ClockMonitor {
     this.#doubtSince = now.mono
     this.#cause = `the clock moved by ${Math.round(drift / 1000)} s against elapsed time`
     this.#agreed = false
-    // Without peers, assume that this was a suspend or a correction of the clock.
+    // A daemon without peers assumes that the jump was a suspend or a correction, not a fault.
     this.#isContradicted = this.#hasPeersConfigured || this.#offsets.size > 0
     this.#offsets.clear()
     return true
@@ -121,8 +121,9 @@ export class ClockMonitor {
   }
 
   /**
-   * Records a leaf's clock offset. Devices often have wrong clocks, so a leaf can confirm a
-   * member's clock, but never put it in doubt (N4 map-isolation).
+   * Records the clock offset of a leaf (an untrusted edge device). Devices often have wrong clocks,
+   * so a leaf that agrees confirms the local clock, but a leaf that disagrees has no vote
+   * (N4 map-isolation).
    */
   recordLeafOffset(peer: string, offset: number): void {
     if (Math.abs(offset) <= this.#skew) return this.recordPeerOffset(peer, offset)
@@ -132,9 +133,9 @@ export class ClockMonitor {
   }
 
   /**
-   * The time to use for purging expired items. Until peers confirm the local clock, it is capped at
-   * the slowest leaf's clock. Otherwise the purge would have to be undone when that leaf reports
-   * its clock (E19 tentative-removal).
+   * The wall-clock time by which to purge expired items. Until peers confirm the local clock, use
+   * the slowest clock of any leaf device if that is earlier. A purge that is premature by that
+   * device's clock would have to be undone (E19 tentative-removal).
    */
   purgeTime({ wall, mono }: Now): number {
     return this.#agreed ? wall : Math.min(wall, mono + this.#slowestLeaf)

@@ -1,22 +1,22 @@
 /**
- * Tracks whether this replica is *complete*: whether a missing key is really absent, rather than
- * not yet synced.
+ * Tracks whether this replica is fully synced (`complete`), so that a missing key is really absent.
  *
- * A replica is complete as of time T if its causal context covers the snapshot that a complete peer
- * took for a pull at T, or if the two contexts were equal at T. The latest such time is persisted.
- * After a restart, and during a partition, the replica is complete only as of that time.
+ * A replica is fully synced as of time T if its causal context covers the context that a fully
+ * synced peer had at T. The latest such time is persisted. After a restart, and during a partition,
+ * the replica is synced only as of that time.
  *
- * A leaf is never more complete than its member, and cannot confirm a member that has finished its
- * initial sync. Otherwise a partitioned hub and its leaf would confirm each other forever.
+ * A leaf is never more up to date than its upstream. Once a member has finished its initial sync,
+ * it ignores leaves for this purpose. Otherwise a partitioned hub and its leaf would keep telling
+ * each other that they are up to date.
  *
- * In a new fleet no daemon is complete, so the founder *claims* completeness: it assumes it without
- * a peer's confirmation. The founder is the daemon that knows no peer, or is configured as the
- * first. After a disk replacement its claim would be wrong. So it first dials each known address
- * once, and withdraws the claim while a peer has changes that it lacks. The claim becomes final
- * when a complete peer confirms it.
+ * A new fleet has no fully synced peer, so its first daemon *assumes* that it is fully synced. That
+ * is the daemon that knows no peer, or is configured as the first. After a disk replacement the
+ * assumption would be wrong. So the daemon first dials each known address once, and withdraws the
+ * assumption while a peer has changes that it lacks. The assumption becomes final once the daemon
+ * has caught up with a fully synced peer.
  *
- * If all daemons of a new fleet have the same configuration, there is no founder. Each may then
- * make the claim once, after all have met (`daemon/members/formation.ts`).
+ * If all daemons of a new fleet have the same configuration, none is the first. Each may then make
+ * the assumption once, after all have met (`daemon/members/formation.ts`).
  */
 import type { ActorId } from '../dots/bytes.ts'
 import type { Context } from '../dots/context.ts'
@@ -34,8 +34,8 @@ export type Completeness =
   { state: 'complete' } | { state: 'complete-as-of'; asOf: number } | { state: 'syncing' }
 
 /**
- * The time as of which a peer has confirmed that this replica has all data. `mono` is set only if
- * the confirmation is recent.
+ * A time at which this replica is known to have had all of the fleet's data. Without `mono`, that
+ * time never counts as recent, so reads report `complete-as-of`.
  */
 export interface Moment {
   wall: number
@@ -49,12 +49,13 @@ interface Target {
 
 export class CompletenessTracker {
   /**
-   * The time as of which the replica is complete, in wall-clock milliseconds; 0 if it never was.
+   * The replica has all writes that the fleet had at this wall-clock time. 0 until it has finished
+   * its initial sync.
    */
   asOf: number
-  /** Whether the daemon is configured without peers. It is then complete until it sees a peer. */
+  /** Whether the daemon started a fleet of its own and has met no peer, so it lacks no writes. */
   #alone: boolean
-  /** Whether this is the only remaining member, so that no peer can confirm it. */
+  /** Whether all other members have left, so that there is no peer to sync with. */
   isLast = false
   /** Monotonic time at which this run last verified that the replica has all of a peer's data. */
   #confirmedAt: number | undefined
@@ -62,12 +63,12 @@ export class CompletenessTracker {
   #target: Target | undefined
   #claim: 'none' | 'waits' | 'holds' | 'withdrawn'
 
-  /** Whether each known address has been dialled once. */
+  /** Whether peer discovery has dialled each known peer address once. */
   #isSearched: boolean
   /**
-   * The past time up to which a fleet's first daemon assumes that it has all data; undefined means
-   * the present. Set if the daemon knows of other members or has lagged behind one, because it may
-   * then lack the latest writes.
+   * A fleet's first daemon normally assumes that it is up to date now. If it knows of other
+   * members, or has lagged behind a peer, it may lack the latest writes. It then assumes only that
+   * it was up to date at this earlier time.
    */
   #claimsAsOf: Moment | undefined
 
@@ -85,8 +86,8 @@ export class CompletenessTracker {
     const knowsMembers = options.members?.hasOthers === true
     this.#alone = begins && !knowsMembers
     if (claims && knowsMembers && !expectsFleet) {
-      // Without a stored confirmation, claim completeness only as of the time when the fleet's
-      // oldest member was first seen.
+      // Other members may have writes that this replica lacks. So assume only that it was up to
+      // date at its last recorded sync or, failing that, when it first saw any member.
       const firstSeen = Array.from(options.members?.entries() ?? [], (entry) => entry.firstSeen)
       this.#claimsAsOf = {
         wall: completeAsOf || Math.max(1, Math.floor(Math.min(wall, ...firstSeen))),
@@ -103,8 +104,9 @@ export class CompletenessTracker {
   }
 
   /**
-   * Whether this replica may declare itself complete without a peer's confirmation. If it has had
-   * to withdraw that claim, it must first catch up with some peer, or be the last member.
+   * Whether this replica may assume that it is fully synced, as the first daemon of a new fleet
+   * must. If a peer has since shown data that this replica lacks, it must first catch up with some
+   * peer, or be the last member.
    */
   mayAssumeComplete(isCaughtUpWithAnyPeer: () => boolean): boolean {
     if (!this.#isSearched) return false
@@ -119,7 +121,7 @@ export class CompletenessTracker {
     this.#claim = 'holds'
   }
 
-  /** Stops assuming that this replica is complete, because a peer has changes that it lacks. */
+  /** Stops assuming that this replica is fully synced, because a peer has changes that it lacks. */
   stopAssumingComplete(wall: number): void {
     if (this.#claim === 'none') return
     this.#claimsAsOf ??= { wall }
@@ -128,14 +130,17 @@ export class CompletenessTracker {
   }
 
   /**
-   * Called once this replica has all changes of a complete peer. Its completeness is then no longer
-   * a mere assumption, so the peer's later writes do not revoke it.
+   * Called once this replica has all changes of a fully synced peer. A replica that only assumed
+   * that it was fully synced now knows so. Later writes by peers no longer return it to `syncing`.
    */
   finalizeAssumedCompleteness(): void {
     if (this.#claim === 'holds') this.#claim = 'none'
   }
 
-  /** Resets the state after dots have left the causal context, which voids all confirmations. */
+  /**
+   * Returns to `syncing`. Called when a resync shrinks the causal context: earlier syncs then no
+   * longer show that the replica has all data.
+   */
   reset(): void {
     this.asOf = 0
     this.#confirmedAt = this.#offered = this.#target = undefined
@@ -158,14 +163,17 @@ export class CompletenessTracker {
     return this.asOf > 0
   }
 
+  /**
+   * Records that another member exists. Staying fully synced now takes regular syncs with a peer.
+   */
   onPeerSeen(): void {
     this.#alone = false
     this.isLast = false
   }
 
   /**
-   * Called after a suspend, a clock step or a revocation of removals. The last confirmation no
-   * longer counts as recent, and its time must not lie in the future.
+   * Stops counting the last sync with a peer as recent, and caps its time at `wall`. Called after a
+   * suspend, a clock step, or when a purge of expired items was undone.
    */
   invalidateConfirmation(wall: number): void {
     this.#confirmedAt = undefined
@@ -181,7 +189,9 @@ export class CompletenessTracker {
     this.#claim = 'none'
   }
 
-  /** Expires a leaf's last confirmation of completeness, because its member is itself stale. */
+  /**
+   * Called on a leaf when its upstream reports being out of date. The leaf is then out of date too.
+   */
   markStale(): void {
     this.#confirmedAt = undefined
   }
@@ -195,8 +205,8 @@ export class CompletenessTracker {
   }
 
   /**
-   * Records that the pull from a complete peer has ended. This replica becomes complete once it has
-   * all the dots that `onPullStarted` recorded as missing.
+   * Records that a pull from a fully synced peer has ended. This replica is fully synced once it
+   * has all the dots that `onPullStarted` recorded as missing.
    */
   accept(peer: string): void {
     if (this.#offered?.peer !== peer) return
@@ -205,8 +215,8 @@ export class CompletenessTracker {
   }
 
   /**
-   * Marks the replica as complete if it now has all dots that were missing at the last pull from a
-   * complete peer. Returns whether it did.
+   * Marks this replica as fully synced if `context` now covers the dots that it lacked when its
+   * last finished pull began. Returns whether it did.
    */
   check(context: Context): boolean {
     const target = this.#target

@@ -2,15 +2,16 @@
  * Decides which data format this daemon writes, and when a fleet switches to the next one
  * (E13 format-switch).
  *
- * Each member offers a format in its member record. A complete daemon switches when all members,
- * including absent ones, have offered the format. The others follow any peer that has switched.
- * From then on the fleet rejects daemons that cannot read the format.
+ * Each member offers a format in its member record. A fully synced daemon switches when all
+ * members, including absent ones, have offered the format. The others follow any peer that has
+ * switched. From then on the fleet rejects daemons that cannot read the format.
  *
  * A daemon that knows no other member switches at once, but only provisionally: it may be the seed
  * node of an old fleet, with a new disk. If its first peer has not switched, it rewrites its values
  * in the old format before it sends any.
  *
- * Leaves and named maps require format 2, so with them the format is final (L3 leaf-prerequisites).
+ * Leaves and named maps require data format 2, so a fleet with either never downgrades
+ * (L3 leaf-prerequisites).
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -28,8 +29,9 @@ import type { Hello } from '../wire/messages.ts'
 import type { Part } from '../life-cycle.ts'
 
 /**
- * A daemon that starts with existing data waits this many anti-entropy intervals before it switches
- * the format. Members need time to connect, because release 0.1.0 stored no member list.
+ * A daemon that starts with existing data waits this many anti-entropy intervals before it upgrades
+ * the data format. Release 0.1.0 stored no member list, so members that are too old for the upgrade
+ * may be unknown until they connect.
  */
 const SETTLE_INTERVALS = 3
 
@@ -53,9 +55,9 @@ export interface FormatHost {
   isIdle(): boolean
   /** Whether the member lists of all linked peers have arrived. */
   knowsMembers(): boolean
-  /** Requests a commit, which persists the format. */
+  /** Requests a commit, which persists the active data format in the replica's metadata. */
   store(): void
-  /** Announces the format to the peers, and disconnects those that do not support it. */
+  /** Announces the new data format to the peers, and disconnects those that do not support it. */
   switched(): void
   /** Runs a command while client writes are blocked. */
   runExclusively(command: Command<void>, done: () => void): void
@@ -63,14 +65,19 @@ export interface FormatHost {
 
 export class FormatSwitch implements Part {
   readonly #host: FormatHost
-  /** Whether a peer may have seen data in the active format. Format 1 always counts as shared. */
+  /** Whether a peer may have seen items in the active data format. Always true in data format 1. */
   #isShared: boolean
   #isReverting = false
-  /** The key that blocked the last downgrade to format 1. */
+  /** The key that blocked the last downgrade to data format 1. */
   #blockingKey: string | undefined
-  /** Whether this daemon has met a peer that still uses format 1, and so must not switch alone. */
+  /**
+   * Whether this daemon has met a peer that still uses the old data format. If so, it must not
+   * upgrade on its own while it has no peers.
+   */
   #hasMetFormat1 = false
-  /** Monotonic time before which this daemon does not initiate the switch of a fleet. */
+  /**
+   * Monotonic time before which this daemon does not start the fleet's upgrade to data format 2.
+   */
   readonly #settledAt: number
   #held = { revision: -1, by: [] as MemberEntry[] }
 
@@ -98,14 +105,14 @@ export class FormatSwitch implements Part {
   }
 
   /**
-   * The highest data format to offer peers. Once a peer may have seen format 2 data, no setting can
-   * lower it.
+   * The highest data format that this daemon offers to its peers. Once a peer may have seen items
+   * in data format 2, no setting can lower the offer.
    */
   get #maxOfferedFormat(): Format {
     return this.#isShared && this.#activeFormat === 2 ? 2 : (this.#host.options.formatMax ?? 1)
   }
 
-  /** Whether the format may still be reverted. No data may be sent meanwhile. */
+  /** Whether the upgrade to data format 2 may still be undone. No data may be sent meanwhile. */
   get isProvisional(): boolean {
     return !this.#isShared
   }
@@ -135,7 +142,7 @@ export class FormatSwitch implements Part {
 
   /**
    * Negotiates the data format with a peer whose supported versions overlap this daemon's. Returns
-   * false if this daemon must revert to format 1 before it can use the link.
+   * false if this daemon must downgrade to data format 1 before it can use the link.
    */
   negotiateFormat(theirs: FormatOffer): boolean {
     if (this.#isShared) {
@@ -154,7 +161,7 @@ export class FormatSwitch implements Part {
     return this.#isShared
   }
 
-  /** Runs after every event. Upgrades to data format 2, or reverts to format 1, if that is due. */
+  /** Upgrades to data format 2, or downgrades to data format 1, if that is due. */
   afterEvents(): void {
     if (this.#mustSwitchToFormat2) this.#switchToFormat2('the fleet has leaves or named maps')
     if (!this.#isShared && this.#maxOfferedFormat === 1 && this.#blockingKey === undefined)
@@ -171,7 +178,7 @@ export class FormatSwitch implements Part {
     }
   }
 
-  /** Switches to format 2 because a format 2 item arrived before the hello that announces it. */
+  /** Upgrades because a peer's item in data format 2 arrived before the hello that announces it. */
   followPeerUpgrade(): void {
     this.#switchToFormat2('a peer has switched')
   }
@@ -233,14 +240,15 @@ export class FormatSwitch implements Part {
       this.#isReverting = false
       this.#isShared = true
       replica.format = 1
-      // Clear the log of deleted items: it may hold keys that format 1 rejects. No peer needs it,
-      // because no peer has received those items.
+      // The removal log may list keys that data format 1 cannot represent. Clearing it is safe:
+      // this daemon has sent no items yet, so no peer needs to learn of their removal.
       replica.removals.clear()
       this.#host.store()
       const message = 'went back to format 1, which no peer had left'
       this.#host.emit({ type: 'log', level: 'info', message, fields: {} })
     }
-    // With nothing to rewrite, revert at once, so that the first link need not wait.
+    // If no item needs converting, downgrade synchronously, so that the peer that is connecting
+    // need not wait.
     if (!replica.hasFormat2 && this.#host.isIdle()) done()
     else
       this.#host.runExclusively(
@@ -250,8 +258,8 @@ export class FormatSwitch implements Part {
   }
 
   /**
-   * Cancels a downgrade because format 1 cannot store `key`. The daemon retries at the next hello
-   * from a format 1 peer, and keeps format 2 if it meets a peer that uses it.
+   * Cancels a downgrade because data format 1 cannot store `key`. The daemon retries at the next
+   * hello from a peer in data format 1. If it first meets a peer in data format 2, it keeps that.
    */
   #cancelRevert(key: string): void {
     this.#isReverting = false

@@ -1,10 +1,13 @@
 /**
  * Tracks recovery after the store has lost records (R8 loss-detection).
  *
- * The replica then holds the intact items, and its causal context has only their dots. So it
- * reports nothing as removed, and is not complete. Recovery ends when each connected peer has sent
- * everything that it had at the first comparison, or at once if no peer is configured. Changes that
- * no peer ever had are lost; `dotsLost` and the log report them.
+ * The replica keeps the intact items, and its causal context shrinks to their dots. So peers cannot
+ * mistake a lost item for a deleted item, and they send the lost items again. Meanwhile the replica
+ * does not count as fully synced.
+ *
+ * Recovery ends when each connected peer has sent everything that it had when the two first
+ * compared digests. If no peer is configured, recovery ends at once. Changes that no peer ever had
+ * are lost for good.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -12,7 +15,7 @@ import type { Context } from '../dots/context.ts'
 import type { Replica } from '../map/replica.ts'
 
 interface SourcePeer {
-  /** Whether this replica has received all dots that the peer had at some comparison. */
+  /** Whether this replica has caught up with this peer at least once since they connected. */
   wasFullyPulled(context: Context): boolean
 }
 
@@ -20,7 +23,7 @@ export class LossTracker {
   readonly #replica: Replica
   readonly #peers: ReadonlyMap<string, SourcePeer>
   readonly #hasPeers: () => boolean
-  /** When the loss was detected, in wall-clock milliseconds; 0 if there is none to repair. */
+  /** Wall-clock time at which the store was found to have lost records; 0 if not recovering. */
   #since: number
 
   constructor(
@@ -37,7 +40,7 @@ export class LossTracker {
     return this.#since
   }
 
-  /** Ends recovery if the loss is repaired. Returns true only on that transition. */
+  /** Ends recovery if peers have resent the store's lost records. True only on that transition. */
   endIfRepaired(): boolean {
     if (this.#since === 0 || !this.#isRepaired()) return false
     this.#since = 0

@@ -31,17 +31,17 @@ import type { Random } from '../settings.ts'
 export const IDENTITY_BYTES = 16
 const TIME_BYTES = 6
 /**
- * How long an identity generated on a link can still be replaced by a peer's. Longer than a person
- * needs to start the daemons of one machine by hand.
+ * A map identity that was generated when two daemons first met can be replaced by a peer's for this
+ * long. That is longer than a person needs to start the daemons of one machine by hand.
  */
 const SETTLING_MS = 10 * 60_000
 
 export interface MapIdentityHost {
   random: Random
   now(): Now
-  /** Persists `current`, and calls `done` when it is durable. */
+  /** Persists `MapIdentity.latestIdentity`, and calls `done` when it is durable. */
   store(done: () => void): void
-  /** Called when there is a new identity to announce. */
+  /** Called when a new map identity is durable, and should be announced to peers. */
   changed(): void
 }
 
@@ -57,12 +57,12 @@ export class MapIdentity {
     this.#host = host
   }
 
-  /** The identity that the next batch writes to the store. */
+  /** The map's identity, which may not be on disk yet. The next commit stores it. */
   get current(): string | undefined {
     return this.#current
   }
 
-  /** The identity that is on disk, and so may be sent to peers. */
+  /** The map identity that is on disk. Only this one may be sent to peers. */
   get durable(): string | undefined {
     return this.#durable
   }
@@ -87,7 +87,8 @@ export class MapIdentity {
   }
 
   /**
-   * Discards the identity of a map that was always empty, before an operator joins it to another.
+   * Forgets this map's identity, so that the daemon can adopt that of the fleet that an operator
+   * joins it to. Only for a map that has never had a write.
    */
   discard(): void {
     this.#current = undefined
@@ -120,8 +121,9 @@ function isRecentIdentity(identity: string, wall: number): boolean {
 }
 
 /**
- * Whether identity `one` is replaced by `to`. The timestamp comes first and binary strings compare
- * bytewise, so the older identity is the smaller.
+ * Whether a daemon must give up `identity` for `otherIdentity`. Only a recently generated identity
+ * yields, and only to an older or settled identity. The timestamp comes first and binary strings
+ * compare bytewise, so the older identity is the smaller.
  */
 function isSupersededBy(one: string, to: string, wall: number): boolean {
   return isRecentIdentity(one, wall) && (!isRecentIdentity(to, wall) || to < one)

@@ -1,6 +1,6 @@
 /**
- * The metadata that a replica persists with its map: the time of the latest commit, the time as of
- * which it is complete, whether records were lost, the map's identity, and its format.
+ * Writes a replica's metadata with each commit: the time of the latest commit, the time as of which
+ * the replica is fully synced, whether records were lost, the map's identity, and its data format.
  */
 import type { Change } from '../map/change.ts'
 import type { RawBatch } from '../map/records/raw-batch.ts'
@@ -17,11 +17,11 @@ import type { LossTracker } from './loss.ts'
 import type { MapIdentity } from './map-identity.ts'
 import type { Part } from '../life-cycle.ts'
 
-/** How far the persisted completeness time may lag behind the one in memory. */
+/** How far the persisted time of the last full sync may lag behind the time in memory. */
 const PERSIST_INTERVAL_MS = 60_000
 /**
- * Replaces `PERSIST_INTERVAL_MS` for a map with leaves. It is longer because a member may hold a
- * thousand such maps (N5 leaf-pacing).
+ * Replaces `PERSIST_INTERVAL_MS` for a map that is replicated to leaf devices. It is longer to save
+ * commits, because a daemon may serve a thousand such maps (N5 leaf-pacing).
  */
 const PERSIST_INTERVAL_WITH_LEAVES_MS = 10 * 60_000
 
@@ -32,7 +32,7 @@ interface OwnStateHost {
   completeness: CompletenessTracker
   loss: LossTracker
   identity: MapIdentity | undefined
-  /** The metadata fields that only format 2 stores. */
+  /** The additional metadata fields of data format 2. */
   format2(): NonNullable<Meta['format2']>
   now(): Now
   submit(work: Work): void
@@ -48,7 +48,7 @@ export class OwnState implements Part {
     this.#host = host
   }
 
-  /** The metadata that the latest batch wrote, or that the next one will write. */
+  /** A copy of the replica's metadata in memory, which may be ahead of the store by a commit. */
   get meta(): Meta {
     return { ...this.#meta }
   }
@@ -57,7 +57,8 @@ export class OwnState implements Part {
   buildCommitBatch(change: Change): RawBatch {
     const { options, replica, clock, completeness } = this.#host
     const now = this.#host.now()
-    // A trusted clock may lower the stored time, which corrects an earlier, wrong clock.
+    // While the clock is in doubt, the stored commit time never decreases. A trusted clock
+    // overwrites it, which corrects a future time left by a wrong clock.
     const latest = clock.state(now).doubt ? this.#meta.clock : 0
     this.#meta.clock = Math.max(latest, Math.floor(now.wall))
     this.#meta.completeAsOf = Math.floor(completeness.asOf)

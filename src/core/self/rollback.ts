@@ -32,8 +32,8 @@ export class RollbackDetector {
   }
 
   /**
-   * Checks the dots that a peer has and this replica lacks. Returns true the first time that they
-   * reveal a rollback.
+   * Checks `missingDots`, which a peer has and this replica lacks. Returns true the first time that
+   * such dots reveal a rollback.
    */
   detect(lacked: ContextPart, writing: ActorId | undefined, wall: number): boolean {
     if (this.#found !== undefined) return false

@@ -25,28 +25,31 @@ import type { DotRange } from '../dots/codec.ts'
  */
 export const FAR_DOTS = 2 ** 20
 /**
- * How long a suspect range waits for a second peer to confirm it: long enough to ask every peer.
+ * How long an implausibly high dot range waits for a second peer to confirm it, before it is
+ * accepted anyway. Long enough to query every peer.
  */
 export const FAR_HOLD_MS = 10 * 60_000
 /**
- * The limit of actors whose highest counter is remembered. The oldest entry is evicted first, which
- * at worst delays the acceptance of that actor's ranges.
+ * Maximum number of actors whose highest trusted counter is remembered. The oldest entry is evicted
+ * first. At worst, a valid dot range of that actor then looks implausible, and is accepted late.
  */
 const HEADS_MAX = 4096
 const CLAIMS_MAX = 1024
 
 interface PendingClaim {
   peer: string
-  /** Monotonic milliseconds. */
+  /** When the peer first reported the range, in monotonic milliseconds. */
   since: number
   /** The greatest reported counter. */
   to: number
 }
 
 export interface RangeVerdict {
-  /** The part of the range to accept; absent if none. */
+  /** The reported dot range if it is accepted; otherwise undefined. */
   range: DotRange | undefined
-  /** Whether the range is accepted only because its timeout has expired. */
+  /**
+   * Whether the dot range is accepted unconfirmed, because the wait for a second peer timed out.
+   */
   overdue: boolean
 }
 
@@ -74,9 +77,9 @@ export class ImplausibleRanges {
   }
 
   /**
-   * Decides whether to accept a range.
-   * @param seen this replica's highest counter of the actor, including the items that came with the
-   * range
+   * Decides whether to accept a range of dots that `peer` reports as removed.
+   * @param localMaxCounter this replica's highest counter of the range's actor, including the items
+   * that came with the range
    */
   evaluateRange(range: DotRange, seen: number, peer: string, mono: number): RangeVerdict {
     const { actor, to } = range

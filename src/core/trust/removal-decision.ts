@@ -1,5 +1,5 @@
 /**
- * Applies the removals that the mass-deletion guard held back, once an operator has approved them
+ * Applies the mass removals that `RemovalGuard` quarantined, once an operator has approved them
  * (R13 removal-guard).
  *
  * Rules: docs/internals/protocol.md#the-rules
@@ -7,13 +7,13 @@
 import type { HeldBackKey } from './removal-guard.ts'
 import type { Work } from '../work.ts'
 
-/** The number of keys per batch. */
+/** Maximum number of keys whose approved removals go into one commit. */
 const STEP_KEYS_MAX = 256
 
 /**
- * Removes the held-back items; their dots stay in the causal context. Submits one batch at a time:
- * a single commit would delay all other work, and queueing every batch could take as much memory as
- * the map.
+ * Removes the quarantined items; their dots stay in the causal context. Submits one batch at a
+ * time: a single commit would delay all other work, and queueing every batch could take as much
+ * memory as the map.
  */
 export function applyRemovals(keys: readonly HeldBackKey[], submit: (work: Work) => void): void {
   if (keys.length === 0) return

@@ -10,21 +10,22 @@
  * - overwrites, where the peer has a later value of the same key. A daemon sees very many of these
  *   if it was offline, or receives only every second value of a key.
  *
- * A pull or a delta may also report a mutation's dot without saying what the mutation did. Such an
- * *unexplained* mutation may have deleted or overwritten an item. So the limit rises by one for
- * each of them in the last hour, or in an unfinished catch-up, even across a restart. A peer that
- * has merely lost records reports no such mutations.
+ * A pull or a delta may also report a mutation's dot without saying what the mutation did. Such a
+ * mutation is a *possible delete*: it may have deleted or overwritten an item. So the limit rises
+ * by one for each possible delete in the last hour, or in an unfinished catch-up, even across a
+ * restart. A peer that has merely lost records reports no such mutations.
  *
- * Above the limit, removals are *held back*. The items stay until
+ * Above the limit, removals are *quarantined*. The items stay until
  * - two peers vouch for their removal, or
  * - an operator approves it, or
  * - `removalHold` has passed. They are then removed, with an alarm, because otherwise the replicas
  *   could never converge.
  *
- * A peer vouches only for first-hand knowledge: it held the item and saw the mutation that removed
- * it, or had proof of the removal, or had two vouchers. A peer that never held the item, or removed
- * it within the limit, has learnt of the removal from another peer, which may be damaged. It marks
- * the removal as hearsay (`hearsay-dots.ts`), and does not count as a witness.
+ * A peer vouches only for first-hand knowledge: it stored the item and saw the mutation that
+ * removed it, or had proof of the removal, or had two vouchers. A peer that never stored the item,
+ * or removed it within the limit, has learnt of the removal from another peer, which may be
+ * damaged. It marks the removal as second-hand (`second-hand-removals.ts`), and does not count as a
+ * witness.
  *
  * Safety: with one damaged replica, no two peers vouch for a removal that never happened. The proof
  * is by induction over the time at which each replica began to vouch. A voucher is the damaged
@@ -32,13 +33,13 @@
  * one is damaged.
  *
  * Liveness: the writer of a real removal vouches for it, and so does every daemon that received its
- * delta. This survives restarts, because the hearsay marks are persisted. If only one voucher is
- * left, the removal waits for an operator or for the timeout.
+ * delta. This survives restarts, because the second-hand marks are persisted. If only one voucher
+ * is left, the removal waits for an operator or for the timeout.
  *
- * A held-back removal is not lost: the two replicas still differ, so the next comparison reports it
- * again, and the guard decides again. If very many keys differ, a comparison covers only some of
- * them, and a comparison with another peer would cover others. So every other peer is asked once
- * about exactly the held-back keys. If an operator refuses the removals, the items are rewritten
+ * A quarantined removal is not lost: the two replicas still differ, so the next comparison reports
+ * it again, and the guard decides again. If very many keys differ, a comparison covers only some of
+ * them, and a comparison with another peer would cover others. So every other peer is queried once
+ * about exactly the quarantined keys. If an operator refuses the removals, the items are rewritten
  * under new dots, which no daemon has removed.
  *
  * Rules: docs/internals/protocol.md#the-rules
@@ -50,37 +51,39 @@ import type { Replica } from '../map/replica.ts'
 const MINUTE_MS = 60_000
 const WINDOW_MINUTES = 60
 /**
- * The hourly limit on keys that lose items to unverified removals, as a fraction of all keys. The
- * larger of this limit and `removalsMax` applies.
+ * The fraction of all keys that peers may remove per hour without evidence of a delete. The setting
+ * `removalsMax` applies instead if it is larger.
  */
 const KEYS_FRACTION = 0.01
 /**
- * The limit of tracked held-back items, at about 200 bytes each. Further items are not removed
- * either, and are decided when there is room.
+ * Maximum number of items in quarantine, at about 200 bytes each. The removal of any further item
+ * is not applied either. It is quarantined when a peer reports it again and there is room.
  */
 const HELD_BACK_MAX = 65_536
 /**
- * How long an approval stays valid, so that it also covers the removals of the next comparisons.
+ * How long an operator's approval of a mass removal stays valid. Anti-entropy may need several
+ * sessions to find all removed keys, and the approval must cover them all.
  */
 const APPROVAL_MS = 60 * MINUTE_MS
 
 export interface RemovalGuardSettings {
-  /** How many keys may lose items per hour without proof; 1 % of all keys if that is more. */
+  /** How many keys peers may remove per hour without evidence of a delete; at least 1 % of keys. */
   removalsMax: number
-  /** How long a suspect removal is held back before it is applied anyway, in milliseconds. */
+  /** How long a suspect removal stays quarantined before it is applied anyway, in milliseconds. */
   removalHold: number
 }
 
+/** A key whose items a peer reports as removed. The items stay until the removal is confirmed. */
 export interface HeldBackKey {
   key: string
   /** The first peer that reported the removal. */
   peer: string
-  /** Monotonic milliseconds. */
+  /** When the removal was first reported, in monotonic milliseconds. */
   since: number
   items: readonly Item[]
 }
 
-/** A peer's unproven report that these items of one key are removed. */
+/** A peer's report that these items of one key are removed, without evidence of a delete. */
 export interface RemovalClaim {
   peer: string
   items: readonly Item[]
@@ -89,7 +92,7 @@ export interface RemovalClaim {
 }
 
 interface HeldBackItem {
-  /** A sequence number, in the order in which items were held back. */
+  /** Numbers the items in the order in which they were quarantined. */
   number: number
   /** The first peer that reported the removal, and when (monotonic). */
   peer: string
@@ -99,8 +102,11 @@ interface HeldBackItem {
 }
 
 /**
- * - `confirmed`: two peers vouch for the removal, or an operator has approved it.
- * - `fits`: the removal is within the limit, so one peer's report suffices.
+ * The decision on a removal that a peer reports without evidence of a delete.
+ * - `confirmed`: apply it, because two peers vouch for it, or an operator has approved it.
+ * - `fits`: apply it, because the hourly limit on such removals is not reached.
+ * - `overdue`: apply it with an alarm, because its quarantine has timed out.
+ * - `hold`: keep the items, and quarantine the removal.
  */
 export type Verdict = 'confirmed' | 'fits' | 'overdue' | 'hold'
 
@@ -108,20 +114,24 @@ export class RemovalGuard {
   readonly #replica: Replica
   readonly #settings: RemovalGuardSettings
   readonly #heldBack = new Map<Item, HeldBackItem>()
-  /** The items of `#heldBack` by key. The key that has been held back for longest is first. */
+  /** The items of `#quarantine` by key. The key that was quarantined earliest is first. */
   readonly #byKey = new Map<string, Item[]>()
-  /** How many keys lost items to unverified removals, in a ring buffer with one slot per minute. */
+  /**
+   * How many keys had items removed on a single peer's word, without evidence of a delete. A ring
+   * buffer with one slot per minute.
+   */
   readonly #emptied = new Int32Array(WINDOW_MINUTES)
   /**
-   * How many mutations are known only by their dot, not by what they removed. A ring buffer like
-   * `#emptied`.
+   * How many mutations this replica has learnt of without their contents. Each may have been a
+   * delete. A ring buffer with one slot per minute.
    */
   readonly #unexplained = new Int32Array(WINDOW_MINUTES)
   #minute = 0
   #index = 0
   #numbers = 0
   /**
-   * By peer id, the highest sequence number of the held-back items that the peer was asked about.
+   * Each peer is asked only once to confirm a quarantined removal. This maps a peer id to the
+   * `sequenceNumber` of the latest quarantined item that the peer was asked about.
    */
   readonly #askedUpTo = new Map<string, number>()
   #approvedUntil = -Infinity
@@ -132,7 +142,7 @@ export class RemovalGuard {
     this.countUnexplainedMutations(unexplainedMutationsAtStartup(replica), mono)
   }
 
-  /** Up to `most` keys with held-back items, oldest first. */
+  /** Up to `limit` keys whose removal is quarantined, oldest first. */
   heldBackKeys(most = Infinity): HeldBackKey[] {
     const keys: HeldBackKey[] = []
     for (const [key, items] of this.#byKey) {
@@ -143,12 +153,10 @@ export class RemovalGuard {
     return keys
   }
 
-  /** The number of keys with held-back items. */
   get keys(): number {
     return this.#byKey.size
   }
 
-  /** The number of held-back items. */
   get size(): number {
     return this.#heldBack.size
   }
@@ -160,7 +168,7 @@ export class RemovalGuard {
   }
 
   /**
-   * Discards the pending removals that a peer reported, now that it has the same items as this
+   * Discards the quarantined removals that a peer reported, now that it has the same items as this
    * replica.
    */
   discardRemovalsReportedBy(peer: string): void {
@@ -180,8 +188,9 @@ export class RemovalGuard {
   }
 
   /**
-   * Raises the removal limit by the number of mutations that are known only by their dot: each may
-   * have removed an item. A negative count undoes this once their removals are known.
+   * Raises the hourly limit on unconfirmed removals by `mutationCount`. Called for mutations whose
+   * contents this replica missed, since each may have been a real delete. A negative count undoes
+   * the increase once their effects are known.
    */
   countUnexplainedMutations(mutations: number, mono: number): void {
     this.#unexplained[this.#advanceWindow(mono)]! += mutations
@@ -192,8 +201,8 @@ export class RemovalGuard {
   }
 
   /**
-   * Returns the keys with held-back removals to ask this peer about, and marks them as asked. Skips
-   * removals that the peer has already confirmed first-hand or been asked about.
+   * Returns the keys whose quarantined removal this peer should be asked to confirm, and marks them
+   * as asked. Skips removals that the peer has already vouched for or been asked about.
    */
   takeKeysToQuery(peer: string): Set<string> {
     const keys = new Set<string>()
@@ -239,13 +248,19 @@ export class RemovalGuard {
     return mono - known.since >= this.#settings.removalHold ? 'overdue' : 'hold'
   }
 
-  /** Approves the held-back removals, and all further ones for the next hour. Returns the items. */
+  /**
+   * Approves the quarantined removals, and all further removals for the next hour. Returns the
+   * items to remove, by key.
+   */
   approve(mono: number): HeldBackKey[] {
     this.#approvedUntil = mono + APPROVAL_MS
     return this.#takeAll()
   }
 
-  /** Refuses the held-back removals. Returns the items, so that they can be rewritten. */
+  /**
+   * Refuses the quarantined removals, and returns their items. The caller must rewrite the items
+   * under new dots, because peers would keep reporting the old dots as removed.
+   */
   refuse(): HeldBackKey[] {
     this.#approvedUntil = -Infinity
     return this.#takeAll()
@@ -272,8 +287,9 @@ export class RemovalGuard {
   }
 
   /**
-   * Advances the sliding window, and returns the current slot. The window is frozen during a
-   * catch-up, so that the raised limit still applies when the removals arrive at its end.
+   * Advances the one-hour sliding window, and returns the current slot. The window stands still
+   * while this replica is catching up on missed writes. Their removals arrive only at the end, and
+   * the increases from `raiseRemovalLimit` must not have expired by then.
    */
   #advanceWindow(mono: number): number {
     const minute = Math.floor(mono / MINUTE_MS)
@@ -289,8 +305,8 @@ export class RemovalGuard {
 }
 
 /**
- * Counts the mutations whose dots an earlier run received without learning what they removed. The
- * count is derived from the stored write-order watermarks.
+ * Counts the possible deletes from before this restart: dots that are in the causal context, have
+ * no item, and lie beyond the counter up to which their actor's writes were applied in order.
  */
 function unexplainedMutationsAtStartup(replica: Replica): number {
   let dots = 0

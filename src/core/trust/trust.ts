@@ -1,6 +1,6 @@
 /**
  * The checks on reports that come from a single peer: mass removals (R13 removal-guard), dots far
- * beyond their actor's known head (R15 far-range), and two different contents for one dot
+ * beyond their actor's highest known counter (R15 far-range), and two contents for one dot
  * (R14 dot-conflict). Every case is counted and logged.
  *
  * Rules: docs/internals/protocol.md#the-rules
@@ -31,7 +31,9 @@ export interface TrustHost {
 }
 
 export interface Doubts {
-  /** The number of keys whose removal is held back. */
+  /**
+   * The number of keys whose removal is quarantined until a second peer or an operator confirms.
+   */
   removals: number
   /** The number of actors with an implausibly high dot range that is not accepted yet. */
   actors: number
@@ -44,22 +46,23 @@ export interface PeerReportChecks {
     vouched: (item: Item) => boolean,
   ): 'hold' | 'heard' | 'confirmed'
   /**
-   * The part of a range to accept, given the actor's highest locally known counter (R15 far-range).
+   * Checks a range of dots that the peer reports as removed. Returns the range, or undefined if it
+   * ends implausibly far beyond `localMaxCounter` and must be ignored for now (R15 far-range).
    */
   believed(range: DotRange, seen: number): DotRange | undefined
   /** Reports a dot conflict: of two items with the same dot, `kept` stays and `lost` is dropped. */
   dotConflict(kept: Item, lost: Item): void
   /**
-   * Raises the mass-deletion limit by the number of mutations that the peer reported only as a dot.
-   * Each of them may have removed an item.
+   * Raises the hourly limit on unconfirmed removals by `mutationCount`. Called for mutations whose
+   * dots the peer sent without their contents, since each may have been a real delete.
    */
   countUnexplainedMutations(mutations: number): void
   /**
-   * The keys to ask this peer about, to confirm held-back removals that other peers reported. A
-   * peer is asked about each removal only once (R13 removal-guard).
+   * The keys to query this peer about, to confirm quarantined removals that other peers reported. A
+   * peer is queried about each removal only once (R13 removal-guard).
    */
   keysToAsk(): Iterable<string>
-  /** The number of items whose removal is held back, from all peers. */
+  /** The number of items whose removal is quarantined, from all peers. */
   itemsHeldBack(): number
 }
 
@@ -82,7 +85,7 @@ export class Trust implements Part {
     }
   }
 
-  /** Up to `most` keys whose removal is held back, oldest first. */
+  /** Up to `limit` keys whose removal is quarantined, oldest first. */
   heldBackKeys(most: number): HeldBackKey[] {
     return this.#guard.heldBackKeys(most)
   }
@@ -94,7 +97,7 @@ export class Trust implements Part {
     this.#guard.forgetUnexplainedMutations()
   }
 
-  /** Called when a peer holds the same items as this replica. */
+  /** Called when a peer stores the same items as this replica. */
   onPeerInSync(peer: string): void {
     this.#guard.discardRemovalsReportedBy(peer)
   }
@@ -140,9 +143,9 @@ export class Trust implements Part {
   }
 
   /**
-   * Raises the mass-deletion limit by one per mutation that is known only by its dot. An initial
-   * sync reports the entire history that way, so its increase is undone once all writes are applied
-   * in order.
+   * Raises the hourly limit on unconfirmed removals, because this replica missed the contents of
+   * `mutationCount` mutations that may have been deletes. An initial sync misses the fleet's whole
+   * history, which would disable the guard. So `onCommitted` resets the limit after that sync.
    */
   countUnexplainedMutations(mutations: number): void {
     if (!this.#host.wasComplete()) {
@@ -180,12 +183,15 @@ export class Trust implements Part {
     ])
   }
 
-  /** Approves the held-back removals for an operator. Returns the items to remove, by key. */
+  /** Handles an operator's approval of a quarantined mass removal. Returns the items to remove. */
   approveRemovals(): HeldBackKey[] {
     return this.#guard.approve(this.#host.now().mono)
   }
 
-  /** Refuses the held-back removals for an operator. Returns the items to rewrite, by key. */
+  /**
+   * Handles an operator's refusal of a quarantined mass removal. Returns the items to rewrite under
+   * new dots, which restores them on the peers that have removed the old dots.
+   */
   refuseRemovals(): HeldBackKey[] {
     return this.#guard.refuse()
   }

@@ -1,10 +1,11 @@
 /**
- * Encoding of a change log entry: a binary string with the state ids before and after the commit,
- * followed by length-prefixed fields. An empty field ends a section. The sections are:
+ * Encoding of a change log entry, which describes one commit. An entry is a binary string: the
+ * map's state ids (hashes) before and after the commit, followed by length-prefixed fields. An
+ * empty field ends a section. The sections are:
  *
  * 1. the added dots, one field per actor;
  * 2. the keys that lost values and gained none;
- * 3. the new dots of items that were rewritten without a visible change;
+ * 3. the new dots of items that were rewritten without a visible change (no-op rewrites);
  * 4. the old dots of those items;
  * 5. only if a delete preceded an added item: for each key, the number of added dots before it.
  *
@@ -68,7 +69,8 @@ export function encodeEntry(change: Changed, before: string, after: string): str
 }
 
 /**
- * Returns the added items, and the deleted keys with their positions among them, in write order.
+ * Lists a commit's added items and deleted keys, both in write order. Each deleted key maps to the
+ * number of items that the commit added before the delete.
  */
 function listChangesInWriteOrder(change: Changed): {
   added: KeyMutation[]
@@ -76,7 +78,8 @@ function listChangesInWriteOrder(change: Changed): {
 } {
   const { renewed } = change
   const names = new Set<string>()
-  // Skip removed TTL updates: their values are deleted first, so readers see no change.
+  // Removing an expiry record (the item that EXPIRE writes) is invisible to clients, because the
+  // values that it applied to were deleted earlier. So such a removal is not logged.
   for (const item of change.removed) {
     if (!isMetadata(item) && renewed?.has(item.key) !== true) names.add(item.key)
   }
@@ -95,8 +98,8 @@ function listChangesInWriteOrder(change: Changed): {
 }
 
 /**
- * Number of added dots that precede the deleted key at `index`. `places` is the section of a log
- * entry that stores these numbers.
+ * How many items a commit added before its delete number `deleteIndex`. Infinity if the delete came
+ * after all of them. `encodedCounts` is the last section of the commit's log entry.
  */
 export function positionOfDelete(places: string, index: number): number {
   const at = index * LENGTH_BYTES
@@ -155,7 +158,7 @@ export function extractSupersededDots(entry: string): Uint8Array | undefined {
 }
 
 export function parseSameValueRewrites(entry: string): Renewal[] {
-  // Fast path: few entries have more than one section.
+  // An entry without a section separator has only added dots, and so no rewrites.
   if (!entry.includes(SECTION)) return []
   const [, , fresh, old] = parseEntrySections(entry)
   return fresh === undefined || old === undefined || old.length === 0

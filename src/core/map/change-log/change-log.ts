@@ -2,25 +2,25 @@
  * The change log: the keys that recent commits changed, so that a watcher can resume after a
  * reconnect.
  *
- * A state of the map is identified by the hash in the metadata record (`record-layout.ts`), which
- * every batch writes. Each entry is written in the batch that it describes, and holds the state ids
- * before and after that batch. A watcher resumes from its last state id only if a chain of entries
- * links it to the current state. So a watcher never misses changes silently when the history has
- * diverged: an older copy of the store, a restored backup, or commits by a release without this
- * log.
+ * A state of the map is identified by its state id: the hash in the metadata record
+ * (`record-layout.ts`), which every batch writes. Each entry is written in the batch that it
+ * describes, and holds the state ids before and after that batch. A watcher resumes from its last
+ * state id only if a chain of entries links that id to the current state. So a watcher never misses
+ * changes silently when the history has diverged: an older copy of the store, a restored backup, or
+ * commits by a release without this log.
  *
- * Added items are logged as dots. If the replica still holds the item, the dot resolves to its key.
- * Otherwise a later commit removed the item, and that commit has its own entry. Only keys that lost
- * values and gained none are logged by name.
+ * Added items are logged as dots. If the replica still stores the item, the dot resolves to its
+ * key. Otherwise a later commit removed the item, and that commit has its own entry. Only keys that
+ * lost values and gained none are logged by name.
  *
- * A commit can rewrite items under new dots without a visible change
+ * A commit can rewrite items under new dots without a visible change: a no-op rewrite
  * (`data-types/write/renewed.ts`). A watcher is notified of such an item only if it also missed the
  * original write. So the entry lists the old dots too, which link the original write's entry to the
  * rewritten items.
  *
- * On disk the entries form a ring buffer of records. Release 0.1.0 treats an unknown record type as
- * corruption. So the entries reuse the record type of `hearsay-dots.ts`, with an actor id that
- * begins with zeros, which that release ignores.
+ * On disk the entries form a ring buffer of numbered records. Release 0.1.0 treats an unknown
+ * record type as corruption. So the entries reuse the record type of `second-hand-removals.ts`,
+ * with an actor id that begins with zeros, which that release ignores.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
@@ -65,7 +65,7 @@ interface HeldItems {
 export class ChangeLog {
   readonly #limits: typeof LIMITS
   readonly #bytesMax: () => number
-  /** Oldest first. Entries before the index `#evicted` have been evicted. */
+  /** The encoded log entries, oldest first. The first `#evictedCount` have been evicted. */
   #entries: string[] = []
   #evicted = 0
   #bytes = 0
@@ -73,15 +73,15 @@ export class ChangeLog {
    * Old and new dots of items that logged commits rewrote without a visible change; oldest first.
    */
   #renewals: Renewal[] = []
-  /** Built lazily for watchers, and invalidated when `#renewals` changes. */
+  /** An index of `#rewrites` by old dot. Built when a watcher resumes; dropped on any change. */
   #renewalIndex: RenewalIndex | undefined
   #state = ''
   /** The ring buffer slot of the next entry. */
   #slot = 0
-  /** The entry of the batch in progress. */
+  /** The log entry of the commit that is being written to the store. */
   #pending: string | undefined
   #pendingHasRenewals = false
-  /** Number of oldest entries that the batch in progress evicts. */
+  /** How many of the oldest log entries are evicted to make room for `#pendingEntry`. */
   #pendingEvictions = 0
   readonly #loaded = new Map<string, { slot: number; entry: string }>()
 
@@ -91,19 +91,22 @@ export class ChangeLog {
     this.#bytesMax = bytesMax
   }
 
-  /** The id of the map's current state. */
+  /** The hash that identifies the map's current state. Watchers use it as their resume cursor. */
   get state(): string {
     return this.#state
   }
 
-  /** Loads one entry from the store. `begin` then links the loaded entries. */
+  /** Loads one log entry from the store. Call `startAtState` after loading all of them. */
   load({ key, value }: RawRecord): void {
     const entry = decodeBase64(value)
     if (entry === undefined || entry.length < 2 * STATE_BYTES) return
     this.#loaded.set(stateIdAfter(entry), { slot: slotOfRecordKey(key), entry })
   }
 
-  /** Starts the log at `state`, keeping only the chain of loaded entries that leads to it. */
+  /**
+   * Starts the log at the map state with the hash `stateId`. Each entry names the states before and
+   * after its commit. Only the unbroken chain of loaded entries that ends at `stateId` is kept.
+   */
   begin(state: string): void {
     if (state === this.#state) return
     const entries: string[] = []
@@ -126,7 +129,7 @@ export class ChangeLog {
     this.#state = state
   }
 
-  /** Adds the log entry for `change` to its batch. `state` is the state id after the batch. */
+  /** Adds a commit's log entry to its write batch. `newStateId` is the map's hash afterwards. */
   write(batch: RawBatch, change: Changed, state: string): void {
     this.#pending = state === this.#state ? undefined : encodeEntry(change, this.#state, state)
     if (this.#pending === undefined) return
@@ -140,7 +143,7 @@ export class ChangeLog {
     batch.puts.push(encodeSlotRecord(this.#slot, this.#pending))
   }
 
-  /** Appends the pending entry, once its batch is in the store. */
+  /** Appends the pending log entry in memory, once its commit is in the store. */
   onCommitted(): void {
     const entry = this.#pending
     if (entry === undefined) return
@@ -156,7 +159,7 @@ export class ChangeLog {
     this.#pending = undefined
   }
 
-  /** All entries as records, for rewriting a store. */
+  /** All log entries as store records, for rewriting a store. */
   *records(): Generator<RawRecord> {
     const { length } = this.#entries
     for (let at = this.#evicted; at < length; at++) {
@@ -165,9 +168,9 @@ export class ChangeLog {
   }
 
   /**
-   * Returns the keys that changed after `state`, ordered by their latest change, and the state id
-   * from which the next call continues. Stops after the commit that brings the number of keys to
-   * `wanted`. Undefined if `state` is unknown or has been evicted.
+   * Returns the keys that changed after the map state with the id `state`, ordered by their latest
+   * change, and the state id from which the next call continues. Stops after the commit that brings
+   * the number of keys to `wantedKeyCount`. Undefined if `state` is unknown or has been evicted.
    */
   since(
     state: string,
@@ -189,8 +192,8 @@ export class ChangeLog {
   }
 
   /**
-   * Yields each commit's entry in the log of superseded dots (`order/superseded-log.ts`), newest
-   * first. Yields undefined for a commit by a release without write ordering.
+   * For each logged commit, newest first, yields the encoded dots that the commit superseded
+   * (`order/superseded-log.ts`). Yields undefined for a commit by a release that did not log them.
    */
   *supersededLatestFirst(): Generator<Uint8Array | undefined, undefined> {
     for (let at = this.#entries.length - 1; at >= this.#evicted; at--) {
@@ -198,7 +201,7 @@ export class ChangeLog {
     }
   }
 
-  /** Number of oldest entries to evict to make room for a new one. */
+  /** How many of the oldest log entries must be evicted to make room for the given new entry. */
   #countEvictions({ length }: string): number {
     const bytesMax = Math.min(this.#limits.bytes, this.#bytesMax())
     let bytes = this.#bytes + length
@@ -216,8 +219,8 @@ export class ChangeLog {
   }
 
   /**
-   * Yields the keys that a log entry changed. `reached` is the visited set for following items that
-   * later commits rewrote under new dots.
+   * Yields the keys that a logged commit changed. If later commits rewrote its items under new
+   * dots, those rewrites are followed, except the ones already in `visited`.
    */
   *#keysChangedBy(entry: string, held: HeldItems, reached: Set<Renewal>): Generator<string> {
     const [added, gone = [], , , [places = ''] = []] = parseEntrySections(entry)
@@ -251,22 +254,22 @@ export class ChangeLog {
 }
 
 /**
- * Whether a store record holds a change log entry or auxiliary data (`encodeAuxRecord`). Both share
- * the record type `h` with the per-actor records of `hearsay-dots.ts`.
+ * Whether a store record has a numbered key: a change log entry, or other data from
+ * `encodeNumberedRecord`. Both share the record type `h` with `second-hand-removals.ts`.
  */
 export function isChangeLogRecord({ key }: RawRecord): boolean {
   return key.length === KEY_BYTES && key.subarray(1, 1 + ZEROS).every((byte) => byte === 0)
 }
 
 /**
- * Encodes auxiliary data, such as the watermarks, in the record layout of a change log entry, so
- * that older releases ignore it too. `slot` must lie outside the log's ring buffer.
+ * Encodes other data, such as the watermarks, in the record layout of a change log entry, so that
+ * older releases ignore it too. `recordNumber` must lie outside the log's ring buffer.
  */
 export function encodeAuxRecord(slot: number, bytes: Uint8Array): RawRecord {
   return encodeSlotRecord(slot, toBinary(bytes))
 }
 
-/** Decodes a record made by `encodeAuxRecord`. Returns undefined unless its slot is in `from`..`to`. */
+/** Reverses `encodeNumberedRecord`. Undefined if the record's number is outside the given range. */
 export function decodeAuxRecord(
   { key, value }: RawRecord,
   from: number,
@@ -290,7 +293,7 @@ function slotOfRecordKey(key: Uint8Array): number {
   return readInt32BE(key, 1 + ZEROS) >>> 0
 }
 
-/** Resolves dots to the keys of held items. `place` is the dot's index within `dots`. */
+/** Resolves dots to the keys of stored items. `place` is the dot's index within `dots`. */
 function* resolveKeys(dots: Dots, held: HeldItems): Generator<{ key: string; place: number }> {
   let before = 0
   for (const [actor, intervals] of dots) {

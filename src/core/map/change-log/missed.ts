@@ -3,12 +3,12 @@ import { advanceExpiryCursor } from '../purge.ts'
 import { boundAt, compareBounds } from '../replica.ts'
 import type { Bound, Replica } from '../replica.ts'
 
-/** Keys per step. A step takes a few milliseconds. */
+/** Changed keys per page of a watcher's catch-up. Collecting a page takes a few milliseconds. */
 const STEP_KEYS = 1024
 
 /**
- * A watcher's cursor: it has seen all commits up to `state`, and all expiries before
- * `expiredBefore`.
+ * A watcher's resume cursor. The watcher has seen all commits up to the map state with the id
+ * `state`, and all expiries before `expiredBefore`.
  */
 export interface WatchPosition {
   state: string
@@ -27,13 +27,13 @@ export interface Missed {
   keys: Set<string>
   /** The position of the watcher after these keys. */
   position: WatchPosition
-  /** The watcher has caught up after these keys. */
+  /** Whether this is the last page, so that the watcher has caught up. */
   isAll: boolean
 }
 
 /**
- * Returns the next page of missed keys. Undefined if the state in `position` is not in the change
- * log.
+ * Returns the next page of keys that changed or expired since a watcher's `position`. Undefined if
+ * the change log does not reach back to that position.
  */
 export function findMissedKeys(
   replica: Replica,

@@ -1,7 +1,8 @@
 /**
- * A renewal rewrites items under new dots without a visible change (`data-types/write/renewed.ts`).
- * This index finds renewals by the dots that they replaced. One `EXPIRE` per user session makes
- * thousands of renewals, so a resuming watcher must not scan all of them for each change.
+ * A no-op rewrite stores items again under new dots, without a visible change
+ * (`data-types/write/renewed.ts`). This index finds such rewrites by the dots that they replaced.
+ * One `EXPIRE` per user session makes thousands of them, so a resuming watcher must not scan them
+ * all for each change.
  */
 import type { ActorId } from '../../dots/bytes.ts'
 import { rangesOf } from '../../dots/intervals.ts'
@@ -26,7 +27,7 @@ interface Replaced extends Range {
 }
 
 export class RenewalIndex {
-  /** Ascending by `from`. */
+  /** For each actor, the counter ranges that rewrites replaced, sorted by first counter. */
   readonly #byActor = new Map<ActorId, Replaced[]>()
 
   constructor(renewals: readonly Renewal[]) {
@@ -45,8 +46,8 @@ export class RenewalIndex {
   }
 
   /**
-   * Yields the renewals that replaced any of these dots, directly or transitively. `reached` is the
-   * visited set: its members are skipped, and yielded renewals are added to it.
+   * Yields the rewrites that replaced any of these dots, then the rewrites of their new dots, and
+   * so on. Skips the rewrites in `visited`, and adds each yielded rewrite to that set.
    */
   *findTransitiveRewrites(dots: Dots, reached: Set<Renewal>): Generator<Renewal> {
     const known = [dots]

@@ -1,11 +1,11 @@
 /**
- * The image of a replica: a snapshot of its items, in blocks that load several times faster than
- * the store's records. It is only a cache.
+ * The snapshot file of a replica: its items, in blocks that load several times faster than the
+ * store's records. The file is only a cache. The user documentation calls it the image.
  *
- * The first block is a header, called the label. It holds the memory that the encoded items need,
- * the layout version, the item count and the sum of the item hashes. Every release writes that
- * count and sum to the store with each commit (`record-layout.ts`), so comparing them shows whether
- * the image is current. Everything other than items is always read from the store.
+ * The first block is a header. It holds the memory that the encoded items need, the layout version,
+ * the item count and the sum of the item hashes. Every release writes that count and sum to the
+ * store with each commit (`record-layout.ts`), so comparing them shows whether the snapshot is
+ * current. Everything other than items is always read from the store.
  *
  * The other blocks hold the items in dot order, each as a length (4 bytes, big-endian) followed by
  * the value of its record.
@@ -20,7 +20,9 @@ import { computeChecksums } from './records.ts'
 
 const VERSION = 1
 const LENGTH_BYTES = 4
-/** A larger item has a block of its own. */
+/**
+ * Maximum size of a block of the snapshot file. An item above this size gets a block of its own.
+ */
 const BLOCK_BYTES = 256 * 1024
 
 function imageHeaderFields({ count, items }: Sums): number[] {
@@ -28,8 +30,8 @@ function imageHeaderFields({ count, items }: Sums): number[] {
 }
 
 /**
- * Parses the image's header, and returns the bytes of slab memory that its items need. Returns
- * undefined if the header does not match the store's checksums.
+ * Parses the header of a snapshot file, and returns the memory to preallocate for its items, in
+ * bytes. Returns undefined if the header does not match the store's checksums.
  */
 export function parseImageHeader(label: Uint8Array, sums: Sums): number | undefined {
   const expected = imageHeaderFields(sums)
@@ -38,8 +40,8 @@ export function parseImageHeader(label: Uint8Array, sums: Sums): number | undefi
 }
 
 /**
- * Yields the blocks of the image. The buffer is reused, so a block is valid only until the next
- * one. The replica must not change during iteration.
+ * Yields the blocks of a snapshot file. The buffer is reused, so a block is valid only until the
+ * next is requested. The replica must not change during iteration.
  */
 export function* encodeImage(replica: Replica): Generator<Uint8Array, undefined> {
   yield packNumbers([replica.slabs.liveBytes, ...imageHeaderFields(computeChecksums(replica))])
@@ -62,8 +64,8 @@ export function* encodeImage(replica: Replica): Generator<Uint8Array, undefined>
 }
 
 /**
- * Calls `take` for each item of a block, trusting the stored hash. False if the block is malformed,
- * or `take` rejects an item.
+ * Calls `onItem` for each item of a snapshot block, trusting the stored hash. False if the block is
+ * malformed, or `onItem` rejects an item.
  */
 export function readImageBlock(block: Uint8Array, take: (item: Item) => boolean): boolean {
   const hash = new Uint8Array(HASH_BYTES)

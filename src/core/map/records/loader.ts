@@ -111,8 +111,8 @@ export class Loader {
   }
 
   /**
-   * Prepares to load an image. Call it after adding all non-item records. Returns false if the
-   * image's header (`label`) does not match the store.
+   * Prepares to load the items from a snapshot file, which is faster than reading them from the
+   * store. Add the store's other records first. Returns false if the snapshot does not match them.
    */
   expectImage(label: Uint8Array): boolean {
     const slabBytes = this.#meta && parseImageHeader(label, this.#meta.sums)
@@ -121,8 +121,8 @@ export class Loader {
   }
 
   /**
-   * Adds the items of one image block instead of their records. False if the block is malformed.
-   * The caller may reuse the buffer afterwards.
+   * Adds the items in one block of a snapshot file. Returns false if the block is malformed. The
+   * caller may reuse the buffer afterwards.
    */
   addImage(block: Uint8Array): boolean {
     return readImageBlock(block, (item) => this.#acceptItem(item))
@@ -134,12 +134,14 @@ export class Loader {
     return sums?.count === this.#intact && areSumsEqual(sums.items, this.#sum)
   }
 
-  /** The memory that `finish` will take in its first step. */
+  /** The additional memory that `finish` will allocate to index the loaded items. */
   get bytesToCome(): number {
     return this.#items.length * INDEX_BYTES_PER_ITEM
   }
 
-  /** Records a fault in the store. Loading continues with the readable records. */
+  /**
+   * Records that the store is corrupt in the described way. Loading continues with what is left.
+   */
   damaged(what: string): void {
     if (this.#damage.includes(what)) return
     if (this.#damage.length < DAMAGE_NAMED_MAX) this.#damage.push(what)
@@ -156,7 +158,7 @@ export class Loader {
     return this.#map
   }
 
-  /** The checksums of the records added so far. */
+  /** The item count and the checksums, computed from the records added so far. */
   get sums(): Sums {
     const context = hashToSum(this.#replica.context.hash())
     return { count: this.#intact, items: this.#sum, context }

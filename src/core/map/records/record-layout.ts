@@ -5,14 +5,15 @@
  * |------------------------------|---------------------------------------------------------------|
  * | `c` actor (16)               | intervals of that actor in the context                        |
  * | `h` actor (16)               | its dots whose removal is known only from a peer's report     |
- * |                              | (`hearsay-dots.ts`)                                           |
- * | `i` actor (16) counter (8)   | item hash (16), envelope                                      |
+ * |                              | (`second-hand-removals.ts`)                                   |
+ * | `i` actor (16) counter (8)   | item hash (16), encoded item                                  |
  * | `m`                          | its own hash (16), count and sum of all stored item hashes,   |
- * |                              | sum of the context, completeness, clock; in format 2 also `Format2` |
+ * |                              | hash of the context, time of the last full sync, clock;       |
+ * |                              | in data format 2 also `Format2Meta`                           |
  * | `v`                          | map id (16)                                                   |
  * | `c` identity (16)            | empty; the identity is that of a map without a network key    |
  * | `h` zeros (12) number (4)    | an entry of the change log (`change-log.ts`)                  |
- * | `h` zeros (12) 2^31 + n (4)  | tentative removals (`tentative-log.ts`)                       |
+ * | `h` zeros (12) 2^31 + n (4)  | tentative removals (`tentative-removal-log.ts`)               |
  * | `h` zeros (12) ones (4)      | the watermarks (`order/watermarks.ts`)                        |
  *
  * Every batch writes `m`, the metadata record, so a lost, stale or modified record causes a
@@ -53,15 +54,15 @@ export const MAP = 0x76
 export const HASH_BYTES = 16
 export const MAP_BYTES = 16
 /**
- * Number of fields in the metadata record, indexed by format version. Format 1 has the version, the
- * item count, two checksums of four 32-bit words, `completeAsOf`, `clock` and `lossAt`. Format 2
- * adds five fields.
+ * Number of fields in the metadata record, indexed by data format. Data format 1 has the version,
+ * the item count, two checksums of four 32-bit words, `completeAsOf`, `clock` and `lossAt`. Data
+ * format 2 adds five fields.
  */
 const META_NUMBERS = [undefined, 13, 18]
 
 /** The persistent state of garbage collection (`expiry/gc/collector.ts`). */
 export interface RoundHistory {
-  /** The daemon has had a peer, and has not seen all other members leave. */
+  /** Whether other members may exist. Set by the first peer, and cleared when all others leave. */
   hadFleet: boolean
   /**
    * A high-water mark: expired values up to this timestamp may have been garbage collected although
@@ -76,12 +77,13 @@ export const NO_HISTORY: RoundHistory = {
 }
 
 interface Format2 extends RoundHistory {
-  /** Whether a peer may have seen data of format 2 (`self/format.ts`). */
+  /** Whether a peer may have seen items in data format 2, which rules out a downgrade. */
   isShared: boolean
 }
 
 /** The metadata of a replica. Times are wall-clock milliseconds; 0 for never. */
 export interface Meta {
+  /** The replica has all writes that the fleet had at this time (`self/completeness.ts`). */
   completeAsOf: number
   /** Wall clock at the latest commit. If the clock is earlier at the start, it has jumped back. */
   clock: number
@@ -92,13 +94,14 @@ export interface Meta {
    * has one.
    */
   identity?: string
-  /** Absent in format 1. */
+  /** The fields that data format 2 adds. Absent in data format 1. */
   format2?: Format2
 }
 
 /** The metadata of a new replica. */
 export const NO_META: Meta = { completeAsOf: 0, clock: 0, lossAt: 0 }
 
+/** An order-independent checksum: a sum of 128-bit hashes, in four separate 32-bit words. */
 export type Sum = [number, number, number, number]
 
 /** The item count and checksums of a store. */
@@ -142,8 +145,8 @@ export function encodeMeta(meta: Meta, { count, items, context }: Sums, hash: Ha
     meta.completeAsOf,
     meta.clock,
     meta.lossAt,
-    // Release 0.3.0 reads the third and fourth of these fields as the number and size of a quorum.
-    // It propagates `forcedAt` only if the third is nonzero.
+    // `Math.sign(forcedAt)` and the 0 are for release 0.3.0, which stored a quorum's number and
+    // size there. That release passes `forcedAt` on to peers only if the quorum number is nonzero.
     ...(more ? [+more.isShared, +more.hadFleet, Math.sign(more.forcedAt), 0, more.forcedAt] : []),
   ])
   const bytes = new Uint8Array(HASH_BYTES + numbers.length)
@@ -177,8 +180,8 @@ export function encodeActorKey(kind: number, actor: ActorId): Uint8Array {
 }
 
 /**
- * The store key of an item. Like `encodeItemValue`, it avoids temporary arrays, because it runs for every
- * committed item.
+ * The store key of an item. Like `encodeItemValue`, this avoids temporary arrays, because it runs
+ * for every committed item.
  */
 export function encodeItemKey({ actor, counter }: Item): Uint8Array {
   const key = new Uint8Array(1 + ACTOR_BYTES + 8)
@@ -204,8 +207,8 @@ export function writeItemValue(item: Item, into: Uint8Array, at: number): void {
 }
 
 /**
- * Whether a record's stored hash matches the item. Allocates nothing, like `matchesRecordKey`, because it
- * runs for every item at startup.
+ * Whether a record's stored hash matches the item. Like `matchesRecordKey`, this allocates nothing,
+ * because it runs for every item at startup.
  */
 export function matchesStoredHash(item: Item, value: Uint8Array): boolean {
   return (

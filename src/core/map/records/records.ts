@@ -30,7 +30,7 @@ import { encodeOrderState } from '../../order/watermarks.ts'
 
 /** Maximum records per batch when rewriting a store. */
 const REWRITE_BATCH_RECORDS = 1024
-/** Soft limit on the item bytes of such a batch. The last item may exceed it. */
+/** Soft limit on the item bytes per batch when rewriting a store. The last item may exceed it. */
 const REWRITE_BATCH_BYTES = 1024 * 1024
 
 /** The atomic batch that changes the store from the replica's state to the change's. */
@@ -73,14 +73,14 @@ export function encodeBatch(change: Change, meta: Meta, hash: Hash): RawBatch {
 }
 
 /**
- * The state id of the map after a batch: a prefix of the metadata record's hash, which covers the
- * checksums, count and clock.
+ * The id of the map's state after a batch, which watchers use as a resume cursor. It is a prefix of
+ * the metadata record's hash, which covers the checksums, the item count and the clock.
  */
 export function stateIdAfterBatch({ puts }: RawBatch): string {
   return stateIdOfMeta(puts.findLast(({ key }) => key[0] === META)!.value)
 }
 
-/** The current state id of a replica. Equals `stateIdAfterBatch` of its latest batch. */
+/** The hash that identifies the replica's current state in the change log, computed from memory. */
 export function currentStateId(replica: Replica, meta: Meta, hash: Hash): string {
   return stateIdOfMeta(encodeMeta(meta, computeChecksums(replica), hash))
 }
@@ -94,7 +94,10 @@ export function computeChecksums(replica: Replica): Sums {
   return { count, items: [...lanes], context: hashToSum(replica.context.hash()) }
 }
 
-/** The batch that binds a new, empty store to its map. */
+/**
+ * The first batch of a new store: its header records, which are the map id, empty metadata and, for
+ * a map without a network key, the map identity.
+ */
 export function encodeBirth(map: Uint8Array, hash: Hash, identity?: string): RawBatch {
   const sums: Sums = { count: 0, items: [0, 0, 0, 0], context: [0, 0, 0, 0] }
   return {

@@ -16,11 +16,13 @@ import {
 import type { Meta } from './record-layout.ts'
 
 /**
- * Converts the records of an intact store for another cluster: sets the new map id, rehashes items
- * with the new key, and marks the replica as not yet synced. Dots, contents and the causal context
- * are preserved, so no item appears new or removed. Removals known only from a peer's report stay
- * marked as such. The map identity (`map-identity.ts`) is deleted, because a map with a network key
- * needs none. Only the context is kept in memory.
+ * Converts the records of an intact store for use in another cluster. Item hashes are keyed per
+ * cluster, so every item is rehashed. The replica gets the new cluster's map id, and must repeat
+ * its initial sync.
+ *
+ * Dots, contents and the causal context are preserved, so no item appears new or removed. So is
+ * `SecondHandRemovals`. The record of `MapIdentity` is deleted, because only a map without a
+ * network key needs it. Only the context is kept in memory.
  */
 export class Rehash {
   readonly #from: Hash
