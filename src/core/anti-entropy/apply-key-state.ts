@@ -1,8 +1,8 @@
 /**
  * Merges the responder's state of one key into the initiator's replica.
  *
- * A local sibling is removed only if the responder has seen it (`isDead`) and no longer holds it.
- * The local context must also cover every dot that the responder holds for the key (`held`). So a
+ * A local sibling is removed only if the responder has seen it (`isDead`) and no longer stores it.
+ * The local context must also cover every dot that the responder stores for the key (`held`). So a
  * key's removals and its surviving values are applied atomically (R5 atomic-replacement). If an
  * item was omitted for its size or rejected as malformed, the values that it supersedes stay.
  *
@@ -15,19 +15,26 @@ import { compareDots, dotToMapKey, hashPrefix } from '../map/item.ts'
 import type { Dot, Item } from '../map/item.ts'
 import type { KeyState } from './key-state.ts'
 
+/**
+ * What to do with items that the responder has seen but no longer stores:
+ * - `ask`: keep them until the responder has been queried about their key.
+ * - `hold`: keep them, because the mass-deletion guard blocks the removal.
+ * - `heard`: remove them, and mark the removal as second-hand.
+ * - `confirmed`: remove them.
+ */
 export type UnprovenRemovalVerdict = 'ask' | 'hold' | 'heard' | 'confirmed'
 
 /** The checks that the initiator makes before it removes a sibling. */
 export interface RemovalChecks {
   /**
-   * Whether the responder has seen this dot. If it has, and does not hold the item, the item was
+   * Whether the responder has seen this dot. If it has, and does not store the item, the item was
    * removed.
    */
   isDead(dot: Dot): boolean
   /**
-   * Whether items may be removed when the only evidence is the responder's context
-   * (R13 removal-guard). `vouched` tells whether the responder knows of a removal first-hand. The
-   * verdict `ask` means that the responder must be queried first.
+   * Decides whether to remove items that the responder no longer stores, although it shows no
+   * delete or overwrite for them (R13 removal-guard). `isFirstHand` tells whether the responder saw
+   * an item's removal itself, rather than inferring it from another peer.
    */
   judgeUnprovenRemovals(
     items: readonly Item[],
@@ -46,7 +53,7 @@ export interface KeyMergeResult {
    * Items skipped for lack of memory. The items that they supersede stay (R5 atomic-replacement).
    */
   itemsLeftOut: number
-  /** Dots that the responder holds for the key, but whose items did not arrive. */
+  /** Dots that the responder stores for the key, but whose items did not arrive. */
   missing: Dot[]
   /**
    * Dot conflicts: two different items with the same dot, as winner and loser (R14 dot-conflict).
@@ -56,7 +63,7 @@ export interface KeyMergeResult {
    * Whether the mass-deletion guard held back removals of this key's siblings (R13 removal-guard).
    */
   heldBack: boolean
-  /** Whether the resolve step must query the peer about removals of this key. */
+  /** Whether removals of this key were postponed until the peer has been queried about the key. */
   toAsk: boolean
   /** Items that expired at the responder, and stay until they expire by the local clock. */
   leftToExpire: Item[]
@@ -101,20 +108,20 @@ function excludeDots(items: readonly Item[], dots: readonly Dot[]): Item[] {
 
 interface KeyComparison {
   state: KeyState
-  /** The siblings that both replicas hold now. */
+  /** The siblings that both replicas store now. */
   shown: readonly Item[]
   judge: RemovalChecks
   applied: KeyMergeResult
 }
 
 /**
- * Removes the siblings that the responder no longer holds. A sibling is removed at once if the
- * responder's removal log has its delete, or if the responder holds a value that supersedes it,
- * directly or transitively. Any other removal is unproven: only the responder's context implies it.
+ * Removes the siblings that the responder no longer stores. A sibling is removed at once if the
+ * responder's removal log has its delete, or if the responder stores a value that supersedes it,
+ * directly or transitively. Any other removal is only inferred from the responder's context.
  *
- * An unproven removal is ignored if the item has expired at the responder, because each replica
+ * An inferred removal is ignored if the item has expired at the responder, because each replica
  * purges expired items by its own clock. Otherwise a replica with a slow clock would see a flood of
- * unproven removals (R13 removal-guard), and a group of fast clocks would delete expiring items
+ * inferred removals (R13 removal-guard), and a group of fast clocks would delete expiring items
  * everywhere (R12 deferred-purge).
  */
 function removeMissingSiblings(
@@ -141,8 +148,9 @@ function removeMissingSiblings(
     }
   }
   if (bare.length === 0) return
-  // Would this empty the key, although the responder still holds an item of it? Then the responder
-  // is behind, and may lack the value that superseded these siblings (R5 atomic-replacement).
+  // A responder that is still catching up may store only an older value of the key, and lack the
+  // write that superseded these siblings. So do not empty the key on its word
+  // (R5 atomic-replacement).
   const empties = state.held.length > 0 && change.siblings(state.key).length === bare.length
   applied.toAsk = empties && judge.catchingUp
   if (applied.toAsk) return
@@ -176,8 +184,8 @@ function applyItem(change: Change, item: Item, { held }: KeyState, applied: KeyM
     applied.itemsAdded++
     return
   }
-  // If one dot has two different items, every replica keeps the same one. A removed dot stays
-  // removed, unless the removed item differs from this one.
+  // The dot is already known. If it was issued twice, for different items, every replica keeps the
+  // item with the greater hash. Otherwise nothing changes, and a removed item stays removed.
   const own = change.held(item.actor, item.counter)
   if (own === undefined) return resolveConflictWithRemovedItem(change, item, applied)
   if (hashPrefix(own) >= hashPrefix(item) || change.exceedsHardLimit(item)) return
@@ -187,8 +195,8 @@ function applyItem(change: Change, item: Item, { held }: KeyState, applied: KeyM
 }
 
 /**
- * Handles an item whose dot was removed here with different content. The winner of the two is
- * stored again (R14 dot-conflict).
+ * Checks whether this replica recently removed a different item with the same dot as `item`. If so,
+ * the dot was issued twice, and the item with the greater hash is stored (R14 dot-conflict).
  */
 function resolveConflictWithRemovedItem(change: Change, item: Item, applied: KeyMergeResult): void {
   const dropped = change.replica.dropped.findConflictingItem(item, hashPrefix(item))

@@ -2,7 +2,7 @@
  * Anti-entropy digests. Two replicas exchange them to check whether they agree, in less than a
  * hundred bytes each way.
  *
- * The initiator's clock sets the scope of the comparison for both sides:
+ * Both sides derive two cut-off times from the initiator's clock:
  * - the *horizon*: that clock, rounded down to the minute. Items that expire at or before it are
  *   excluded, so that replicas that purge at different times do not differ forever.
  * - the *settled bound*: a few seconds before that clock. Items without expiry that are older are
@@ -10,7 +10,8 @@
  *
  * The contexts show which side lacks which mutations, and a pull fetches those. The fingerprints
  * show whether the same mutations produced the same items. If the contexts match and the
- * fingerprints do not, a removal was missed or data is corrupt, and the range step locates it.
+ * fingerprints do not, a removal was missed or data is corrupt, and range reconciliation locates
+ * the difference.
  */
 import { toBinary, fromBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
@@ -26,45 +27,50 @@ const MINUTE_MS = 60_000
 /** Gossip that has not arrived after this long counts as lost. */
 const SETTLED_MS = 5_000
 /**
- * The length of the fingerprint over items too old to be in flight by gossip. It need only detect a
- * difference, since the full fingerprint confirms equality.
+ * The length of a digest's second fingerprint, which leaves out recent writes. It can be short,
+ * because the full fingerprint is what confirms equality.
  */
 const SETTLED_BYTES = 8
 
-/**
- * A replica's staleness: it was last known to have all data `ms` ago. `isStale`: it cannot confirm
- * that it still has all data (status `complete-as-of`).
- */
+/** How out of date a replica may be. */
 export interface Age {
+  /** How long ago the replica was last known to be fully synced. */
   ms: number
+  /** Whether that is so long ago that the replica reports the status `complete-as-of`. */
   isStale: boolean
 }
 
 export interface Digest {
   contextHash: string
+  /** The number of dots in the causal context. */
   dots: number
   fingerprint: string
+  /** The number of items that `fingerprint` covers. */
   items: number
+  /** A short fingerprint of the items that have no expiry and are older than `SETTLED_MS`. */
   settled: string
-  /** The sender's own actor and its greatest counter; absent before its first write. */
+  /** The sender's own actor and its highest counter; absent before its first write. */
   writer: { actor: ActorId; head: number } | undefined
   clock: number
   complete: boolean
-  /** The sender is a read-only replica that has diverged from its member (L8 reader-divergence). */
+  /**
+   * Set if the sender is a read-only leaf whose data has diverged from its upstream
+   * (L8 reader-divergence).
+   */
   isDiverged?: true
-  /** The sender skips items for lack of memory (R19 skip-when-full). */
+  /** Set if the sender skips items for lack of memory (R19 skip-when-full). */
   isFull?: true
-  /** Sent only between a leaf and its member. */
+  /** How out of date the sender may be. Sent only on links to or from a leaf (an edge replica). */
   age?: Age
 }
 
-/**
- * The bounds of the two index ranges that a digest covers: items without expiry, and expiring
- * items. Items before `settledEnd` have no expiry, and are too old to be in flight by gossip.
- */
+/** The positions in the sorted item index that delimit what a digest covers. */
 export interface Scope {
+  /** The end of the items that have no expiry and are too old to be in flight by gossip. */
   settledEnd: Bound
+  /** The end of all items without expiry. */
   persistentEnd: Bound
+  /** The start of the items with an expiry, after those that have already expired. */
   expiringStart: Bound
 }
 
@@ -83,7 +89,10 @@ export interface Self {
   age?: Age | undefined
 }
 
-/** Computes this replica's digest for the initiator's `scopeClock`. `clock` is the local one. */
+/**
+ * Computes this replica's digest. `initiatorClock` decides which items count as expired or recent.
+ * `clock` is the local wall-clock time, which the digest reports.
+ */
 export function makeDigest(
   replica: Replica,
   self: Self,
@@ -112,8 +121,8 @@ export function makeDigest(
 }
 
 /**
- * The hash sum of a range. It excludes items that a read-only leaf still retains although its
- * member has removed them (L7 defer-early-removals).
+ * Sums the item hashes in a range. A read-only leaf leaves out the items whose removal it has
+ * deferred, so that its sum matches that of its upstream (L7 defer-early-removals).
  */
 function rangeHashSum(replica: Replica, lower: Bound | undefined, upper: Bound | undefined): Sum {
   const all = replica.sum(lower, upper)
@@ -171,9 +180,12 @@ export function decodeDigest(wire: WireDigest): Digest | undefined {
 
 export interface Comparison {
   contextsEqual: boolean
-  /** The local dot count minus the peer's. */
+  /**
+   * How many fewer dots the peer has seen than this replica; negative if the peer has seen more.
+   */
   behind: number
   fingerprintsEqual: boolean
+  /** Whether the replicas agree on the items without expiry, apart from recent writes. */
   settledEqual: boolean
 }
 

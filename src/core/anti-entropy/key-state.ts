@@ -2,14 +2,15 @@
  * Wire encoding of a key state: a snapshot of one key at the responder. `apply-key-state.ts` merges
  * it at the initiator.
  *
- * `held` lists all dots that the responder holds for the key. `items` are those that the initiator
- * lacks, as far as they fit.
+ * `held` lists all dots that the responder stores for the key. `items` are the items that the
+ * initiator lacks, as far as they fit.
  *
  * Each item carries a checksum: a prefix of the hash that its sender computed when it received or
- * created the item, perhaps weeks ago. All envelopes live in memory. After a bit flip there, the
- * corrupt value could still decode, would spread to every replica that lacks the item, and would be
- * as likely to win as the correct one (R14 dot-conflict). The receiver hashes the item anyway, so
- * the check costs only four bytes. An item that fails it is rejected like a malformed one.
+ * created the item, perhaps weeks ago. All encoded items live in memory. After a bit flip there,
+ * the corrupt value could still decode, would spread to every replica that lacks the item, and
+ * would be as likely to win as the correct one (R14 dot-conflict). The receiver hashes the item
+ * anyway, so the check costs only four bytes. An item that fails it is rejected like a malformed
+ * one.
  *
  * Broadcasts need no checksum: an item is sent just after it is created, and is forwarded byte for
  * byte. Nor do frames: the link authenticates every byte between encoder and decoder, and a frame
@@ -35,17 +36,19 @@ export interface LoggedRemoval {
 
 export interface KeyState {
   key: string
+  /** The dots of all siblings that the responder stores for the key. */
   held: readonly Dot[]
   items: readonly Item[]
-  /** The initiator's dots that the responder reports as removed. Only in responses to `resolve`. */
+  /** The initiator's dots that the responder reports as removed. Always empty in a pull. */
   removed: readonly Dot[]
+  /** The deletes of this key that the responder's removal log still has. */
   logged: readonly LoggedRemoval[]
   /**
-   * The initiator's dots whose removal the responder has only inferred from another peer's context.
-   * The initiator must keep such a dot for now, unless `removed` lists it too.
+   * Second-hand removals: dots of the initiator's items that the responder treats as removed only
+   * on another peer's word. The initiator keeps such an item, unless `removed` also lists its dot.
    */
   hearsay: readonly Dot[]
-  /** Items that could not be decoded, or that exceed a limit. */
+  /** The number of items that could not be decoded, or that exceed a limit. */
   itemsRefused: number
 }
 
@@ -59,7 +62,7 @@ export interface KeyStateParts {
 }
 
 export const CHECK_BYTES = 4
-/** Upper bounds of the encoding overhead per key, per dot, and per item (without its envelope). */
+/** Upper bounds of the encoding overhead per key, per dot, and per item (on top of its bytes). */
 const STATE_BYTES = 24
 const DOT_BYTES = 9
 const ITEM_BYTES = 6 + CHECK_BYTES
@@ -163,8 +166,8 @@ function decodeLoggedRemovals(
 }
 
 /**
- * The state of a key whose name or items are all malformed. Applying it changes nothing, so its
- * dots stay out of the context.
+ * Builds a placeholder for a key whose name is invalid, or whose items are all malformed. Merging
+ * the placeholder changes nothing, so its dots stay out of the context.
  */
 export function rejectedKeyState(held: readonly Dot[], itemsRefused: number): KeyState {
   return { key: '', held, items: [], removed: [], logged: [], hearsay: [], itemsRefused }

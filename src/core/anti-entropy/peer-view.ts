@@ -46,25 +46,28 @@ export class PeerView {
     return new Map(this.#pulls.flatMap((pull) => [...pull.dotsPeerLacks()]))
   }
 
-  /** Whether a pull showed that the peer's context has a dot; undefined if there was no pull. */
+  /**
+   * Whether the peer has seen a dot, according to the context that it sent in this session's pulls.
+   * Undefined if no pull has finished.
+   */
   hasSeen(dot: Dot): boolean | undefined {
     if (this.#pulls.length === 0) return undefined
     return this.#pulls.some((pull) => pull.responderCovers(dot))
   }
 
   /**
-   * Whether a dot was in the peer's context when this session read that context. The removal of a
-   * newer dot is left to the next session, because only the counters read then were checked for
-   * plausibility (R15 far-range).
+   * Whether the peer had already seen a dot when this session fetched the peer's context. Only that
+   * context was checked for implausibly high counters, so the removal of a newer dot must wait for
+   * the next session (R15 far-range).
    */
   hadSeenAtSnapshot(dot: Dot): boolean {
     return this.hasSeen(dot) ?? this.equalContext?.covers(dot.actor, dot.counter) ?? true
   }
 
   /**
-   * Whether the peer's highest counter for an actor is plausible. With too high a counter, the peer
-   * may treat the actor's future writes as removed (R15 far-range). The counter comes from the
-   * peer's whole context, because one range of a pull may end far below it.
+   * Whether the highest counter in the peer's context for an actor is plausible. If the counter is
+   * too high, the peer treats the actor's future writes as removed (R15 far-range). Checking each
+   * received dot range would not suffice, because a range may end far below that counter.
    */
   isHeadPlausible(change: Change, actor: ActorId): boolean {
     const to = this.#heads.get(actor) ?? 0
@@ -76,8 +79,9 @@ export class PeerView {
   }
 
   /**
-   * Decides whether to apply removals that only the peer's context implies. If that context has an
-   * implausibly high counter, none is applied: the superseding writes may be among the bogus dots.
+   * Decides whether to remove items that the peer has seen but no longer stores. If the peer's
+   * context has an implausibly high counter, nothing is removed: that context may be corrupt, and
+   * may falsely cover the writes that replaced the items.
    */
   judgeUnprovenRemovals(
     items: readonly Item[],
@@ -86,6 +90,7 @@ export class PeerView {
     return this.#hasImplausibleContext ? 'ask' : this.#host.judgeUnprovenRemovals(items, vouched)
   }
 
+  /** Whether an item has expired by the peer's clock. */
   hasExpired({ expiry }: Item): boolean {
     return expiry !== 0 && expiry <= this.#host.mono() + this.clockAhead
   }

@@ -5,16 +5,17 @@ export interface RepairResult {
    * is serving too many other pulls.
    */
   outcome: 'equal' | 'repaired' | 'postponed' | 'busy' | 'failed'
-  /** Present when `failed`. */
+  /** Why the session ended early. Present if it failed, was postponed, or the peer was busy. */
   reason?: string
   keysChanged: number
   itemsReceived: number
   itemsRemoved: number
   /** Size of the messages in both directions. */
   messageBytes: number
+  /** The number of round trips. */
   rounds: number
   durationMs: number
-  /** Keys found by comparing fingerprints: the contexts were equal, but the values differed. */
+  /** The number of keys that range reconciliation found as possibly different. */
   keysByRangeStep: number
 }
 

@@ -1,9 +1,10 @@
 /**
- * The responder side of anti-entropy for one peer. Its only state is the one pull that it serves.
+ * The responder side of anti-entropy for one peer. It keeps state only for the latest session, and
+ * serves one pull at a time.
  *
- * Pulls are limited by the initiator's flow-control credit (`pull/transfer.ts`), by the daemon's
- * rate limit in bytes per second, and by the number of concurrent pulls. A request over that number
- * is rejected as `BUSY`, with a retry delay.
+ * Pulls are limited by the initiator's flow-control credit (`pull/outgoing-transfer.ts`), by the
+ * daemon's rate limit in bytes per second, and by the number of concurrent pulls. A request over
+ * that number is rejected as `BUSY`, with a retry delay.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -50,48 +51,48 @@ export interface ResponderHost {
   /** Whether there is capacity to serve another pull. */
   mayPull(): boolean
   /**
-   * Whether to withhold removals until the initiator's clock has confirmed that the items which
-   * this replica purged had really expired (E19 tentative-removal).
+   * Whether to refuse requests that could reveal removals. True while this replica has purged
+   * expired items that are not known to have expired by the initiator's clock too
+   * (E19 tentative-removal).
    */
   withholdsRemovals?(): boolean
   /** Whether this daemon's own link is metered, and so assumed to be slow. */
   isMetered: boolean
-  /** Whether the initiator is a read-only replica. */
+  /** Whether the initiator is a read-only leaf. */
   isReader?: boolean
   /**
-   * Whether this daemon is already sending some of the transfer's dots to another peer, from which
-   * the initiator can pull them (R17 slow-link-isolation).
+   * Whether this daemon is already sending some of the same dots to a neighbour of the initiator.
+   * The initiator can then pull them from that neighbour instead (R17 slow-link-isolation).
    */
   isBeingSentToNeighbour(transfer: Transfer): boolean
   complete(): boolean
   /** Whether this replica is, or may be, still receiving changes from a peer. */
   isCatchingUp(): boolean
   /**
-   * Whether to withhold removals that this replica knows only from another peer's context, if they
-   * could leave a key empty at the initiator.
+   * Whether this replica may still lack the overwrites behind removals that it learned second-hand.
+   * Reporting such a removal could wrongly empty a key at the initiator.
    */
   withholdsHearsayRemovals(): boolean
-  /** Lets the `PullScheduler` send the next chunk. */
+  /** Lets the `PullScheduler` send a chunk to the peer whose turn it is. */
   serve(): void
+  /** Closes the link because the peer has sent a malformed `what`. */
   violation(what: string): void
 }
 
 export class Responder {
   readonly #host: ResponderHost
   #pull: PullResponder | undefined
-  /**
-   * The transfer of the latest pull. It outlives the pull, whose last chunks are still in flight.
-   */
+  /** The flow-control state of the latest pull. It outlives the pull while chunks are in flight. */
   #transfer: Transfer | undefined
   /** Whether the link was slow at the last measurement. */
   #isSlow = false
-  /** Gossip to the peer was dropped, so its next pull must include recent dots too. */
+  /** Whether gossip to the peer was dropped, so that its next pull must include recent dots too. */
   hasSkippedGossip = false
   /** Dots removed since the latest session began. They are kept until that session times out. */
   #removed: RemovedSince | undefined
   /**
-   * The local context when its per-bucket hashes were compared with the initiator's, and the
-   * buckets of actors that differed. Kept for the pull request that follows.
+   * A snapshot of the local context from when its hashes (one per bucket of actors) were compared
+   * with the initiator's, and the buckets that differed. Kept for the pull request that follows.
    */
   #compared: { context: ContextSnapshot; differing: readonly number[] } | undefined
   /**
@@ -199,8 +200,8 @@ export class Responder {
     const pull = this.#pull
     if (pull?.done !== true) return
     this.#pull = undefined
-    // After a pull that preserves write order, keep tracking removals: a range comparison may
-    // follow, and must be answered as of this pull (O7 search-as-of-pull).
+    // If the pull preserves write order, keep tracking removals: later responses in this session
+    // must not report items that were removed after the pull (O7 search-as-of-pull).
     if (pull.coversAllActors && this.#removed?.isOrdered !== true) this.#removed = undefined
     this.#host.send('pullEnd', { session: pull.session, complete: this.#host.complete() })
   }
@@ -226,7 +227,8 @@ export class Responder {
     const { replica, sizes } = this.#host
     const { session } = wire
     if (this.#removed?.session !== session) {
-      // The removals since the bucket comparison are no longer known, so the session must restart.
+      // This request continues a session whose state was discarded. The items removed since that
+      // session began are no longer known, so the initiator must start over.
       if (buckets !== undefined) return this.#rejectAsBusy(session)
       this.#removed = new RemovedSince(session)
     }
@@ -259,7 +261,10 @@ export class Responder {
     this.#host.serve()
   }
 
-  /** Plans the response to a pull request. `initiator` is present if the pull preserves write order. */
+  /**
+   * Plans the response to a pull request. The result has `initiator` only if the pull preserves
+   * write order.
+   */
   #planResponse(
     { session, fresh, order }: PullRequest,
     scope: PullScope,
@@ -278,12 +283,13 @@ export class Responder {
         isFresh ? NOTHING : this.#host.recent(),
         sizes,
       )
-      // To preserve write order, a pull must also include the dots that gossip may still deliver
-      // (O4 atomic-pull). If no other dots are missing, send an empty pull and leave them to
-      // gossip.
+      // This pull omits recent dots, which gossip may still deliver. If write order is preserved,
+      // that is allowed only when nothing else is missing. Otherwise fall through, and send the
+      // recent dots too (O4 atomic-pull).
       if (!context || pull.done) return { pull }
     }
-    // This pull covers all actors, so earlier removals no longer need tracking.
+    // Restart the tracking of removals. This pull takes a new snapshot of all actors, so it
+    // includes the writes that caused the removals tracked so far.
     this.#removed = new RemovedSince(session, true)
     const whole = { ...scope, theirs: context, buckets: undefined }
     const initiator = { context, marks, isVerified: order.isVerified }
@@ -291,8 +297,9 @@ export class Responder {
   }
 
   /**
-   * Reconstructs the initiator's full context, if possible. In the buckets that matched, it equals
-   * this replica's context at the time of the comparison.
+   * Infers the initiator's full context from a request that has only some buckets of actors. The
+   * other buckets had equal hashes, so they are copied from the local snapshot. Returns undefined
+   * if the request omits a bucket that differed, or there is no snapshot.
    */
   #reconstructContext({ theirs, buckets }: PullScope): ContextPart | undefined {
     if (buckets === undefined) return theirs

@@ -1,5 +1,5 @@
 /**
- * State shared by all steps of an anti-entropy session. It sends the session's messages, submits
+ * State shared by all phases of an anti-entropy session. It sends the session's messages, submits
  * its commits, and ends it.
  *
  * Rules: docs/internals/protocol.md#the-rules
@@ -18,7 +18,7 @@ export class SessionChannel {
   readonly receipt = emptyRepairResult()
   /** Monotonic time when the session began. */
   readonly startedAt: number
-  /** The time of the peer's latest message, or of the abort. */
+  /** The current time, as of the session's latest event: its start, a message, or an abort. */
   now: Now
   /** Monotonic time of the latest message or commit. */
   progressAt: number
@@ -50,7 +50,8 @@ export class SessionChannel {
   }
 
   /**
-   * Submits work for a commit. `after` is called once it is durable, unless the session has ended.
+   * Submits work for a commit. `onDurable` is called once the commit is on disk, unless the session
+   * has ended.
    */
   commit(bytes: number, run: (change: Change) => void, after?: () => void): void {
     this.#commitsUnderWay++

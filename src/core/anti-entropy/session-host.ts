@@ -13,9 +13,10 @@ import type { Staging } from '../order/staging.ts'
 import type { ContextPart } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
 
-/** The steps to run after a digest comparison. They depend on earlier sessions with this peer. */
+/** The phases to run after a digest comparison. They depend on earlier sessions with this peer. */
 export interface Plan {
   pull: boolean
+  /** Which items to reconcile. `settled`: those without expiry that are too old to be in flight. */
   ranges: 'none' | 'settled' | 'all'
   /**
    * This replica has no memory for the peer's items, so do not pull, not even to learn the peer's
@@ -25,15 +26,16 @@ export interface Plan {
 }
 
 /**
- * Callbacks by which the sessions of a read-only leaf report divergence from its member. The member
- * never pulls from the leaf, so only the leaf can detect it (L8 reader-divergence).
+ * Callbacks by which the sessions of a read-only leaf report divergence from its upstream. The
+ * upstream never pulls from the leaf, so only the leaf can detect divergence
+ * (L8 reader-divergence).
  */
 export interface DivergenceListener {
-  /** A pull has ended. `ahead` has the local dots that the member lacks. */
+  /** Called when a pull ends. `ahead`: the local dots that the upstream lacks. */
   recordDotsAhead(ahead: ContextPart): void
   /**
-   * Called when a range comparison ends. `unmatched`: dots of the member's items that are removed
-   * or different here. `isWhole`: whether it compared all items.
+   * Called when range reconciliation ends. `unmatched`: the dots of upstream items that this
+   * replica has removed, or stores with different content. `isExhaustive`: all items were compared.
    */
   recordUnmatchedDots(unmatched: readonly Dot[], isWhole: boolean): void
 }
@@ -45,11 +47,14 @@ export interface SessionHost extends PeerReportChecks {
   /** The hash of this daemon's peer id, which is part of each of its actor ids. */
   peerHash: string
   staging: Staging
-  /** How long an atomic pull may buffer its chunks. If negative, each is committed on arrival. */
+  /**
+   * How long a pull may buffer its chunks in order to commit them together. If negative, each chunk
+   * is committed on arrival.
+   */
   stagingMs: number
   /**
-   * Receives the differences that a read-only leaf finds against a complete peer. Undefined on
-   * other replicas, and while the peer is incomplete.
+   * Receives the differences that a read-only leaf finds between itself and its upstream. Undefined
+   * on other replicas, and until the upstream is fully synced.
    */
   readonly reader: DivergenceListener | undefined
   self(): Self
@@ -58,30 +63,36 @@ export interface SessionHost extends PeerReportChecks {
   submit(work: Work): void
   compared(theirs: Digest, comparison: Comparison): Plan
   /**
-   * Whether a pull may begin (`peers/parallel-pulls.ts`). `isUrgent`: the pull is small, and a
-   * convergence proof is waiting for it.
+   * Decides when a pull may start, given the pulls from other peers (`peers/parallel-pulls.ts`).
+   * `isUrgent`: the pull is small, and a caller is waiting for this replica to catch up.
    */
   decidePullStart(isUrgent: boolean): 'now' | 'probe' | 'later'
   /**
-   * Whether a paused pull may fetch its data, now that `pullOpen` has shown which dots it covers.
+   * Whether a pull that has so far fetched only the peer's context may now fetch the items. Another
+   * pull may already be fetching the same dots.
    */
   mayContinue(): boolean
   /**
-   * A pull has opened. `part` has the dots that this replica lacks, out of the responder's whole
-   * context or out of some buckets.
+   * Called when the peer's context has arrived in a pull. `missingDots`: its dots that this replica
+   * lacks. Unless `coversAllActors`, the peer has sent only a part of its context.
    */
   onOpened(part: Map<ActorId, Intervals>, wholeContext: boolean): void
-  /** Called when a pull is committed. `complete`: the responder reports that it has all data. */
   onPulled(complete: boolean): void
-  /** The responder has sent its watermarks. `offered`: the actors in which it is ahead. */
+  /**
+   * Called when the peer has reported how far it has applied each actor's writes in order.
+   * `actorsAhead`: the actors of which the peer has more writes than this replica.
+   */
   onWatermarks(isVerified: boolean, offered: Iterable<ActorId>): void
   /**
-   * Whether unknown local watermarks may be rebuilt from this peer's, after comparing all items.
+   * Whether a replica that has lost track of which writes it applied in order may adopt this peer's
+   * watermarks, after all items have been compared.
    */
   mayVerify(): boolean
-  /** Called when the local watermarks have been rebuilt from this peer's. */
+  /**
+   * Called when this replica has adopted the peer's record of which writes are applied in order.
+   */
   onVerified(): void
-  /** Whether a range comparison may start although the digest comparison did not call for one. */
+  /** Whether range reconciliation may start although the digest comparison did not call for one. */
   mayStartRangeStep(): boolean
   onRangeStepStart(): void
   itemsRefused(count: number): void

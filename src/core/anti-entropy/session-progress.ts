@@ -1,5 +1,6 @@
 /**
- * Applies key states for a session, and tracks what was changed and what remains unresolved.
+ * Merges the keys that a session receives from its peer. Tracks what has changed, and which
+ * differences remain.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -19,22 +20,25 @@ export class SessionProgress {
   readonly #inlineBytes: number
   readonly #heldBackBefore: number
   readonly #keys = new Set<string>()
-  /** The keys and dots that the resolve step must ask the peer about. */
+  /**
+   * The keys and dots that may differ between the replicas. The session will query the peer about
+   * each.
+   */
   readonly candidates: Candidates = { keys: new Set(), dots: [], partial: false }
   /** Whether the peer had items or removed dots that were missing here. */
   receivedChanges = false
-  /** An item that was too large for gossip has arrived. */
+  /** Whether an item has arrived that was too large for gossip. */
   receivedLargeItem = false
   /** Whether the mass-deletion guard held back removals, which the peer will then report again. */
   hasHeldBackRemovals = false
   /**
-   * Some items have expired by the peer's clock, but not by this replica's. The peer will report
-   * them again.
+   * Whether some items have expired by the peer's clock, but not by this replica's. Later sessions
+   * will find the same difference again.
    */
   #leftToExpire = false
-  /** A difference that the peer reported is still unresolved. */
+  /** Whether the session leaves a difference between the replicas for a later session to repair. */
   isUndecided = false
-  /** An item of the peer was skipped for lack of memory. */
+  /** Whether an item of the peer was skipped for lack of memory. */
   hasSkipped = false
 
   constructor(channel: SessionChannel, view: PeerView, inlineBytes: number) {
@@ -51,8 +55,8 @@ export class SessionProgress {
   }
 
   /**
-   * Whether the session found only removals that were already held back, so that a retry would
-   * change nothing.
+   * Whether the session removed nothing, and found only removals that the mass-deletion guard had
+   * already blocked or that await local expiry. A retry would then change nothing.
    */
   get foundOnlyHeldBackRemovals(): boolean {
     const isMore = this.#channel.host.itemsHeldBack() > this.#heldBackBefore
@@ -61,8 +65,8 @@ export class SessionProgress {
   }
 
   /**
-   * Applies the peer's state of a key, and returns the dots whose items did not arrive. `judge`
-   * must ignore actors with implausible counters (`withPlausibilityCheck`).
+   * Merges the peer's version of one key. Returns the dots that the peer stores for the key, but
+   * whose items were not added. `checks` must come from `guardAgainstBogusCounters`.
    */
   applyKey(change: Change, state: KeyState, judge: RemovalChecks): Dot[] {
     const applied = applyKeyState(change, state, judge)
@@ -104,7 +108,7 @@ export class SessionProgress {
     return wanted
   }
 
-  /** Counts items that were removed because the peer's change log lists them as superseded. */
+  /** Counts the items that were removed because the peer's change log lists them as superseded. */
   countRemoved(items: readonly Item[]): void {
     const { receipt } = this.#channel
     for (const { key } of items) this.#keys.add(key)
@@ -113,7 +117,7 @@ export class SessionProgress {
   }
 
   /**
-   * Wraps `judge` so that no item is removed if the peer reports an implausibly high counter for
+   * Wraps `checks` so that no item is removed if the peer reports an implausibly high counter for
    * the item's actor (R15 far-range).
    */
   withPlausibilityCheck(change: Change, judge: RemovalChecks): RemovalChecks {

@@ -1,33 +1,34 @@
 /**
  * The initiator side of anti-entropy ("repair" in commands and settings): one session with one
- * peer, from the first digest to its result.
+ * peer. Its phases run in this order, and each of the last three only if needed:
+ * - Digest exchange: shows whether the causal contexts or the stored items differ.
+ * - Pull: fetches the dots that the local context lacks, with their items.
+ * - Range reconciliation: compares fingerprints of item ranges, to find the keys that differ.
+ * - Key reconciliation: fetches the peer's version of those keys, and merges it.
  *
- *     digest ── contexts differ ──> pull (── by buckets ──> pull …) ──┐
- *        │                                                            ├──> done
- *        └── fingerprints differ ──> ranges (… rounds) ──> resolve ──┘
+ * Invariants:
+ * - A dot interval enters the context only when each of its dots has been delivered or reported as
+ *   removed, and in the same commit as its items (R3 whole-ranges). An interval alone removes
+ *   nothing.
+ * - If the responder stores an item that did not arrive, the item's dot stays out of the context.
+ * - A sibling is removed only if the responder has seen its dot: the responder's context at the
+ *   start of the pull covers the dot, or the responder lists it as removed
+ *   (R4 seen-before-removed).
+ * - An interrupted session keeps what it has committed. The next session requests the rest.
  *
- * Invariants
- * - The context grows only by ranges whose dots a chunk has all delivered or reported dead, in the
- *   same commit as their items. An interrupted session adds nothing more (R3 whole-ranges). A range
- *   alone removes nothing.
- * - If the responder holds a dot and its item did not arrive, the dot is excluded from its range.
- * - A sibling is removed only on evidence from the responder: its context at the start of the pull
- *   (`ctx0`) covers it, or `resolved` lists it as removed (R4 seen-before-removed).
- * - Partial progress is kept: what was committed stays, and the next session requests the rest.
+ * A catch-up check is a session that verifies that this replica has everything that the responder
+ * had when the session began. Equal digests show that at once. Otherwise the session pulls all
+ * missing dots, even those that gossip may still deliver, and then reconciles all items. The pull
+ * comes first, so that the removals found afterwards are final: a dot that is in the context
+ * without its item never gets the item back.
  *
- * With the option `prove`, a session checks that this replica has everything that the responder had
- * at the start of the session. Equal digests show that at once. Otherwise the session pulls all
- * missing dots, even those that gossip may still deliver, and then compares all items by range. The
- * pull comes first: a dot that is in the context without its item never gets the item back, so the
- * removals that the range step finds are final.
+ * A pull alone can miss removals. A dot may enter the context without removing what it superseded:
+ * as part of an interval, or because a later mutation supersedes it in turn.
  *
- * The pull alone can miss removals. A dot may enter the context without removing what it
- * superseded: through a range, or because a later mutation supersedes it in turn.
- *
- * A replica that preserves write order pulls before every range step, which is then answered as of
- * that pull (O7 search-as-of-pull). While it has applied writes out of order, it also pulls just to
- * learn the peer's watermarks. If the peer's log cannot list the superseded dots, the range step
- * finds them (O9 order-recovery).
+ * A replica that preserves write order pulls before every range reconciliation, and ignores what
+ * the peer changed after that pull (O7 search-as-of-pull). While the replica has applied writes out
+ * of order, it also pulls just to learn the peer's watermarks. If the peer's log cannot list the
+ * superseded dots, range reconciliation finds them (O9 order-recovery).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -46,8 +47,8 @@ import type { Change } from '../map/change.ts'
 import type { PullOrder } from './pull/pull-order.ts'
 
 /**
- * A convergence check may pull up to this many dots in parallel with another pull, because
- * receiving them twice costs less than waiting.
+ * A catch-up check may pull up to this many dots in parallel with another pull, because receiving
+ * them twice costs less than waiting.
  */
 const PROOF_PULL_DOTS_MAX = 4096
 
@@ -59,13 +60,15 @@ export interface SessionOptions {
    */
   includeRecent: boolean
   /**
-   * Whether an operator requested the session. If so, it compares the digests again at the end, and
-   * runs the range comparison without delay.
+   * Whether an operator requested the session. Such a session compares the digests again after its
+   * pull, and starts range reconciliation without the usual delay.
    */
   isManual: boolean
-  /** Prove that this replica has everything that the peer has now, including removals. */
+  /**
+   * Whether to verify that this replica has all current changes of the peer, including removals.
+   */
   prove: boolean
-  /** With `prove`: check only for missing items, not for missed removals, so a pull is enough. */
+  /** Limits a catch-up check to missing items. It ignores missed removals, so a pull is enough. */
   itemsOnly?: boolean
   /** The size limit of items that gossip carries inline. */
   inlineBytes: number
@@ -80,7 +83,10 @@ export class RepairSession {
   /** A message that belongs to another phase is ignored. */
   #phase: 'digest' | 'pull' | 'ranges' | 'resolve' = 'digest'
   #digestsAsked = 0
-  /** The wall-clock time that sets the scope of the digests and of the range step. */
+  /**
+   * The wall-clock time from which both sides decide which items to leave out of digests and range
+   * reconciliation, as expired or too recent.
+   */
   #scopeClock = 0
   #plan: Plan = { pull: false, ranges: 'none' }
   #pull: PullStep | undefined
@@ -88,10 +94,14 @@ export class RepairSession {
   readonly #resolve: ResolveStep
   /** Whether this replica is known to have everything that the peer had when the session began. */
   proven = false
-  /** Set if a range comparison over all items neither changed anything nor held back a removal. */
+  /**
+   * Present if range reconciliation over all items had no effect: no item changed, and the
+   * mass-deletion guard blocked no removal. `isConclusive`: no difference was left unchecked.
+   */
   emptySearch: { isConclusive: boolean } | undefined
   /**
-   * The machine was suspended or its clock was set, so the age of this session's data is unknown.
+   * Whether the data received in this session may be arbitrarily old, because the machine was
+   * suspended or its clock was set.
    */
   isOutdated = false
 
@@ -124,7 +134,6 @@ export class RepairSession {
     this.#channel.progressAt = mono
   }
 
-  /** The pull in progress, if any. */
   get pull(): PullStep | undefined {
     return this.#pull?.isInProgress === true ? this.#pull : undefined
   }
@@ -147,7 +156,7 @@ export class RepairSession {
     return this.#progress.foundOnlyHeldBackRemovals
   }
 
-  /** Starts the session by requesting the peer's digest. */
+  /** Sends the local digest and requests the peer's. This starts a session. */
   ask(): void {
     const { host, now } = this.#channel
     this.#phase = 'digest'
@@ -158,8 +167,8 @@ export class RepairSession {
   }
 
   /**
-   * Starts the session from the digest that the peer sent in its own request, saving a round trip.
-   * `clock` is the peer's time, which determines the items that both digests cover.
+   * Starts the session from the digest in the peer's own request, which saves a round trip. `clock`
+   * is the peer's wall-clock time: both digests leave out the items that had expired by then.
    */
   startFromPeerDigest(theirs: Digest, mine: Digest, clock: number): void {
     this.#scopeClock = clock
@@ -180,12 +189,12 @@ export class RepairSession {
     else if (message.type === 'digestAnswer') this.#onDigest(message.body)
   }
 
-  /** Called when a fragment of a large message has arrived. */
+  /** Called when a fragment of a large message has arrived, so that a pull can check its limits. */
   progress(): void {
     this.#pull?.progress()
   }
 
-  /** Frees the buffered chunks after the session has ended. Returns how long buffering lasted. */
+  /** Frees the uncommitted chunks of an ended session. Returns how many ms they were buffered. */
   dropStaged(): number {
     return this.#pull?.dropStaged() ?? 0
   }
@@ -221,25 +230,27 @@ export class RepairSession {
     const comparison = compareDigests(theirs, mine)
     const { contextsEqual, fingerprintsEqual } = comparison
     this.#view.clockAhead = theirs.clock - now.mono
-    // A digest from before a suspend is stale, and must not mark this replica as complete now.
+    // A digest from before a suspend is stale, so it must not mark this replica as fully synced.
     const reported = this.isOutdated ? { ...theirs, complete: false } : theirs
     this.#plan = host.compared(reported, comparison)
     if (this.isManual && contextsEqual && !fingerprintsEqual) {
       this.#plan = { pull: false, ranges: 'all' }
     }
     if (this.isManual && !contextsEqual) this.#plan = { pull: true, ranges: this.#plan.ranges }
-    // An unsolicited digest has an unknown age, so it proves nothing.
+    // An unsolicited digest has an unknown age, so it cannot show that this replica is caught up.
     this.proven = this.#digestsAsked > 0 && contextsEqual && fingerprintsEqual
     if (prove)
       this.#plan = { pull: !contextsEqual, ranges: this.proven || itemsOnly ? 'none' : 'all' }
-    // Take a snapshot only if the range step needs it: it forces a copy on the next write.
+    // Snapshot the causal context only if range reconciliation follows: a snapshot forces the next
+    // write to copy the context.
     if (contextsEqual && this.#plan.ranges !== 'none') {
       this.#view.equalContext = host.replica.context.snapshot()
     }
     if (this.#plan.isFutile === true) return this.#afterPull()
     if (!this.#plan.pull) return this.#needsWatermarks ? this.#startPull() : this.#afterPull()
-    // At its memory limit a replica lacks many dots. Treat its pull as small anyway, because it
-    // must still fetch the TTL changes among them (E11 collect-then-evict).
+    // A catch-up check may pull in parallel with other pulls if few dots are missing. A replica at
+    // its memory limit may do so however many it lacks, because it must still fetch the TTL changes
+    // among them (E11 collect-then-evict).
     const small =
       prove &&
       (theirs.dots - mine.dots <= PROOF_PULL_DOTS_MAX || host.replica.memory.isSkippingItems)

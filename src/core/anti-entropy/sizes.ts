@@ -10,28 +10,41 @@ export interface RepairSizes {
   chunkBytes: number
   /** The maximum number of dot ranges in a chunk. */
   chunkRanges: number
-  /** The largest atomic pull; `ATOMIC` if absent. */
+  /**
+   * The maximum item count and bytes of a pull that is applied in one commit. Default: `ATOMIC`.
+   */
   atomic?: typeof ATOMIC
-  /** With more actors than this, a pull first compares buckets of actors. */
+  /**
+   * If the context has more actors than this, a pull first compares hashes of buckets of actors.
+   */
   actorsInline: number
-  /** The maximum number of actors in one pull. This bounds the size of `pullOpen`. */
+  /**
+   * The maximum number of actors in one pull. This bounds the size of the message that carries the
+   * responder's context.
+   */
   actorsPerPull: number
-  /** A range with at most this many items is listed, not split. */
+  /**
+   * In range reconciliation, a range with at most this many items is sent as a list of its items,
+   * instead of being split further.
+   */
   listed: number
   /**
-   * The maximum number of local items that are compared with the item lists of one message. A range
-   * that is almost empty at a new peer may have a million items here.
+   * The maximum number of local items to compare with the item lists in one message. Without a
+   * limit, a short list from a new peer could be compared with a million local items.
    */
   compared: number
   /**
-   * A peer is in a bulk sync if it lacks at least this many dots, and has received at least this
-   * many since a range comparison was last planned. The comparison is then skipped, because it
-   * would find only items that are already in flight to the peer.
+   * The number of dots from which a peer counts as bulk syncing: it lags by at least this many, and
+   * has gained at least this many since range reconciliation was last planned. Reconciliation is
+   * then skipped, because it would find only items that are already on their way to the peer.
    */
   fill: number
-  /** The maximum number of keys, and of dots, in one `resolve` request. */
+  /** The maximum number of keys, and of dots, that one request may query the peer about. */
   candidates: number
-  /** Soft size limit of a `resolved` response: it ends with the key that exceeds the limit. */
+  /**
+   * Soft size limit of the response to a query about keys. The response ends with the key that
+   * exceeds the limit.
+   */
   resolvedBytes: number
 }
 

@@ -1,8 +1,8 @@
 /**
- * Compact encoding of lone items: keys that have exactly one sibling, as nearly all keys in a pull
- * do. A chunk has their envelopes concatenated, with parallel lists of lengths, dots and checksums.
- * One `KeyState` each (`key-state.ts`) would be equivalent, but would allocate several times as
- * much at the responder.
+ * Compact wire encoding for keys with a single value (no concurrent versions), which are nearly all
+ * keys in a pull. A chunk carries their encoded items concatenated, with parallel lists of lengths,
+ * dots and checksums. One `KeyState` message per key would be equivalent, but would allocate
+ * several times as much at the responder.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -32,7 +32,6 @@ export function encodeSingleItemKeys(items: readonly Item[], table: ActorTable):
   }
 }
 
-/** How many keys a chunk has. */
 export function countChunkKeys({ keys, checks }: Chunk): number {
   return keys.length + checks.length / CHECK_BYTES
 }
@@ -49,7 +48,8 @@ export function joinEnvelopes(envelopes: readonly Uint8Array[]): Envelopes {
 }
 
 /**
- * Splits concatenated envelopes without copying. Returns undefined if the lengths do not add up.
+ * Splits concatenated encoded items without copying. Returns undefined if the lengths do not add
+ * up.
  */
 export function splitEnvelopes({ items, lengths }: Envelopes): Uint8Array[] | undefined {
   const each = unpackNumbers(lengths, DOTS_MAX)

@@ -1,23 +1,23 @@
 /**
- * The responder side of one pull.
+ * The responder side of one pull: sends the dots that the initiator lacks, in chunks.
  *
- * `ctx0` is a snapshot of the responder's context, taken when the request arrives
- * (R2 context-before-items). The dots of `ctx0` that the initiator lacks are sent in chunks. Each
- * chunk is built synchronously from the items held at that moment.
+ * The dots come from a snapshot of the responder's context, taken when the request arrives
+ * (R2 context-before-items). Each chunk is built synchronously from the items stored at that
+ * moment.
  *
- * A chunk lists ranges of dots, and the key of every item in those ranges, with all live dots of
- * that key. All other dots in its ranges are dead (removed or superseded). No live dot is left
- * unlisted, so an initiator that rejects an item knows to keep its dot out of the context.
+ * A chunk lists ranges of dots. For every item in those ranges, it has the key and the dots of all
+ * of that key's siblings. Every other dot in the ranges was removed or superseded. So an initiator
+ * that rejects an item still knows that the dot is live, and keeps the dot out of its context.
  *
- * Dots whose items are removed during the session are excluded from the ranges. The next pull
- * reports them (`removed-since.ts`).
+ * Two kinds of dots are left out:
+ * - Dots whose items are removed during the session. The next pull reports them
+ *   (`session-removal-tracker.ts`).
+ * - Recent dots, which gossip may still deliver. Some pulls include them, such as the first on a
+ *   link.
  *
- * Dots that are recent enough to be in flight are normally left to gossip. Some pulls include them,
- * such as the first on a new link.
- *
- * A small pull is *atomic* if the initiator preserves write order (O4 atomic-pull): all its chunks
- * are planned when it opens, so together they are a consistent snapshot. They only reference their
- * items until they are encoded and sent.
+ * If the initiator preserves write order, a small pull is *atomic* (O4 atomic-pull): all its chunks
+ * are planned at the start, so together they are a consistent snapshot. Planned chunks only
+ * reference their items until they are sent.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -45,9 +45,9 @@ import { ATOMIC, LARGE_CHUNK_FACTOR } from '../sizes.ts'
 const LOGGED_BYTES = 18
 
 export interface PullScope {
-  /** The initiator's context for the actors in scope. An absent actor has no dots. */
+  /** The initiator's context for the actors that the pull covers. An absent actor has no dots. */
   theirs: ContextPart
-  /** Buckets in scope; all if absent. */
+  /** The hash buckets of actors that the pull covers; undefined if it covers all actors. */
   buckets: ReadonlySet<number> | undefined
   /** Dots whose items the initiator has skipped for lack of memory (R19 skip-when-full). */
   skipped?: ContextPart
@@ -59,14 +59,14 @@ export class PullResponder {
   readonly #scope: PullScope
   readonly #differing = new Map<ActorId, Intervals>()
   /**
-   * The dots that the initiator skipped for lack of memory, and that this replica still holds. They
-   * are left out of the ranges, or the initiator would treat them as removed.
+   * The dots whose items this replica stores, but the initiator has skipped for lack of memory.
+   * They are left out of the dot ranges, or the initiator would treat them as removed.
    */
   readonly #omitted: ContextPart
   #todo: DotRange[] = []
   readonly #removed: RemovedSince
   readonly #sizes: RepairSizes
-  /** The planned chunks of an atomic pull, in reverse order. */
+  /** Chunks that were planned up front to form one consistent snapshot. The last is sent first. */
   #planned: ChunkBuilder[] = []
 
   constructor(
@@ -106,6 +106,9 @@ export class PullResponder {
     return ranges.reverse()
   }
 
+  /**
+   * Builds the pull's first message: the local context, for the actors in which the sides differ.
+   */
   buildPullOpen(): PullOpen {
     return { session: this.session, context: encodeContext(this.#differing) }
   }
@@ -126,12 +129,15 @@ export class PullResponder {
     )
   }
 
-  /** The actors in which the two contexts differ. */
+  /** The actors for which the initiator and the responder have seen different dots. */
   get differingActors(): Iterable<ActorId> {
     return this.#differing.keys()
   }
 
-  /** Plans all chunks at once if the pull is small enough to be atomic. Returns whether it is. */
+  /**
+   * Plans all chunks at once, if the pull is small enough for the initiator to apply in one commit.
+   * Returns whether it did.
+   */
   tryPlanAtomicPull(): boolean {
     if (!this.#fitsAtomicLimits()) return false
     while (this.#todo.length > 0) this.#planned.push(this.#planChunk())
@@ -187,7 +193,8 @@ export class PullResponder {
 
   /**
    * Pops the next range to send, minus the dots removed since the session began. Ranges are
-   * filtered lazily, because there can be very many of them, and new removals before every chunk.
+   * filtered one at a time, because there can be very many, and more items may be removed between
+   * any two chunks.
    */
   #nextRange(): DotRange | undefined {
     const { actor, from, to } = this.#todo.pop()!
@@ -197,8 +204,8 @@ export class PullResponder {
   }
 
   /**
-   * Whether the initiator's context lacks this item. False for actors out of scope, whose context
-   * it did not send.
+   * Whether the initiator lacks this item and has memory for it. False if the pull does not cover
+   * the item's actor, because the initiator's dots for that actor are then unknown.
    */
   #isMissingAtInitiator(item: Item): boolean {
     const { theirs, buckets } = this.#scope
@@ -230,7 +237,9 @@ class ChunkBuilder {
   readonly #sizes: RepairSizes
   readonly #table = new ActorTable()
   readonly #ranges: DotRange[] = []
-  /** Items that are their key's only sibling. This is the common case, so they bypass `#keys`. */
+  /**
+   * The items of keys with a single value. This common case is encoded compactly, without `#keys`.
+   */
   readonly #lone: Item[] = []
   readonly #keys = new Map<string, ChunkKey>()
   /** The dot of the first item or removal that was added to the chunk. */
@@ -296,9 +305,9 @@ class ChunkBuilder {
   }
 
   /**
-   * Adds a key to the chunk, with at least the item or removal `cause`. Returns false if it does
-   * not fit. The keys of the chunk's first dot always fit; after a dot conflict there can be
-   * several. Otherwise a chunk could make no progress, and would be resent forever.
+   * Adds a key to the chunk, with at least `itemOrRemoval`. Returns false if it does not fit. The
+   * size limit does not apply to the chunk's first dot, so that every chunk makes progress. After a
+   * dot conflict, that dot can belong to several keys.
    */
   #addKey(key: string, cause: Item | Removal): boolean {
     const named = this.#keys.get(key) ?? this.#promoteToKeyState(key, cause)
@@ -318,7 +327,7 @@ class ChunkBuilder {
   }
 
   /**
-   * Moves a single-item key from the compact encoding to a full key state, because the chunk must
+   * Moves a single-value key from the compact encoding to a full `KeyState`, because the chunk must
    * also carry a removal for that key.
    */
   #promoteToKeyState(key: string, cause: Item | Removal): ChunkKey | undefined {
@@ -331,6 +340,10 @@ class ChunkBuilder {
     return named
   }
 
+  /**
+   * Adds a removal to a key that the chunk already has. For an item, only returns whether the entry
+   * includes it; if not, the item is left to the next chunk.
+   */
   #addItemOrRemoval(named: ChunkKey, cause: Item | Removal): boolean {
     if (cause instanceof Item) return named.items.includes(cause)
     named.logged.push(toLoggedRemoval(cause))

@@ -2,10 +2,10 @@
  * The initiator's record of one pull: the context that it sent, and what it learned of the
  * responder's.
  *
- * The responder takes a snapshot of its context, `ctx0`, and first sends its intervals for every
- * actor in which the two contexts differ, in either direction. So within the pull's scope the
- * initiator knows `ctx0` exactly: every other actor is as in the request. Outside that scope it
- * knows nothing, and treats no dot as dead.
+ * The responder takes a snapshot of its context, and first sends its intervals for every actor for
+ * which the two sides have seen different dots. Any other actor that the pull covers is as in the
+ * request, so the initiator knows that part of the snapshot exactly. For actors whose dots at the
+ * responder are unknown, it treats no dot as removed.
  *
  * With hundreds of actors, a pull is narrowed first: the initiator sends one hash per bucket of
  * actors, learns which buckets differ, and requests some of those.
@@ -46,10 +46,10 @@ export class PullInitiator {
   readonly #order: OrderState | undefined
   readonly #skipped: PullRequest['skipped']
   #buckets: ReadonlySet<number> | undefined
-  /** Buckets that the responder reported as equal. */
+  /** The buckets of actors whose hashes the responder reported as equal. */
   #equalBuckets: ReadonlySet<number> = new Set()
   #open: ReadonlyMap<ActorId, Intervals> | undefined
-  /** Whether some differing buckets did not fit into this pull. */
+  /** Whether some differing buckets of actors did not fit into this pull. */
   moreBuckets = false
 
   constructor(session: number, options: PullOptions, replica: Replica, sizes: RepairSizes) {
@@ -62,12 +62,11 @@ export class PullInitiator {
     this.#skipped = encodeContext(replica.memory.skipped.dots)
   }
 
-  /** Whether `pullOpen` has arrived with the snapshot of the responder's context. */
   get isOpen(): boolean {
     return this.#open !== undefined
   }
 
-  /** The actors in which the responder's context differs. */
+  /** The actors for which the responder has seen different dots than the initiator. */
   get differingActors(): Iterable<ActorId> {
     return this.#open?.keys() ?? []
   }
@@ -88,18 +87,27 @@ export class PullInitiator {
     return this.#order?.marks ?? new Map()
   }
 
-  /** Whether the request said that the initiator knows every actor's write-order watermark. */
+  /**
+   * Whether the initiator knew, at the time of the request, how far it had applied each actor's
+   * writes in order.
+   */
   get sentVerifiedWatermarks(): boolean {
     return this.#order?.isVerified === true
   }
 
-  /** The initiator's `applied` watermark, as the responder derives it from the request. */
+  /**
+   * The counter up to which the initiator had applied an actor's writes in order, according to its
+   * pull request.
+   */
   appliedWatermarkOf(actor: ActorId): number {
     return watermarkOrDefault(this.sentWatermarks, actor, intervals.head(this.#reported.get(actor)))
       .applied
   }
 
-  /** Builds the first request: with the whole context, or with its bucket hashes if it is large. */
+  /**
+   * Builds the first request: with the whole context, or with one hash per bucket of actors if the
+   * context is large.
+   */
   buildFirstRequest(context: Context): PullRequest {
     const inline = this.#reported.actors <= this.#sizes.actorsInline
     return {
@@ -121,8 +129,9 @@ export class PullInitiator {
   }
 
   /**
-   * Chooses as many differing buckets as fit into one pull, each at most once per session. Returns
-   * the request for them, `none` if all are done, or `malformed` for an invalid response.
+   * Builds a request for as many differing buckets of actors as fit into one pull. A bucket is
+   * pulled at most once per session. Returns `none` if no bucket is left, or `malformed` if the
+   * responder's list is invalid.
    */
   buildBucketRequest(wire: PullBuckets, done: Set<number>): PullRequest | 'none' | 'malformed' {
     const buckets = unpackNumbers(wire.buckets, BUCKETS)
@@ -133,8 +142,8 @@ export class PullInitiator {
     }
     const chosen = this.#chooseBuckets(buckets, counts, done)
     const isWhole = done.size === 0 && !this.moreBuckets
-    // Request one bucket even if none differs: the watermarks may differ although the contexts
-    // match.
+    // Request one bucket of actors even if none differs: replicas with equal contexts may still
+    // have different write-order watermarks.
     if (chosen.size === 0 && isWhole && this.#order !== undefined) chosen.add(0)
     if (chosen.size === 0) return 'none'
     for (const bucket of chosen) done.add(bucket)
@@ -206,7 +215,10 @@ export class PullInitiator {
     )
   }
 
-  /** Whether a chunk's range lies within what `pullOpen` announced. If not, the peer is faulty. */
+  /**
+   * Whether the responder's context covers a whole dot range. A chunk with any other range comes
+   * from a faulty peer.
+   */
   isRangeAnnounced(range: DotRange): boolean {
     const open = this.#open?.get(range.actor)
     if (open === undefined) return false

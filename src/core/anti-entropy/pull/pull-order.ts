@@ -1,6 +1,9 @@
 /**
- * The write-order part of a pull: the watermarks of both sides, and the dots that the missing
- * mutations have superseded.
+ * Preserves write order across a pull. The two sides exchange watermarks, and the responder lists
+ * the dots that the pulled mutations have superseded.
+ *
+ * Each actor has two watermarks. Up to `applied`, its writes were applied in order. Up to
+ * `exposed`, their effects may be visible.
  *
  * A watermark is sent only if it differs from the actor's highest counter in the sender's context.
  * The receiver derives all other watermarks from that context.
@@ -39,8 +42,9 @@ export interface InitiatorState {
 }
 
 /**
- * Builds the `order` field of `pullOpen`. `differingActors`: the actors in which the contexts differ.
- * `peerHash`: the hash of the responder's peer id.
+ * Builds the responder's write-order data for a pull: its watermarks, and the dots superseded by
+ * the writes that the initiator has yet to apply. `peerHash` is the hash of the responder's peer
+ * id.
  */
 export function buildWatermarkResponse(
   replica: Replica,
@@ -63,13 +67,17 @@ export function buildWatermarkResponse(
     const { applied } = watermarkOrDefault(marks, actor, intervals.head(replica.context.get(actor)))
     if (applied > theirs.applied) missing.set(actor, { from: theirs.applied + 1, to: applied })
   }
-  // Omit the superseded dots from a partial pull: the initiator could not apply them
-  // (O6 exact-watermarks).
+  // If the pull omits items that the initiator has no memory for, omit the superseded dots too. The
+  // initiator removes superseded items only once it has all dots (O6 exact-watermarks).
   const dots = isPartial ? undefined : findSupersededDots(replica, missing)
   const superseded = dots && { superseded: { dots: encodeContext(dots), by: [] } }
   return { marks: encodeWatermarks(marks), isVerified, ...superseded }
 }
 
+/**
+ * The watermarks to send while this replica does not know which writes it has applied in order. It
+ * reports only its own writes as applied.
+ */
 function unverifiedWatermarks(
   replica: Replica,
   peerHash: string,
@@ -77,8 +85,9 @@ function unverifiedWatermarks(
 ): Marks {
   const marks = new Map<ActorId, Mark>()
   const gaps = new Map(Array.from(actors, (one) => [one, intervals.gaps(replica.context.get(one))]))
-  // Undoing an expiry by a wrong clock leaves gaps in the context (E19 tentative-removal). Ignore
-  // them: those writes were applied, and a replica at its memory limit may never refetch them.
+  // If items were purged because of a wrong clock, their dots are taken out of the context so that
+  // they can be refetched (E19 tentative-removal). Ignore these gaps: the writes were applied, and
+  // a replica at its memory limit may never refetch them.
   const lost = replica.tentative.withoutRevoked(gaps)
   for (const actor of gaps.keys()) {
     const exposed = intervals.head(replica.context.get(actor))
@@ -89,8 +98,8 @@ function unverifiedWatermarks(
 }
 
 /**
- * Whether an actor belongs to this daemon (each start creates one), and all its writes are applied
- * in order. That holds for all of this daemon's actors, unless the store has lost writes.
+ * Whether an actor is one of this daemon's own, and none of its writes is missing. Each run of the
+ * daemon has its own actor. After the store has lost records, only the latest actor qualifies.
  */
 function isOwnActorWithAllWrites(
   { context, watermarks }: Replica,
@@ -108,23 +117,19 @@ function hasGapUpTo(change: Change, actor: ActorId, counter: number): boolean {
   return from <= counter && change.unseen(actor, from, counter).length > 0
 }
 
-/** The responder's write-order state, as the initiator sees it. */
+/** How far the responder of a pull has applied each actor's writes, as known to the initiator. */
 export class PullOrder {
+  /** Whether all chunks of the pull come from one snapshot, and should be committed together. */
   readonly isAtomic: boolean
+  /** Whether the responder knows, for every actor, which writes it has applied in order. */
   readonly isVerified: boolean
   readonly #pull: PullInitiator
   readonly #view: PeerView
   readonly #marks: Marks
-  /**
-   * The responder's watermarks, for the actors in which the two contexts differ, and for those
-   * whose watermark either side has sent.
-   */
+  /** The responder's watermarks for every actor in which the two replicas may differ. */
   readonly theirs = new Map<ActorId, Mark>()
   readonly #superseded: ContextPart | undefined
-  /**
-   * Per actor, the highest counter whose effects may be visible in the data that the responder
-   * sent.
-   */
+  /** Per actor, the counter of the latest write that the responder's data may reflect. */
   readonly #exposed = new Map<ActorId, number>()
 
   private constructor(pull: PullInitiator, view: PeerView, wire: OrderAnswer, parts: Decoded) {
@@ -145,7 +150,7 @@ export class PullOrder {
     }
   }
 
-  /** Returns undefined if the answer is malformed. */
+  /** Returns undefined if the response is malformed. */
   static decode(pull: PullInitiator, view: PeerView, wire: OrderAnswer): PullOrder | undefined {
     const marks = decodeWatermarks(wire.marks)
     const superseded = wire.superseded && decodeContext(wire.superseded.dots)
@@ -163,8 +168,8 @@ export class PullOrder {
   }
 
   /**
-   * Records the responder's `exposed` watermarks (the highest counters whose effects may be
-   * visible) from a message after `pullOpen`. Returns false if the message has none.
+   * Records a mid-session update from the responder: per actor, the latest write that its data may
+   * now reflect. Returns false if the update is absent or malformed.
    */
   recordExposedWatermarks(exposure: Exposure | undefined): boolean {
     const marks = exposure && decodeWatermarks(exposure.marks)
@@ -173,8 +178,9 @@ export class PullOrder {
   }
 
   /**
-   * Raises the local `exposed` watermarks (the highest counters whose effects may be visible) to
-   * the responder's. Called in each commit that applies the responder's data (O6 exact-watermarks).
+   * Records that the local data may now reflect every write that the responder's data did, by
+   * raising the local `exposed` watermarks. Called in each commit that applies the responder's data
+   * (O6 exact-watermarks).
    */
   expose(change: Change): void {
     if (!change.watermarks.isVerified) return
@@ -183,16 +189,20 @@ export class PullOrder {
     }
   }
 
-  /** The responder's `applied` watermarks that are ahead of the local ones. */
+  /**
+   * For each actor of which the responder has applied more writes in order than `local` has, the
+   * responder's counter.
+   */
   ahead(own: Change | Replica): Map<ActorId, number> {
     const { watermarks } = own
     const ahead = new Map<ActorId, number>()
-    // No watermarks were exchanged if neither side knew its own at the time of the request. That
-    // holds even if another session has established the local ones since.
+    // If neither replica knew its write order at the time of the request, the response has no
+    // usable watermarks. That holds even if this replica has restored its write order since.
     if (!this.isVerified && !this.#pull.sentVerifiedWatermarks) return ahead
     for (const [actor, { applied }] of this.theirs) {
-      // A responder that does not know its watermarks reports all its own writes as applied. It may
-      // lack some that it expired by a wrong clock (E19 tentative-removal), so check for gaps.
+      // A responder that has lost track of write order still reports its own writes as applied. But
+      // it may have purged some of them because of a wrong clock (E19 tentative-removal). So skip
+      // an actor whose dots have not all arrived.
       if (!this.isVerified && 'unseen' in own && hasGapUpTo(own, actor, applied)) continue
       if (applied > watermarks.of(actor).applied) ahead.set(actor, applied)
     }
@@ -213,16 +223,19 @@ export class PullOrder {
   }
 
   /**
-   * Completes a pull once all its dots have arrived: removes the superseded items, and advances the
-   * `applied` watermarks (O5 superseded-log). `next` says what else is needed: another `commit` if
-   * over `itemsMax` items must go, or `proof` (a range comparison) if they are not all known.
+   * Finishes a pull whose dots have all arrived: removes the items that the pulled writes
+   * superseded, and marks those writes as applied in order (O5 superseded-log). `next` says what
+   * remains to do:
+   * - `commit`: call again in another commit, because more than `itemsMax` items are superseded.
+   * - `proof`: run range reconciliation, because the superseded items are not all known.
    */
   finish(change: Change, itemsMax: number): { removed: Item[]; next?: 'commit' | 'proof' } {
     const { watermarks } = change
     if (!watermarks.isVerified) return { removed: [], next: 'proof' }
     const ahead = this.ahead(change)
     if (ahead.size === 0) return { removed: [] }
-    // The responder listed superseded dots only for writes above the watermarks in the request.
+    // The responder's list of superseded dots covers only the writes that were not yet applied here
+    // at the time of the request. If a local watermark has fallen since, the list is incomplete.
     const isBehindRequest = [...ahead.keys()].some(
       (actor) => watermarks.of(actor).applied < this.#pull.appliedWatermarkOf(actor),
     )
@@ -236,8 +249,9 @@ export class PullOrder {
   }
 
   /**
-   * Advances the `applied` watermarks, once a range comparison has proven that this replica has
-   * everything that the responder had at `pullOpen` (O9 order-recovery).
+   * Marks the writes that the responder had applied in order as applied here too. Call only after
+   * range reconciliation has shown that this replica has everything that the responder had when the
+   * pull began (O9 order-recovery).
    */
   advance(change: Change): void {
     for (const [actor, applied] of this.ahead(change)) change.watermarks.advance(actor, applied)
@@ -245,9 +259,10 @@ export class PullOrder {
   }
 
   /**
-   * Rebuilds the local watermarks from the responder's, once a range comparison has shown that this
-   * replica has everything that the responder had. Writes that the responder lacked count as out of
-   * order, unless this daemon made them.
+   * Rebuilds this replica's record of which writes are applied in order, from the responder's
+   * record. Call only after range reconciliation has shown that this replica has everything that
+   * the responder had. Local writes count as in order; other writes that the responder lacked do
+   * not.
    */
   verify(change: Change, peerHash: string): void {
     const { replica } = change

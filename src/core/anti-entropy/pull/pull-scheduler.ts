@@ -19,10 +19,10 @@ import type { TokenBucket } from './token-bucket.ts'
 import type { Part } from '../../life-cycle.ts'
 
 /**
- * While the token bucket is overdrawn, a pull may begin only if fewer than this many are running.
- * Each chunk may delay the next by a third of the session timeout (`token-bucket.ts`). With more
- * pulls, each would time out before its second chunk. If the initiator rejects the item in the
- * first chunk, it would then never get the later ones (R16 fault-containment).
+ * The limit on concurrent pulls while the token bucket is overdrawn. One large chunk can delay the
+ * next by a third of the session timeout. So with more pulls taking turns, each would time out
+ * after its first chunk. An initiator that rejects that chunk's item would then never get past it
+ * (R16 fault-containment).
  */
 const OVERDRAWN_PULLS_MAX = 2
 
@@ -51,8 +51,8 @@ export class PullScheduler implements Part {
   #clientAt = -Infinity
 
   /**
-   * @param readers the responders for read-only replicas. They are served last, and do not count
-   * towards `sessionsMax` (L5 reader-is-no-peer).
+   * @param leafResponders the responders for read-only leaves. They are served last, and do not
+   * count towards `sessionsMax` (L5 reader-is-no-peer).
    */
   constructor(
     budget: TokenBucket,
@@ -66,7 +66,6 @@ export class PullScheduler implements Part {
     this.#responders = responders
   }
 
-  /** Whether another pull may begin. */
   mayBegin(mono: number): boolean {
     const responders = [...this.#responders()]
     const pulls = responders.filter(({ pulling }) => pulling).length

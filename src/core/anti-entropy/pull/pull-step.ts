@@ -1,10 +1,10 @@
 /**
- * The initiator side of a pull: the peer sends every item that is missing here, and reports the
- * dots that are dead there.
+ * The pull phase of a session, at the initiator: the peer sends every item that is missing here,
+ * and reports the missing dots that have no item any more.
  *
- * The chunks of an atomic pull are staged (buffered), and committed together with its removals
- * (O4 atomic-pull). If staging takes too long or too much memory, each chunk is committed on
- * arrival, as in any other pull. The pulled writes may then be visible out of order until the pull
+ * The chunks of a small pull are buffered, and committed together with its removals
+ * (O4 atomic-pull). If buffering takes too long or too much memory, each chunk is committed on
+ * arrival, as in a large pull. The pulled writes may then be visible out of order until the pull
  * ends (O8 bounded-wait).
  *
  * Rules: docs/internals/protocol.md#the-rules
@@ -37,20 +37,21 @@ interface ReceivedChunk {
 }
 
 export class PullStep {
-  /** The responder's watermarks; absent if it does not track write order. */
+  /** How far the responder has applied each actor's writes in order; absent if it did not say. */
   order: PullOrder | undefined
   /**
-   * Whether the responder sent its watermarks, and all dots of its context snapshot have arrived.
+   * Whether all dots of the responder's context snapshot have arrived. Set only in a pull that
+   * preserves write order.
    */
   isCovered = false
   /**
-   * Whether the `applied` watermarks can advance only after a range comparison has found the missed
-   * removals (O9 order-recovery).
+   * Whether range reconciliation must first find the items that the pulled writes superseded,
+   * before those writes count as applied in order (O9 order-recovery).
    */
   needsProof = false
   /** Monotonic time of the first request. */
   readonly since: number
-  /** Whether this pull overlaps a slower one, which it is meant to overtake. */
+  /** Whether this pull requests some of the same dots as a slower pull from another peer. */
   overtakes = false
   #bytes = 0
   readonly #channel: SessionChannel
@@ -59,17 +60,19 @@ export class PullStep {
   readonly #options: PullOptions
   readonly #done: () => void
   #pull: PullInitiator | undefined
-  /** Buckets already pulled. Each is pulled once per session, so that the session terminates. */
+  /** The buckets of actors already pulled. Each is pulled only once, so that the session ends. */
   readonly #bucketsDone = new Set<number>()
-  /** The responder's dots that this replica lacked, over all pulls of this step. */
+  /** The responder's dots that this replica lacked, over all pulls of this phase. */
   readonly missing = new Map<ActorId, Intervals>()
   /**
-   * The number of pulled mutations whose effect is unknown: they left no item, and no chunk said
-   * what they removed. The mass-deletion guard allows more removals for each (R13 removal-guard).
+   * The number of mutations that arrived only as a dot, with no item and no record of what they
+   * removed. Each may have been a delete, so each raises the mass-deletion limit by one
+   * (R13 removal-guard).
    */
   #unexplained = 0
   /**
-   * The buffered chunks of an atomic pull. `bytes` is their memory use; the times are monotonic.
+   * The chunks that wait to be committed together. `bytes` is their memory use; the times are
+   * monotonic.
    */
   #staged: { chunks: ReceivedChunk[]; bytes: number; since: number; progressAt: number } | undefined
 
@@ -92,7 +95,7 @@ export class PullStep {
     return this.#pull !== undefined
   }
 
-  /** Whether any dot that the peer announced in `pullOpen` is still missing. */
+  /** Whether this replica still lacks any dot of the context that the peer sent for this pull. */
   get isBehind(): boolean {
     const { context } = this.#channel.host.replica
     return [...this.missing].some(
@@ -154,8 +157,8 @@ export class PullStep {
   }
 
   /**
-   * Records that data is still arriving. Commits the staged chunks if staging has exceeded its time
-   * or memory limit.
+   * Records that data is still arriving. Commits the buffered chunks if buffering has exceeded its
+   * time or memory limit.
    */
   progress(): void {
     const { host } = this.#channel
@@ -169,7 +172,7 @@ export class PullStep {
     }
   }
 
-  /** Frees the staged chunks after the session has ended. Returns how long staging lasted. */
+  /** Frees the uncommitted chunks of an ended session. Returns how many ms they were buffered. */
   dropStaged(): number {
     const { progressAt = 0, since = 0 } = this.#staged ?? {}
     this.#takeStagedChunks()
@@ -224,7 +227,7 @@ export class PullStep {
     const left = states.flatMap((state) => this.#progress.applyKey(change, state, judge))
     const missing = groupRangesByActor(left.map(dotToRange))
     const logged = states.flatMap((state) => state.logged)
-    // The dots removed by deletes in the peer's removal log.
+    // The dots for which the peer has shown the delete that removed them.
     const removed = groupRangesByActor(logged.map(({ removed }) => dotToRange(removed)))
     let unexplained = 0
     for (const range of ranges) {
@@ -237,15 +240,15 @@ export class PullStep {
       for (const { from, to } of intervals.rangesOf(reported)) {
         const dead = change.unseen(actor, from, to)
         const heard = intervals.subtract(dead, removed.get(actor) ?? intervals.EMPTY)
-        // A write counts as unexplained even if the peer's log has the delete that removed it: the
-        // log does not say what that write had superseded.
+        // Count every new dot that came without an item, even if the peer has shown the delete that
+        // removed the item. It is still unknown what that write itself had overwritten.
         unexplained += intervals.count(dead)
         change.addHearsay(actor, heard)
         change.markSeen(actor, from, to)
       }
     }
-    // Do not count a delete whose effect is known: the chunk lists the dot that it removed, and
-    // that dot is in the pull's scope.
+    // Subtract the deletes whose effect is known: the chunk lists the dot that each removed, and
+    // the responder's context is known to cover that dot.
     unexplained -= logged.filter((one) => pull.responderCovers(one.removed)).length
     if (unexplained <= 0) return
     this.#unexplained += unexplained
@@ -253,7 +256,8 @@ export class PullStep {
   }
 
   /**
-   * Commits the staged chunks, the removal of superseded items, and the new watermarks atomically.
+   * Commits the buffered chunks, the removal of superseded items, and the new watermarks
+   * atomically.
    */
   #commitPullResult(pull: PullInitiator, order: PullOrder, chunks: readonly ReceivedChunk[]): void {
     const { items: itemsMax } = this.#channel.host.sizes.atomic ?? ATOMIC
@@ -271,8 +275,9 @@ export class PullStep {
       this.#progress.countRemoved(removed)
       this.needsProof = next === 'proof'
       hasMore = next === 'commit'
-      // The peer has listed every dot that the pulled mutations superseded. So take back the extra
-      // removals that the mass-deletion guard allowed for them.
+      // The effects of all pulled mutations are now known, because the peer has listed every dot
+      // that they superseded. So lower the mass-deletion limit again by the amount that this pull
+      // raised it.
       if (next === undefined && order.isInOrder)
         this.#channel.host.countUnexplainedMutations(-this.#unexplained)
     }

@@ -1,14 +1,13 @@
 /**
- * Tracks the dots whose items the responder has removed since the first request of a session.
+ * Tracks the items that the responder removes while it serves an anti-entropy session.
  *
- * The session might not deliver the write that superseded such an item. That write may be newer
- * than the pull's context snapshot, or belong to a bucket of actors that was already found equal.
- * So these dots are not reported as removed until the next pull. Otherwise the initiator would
- * learn of the removal without its replacement, and would propagate it that way
- * (R5 atomic-replacement).
+ * These removals are not reported until the next pull, because the session might not deliver the
+ * writes that replaced the items. Such a write may be newer than the pull's snapshot, or come from
+ * an actor that was already compared. The initiator would then apply and propagate a removal
+ * without its replacement (R5 atomic-replacement).
  *
- * A message built after `pullOpen` can expose the effects of later writes, so it lists the actors
- * whose watermarks have advanced (O6 exact-watermarks).
+ * The tracker also records which actors have had new writes applied. Later messages of the session
+ * may show effects of those writes, so they carry these actors' watermarks (O6 exact-watermarks).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -42,7 +41,10 @@ export class RemovedSince {
     return this.#dots.covers(actor, counter)
   }
 
-  /** The watermarks that have changed since the last call, for the next message of the session. */
+  /**
+   * Returns the write-order watermarks of the actors that have advanced since the last call. The
+   * session's next message carries them.
+   */
   takeChangedWatermarks(watermarks: Watermarks): { exposure?: Exposure } {
     if (!this.isOrdered) return {}
     const marks = new Map(Array.from(this.#advanced, (actor) => [actor, watermarks.of(actor)]))

@@ -10,8 +10,8 @@ const DEBT_PART = 1 / 3
 
 /**
  * A token bucket of bytes. It holds at most one second's worth, and one message may overdraw it.
- * The debt is capped by `DEBT_PART`, so that the waiting peer does not time out. Otherwise one
- * large item that the initiator cannot accept would block everything after it forever
+ * The debt is capped by `DEBT_TIMEOUT_FRACTION`, so that the waiting peer does not time out.
+ * Otherwise one large item that the initiator cannot accept would block everything after it forever
  * (R16 fault-containment).
  */
 export class TokenBucket {

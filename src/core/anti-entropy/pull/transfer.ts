@@ -44,7 +44,8 @@ export class Transfer {
   #confirmed = 0
 
   /**
-   * `windowMax` is `repair.windowBytes`. With `isPaused`, no chunk is sent before the first credit.
+   * `windowBytesMax` is `repair.windowBytes`. With `isPaused`, no chunk is sent before the first
+   * credit.
    */
   constructor(
     pull: { session: number; dots: ContextPart; isPaused: boolean },
@@ -80,6 +81,7 @@ export class Transfer {
     this.#sent += bytes
   }
 
+  /** Records a credit message from the initiator, and resizes the send window. */
   credit(bytes: number, mono: number): void {
     this.#confirmed += bytes
     this.#window = Math.min(WINDOW_BYTES_MIN + this.#recent.add(bytes, mono), this.#windowMax)

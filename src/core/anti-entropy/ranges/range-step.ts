@@ -1,6 +1,6 @@
 /**
- * The range step of a session: exchanges range fingerprints (`ranges.ts`) to find the keys that may
- * differ.
+ * The range reconciliation phase of a session: exchanges fingerprints of item ranges with the peer
+ * (`range-reconciliation.ts`), to find the keys that may differ.
  */
 import type { Dot } from '../../map/item.ts'
 import { boundAt } from '../../map/replica.ts'
@@ -15,16 +15,19 @@ import type { Range, RangeClaim } from './ranges.ts'
 import type { SessionProgress } from '../session-progress.ts'
 
 /**
- * n items need about log16(n) / 2 rounds. More rounds mean that the maps change too fast to
- * compare.
+ * The maximum number of round trips in one reconciliation pass. n items need about log16(n) / 2.
+ * Needing more means that the replicas change too fast to be compared.
  */
 const ROUNDS_MAX = 12
 /**
- * The maximum number of range comparisons in a session. A comparison is repeated if it hit a limit
- * and still led to a repair.
+ * The maximum number of reconciliation passes in a session. Another pass follows if the last one
+ * repaired something, but was cut short by a limit.
  */
 const STEPS_MAX = 256
-/** Spaces the step numbers (session id + n * this), so that nearby sessions do not share any. */
+/**
+ * Pass n of a session uses the pseudo-random seed `session id + n * SEED_STRIDE`, so that
+ * consecutive sessions share no seed.
+ */
 const STEPS_APART = 2 ** 16
 
 export class RangeStep {
@@ -35,14 +38,14 @@ export class RangeStep {
   readonly #done: () => void
   #steps = 0
   #rounds = 0
-  /** The session's count of added and removed items when the latest step began. */
+  /** The session's count of added and removed items when the latest pass began. */
   #changesBefore = 0
-  /** Whether the latest step hit a limit, and so found only some of the differences. */
+  /** Whether the latest pass hit a limit, and so found only some of the differences. */
   #isTruncated = false
 
   /**
-   * @param scope which items to compare: all, or only those without expiry that gossip should have
-   * delivered by the wall-clock time `clock`
+   * @param scope with `isAll`, every item that has not expired at the wall-clock time `clock` is
+   * compared. Otherwise recent writes and items with an expiry are left out.
    */
   constructor(
     channel: SessionChannel,
@@ -58,7 +61,7 @@ export class RangeStep {
     this.#done = done
   }
 
-  /** Whether to repeat the step: it was truncated, and it made progress. */
+  /** Whether to reconcile again: the latest pass was cut short by a limit, but led to repairs. */
   get shouldRepeat(): boolean {
     return (
       this.#isTruncated &&

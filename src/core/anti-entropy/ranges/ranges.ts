@@ -1,15 +1,14 @@
 /**
- * The range step: range-based set reconciliation (Meyer, arXiv:2212.13567) over the ordered set of
- * held items.
+ * Range-based set reconciliation (Meyer, arXiv:2212.13567) over the ordered set of stored items.
  *
  * The initiator sends fingerprints of ranges. The responder drops those that match, lists the items
  * of small ones, and splits the others. The initiator does the same with the response. Each message
- * goes one level deeper, so n items need O(log n) rounds. The step only finds candidates: keys that
- * may differ, or dots if only the peer knows the key. It never changes an item or a context;
- * `resolve` does that.
+ * goes one level deeper, so n items need O(log n) round trips. This only finds candidates for
+ * repair: keys that may differ, or dots if only the peer knows the key. Items and contexts are
+ * changed later, by key reconciliation (`key-reconciliation.ts`).
  *
  * The fingerprint of a range is the first 8 bytes of its hash sum. A collision hides a difference
- * only from this step: the digest's full fingerprint still detects it.
+ * only from range reconciliation: the digest's full fingerprint still detects it.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -20,16 +19,16 @@ import { boundAt, itemToBound, compareBounds } from '../../map/replica.ts'
 import type { Bound, Replica } from '../../map/replica.ts'
 import type { RepairSizes } from '../sizes.ts'
 
-/** Parts into which a differing range is split. */
+/** The number of subranges into which a differing range is split. */
 export const BRANCHES = 16
 /** A range with more items is split, even if the peer requested a list. */
 const LIST_HARD_MAX = 256
 /**
- * The minimum number of local items to compare with each item list from the peer, unless
- * `sizes.compared` is lower.
+ * The item lists of one message share a budget of `sizes.compared` local items to compare. Each
+ * list gets at least this many, or the whole budget if that is smaller.
  */
 const COMPARED_WITH_LIST_MIN = 64
-/** The maximum number of ranges in a message. The next range step finds what does not fit. */
+/** The maximum number of ranges in a message. Further ranges wait for a later reconciliation. */
 export const RANGES_MAX = 1024
 export const FINGERPRINT_BYTES = 8
 
@@ -48,8 +47,8 @@ export interface Candidates {
   /** Whether only some of the local items in the listed ranges were compared. */
   partial: boolean
   /**
-   * Collected only on a read-only leaf: dots of the responder's items that are removed here, or
-   * held with different content (L8 reader-divergence).
+   * Dots of the responder's items that this replica has removed, or stores with different content.
+   * Only a read-only leaf collects them, to detect that it has diverged (L8 reader-divergence).
    */
   unmatched?: Dot[]
 }
@@ -74,7 +73,10 @@ export function splitRange(replica: Replica, range: Range, parts: number): Range
   return ranges
 }
 
-/** The shortest bound between `item` and its predecessor: just the timestamp, if that suffices. */
+/**
+ * A range boundary that separates `item` from the item before it. To save bytes, the boundary is
+ * just a timestamp if that suffices, and otherwise the item's full sort key.
+ */
 function shortestBound(replica: Replica, item: Item, lowestRank: number): Bound {
   const full = itemToBound(item)
   const bare = boundAt(full.space, full.ms)
@@ -118,13 +120,15 @@ export function respondToRanges(
 }
 
 /**
- * Processes a response, and returns the initiator's next ranges. Candidates from listed ranges are
- * added to `found`. An item that only the initiator holds is a candidate if the responder may have
- * removed it; otherwise the responder has yet to see it, and will pull it itself.
+ * Compares the responder's range summaries with the local items. Returns the ranges to send next,
+ * and adds the keys and dots that may differ to `candidates`. An item that only the initiator
+ * stores is added only if `mayBeRemoved`. Otherwise the responder has yet to see it, and will pull
+ * it.
  *
- * If a listed range has very many local items, only one slice of them is compared. If the next
- * ranges may not all fit into a message, processing starts at a varying offset. Otherwise ranges
- * that only the responder can repair could starve the others. `step` seeds both choices.
+ * Two limits apply, and `seed` varies what each leaves out. Of a range with very many local items,
+ * only one slice is compared. If the next ranges may not fit into one message, processing starts at
+ * a pseudo-random offset. Otherwise differences that only the responder can repair could starve the
+ * rest.
  */
 export function processRangeResponse(
   replica: Replica,
@@ -183,7 +187,7 @@ function summarizeRangeAsItemList(replica: Replica, { lower, upper }: Range): Ra
 }
 
 /**
- * Picks the slice of `size` items that this step compares, or the whole range if it is that small.
+ * Picks a pseudo-random slice of `size` items from a range, or the whole range if it has no more.
  */
 function pickSubrangeToCompare(replica: Replica, range: Range, size: number, step: number): Range {
   const low = replica.rank(range.lower)
@@ -199,8 +203,8 @@ function pickSubrangeToCompare(replica: Replica, range: Range, size: number, ste
 }
 
 /**
- * Hashes a step number with MurmurHash3's finaliser. The step numbers used with one peer may have a
- * fixed stride, so without hashing the same slice of a range could be picked every time.
+ * Hashes a seed with MurmurHash3's finaliser. Successive seeds for one peer may have a fixed
+ * stride, so a plain modulo could yield the same value every time.
  */
 function hashStepNumber(step: number): number {
   let mix = Math.imul(step ^ (step >>> 16), 0x85ebca6b)
@@ -223,9 +227,9 @@ function compareItemLists(
       const other = replica.held(dot.actor, dot.counter)
       const isInOtherPart = part !== theirs && other !== undefined && hashPrefix(other) === hash
       if (isInOtherPart) continue
-      // Unknown dots and dot conflicts become candidates for `resolve`. A dot conflicts if a
-      // different item with that dot is held here, or was removed here (R14 dot-conflict). If the
-      // same item was removed here, the peer learns that in its own session.
+      // Query the peer about this dot if it is unknown here, or if it was also issued for a
+      // different item, stored or removed (R14 dot-conflict). If the same item was removed here,
+      // the peer learns that in its own session.
       const isDropped = replica.dropped.findConflictingItem(dot, hash) !== undefined
       if (other !== undefined) found.keys.add(other.key)
       else if (isDropped || !replica.context.covers(dot.actor, dot.counter)) found.dots.push(dot)
@@ -233,7 +237,8 @@ function compareItemLists(
       continue
     }
     mine.delete(dotToMapKey(dot))
-    // Different hashes mean a dot conflict, which `resolve` decides (R14 dot-conflict).
+    // Different hashes mean that the dot was issued twice. Key reconciliation picks the winner
+    // (R14 dot-conflict).
     if (hashPrefix(item) === hash) continue
     found.keys.add(item.key)
     found.unmatched?.push(dot)

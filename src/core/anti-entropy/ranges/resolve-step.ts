@@ -1,6 +1,6 @@
 /**
- * The resolve step of a session: requests the peer's state of each key that may differ
- * (`resolve.ts`), and applies the responses.
+ * The key reconciliation phase of a session: requests the peer's version of each key that may
+ * differ (`key-reconciliation.ts`), and merges the responses.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -40,7 +40,8 @@ export class ResolveStep {
   }
 
   /**
-   * Requests the next batch of candidates, or ends the step. `pull` is the session's latest pull.
+   * Queries the peer about the next batch of keys that may differ, or ends the phase if none is
+   * left. `pull` is the session's latest pull.
    */
   begin(pull: PullStep | undefined): void {
     this.#pull = pull
@@ -93,13 +94,15 @@ export class ResolveStep {
   }
 
   /**
-   * Restricts a key state to what the peer had at the time of the pull. Applying single keys of
-   * later writes would break their order (O7 search-as-of-pull).
+   * Drops from the peer's version of a key the items that the peer received after this session's
+   * pull. Such an item may be only a part of a multi-key write, or depend on writes that are
+   * missing here (O7 search-as-of-pull).
    */
   #restrictToPullSnapshot(state: KeyState, order: PullOrder): KeyState[] {
     const isOld = (dot: Dot): boolean => this.#view.hasSeen(dot) === true
-    // A peer that applied writes out of order may have removed an item before the pull, and
-    // received the superseding write only afterwards (R5 atomic-replacement).
+    // A peer that applied writes out of order may have removed an item before the pull, but
+    // received its replacement only afterwards. Skip such a key, so that the removal is not applied
+    // without the replacement (R5 atomic-replacement).
     const isDoubtful = !(order.isVerified && order.isInOrder) && state.removed.some(isOld)
     if (isDoubtful && !state.held.every(isOld)) {
       this.#progress.isUndecided = true

@@ -1,26 +1,27 @@
 /**
- * The resolve step reconciles the candidate keys.
+ * Key reconciliation: the request and the response by which the initiator repairs keys that may
+ * differ. On the wire they are `resolve` and `resolved`.
  *
- * The initiator lists its dots for each key. From one snapshot of its items and context, the
- * responder returns for each key the items to add, and the initiator's dots that are removed (in
- * its context, and held under no key). It also counts the dots that it has never seen and will pull
- * itself. Only a replica whose context has a dot can declare it removed (R4 seen-before-removed).
+ * The initiator lists its dots for each key. The responder returns the items that the initiator
+ * lacks, and says which of the listed dots are removed. It reports a dot as removed only if its
+ * context has the dot and it stores no such item, both read at the same moment
+ * (R4 seen-before-removed). It also counts the listed dots that it has yet to pull.
  *
- * If both sides hold different items with the same dot, the dot was used twice: by a clone of a
- * running process, or by a process restored from a snapshot. The item with the greater hash wins
- * everywhere (R14 dot-conflict). A winning responder sends its item, under whatever key that has. A
- * losing responder fetches the initiator's item in its own next session.
- *
- * This also applies if the responder has already removed its item (`dropped.ts`). It undoes the
- * removal when it receives the initiator's item. Otherwise a third replica could repeat the removal
- * before each of the initiator's sessions, forever.
+ * A clone of a running process, or one restored from a snapshot, can issue a dot twice. Of two
+ * different items with the same dot, the one with the greater hash wins everywhere
+ * (R14 dot-conflict):
+ * - If the responder's item wins, the responder sends it, even if it has a different key.
+ * - If the initiator's item wins, the responder fetches it in its own next session.
+ * - This holds even if the responder has recently removed its item (`dropped.ts`): it stores the
+ *   winner when the initiator's item arrives. Otherwise a third replica could repeat the removal
+ *   before each of the initiator's sessions, forever.
  *
  * A responder that is catching up, or has just restarted, may know that a dot was removed, yet lack
  * the superseding value. Reporting that removal could empty the key at the initiator
  * (R5 atomic-replacement). Two rules prevent this:
- * - If such a responder holds no value for the key, it withholds removals that it only inferred
- *   from another peer's context (`hearsay`).
- * - If it holds a value and reports `catchingUp`, the initiator does not empty the key.
+ * - If such a responder stores no value for the key, it withholds second-hand removals: those that
+ *   it only inferred from another peer's context.
+ * - If it stores a value and reports `catchingUp`, the initiator does not empty the key.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -41,6 +42,10 @@ import type { KeyStateParts, LoggedRemoval } from '../key-state.ts'
 /** The maximum number of keys and dots in a request. A larger request is rejected. */
 const CANDIDATES_MAX = 1024
 
+/**
+ * Builds a request for the peer's version of `keys`, and of the keys that `unknownDots` belong to.
+ * With `asOfPull`, the peer must not report removals that it made after this session's pull.
+ */
 export function encodeResolve(
   replica: Replica,
   session: number,
@@ -65,8 +70,8 @@ export function encodeResolve(
 
 export interface ResolveOptions {
   /**
-   * Whether the responder removed an item only after the session's pull. Applies to requests that
-   * must be answered as of that pull (`asOfPull`, O7 search-as-of-pull).
+   * Whether an item was removed after this session's pull, so that the response must not report the
+   * removal (O7 search-as-of-pull). Always false unless the request sets `asOfPull`.
    */
   isRemovedLater(dot: Dot): boolean
   /** Dots whose items the initiator has skipped for lack of memory (R19 skip-when-full). */
@@ -74,20 +79,23 @@ export interface ResolveOptions {
   /** Whether this replica is, or may be, still receiving changes from a peer. */
   catchingUp: boolean
   /**
-   * Whether to withhold a removal that this replica only inferred from another peer's context, if
-   * it holds no value for the key.
+   * Whether to omit second-hand removals (inferred from another peer's context) from the response,
+   * for keys that have no value on this replica.
    */
   withholdsHearsayRemovals: boolean
   /**
-   * Whether the initiator is a read-only leaf. No replica pulls from such a leaf, so a dot conflict
-   * with its item cannot undo a removal here (L5 reader-is-no-peer).
+   * Whether the initiator is a read-only leaf. Nobody pulls from such a leaf, so its items are not
+   * checked for dot conflicts with items that were removed here (L5 reader-is-no-peer).
    */
   isReader?: boolean
   /** Soft size limit of the response: it ends with the key that exceeds the limit. */
   bytesMax: number
 }
 
-/** Answers a `resolve` request. Returns undefined if it is malformed. */
+/**
+ * Builds the response with this replica's version of each requested key. Returns undefined if the
+ * request is malformed.
+ */
 export function respondToResolve(
   replica: Replica,
   wire: Resolve,
