@@ -53,7 +53,7 @@ export class ExpiredArrivals implements Part {
     }
   }
 
-  /** The most recent writer first. */
+  /** The count for each writer, starting with the writer whose expired item arrived last. */
   all(): ExpiredArrival[] {
     return Array.from(this.#byWriter.values(), (one) => ({ ...one })).reverse()
   }

@@ -17,8 +17,8 @@ import {
 import type { MapView } from '../data-types/keys/map-view.ts'
 
 /**
- * When a TTL generation (one lifetime of a key) expires. If the generation is not indexed yet,
- * `written` supplies the deadline stored in its uncommitted values.
+ * When a key generation (one lifetime of a key) expires. If the index does not know the generation,
+ * the result is `fallbackDeadline()`: the deadline that its values carry.
  */
 function generationDeadline(view: MapView, key: string, id: string, written: () => number): number {
   const past = view.pastDeadlines?.(key)
@@ -33,7 +33,7 @@ function generationDeadline(view: MapView, key: string, id: string, written: () 
   return known === undefined || known.values + known.records === 0 ? written() : known.deadline
 }
 
-/** When an item of the key expires, in wall-clock milliseconds. */
+/** The wall-clock time at which `item` expires, given the TTL of its user key `key`. */
 export function deadlineOfItem(view: MapView, key: string, item: Item): number {
   if (item.generation !== undefined) {
     return generationDeadline(view, key, generationOf(item), () => item.deadline())
@@ -48,8 +48,8 @@ export function deadlineOfItem(view: MapView, key: string, item: Item): number {
 }
 
 /**
- * Returns a filter for the items that the key's TTL has not expired. It ignores an item's own
- * `expiry`.
+ * Returns a predicate that is false for an item if its key's TTL has made it expire. The predicate
+ * does not compare the item's own `expiry` field with the clock.
  */
 export function createUnexpiredFilter(
   view: MapView,
@@ -98,7 +98,10 @@ export interface SubkeyGeneration {
   counts: SubkeyCounts
 }
 
-/** Returns the TTL generations to which a key's hash fields or set members belong. */
+/**
+ * Returns the key generations (lifetimes of a key) in which the key has collection elements, each
+ * with its deadline and item counts. Includes the view's uncommitted changes.
+ */
 export function subkeyGenerations(view: MapView, key: string): SubkeyGeneration[] {
   const all = new Map<string, SubkeyGeneration>()
   const add = (id: string, counts: SubkeyCounts, deadline: number): void => {

@@ -1,10 +1,10 @@
 /**
- * An index of a replica's TTL generations (lifetimes of keys, see `generation.ts`), by key and by
- * deadline. With it, commands, watchers and garbage collection find the deadline of a key without
- * scanning its elements (E3 latest-deadline).
+ * An index of a replica's key generations (lifetimes of keys, see `key-generation.ts`), by key and
+ * by deadline. With it, commands, watchers and garbage collection find the deadline of a key
+ * without scanning its elements (E3 latest-deadline).
  *
- * A plain string without a TTL has no entry until another item, such as a TTL update, is added to
- * its generation.
+ * A string without a TTL has no entry until another item, such as an expiry record, is added to its
+ * generation.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -25,11 +25,11 @@ import {
 } from './generation.ts'
 import { GenerationTable } from './generation-table.ts'
 
-/** The approximate memory of one entry. */
+/** The approximate memory of one `KeyGeneration` object and its index entries. */
 const ENTRY_BYTES = 200
-/** Extra memory of a hash, set or other collection: its item counts here and in `SubkeyCountIndex`. */
+/** The extra memory of a collection's bookkeeping, in this index and in `SubkeyCountIndex`. */
 const SUBKEYS_BYTES = 400
-/** The index sums sizes in 32 bits, so it counts them in units of this many bytes. */
+/** The deadline index sums memory sizes in 32 bits. To avoid overflow, it uses this unit. */
 const SIZE_UNIT = 64
 
 interface HeldItems {
@@ -37,32 +37,37 @@ interface HeldItems {
   fromKey(name: string): Iterable<Item>
 }
 
-/** Aggregates over the fields and members of a generation. */
+/** Running totals for the collection elements of one key generation (one lifetime of a key). */
 class Subkeys extends SubkeyCounts {
   /**
-   * For the items that expire with the generation: their number, their memory, their latest
-   * deadline, and how many have that deadline.
+   * The number of element items that expire at the key generation's deadline, and not at a time of
+   * their own. The fields below cover the same items.
    */
   items = 0
   bytes = 0
+  /** The latest deadline among the items. It is stale while `atLatest` is 0. */
   latest = 0
+  /** The number of items whose deadline is `latest`. */
   atLatest = 0
   /** The highest timestamp that any of these items has had, in milliseconds. */
   writtenAt = 0
 }
 
+/** One lifetime of a key, from its creation until it is replaced, deleted or expires. */
 export class Generation {
   readonly key: string
   readonly id: string
-  /** Wall-clock milliseconds. */
+  /** When this lifetime of the key expires, in wall-clock milliseconds. */
   deadline = NEVER
-  /** The number of items, excluding expiry records. */
+  /** The number of string, counter and element items that expire at `deadline`. */
   values = 0
+  /** The number of expiry records: the items that EXPIRE and PERSIST write. */
   records = 0
-  /** Memory of its items and of this entry. */
+  /** The estimated memory of this object and of the stored items that belong to it. */
   bytes = 0
-  /** The value of `GenerationIndex.version` when this generation last changed. */
+  /** The value of `KeyGenerationIndex.version` at the last commit that changed this entry. */
   changedAt = 0
+  /** Totals for the collection elements; undefined if there are none. */
   subkeys: Subkeys | undefined = undefined
 
   constructor(key: string, id: string) {
@@ -70,7 +75,7 @@ export class Generation {
     this.id = id
   }
 
-  /** The internal key under which this generation's TTL updates (expiry records) are stored. */
+  /** The internal key under which EXPIRE and PERSIST store their items for this key generation. */
   get name(): string {
     return expiryRecordName(this.key, this.id)
   }
@@ -84,20 +89,25 @@ export class Generation {
     return expiresWithGeneration(item) && generationOf(item) === this.id
   }
 
-  // The four numbers that `#byDeadline` sums over a range: item count, size, and two unused.
+  // `RangeIndex` sums four numbers per entry, called lanes, over any range. The deadline index uses
+  // two of them to measure garbage.
 
+  /** Summed by `RangeIndex`: the number of items. */
   get lane0(): number {
     return this.values + this.records
   }
 
+  /** Summed by `RangeIndex`: the memory, in units of `SIZE_UNIT_BYTES`. */
   get lane1(): number {
     return Math.ceil(this.bytes / SIZE_UNIT)
   }
 
+  /** Required by `RangeIndex`, but unused here. */
   get lane2(): number {
     return 0
   }
 
+  /** Required by `RangeIndex`, but unused here. */
   get lane3(): number {
     return 0
   }
@@ -109,30 +119,30 @@ export interface Garbage {
 }
 
 export class GenerationIndex {
-  /** Incremented by each commit that changes a generation. */
+  /** Incremented by each commit that changes a key generation. */
   version = 0
   readonly #held: HeldItems
   readonly #table = new GenerationTable<Generation>()
-  /** The number of generations with fields or members. */
+  /** The number of key generations that have collection elements. */
   #collections = 0
-  /** The generations with values and a deadline. */
+  /** The key generations that have stored values and a TTL, sorted by deadline. */
   readonly #byDeadline = new RangeIndex<Generation>({
     compare: (a, b) =>
       a.deadline - b.deadline || compareText(a.key, b.key) || compareText(a.id, b.id),
     lanes: true,
   })
-  /** The generations that have TTL updates but no values left, and their total size. */
+  /** The key generations whose values are gone: only items written by EXPIRE or PERSIST remain. */
   readonly #empty = new Set<Generation>()
   readonly #emptySize: Garbage = { items: 0, bytes: 0 }
   /**
-   * The dirty generations, changed since the last `settle`. Until the next `settle` they are in
-   * neither `#byDeadline` nor `#empty`.
+   * The key generations changed in this commit. Until `recomputeDirty` runs, they are in neither
+   * `#byDeadline` nor `#withoutValues`.
    */
   readonly #changed = new Set<Generation>()
 
   readonly #onChange: (generation: Generation) => void
 
-  /** @param onChange called for each changed generation, before its deadline is updated */
+  /** @param onChange called for each changed key generation, before its deadline is updated */
   constructor(held: HeldItems, onChange: (generation: Generation) => void) {
     this.#onChange = onChange
     this.#held = held
@@ -142,7 +152,7 @@ export class GenerationIndex {
     return this.#table.size * ENTRY_BYTES + this.#collections * SUBKEYS_BYTES
   }
 
-  /** Whether any generation is garbage, or has a deadline. */
+  /** Whether any key has a TTL, or has left expiry records that await garbage collection. */
   get expires(): boolean {
     return this.#byDeadline.size > 0 || this.#empty.size > 0
   }
@@ -155,15 +165,20 @@ export class GenerationIndex {
     return this.#table.get(key, id)
   }
 
-  /** The generation that determines an item's deadline, if it has an entry. */
+  /**
+   * The key generation whose deadline applies to an item. Undefined if the item has an expiry time
+   * of its own, or if its generation is not indexed.
+   */
   of(item: Item): Generation | undefined {
     if (this.#table.size === 0 || !expiresWithGeneration(item)) return undefined
     const key = userKeyOf(item.key)
-    // Building the generation id of a plain string is slow, and few of them have an entry.
+    // Check the key first: a string without a TTL is rarely in this index, and encoding its dot as
+    // a generation id is slow.
     if (item.generation === undefined && !this.#table.has(key)) return undefined
     return this.#table.get(key, generationOf(item))
   }
 
+  /** The key generations (lifetimes of a key) in which this key has collection elements. */
   withSubkeys(key: string): readonly Generation[] {
     return this.#table.collectionGenerations(key)
   }
@@ -173,7 +188,7 @@ export class GenerationIndex {
     return this.withSubkeys(key)
   }
 
-  /** The highest timestamp among a generation's items, in milliseconds. */
+  /** The highest timestamp among a key generation's items, in milliseconds. */
   writtenAt(generation: Generation): number {
     const items = [...this.#stringItemsOf(generation), ...this.#expiryRecordsOf(generation)]
     return items.reduce(
@@ -182,12 +197,15 @@ export class GenerationIndex {
     )
   }
 
-  /** The generations with values whose deadline is after `wall`, earliest first. */
+  /** Iterates the key generations that have values and expire after `wall`, earliest first. */
   endingAfter(wall: number): Cursor<Generation> {
     return this.#byDeadline.from(({ deadline }) => deadline - wall, { inclusive: false })
   }
 
-  /** Yields the expired generations, earliest first, and then those with only expiry records. */
+  /**
+   * Yields the candidates for garbage collection: the expired key generations, earliest first, and
+   * then those that have no values left.
+   */
   *allGarbage(wall: number): Generator<Generation, undefined> {
     for (const generation of this.endingAfter(-Infinity)) {
       if (generation.deadline > wall) break
@@ -197,14 +215,17 @@ export class GenerationIndex {
     return undefined
   }
 
-  /** The size of `allGarbage`, in O(log n). */
+  /** The number of items and the memory that await garbage collection. Takes O(log n). */
   garbage(wall: number): Garbage {
     const { lanes } = this.#byDeadline.sum(undefined, ({ deadline }) => (deadline > wall ? 1 : -1))
     const { items, bytes } = this.#emptySize
     return { items: items + lanes[0], bytes: bytes + lanes[1] * SIZE_UNIT }
   }
 
-  /** Counts an added (1) or removed (-1) item. Call `settle` before the next read. */
+  /**
+   * Records an added (1) or removed (-1) item in its key generation. Call `recomputeDirty` before
+   * the next read of this index.
+   */
   count(item: Item, by: 1 | -1): void {
     const subkey = parseSubkey(item.key)
     if (subkey === undefined) return this.#markStringChanged(item)
@@ -216,8 +237,8 @@ export class GenerationIndex {
   }
 
   /**
-   * Marks a string's generation as dirty, without updating its counts. A key has few siblings, so
-   * `settle` simply recounts them.
+   * Marks the key generation of a string or counter item as dirty, without updating its counts. A
+   * key has few siblings, so `recomputeDirty` simply recounts them.
    */
   #markStringChanged(item: Item): void {
     const generation =
@@ -267,7 +288,7 @@ export class GenerationIndex {
     this.#emptySize.bytes += by * bytes
   }
 
-  /** Recomputes the sizes and deadlines of the dirty generations after a commit. */
+  /** Recomputes the size and deadline of each key generation that the commit has changed. */
   settle(): void {
     if (this.#changed.size === 0) return
     this.version++
@@ -318,9 +339,9 @@ export class GenerationIndex {
   }
 
   /**
-   * The latest deadline among a generation's hash fields or set members. A scan is rare: it is
-   * needed only if the key has no TTL update, and all elements with the cached deadline were
-   * removed.
+   * The latest deadline among a key generation's collection elements. The result is cached, so the
+   * elements are scanned only after all those with the latest deadline were removed. That is rare,
+   * because an expiry record makes this call unnecessary.
    */
   #latestSubkeyDeadline(generation: Generation): number {
     const { subkeys, key } = generation

@@ -1,5 +1,5 @@
 /**
- * Looks up generations by key and id.
+ * Looks up key generations (lifetimes of keys) by key and generation id.
  *
  * Nearly every key has one generation, which costs only one Map entry. A key that repeatedly
  * expires and is recreated while a member is away may have thousands, so no lookup scans them.
@@ -12,7 +12,7 @@ interface Entry {
 
 const NONE: readonly never[] = []
 
-/** The generations of a key that has more than one, by id. */
+/** The key generations (lifetimes) of one key, by id. Used only if the key has several. */
 class GenerationsById<T> extends Map<string, T> {
   withSubkeys: readonly T[] = NONE
 }
@@ -43,14 +43,14 @@ export class GenerationTable<T extends Entry> {
     return found?.id === id ? found : undefined
   }
 
-  /** The generations of a key that have fields or members. */
+  /** The key generations (lifetimes of a key) in which this key has collection elements. */
   collectionGenerations(key: string): readonly T[] {
     const found = this.#byKey.get(key)
     if (found instanceof GenerationsById) return found.withSubkeys
     return found?.subkeys === undefined ? NONE : [found]
   }
 
-  /** Adds a generation, which must not have hash fields or set members yet. */
+  /** Adds a key generation. No collection elements may have been counted in it yet. */
   add(entry: T): void {
     this.#size++
     const found = this.#byKey.get(entry.key)
@@ -64,7 +64,8 @@ export class GenerationTable<T extends Entry> {
   }
 
   /**
-   * Must be called when a generation gains its first hash field or set member, or loses its last.
+   * Keeps the cached result of `listWithElements` current. Call it when a key generation gains its
+   * first collection element, or loses its last.
    */
   onSubkeysChanged(entry: T): void {
     const found = this.#byKey.get(entry.key)
@@ -73,7 +74,7 @@ export class GenerationTable<T extends Entry> {
     found.withSubkeys = entry.subkeys === undefined ? others : [...others, entry]
   }
 
-  /** Removes a generation, which must have no hash fields or set members left. */
+  /** Removes a key generation. All its collection elements must already be gone. */
   delete({ key, id }: T): void {
     this.#size--
     const found = this.#byKey.get(key)

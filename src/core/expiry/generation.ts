@@ -1,14 +1,14 @@
 /**
- * A generation is one lifetime of a key: from its creation until it is replaced, deleted or
+ * A key generation is one lifetime of a key: from its creation until it is replaced, deleted or
  * expires. A TTL belongs to a generation, so it can never expire a later key of the same name
  * (E1 generation-per-value). The id of a generation is the dot of the write that created it.
  *
  * Each value stores its generation and the deadline that its writer knew. EXPIRE and PERSIST write
  * an expiry record, which overrides these deadlines (E2 expiry-record, E3 latest-deadline).
  *
- * Items of format 1 store no generation (E14 generation-zero). A plain string without a TTL is its
- * own generation, and format 2 encodes such strings in the same way. All other items of format 1
- * are in generation zero.
+ * Items of data format 1 store no generation (E14 generation-zero). A string without a TTL is its
+ * own generation, and data format 2 encodes such strings in the same way. All other items of data
+ * format 1 are in generation zero.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -37,14 +37,15 @@ export function generationOf(item: Item): string {
 }
 
 /**
- * Whether an item expires with its generation. The exceptions carry their own expiry: items with a
- * TTL in data format 1, and tombstones of counter resets.
+ * Whether an item's expiry follows the TTL of its key generation (one lifetime of a key). The
+ * exceptions store no generation id, and have an expiry time of their own: items with a fixed TTL
+ * or a TTL in data format 1, and tombstones of counter resets.
  */
 export function expiresWithGeneration({ generation, expiry }: Item): boolean {
   return generation !== undefined || expiry === 0
 }
 
-/** The id of a generation: the actor, then the counter in 8 bytes, big-endian. */
+/** Encodes the dot that created a key: the actor, then the counter in 8 bytes, big-endian. */
 function generationIdOfDot({ actor, counter }: Dot): string {
   const codes = []
   for (let i = 0; i < ACTOR_BYTES; i++) codes.push(actor.charCodeAt(i))
@@ -54,6 +55,7 @@ function generationIdOfDot({ actor, counter }: Dot): string {
   return String.fromCharCode(...codes)
 }
 
+/** Returns the dot of the write that created the key generation. */
 export function generationCreatorDot(generation: string): Dot {
   let counter = 0
   for (let i = ACTOR_BYTES; i < GENERATION_BYTES; i++) {
@@ -63,12 +65,12 @@ export function generationCreatorDot(generation: string): Dot {
 }
 
 /**
- * Caches the last result of `expiryRecordName`. A large write calls it for every element, and a
+ * Caches the last result of `expiryRecordSubkey`. A large write calls it for every element, and a
  * reused string is hashed only once.
  */
 let record = { key: '', generation: '', name: encodeSubkey('', 'e') }
 
-/** The internal key under which a generation's TTL updates (expiry records) are stored. */
+/** The internal key under which EXPIRE and PERSIST store their items for one key generation. */
 export function expiryRecordName(key: string, generation: string): string {
   if (record.key !== key || record.generation !== generation) {
     record = { key, generation, name: encodeSubkey(key, 'e', generation) }
@@ -81,18 +83,20 @@ export function latestDeadline(items: readonly Item[]): number {
   return items.reduce((latest, item) => Math.max(latest, item.deadline()), 0)
 }
 
-/** Item counts for the fields and members of one generation, which avoid a scan. */
+/**
+ * The number of items in the collection elements of one key generation (one lifetime of a key).
+ * With these counts, a read can usually tell without a scan whether a collection is empty.
+ */
 export class SubkeyCounts {
   /** The number of items in data format 2, by collection type. Tombstones are not counted. */
   readonly byTag = emptyCountsByTag()
-  /**
-   * The number of items in data format 1, excluding tombstones; and how many of them have a TTL.
-   */
+  /** The number of items in data format 1. Tombstones are not counted. */
   old = 0
+  /** How many of the items in data format 1 have a TTL. */
   timed = 0
   tombstones = 0
 
-  /** The sum of `byTag`. */
+  /** The number of items in data format 2, over all collection types. */
   get parts(): number {
     return sumByTag(this.byTag)
   }
@@ -118,14 +122,16 @@ export class SubkeyCounts {
   }
 }
 
-/** The change that uncommitted writes make to the counts of a generation. */
+/** How uncommitted writes change the element item counts of one key generation. */
 export class CountChange extends SubkeyCounts {
   /** The latest deadline among the added items. */
   deadline = 0
 }
 
 export class CountChanges {
-  /** The count changes by key, then by generation. Created lazily: string writes need none. */
+  /**
+   * The changes by user key, then by key generation id. Created lazily: string writes need none.
+   */
   #keys: Map<string, Map<string, CountChange>> | undefined
 
   of(key: string): ReadonlyMap<string, CountChange> | undefined {
@@ -142,8 +148,8 @@ export class CountChanges {
     let change = changes.get(generation)
     if (change === undefined) changes.set(generation, (change = new CountChange()))
     change.count(item, subkey.tag, by)
-    // Drop empty entries: a key that is repeatedly created and deleted gets a new generation each
-    // time.
+    // Drop entries whose changes cancel out. Otherwise a key that is repeatedly created and deleted
+    // would leave one entry for each of its lifetimes.
     if (change.isEmpty) changes.delete(generation)
     if (by > 0 && expiresWithGeneration(item)) {
       change.deadline = Math.max(change.deadline, item.deadline())

@@ -1,6 +1,6 @@
 /**
- * Tracks when keys expire, so that watchers are notified on time. Covers the deadlines of
- * generations and the TTLs of format 1.
+ * Tracks when keys expire, so that watchers are notified on time. It reads deadlines from the
+ * replica's `KeyGenerationIndex`, and itself indexes the TTLs of the old data format 1.
  */
 import type { Change } from '../map/change.ts'
 import { RangeIndex } from '../map/range-index.ts'
@@ -12,7 +12,7 @@ import { keyTtlOf } from '../data-types/keys/ttl-subkey.ts'
 import { createCommittedView } from '../data-types/keys/map-view.ts'
 import type { Part } from '../life-cycle.ts'
 
-/** The number of expired keys that are reported in one batch. */
+/** The number of expired keys of which watchers are notified in one batch. */
 const KEYS_PER_STEP = 10_000
 
 interface End {
@@ -25,8 +25,8 @@ export class KeyDeadlines implements Part {
   readonly #replica: Replica
   readonly #changed: (keys: ReadonlySet<string>) => void
   /**
-   * The deadlines of keys that use data format 1, which stores a TTL under an internal key (tag
-   * `t`). An expired key stays in this map until its items are deleted.
+   * The deadlines of the keys whose TTL is stored in the old data format 1. An expired key stays in
+   * this Map until its items are deleted.
    */
   readonly #ends = new Map<string, End>()
   readonly #inOrder = new RangeIndex<End>({
@@ -42,6 +42,7 @@ export class KeyDeadlines implements Part {
     for (const key of replica.subkeyCounts.names()) this.#refreshDeadline(key)
   }
 
+  /** The wall-clock time up to which watchers have been notified of expired keys. */
   get expiriesNotifiedUntil(): number {
     return this.#expiriesNotifiedUntil
   }

@@ -9,12 +9,12 @@ import { isNonStringItem, isExpiryRecordName } from '../keys/subkeys.ts'
 import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
 import { coversAllShards, mergeCounts } from '../counter/shards.ts'
 
-/** Whether the item is a plain string value, and not part of a counter or a collection. */
+/** Whether the item is the value of a string in database 0: no counter, element or TTL. */
 export function isPlainString(item: Item): boolean {
   return item.kind === KIND_REGISTER && !isNonStringItem(item)
 }
 
-/** Whether the item only stores a TTL (an expiry record). Readers never see such items. */
+/** Whether the item only stores a TTL, written by EXPIRE or PERSIST. Reads never return it. */
 export function isMetadata({ key }: Item): boolean {
   return isExpiryRecordName(key)
 }
@@ -22,20 +22,21 @@ export function isMetadata({ key }: Item): boolean {
 /**
  * Whether a peer's item must be accepted even above the memory limit. Two kinds are exempt:
  *
- * - An item that stores a TTL, or values would expire at the wrong time (E11 collect-then-evict).
- * - A tombstone that supersedes items, because it deletes a counter. `replaced` returns those
- *   items.
+ * - An item written by EXPIRE or PERSIST. Without it, the key would expire at the wrong time
+ *   (E11 collect-then-evict).
+ * - A tombstone that supersedes stored items. Deleting a counter writes such a tombstone, and a
+ *   full replica must still accept deletes.
  */
 export function isExemptFromMemoryLimit(item: Item, replaced: () => readonly Item[]): boolean {
   return item.kind === KIND_RECORD || (isTombstone(item) && replaced().length > 0)
 }
 
 /**
- * Whether a peer has superseded the local item `own`, which it no longer holds. `shown` are the
- * peer's items under the same name.
+ * Whether `peerItems` supersede `localItem`, which the peer no longer stores. All these items have
+ * the same internal key.
  *
  * A register is superseded by any later item except an increment, possibly through intermediate
- * values that no replica still holds. A counter item is superseded only by items that include all
+ * values that no replica still stores. A counter item is superseded only by items that include all
  * of its increments and resets.
  */
 export function isSupersededBy(own: Item, shown: readonly Item[]): boolean {

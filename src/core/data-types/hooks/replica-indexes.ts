@@ -1,8 +1,8 @@
 /**
- * The secondary indexes of a replica, which spare the commands of the data types a full scan.
+ * The secondary indexes of a replica, with which commands avoid full scans.
  *
- * The replica reports each inserted or removed item, and calls `recomputeDirtyGenerations` at the end of a commit. The
- * indexes are neither persisted nor replicated.
+ * The replica passes in each inserted or removed item, and calls `recomputeKeyDeadlines` at the end
+ * of a commit. The indexes are neither persisted nor replicated.
  */
 import { GenerationIndex } from '../../expiry/generation-index.ts'
 import { estimateItemBytes } from '../../map/item.ts'
@@ -13,7 +13,7 @@ import { KeyCounts } from '../keys/key-counts.ts'
 import { Orders } from '../keys/orders.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 
-/** The primary index. It is updated before each change is reported. */
+/** The replica's items by internal key. It is updated before the secondary indexes. */
 interface HeldItems {
   siblings(name: string): readonly Item[]
   findSiblings(name: string): readonly Item[]
@@ -35,7 +35,7 @@ export class ReplicaIndexes {
   readonly #tombstonesByName = new Map<string, number>()
   /** Number of internal keys with at least one stored item that is not a tombstone. */
   #names = 0
-  /** Number of keys that hold collection elements as well as a string or counter. */
+  /** Number of user keys that have subkeys as well as a string or counter value. */
   #keysWithValueAndSubkeys = 0
   /** Number of items that belong to counters and collections. */
   #itemsOfKinds = 0
@@ -50,12 +50,12 @@ export class ReplicaIndexes {
     return this.generations.bytes + this.orders.bytes
   }
 
-  /** Whether any item belongs to a data type other than a plain string (`keys/subkeys.ts`). */
+  /** Whether any stored item belongs to a counter or is under a subkey, such as a hash field. */
   get hasKinds(): boolean {
     return this.#itemsOfKinds > 0
   }
 
-  /** Keys with at least one held item. A key with many subkeys counts once. */
+  /** The number of user keys with stored values, expired or not. A collection counts as one key. */
   get keys(): number {
     return (
       this.#names -
@@ -65,12 +65,14 @@ export class ReplicaIndexes {
     )
   }
 
-  /** Whether a name has held items, and all of them are tombstones. */
+  /** Whether an internal key has at least one item, and all its items are tombstones. */
   hasOnlyTombstones(name: string): boolean {
     return this.#tombstonesByName.get(name) === this.#held.siblingCount(name)
   }
 
-  /** Indexes an inserted item. `others` is the number of its siblings that are already indexed. */
+  /**
+   * Indexes an inserted item. `siblingCount`: the other items of its internal key indexed so far.
+   */
   insert(item: Item, others: number): void {
     const { keys } = this
     this.#updateItemTotals(item, 1)
@@ -78,7 +80,7 @@ export class ReplicaIndexes {
     this.#updateKeyCounts(item, keys)
   }
 
-  /** Removes an item from the indexes. `others` is the number of its siblings that remain. */
+  /** Unindexes a removed item. `siblingCount`: the items that remain under its internal key. */
   remove(item: Item, others: number): void {
     const { keys } = this
     this.#updateItemTotals(item, -1)
@@ -86,7 +88,7 @@ export class ReplicaIndexes {
     this.#updateKeyCounts(item, keys)
   }
 
-  /** Reports the overwrite of a plain string that had no siblings. */
+  /** Updates the indexes when a string without siblings is overwritten by another string. */
   replace(old: Item, item: Item): void {
     this.#updateItemTotals(old, -1)
     this.#updateItemTotals(item, 1)
@@ -99,8 +101,8 @@ export class ReplicaIndexes {
   }
 
   /**
-   * Recounts `#keysWithValueAndSubkeys` after a bulk load. The primary index already held all items
-   * during the inserts, so `insert` miscounted.
+   * Recomputes `#mixedTypeKeyCount` after a bulk load. `insert` miscounts during a load, because
+   * the primary index already contains the items that are still to be inserted.
    */
   onLoaded(): void {
     this.#keysWithValueAndSubkeys = 0
@@ -151,8 +153,8 @@ export class ReplicaIndexes {
   #updateKeyCounts(item: Item, keysBefore: number): void {
     const { key: name } = item
     this.keyCounts.count(item, this.keys - keysBefore)
-    // Have the key's expiry time recomputed: even a plain string affects it, if that string is the
-    // key's only visible item.
+    // If the item neither created nor deleted its key, the key may have other items. Then even a
+    // string without a TTL can change when the key expires, so have that time recomputed.
     if (this.keys === keysBefore) this.keyCounts.touched.add(userKeyOf(name))
     if (!isSubkey(name)) return
     const hasTombstones = this.#tombstonesByName.has(name)
@@ -160,14 +162,14 @@ export class ReplicaIndexes {
       this.subkeyCounts.setMayBeCancelled(name, hasTombstones && !this.hasOnlyTombstones(name))
   }
 
-  /** Whether a key has a non-tombstone item under its own name. */
+  /** Whether a string or counter value is stored for the key. Tombstones do not count. */
   #hasValue(key: string): boolean {
     return this.#held.siblings(key).length > this.#countTombstones(key)
   }
 
   /**
-   * The number of tombstones under a name. Skips the lookup if the Map is empty, because even that
-   * lookup would hash the name.
+   * The number of tombstones under an internal key. Skips the lookup if the Map is empty, because
+   * even that lookup would hash the string.
    */
   #countTombstones(name: string): number {
     return this.#tombstonesByName.size === 0 ? 0 : (this.#tombstonesByName.get(name) ?? 0)

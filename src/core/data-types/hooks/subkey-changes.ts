@@ -1,6 +1,7 @@
 /**
- * Tracks which subkeys and generations one uncommitted change (`map/change.ts`) affects. The change
- * reports each item that it adds or removes.
+ * Tracks how one uncommitted change (`map/change.ts`) affects collection elements and TTLs, so that
+ * later writes of the same commit can read them. The change passes in each item that it adds or
+ * removes.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -23,7 +24,6 @@ export { findKeysRewrittenWithSameValue } from '../write/renewed.ts'
 export class SubkeyChanges {
   readonly counts = new CountChanges()
   readonly #replica: Replica
-  /** Subkeys with items that were added or removed. */
   readonly #names = new ChangedSubkeys()
   #addsKinds = false
 
@@ -31,7 +31,7 @@ export class SubkeyChanges {
     this.#replica = replica
   }
 
-  /** Whether the map has any data type other than plain strings, before or after the change. */
+  /** Whether the map has anything other than strings, before or after the change. */
   get hasKinds(): boolean {
     return this.#addsKinds || this.#replica.hasKinds
   }
@@ -48,8 +48,8 @@ export class SubkeyChanges {
   }
 
   /**
-   * Names of the subkeys of `key` that have the type tag `tag`, starting after the
-   * name `after`. Some of these subkeys may no longer have items.
+   * Iterates the internal keys of the elements of `key` with the type tag `tag`, committed or added
+   * by this change, starting after `after`. The change may have deleted some of them.
    */
   *names(key: string, tag: Tag, after = ''): Generator<string> {
     const prefix = subkeyPrefix(key, tag)
@@ -59,20 +59,19 @@ export class SubkeyChanges {
     }
   }
 
-  /** Names of the key's subkeys of type `tag` that this change has modified. */
+  /** The subkeys of `key` with the type tag `tag` that this change has modified. */
   changed(key: string, tag: Tag): ReadonlySet<string> {
     return this.#names.namesWithPrefix(subkeyPrefix(key, tag))
   }
 
-  /** The name of each touched subkey with this prefix, in the order of the changes. */
+  /** The modified internal keys with this prefix, in write order: one entry per modification. */
   log(prefix: string): readonly string[] | undefined {
     return this.#names.changeLogFor(prefix)
   }
 
   /**
-   * Whether readers can observe the removal of a committed item. They cannot if the item expired by
-   * `expiredUntil`, because they were already notified of that expiry
-   * (E12 events-follow-visibility).
+   * Whether watchers must be notified of the removal of a committed item. If they were already
+   * notified that the item expired, the removal is silent (E12 events-follow-visibility).
    */
   isRemovalVisible(item: Item, expiredUntil: number): boolean {
     if (item.isFixed) return item.expiry > expiredUntil
@@ -80,8 +79,8 @@ export class SubkeyChanges {
     const subkey = parseSubkey(item.key)
     const isRecord = subkey?.tag === 'e'
     const generation = isRecord ? generations.get(subkey.key, subkey.field) : generations.of(item)
-    // An expiry record stores the TTL of one generation of the key. Removing it can make that
-    // generation's values expire earlier, so it matters only if there are any.
+    // Removing an item written by EXPIRE or PERSIST can only change when the values that it applies
+    // to expire. If no such values are stored, watchers see no difference.
     if (isRecord && !generation?.values) return false
     return (generation?.deadline ?? Infinity) > expiredUntil
   }

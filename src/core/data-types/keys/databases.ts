@@ -1,7 +1,7 @@
 /**
  * Redis databases 0 to 15. Database 0 is the map that HTTP and the command line show. Key K of
  * database N is stored under the internal key `00 FF 00`, tag `d`, one byte N, K. That is not a
- * valid subkey name (`subkeys.ts`), and listings show it only on request.
+ * valid subkey (`subkeys.ts`), and listings show it only on request.
  */
 import { subkeyPrefix, isSubkey } from './subkeys.ts'
 

@@ -1,11 +1,12 @@
 /**
- * Counts the visible keys of each database at any time, in O(log n): the keys with stored items,
- * minus the expired ones. `read/key-ends.ts` keeps each key's expiry time up to date.
+ * Counts the visible keys of each database at any time, in O(log n): the stored keys, minus the
+ * expired ones. `read/key-expiry.ts` keeps each key's expiry time up to date.
  *
- * Invariant: after a commit, a key is in the expiry index exactly if it has stored items and a
- * finite expiry time. So a string without a TTL costs nothing. A string with a TTL and a single
- * value needs no entry in `#byKey`. The index refers directly to its item if the TTL is fixed, and
- * otherwise to its generation (the object that tracks the key's current lifetime).
+ * Invariant: after a commit, a key is in its database's expiry index exactly if it has stored items
+ * and a finite expiry time. So a string without a TTL costs nothing.
+ *
+ * For a string or counter with a single item, the index saves memory by reusing an existing object
+ * as its entry: the item if its TTL cannot be changed, and otherwise its `KeyGeneration`.
  */
 import { compareText } from '../../dots/bytes.ts'
 import { KIND_REGISTER, NEVER } from '../../map/item.ts'
@@ -19,7 +20,7 @@ import { KeyRanks } from './key-ranks.ts'
 const SAMPLES_MAX = 100
 /** The maximum number of expired keys that a range count scans, which takes a few milliseconds. */
 const ENDED_MAX = 50_000
-/** A pseudo-database for keys that begin with the subkey prefix. No Redis client sees them. */
+/** A pseudo-database for keys with the reserved prefix `00 FF` that are in no Redis database. */
 const RESERVED = DATABASE_COUNT
 
 interface End {
@@ -39,13 +40,16 @@ function databaseSlotOf(key: string): number {
 }
 
 export class KeyCounts {
-  /** Keys whose expiry time may have changed in this commit. */
+  /** Keys whose expiry time may have changed in this commit, and must be recomputed. */
   readonly touched = new Set<string>()
   readonly ranks = new KeyRanks()
   readonly #heldInAll: () => number
   readonly #generationOf: (item: Item) => End | undefined
   /** The number of keys with stored items in each database, except database 0. */
   readonly #held = Array.from({ length: RESERVED + 1 }, () => 0)
+  /**
+   * The entries allocated for the expiry indexes. Reused items and key generations are not here.
+   */
   readonly #byKey = new Map<string, End>()
   /** For each database, its keys ordered by expiry time. */
   readonly #ends: (RangeIndex<End> | undefined)[] = []
@@ -56,7 +60,8 @@ export class KeyCounts {
   }
 
   /**
-   * Counts an added or removed item. `keys` is the resulting change in the number of stored keys.
+   * Updates the number of stored keys after an item was added or removed, and marks the item's key
+   * dirty if its expiry time may have changed.
    */
   count(item: Item, keys: number): void {
     const key = userKeyOf(item.key)
@@ -67,8 +72,8 @@ export class KeyCounts {
   }
 
   /**
-   * Must be called before the expiry time of a key's TTL generation changes, because the index is
-   * sorted by that time.
+   * Marks a key dirty and takes its `KeyGeneration` out of the expiry index. Call this before the
+   * generation's deadline changes, because the index is sorted by that deadline.
    */
   beforeDeadlineChange(generation: End): void {
     this.touched.add(generation.key)
@@ -77,7 +82,7 @@ export class KeyCounts {
 
   /**
    * Sets the time at which a key expires. Pass `NEVER` for a key without a TTL or without stored
-   * items. `strings` are the items stored under the key's own name.
+   * items. `stringItems` are the key's string and counter items.
    */
   setEnd(key: string, expiry: number, strings: readonly Item[]): void {
     let lone: End | undefined
@@ -98,19 +103,21 @@ export class KeyCounts {
     ends.insert(end)
   }
 
+  /** Removes an item or a key generation that the expiry index may have reused as an entry. */
   #removeSingleStringEntry(end: End): void {
     if (end.expiry !== NEVER && !this.#byKey.has(end.key))
       this.#ends[databaseSlotOf(end.key)]?.delete(end)
   }
 
   /**
-   * Whether a key is known to have expired. Always false for a string without siblings, which is
-   * cheap to check directly.
+   * A shortcut for scans: true only if the key has expired. It does not cover a string or counter
+   * with a single item, whose expiry the caller can check cheaply.
    */
   hasEnded(key: string, wallMs: number): boolean {
     return (this.#byKey.get(key)?.expiry ?? NEVER) <= wallMs
   }
 
+  /** The number of keys in a database that exist and have not expired at `wallMs`. */
   visible(database: number, wallMs: number): number {
     const held =
       database === 0
@@ -121,7 +128,7 @@ export class KeyCounts {
 
   /**
    * Counts the stored keys that have expired. With `range`, it scans all expired keys, because the
-   * index is not ordered by key. It then returns undefined if there are more than `ENDED_MAX`.
+   * index is not ordered by key. It then returns undefined if they exceed `EXPIRED_SCAN_MAX`.
    */
   ended(
     database: number,

@@ -9,9 +9,10 @@ import { KIND_PART, KIND_REGISTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { RangeIndex } from '../../map/range-index.ts'
 
+/** A stored item that must not be counted as a key: an additional sibling, or a tombstone. */
 interface Surplus {
   key: string
-  /** The 1-based index of this entry among the entries of its key. */
+  /** The position among the extra items of the key, from 1. */
   nth: number
 }
 
@@ -20,9 +21,9 @@ function compareByKeyThenIndex(a: Surplus, b: Surplus): number {
 }
 
 export class KeyRanks {
-  /** Keys with no item under their own name, such as hashes and sets. */
+  /** Keys that have only subkeys, such as hashes and sets. An item count misses these keys. */
   readonly #collections = new RangeIndex<string>({ compare: compareText })
-  /** One entry for each sibling or tombstone that must not be counted as a key. */
+  /** The items that an item count overcounts: all siblings but one, and those of deleted keys. */
   readonly #surplus = new RangeIndex<Surplus>({ compare: compareByKeyThenIndex })
   readonly #unknown = new Set<string>()
 
@@ -35,8 +36,8 @@ export class KeyRanks {
   }
 
   /**
-   * Updates the entries of a key. `strings` are the items stored under its own name, and `isHeld`
-   * is whether the key counts towards `Replica.keys`.
+   * Re-indexes a key after a commit. `stringItems` are its string and counter items, including
+   * tombstones. `isStoredKey` is whether the key counts towards `Replica.keys`.
    */
   update(key: string, strings: readonly Item[], isHeld: boolean): void {
     if (isHeld && strings.length === 0) this.#collections.insert(key)
@@ -51,8 +52,8 @@ export class KeyRanks {
   }
 
   /**
-   * The correction that turns an item count into a key count: the number of stored keys before
-   * `name`, minus the number of items stored under those keys' own names.
+   * The number of stored keys before `bound`, minus the number of their string and counter items.
+   * Adding this to a count of such items gives a count of keys.
    */
   keyCountCorrection(name: string): number {
     const collections = this.#collections.rank((key) => (key < name ? -1 : 1))

@@ -7,40 +7,50 @@ import type { PartTag } from '../../../api/data-types.ts'
 import type { CountChange } from '../../expiry/generation.ts'
 
 /**
- * A negative cache: for each collection type, the name prefix of the collection that was most
+ * A negative cache: for each collection type, the subkey prefix of the collection that was most
  * recently found empty.
  */
 export type EmptyCollections = { [Tag in PartTag]?: string | undefined }
 
 /** A view of the map: the replica, an uncommitted change, or a write transaction. */
 export interface MapView {
-  /** The concurrent items stored under the internal key `name`, the winner first. */
+  /** The concurrent items stored under an internal key, the winner first. */
   siblings(name: string): readonly Item[]
   /**
-   * Names of the subkeys of `key` that have the type tag `tag`, starting after the
-   * name `after`. Some of these subkeys may no longer have items.
+   * Iterates the internal keys of the elements of `key` with the type tag `tag`, starting after
+   * `after`. Some of these elements may have been deleted.
    */
   subkeys(key: string, tag: Tag, after?: string): Iterable<string>
   /** The committed state, without this view's pending changes. */
   readonly committed: Replica
-  /** Names of the key's subkeys of type `tag` that may have uncommitted changes. */
+  /**
+   * The subkeys of `key` with the type tag `tag` that may differ from the committed state. There is
+   * one set for each layer of changes, such as the pending commit and the transaction.
+   */
   changed(key: string, tag: Tag): readonly ReadonlySet<string>[]
   /**
-   * The names that `changed` returns, as append-only logs in the order of the writes
-   * (`ChangedSubkeys.changeLogFor`).
+   * The modified subkeys of `key` with the type tag `tag`, in write order. Each layer of changes
+   * has one append-only log, so a rank index can replay only the new entries.
    */
   logs(key: string, tag: Tag): readonly (readonly string[])[]
-  /** Uncommitted changes to the number of items in each TTL generation of the key. */
+  /**
+   * How this view's element counts for the key differ from the committed counts. There is one Map
+   * for each layer of changes, by key generation id.
+   */
   countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[]
   /**
-   * The expiry time that each TTL generation of the key had when the snapshot was taken. Undefined
-   * if the key has not changed since. Only snapshot views implement this.
+   * The deadlines that the key had when the snapshot was taken, by key generation id. Undefined if
+   * the key has not changed since. Only snapshot views implement this.
    */
   pastDeadlines?(key: string): ReadonlyMap<string, number> | undefined
-  /** Whether the map may contain anything other than plain strings. */
+  /** Whether the map may contain counters, collections or TTL subkeys, and not only strings. */
   readonly hasKinds: boolean
+  /** The data format version in which the map is written. */
   readonly format: Format
-  /** A cache of empty collections. Only a view that can invalidate it has one. */
+  /**
+   * Remembers collections that a scan found empty, so that the scan is not repeated. Only a write
+   * transaction has this cache, because it sees every write that invalidates an entry.
+   */
   readonly empty?: EmptyCollections
 }
 
@@ -71,6 +81,7 @@ export class CommittedView implements MapView {
     return subkeysWithPrefix(this.committed, subkeyPrefix(key, tag), after)
   }
 
+  /** No subkeys are modified: this view has no uncommitted changes. */
   changed(): readonly never[] {
     return NONE
   }
@@ -89,12 +100,13 @@ export function createCommittedView(replica: Replica): MapView {
 }
 
 /**
- * How many non-matching items a scan skips before it checks that it is still within the subkey
- * prefix. Reading an item's key takes several times as long as reading its expiry.
+ * How many non-matching items a scan skips before it checks whether it has passed the end of the
+ * collection. That check decodes the item's key, which takes several times as long as the
+ * predicate's test of the expiry time.
  */
 const SKIPPED_MAX = 100
 
-/** The subkeys of a key with one tag, after the name `after`. */
+/** The elements of `key` with the type tag `tag`, starting after the internal key `after`. */
 interface SubkeyRange {
   key: string
   tag: Tag
@@ -104,9 +116,9 @@ interface SubkeyRange {
 type Wanted = (item: Item) => boolean
 
 /**
- * Iterates the names of the subkeys that have an item matching `isWanted`, or an uncommitted change.
- * New subkeys come last, unsorted: a write often needs only the first name, and sorting for each
- * write of a commit would take quadratic time.
+ * Iterates the internal keys of the elements that have an item matching `isWanted`, or an
+ * uncommitted change. New elements come last, unsorted: a write often needs only the first result,
+ * and sorting for each write of a commit would take quadratic time.
  */
 export function* findSubkeys(
   view: MapView,
@@ -117,7 +129,10 @@ export function* findSubkeys(
   yield* findUncommittedSubkeys(view, range)
 }
 
-/** Like `findSubkeys`, but in byte order. */
+/**
+ * Iterates, in byte order, the internal keys of the elements that have an item matching `isWanted`,
+ * or an uncommitted change.
+ */
 export function* findSubkeysSorted(
   view: MapView,
   range: SubkeyRange,
@@ -133,8 +148,8 @@ export function* findSubkeysSorted(
 }
 
 /**
- * Iterates the matching committed subkeys. A key can have a million subkeys of which few match, so the
- * others are skipped as cheaply as possible.
+ * Iterates the internal keys of the committed elements that match `isWanted` or were modified. A
+ * collection can have a million elements of which few match, so skipping must be cheap.
  */
 function* findCommittedSubkeys(
   view: MapView,

@@ -1,6 +1,6 @@
 /**
  * In-memory rank indexes of large sorted sets and lists. They are never stored, and
- * `read/ordered.ts` keeps them up to date.
+ * `read/rank-access.ts` keeps them up to date.
  */
 import type { Item } from '../../map/item.ts'
 import { RangeIndex } from '../../map/range-index.ts'
@@ -11,7 +11,7 @@ import { parseSubkey, prefixOfSubkey } from './subkeys.ts'
 /** The approximate memory of one element in an index. */
 export const RANKED_BYTES = 130
 
-/** A visible element. All elements of a list have the score 0, so they sort by name. */
+/** A visible element. All elements of a list have the score 0, so they sort by `field`. */
 export interface Ranked {
   readonly field: string
   readonly score: number
@@ -23,7 +23,7 @@ export function compareRanked(a: Ranked, b: Ranked): number {
 }
 
 /**
- * The visible elements of one key, ordered by (score, name), with ranks from 0. Valid until the
+ * The visible elements of one key, ordered by (score, field), with ranks from 0. Valid until the
  * next read or write of the key.
  */
 export interface Ranks {
@@ -38,11 +38,14 @@ export interface Ranks {
 }
 
 export class Order implements Ranks {
-  /** Names of subkeys whose committed items have changed since they were indexed. */
+  /** The internal keys of the elements that have changed since they were indexed. */
   readonly stale = new Set<string>()
-  /** For each TTL generation, whether it was unexpired when this index was last updated. */
+  /** Whether each key generation (one lifetime of the key) was unexpired at the last update. */
   alive: ReadonlyMap<string, boolean> = new Map()
-  /** The uncommitted changes that this index reflects: the first `length` entries of each log. */
+  /**
+   * The uncommitted writes that this index reflects. Each `log` lists modified elements in write
+   * order (`MapView.logs`), and its first `length` entries have been applied.
+   */
   included: { log: readonly string[]; length: number }[] = []
   readonly #tree = new RangeIndex<Ranked>({ compare: compareRanked })
   readonly #byField = new Map<string, Ranked>()
@@ -85,8 +88,8 @@ export class Order implements Ranks {
   }
 
   /**
-   * Narrows the time interval in which this index is valid, so that it ends or starts at `moment`,
-   * when a score changes. `wallMs` is the current time, and stays inside the interval.
+   * Records that a score changes at `scoreChangesAt` without a write. The index is then valid only
+   * on the side of that time on which the current time `wallMs` lies.
    */
   limitValidity(moment: number, wallMs: number): void {
     if (moment > wallMs) this.#until = Math.min(this.#until, moment)
@@ -107,7 +110,7 @@ export class Order implements Ranks {
 }
 
 export class Orders {
-  /** The rank index of each large collection, by the name prefix of its elements. */
+  /** The rank index of each large collection, by the subkey prefix of its elements. */
   readonly kept = new Map<string, Order>()
   /** The collections whose rank index must be updated or dropped after the next commit. */
   readonly touched = new Map<string, { key: string; tag: PartTag }>()
@@ -121,7 +124,10 @@ export class Orders {
     return this.#items * RANKED_BYTES
   }
 
-  /** Counts an added (1) or removed (-1) item, and marks its subkey as stale. */
+  /**
+   * Records an added (1) or removed (-1) item of a sorted set or list: updates the memory estimate,
+   * and marks the element as stale in its rank index.
+   */
   count({ key: name }: Item, by: 1 | -1): void {
     const subkey = parseSubkey(name)
     if (subkey === undefined || !isOrderedPartTag(subkey.tag)) return

@@ -1,9 +1,9 @@
 /**
- * Counts the subkeys (internal keys, see `subkeys.ts`) of each user-visible key. So a key with a
- * million members counts as one key, and its size is known without reading the members.
+ * Counts the subkeys (internal keys of elements and TTLs) of each user key. So a key with a million
+ * members counts as one key, and its size is known without reading the members.
  *
- * Invariant: a key has an entry exactly if an element or a format 1 TTL is stored for it. A string
- * or counter value does not count, nor does a record written by EXPIRE or PERSIST.
+ * Invariant: a key has an entry exactly if an element or a data format 1 TTL is stored for it.
+ * Strings, counters, tombstones and the items written by EXPIRE or PERSIST do not count.
  */
 import type { Dot, Item } from '../../map/item.ts'
 import { isSubkey, userKeyOf, parseSubkey, sumByTag, emptyCountsByTag } from './subkeys.ts'
@@ -14,23 +14,24 @@ import { DATABASES } from './databases.ts'
 const WRITERS_MAX = 16
 
 /**
- * A class, because V8 stores all fields of an instance inline. An object literal with a spread
- * takes several times the memory.
+ * Per-collection bookkeeping. It is a class because V8 stores all fields of an instance inline. An
+ * object literal with a spread takes several times the memory.
  */
 class KeySubkeys {
+  /** 1 if the key has a TTL subkey of data format 1 (type tag `t`), and otherwise 0. */
   t = 0
   /**
-   * The fields or members that hold both a tombstone and other items, and so may have no visible
-   * value. A read that finds one still visible removes it from this set.
+   * The subkeys of the elements that a counter reset may hide: each has a tombstone beside other
+   * items. A read removes an element from this set if it proves to be visible.
    */
   declare doubtful?: Set<string>
   /** A lower bound of the expiry times of all fields and members, in wall-clock milliseconds. */
   endsFrom = Infinity
-  /** The internal key of the visible element that was found last. A hint that may be stale. */
+  /** The subkey of the element that the last emptiness check found visible. It may be stale. */
   declare shown?: string
   /**
-   * Where an interrupted delete of a large collection resumes. The elements before this internal
-   * key probably hold only tombstones.
+   * The subkey after which the delete of a large collection resumes in the next commit. It is only
+   * a hint: earlier elements were deleted, but may have been written again.
    */
   declare cleared?: string | undefined
   /**
@@ -44,19 +45,21 @@ class KeySubkeys {
   }
 }
 
-/** A key's number of stored elements of each collection type, and of format 1 TTLs (`t`). */
+/** A collection's bookkeeping, with its number of stored elements of each type. */
 export type SubkeyCounts = KeySubkeys & ByTag
 
 export class SubkeyCountIndex {
   readonly #keys = new Map<string, SubkeyCounts>()
-  /** The total number of stored collection elements and format 1 TTLs, over all keys. */
+  /** The total over all keys: one subkey per stored element, and one per data format 1 TTL. */
   #subkeys = 0
   /**
-   * The number of ordinary keys whose names begin with the subkey prefix (`00 FF`). Keys of Redis
-   * databases other than 0 have that prefix too, but do not count: they sort before all subkeys.
+   * The number of user keys that begin with the reserved prefix `00 FF`, which old releases
+   * allowed. Such keys can sort between subkeys. Keys of Redis databases 1 to 15 are not counted,
+   * because they sort before all subkeys.
    */
   #lookalikes = 0
 
+  /** The number of user keys that have subkeys. */
   get keys(): number {
     return this.#keys.size
   }
@@ -73,13 +76,14 @@ export class SubkeyCountIndex {
     return this.#keys.keys()
   }
 
+  /** The element counts of a user key; undefined if the key has no subkeys. */
   of(key: string): Readonly<SubkeyCounts> | undefined {
     return this.#keys.get(key)
   }
 
   /**
-   * Counts an added item. `isFirst`: it is the first item of its subkey. Returns the key if this is
-   * the key's first subkey.
+   * Updates the counts for an added item, which must not be a tombstone. Returns the user key if
+   * this item gives that key its first counted subkey.
    */
   add(item: Item, isFirst: boolean): string | undefined {
     if (!isSubkey(item.key)) return undefined
@@ -105,8 +109,8 @@ export class SubkeyCountIndex {
   }
 
   /**
-   * Counts a removed item. `isLast`: it was the last item of its subkey. Returns the key if this was
-   * the key's last subkey.
+   * Updates the counts for a removed item, which must not be a tombstone. Returns the user key if
+   * that key has no counted subkeys left.
    */
   remove(item: Item, isLast: boolean): string | undefined {
     if (!isSubkey(item.key)) return undefined
@@ -124,13 +128,16 @@ export class SubkeyCountIndex {
     return subkey.key
   }
 
-  /** Records a delete or a counter reset of the element `name` as a write to its collection. */
+  /** Records a delete or a counter reset of an element as a write to its collection. */
   removedBy(mutation: Dot, name: string, wallMs: number): void {
     const counts = isSubkey(name) ? this.#keys.get(userKeyOf(name)) : undefined
     if (counts !== undefined) recordLatestChange(counts, mutation, wallMs)
   }
 
-  /** Records whether a changed subkey now has both a tombstone and other items. */
+  /**
+   * Records whether an element has a tombstone beside other items. A read must merge those items to
+   * learn whether the element is visible.
+   */
   setMayBeCancelled(name: string, isDoubtful: boolean): void {
     const counts = this.#keys.get(userKeyOf(name))
     if (counts === undefined) return
@@ -143,15 +150,15 @@ export class SubkeyCountIndex {
     if (counts !== undefined) counts.cleared = name
   }
 
-  /** Caches a visible subkey, so that the next search of the key can start there. */
+  /** Remembers a visible element, so that the next check for emptiness can start there. */
   cacheVisibleSubkey(key: string, name: string): void {
     const counts = this.#keys.get(key)
     if (counts !== undefined) counts.shown = name
   }
 
   /**
-   * Updates the key's cached earliest expiry (`endsFrom`), which goes stale when the item that
-   * expires first is removed or gets another expiry.
+   * Stores the recomputed earliest expiry of a key's elements. The old value becomes too low when
+   * the element that expires first is removed or gets another expiry.
    */
   setEarliestExpiry(key: string, moment: number): void {
     const counts = this.#keys.get(key)

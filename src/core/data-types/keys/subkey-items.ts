@@ -18,7 +18,10 @@ export function isUnexpiredForWrite(txn: WriteTransaction, item: Item): boolean 
   return isVisible(item, txn.wall) || (txn.clockInDoubt && isTombstone(item))
 }
 
-/** The siblings under the internal key `name` that a write must treat as unexpired. */
+/**
+ * The unexpired siblings under an internal key. Unlike a read, this also keeps tombstones that look
+ * expired while the local clock is not trusted.
+ */
 export function liveItemsForWrite(txn: WriteTransaction, key: string, name: string): Item[] {
   return unexpiredSiblings(txn, key, name, txn.wall).filter((item) =>
     isUnexpiredForWrite(txn, item),
@@ -26,7 +29,7 @@ export function liveItemsForWrite(txn: WriteTransaction, key: string, name: stri
 }
 
 /**
- * Iterates the internal keys of a key's string value and elements, after the cursor `last`. With
+ * Iterates the key itself and then the subkeys of its elements, resuming after `last`. With
  * `isWanted`, it skips elements that have neither a matching item nor a pending change.
  */
 export function* subkeysAfter(
@@ -40,7 +43,10 @@ export function* subkeysAfter(
   for (const tag of PART_TAGS) yield* findSubkeys(view, { key, tag, after }, isWanted)
 }
 
-/** Whether an item holds counter state to which no daemon other than `peer` has contributed. */
+/**
+ * Whether an item holds counter state (increments or resets) whose counter shards all belong to the
+ * daemon `peerHash`.
+ */
 export function hasOnlyShardsOf(item: Item, peer: string): boolean {
   if (item.kind !== KIND_PART) return false
   const peers = contributingPeers(decodeItemCounts(item))

@@ -1,20 +1,20 @@
 /**
- * Subkeys: the internal keys that make up one user-visible key.
+ * Subkeys: the internal keys under which the elements and the TTL of a user key are stored.
  *
- * A string or a counter is stored under the key's own name. Each element of a collection, such as a
- * hash field, has a subkey of its own, and so does TTL metadata. To the core, a subkey is an ordinary
- * key, with siblings, gossip and anti-entropy. Its name is:
+ * A string or a counter is stored under the user key itself. Each element of a collection, such as
+ * a hash field, has a subkey of its own, and so does TTL metadata. To replication, a subkey is an
+ * ordinary key, with siblings, gossip and anti-entropy. Its bytes are:
  *
- *     00 FF, key, 00, tag, field
+ *     00 FF, key, 00, type tag, field
  *
- * A zero byte in the key is escaped as `00 FF`. So subkeys sort by key and then by field, and every
- * name is unambiguous.
+ * A zero byte in the key is escaped as `00 FF`. So subkeys sort by key and then by field, and the
+ * encoding is unambiguous.
  *
  * | tag | subkey | value |
  * |---|---|---|
- * | `e` | expiry records of the generation that the field names | empty (`generation.ts`) |
+ * | `e` | expiry records; the field is a key generation id | empty (`key-generation.ts`) |
  * | `f` to `s` | an element of a collection (`api/data-types.ts`) | see its module in `types/` |
- * | `t` | TTL of format 1 | Unix milliseconds as text; 0 for none (`format1/expiry.ts`) |
+ * | `t` | TTL in data format 1 | Unix milliseconds as text; 0 for none (`format1/expiry.ts`) |
  */
 import { GENERATION_BYTES } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
@@ -23,6 +23,9 @@ import type { PartTag } from '../../../api/data-types.ts'
 
 const MARK = '\0\xff'
 
+/**
+ * What a subkey stores: expiry records (`e`), a collection element, or a data format 1 TTL (`t`).
+ */
 export type Tag = 'e' | PartTag | 't'
 
 const BY_FIRST_CHARACTER = new Map(
@@ -36,14 +39,14 @@ export interface Subkey {
 }
 
 /**
- * Whether a name begins with the subkey prefix. It runs for every item, so it only compares two
- * bytes.
+ * Whether an internal key begins with `00 FF`, as all subkeys do. It runs for every item, so it
+ * compares only these two bytes, and is also true for the keys of Redis databases 1 to 15.
  */
 export function isSubkey(name: string): boolean {
   return name.charCodeAt(0) === 0 && name.charCodeAt(1) === 0xff
 }
 
-/** Whether an item belongs to anything other than a plain string. */
+/** Whether an item has counter state, or is stored under a subkey (see `isSubkey`). */
 export function isNonStringItem({ key, hasCounts }: Item): boolean {
   return hasCounts || isSubkey(key)
 }
@@ -56,7 +59,10 @@ export function isNonStringItem({ key, hasCounts }: Item): boolean {
 let prefixes: { key: string; byTag: Record<string, string> } = { key: '', byTag: {} }
 let parsed: { prefix: string; key: string; tag: PartTag } | undefined
 
-/** The prefix of the names of all subkeys of a key, or of those with one tag. */
+/**
+ * The prefix that the internal keys of a user key's elements and TTLs share. With a type tag, the
+ * prefix of only that type, such as the hash fields.
+ */
 export function subkeyPrefix(key: string, tag = ''): string {
   if (key !== prefixes.key) prefixes = { key, byTag: {} }
   let prefix = prefixes.byTag[tag]
@@ -71,7 +77,7 @@ export function encodeSubkey(key: string, tag: Tag, field = ''): string {
   return subkeyPrefix(key, tag) + field
 }
 
-/** Splits a subkey name into key, tag and field. Returns undefined for a plain key. */
+/** Splits a subkey into user key, type tag and field. Undefined for any other internal key. */
 export function parseSubkey(name: string): Subkey | undefined {
   if (!isSubkey(name)) return undefined
   if (parsed !== undefined && name.startsWith(parsed.prefix)) {
@@ -91,23 +97,23 @@ export function parseSubkey(name: string): Subkey | undefined {
   return { key, tag, field }
 }
 
-/** The `subkeyPrefix` of an already parsed name. */
+/** Strips the field from a parsed subkey, which leaves the encoded user key and the type tag. */
 export function prefixOfSubkey(name: string, { key, tag, field }: Subkey): string {
   if (parsed?.key === key && parsed.tag === tag) return parsed.prefix
   return name.slice(0, name.length - field.length)
 }
 
-/** Whether an internal key holds the TTL changes (EXPIRE, PERSIST) of a user-visible key. */
+/** Whether an internal key holds the TTL changes (EXPIRE, PERSIST) of a user key. */
 export function isExpiryRecordName(name: string): boolean {
   return isSubkey(name) && name.at(-GENERATION_BYTES - 1) === 'e' && parseSubkey(name)?.tag === 'e'
 }
 
-/** The user-visible key to which an internal name belongs. */
+/** The user key to which an internal key belongs. */
 export function userKeyOf(name: string): string {
   return parseSubkey(name)?.key ?? name
 }
 
-/** Iterates the names of non-empty subkeys with `prefix` in byte order, after `after`. */
+/** Iterates the stored internal keys with `prefix` in byte order, starting after `after`. */
 export function* subkeysWithPrefix(
   items: { fromKey(key: string): Iterable<Item> },
   prefix: string,
@@ -122,7 +128,7 @@ export function* subkeysWithPrefix(
   }
 }
 
-/** One count for each collection type, indexed by the type's subkey tag. */
+/** One count for each collection type (hash, set, sorted set, list), indexed by its type tag. */
 export type ByTag = Record<PartTag, number>
 
 const ZEROS = Object.fromEntries(PART_TAGS.map((tag) => [tag, 0])) as ByTag
@@ -139,13 +145,13 @@ export function sumByTag(counts: Readonly<ByTag>): number {
 
 const NONE: ReadonlySet<string> = new Set()
 
-/** A set of changed subkey names, grouped by the prefix of their key and tag. */
+/** The internal keys of modified elements and TTLs, grouped by user key and type tag. */
 export class ChangedSubkeys {
   /** Allocated lazily, because writes of plain strings never need it. */
   #names: Map<string, Set<string>> | undefined
   #logs: Map<string, string[]> | undefined
 
-  /** Records a change of a subkey. Plain keys are ignored. */
+  /** Records that an element or a TTL was modified. Ignores the keys of strings and counters. */
   add(name: string): void {
     const subkey = isSubkey(name) ? parseSubkey(name) : undefined
     if (subkey === undefined) return
@@ -160,7 +166,7 @@ export class ChangedSubkeys {
     else log.push(name)
   }
 
-  /** The append-only log of changed names with this prefix, one entry per change. */
+  /** The append-only log of modified subkeys with this prefix, one entry per modification. */
   changeLogFor(prefix: string): readonly string[] | undefined {
     return this.#logs?.get(prefix)
   }

@@ -1,7 +1,7 @@
 /**
- * Reads a key's TTL subkey, the internal key in which format 1 stores the TTL. A key keeps that subkey
- * after the fleet has switched to format 2, so reads in both formats consult it. Reads of a key
- * without one never call into `format1/`.
+ * Reads TTLs in the old data format 1, which stores a key's TTL under a separate internal key: the
+ * TTL subkey. A key keeps that subkey after the fleet has switched to data format 2, so reads in
+ * both formats consult it. Reads of a key without a TTL subkey never call into `format1/`.
  */
 import type { Item } from '../../map/item.ts'
 import { isTombstone } from '../counter/item-counts.ts'
@@ -15,7 +15,7 @@ import {
 import { encodeSubkey } from './subkeys.ts'
 import type { MapView } from './map-view.ts'
 
-/** Whether a key has expired, and the ids of its expired TTL generations, which reads hide. */
+/** Whether a key has expired, and which of its key generations (lifetimes) reads must hide. */
 interface TtlState {
   isOver: boolean
   hidden: ReadonlySet<number>
@@ -63,14 +63,18 @@ export function isKeyTtlExpired(view: MapView, key: string, wallMs: number): boo
 }
 
 /**
- * Whether the key's TTL hides a format 1 item. Counter tombstones are never hidden, because they
- * apply to all TTL generations.
+ * Whether an item of data format 1 is invisible because its key, or the lifetime of the key in
+ * which it was written, has expired. Counter tombstones are never hidden, because they apply to all
+ * lifetimes.
  */
 export function isHiddenByKeyTtl({ isOver: hasEnded, hidden }: TtlState, item: Item): boolean {
   return (hasEnded || isInGenerations(item, hidden)) && !isTombstone(item)
 }
 
-/** Whether an item belongs to one of these generations. */
+/**
+ * Whether an item of data format 1 belongs to one of these key generations (lifetimes of a key).
+ * That format encodes the generation id in the last four digits of the item's expiry time.
+ */
 export function isInGenerations({ expiry }: Item, names: ReadonlySet<number>): boolean {
   return names.size > 0 && isExpiryOfGenerations(expiry, names)
 }

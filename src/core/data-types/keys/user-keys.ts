@@ -1,6 +1,6 @@
 /**
- * Lists user-visible keys and counts their elements. One key can have a million elements, each
- * stored under an internal key (a subkey).
+ * Lists user keys and counts their elements. One key can have a million elements, each stored under
+ * an internal key (a subkey).
  */
 import type { Item } from '../../map/item.ts'
 import type { MapView } from './map-view.ts'
@@ -24,7 +24,7 @@ import {
 } from '../read/reading.ts'
 
 export const SUBKEY_PREFIX = subkeyPrefix('').slice(0, 2)
-/** Sorts after the name of every subkey (the internal key of a collection element or a TTL). */
+/** Sorts after every subkey (the internal key of a collection element or a TTL). */
 export const AFTER_SUBKEYS = '\x01'
 /** Sorts after every key of the Redis databases 1 to 15. */
 const AFTER_DATABASES = `${SUBKEY_PREFIX}\0e`
@@ -45,7 +45,7 @@ export interface KeyInterval {
 }
 
 /**
- * Iterates the keys with stored items in an interval. Keys of databases other than 0 are included
+ * Iterates the keys with stored items in a key range. Keys of databases other than 0 are included
  * only if the prefix selects them.
  */
 export function* keysIn(
@@ -55,7 +55,7 @@ export function* keysIn(
 ): Generator<string, undefined> {
   const { prefix } = interval
   const hidden = otherDatabasesPrefix(prefix)
-  // Each character of a name is one byte, so this sorts after every name with the prefix.
+  // Each character of a key is one byte, so this sorts after every key with the prefix.
   const end = `${prefix}\u0100`
   const before = interval.before < end ? interval.before : end
   let from = interval.from > prefix ? interval.from : prefix
@@ -95,7 +95,7 @@ export function* mergeSortedNames(
   return undefined
 }
 
-/** Iterates the stored names that are not subkey names. */
+/** Iterates the keys that have string or counter items, in byte order. It seeks past subkeys. */
 function* plainKeys(replica: Replica, from: string): Generator<string, undefined> {
   const hidden = otherDatabasesPrefix(from)
   let last: string | undefined
@@ -118,6 +118,10 @@ function* plainKeys(replica: Replica, from: string): Generator<string, undefined
   return undefined
 }
 
+/**
+ * Where a scan continues after it has met a subkey. It skips all subkeys at once, unless user keys
+ * with the reserved prefix lie between them. Then it skips only this key's subkeys of this type.
+ */
 function boundAfterSubkeys(replica: Replica, { key, tag }: Subkey): string {
   if (!replica.subkeyCounts.hasKeysWithSubkeyPrefix) return AFTER_SUBKEYS
   return subkeyPrefix(
@@ -156,7 +160,7 @@ function nameBefore(replica: Replica, name: string): string | undefined {
   return replica.nameAtRank(replica.rankOfName(name) - 1)
 }
 
-/** `plainKeys` in descending order. */
+/** Iterates the keys below `before` that have string or counter items, in descending order. */
 function* plainKeysBefore(
   replica: Replica,
   before: string,
@@ -175,7 +179,7 @@ function* plainKeysBefore(
   return undefined
 }
 
-/** `keysWithSubkeys` in descending order. */
+/** Iterates the keys below `before` that have subkeys, in descending order. */
 function* keysWithSubkeysBefore(
   replica: Replica,
   before: string,
@@ -195,11 +199,12 @@ function* keysWithSubkeysBefore(
   return undefined
 }
 
+/** The prefix of Redis databases 1 to 15, which a scan skips unless `from` is in one of them. */
 function otherDatabasesPrefix(from: string): string | undefined {
   return from.startsWith(DATABASES) ? undefined : DATABASES
 }
 
-/** A name that sorts before the subkeys of this key, and after those of all keys before it. */
+/** A bound that sorts before this key's subkeys, and after the subkeys of all smaller keys. */
 function boundBeforeSubkeys(key: string): string {
   return subkeyPrefix(key).slice(0, -1)
 }
@@ -245,7 +250,8 @@ export function estimateElementCount(view: MapView, key: string, wallMs = -Infin
   for (const { deadline, counts } of subkeyGenerations(view, key)) {
     if (deadline > wallMs) items += counts.parts + counts.old
   }
-  // Both are upper bounds: items include siblings, and subkeys include tombstones.
+  // Take the lower of two overestimates. The item count includes every sibling of an element, and
+  // the subkey count includes expired elements.
   return Math.min(items, sumByTag(subkeys))
 }
 
@@ -281,8 +287,8 @@ function* decodeVisibleMembers(
 }
 
 /**
- * Counts the elements with this name prefix that are hidden because their counter was fully reset.
- * `doubtful` holds the names of the candidates.
+ * Counts the stored elements with this subkey prefix that are invisible because a counter reset
+ * cancelled all their increments. `candidates`: the subkeys with a tombstone beside other items.
  */
 function countElementsHiddenByReset(
   replica: Replica,
@@ -293,8 +299,8 @@ function countElementsHiddenByReset(
   let count = 0
   for (const name of doubtful ?? []) {
     const items = replica.findSiblings(name)
-    // At time 0 every tombstone is still in effect. An element that is visible even then can never
-    // be hidden by its tombstones, so stop tracking it.
+    // Reading at time 0 applies all tombstones, expired or not. If the element is visible even
+    // then, its tombstones can never hide it, so stop tracking it.
     if (mergeSiblings(items, 0) !== undefined) doubtful!.delete(name)
     else if (name.startsWith(prefix) && mergeSiblings(items, wallMs) === undefined) count++
   }

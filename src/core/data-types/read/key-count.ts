@@ -10,7 +10,7 @@ import type { KeyInterval } from '../keys/user-keys.ts'
 /** Sorts after every byte. */
 const END = '\u0100'
 
-/** Returns undefined if the indexes are not enough, so that the caller must scan the keys. */
+/** Counts the visible keys in a range. Undefined if only a scan of the keys can give the count. */
 export function countKeys(
   replica: Replica,
   range: KeyInterval,
@@ -24,7 +24,8 @@ export function countKeys(
   if (keyCounts.ranks.hasUnknown) return undefined
   const database = databaseOf(prefix)
   if (prefix.startsWith(DATABASES) && !(database > 0 && database < DATABASE_COUNT)) return undefined
-  // Old releases allowed keys with the subkey prefix. The indexes cannot tell them from subkeys.
+  // Old releases allowed user keys with the reserved prefix `00 FF`. The indexes cannot tell such
+  // keys from the internal keys of collection elements, so they force a scan.
   if (
     database === 0 &&
     !keysIn(replica, { prefix: SUBKEY_PREFIX, from, before }, false).next().done
@@ -41,7 +42,7 @@ export function countKeys(
   return held - ended
 }
 
-/** Counts the stored keys in a range, which must not contain subkey names. */
+/** Counts the stored keys in a range, which must not contain subkeys. */
 function countStoredKeys(replica: Replica, from: string, before: string): number {
   const rank = (name: string): number =>
     replica.rankOfName(name) + replica.keyCounts.ranks.keyCountCorrection(name)

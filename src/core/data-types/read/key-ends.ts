@@ -12,8 +12,9 @@ import { keyExpiryTime, isTombstone, visibleKeyType } from './reading.ts'
 import { concurrentTtlDeadlines } from '../keys/ttl-subkey.ts'
 
 /**
- * Updates the indexes that depend on whole keys: the ranks, and the expiry times of the touched
- * keys. Called after each commit, and after loading.
+ * Updates the indexes that cannot be maintained item by item: the rank indexes of sorted sets and
+ * lists, and the expiry times and range counts of dirty keys. Called after each commit, and after
+ * loading.
  */
 export function updateKeyIndexes(
   replica: Replica,
@@ -53,7 +54,8 @@ function computeKeyExpiry(
   const view = createCommittedView(replica)
   const until = visibleUntil(view, key, wallMs)
   if (until > wallMs) return until
-  // Keep the real expiry time, because the key is visible again if the clock is set back.
+  // The key has already expired. Find out when, because it is visible again if the clock is set
+  // back to before that time.
   const ended = visibleUntil(view, key, 0)
   return ended <= wallMs ? ended : 0
 }
@@ -74,8 +76,9 @@ function visibleUntil(view: MapView, key: string, from: number): number {
 }
 
 /**
- * The next time after `moment` at which one of a key's concurrent TTLs or string values expires. In
- * format 1, the key can become invisible then, before its latest TTL ends.
+ * The first time after `afterMs` at which one of a key's concurrent TTLs or string values expires.
+ * In data format 1 the key can disappear at any of these times, not only at the last. Returns
+ * `NEVER` in data format 2.
  */
 function nextFormat1Expiry(view: MapView, key: string, moment: number): number {
   if (view.format > 1) return NEVER
@@ -85,8 +88,9 @@ function nextFormat1Expiry(view: MapView, key: string, moment: number): number {
 }
 
 /**
- * The latest expiry of a key's subkeys. In format 1 they can expire although the key has no TTL, if
- * the TTL has not arrived yet or was removed under a wrong clock.
+ * The latest expiry time among a key's string and element items; `NEVER` in data format 2. In data
+ * format 1 these items can expire although the key has no TTL: the TTL may not have arrived yet, or
+ * may have been removed under a wrong clock.
  */
 function lastSubkeyExpiry(view: MapView, key: string): number {
   if (view.format > 1) return NEVER

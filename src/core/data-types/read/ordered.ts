@@ -1,9 +1,9 @@
 /**
  * Access to sorted sets and lists by rank, in O(log n), also inside a write transaction.
  *
- * A key has one index (`keys/orders.ts`). It reflects the view that used it last, including that
- * view's uncommitted changes. Switching to another view re-reads only the subkeys that either view
- * has changed.
+ * A key has one index (`keys/rank-indexes.ts`). It reflects the view that used it last, including
+ * that view's uncommitted changes. Switching to another view re-reads only the elements that either
+ * view has changed.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -21,10 +21,16 @@ import type { PartTag } from '../../../api/data-types.ts'
 import { mergeSiblings } from './reading.ts'
 import { mergeScores } from './scores.ts'
 
-/** A key with at most this many items has no index, which would take more memory than the items. */
+/**
+ * A collection with at most this many items is sorted at each read. Keeping a rank index for it
+ * would take more memory than its items do.
+ */
 const UNINDEXED_MAX = 8
 
-/** The rank index of a key's elements with this tag, even if another type wins for the key. */
+/**
+ * Returns the up-to-date rank index of a key's sorted set or list, as `tag` selects. It does not
+ * check whether a concurrently written value of another type hides that collection.
+ */
 export function getRankIndex(view: MapView, key: string, tag: PartTag, wallMs: number): Ranks {
   const { orders } = view.committed
   const prefix = subkeyPrefix(key, tag)
@@ -52,7 +58,8 @@ export function getRankIndex(view: MapView, key: string, tag: PartTag, wallMs: n
     )
     if (items > UNINDEXED_MAX) orders.kept.set(prefix, order)
     else orders.kept.delete(prefix)
-    // Recheck after the commit: if the write is rejected, the key may be too small for an index.
+    // The size above includes uncommitted writes, which may yet be rejected. So after the commit,
+    // check again whether the collection is large enough to keep its index.
     if (logs.length > 0) orders.touched.set(prefix, { key, tag })
   } else {
     markChangedSubkeysStale(order, logs)
@@ -64,16 +71,17 @@ export function getRankIndex(view: MapView, key: string, tag: PartTag, wallMs: n
   return order
 }
 
-/** The score by which a subkey is ranked; undefined if the subkey has no visible value. */
+/** An element's score, which is 0 in a list. Undefined if the element has no visible value. */
 function rankScoreOf(items: readonly Item[], tag: PartTag, wallMs: number): number | undefined {
   const subkey = mergeSiblings(items, wallMs)
   return subkey && (BY_TAG[tag].order === 'score' ? mergeScores(subkey) : 0)
 }
 
 /**
- * The times at which a member's score changes without any write. This happens if the tombstone of a
- * reset expires before compaction has copied the reset into the member's counter items
- * (K3 repeat-resets, K14 rank-index).
+ * The times at which a member's score changes without any write. A counter reset leaves a tombstone
+ * that cancels earlier increments. Compaction normally copies the reset into the items of those
+ * increments (K3 repeat-resets). If the tombstone expires first, the increments count again
+ * (K14 rank-index).
  */
 function scoreChangeTimes(items: readonly Item[], tag: PartTag): number[] {
   if (items.length < 2) return []
@@ -82,7 +90,10 @@ function scoreChangeTimes(items: readonly Item[], tag: PartTag): number[] {
     .filter((at) => at !== 0 && rankScoreOf(items, tag, at - 1) !== rankScoreOf(items, tag, at))
 }
 
-/** Whether any TTL generation of the key has expired, or has become unexpired again. */
+/**
+ * Whether any key generation (one lifetime of a key) has expired since `before`, or is unexpired
+ * again, for example after a TTL extension.
+ */
 function hasGenerationExpiredOrRevived(
   before: ReadonlyMap<string, boolean>,
   now: ReadonlyMap<string, boolean>,
@@ -92,9 +103,9 @@ function hasGenerationExpiredOrRevived(
 }
 
 /**
- * Marks the elements that the rank index must re-read to reflect the uncommitted changes in `logs`,
- * instead of those in `included`. Logs are append-only, so if a log is in both, only its new
- * entries count.
+ * Marks the elements that the rank index must re-read for a view whose uncommitted writes are
+ * listed in `logs`. These are the elements in applied logs that the view lacks, and those in log
+ * entries that the index has not applied yet.
  */
 function markChangedSubkeysStale(
   { stale, included }: Order,

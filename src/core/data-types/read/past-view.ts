@@ -1,7 +1,7 @@
 /**
  * A snapshot of the map, for snapshot isolation. It is copy-on-write: before a commit first changes
- * a subkey, the snapshot saves the subkey's items. Reads use them as an overlay on the replica, as they
- * do with an uncommitted write.
+ * an internal key, the snapshot saves that key's items. Reads use the saved items as an overlay on
+ * the replica, as they do with an uncommitted write.
  */
 import { isOrderedPartTag } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
@@ -20,7 +20,7 @@ import type { KeyInterval } from '../keys/user-keys.ts'
 import { getRankIndex } from './ordered.ts'
 import { entriesOf, readMergedValue } from './reading.ts'
 
-/** The estimated overhead of a saved subkey, besides its name and its items. */
+/** The estimated memory overhead of saving one internal key, besides its bytes and its items. */
 const SUBKEY_BYTES = 300
 
 export class SnapshotView implements MapView {
@@ -33,7 +33,7 @@ export class SnapshotView implements MapView {
   readonly #subkeys = new Map<string, readonly Item[]>()
   readonly #names = new ChangedSubkeys()
   readonly #counts = new CountChanges()
-  /** For each key changed since the snapshot, the old expiry times of its TTL generations. */
+  /** For each key changed since the snapshot, its old deadlines by key generation id. */
   readonly #keys = new Map<string, Map<string, number>>()
   #sortedKeys: string[] = []
   #unsortedKeys: string[] = []
@@ -46,12 +46,16 @@ export class SnapshotView implements MapView {
     this.#onlyKey = onlyKey
   }
 
-  /** Saves the subkeys that a change will modify. Must be called before each `Change.apply`. */
+  /** Saves the items that a change will modify. Must be called before each `Change.apply`. */
   copyBeforeWrite({ added, removed }: ItemChanges): void {
     for (const item of removed) this.#saveSiblings(item, 1)
     for (const item of added) this.#saveSiblings(item, -1)
   }
 
+  /**
+   * Saves the items under `item`'s internal key, unless they are already saved. `undoDelta` reverts
+   * the change in the element counts: 1 for a removed item, -1 for an added item.
+   */
   #saveSiblings(item: Item, undo: 1 | -1): void {
     const { key: name } = item
     const key = parseSubkey(name)?.key ?? name
@@ -84,15 +88,18 @@ export class SnapshotView implements MapView {
     return findSubkeys(this, { key, tag, after }, () => true)
   }
 
+  /** The subkeys of `key` with this type tag that were modified after the snapshot was taken. */
   changed(key: string, tag: Tag): readonly ReadonlySet<string>[] {
     return [this.#names.namesWithPrefix(subkeyPrefix(key, tag))]
   }
 
+  /** The subkeys of `key` with this type tag, in the order in which the snapshot saved them. */
   logs(key: string, tag: Tag): readonly (readonly string[])[] {
     const log = this.#names.changeLogFor(subkeyPrefix(key, tag))
     return log === undefined ? [] : [log]
   }
 
+  /** What must be added to the key's current element counts to get those of the snapshot. */
   countChanges(key: string): ReturnType<MapView['countChanges']> {
     return [this.#counts.of(key)]
   }
@@ -102,8 +109,8 @@ export class SnapshotView implements MapView {
   }
 
   /**
-   * The size of a collection in the snapshot. It reads only the changed subkeys, unless a TTL has
-   * changed.
+   * The size of a collection in the snapshot. Unless a TTL has changed, it adjusts the current size
+   * by reading only the elements that were modified since.
    */
   sizeOf(key: string, tag: PartTag, wallMs: number): number {
     if (isOrderedPartTag(tag)) return getRankIndex(this, key, tag, wallMs).size
@@ -124,7 +131,7 @@ export class SnapshotView implements MapView {
     return size + countVisibleElements(this.committed, key, tag, wallMs)
   }
 
-  /** The keys that may have existed in an interval: the stored ones, and the changed ones. */
+  /** The keys in a key range that may exist in the snapshot: those stored now or changed since. */
   keysIn(interval: KeyInterval, isReverse: boolean): Iterable<string> {
     const held = keysIn(this.committed, interval, isReverse)
     return mergeSortedNames(held, this.#changedKeysIn(interval, isReverse), isReverse)
@@ -140,7 +147,7 @@ export class SnapshotView implements MapView {
     }
     const keys = this.#sortedKeys
     const first = Math.max(countBelow(keys, prefix), countBelow(keys, from))
-    // Each character of a name is one byte, so `\u0100` sorts after every name with the prefix.
+    // Each character of a key is one byte, so `\u0100` sorts after every key with the prefix.
     const end = Math.min(countBelow(keys, `${prefix}\u0100`), countBelow(keys, before))
     for (let at = 0; at < end - first; at++) {
       const key = keys[isReverse ? end - 1 - at : first + at]!
@@ -150,7 +157,7 @@ export class SnapshotView implements MapView {
   }
 }
 
-/** The deadlines of the generations in which a key has values. */
+/** The deadline of each key generation (one lifetime of a key) that has stored items, by id. */
 function generationDeadlines(replica: Replica, key: string): Map<string, number> {
   const { generations } = replica
   const ofStrings = replica

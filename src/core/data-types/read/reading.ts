@@ -1,7 +1,7 @@
 /**
- * Reads the value of a key from its subkeys (docs/internals/data-types.md).
+ * Reads the value of a user key from its stored items (docs/internals/data-types.md).
  *
- * Concurrent writes can leave subkeys of several types under one key. `api/data-types.ts` defines
+ * Concurrent writes can leave values of several types under one key. `api/data-types.ts` defines
  * which type wins. The others are hidden, not deleted.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
@@ -44,9 +44,11 @@ export { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
 
 export type KeyKind = 'string' | 'counter' | Collection
 
-/** The merged value of a string or a hash field. */
+/** The value of a string, counter or collection element, merged from its concurrent items. */
 export interface MergedValue {
-  /** The winning register; absent if there are only increments. */
+  /**
+   * The winner among concurrently assigned values. Absent if the value was only ever incremented.
+   */
   register: Item | undefined
   /** All visible registers, the winner first. */
   registers: readonly Item[]
@@ -65,13 +67,13 @@ export function isVisible({ expiry }: Item, wallMs: number): boolean {
 }
 
 /**
- * Merges a subkey's items into its value. The caller has filtered out the items that the key's TTL
- * hides. Returns undefined if no item is visible.
+ * Merges the siblings of one internal key into its value. The caller has filtered out the items
+ * that the key's TTL hides. Returns undefined if no item is visible.
  */
 export function mergeSiblings(items: readonly Item[], wallMs: number): MergedValue | undefined {
   const [only] = items
   if (only === undefined) return undefined
-  // Fast path: nearly every subkey is a plain string, and this runs for every read.
+  // Fast path: nearly every internal key holds a single register, and this runs for every read.
   if (items.length === 1 && only.kind === KIND_REGISTER && !only.hasCounts) {
     if (!isVisible(only, wallMs)) return undefined
     return { register: only, registers: items, counts: NO_COUNTS, number: undefined }
@@ -92,7 +94,7 @@ export function mergeSiblings(items: readonly Item[], wallMs: number): MergedVal
   return { register, registers, counts, number }
 }
 
-/** Whether `mergeSiblings` would return a value. It avoids decoding a single counter part. */
+/** Whether these siblings merge into a visible value. A lone counter item is not decoded. */
 export function hasValue(items: readonly Item[], wallMs: number): boolean {
   const [only] = items
   if (items.length !== 1 || only!.kind !== KIND_PART)
@@ -101,8 +103,9 @@ export function hasValue(items: readonly Item[], wallMs: number): boolean {
 }
 
 /**
- * Adds a counter's increments to its base string. In format 1 they apply only to an integer base,
- * as in the releases that wrote that format (K12 numeric-base).
+ * Adds a counter's increments to the string that was last assigned to it, if any. Returns undefined
+ * if that string is not a number. Increments in data format 1 apply only to an integer, as in the
+ * releases that wrote that format (K12 numeric-base).
  */
 export function applyIncrementsToBase(
   string: Uint8Array | undefined,
@@ -138,7 +141,10 @@ export function parseRedisInteger(value: Uint8Array): bigint | undefined {
   return BigInt.asIntN(64, number) === number ? number : undefined
 }
 
-/** The visible value of one subkey of a key. Undefined also if the key has expired. */
+/**
+ * The visible value of a string, a counter or one element of `key`. Undefined if it is absent or
+ * has expired.
+ */
 export function readMergedValue(
   view: MapView,
   key: string,
@@ -165,7 +171,10 @@ export function visibleKeyType(view: MapView, key: string, wallMs: number): KeyK
   )?.kind
 }
 
-/** The expiry time of each TTL generation in which a key has visible values. The key must exist. */
+/**
+ * The deadline of each key generation (one lifetime of a key) that has visible values, by id. The
+ * key must exist.
+ */
 export function visibleGenerations(
   view: MapView,
   key: string,
@@ -179,7 +188,7 @@ export function visibleGenerations(
   const string = mergeSiblings(strings, wallMs)
   for (const item of strings) {
     if (string === undefined || !isVisible(item, wallMs)) continue
-    // Skip a counter part whose increments a reset has cancelled.
+    // Skip a counter item if all its increments were cancelled by a counter reset.
     const { minus } = string.counts
     if (item.kind === KIND_PART && !hasLiveIncrements({ plus: decodeItemCounts(item).plus, minus }))
       continue
@@ -187,8 +196,8 @@ export function visibleGenerations(
   }
   const generations = view.hasKinds ? subkeyGenerations(view, key) : []
   if (generations.length === 0) return shown
-  // Writing the string may have reset every counter in the key's collections, which leaves no
-  // visible element. The TTL generations of those collections then do not count.
+  // Overwriting a collection with a string can leave incremented elements stored, but cancelled by
+  // tombstones. If no element is visible, the deadlines of the elements must not count.
   const isShown = ({ tag }: { tag: PartTag }): boolean =>
     hasVisibleElements(view, { key, tag, generations }, wallMs)
   if (string !== undefined && !COLLECTION_TYPES.some(isShown)) return shown
@@ -201,6 +210,7 @@ export function visibleGenerations(
   return shown
 }
 
+/** Finds a visible item of one of the key's elements that was written in data format 1. */
 function findVisibleFormat1Item(view: MapView, key: string, wallMs: number): Item | undefined {
   if (keyTtlState(view, key, wallMs).isOver) return undefined
   const isUnexpired = createUnexpiredFilter(view, key, wallMs)
@@ -241,8 +251,8 @@ interface SubkeysOfKey {
 }
 
 /**
- * Whether a collection has a visible element. Every command calls this, so it reads as few subkeys as
- * possible: a hash can have very many that are expired, or hold only tombstones.
+ * Whether a collection has a visible element. Every command calls this, so it reads as few elements
+ * as possible: a hash can have very many that are expired, or hold only tombstones.
  */
 export function hasVisibleElements(
   view: MapView,
@@ -253,7 +263,8 @@ export function hasVisibleElements(
   const isLive = ({ deadline, counts }: SubkeyGeneration): boolean =>
     deadline > wallMs && counts.byTag[tag] > 0
   if (generations.some(isLive)) {
-    // The item counts prove that an element is visible, unless a tombstone may have reset it.
+    // An unexpired element is stored. Only the tombstone of a counter reset could hide it, so
+    // without tombstones no scan is needed.
     if (!BY_TAG[tag].hasCounters || generations.every(({ counts }) => counts.tombstones === 0))
       return true
   } else {
@@ -305,7 +316,7 @@ function scanForVisibleElement(
     const next = entriesOf(view, key, tag, wallMs, after).next().value
     return next && encodeSubkey(key, tag, next.field)
   }
-  // Check the most recently changed subkey first: all earlier changes may be deletes.
+  // Check the most recently changed element first: all earlier changes may be deletes.
   const latest = view.logs(key, tag).at(-1)?.at(-1)
   if (latest !== undefined && isShown(latest)) return true
   const prefix = subkeyPrefix(key, tag)
@@ -340,7 +351,7 @@ function createEntryIterator(subkeys: typeof findSubkeys) {
     const isUnexpired = createUnexpiredFilter(view, key, wallMs)
     const changed = view.changed(key, tag)
     /**
-     * The committed item that matched last. Most subkeys have only one item, so this saves a lookup.
+     * The committed item that matched last. Most elements have one item, so this saves a lookup.
      */
     let found: Item | undefined
     const mayShow = (item: Item): boolean => {

@@ -1,6 +1,6 @@
 /**
- * The score in a subkey of a sorted set. A register stores it as text, prefixed with `>` or `<` if
- * ZADD had GT or LT. Increments are stored as decimal counter shards.
+ * The score of a sorted set member. A register stores the score as text, prefixed with `>` or `<`
+ * if ZADD had GT or LT. Increments are stored as decimal counter shards.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import { sumOfDecimals } from '../counter/decimals.ts'

@@ -27,7 +27,7 @@ import { countVisibleElements } from '../keys/user-keys.ts'
 
 export interface VisibleValue {
   kind: ValueKind
-  /** The item whose dot, time and writer are reported. A collection uses its first element. */
+  /** The item whose dot, timestamp and writer clients see. A collection uses its first element. */
   item: Item
   value: Uint8Array
   /** Wall-clock milliseconds; 0 for none. */
@@ -39,8 +39,8 @@ export interface VisibleValue {
 const NO_BYTES = new Uint8Array(0)
 
 /**
- * Returns the visible values of a key. `past` is the snapshot to read, if the key has changed
- * since.
+ * Returns the visible values of a key. Pass `snapshot` to read the key as of that snapshot; it is
+ * needed only if the key has changed since the snapshot was taken.
  */
 export function readVisibleValues(
   replica: Replica,
@@ -48,7 +48,7 @@ export function readVisibleValues(
   wallMs: number,
   past?: SnapshotView,
 ): VisibleValue[] {
-  // A client may guess the internal name of a subkey, but must not read it as a key.
+  // A client may guess the internal key of a collection element, but must not read it as a key.
   if (replica.hasKinds && parseSubkey(key) !== undefined) return []
   const view = past ?? createCommittedView(replica)
   const held = unexpiredSiblings(view, key, key, wallMs)
@@ -77,8 +77,8 @@ export function readVisibleValues(
 }
 
 /**
- * The visible values of a string, a counter or a hash field, without expiry times. The caller must
- * first remove from `held` the items that the key's TTL hides.
+ * The visible values of a string, a counter or a hash field, without expiry times. It does not
+ * check the key's TTL, so `siblings` must already be filtered by that TTL.
  */
 export function visibleValuesOfSiblings(held: readonly Item[], wallMs: number): VisibleValue[] {
   const visible = held.filter((item) => isVisible(item, wallMs))
@@ -88,7 +88,8 @@ export function visibleValuesOfSiblings(held: readonly Item[], wallMs: number): 
   const registers = subkey.registers.map(toVisibleValue)
   const counter = visibleCounterValue(subkey, visible)
   if (counter === undefined) return [...registers, ...unknown.map(toVisibleValue)]
-  // A counter's value includes its numeric base string. A non-numeric string wins over the counter.
+  // If the winning string is a number, the counter's value includes it, so it is not listed again.
+  // A string that is not a number wins over the counter.
   const rest = subkey.number === undefined ? registers : registers.slice(1)
   const isFirst = subkey.number !== undefined
   return [...(isFirst ? [counter, ...rest] : [...rest, counter]), ...unknown.map(toVisibleValue)]
