@@ -15,7 +15,7 @@
  * | credit         | initiator | flow control: acknowledges this many bytes of chunks             |
  * | pullEnd        | responder | all chunks are sent                                              |
  * | sessionEnd     | both      | ends a session early: busy, or aborted                           |
- * | rangesAsk      | initiator | fingerprints of ranges of held items                             |
+ * | rangesAsk      | initiator | fingerprints of ranges of stored items                           |
  * | rangesAnswer   | responder | the ranges that differ, split or listed                          |
  * | resolve        | initiator | its dots for the keys that may differ                            |
  * | resolved       | responder | per key: the items to add, and the dots that are removed         |
@@ -29,9 +29,9 @@
  * | stopping       | both      | the sender is draining, or has drained (`drain.ts`)              |
  * | memberDigest   | both      | after hello: hashes of the member list (`member-gossip.ts`)      |
  * | memberUpdates  | both      | member records that differ, or have changed                      |
- * | roundAsk       | both      | starts a round of garbage collection (`expiry/gc/round.ts`)      |
+ * | roundAsk       | both      | asks the receiver to join a GC round (`expiry/gc/round.ts`)      |
  * | roundReport    | both      | the participants, and their clocks                               |
- * | roundFence     | both      | participants watch for outside links (`expiry/gc/fence.ts`)      |
+ * | roundFence     | both      | the participants now form an isolated group (`IsolatedGroup`)    |
  * | roundHistory   | both      | how far garbage was collected without every member's consent     |
  *
  * An unknown type is ignored, because it comes from a later release. A known type that cannot be

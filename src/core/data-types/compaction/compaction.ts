@@ -2,14 +2,15 @@
  * Compaction: background rewrites of items, which leave the visible value unchanged. There are
  * three cases:
  *
- * - The tombstone of a counter reset expires after some days, and the increments that it cancelled
- *   would then count again (K3 repeat-resets). So the incrementing daemon soon copies the reset
- *   into its counter item. That daemon may be gone, so any other daemon does this once half of the
- *   tombstone's retention has passed.
- * - In format 1, a field or member would expire before its key if another daemon extended the key's
- *   TTL. Its writer rewrites it with the later expiry.
- * - Increments made while the clock was not trusted get a timestamp, so that their shards can later
- *   be merged into the daemon's summary shard (K6 delayed-compaction).
+ * - A counter reset writes a tombstone that lists the increments it cancels. The tombstone expires
+ *   after seven days, and those increments would then count again (K3 repeat-resets). So the daemon
+ *   that made the increments soon marks them as cancelled in its own counter item. That daemon may
+ *   be gone, so any other daemon does this once half of the seven days have passed.
+ * - In data format 1, each element of a collection has its own expiry. If another daemon extends
+ *   the key's TTL, the element would expire before its key. So the element's writer rewrites it
+ *   with the later expiry.
+ * - Increments made while the clock was not trusted get a timestamp. Increments that are two weeks
+ *   old are added up into one total per daemon (K6 delayed-compaction).
  *
  * A daemon does not compact while its clock is not trusted.
  *
@@ -39,8 +40,8 @@ import { tombstoneExpiry, hasOnlyShardsOf } from '../keys/subkey-items.ts'
 import { rewriteWithNewDot } from '../write/renewing.ts'
 
 /**
- * Rewrites the items of a subkey that this daemon should compact now. Returns whether work remains
- * for later.
+ * Compacts the items under one internal key, as far as they are due for a rewrite by this daemon.
+ * Returns whether work remains for later.
  */
 export function compactInternalKey(txn: WriteTransaction, name: string): boolean {
   const key = userKeyOf(name)
@@ -105,8 +106,8 @@ function rewriteCounterItem(
 }
 
 /**
- * Whether a counter item is missing a reset of the increments of `peers`. `own` holds the resets
- * that the item includes, and `minus` all known resets.
+ * Whether `knownResets` cancels increments by one of `peers` that are not yet marked as cancelled
+ * in `itemResets`, the resets recorded in one counter item.
  */
 function lacksCounterResets(own: Shards, minus: Shards, peers: ReadonlySet<string>): boolean {
   for (const [id, { actor, at }] of minus) {
@@ -116,8 +117,9 @@ function lacksCounterResets(own: Shards, minus: Shards, peers: ReadonlySet<strin
 }
 
 /**
- * Whether a reset may be lost soon: one of `items`, typically a tombstone, has less than half of
- * the tombstone retention period left, and expires before the given counter item.
+ * Whether one of `items`, typically a tombstone, will expire within half of the tombstone retention
+ * period, and before the given counter item. The increments that the tombstone cancels would then
+ * count again.
  */
 function isTombstonePastHalfRetention(
   { expiry: end }: Item,

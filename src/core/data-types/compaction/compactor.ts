@@ -1,11 +1,13 @@
 /**
- * Schedules background compaction (`compaction.ts`).
+ * Schedules background compaction (`compaction.ts`). Two kinds of scan look for items to rewrite:
  *
- * A counter reset must be copied into the counter's items before its tombstone expires, some days
- * later. So all expiring counter items are scanned about once an hour, and soon after startup. When
- * another daemon extends a key's TTL, that key is checked soon, because its fields and members may
- * expire within seconds. Scans are jittered, so that daemons do not all make the same writes at
- * once.
+ * - The periodic scan visits all items that have an expiry, about once an hour and soon after
+ *   startup. It finds the tombstones of counter resets, whose effect must be made permanent before
+ *   they expire.
+ * - A key scan visits the elements of one key, soon after another daemon has changed the key's TTL.
+ *   Those elements may still have the old expiry, which can be seconds away.
+ *
+ * Periodic scans are jittered, so that daemons do not all make the same writes at once.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -36,8 +38,8 @@ const SCAN_PAUSE_MS = 20
 const TTL_WAIT_MS = 2_000
 const DATE_EVERY_MS = 60_000
 /**
- * Maximum number of counters that wait for a trusted clock to timestamp their increments. Further
- * counters are not queued, which merely delays their compaction.
+ * Limits on the queue of counters whose increments have no timestamp yet, because the local clock
+ * is not trusted. Further counters are not queued, which merely delays their compaction.
  */
 const UNDATED_MAX = 65_536
 const UNDATED_BYTES_MAX = 2 * 1024 * 1024
@@ -50,10 +52,10 @@ interface CompactorHost {
   submit(command: Command<unknown>): void
 }
 
-/** The cursor of a TTL check in progress. */
+/** The cursor of a scan over one key's elements, which looks for items to compact. */
 interface TtlCheck {
   key: string
-  /** The last subkey checked. */
+  /** The last internal key visited; the scan resumes after it. */
   last: string | undefined
   /** Monotonic time of the next step. */
   at: number
@@ -61,11 +63,17 @@ interface TtlCheck {
 
 export class Compactor implements Part {
   readonly #host: CompactorHost
-  /** Monotonic time of the next scan step; undefined while the map has only plain strings. */
+  /**
+   * Monotonic time of the periodic scan's next step; undefined while the map has only plain
+   * strings.
+   */
   #scanAt: number | undefined
-  /** The cursor of the scan in progress. */
+  /** The cursor of the periodic scan in progress. */
   #scanCursor: Bound | undefined
-  /** A FIFO queue of keys whose TTL a peer changed, with the time at which to check each. */
+  /**
+   * A FIFO queue of keys whose TTL a peer changed or that became empty, with the monotonic time at
+   * which to scan each.
+   */
   readonly #ttlChecks = new Map<string, number>()
   #currentCheck: TtlCheck | undefined
   readonly #pendingSweeps = new Set<string>()
@@ -77,7 +85,8 @@ export class Compactor implements Part {
   constructor(host: CompactorHost, { mono }: Now) {
     this.#host = host
     this.#dateAt = mono
-    // Scan soon: a key's TTL may have been extended just before the restart.
+    // A key's TTL may have been extended just before the restart. Scan soon, so that its elements
+    // get the new expiry before the old one passes.
     if (host.replica.hasKinds) this.#scanAt = mono + this.#addJitter(TTL_WAIT_MS)
   }
 
@@ -105,16 +114,16 @@ export class Compactor implements Part {
   }
 
   /**
-   * Queues a TTL check. An already queued key keeps its due time, so that it does not delay the
-   * keys behind it.
+   * Queues a scan of a key's elements. An already queued key keeps its due time, so that it does
+   * not delay the keys behind it.
    */
   #enqueueTtlCheck(key: string, mono: number): void {
     if (!this.#ttlChecks.has(key)) this.#ttlChecks.set(key, mono + TTL_WAIT_MS)
   }
 
   /**
-   * Queues a TTL check if a key's format 1 TTL has outlived all of its collection elements, so that
-   * the orphaned TTL can be removed.
+   * Queues a scan of a key that has no elements left but still has a TTL, so that the TTL can be
+   * removed. Only data format 1 stores a TTL in this way, as a subkey beside the elements.
    */
   #checkIfOnlyTtlIsLeft(key: string, mono: number): void {
     const counts = this.#host.replica.subkeyCounts.of(key)
@@ -136,7 +145,10 @@ export class Compactor implements Part {
       (this.#scanCursor === undefined ? this.#addJitter(SCAN_INTERVAL_MS) : SCAN_PAUSE_MS)
   }
 
-  /** Runs one step of the queued TTL checks, and returns the subkeys that may need compaction. */
+  /**
+   * Visits the next batch of elements of the queued keys, and returns the internal keys that may
+   * need compaction. Also schedules the removal of a TTL subkey that an empty key has left behind.
+   */
   #checkTtls({ mono, wall }: Now): string[] {
     const names: string[] = []
     const view = createCommittedView(this.#host.replica)
@@ -159,7 +171,9 @@ export class Compactor implements Part {
     }
   }
 
-  /** Whether only the key's TTL subkey is left, because concurrent removals emptied the key. */
+  /**
+   * Whether concurrent removals have emptied the key, and left a TTL subkey that has no deadline.
+   */
   #hasOnlyTtl(key: string, wall: number): boolean {
     const view = createCommittedView(this.#host.replica)
     return keyTtlOf(view, key)?.until === 0 && visibleKeyType(view, key, wall) === undefined
@@ -183,7 +197,8 @@ export class Compactor implements Part {
   }
 
   /**
-   * Once the clock is trusted, timestamps the increments that were made before then
+   * Increments get no timestamp while the local clock may be wrong. Once the clock is trusted, this
+   * adds the missing timestamps, without which compaction cannot tell that increments are old
    * (K6 delayed-compaction).
    */
   #timestampUndatedIncrements({ mono }: Now): void {
@@ -202,7 +217,10 @@ export class Compactor implements Part {
     return peerHashOfActor(actor) === this.#host.peer
   }
 
-  /** Runs one step of the scan in expiry order, and returns the subkeys that may need compaction. */
+  /**
+   * Visits the next batch of items in expiry order, and returns the internal keys that may need
+   * compaction.
+   */
   #scanStep({ wall }: Now): string[] {
     const names = new Set<string>()
     let left = SCAN_ITEMS
@@ -227,8 +245,9 @@ export class Compactor implements Part {
   }
 
   /**
-   * Whether an expired item must not be purged yet, because it is a format 1 TTL that still hides
-   * old data of its key. If so, schedules a write that replaces the TTL or deletes that data.
+   * Whether purging an expired item would make old values of its key visible again. That can happen
+   * in data format 1, where a key's TTL is an item of its own. If so, schedules a write that
+   * replaces the TTL item or deletes those values.
    */
   keeps(item: Item, { wall }: Now): boolean {
     const subkey = isSubkey(item.key) ? parseSubkey(item.key) : undefined

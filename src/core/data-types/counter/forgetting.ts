@@ -1,6 +1,7 @@
 /**
- * Evicts the tombstones of counter resets before they expire (K18 tombstone-limit), without letting
- * the increments that they cancelled count again (K19 keep-needed-tombstone).
+ * Write commands for the tombstones of counter resets. A tombstone lists the increments that a
+ * reset cancelled. To free memory, it can be deleted before it expires (K18 tombstone-limit). Those
+ * increments must stay cancelled even then (K19 keep-needed-tombstone).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -27,16 +28,16 @@ import type { Shard, Shards } from './shards.ts'
 const STEP_ITEMS = 2_000
 
 /**
- * Whether an item is the tombstone of a counter reset, and belongs to no TTL generation. The
- * tombstones of expired increments do belong to one, and are garbage collected with it.
+ * Whether an item is the tombstone of a counter reset, and has its own expiry. The reset of an
+ * already expired counter is excluded: its tombstone is garbage collected with the expired key.
  */
 function isResetTombstone(item: Item): boolean {
   return item.hasCounts && item.generation === undefined && isTombstone(item)
 }
 
 /**
- * A command that deletes about `bytes` of the oldest tombstones, and returns how many it deleted.
- * If `whose` is `own`, it skips tombstones that cancel another daemon's increments.
+ * Returns a command that deletes about `bytes` of the oldest tombstones, and counts them. If
+ * `whose` is `own`, the command skips tombstones that cancel another daemon's increments.
  */
 export function deleteOldestTombstonesCommand(
   bytes: number,
@@ -63,8 +64,9 @@ export function deleteOldestTombstonesCommand(
 }
 
 /**
- * Copies a tombstone's reset into the counter's other items (K3 repeat-resets), then deletes the
- * tombstone. Items whose increments are all reset are deleted too.
+ * Deletes a tombstone without undoing its counter reset. The increments that it cancels are first
+ * marked as cancelled in the items that hold them (K3 repeat-resets). An item that is left with
+ * only cancelled increments is deleted too.
  */
 function mergeAndDeleteTombstone(txn: WriteTransaction, tombstone: Item): void {
   const name = tombstone.key
@@ -110,8 +112,8 @@ export function restoreTombstonesCommand(change: Change): Command<void> | undefi
 }
 
 /**
- * Yields the unexpired tombstones that a change removes although the increments that they cancel
- * are still stored.
+ * Yields the tombstones that `change` removes too early: they have not expired, and they cancel
+ * increments that are still stored.
  */
 export function* findPrematurelyRemovedTombstones(change: Change): Generator<Item> {
   for (const item of change.removed) {

@@ -1,5 +1,5 @@
 /**
- * Computes this daemon's counter state in a subkey after an increment.
+ * Applies an increment to this daemon's share of a PN-counter (`shards.ts`).
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
@@ -21,12 +21,13 @@ import { sumOfDecimals } from './decimals.ts'
 import { decodeItemCounts, isTombstone } from './item-counts.ts'
 
 /**
- * Selects which of a counter's items to merge into the item that this daemon is about to write.
+ * Selects the items of a counter whose state goes into the item that this daemon is about to write.
  *
- * This daemon's items in other TTL generations normally stay separate, so that a peer's TTL or
- * reset for those generations still applies to them (E5 standalone-tombstone). They are merged only
- * if the daemon has a summary shard or is due for one, because a summary shard covers all of the
- * daemon's older shards (K6 delayed-compaction).
+ * Increments that this daemon made in another key generation (one lifetime of a key) normally stay
+ * in their own item, so that a peer's TTL or reset for that generation still applies to them
+ * (E5 standalone-tombstone). The exception is a daemon that has or needs a rollup, the single total
+ * of its old increments. A rollup must include the old increments of every generation
+ * (K6 delayed-compaction).
  */
 export function itemsToMerge(txn: WriteTransaction, items: Item[], generation: string): Item[] {
   const isOfOtherGeneration = (item: Item): boolean =>
@@ -41,7 +42,8 @@ export function itemsToMerge(txn: WriteTransaction, items: Item[], generation: s
 export type Increment = Pick<Shard, 'sum' | 'decimal'>
 
 /**
- * Returns this daemon's shards with the increment applied, together with their resets
+ * Returns this daemon's share of a counter's state after adding `by`. The result repeats which of
+ * the daemon's increments were reset, because the tombstones of those resets will expire
  * (K3 repeat-resets).
  */
 export function withIncrement(
@@ -51,12 +53,12 @@ export function withIncrement(
   by: Increment,
 ): Counts {
   const { actor, peer, nextCounter, wall, clockInDoubt } = txn
-  // The timestamp must not precede the summary shard's cutoff, or merges would discard this shard
-  // as already summarized (K6 delayed-compaction).
+  // Never go back before the time up to which this daemon's increments were rolled up into one
+  // total. A merge would discard the new increment as already counted (K6 delayed-compaction).
   const now = Math.max(wall, findSummaryShard(counts.plus, peer)?.at ?? 0)
   const known = findOwnWritableShard(txn, name, counts.plus)
-  // While the clock is not trusted, an increment would erase the timestamp of an existing shard. So
-  // start a new shard, unless the existing one has no timestamp either.
+  // Each increment overwrites its shard's timestamp, and writes none if the clock is not trusted.
+  // In that case start a new shard, unless the existing one has no timestamp to lose.
   const isRecent =
     known?.ms === Infinity || (!clockInDoubt && now - (known?.ms ?? 0) < RETENTION_MS)
   const isOpen = known !== undefined && isRecent && fitsInt64(known.sum + by.sum)
@@ -67,7 +69,7 @@ export function withIncrement(
     at: nextCounter,
     sum: isOpen ? known.sum + by.sum : by.sum,
     ...(decimal && { decimal }),
-    // Infinity means no timestamp. Such a shard is never merged into the summary shard.
+    // Infinity means no timestamp: compaction never treats these increments as old.
     ms: clockInDoubt ? Infinity : now,
   }
   const plus = new Map(shardsOfPeer(counts.plus, peer)).set(shardId(shard), shard)
@@ -76,11 +78,12 @@ export function withIncrement(
 }
 
 /**
- * Finds the counter shard that this process may add to. The shard must include the process's latest
- * increment (K7 shard-continuity).
+ * Finds the counter shard (running total) that this process may add to. The shard must include the
+ * process's latest increment, or that increment would be lost (K7 shard-continuity).
  *
- * A cache normally identifies that increment. On a cache miss, a shard qualifies if the item that
- * wrote its total is still stored, because a later increment would have replaced that item.
+ * A cache normally identifies the latest increment. On a cache miss, the shard qualifies if the
+ * item written by its last increment is still stored: a later increment would have replaced that
+ * item.
  */
 function findOwnWritableShard(
   txn: WriteTransaction,

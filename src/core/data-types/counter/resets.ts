@@ -1,13 +1,13 @@
 /**
- * Writes the tombstones with which a put or a delete resets a counter (K1 observed-reset, E5
- * standalone-tombstone).
+ * A put or a delete resets a counter by writing tombstones, which list the increments that it
+ * cancels (K1 observed-reset, E5 standalone-tombstone).
  *
- * A tombstone for unexpired increments belongs to no TTL generation, because it must outlive the
- * key's new value. So even frequent resets leave one tombstone per incrementing daemon
- * (K18 tombstone-limit), not one per generation.
+ * A tombstone must outlive the key's new value, so it normally has its own expiry and belongs to no
+ * key generation (one lifetime of a key). Even frequent resets then leave only one tombstone per
+ * incrementing daemon (K18 tombstone-limit).
  *
- * A tombstone for expired increments matters only if a peer has extended their TTL. So it belongs
- * to their generation, and is garbage collected with it.
+ * If the counter has already expired, its tombstone matters only if a peer has extended the TTL. So
+ * that tombstone joins the expired generation, and is garbage collected with it.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -22,9 +22,10 @@ import type { Shard, Shards } from './shards.ts'
 import { decodeItemCounts, isTombstone } from './item-counts.ts'
 
 /**
- * Maximum shards per actor in a tombstone. An actor starts a new shard whenever the key has
- * expired, so without a limit the tombstone would grow with every reset. Older shards can be left
- * out, because their resets were copied into the counter's items long ago (K3 repeat-resets).
+ * Maximum counter shards (running totals) that a tombstone lists per actor. An actor starts a new
+ * shard whenever the key has expired, so without a limit the tombstone would grow with every reset.
+ * Older shards can be left out: the counter's own items have long marked them as cancelled
+ * (K3 repeat-resets).
  */
 const RUN_SHARDS_MAX = 8
 
@@ -59,8 +60,8 @@ export function replaceWithTombstones(
 }
 
 /**
- * Writes one tombstone per daemon whose counts are reset, so that each daemon can evict its own
- * early (K18 tombstone-limit).
+ * Resets a counter with a separate tombstone for each daemon that incremented it. A daemon that is
+ * short of memory can then evict the tombstone for its own increments (K18 tombstone-limit).
  */
 function writeTombstones(txn: WriteTransaction, name: string, items: readonly Item[]): void {
   const { plus } = mergeCounts(items.map(decodeItemCounts))
@@ -70,7 +71,8 @@ function writeTombstones(txn: WriteTransaction, name: string, items: readonly It
   let left = items
   for (const peer of peers) {
     const own = left.filter((item) => hasOnlyShardsOf(item, peer))
-    // All tombstones of one reset count as one mutation towards the transaction limit.
+    // An atomic write may make only so many mutations. Count only the first tombstone towards that
+    // limit.
     if (left !== items) txn.step.allowOneMore()
     left = left.filter((item) => !own.includes(item))
     writeTombstone(txn, name, own, shardsOfPeer(plus, peer), undefined, items)
@@ -78,8 +80,8 @@ function writeTombstones(txn: WriteTransaction, name: string, items: readonly It
 }
 
 /**
- * Replaces the counter items among `items` with one tombstone that cancels the shards in `seen`.
- * The tombstone's expiry is computed from the items in `dated`.
+ * Replaces the counter items among `items` with one tombstone, which cancels the increments in
+ * `observedShards`. Its retention period starts no earlier than any timestamp in `itemsForExpiry`.
  */
 function writeTombstone(
   txn: WriteTransaction,

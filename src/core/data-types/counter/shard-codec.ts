@@ -19,7 +19,10 @@ const SHARDS_MAX = 65_536
 /** Field numbers and wire types of `Tallies` and `Shard` in messages.proto. */
 const TAGS = { plus: 10, minus: 18, actor: 10, start: 16, at: 24, sum: 32, ms: 40, decimal: 50 }
 
-/** `actor` is the item's actor. Shards of that actor omit it, to save space. */
+/**
+ * Encodes a counter's state for an item written by `actor`. To save space, that actor's shards omit
+ * the actor id.
+ */
 export function encodeCounts({ plus, minus }: Counts, actor: ActorId): Uint8Array<ArrayBuffer> {
   const wire = writer()
   for (const shard of plus.values()) writeShard(wire.uint32(TAGS.plus), shard, actor)

@@ -2,15 +2,16 @@
  * The state of a counter: a PN-counter CRDT with observed resets. Merging is commutative,
  * associative and idempotent.
  *
- * A *shard* holds the increments that one actor (one run of a daemon) made to one subkey. After
- * `RETENTION_MS` without an increment, the actor starts a new shard. A shard's id is the dot of its
- * first increment, and `sum` is its running total as of the actor's sequence number `at`. `plus`
- * holds the totals, `minus` the totals that resets had observed, and the value is the difference.
- * So a reset cancels exactly the increments that it observed, and concurrent increments survive.
+ * A *shard* is the running total of the increments that one actor (one run of a daemon) made to one
+ * counter. After `TOMBSTONE_RETENTION_MS` without an increment, the actor starts a new shard. A
+ * shard's id is the dot of its first increment, and `sum` is its total as of the actor's sequence
+ * number `at`. `plus` holds the totals, `minus` the totals that resets had observed, and the value
+ * is the difference. So a reset cancels exactly the increments that it observed, and concurrent
+ * increments survive.
  *
- * A daemon's old shards are folded into one *summary shard*, which the code also calls its `past`.
- * Folding is deterministic: a summary shard covers all shards of its daemon whose `ms` is before
- * its own `at`, and a merge discards the covered shards.
+ * To keep a counter small, each daemon adds up its old shards into one *rollup shard*. A rollup
+ * includes all shards of its daemon whose `ms` is before the rollup's `at`, so a merge discards
+ * those shards.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -22,11 +23,15 @@ import { negateDecimal, sumOfDecimals } from './decimals.ts'
  * restore from a backup, of up to this age.
  */
 export const RETENTION_MS = 7 * 24 * 60 * 60_000
-/** A shard that has been idle this long is folded into its daemon's summary shard. */
+/**
+ * After this long without an increment, a counter shard is added into one total with the other old
+ * shards of its daemon.
+ */
 const PAST_AFTER_MS = 2 * RETENTION_MS
 /**
- * Maximum shards per daemon and subkey. Further increments are rejected, so that a reset of several
- * daemons' shards still fits the decoder's limit.
+ * Maximum counter shards (running totals) that one daemon may have in one counter. Further
+ * increments are rejected. A tombstone may list the shards of several daemons, and must stay below
+ * `SHARDS_MAX` in `shard-codec.ts` to be decodable.
  */
 export const OWN_SHARDS_MAX = 4_096
 
@@ -35,11 +40,12 @@ const SUM_MAX = 2n ** 63n - 1n
 
 export interface Shard {
   readonly actor: string
-  /** Sequence number of the shard's first increment; 0 for a summary shard. */
+  /** Sequence number of the shard's first increment; 0 for a rollup of several old shards. */
   readonly start: number
   /**
-   * Sequence number of the latest increment in `sum`. For a summary shard: the cutoff time before
-   * which it covers all shards, in wall-clock milliseconds.
+   * Sequence number of the latest increment in `sum`. A rollup of old shards stores a wall-clock
+   * time in milliseconds instead: it includes every shard of its daemon last incremented before
+   * then.
    */
   readonly at: number
   readonly sum: bigint
@@ -48,8 +54,8 @@ export interface Shard {
    */
   readonly decimal?: string | undefined
   /**
-   * An upper bound on the time of the latest increment, in wall-clock milliseconds. Infinity for a
-   * summary shard, and for a shard that gets its timestamp only once the clock is trusted.
+   * An upper bound on the time of the latest increment, in wall-clock milliseconds. Infinity if the
+   * local clock may have been wrong at that increment, and in a rollup of old shards.
    */
   readonly ms: number
 }
@@ -70,7 +76,8 @@ export function shardId({ actor, start }: Pick<Shard, 'actor' | 'start'>): strin
 }
 
 /**
- * Whether this is a summary shard. Its `actor` is only the id suffix that identifies the daemon.
+ * Whether the shard is a rollup: the sum of one daemon's old shards. A rollup spans several actors,
+ * so its `actor` is only the id suffix that identifies the daemon.
  */
 function isSummaryShard({ actor }: Shard): boolean {
   return actor.length === PEER_BYTES
@@ -80,7 +87,10 @@ export function findSummaryShard(shards: Shards, peer: string): Shard | undefine
   return shards.get(shardId({ actor: peer, start: 0 }))
 }
 
-/** Keeps the latest version of each shard, and discards shards that a summary shard covers. */
+/**
+ * Keeps the latest version of each shard, and discards old shards that are already counted in their
+ * daemon's rollup total.
+ */
 export function mergeShards(...lists: readonly Shards[]): Shards {
   const filled = lists.filter(({ size }) => size > 0)
   if (filled.length <= 1) return filled[0] ?? NO_SHARDS
@@ -114,8 +124,8 @@ export function sumShards(shards: Shards): bigint {
 }
 
 /**
- * Merges the counts of several items of one subkey. `minus` is also merged into `plus`: an increment
- * that a reset observed did happen, even if no other item still has it.
+ * Merges the states of several items of one counter. The totals that resets observed (`minus`) are
+ * also merged into `plus`: those increments did happen, even if no other item still has them.
  */
 export function mergeCounts(counts: readonly Counts[]): Counts {
   const minus = mergeShards(...counts.map((one) => one.minus))
@@ -127,8 +137,8 @@ export function counterValue({ plus, minus }: Counts): bigint {
 }
 
 /**
- * The float part of the value, to be added to `counterValue`. Undefined if no shard with float
- * increments has changed since its last reset.
+ * The sum of the float increments, to be added to `counterValue`. Undefined if there are none, or
+ * all were reset.
  */
 export function counterFloatPart({ plus, minus }: Counts): string | undefined {
   const terms = []
@@ -136,7 +146,8 @@ export function counterFloatPart({ plus, minus }: Counts): string | undefined {
     if (decimal !== undefined && !coversShardVersion(minus, id, at))
       terms.push(decimal, negateDecimal(minus.get(id)?.decimal))
   }
-  // `minus` may still list shards that `plus` has folded into a summary shard.
+  // A reset may refer to an old shard that has since been added into its daemon's rollup total. The
+  // amount that was reset must still be subtracted.
   for (const [id, { decimal }] of minus) if (!plus.has(id)) terms.push(negateDecimal(decimal))
   return sumOfDecimals(terms)
 }
@@ -147,13 +158,16 @@ export function hasLiveIncrements({ plus, minus }: Counts): boolean {
   return false
 }
 
-/** Whether `shards` has version `at` or later of the shard `id`. */
+/** Whether the shard `id` in `shards` includes the increment with this sequence number. */
 export function coversShardVersion(shards: Shards, id: string, at: number): boolean {
   const shard = shards.get(id)
   return shard !== undefined && shard.at >= at
 }
 
-/** Whether `whole` covers every shard of `part`, directly or through a summary shard. */
+/**
+ * Whether `whole` includes every increment in `part`, either in the same shard or in a rollup of
+ * old shards.
+ */
 export function coversAllShards(whole: Shards, part: Shards): boolean {
   for (const [id, shard] of part) {
     if (coversShardVersion(whole, id, shard.at)) continue
@@ -177,13 +191,14 @@ export function shardsOfPeer(shards: Shards, peer: string): Shards {
 }
 
 /**
- * Folds a daemon's own old shards into its summary shard. Call it only while the clock is trusted.
- * Shards without a timestamp get one, or they could never be folded. A shard gets the same
- * timestamp in `minus` as in `plus`, so that both age out together.
+ * Adds up a daemon's own old counter shards into one rollup shard. Call it only while the clock is
+ * trusted. A shard without a timestamp gets one, or it would never count as old. A reset's copy of
+ * that shard gets the same timestamp, so that both age out together.
  */
 export function compactShards({ plus, minus }: Counts, peer: string, wallMs: number): Counts {
-  // The timestamp must not precede the summary shard's cutoff, or merges would discard the shard as
-  // already summarized (K6 delayed-compaction).
+  // Never go back before the time up to which this daemon's increments were rolled up into one
+  // total. A merge would discard a shard with an earlier timestamp as already counted
+  // (K6 delayed-compaction).
   const now = Math.max(wallMs, findSummaryShard(plus, peer)?.at ?? 0)
   const timed = mapShards(plus, (shard) => (lacksTimestamp(shard) ? { ...shard, ms: now } : shard))
   const timedMinus = mapShards(minus, (shard) =>
@@ -201,7 +216,8 @@ export function isCompacted(plus: Shards, wallMs: number): boolean {
 }
 
 /**
- * Whether one daemon's shards include a summary shard, or a shard old enough to be folded into one.
+ * Whether a daemon has added up old counter shards into a rollup, or has a shard old enough for
+ * that.
  */
 export function hasOldShards(shards: Shards, wallMs: number): boolean {
   return [...shards.values()].some(
@@ -218,8 +234,8 @@ function mapShards(shards: Shards, change: (shard: Shard) => Shard): Shards {
 }
 
 /**
- * Folds one daemon's old shards into its summary shard, unless the sum would overflow
- * (K6 delayed-compaction).
+ * Replaces one daemon's counter shards that have been idle for `ROLLUP_AFTER_MS` with a single
+ * shard that holds their sum (K6 delayed-compaction). Changes nothing if the sum would overflow.
  */
 function foldIntoSummaryShard(shards: Shards, peer: string, wallMs: number): Shards {
   const before = wallMs - PAST_AFTER_MS

@@ -1,6 +1,6 @@
 /**
- * Counters: a PN-counter with resets (`counter/shards.ts`), added to the subkey's string or field
- * value.
+ * Counters: a PN-counter with resets (`counter/shards.ts`). If the key or hash field also holds a
+ * numeric string, the increments are added to that number.
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
@@ -61,9 +61,9 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
 }
 
 /**
- * The fast path of `increment`, which reads the key only once. It handles an unexpired format 2
- * counter that is a single item, with only this daemon's increments and no resets. In every other
- * case, and if the increment must be rejected, it writes nothing and returns undefined.
+ * The fast path of `increment`, which reads the key only once. It handles an unexpired counter in
+ * data format 2 that is a single item, with only this daemon's increments and no resets. In every
+ * other case, and if the increment must be rejected, it writes nothing and returns undefined.
  */
 function tryFastIncrement(txn: WriteTransaction, key: string, by: bigint): bigint | undefined {
   const items = txn.siblings(key)
@@ -116,14 +116,14 @@ export function incrementFloat(
   return toBinary(mergedValueBytes(readMergedValue(txn, key, name, txn.wall)!))
 }
 
-/** Rewrites this daemon's shards with the increment applied. */
+/** Replaces this daemon's item in a counter with one whose running total includes `by`. */
 export function writeIncrement(txn: WriteTransaction, target: Target, by: Increment): void {
   const { key, name } = target
   if (name === key) refuseIfFixedTtl(txn, key)
   const { items, gone, ttl } = txn.rules.beginIncrement(txn, target)
   const counts = withIncrement(txn, name, mergeCounts(items.map(decodeItemCounts)), by)
-  // It is safe to reject here, because nothing is written yet: `beginIncrement` writes only for a
-  // new key, which cannot exceed the shard limit.
+  // It is safe to reject here, because nothing is written yet: the code above writes only for a new
+  // key, which cannot exceed this limit.
   if (counts.plus.size > OWN_SHARDS_MAX) throw tooManyShardsError()
   txn.mutate(name, gone, { kind: KIND_PART, counts, isIncrement: true, ...ttl })
 }

@@ -77,8 +77,8 @@ function addFieldSibling(
 }
 
 /**
- * The timestamp one tick before the item's. Passed as `stampAfter`, it gives a copy the item's
- * original timestamp, so that the copy loses to the new value.
+ * A write with `stampAfter` gets the timestamp one tick after the given one. So a rewrite of `item`
+ * that passes this result keeps the item's timestamp, and stays older than the field's new value.
  */
 function timestampOneTickBefore({ ms, tick }: Item): Stamp {
   return { ms, tick: tick - 1 }

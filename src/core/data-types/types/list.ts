@@ -1,13 +1,17 @@
 /**
- * Lists, for feeds and logs: one subkey for each element, in the order of their names.
+ * Lists, for feeds and logs: one subkey for each element. Elements are sorted by their ids, which
+ * have one of two layouts (sizes in bytes):
  *
- *     position (8 bytes), actor (16), counter (8)
- *     position (8 bytes), time (8), folded actor (8), counter (7)     after an element whose position is far in the future
+ *     normal:  position (8), actor (16), dot counter (8)
+ *     timed:   position (8), time (8), XOR of the actor's halves (8), dot counter (7)
  *
  * The position of a right push is the current time, or the last element's position plus one if that
  * is greater. A left push mirrors this below zero. So concurrent pushes all survive, ordered by
- * time, and the elements of one push stay adjacent (K15 stable-position). A pop or a trim removes
- * the elements that it observes, so two daemons can pop the same element (K16 observed-pop).
+ * time, and the elements of one push stay adjacent (K15 stable-position). The timed layout is used
+ * after a wrong clock has put an element far in the future.
+ *
+ * A pop or a trim removes the elements that it observes, so two daemons can pop the same element
+ * (K16 observed-pop).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -34,14 +38,14 @@ const POSITIONS_PER_MS = 2n ** 16n
  */
 const MS_MAX = 2 ** 46
 /**
- * If the position at the end of a list is more than this (10 s) ahead of the local clock, it is
- * assumed to come from a wrong clock. If it is ahead by less, pushes take the next positions until
- * the clock catches up.
+ * List positions are derived from the time of the push. A position more than 10 s in the future is
+ * assumed to come from a wrong clock. After a position that is ahead by less, pushes take
+ * consecutive positions until the local clock catches up.
  */
 const AHEAD_MAX = 10_000n * POSITIONS_PER_MS
 /**
- * The length of an element name in the second layout, which has a time after the position. Names in
- * the first layout are one byte longer.
+ * The length of a list element id that has a timestamp after its position. Normal ids are one byte
+ * longer, so the length tells the two apart.
  */
 const TIMED_NAME_BYTES = 31
 const ZERO = 2n ** 63n
@@ -71,7 +75,7 @@ function removalOutcome(count: number): Outcome {
   return { foundNothing: count === 0, count }
 }
 
-/** The value of an element returned by `getRankIndex`. Undefined if it has been removed since. */
+/** The value of a list element found in the rank index. Undefined if it was removed since. */
 export function elementAt(
   view: MapView,
   key: string,
@@ -97,7 +101,8 @@ export function pushElements(
   const { start, isTimed } = makeElementIdPrefix(txn, end, ranks && elementAtEnd(ranks, end)?.field)
   let lifetime = lifetimeToJoin(txn, key, exists)
   for (const [at, value] of values.entries()) {
-    // The first element of a new list started a TTL generation. Add the other elements to it.
+    // The first element has created the key. The other elements must join that key generation (one
+    // lifetime of a key), so that all share one TTL.
     if (at === 1 && !exists) lifetime = lifetimeToJoin(txn, key, true)
     const counter = end === 'right' ? BigInt(txn.nextCounter) : UINT64_MAX - BigInt(txn.nextCounter)
     const name = start + encodeUint64(counter).slice(isTimed ? 1 : 0)
@@ -111,10 +116,12 @@ function elementAtEnd(ranks: Ranks, end: End): Ranked | undefined {
 }
 
 /**
- * Builds the name prefix shared by the elements of one push. If the position at the end of the list
- * is far in the future, incrementing it would order later pushes by sequence instead of time until
- * the clocks catch up. So those pushes share one position, and are ordered by a timestamp that
- * follows it in the name.
+ * Builds the id prefix shared by the elements of one push: normally a time-based position, then the
+ * actor.
+ *
+ * A wrong clock may have put the last element's position far in the future. Counting up from there
+ * would no longer order concurrent pushes by time. So all later pushes share the next position, and
+ * the prefix has a timestamp after the position to order them.
  */
 function makeElementIdPrefix(
   { wall, actor }: WriteTransaction,
@@ -138,7 +145,7 @@ function makeElementIdPrefix(
   return { start: place + folded, isTimed: true }
 }
 
-/** The end to which an element was pushed, derived from its name. */
+/** Whether a list element was pushed on the left or on the right, derived from its id. */
 export function listEndOf(field: string): End {
   return readUint64(field, 0) < ZERO ? 'left' : 'right'
 }

@@ -1,4 +1,4 @@
-/** The interface of a data type module. `all.ts` lists the modules. */
+/** The interface of a data type module. `registry.ts` lists the modules. */
 import type { KindMutation, KindWritten, OperationName } from '../../../api/data-types.ts'
 import type { MergedValue } from '../read/reading.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
@@ -30,6 +30,6 @@ export interface CollectionModule {
    * whose members have no value, and by hashes, whose fields show their siblings.
    */
   merged?(subkey: MergedValue): Uint8Array
-  /** Adds to `key` a field, member or element that was read from another key. */
+  /** Adds to `key` an element that was read from another key. */
   copy(txn: WriteTransaction, key: string, name: string, subkey: MergedValue): void
 }

@@ -1,5 +1,6 @@
 /**
- * Sets: an observed-remove set with one subkey for each member. An add wins over a concurrent remove.
+ * Sets: an observed-remove set with one subkey for each member. An add wins over a concurrent
+ * remove.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */

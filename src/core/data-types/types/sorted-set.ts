@@ -93,8 +93,8 @@ export function incrementScore(
 }
 
 /**
- * Rejects the write if the key has another type, or the store is in format 1. Returns whether the
- * key exists.
+ * Rejects the write if the key has another type, or the store is in data format 1. Returns whether
+ * the key exists.
  */
 function checkKeyIsSortedSet(txn: WriteTransaction, key: string): boolean {
   const exists = checkKeyType(txn, key, ['zset'])

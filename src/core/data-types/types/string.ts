@@ -1,6 +1,5 @@
 /**
- * Strings: a multi-value register in the subkey with the key's own name. Concurrent values stay as
- * siblings.
+ * Strings: a multi-value register, stored under the key itself. Concurrent values stay as siblings.
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
@@ -13,7 +12,7 @@ import { stripDatabasePrefix } from '../keys/databases.ts'
 
 /**
  * The TTL of a new string: a deadline in wall-clock milliseconds, 0 for none, `keep` for the key's
- * current TTL, or a fixed TTL.
+ * current TTL, or `fixed` for a deadline that can never be changed.
  */
 export type Until = number | 'keep' | { fixed: number }
 
@@ -63,7 +62,10 @@ export function replaceString(
   return rules.putString(txn, key, value, until, observed)
 }
 
-/** Whether the key matches `expiry.fixedPrefixes`, which makes the TTL of every put fixed. */
+/**
+ * Whether the key matches the setting `expiry.fixedPrefixes`. The TTL of such a key can never be
+ * changed or removed.
+ */
 function hasFixedTtlPrefix({ fixedPrefixes }: WriteTransaction, key: string): boolean {
   return fixedPrefixes?.some((prefix) => stripDatabasePrefix(key).startsWith(prefix)) === true
 }

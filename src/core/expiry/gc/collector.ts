@@ -1,7 +1,7 @@
 /**
- * Garbage collection of expired keys. A member may have extended a TTL, so the collector first asks
- * the members to confirm, in a round (`round.ts`). This module schedules rounds, determines who
- * must take part, and deletes what a round allows (`verdict.ts`).
+ * Garbage collection of expired keys. Any member may have extended a key's TTL, so the collector
+ * first has the members confirm the expiry, in a GC round (`round.ts`). This module schedules the
+ * rounds, determines who must take part, and deletes what a round allows (`deletion-rules.ts`).
  *
  * Expired values are hidden at once, so none of this changes what clients read. Any member can be
  * the collector. Normally the last collector starts the next round, because the others back off
@@ -43,20 +43,21 @@ import {
 } from './verdict.ts'
 import type { Attendance, Candidate } from './verdict.ts'
 
-/** The minimum pause between two rounds, with and without peers. */
+/** The minimum pause between two GC rounds. A daemon without peers uses the shorter one below. */
 const PAUSE_MS = 1_000
 const PAUSE_ALONE_MS = 50
 /** A map counts as full at this fraction of its capacity. */
 const FULL_SHARE = 0.95
 /**
- * Thresholds at which garbage slows down the commands on a key: the number of its expired siblings
- * and TTL generations, and the number of elements in one expired collection.
+ * Expired data slows down the commands on its key. A GC round starts early once one key has
+ * `HOT_KEY_EXPIRED_VALUES` expired strings and collections, or one expired collection with
+ * `HOT_KEY_EXPIRED_ELEMENTS` elements.
  */
 const HOT_KEY_ITEMS = 8
 const HOT_KEY_SUBKEYS = 1_000
 /**
- * Placeholder round id. A daemon without peers runs no round to set its fence (`fence.ts`), the
- * group of daemons that can know its new keys: that group is just the daemon itself.
+ * An `IsolatedGroup` is identified by the GC round that formed it. A daemon without peers is a
+ * group by itself without any round, and uses this placeholder id.
  */
 const NO_ROUND = '\0'.repeat(ECHO_ID_BYTES)
 
@@ -65,13 +66,14 @@ export interface CollectorHost
   policy: MapPolicy
   /** The latest dot of this run's actor. */
   lastDot(): Dot | undefined
-  /** Requests a commit, which persists the `RoundHistory`. */
+  /** Requests a commit, which persists the garbage collector's state. */
   store(): void
 }
 
 export interface GarbageState extends Garbage {
   /**
-   * Absent members that have not confirmed that the oldest garbage has expired, if there is any.
+   * The absent members whose confirmation is still missing for the oldest expired key. Empty if
+   * there is no garbage.
    */
   waitsFor: { peer: string; name: string }[]
 }
@@ -87,26 +89,28 @@ export class Collector implements Part {
   readonly #confirmations = new Confirmations()
   readonly #members: MemberWatcher | undefined
   #isRunning = false
-  /** Whether another daemon began a collection round while this daemon's round was running. */
+  /** Whether another daemon began a GC round while this daemon's round was running. */
   #overlapsOtherRound = false
   /**
-   * When the next periodic round is considered; undefined while nothing expires. This and the
-   * following times are monotonic.
+   * When to check next whether a periodic GC round is needed; undefined while there is no garbage
+   * and no key has a TTL. This and the following times are monotonic.
    */
   #nextRoundAt: number | undefined
-  /** The earliest time at which a round may start ahead of schedule. */
+  /** The earliest time at which a GC round may start ahead of schedule. */
   #pauseUntil = -Infinity
-  /** Before this time, a round starts ahead of schedule only if writes are waiting for memory. */
+  /**
+   * Before this time, a GC round starts ahead of schedule only if writes are waiting for memory.
+   */
   #earlyRoundAt = -Infinity
   #wantsEarlyRound = false
   /**
-   * When the next round triggered by a member's reconnection is due, and when the last one began.
+   * When to run an extra GC round because a member has reconnected; Infinity if none is planned.
    */
   #returnRoundAt = Infinity
   #lastReturnRoundAt = -Infinity
   /**
-   * The state at the last collection round: the bytes of garbage left, the revision of the member
-   * list, and the absent members.
+   * The state at the last GC round: the bytes of garbage left, the revision of the member list, and
+   * the absent members.
    */
   #leftBytes = 0
   #revision = -1
@@ -118,8 +122,9 @@ export class Collector implements Part {
     const { options, replica } = host
     this.#host = host
     this.history = history
-    // A restored backup may lack later TTL extensions. So values written before the restore may be
-    // deleted wrongly, and must be checked for lost extensions (E17 lost-extension-alarm).
+    // A backup lacks the TTL extensions made after it was taken, so a restored daemon may delete
+    // keys that are still live on its peers. Record the time of the restore, so that the peers log
+    // such deletions (E17 lost-extension-alarm).
     history.forcedAt = Math.max(history.forcedAt, options.restoredAt ?? 0)
     replica.memory.waitsFor = () =>
       this.state(host.now().wall).waitsFor.map(({ peer, name }) => name || peer)
@@ -158,7 +163,8 @@ export class Collector implements Part {
   }
 
   /**
-   * Whether removals based on the local clock are tentative until a peer's clock confirms them
+   * Whether this daemon has or expects peers, but none has confirmed its clock yet. Until one does,
+   * the deletion of expired items is tentative: it is undone if the clock proves to be ahead
    * (E19 tentative-removal).
    */
   get areRemovalsTentative(): boolean {
@@ -167,13 +173,10 @@ export class Collector implements Part {
     return options.hasPeers || this.history.hadFleet || this.#memberIds().size > 1
   }
 
-  // Links.
-
   onLinkUp({ id }: Peer): void {
     this.#fence.onLinkUp(id)
   }
 
-  /** Called when a peer's hello has arrived. */
   onPeerHello(peer: Peer): void {
     this.#setHadOtherMembers(true)
     this.#mark.sendTo(peer)
@@ -209,16 +212,17 @@ export class Collector implements Part {
     if (this.#host.replica.format > 1) this.#host.store()
   }
 
-  // Scheduling.
-
-  /** Called before a change is applied. */
+  /**
+   * Logs the keys that `change` removes although their TTL was extended. Call it before the change
+   * is applied.
+   */
   beforeApply(change: Change): void {
     this.#lostExtensions.check(change, this.#mark.ms)
   }
 
   /**
-   * Called after a change is applied. Requests a round ahead of schedule if garbage grows fast, or
-   * if one key has enough garbage to slow its commands down.
+   * Requests a GC round ahead of schedule if garbage grows fast, or if one key has enough garbage
+   * to slow its commands down.
    */
   onCommitted(change: Change): void {
     const { replica } = this.#host
@@ -250,7 +254,10 @@ export class Collector implements Part {
     )
   }
 
-  /** Whether a write of this size should wait for memory (E11 collect-then-evict). */
+  /**
+   * Whether a write of this size must wait until garbage is freed. If so, requests a GC round
+   * (E11 collect-then-evict).
+   */
   mustWaitForMemory(bytes: number): boolean {
     const waits = this.#evictor.shouldDelayWrite(bytes)
     this.#wantsEarlyRound ||= waits
@@ -275,7 +282,7 @@ export class Collector implements Part {
     return this.#evictor.hasWaitingWrites ? this.#pauseUntil : this.#earlyRoundAt
   }
 
-  /** Runs after every event, and begins a round if one is due. */
+  /** Starts a GC round if one is due, and otherwise evicts if memory is short. */
   afterEvents(): void {
     const { replica, clock, options } = this.#host
     const { mono, wall } = this.#host.now()
@@ -284,7 +291,7 @@ export class Collector implements Part {
       this.#lastClockJump = { jumps: clock.jumps, last: this.#host.lastDot() }
     this.#handleMemberChanges()
     this.#evictor.tombstones.afterEvents()
-    // A daemon in its initial sync runs no rounds, so it must evict without one.
+    // A daemon runs no GC rounds during its initial sync, so it can free memory only by eviction.
     if (mono >= this.#evictor.nextWakeupAt() || !this.#host.isComplete()) this.#evictWithoutRound()
     if (this.#isRunning) return
     const interval = gcIntervalMs(options)
@@ -294,8 +301,8 @@ export class Collector implements Part {
       this.#wantsEarlyRound = false
       return this.#evictWithoutRound()
     }
-    // If members are absent, run the first round soon. Keys created after that round can be
-    // collected without those members (`fence.ts`).
+    // If members are absent, run the first GC round soon. It establishes that they are cut off, so
+    // keys created afterwards can be collected without asking them (`isolated-group.ts`).
     this.#nextRoundAt ??=
       mono +
       (this.#isAnyMemberUnreachable() ? Math.min(interval, PAUSE_MS) : interval) *
@@ -308,8 +315,9 @@ export class Collector implements Part {
     }
     this.#wantsEarlyRound = false
     this.#nextRoundAt = mono + interval
-    // Run a round after a membership change even without garbage, so that keys created from now on
-    // can be collected without the absent members (`fence.ts`).
+    // After a membership change, run a GC round even without garbage. The round establishes which
+    // members are cut off, and those need not confirm the expiry of keys created afterwards
+    // (`isolated-group.ts`).
     const isDue =
       findGarbage(replica, wall).next().done !== true ||
       this.#revision !== options.members?.revision
@@ -324,19 +332,21 @@ export class Collector implements Part {
     const { replica, options, peers } = this.#host
     const { mono, wall } = this.#host.now()
     if (changes.hasLost) this.#confirmations.onMemberGone()
-    // A dropped member may return with TTL extensions, so check all current values for lost
-    // extensions from now on (`mark.ts`). A leaf skips this: it sees old departures as new after
-    // each restart, and the members have already raised the high-water mark.
+    // A member that was dropped from the list may return with TTL extensions for keys that were
+    // collected meanwhile. Raise the mark over all current values, so that such a loss is logged
+    // (`forced-gc-mark.ts`). A leaf leaves this to the members, because it takes old departures for
+    // new ones after each restart.
     if (changes.hasForgotten && replica.format > 1 && !this.#host.policy.isWritingLeaf) {
-      // A writer with a fast clock may have given a value a future timestamp.
+      // Cover the newest stored value too: a fast clock may have given it a future timestamp.
       const held = replica.rank(boundAt(1, 0))
       this.#mark.raise(Math.max(wall, held === 0 ? 0 : replica.atRank(held - 1)!.ms))
     }
     if (changes.returned.length === 0 || options.metered === true) return
     if (replica.generations.garbage(wall).items === 0) return
-    // A member has reconnected. Its confirmation is lost if the current collector goes offline. So
-    // the member's neighbours, and all daemons with inbound connections, each run a collection
-    // round of their own (E6 confirm-before-collect).
+    // A member has reconnected, and can now confirm which keys have expired. Only the daemon that
+    // runs a GC round learns this, and that daemon may go offline. So the member's neighbours, and
+    // all daemons with inbound connections, each run a round of their own
+    // (E6 confirm-before-collect).
     const isVisited =
       changes.returned.some((peer) => peers.has(peer)) ||
       [...peers.values()].some(({ dialled }) => !dialled)
@@ -352,7 +362,10 @@ export class Collector implements Part {
     return this.#host.options.members?.expected().some(({ isReachable }) => !isReachable) === true
   }
 
-  /** Frees memory without a round, because none is due or the waiting writes have timed out. */
+  /**
+   * Evicts garbage without consulting the members, if local writes wait for memory or values from
+   * peers do not fit.
+   */
   #evictWithoutRound(): void {
     if (this.#evictor.hasWaitingWrites) this.#evictor.evictAndResume(this.#evictionScope())
     else if (this.#host.replica.memory.isSkippingItems)
@@ -366,7 +379,7 @@ export class Collector implements Part {
     return this.#memberIds().size === 1 ? 'all' : (options.settings.expiry.evict ?? 'own')
   }
 
-  /** Backs off because another daemon is collecting. This one takes over if those rounds stop. */
+  /** Backs off because another daemon is running GC rounds. This daemon takes over if they stop. */
   #deferToOtherCollector(): void {
     const { options, replica } = this.#host
     const { mono, wall } = this.#host.now()
@@ -380,14 +393,15 @@ export class Collector implements Part {
     this.#absent = new Set()
   }
 
-  /** The minimum interval between rounds: on a metered link, the anti-entropy interval. */
+  /**
+   * The minimum interval between GC rounds: the longest anti-entropy interval among the metered
+   * links to `peers`, or 0 if none is metered.
+   */
   #minRoundIntervalMs(peers: Iterable<Peer> = this.#host.peers.values()): number {
     const { metered, settings } = this.#host.options
     const ofPeers = Array.from(peers, ({ idleMs }) => idleMs)
     return Math.max(metered === true ? settings.repair.interval : 0, ...ofPeers)
   }
-
-  // Running a round.
 
   #buildOwnReport(): Participant {
     const { options, replica } = this.#host
@@ -405,7 +419,10 @@ export class Collector implements Part {
     }
   }
 
-  /** The members whose confirmations count, including this daemon. */
+  /**
+   * The members that are asked to confirm a key's expiry before it is deleted, including this
+   * daemon.
+   */
   #memberIds(): Set<string> {
     const { options, peers } = this.#host
     const expected = options.members?.expected().map(({ record }) => record.peer) ?? []
@@ -446,8 +463,9 @@ export class Collector implements Part {
   }
 
   /**
-   * Records that the participants of a collection round have confirmed. `version` is the version of
-   * the TTL index (`GenerationIndex`) when the round began.
+   * Records, for each participant of a GC round, the time up to which the collector has seen all
+   * its TTL extensions. `indexVersion` is the version of the key generation index when the round
+   * began.
    */
   #recordConfirmations(
     present: readonly Participant[],
@@ -457,8 +475,9 @@ export class Collector implements Part {
     const ids = this.#memberIds()
     const hash = this.#hashMemberIds(ids)
     for (const { peer, clock, members } of present) {
-      // Use the earlier of the member's and the collector's clocks: a fast clock may be corrected
-      // later, which makes an expired key visible again (E16 exact-confirmation).
+      // A member confirms only expiries that have passed by both its own clock and the collector's.
+      // A fast clock may be corrected later, which makes an expired key visible again
+      // (E16 exact-confirmation).
       const earlier = Math.min(clock, present[0]!.clock)
       this.#confirmations.add(peer, { version, clock: earlier, isExact: sameBytes(members, hash) })
     }
@@ -488,7 +507,10 @@ export class Collector implements Part {
     return false
   }
 
-  /** The garbage that has not changed since the round began. */
+  /**
+   * The garbage that this GC round may delete. A key that was written after the round began is left
+   * out, because the participants may not have seen that write.
+   */
   #findGcCandidates(
     version: number,
     present: readonly Participant[],
@@ -497,8 +519,9 @@ export class Collector implements Part {
     const { replica, clock } = this.#host
     const now = this.#host.now()
 
-    // With a suspect clock and no peer to check it, collect only keys that this daemon created
-    // after the last clock jump: their TTLs have really elapsed.
+    // If the clock may be wrong and no peer can check it, keys may only seem expired. Then collect
+    // only keys that this daemon created after the last clock jump: their deadlines were computed
+    // from the same clock, so its error cancels out.
     const doubts =
       present.length === 1 && clock.state(now).doubt && !(isEveryone && present[0]!.isFull)
     return [...findGarbage(replica, now.wall)].filter(
@@ -523,19 +546,19 @@ export class Collector implements Part {
     this.#host.count('itemsCollected', deleted)
     this.#isRunning = false
     this.#leftBytes = replica.generations.garbage(wall).bytes
-    // Add jitter: collectors in lockstep would keep overwriting each other's participant set
-    // (`fence.ts`).
+    // If another daemon ran a GC round at the same time, add jitter. Rounds in lockstep would keep
+    // replacing each other's `IsolatedGroup`.
     const delay = this.#overlapsOtherRound ? options.random.float() : 0
     this.#overlapsOtherRound = false
     this.#nextRoundAt = mono + Math.max(gcIntervalMs(options), idleMs) * (1 + delay)
-    // Back off after a round that freed nothing: an immediate retry would free nothing either.
+    // Back off after a GC round that freed nothing: an immediate retry would free nothing either.
     const pauseMs = peers.size === 0 ? PAUSE_ALONE_MS : PAUSE_MS
     this.#pauseUntil = mono + pauseMs
     this.#earlyRoundAt =
       mono +
       (deleted === 0 && this.#leftBytes > 0 ? Math.max(purgeInterval, 2 * PAUSE_MS) : pauseMs)
-    // If all members took part, do not evict keys whose TTL can be extended: the next round can
-    // free them safely.
+    // Evicting an expired key can lose a TTL extension made on another member. If all members took
+    // part in this GC round, avoid that risk: the next round can ask them all again.
     if (this.#evictor.hasWaitingWrites || peers.size > 0)
       this.#evictor.evictAndResume(this.#evictionScope(), {
         deleted,

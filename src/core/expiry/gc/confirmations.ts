@@ -10,24 +10,27 @@
 import type { Generation } from '../generation-index.ts'
 
 /**
- * What a garbage collection round established about one member. The member had all of the
- * collector's changes up to `version` of the `GenerationIndex`. The collector has everything that
- * the member wrote before `clock`.
+ * A member's confirmation, from one GC round, that it has no TTL extensions unknown to the
+ * collector (the daemon that ran the round). The member had all of the collector's changes up to
+ * `indexVersion` of the key generation index.
  */
 export interface Confirmation {
   version: number
-  /** Wall-clock milliseconds. */
+  /** The collector has everything that the member wrote before this wall-clock time. */
   clock: number
   /**
-   * True if the member had the same member list as the collector, and nobody has left it since.
-   * Otherwise the confirmation counts towards a quorum, but not unanimity (E16 exact-confirmation).
+   * Whether the member had the same member list as the collector, and nobody has left since. If
+   * not, a daemon that the collector did not ask may have extended a TTL. The confirmation then
+   * still counts towards a majority, but cannot show that all members agree
+   * (E16 exact-confirmation).
    */
   isExact: boolean
 }
 
 /**
- * Whether the confirmation proves that the member has not extended this generation's TTL without
- * the collector's knowledge.
+ * Whether a member's confirmation covers this key generation (one lifetime of a key). The member
+ * must have seen the generation's latest change, and any values must have expired before it
+ * confirmed.
  */
 export function rulesOutUnseenTtlExtension(
   { version, clock }: Confirmation,
@@ -56,8 +59,9 @@ export class Confirmations {
   }
 
   /**
-   * Marks all confirmations as inexact: a departing member may have handed a TTL extension to a
-   * member that had already confirmed.
+   * Records that a member has left since the confirmations were given, so they no longer show that
+   * all members agree. The departing member may have passed a TTL extension to a member that had
+   * already confirmed the key's expiry.
    */
   onMemberGone(): void {
     for (const confirmation of this.#latest.values()) confirmation.isExact = false

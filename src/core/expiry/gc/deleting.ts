@@ -14,13 +14,12 @@ import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
 
 /**
- * Returns a command that deletes expired TTL generations (lifetimes of keys), and returns the
- * number of deleted items. It deletes a generation's values first. The expiry records, written by
- * EXPIRE and PERSIST, follow one round later: they must hide the values until those are gone
- * everywhere.
+ * Returns a command that deletes expired key generations (lifetimes of keys), and counts the
+ * deleted items. It deletes a generation's values first. The expiry records, written by EXPIRE and
+ * PERSIST, follow one GC round later: they must hide the values until those are gone everywhere.
  *
- * `version` is the version of the generation index when the round began. A generation that has
- * changed since then is left for the next round.
+ * `indexVersion` is the version of the key generation index when the round began. A generation that
+ * has changed since then is left for the next round.
  */
 export function deleteGenerationsCommand(
   generations: readonly Generation[],
@@ -28,7 +27,7 @@ export function deleteGenerationsCommand(
 ): Command<number> {
   let at = 0
   let count = 0
-  /** The resume point within a generation whose deletion spans several commits. */
+  /** Where to resume if the deletion of one large collection spans several commits. */
   let begun: { last: string; deadline: number } | undefined
   return (txn) => {
     txn.isCollecting = true
@@ -56,7 +55,7 @@ export function deleteGenerationsCommand(
   }
 }
 
-/** Returns a command that deletes those of the items that are still held, and counts them. */
+/** Returns a command that deletes those of the items that are still stored, and counts them. */
 export function deleteItemsCommand(items: readonly Item[]): Command<number> {
   let at = 0
   let count = 0
@@ -71,8 +70,9 @@ export function deleteItemsCommand(items: readonly Item[]): Command<number> {
 }
 
 /**
- * Deletes each item under a dot of its own. A returning member holds back removals that far
- * outnumber the dots that it missed (E10 dot-per-collected-item).
+ * Deletes each item in a separate mutation, so that each removal takes one dot. A returning member
+ * that finds far more removals than missed dots suspects data loss, and quarantines the removals
+ * (E10 dot-per-collected-item).
  */
 function deleteEachItem(txn: WriteTransaction, name: string, items: readonly Item[]): number {
   for (const item of items) txn.mutate(name, [item])
@@ -80,9 +80,9 @@ function deleteEachItem(txn: WriteTransaction, name: string, items: readonly Ite
 }
 
 /**
- * A peer's change may remove TTL updates (expiry records) or counter tombstones that are still
- * needed. Returns a command that writes them again, or undefined if there are none (E9
- * keep-last-record, K19 keep-needed-tombstone).
+ * A peer's change may remove expiry records (written by EXPIRE and PERSIST) or counter tombstones
+ * that are still needed. Returns a command that writes them again, or undefined if there are none
+ * (E9 keep-last-record, K19 keep-needed-tombstone).
  */
 export function undoPrematureRemovalsCommand(change: Change): Command<void> | undefined {
   if (!change.subkeys.hasKinds) return undefined
@@ -96,9 +96,10 @@ export function undoPrematureRemovalsCommand(change: Change): Command<void> | un
 }
 
 /**
- * Anti-entropy can remove a key's last TTL update (expiry record) before the values that it applies
- * to. The values would then reappear with their original TTL, so the returned command rewrites the
- * record in the same commit (E9 keep-last-record). Undefined if the change removes no such record.
+ * Anti-entropy can remove a key's last expiry record (written by EXPIRE or PERSIST) before the
+ * key's values. The values would then reappear with their original TTL, so the returned command
+ * rewrites the record in the same commit (E9 keep-last-record). Undefined if the change removes no
+ * such record.
  */
 function rewriteExpiryRecordsCommand(change: Change): Command<void> | undefined {
   const lost = new Map<string, Item[]>()
@@ -114,7 +115,10 @@ function rewriteExpiryRecordsCommand(change: Change): Command<void> | undefined 
   }
 }
 
-/** Yields the removed TTL updates (expiry records) whose values remain without any such record. */
+/**
+ * Yields the expiry records (written by EXPIRE and PERSIST) that `change` removes too early: the
+ * values that they apply to are still stored, and have no other record left.
+ */
 export function* findPrematurelyRemovedExpiryRecords(change: Change): Generator<Item> {
   for (const item of change.removed) {
     const { key: name } = item

@@ -23,14 +23,14 @@ import { TombstoneLimit } from './tombstone-limit.ts'
 import type { TombstoneLimitHost } from './tombstone-limit.ts'
 import { FREED_SHARE, findGarbage } from './verdict.ts'
 
-/** How long writes wait for a round. */
+/** How long writes that do not fit wait for garbage collection, before eviction starts. */
 const WRITES_WAIT_MS = 5_000
 /**
  * Minimum backoff after an eviction that freed nothing; `expiry.purgeInterval` applies if longer.
  * During the backoff, writes that do not fit are rejected at once.
  */
 const BACKOFF_MS_MIN = 2_000
-/** The limit of members that one log line lists. */
+/** The maximum number of members that one log line lists. */
 const NAMED_MAX = 20
 
 export interface EvictorHost extends TombstoneLimitHost {
@@ -38,12 +38,15 @@ export interface EvictorHost extends TombstoneLimitHost {
   clock: ClockMonitor
   /** Resumes the writes that waited for memory. */
   release(): void
-  /** The size of the local writes that wait. */
+  /** The total size of the queued local writes. */
   queuedBytes(): number
 }
 
 interface Host extends EvictorHost {
-  /** Whether removals based on the local clock are tentative (E19 tentative-removal). */
+  /**
+   * Whether evictions must stay revocable, because no peer has confirmed the local clock by which
+   * the items have expired (E19 tentative-removal).
+   */
   isTentative(): boolean
 }
 
@@ -93,15 +96,18 @@ export class Evictor {
   }
 
   /**
-   * Evicts to make room for peers' values that were skipped for lack of memory. Used when no
-   * collection round is due.
+   * Makes room for values from peers that were skipped for lack of memory. Evicts only counter
+   * tombstones, and expired strings whose TTL cannot be extended.
    */
   makeRoomForPeerItems(scope: EvictionScope): void {
     if (this.#host.now().mono < this.#retryForPeersAt) return
     this.evictAndResume(scope, { deleted: 0, mayEvictGenerations: false })
   }
 
-  /** Ends the wait for a round: evicts if memory is still short, and then resumes the writes. */
+  /**
+   * Evicts if memory is still short, and then resumes the writes that waited for garbage
+   * collection.
+   */
   evictAndResume(
     scope: EvictionScope,
     { deleted, mayEvictGenerations } = { deleted: 0, mayEvictGenerations: true },
@@ -125,7 +131,8 @@ export class Evictor {
   }
 
   /**
-   * Whether the waiting writes do not fit or, if none waits, values from peers are being skipped.
+   * Whether more memory must be freed: for the waiting local writes if there are any, and otherwise
+   * for values from peers that are being skipped.
    */
   #needsMemory(): boolean {
     if (this.hasWaitingWrites) return this.#lacksRoom(this.#host.queuedBytes())
@@ -133,9 +140,9 @@ export class Evictor {
   }
 
   /**
-   * Whether a request would exceed the memory limit. Many small elements take more memory than
-   * their size in the request, so the memory that the last rejected write needed also serves as an
-   * estimate.
+   * Whether a write request would exceed the memory limit. The request's size is too low an
+   * estimate if it has many small elements. So the memory that the last rejected write needed is a
+   * lower bound, up to a cap.
    */
   #lacksRoom(requestBytes: number): boolean {
     const { bytes, memory } = this.#host.replica
@@ -143,7 +150,6 @@ export class Evictor {
     return bytes + Math.max(requestBytes, reserve) > memory.capacity
   }
 
-  /** Bytes to free. */
   #bytesToFree(): number {
     const { bytes, memory } = this.#host.replica
     return bytes + this.#host.queuedBytes() - (1 - FREED_SHARE) * memory.capacity
@@ -154,8 +160,8 @@ export class Evictor {
   }
 
   /**
-   * Evicts strings whose fixed TTL has expired. If the clock is trusted, they would soon be deleted
-   * anyway, so the eviction is not logged.
+   * Evicts expired strings with a fixed (non-extendable) TTL. If the clock is trusted, they would
+   * soon be deleted anyway, so the eviction is not logged.
    */
   #evictFixedTtlItems(scope: EvictionScope, done: (count: number) => void): void {
     const now = this.#host.now()
@@ -183,7 +189,8 @@ export class Evictor {
     const absent = replica.memory.waitsFor()
     this.#mark.raiseToCover(evicted)
     const latest = evicted.reduce((ms, { deadline }) => Math.max(ms, deadline), 0)
-    // Cap the time at now: a TTL update whose values are gone can be evicted before its deadline.
+    // The latest deadline can be in the future: the record that EXPIRE wrote is garbage as soon as
+    // the key's values are gone.
     const expiredBy = Math.min(latest, this.#host.now().wall)
     this.#evict(
       deleteGenerationsCommand(evicted, replica.generations.version),
@@ -195,7 +202,11 @@ export class Evictor {
     )
   }
 
-  /** Runs the deletes of items that had expired at the wall-clock time `expiredBy`. */
+  /**
+   * Submits an eviction command. If no peer has confirmed the local clock, the commit records
+   * `expiredBy`, the wall-clock time by which all its items had expired. The eviction can then be
+   * revoked if a peer's clock has not reached that time.
+   */
   #evict(deletes: Command<number>, expiredBy: number, done: (count?: number) => void): void {
     const isTentative = this.#host.isTentative()
     this.#host.write((txn) => {
@@ -205,8 +216,8 @@ export class Evictor {
   }
 
   /**
-   * The last resort: deletes counter tombstones no matter whose increments they cancel, if
-   * tombstones take enough memory for that to help (K18 tombstone-limit).
+   * The last resort: also evicts the tombstones that cancel other daemons' counter increments. Does
+   * nothing if tombstones take only a small part of the memory (K18 tombstone-limit).
    */
   #evictAnyTombstones(_scope: EvictionScope, done: (count: number) => void): void {
     const { tombstones, memory } = this.#host.replica
@@ -237,9 +248,9 @@ export class Evictor {
 }
 
 /**
- * Selects about `bytes` of garbage, or all of it. The most recently written generations go first,
- * because absent members are least likely to have them. `creator` restricts the selection to the
- * generations that one daemon created.
+ * Selects about `bytes` of expired key generations (lifetimes of keys), or all if there are fewer.
+ * The most recently written go first: an unreachable member is least likely to have seen them and
+ * extended their TTL. `creator` restricts the selection to the keys that one daemon created.
  */
 function selectGenerationsToEvict(
   replica: Replica,

@@ -2,9 +2,9 @@
  * Tracks which keys created by this daemon cannot have reached the absent members
  * (E7 collection-fence).
  *
- * A fence is the set of participants of a garbage collection round. It is intact until one of them
- * connects to a daemon outside the set. No outsider can know a key created inside an intact fence,
- * so collecting that key needs no confirmation from outside.
+ * The participants of a GC round form an isolated group, which lasts until one of them connects to
+ * a daemon outside the group. No outsider can know a key that was created in isolation. So no
+ * outsider can have extended that key's TTL, and the group can collect the key by itself.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -18,15 +18,18 @@ const NONE = new Uint8Array(0)
 export class Fence {
   #round: string
   #members: ReadonlySet<string>
-  /** This daemon's latest dot when the fence was set. */
+  /** This daemon's latest dot when the group was formed. Later writes were made in isolation. */
   #last: Dot | undefined
   #holds = true
   /** Monotonic time when each peer was last linked; Infinity while it is linked. */
   readonly #linkedAt = new Map<string, number>()
-  /** The latest time among the entries that were evicted from `#linkedAt`. */
+  /**
+   * When any peer that was evicted from `#linkedAt` was last linked. It stands in for those peers,
+   * which all count as outsiders.
+   */
   #othersAt = -Infinity
 
-  /** Initially the fence contains only this daemon, since it has no links yet. */
+  /** Initially this daemon is an isolated group by itself, since it has no links yet. */
   constructor(self: string, round: string) {
     this.#round = round
     this.#members = new Set([self])
@@ -49,9 +52,9 @@ export class Fence {
   }
 
   /**
-   * Starts a new fence: the set `members`, which is intact until one of them connects to an
-   * outsider. It is broken at once if this daemon was connected to an outsider at or after `since`.
-   * `since` is when the round reached this daemon, before any participant set the fence.
+   * Forms a new isolated group from the participants of a GC round. The participants do this at
+   * different times, but all after `roundArrivedAt`, when the round reached this daemon. So if this
+   * daemon has been linked to an outsider since then, the group does not count as isolated.
    */
   set(round: string, members: readonly string[], since: number, last: Dot | undefined): void {
     this.#round = round
@@ -63,8 +66,9 @@ export class Fence {
   }
 
   /**
-   * Returns the fence's state for this daemon's report in a collection round. Dots of `actor` above
-   * `head` were created after the fence was set; `head` is 0 if the actor started later.
+   * Describes this daemon's isolated group for its report in a GC round; all fields are empty if
+   * the isolation has ended. Dots of `actor` above the counter `head` were created in isolation.
+   * `head` is 0 if the actor started after the group was formed.
    */
   report(actor: string | undefined): Pick<Participant, 'fence' | 'fenceSize' | 'actor' | 'head'> {
     if (!this.#holds) return { fence: NONE, fenceSize: 0, actor: NONE, head: 0 }

@@ -1,7 +1,7 @@
 /**
- * Detects lost TTL extensions. If garbage is collected without some member, a key whose TTL that
- * member has extended is deleted anyway. A daemon that knows the extension counts and logs such
- * keys (E17 lost-extension-alarm).
+ * Detects lost TTL extensions. If garbage is collected without some member's confirmation, a key
+ * whose TTL that member has extended is deleted anyway. A daemon that knows the extension counts
+ * and logs such keys (E17 lost-extension-alarm).
  *
  * Anti-entropy does not say why a value was removed, so a key that a client deleted elsewhere can
  * be a false positive.
@@ -15,9 +15,12 @@ import { isSupersededBy } from '../../data-types/hooks/item-rules.ts'
 import type { Change } from '../../map/change.ts'
 import { isTombstone } from '../../data-types/counter/item-counts.ts'
 
-/** The limit of keys that one log line lists. */
+/** The maximum number of keys that one log line lists. */
 const NAMED_MAX = 20
-/** How many generations are remembered, so that a removal over several commits counts once. */
+/**
+ * How many already logged keys are remembered, so that a key whose removal spans several commits is
+ * logged only once.
+ */
 const REMEMBERED_MAX = 1_024
 
 export interface LostExtensionsHost {
@@ -34,8 +37,8 @@ export class LostExtensions {
   }
 
   /**
-   * Logs keys that a change removes although their extended TTL has not run out. Call it before the
-   * change is applied.
+   * Logs the keys that `change` removes, apparently as garbage, although EXPIRE or PERSIST has kept
+   * them alive on this replica. Call it before the change is applied.
    */
   check(change: Change, mark: number): void {
     if (!change.subkeys.hasKinds) return
@@ -47,8 +50,8 @@ export class LostExtensions {
       const generation = change.replica.generations.of(item)
       if (generation === undefined || generation.records === 0) continue
       if (generation.deadline <= change.wall || this.#counted.has(generation.name)) continue
-      // Ignore tombstones that predate this change: they belong to concurrent counter resets, and
-      // so do not supersede the item.
+      // A removal is no loss if a later write has replaced the item. A counter tombstone that was
+      // already stored beside the item is concurrent with it, so it is no such replacement.
       const successors = change
         .siblings(item.key)
         .filter((one) => !isTombstone(one) || change.added.has(one))

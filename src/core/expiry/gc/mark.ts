@@ -1,6 +1,8 @@
 /**
- * The high-water mark: values up to this timestamp may have been deleted without the confirmation
- * of some member (E17 lost-extension-alarm).
+ * Garbage collection is *forced* when it deletes expired keys without asking every member, which
+ * can lose a TTL extension. This high-water mark is the latest write timestamp of any value that
+ * may have been deleted in this way. Daemons use it to detect such losses
+ * (E17 lost-extension-alarm).
  *
  * The mark merges by maximum. It is sent whenever it rises and after each hello, so on every link
  * it precedes the removals that it explains.
@@ -15,7 +17,7 @@ import type { RoundsHost } from './round.ts'
 
 interface MarkHost extends Pick<RoundsHost, 'peers' | 'send'> {
   replica: Replica
-  /** Requests a commit, which persists the `RoundHistory`. */
+  /** Requests a commit, which persists the mark. */
   store(): void
 }
 
@@ -28,22 +30,26 @@ export class HighWaterMark {
     this.#history = history
   }
 
-  /** The high-water mark, in wall-clock milliseconds; 0 if it was never raised. */
+  /**
+   * Values written up to this wall-clock time may have been garbage collected without every
+   * member's consent. 0 if that has never happened.
+   */
   get ms(): number {
     return this.#history.forcedAt
   }
 
   /**
-   * Raises the high-water mark to `ms`, and always by at least 1: release 0.3.0 looks for lost TTL
-   * extensions only when the mark rises.
+   * Records that values written up to `ms` may be deleted without every member's consent. The mark
+   * always rises by at least 1, because a peer that runs release 0.3.0 checks for lost TTL
+   * extensions only when it receives a higher mark.
    */
   raise(ms: number): void {
     this.merge(Math.min(Math.max(this.ms + 1, Math.floor(ms)), Number.MAX_SAFE_INTEGER))
   }
 
   /**
-   * Raises the mark to the latest timestamp of these generations. Must be called before they are
-   * deleted without the confirmation of some member.
+   * Raises the high-water mark to the latest write timestamp of these expired key generations. Call
+   * it before they are deleted without every member's consent.
    */
   raiseToCover(generations: readonly Generation[]): void {
     let latest = -1

@@ -1,11 +1,14 @@
 /** The changes of the member list that matter to garbage collection. */
 import type { MemberList } from '../../members/member-list.ts'
 
-/** `leaving`: still running, but has announced that it leaves. `gone`: no longer expected. */
+/**
+ * `leaving`: reachable, but has announced its departure. `away`: unreachable. `gone`: has left or
+ * was dropped, so garbage collection no longer waits for it.
+ */
 type State = 'reachable' | 'leaving' | 'away' | 'gone'
 
 export interface MemberChanges {
-  /** Whether a member is no longer expected. */
+  /** Whether a member has left the fleet, or was dropped from it. */
   hasLost: boolean
   /**
    * Whether a member was dropped without announcing its departure. Such a member may return with

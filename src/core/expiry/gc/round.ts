@@ -1,13 +1,15 @@
 /**
- * A round of garbage collection consults the fleet before anything is deleted
- * (E6 confirm-before-collect). It is one pass of the echo algorithm (`convergence/echo.ts`):
+ * A GC round consults the fleet before expired keys are deleted, because any member may have
+ * extended a TTL (E6 confirm-before-collect). The daemon that starts the round is the collector.
+ * Its request floods the links, which builds a spanning tree, and the reports travel back up (the
+ * echo algorithm, `convergence/echo.ts`).
  *
- * 1. Down the tree, each daemon pulls all changes of its parent, including removals. So it cannot
+ * 1. On the way down, each daemon pulls all changes of its parent, including removals. So it cannot
  *    extend a TTL that the collector knows to be superseded.
- * 2. Up the tree, each daemon reads its clock, and then its parent pulls all its changes. So the
- *    collector knows every TTL extension that a participant made before that time.
+ * 2. On the way up, each daemon reads its clock, and then its parent pulls its changes. So the
+ *    collector learns every TTL extension that a participant made before that time.
  *
- * A failure only marks a daemon and its subtree as absent.
+ * If a step fails, the round goes on, and that daemon and its subtree count as absent.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -27,14 +29,14 @@ import { ACTOR_BYTES } from '../../dots/dot.ts'
 
 const ROUND_MS = 30_000
 /**
- * Fractions of a daemon's timeout for a round: how long it waits for its children's reports, and
+ * Fractions of a daemon's timeout for a GC round: how long it waits for its children's reports, and
  * the timeout that it passes on to its children.
  */
 const REPORTS_FRACTION = 0.85
 const CHILD_FRACTION = 0.8
 /**
- * Minimum interval between the collection rounds that one leaf may start. It is half the pause that
- * a collector normally leaves between rounds.
+ * Minimum interval between the GC rounds that one leaf may start. It is half the pause that a
+ * daemon normally leaves between its rounds.
  */
 const LEAF_PAUSE_MS = 500
 
@@ -44,17 +46,21 @@ export interface RoundsHost {
   now(): Now
   submit(work: Work): void
   send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
-  /** This daemon's current report. */
+  /** This daemon's entry for the report of a GC round, with its current clock. */
   self(): Participant
   /** Whether this replica is skipping values from peers for lack of memory. */
   isSkippingItems(): boolean
-  /** The minimum interval between rounds on a peer's link, in milliseconds; 0 unless metered. */
+  /**
+   * The minimum interval between two GC rounds that query this peer; 0 unless traffic on its link
+   * is metered.
+   */
   idleMs(peer: Peer): number
-  /** Called when another daemon's round reaches this one. */
+  /** Called when this daemon joins a GC round that another daemon started. */
   onOtherRound(): void
   /**
-   * Called when a round announces its participants, who form the new fence (`fence.ts`). `since`:
-   * the monotonic time when this daemon joined that round.
+   * Called when a GC round announces its participants, which from then on watch for links to any
+   * other daemon (`isolated-group.ts`). `since`: the monotonic time when this daemon joined the
+   * round.
    */
   onFence(round: string, members: readonly string[], since: number): void
 }
@@ -63,7 +69,10 @@ interface Round {
   id: string
   /** The peer from which the round arrived; absent on the daemon that started it. */
   parent: Peer | undefined
-  /** Whether the round skips a metered link if another round used it less than `idleMs` ago. */
+  /**
+   * Whether this GC round saves traffic by skipping peers on metered links that a recent round has
+   * already queried.
+   */
   sparesMetered: boolean
   /**
    * Monotonic times: the round's arrival, its deadline, and the deadline for children's reports.
@@ -71,9 +80,12 @@ interface Round {
   startedAt: number
   by: number
   reportsBy: number
-  /** The echo pass over the children; absent until this daemon has pulled its parent's changes. */
+  /**
+   * Collects the reports of the peers to which this daemon forwarded the GC round. Absent until
+   * this daemon has pulled its parent's changes.
+   */
   echo?: Echo
-  /** The children that take part. */
+  /** The peers that joined the GC round through this daemon, and whose items it has pulled. */
   children: Peer[]
   participants: Participant[]
   finish(participants: Participant[]): void
@@ -82,11 +94,14 @@ interface Round {
 export class Rounds {
   readonly #host: RoundsHost
   readonly #rounds = new Map<string, Round>()
-  /** The unfinished echoes, including those of rounds that were evicted from `#rounds`. */
+  /**
+   * The queries that still wait for reports from peers, even if their GC round was evicted from
+   * `#rounds`.
+   */
   readonly #running = new Set<Echo>()
-  /** When a round last used each link, monotonic. */
+  /** Monotonic time when a GC round last used each link. */
   readonly #usedAt = new WeakMap<Peer, number>()
-  /** When each leaf last began a round, monotonic. */
+  /** Monotonic time of the last GC round accepted from each leaf daemon, for rate limiting. */
   readonly #begunAt = new WeakMap<Peer, number>()
 
   constructor(host: RoundsHost) {
@@ -94,8 +109,8 @@ export class Rounds {
   }
 
   /**
-   * Starts a round as collector. `finish` receives the participants, this daemon first; or none if
-   * the store has failed.
+   * Starts a GC round from this daemon. `finish` receives the participants, this daemon first; or
+   * none if the store has failed.
    */
   begin(id: string, sparesMetered: boolean, finish: Round['finish']): void {
     this.#queryChildren(
@@ -103,7 +118,9 @@ export class Rounds {
     )
   }
 
-  /** False if the message is malformed. */
+  /**
+   * Joins a GC round at a peer's request, or declines. Returns false if the request is malformed.
+   */
   onRequest(peer: Peer, wire: LinkBodies['roundAsk']): boolean {
     if (wire.round.length !== ECHO_ID_BYTES) return false
     const id = toBinary(wire.round)
@@ -125,8 +142,8 @@ export class Rounds {
   }
 
   /**
-   * Rate-limits the rounds of a leaf. Each round takes memory on every replica of the map until it
-   * times out (N4 map-isolation).
+   * Limits how often a leaf daemon may start a GC round. Each round takes memory on every replica
+   * of the map until it times out (N4 map-isolation).
    */
   #admitLeafRound(leaf: Peer): boolean {
     const { mono } = this.#host.now()
@@ -142,8 +159,8 @@ export class Rounds {
       : wire.participants
     if (participants.length === 0) return round?.echo?.onReport(peer)
     round?.echo?.onReport(peer, (done) => {
-      // Pull only the child's items, not its removals: if the collector keeps a superseded TTL
-      // update, that only delays deletion.
+      // Pull the reporting peer's items, which include its TTL extensions. Its removals are not
+      // needed: keeping a TTL that the peer has replaced can only delay a deletion.
       this.#pullItems(peer, round.by, { itemsOnly: true }, (hasItems) => {
         if (hasItems) {
           round.children.push(peer)
@@ -156,8 +173,9 @@ export class Rounds {
   }
 
   /**
-   * Records a round's participants as the only daemons that can know new keys (`fence.ts`), and
-   * passes the list down the tree. `from` is the parent; the collector has none.
+   * Tells the participants of a GC round that they now form an `IsolatedGroup`: applies the list
+   * here, and forwards it down the round's spanning tree. `from` is the sender; undefined on the
+   * daemon that started the round.
    */
   propagateFence(id: string, members: string[], from?: Peer): void {
     const round = this.#rounds.get(id)
@@ -197,8 +215,9 @@ export class Rounds {
   }
 
   /**
-   * Whether the outcome of a pull is good enough for a collection round. A daemon at its memory
-   * limit may stay behind: it skips values, but accepts every TTL update (E11 collect-then-evict).
+   * Whether a pull has fetched all of a peer's TTL changes, which is what a GC round needs. A
+   * daemon at its memory limit qualifies without catching up fully, because it skips only values
+   * and still accepts every TTL change (E11 collect-then-evict).
    */
   #isCaughtUpEnoughForGc(outcome: ProofOutcome): boolean {
     if (outcome === 'behind') return this.#host.isSkippingItems()
@@ -251,8 +270,9 @@ export class Rounds {
   }
 
   /**
-   * Reports the round's participants. It reads the clock first and then waits for an fsync, so
-   * every write begun before the reported time is committed.
+   * Ends this daemon's part in a GC round, and reports itself and its subtree. The report includes
+   * this daemon's clock, read before an fsync barrier. So every local write begun before that clock
+   * reading is committed when the report is sent.
    */
   #finish(round: Round): void {
     const participants = [this.#host.self(), ...round.participants.splice(0)]
@@ -265,8 +285,9 @@ export class Rounds {
 }
 
 /**
- * Sanitizes the report of a leaf, which is not trusted. A leaf may report only for itself, and may
- * delay the next round only by the interval that it declared in its handshake (N4 map-isolation).
+ * Sanitizes the participant list from a leaf daemon, which is not trusted. Only the leaf's own
+ * entry is kept. Its `idleMs` postpones the next GC round, so it is capped at the value from the
+ * leaf's handshake (N4 map-isolation).
  */
 function sanitizeLeafReport(leaf: Peer, [own]: readonly Participant[]): Participant[] {
   if (own?.peer !== leaf.id) return []

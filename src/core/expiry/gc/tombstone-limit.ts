@@ -11,12 +11,13 @@ import type { Replica } from '../../map/replica.ts'
 import type { Now } from '../../now.ts'
 
 /**
- * Fractions of the map's capacity: the threshold above which a daemon deletes its own tombstones,
- * and the batch size.
+ * When counter tombstones take more than this fraction of the map's capacity, a daemon evicts those
+ * that cancel its own increments. It frees `BATCH_FRACTION` more than the excess, so that evictions
+ * come in batches.
  */
 const TOMBSTONE_SHARE = 0.1
 const STEP_SHARE = 0.01
-/** Rate-limits the warning under a steady load of resets. */
+/** The minimum interval between warnings that tombstones were evicted. */
 const LOG_EVERY_MS = 60 * 60_000
 
 export interface TombstoneLimitHost {
@@ -33,7 +34,8 @@ export class TombstoneLimit {
   readonly #host: TombstoneLimitHost
   #isRunning = false
   /**
-   * The tombstone bytes left after the last attempt. The next attempt waits until they have grown.
+   * The size of the tombstones that the last eviction left. The next eviction waits until they have
+   * grown.
    */
   #leftBytes = 0
   #loggedAt = { own: -Infinity, all: -Infinity }
@@ -42,7 +44,7 @@ export class TombstoneLimit {
     this.#host = host
   }
 
-  /** Runs after every event. Deletes this daemon's own tombstones if the threshold is exceeded. */
+  /** If tombstones take too much memory, evicts those that cancel this daemon's own increments. */
   afterEvents(): void {
     const { tombstones, memory } = this.#host.replica
     const [limit, step] = [TOMBSTONE_SHARE * memory.capacity, STEP_SHARE * memory.capacity]
@@ -59,10 +61,10 @@ export class TombstoneLimit {
   /** Deletes about `bytes` of tombstones. `done` receives the number deleted. */
   evictTombstones(bytes: number, whose: 'own' | 'all', done: (count: number) => void): void {
     const { replica } = this.#host
-    // Keep tombstones during the initial sync. Deleting a tombstone copies its reset into the
-    // counter's other items, which may not have arrived yet. A daemon at its memory limit deletes
-    // tombstones anyway, because it would never receive those items. Peers that have the items then
-    // rewrite the tombstone (K19 keep-needed-tombstone).
+    // Keep tombstones during the initial sync: increments that they cancel may still arrive, and
+    // would then count again. The exception is a daemon at its memory limit, which could not finish
+    // the sync otherwise. Peers that store those increments then write the tombstone again
+    // (K19 keep-needed-tombstone).
     const mayForget = this.#host.isComplete() || replica.memory.isSkippingItems
     if (replica.format === 1 || replica.tombstones.items === 0 || !mayForget) return done(0)
     this.#host.write(deleteOldestTombstonesCommand(bytes, whose), (count = 0) => {

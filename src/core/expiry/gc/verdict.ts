@@ -1,6 +1,6 @@
 /**
- * Decides which expired keys a garbage collection round may delete (E6 confirm-before-collect, E7
- * collection-fence, E8 quorum-and-hold).
+ * Decides which expired keys a GC round may delete (E6 confirm-before-collect, E7 collection-fence,
+ * E8 quorum-and-hold).
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -15,45 +15,48 @@ import { rulesOutUnseenTtlExtension } from './confirmations.ts'
 import type { Confirmation } from './confirmations.ts'
 
 /**
- * Garbage that waits for absent members is held only briefly once it exceeds this fraction of the
- * map's capacity.
+ * A fraction of the map's capacity. If garbage grows by this much, a GC round starts early. If this
+ * much garbage waits for absent members, the wait (`expiry.hold`) is cut short.
  */
 export const GARBAGE_SHARE = 0.1
 /** The fraction of its capacity that a full daemon tries to free. */
 export const FREED_SHARE = 0.05
 
 /**
- * How long a TTL update (expiry record) without values is kept while this replica lacks items. Its
- * values may still exist on peers.
+ * How long the record written by EXPIRE or PERSIST is kept if its key has no values here, while
+ * this replica is missing items. The values may still exist on peers.
  */
 const ORPHAN_RETRY_MS = 10 * 60_000
 
 export interface Candidate {
   generation: Generation
   /**
-   * When the TTL generation became garbage, in wall-clock milliseconds. That is its deadline or, if
-   * it has no values left, the timestamp of its latest TTL update.
+   * When the key generation (one lifetime of a key) became garbage, in wall-clock milliseconds.
+   * That is its deadline or, if it has no values left, the time of its latest EXPIRE or PERSIST.
    */
   since: number
 }
 
 export interface Attendance {
-  /** The participants of this round, without those whose clocks are far behind. */
+  /** The participants of this GC round, without those whose clocks are far behind. */
   present: readonly Participant[]
-  /** The latest confirmation of each member that has one, including those of earlier rounds. */
+  /**
+   * Each member's latest confirmation of which keys have expired, from this or an earlier GC round.
+   */
   confirmations: readonly Confirmation[]
   /**
-   * The number of expected members, including this daemon. Infinity if unknown members may exist,
-   * as after a restore from a backup.
+   * The number of members in the fleet, present or not, including this daemon. Infinity if unknown
+   * members may exist, as after a restore from a backup.
    */
   members: number
 }
 
 /**
- * Yields the garbage of a replica: expired TTL generations, and TTL updates without values.
+ * Yields the key generations (lifetimes of keys) that are garbage: those that have expired, and
+ * those of which only an expiry record (written by EXPIRE or PERSIST) is left.
  *
- * If the replica lacks items, the values of such an update may still exist on peers, which would
- * rewrite the update at once (E9 keep-last-record). In that case the update is kept for
+ * If the replica is missing items, the values for such a record may still exist on peers, which
+ * would rewrite the record at once (E9 keep-last-record). In that case the record is kept for
  * `ORPHAN_RETRY_MS`, or until its deadline passes.
  */
 export function* findGarbage(replica: Replica, wall: number): Generator<Candidate> {
@@ -81,9 +84,10 @@ export function withoutSlowClocks(
 }
 
 /**
- * Returns, for each participant's actor, the counter above which no absent member can know its dots
- * (E7 collection-fence). Undefined unless the participants are exactly the daemons of one intact
- * fence: a group that has had no outside connection since an earlier round.
+ * Returns each participating actor's highest counter at the time when the participants became an
+ * isolated group, with no link to any other daemon. No absent member can have seen a later dot
+ * (E7 collection-fence). Undefined unless the participants are exactly one such group, still
+ * isolated.
  */
 export function computeFence(present: readonly Participant[]): Map<string, number> | undefined {
   const rounds = new Set(present.map(({ fence }) => toBinary(fence)))
@@ -93,8 +97,8 @@ export function computeFence(present: readonly Participant[]): Map<string, numbe
 }
 
 /**
- * Selects the expired TTL generations to delete. `safe`: no member can have extended the TTL.
- * `forced`: only a quorum has confirmed, so an absent member may have extended it.
+ * Selects the expired key generations to delete. `safe`: no member can have extended the TTL.
+ * `forced`: only a quorum has confirmed the expiry, so an absent member may have extended the TTL.
  */
 export function selectDeletable(
   candidates: readonly Candidate[],
