@@ -5,58 +5,70 @@
  */
 import type { Dot } from './map/item.ts'
 
-/** The result of checking, by anti-entropy, that this replica has all changes of a peer. */
+/**
+ * The result of a catch-up check, which verifies by anti-entropy that this replica has all changes
+ * of a peer.
+ */
 export type ProofOutcome =
-  /** This replica has all of them. */
+  /** This replica has all of the peer's changes. */
   | 'has-all'
   /** Some of the peer's dots are still missing. */
   | 'behind'
-  /** The peer reports that it is holding back removals (R13 removal-guard). */
+  /**
+   * The mass-deletion guard is holding back removals that the peer has reported
+   * (R13 removal-guard).
+   */
   | 'held-removals'
-  /** A difference was found that one session could not repair. */
+  /** The replicas differ in a way that one anti-entropy session could not repair. */
   | 'unsettled'
   | 'late'
   | 'link-lost'
 
 /**
- * The sync state of one side relative to the other: a `ProofOutcome`, or a state that only a
- * convergence check reports.
+ * Whether one replica has all changes of another (`has-all`), and if not, why. It extends the
+ * results of a catch-up check with the failures that only a convergence check reports.
  */
 export type SyncState =
   | ProofOutcome
-  /** The peer has not answered yet. */
+  /** The peer has not responded yet. */
   | 'no-answer'
   | 'not-asked'
-  /** This side's store lost records, and has not recovered all of them yet (R8 loss-detection). */
+  /**
+   * The replica's store lost records, and has not recovered all of them yet (R8 loss-detection).
+   */
   | 'loss'
   | 'store-failed'
   | 'busy'
-  /** A read-only leaf has diverged from its member, and needs a resync (L8 reader-divergence). */
+  /**
+   * A read-only replica has diverged from its upstream, and needs a resync (L8 reader-divergence).
+   */
   | 'diverged'
   /** An unknown reason, sent by a newer release. */
   | 'other'
 
+/** Whether one replica has all changes of another, and how far it is behind. */
 export interface Side {
   standing: SyncState
-  /** The number of the other side's changes that this side lacks; absent while unknown. */
+  /** How many changes of the other replica are missing; absent while unknown. */
   lacking?: number
-  /** How long the oldest of those changes has been missing, by this side's clock. */
+  /** How long the oldest missing change has been missing, by the lagging replica's clock. */
   missingMs?: number
 }
 
 export interface PeerConvergence {
   peer: string
   name?: string
-  /** The state of this replica relative to the peer. */
+  /** Whether this replica has all changes of the peer. */
   here: Side
-  /** The state of the peer relative to this replica. */
+  /** Whether the peer has all changes of this replica. */
   there: Side
 }
 
 export interface Convergence {
   /**
    * Whether every change that this daemon or one of `peers` acknowledged before `asOf` has reached
-   * all of them: each has the value or a later one, and none has a removed value.
+   * all these daemons. Each has the written value or a later one, and none still has a removed
+   * value.
    */
   converged: boolean
   /** This daemon's wall-clock time when the check began. */
@@ -67,6 +79,7 @@ export interface Convergence {
   reason?: 'linked-meanwhile' | 'loss' | 'store-failed' | 'busy'
 }
 
+/** A daemon that has made a fleet-wide convergence check fail. */
 export interface Laggard {
   peer: string
   /** Empty while unknown. */
@@ -82,12 +95,15 @@ export interface FleetConvergence {
   durationMs: number
   /** The number of daemons that the result covers, including this one. */
   count: number
-  /** The peer ids of those daemons. Truncated to fit one response if shorter than `count`. */
+  /**
+   * The peer ids of the covered daemons. The list is truncated to fit one response, so it may be
+   * shorter than `count`.
+   */
   members: string[]
   laggards: Laggard[]
 }
 
-/** The sync state of a read-only leaf relative to the member that it replicates from. */
+/** Whether a read-only leaf has all changes of its upstream, the member that it replicates from. */
 export interface ReaderSyncState extends Side {
   peer: string
   /** Empty while unknown. */
@@ -96,8 +112,8 @@ export interface ReaderSyncState extends Side {
 
 export interface ReaderConvergence {
   /**
-   * Whether every reader that was linked when the check began has all changes that this member had
-   * at that time.
+   * Whether every read-only leaf that was linked when the check began has all changes that this
+   * daemon had at that time.
    */
   converged: boolean
   readers: ReaderSyncState[]
@@ -105,8 +121,8 @@ export interface ReaderConvergence {
 
 export interface ResyncResult {
   /**
-   * Only `resynced` has changed the replica. `no-member`: no member responded in time. `not-saved`:
-   * a disk write failed.
+   * Only `resynced` has changed the replica. `no-member`: no upstream responded in time.
+   * `member-incomplete`: the upstream is not fully synced itself. `not-saved`: a disk write failed.
    */
   outcome: 'resynced' | 'not-needed' | 'no-member' | 'member-incomplete' | 'not-saved' | 'busy'
   itemsDropped: number
@@ -120,7 +136,7 @@ export interface ResyncResult {
 /** A write whose replication a client waits for. */
 export interface Target {
   dots: readonly Dot[]
-  /** The dots that the write removed. */
+  /** The dots of the items that the write removed. */
   gone: readonly Dot[]
 }
 
@@ -128,7 +144,7 @@ export interface PeerFreshness {
   peer: string
   /**
    * Staleness bound: this replica has all changes that the peer had this long before the request.
-   * Absent if anti-entropy has not yet confirmed such a bound on this link.
+   * Absent until anti-entropy has confirmed a bound with this peer.
    */
   ageMs?: number
 }

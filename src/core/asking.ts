@@ -1,6 +1,6 @@
 /**
- * Requests from the shell (the I/O layer) to the core state machine. A request is an event with an
- * id, and its response is one effect with the same id.
+ * Requests from the I/O layer to the core state machine. A request is an event with an id, and its
+ * response is one effect with the same id.
  */
 import type { CoreEffect, CoreEvent } from './events.ts'
 

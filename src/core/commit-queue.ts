@@ -23,7 +23,7 @@ export class CommitQueue {
     return this.#current === undefined && this.#waiting.length > 0
   }
 
-  /** The change of the commit in progress. */
+  /** What the commit in progress will change in the replica; undefined between commits. */
   get change(): Change | undefined {
     return this.#current?.change
   }
@@ -46,8 +46,8 @@ export class CommitQueue {
   }
 
   /**
-   * Runs one batch of queued work on an empty change, followed by the work that `last` returns.
-   * Returns whether the commit needs an fsync.
+   * Begins a commit: runs one batch of queued work on the empty `change`, and then the work that
+   * `getFinalWork` returns. Returns whether the commit needs an fsync.
    */
   begin(change: Change, last: () => Work | undefined = () => undefined): boolean {
     const works = this.#takeBatch()

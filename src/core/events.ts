@@ -24,7 +24,7 @@ import type { Delta } from './map/delta.ts'
 import type { MapRole } from '../api/maps.ts'
 
 export type CoreEvent =
-  /** A timer that the shell set for `Engine.deadline` has fired. */
+  /** The timer that the caller set for the time returned by `Engine.deadline` has fired. */
   | { type: 'tick' }
   /** A list of puts and deletes, applied atomically. Response: `written`. */
   | { type: 'write'; id: number; mutations: LocalMutation[]; stream?: object | undefined }
@@ -66,14 +66,17 @@ export type CoreEvent =
    * `readerConvergence`.
    */
   | { type: 'readersConverged'; id: number; withinMs: number }
-  /** Resyncs this read-only leaf from its member (L8 reader-divergence). Response: `resynced`. */
+  /**
+   * Makes this read-only replica identical to its upstream again (L8 reader-divergence). Response:
+   * `resynced`.
+   */
   | { type: 'resync'; id: number; withinMs: number }
   /**
    * The response to the effect `dropping`: the file to which the items were saved, or undefined if
    * saving failed.
    */
   | { type: 'saved'; file: string | undefined }
-  /** Waits until `peers` peers have a write of this replica. Response: `confirmed`. */
+  /** Waits until a local write is on the disks of `peers` other daemons. Response: `confirmed`. */
   | { type: 'confirm'; id: number; target: Target; peers: number; withinMs: number }
   /** Waits until a write of another replica has arrived here. Response: `awaited`. */
   | { type: 'await'; id: number; target: Target; withinMs: number }
@@ -100,8 +103,8 @@ export type CoreEvent =
    */
   | { type: 'searched' }
   /**
-   * Marks this replica as the first, and so complete, copy of a named map (N1 map-creation).
-   * Response: `founded`, once that is durable.
+   * Marks this replica as the first copy of a newly created map, which needs no initial sync
+   * (N1 map-creation). Response: `founded`, once that mark is durable.
    */
   | { type: 'found'; id: number }
   /** Reports whether this daemon is the only remaining member. */
@@ -152,14 +155,14 @@ export type CoreEffect =
   | { type: 'dropping'; items: readonly Item[] }
   /** The peers that have the write on disk. */
   | { type: 'confirmed'; id: number; peers: string[] }
-  /** `missing`: how much of the write has not arrived here yet. */
+  /** `missing`: how many of the awaited write's dots and removals are not applied here yet. */
   | { type: 'awaited'; id: number; missing: number }
   | { type: 'freshness'; id: number; peers: PeerFreshness[] }
   | { type: 'drained'; id: number; result: DrainResult }
   | { type: 'founded'; id: number; isComplete: boolean }
   /**
    * A dot conflict (R14 dot-conflict): two items had the same dot, and `lost` was discarded. The
-   * shell must log it for operators.
+   * daemon must log the conflict for operators.
    */
   | { type: 'twin'; peer: string; kept: Item; lost: Item }
   /** This process must exit. */

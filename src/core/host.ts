@@ -12,7 +12,7 @@ export class EngineHost {
   readonly #counters = new Map<string, number>()
   #effects: CoreEffect[] = []
   #now: Now
-  /** Rate-limits log messages. Set only in a named map. */
+  /** Rate-limits log messages. Undefined for the map `default`, and on a read-only replica. */
   reportLimit: ReportLimit | undefined
 
   constructor(now: Now) {

@@ -1,6 +1,6 @@
 /**
- * The life-cycle hooks of the engine's components. `parts.ts` lists the components in the order in
- * which they are called.
+ * The life-cycle hooks of the engine's components. `components.ts` lists the components in the
+ * order in which they are called.
  */
 import type { Change } from './map/change.ts'
 import type { Now } from './now.ts'
@@ -13,6 +13,7 @@ import type { LinkMessage } from './wire/link.ts'
  */
 export type Dispatched = 'done' | 'malformed' | 'unknown'
 
+/** A component of the engine. It implements only the hooks that it needs. */
 export interface Part {
   /** Monotonic time when this component next needs `onTick` or `afterEvents`. */
   nextWakeupAt?(now: Now): number
@@ -37,7 +38,9 @@ export interface Part {
 /** Calls a hook on each component that implements it, in order of registration. */
 export class LifeCycle implements Required<Part> {
   readonly #parts: Part[] = []
-  /** These two hooks run after every batch of events, so they are looked up only once. */
+  /**
+   * `nextWakeupAt` and `afterEvents` run after every batch of events, so they are bound only once.
+   */
   readonly #wakeupHooks: ((now: Now) => number)[] = []
   readonly #afterEventsHooks: ((now: Now) => void)[] = []
 

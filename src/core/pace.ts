@@ -9,8 +9,8 @@ import type { EngineOptions } from './settings.ts'
 type Paced = Pick<EngineOptions, 'settings' | 'members'>
 
 /**
- * The interval is multiplied by `factor`, up to `msMax`. A configured interval above `msMax` is not
- * changed.
+ * In a map that leaf daemons write, a configured interval is multiplied by `factor`, but not beyond
+ * `msMax`. An interval that is configured above `msMax` stays as it is.
  */
 const COMPARE = { factor: 12, msMax: 60_000 }
 const COLLECT = { factor: 20, msMax: 10 * 60_000 }

@@ -54,7 +54,10 @@ export interface EngineParts {
   holdBack: HoldBack
   staging: Staging
   trust: Trust
-  /** Absent if there is a network key, which already identifies the map. */
+  /**
+   * The id that tells this map from unrelated ones. Absent if the fleet has a network key (its
+   * shared secret), whose cluster id serves that purpose.
+   */
   identity: MapIdentity | undefined
   writes: LocalWrites
   format: FormatSwitch
@@ -95,7 +98,7 @@ export function assembleEngineParts(
   const sender = new LinkSender(host.unsynced, emit)
   const shared = { options, policy, replica, peers, now, emit, submit, count, send: sender.send }
 
-  // The replica's own state, and the path of writes.
+  // Components that track the replica's own status, and apply local and gossiped writes.
   const clock = new ClockMonitor(settings.expiry.skew, hasPeers, now(), meta.clock)
   const isEmpty = replica.context.dots === 0
   const completeness = new CompletenessTracker(options, meta, isEmpty, now())
@@ -128,8 +131,8 @@ export function assembleEngineParts(
     waitsForMemory: (bytes) => collector.mustWaitForMemory(bytes),
     broadcast: (deltas) => broadcasts.add(deltas),
   })
-  // Persists the metadata with an fsync: once this daemon has announced its data format or its
-  // garbage collection high-water mark, peers rely on it.
+  // Persists the metadata with an fsync. Once this daemon has announced its data format or its
+  // garbage collection high-water mark, peers rely on that value.
   const store = (): void => shared.submit(syncBarrier(() => undefined))
   const format: FormatSwitch = new FormatSwitch(
     {
@@ -245,7 +248,7 @@ export function assembleEngineParts(
   })
   const expiredArrivals = new ExpiredArrivals(toBinary(options.peerHash), count, wasComplete)
 
-  // The metadata that every commit stores.
+  // Tracking of lost records, and the metadata record that is stored with every commit.
   const loss: LossTracker = new LossTracker(meta.lossAt, {
     replica,
     peers,

@@ -1,5 +1,6 @@
 /**
- * What a replica may do in its role. The parts test these properties, never the role itself.
+ * What a replica may do in its role. The engine's components test these properties, never the role
+ * itself.
  *
  * Rules: docs/internals/maps.md
  */
@@ -8,14 +9,14 @@ import type { EngineOptions } from './settings.ts'
 
 interface RolePolicy {
   /**
-   * Whether the replica creates no dots, neither for clients nor for its own maintenance
-   * (L6 no-reader-dots).
+   * Whether the replica never writes: neither for clients, nor for background work such as garbage
+   * collection (L6 no-reader-dots).
    */
   isReadOnly: boolean
   /**
-   * Whether the replica mirrors a single member, which may itself be behind. Such a replica
-   * initiates the first anti-entropy session. It relies on that member to confirm that it is fully
-   * synced, that it has applied writes in order, and that its clock is right.
+   * Whether the replica mirrors a single upstream daemon, which may itself be behind. Such a
+   * replica initiates the first anti-entropy session. It relies on its upstream to confirm that it
+   * is fully synced, that it has applied writes in order, and that its clock is right.
    */
   followsMember: boolean
   /**
@@ -24,17 +25,15 @@ interface RolePolicy {
    */
   forwardsGossip: boolean
   /**
-   * Whether the replica is a leaf with write access. It replicates both ways with its member, but
-   * has no other link and stores no member list.
+   * Whether the replica is on a leaf (a daemon with access to only some maps) that may write this
+   * map. It replicates both ways with one upstream daemon, has no other link, and stores no member
+   * list.
    */
   isWritingLeaf: boolean
 }
 
 export interface MapPolicy extends RolePolicy {
-  /**
-   * Whether this is a map other than `default`. The member list of such a map holds the daemons
-   * that may write it. Always false on a read-only leaf, which has no member list.
-   */
+  /** Whether this is a writable replica of a map other than `default`. */
   isNamedMap: boolean
 }
 

@@ -1,6 +1,6 @@
 /**
- * Rate-limits a named map's log lines and its entries in the conflicts file, because a leaf can
- * trigger both at will (N4 map-isolation). The counters still count every occurrence.
+ * Rate-limits a map's log lines and its entries in the conflicts file, because an untrusted leaf
+ * daemon can trigger both at will (N4 map-isolation). The counters still count every occurrence.
  *
  * Rules: docs/internals/maps.md#writers
  */
@@ -16,7 +16,7 @@ export class ReportLimit {
   readonly #memory: MemoryBound
   readonly #lines = new Map<string, number>()
   #twinBytes = 0
-  /** Monotonic time. */
+  /** Monotonic time when the current rate-limit period ends. */
   #periodEndsAt = -Infinity
 
   constructor(memory: MemoryBound) {

@@ -4,10 +4,12 @@ import type { Format, Hash } from './map/item.ts'
 import type { MemberList } from './members/member-list.ts'
 import type { RepairSizes } from './anti-entropy/sizes.ts'
 
-/** The default of `expiry.hold`. */
+/**
+ * By default, how long an expired key is kept while a member that may have extended it is absent.
+ */
 export const EXPIRY_HOLD_MS = 24 * 60 * 60_000
 
-/** The default of `order.wait`. */
+/** By default, how long a gossiped write waits for its predecessors. */
 export const ORDER_WAIT_MS = 10_000
 
 /**
@@ -32,7 +34,7 @@ export interface CoreSettings {
     windowBytes: number
     /** The limit of concurrent sessions as responder. Further peers get "busy". */
     sessionsMax: number
-    /** The rate limit for all pull responses together. */
+    /** The total rate, in bytes per second, at which this daemon sends data to peers that pull. */
     bytesPerSecond: number
     /**
      * The mass-deletion limit: how many keys may lose items per hour on one peer's unverified
@@ -59,8 +61,8 @@ export interface CoreSettings {
     /** The tolerated clock skew within the fleet. */
     skew: number
     /**
-     * The grace period before an expired item of data format 1 is removed. Also, if expired keys
-     * that wait for absent members take too much memory, `hold` is capped at `skew + grace`.
+     * How long an expired item of data format 1 is kept, in addition to `skew`. This setting also
+     * shortens `hold` to `skew + grace` while expired keys take too much memory.
      */
     grace: number
     /**
@@ -69,11 +71,12 @@ export interface CoreSettings {
      */
     hold?: number
     /**
-     * Which expired keys a daemon at its memory limit evicts without waiting for absent members:
-     * those that it created (`own`, the default), or `all`.
+     * Normally an expired key is kept while a member is absent, because that member may have
+     * extended its TTL. At its memory limit, a daemon evicts such keys anyway: those that it
+     * created (`own`, the default), or `all`.
      */
     evict?: 'own' | 'all'
-    /** A put with a TTL gets a fixed TTL if its key has one of these prefixes. */
+    /** If a put's key has one of these prefixes, the put's TTL cannot be changed later. */
     fixedPrefixes?: readonly string[]
     purgeInterval: number
   }
@@ -110,8 +113,8 @@ export interface EngineOptions {
   peerId: string
   name: string
   /**
-   * The start nonce of this process: at least 8 bytes, beginning with the start time. Default:
-   * random bytes.
+   * Tells this process from others with the same peer id, such as one started from a copied data
+   * directory. At least 8 bytes, beginning with the start time. Default: random bytes.
    */
   nonce?: Uint8Array
   /** The version of hearsay that is announced to peers. */
@@ -120,31 +123,39 @@ export interface EngineOptions {
   hasPeers: boolean
   /** Whether this daemon is configured as the first of its fleet. */
   first: boolean
-  /** Whether the engine will get the event `searched` when peer discovery has finished. */
+  /**
+   * Whether the caller runs peer discovery at startup, and reports to the engine when it is over.
+   */
   searches?: boolean
   /**
-   * True if there is no network key. The map then needs an identity to distinguish it from other
-   * maps (`map-identity.ts`).
+   * True if the fleet has no network key (shared secret), and so no cluster id of its own. The map
+   * then gets a random id, so that unrelated maps refuse to merge (`map-identity.ts`).
    */
   keyless?: boolean
-  /** The member list to exchange with peers. After changing it, the shell sends a `tick`. */
+  /**
+   * The member list to exchange with peers. After changing the list, the caller must send a `tick`.
+   */
   members?: MemberList
-  /** The highest format that this daemon offers. Default: 1. Switching formats needs `members`. */
+  /**
+   * The highest data format that this daemon is ready to switch to. Default: 1. Switching also
+   * needs `members`.
+   */
   formatMax?: Format
   /**
-   * Whether format 2 is final, regardless of the formats that members offer
-   * (L3 leaf-prerequisites). When this becomes true, the shell sends a `tick`.
+   * Whether the replica must stay in data format 2, even if some member supports only data format 1
+   * (L3 leaf-prerequisites). When this becomes true, the caller must send a `tick`.
    */
   isFormatFinal?: () => boolean
   /**
-   * Whether this daemon bootstraps a new fleet together with others. The event `searched` then
-   * means that they have met.
+   * Whether this daemon bootstraps a new fleet together with others. Peer discovery is then over
+   * only when the expected number of daemons have connected.
    */
   expectsFleet?: boolean
   /** Inbound peers beyond this number are rejected. */
   peersMax?: number
   /**
-   * Whether peers are asked to compare digests no more often than this daemon's `repair.interval`.
+   * Whether this daemon is on a metered connection. It then asks its peers to wait at least its own
+   * `repair.interval` between digest comparisons.
    */
   metered?: boolean
   /** When the store was last restored from a backup, in wall-clock milliseconds. */
@@ -152,8 +163,8 @@ export interface EngineOptions {
 }
 
 /**
- * Returns the options for a named map (any map but `default`). Such a map starts in format 2. Its
- * first replica counts as complete only after the event `found` marks it as the founder
+ * Overrides the options for a map other than `default`. Such a map always uses data format 2. No
+ * replica of it skips the initial sync, unless an operator has created the map there
  * (N1 map-creation).
  */
 export function withNamedMapOptions<T extends Partial<EngineOptions>>(options: T): T {
@@ -162,8 +173,8 @@ export function withNamedMapOptions<T extends Partial<EngineOptions>>(options: T
 }
 
 /**
- * Returns the options for a reader. It uses format 2, has no member list, and becomes complete only
- * when a member confirms it.
+ * Overrides the options for a read-only replica. Such a replica always uses data format 2, has no
+ * member list, and counts as fully synced only when its upstream confirms that.
  */
 export function readerOptions(given: EngineOptions): EngineOptions {
   const options = withNamedMapOptions(given)

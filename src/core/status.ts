@@ -1,5 +1,6 @@
 /**
- * Status snapshots for the shell. They are copies, so no caller can see the engine's live state.
+ * Status snapshots for the engine's caller. They are copies, so no caller can see the engine's live
+ * state.
  */
 import type { ActorId } from './dots/bytes.ts'
 import type { Context } from './dots/context.ts'
@@ -44,11 +45,12 @@ export interface CoreStatus {
    */
   order: OrderStatus & { waitingWrites: number; waitingBytes: number }
   /**
-   * The wall-clock time when a loss of records was detected; 0 if there is none left to recover.
+   * Wall-clock time when the store was found to have lost records; 0 if it has lost none, or has
+   * recovered them.
    */
   lossAt: number
   rolledBack: RolledBack | undefined
-  /** Present on a read-only leaf that has diverged from its member (L8 reader-divergence). */
+  /** Present if this read-only replica has diverged from its upstream (L8 reader-divergence). */
   divergence?: DivergenceState
   doubts: Doubts
   counters: Record<string, number>
@@ -74,15 +76,15 @@ export interface PeerState {
   lastReceipt: RepairResult | undefined
 }
 
-/** A linked reader, as described by its hello and its latest digest. */
+/** A linked read-only leaf, as described by its hello and its latest digest. */
 export interface ReaderState {
   peer: string
-  /** Empty until the reader's hello has arrived. */
+  /** Empty until the leaf's hello has arrived. */
   name: string
   release: string | undefined
   /** The wall-clock time of the latest digest. */
   comparedAt: number | undefined
-  /** How many dots the reader was behind at that time. */
+  /** How many dots the leaf was behind at its latest digest. */
   dotsBehind: number | undefined
   isDiverged: boolean
 }

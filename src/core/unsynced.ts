@@ -1,7 +1,8 @@
 /**
  * Tracks commits that are visible to reads but not yet fsynced (R18 sync-before-send). They contain
- * only gossip, which is durable at its writer. The next synced commit makes them durable. One is
- * requested when they exceed an age or size limit, or when an outgoing message waits for them.
+ * only gossip, which is durable at its writer. The next synced commit makes them durable. Such a
+ * commit is requested when they exceed an age or size limit, or when an outgoing message waits for
+ * them.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

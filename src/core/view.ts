@@ -82,7 +82,7 @@ export class EngineView {
     return this.#parts.links.readers.states()
   }
 
-  /** Present on a read-only leaf that has diverged from its member (L8 reader-divergence). */
+  /** Present if this read-only replica has diverged from its upstream (L8 reader-divergence). */
   get divergence(): CoreStatus['divergence'] {
     return this.#parts.reader?.divergence.state()
   }
@@ -92,10 +92,12 @@ export class EngineView {
     return this.#parts.links.dotsLost()
   }
 
+  /** Present if the store was found to be reverted to an earlier state, such as a backup. */
   get rolledBack(): CoreStatus['rolledBack'] {
     return this.#parts.sessions.rollback.detectedRollback
   }
 
+  /** For each remote writer, how many of its values had already expired when they arrived. */
   expiredArrivals(): ExpiredArrival[] {
     return this.#parts.expiredArrivals.all()
   }
@@ -109,8 +111,8 @@ export class EngineView {
   }
 
   /**
-   * The completeness as of `now`, not of the latest event: a partitioned replica may get no event
-   * for a long time.
+   * Whether this replica is fully synced. The result is computed for `now`, not for the time of the
+   * latest event, because a partitioned replica may get no event for a long time.
    */
   completeness(now: Now): Completeness {
     return this.#parts.links.completeness(now)
@@ -125,7 +127,10 @@ export class EngineView {
     return this.#parts.clock.state(now)
   }
 
-  /** Why the clock may be wrong, for a client that has just set an expiry. */
+  /**
+   * Returns a warning if there is evidence that the local clock is wrong. It is meant for a client
+   * that has just set a TTL.
+   */
   clockObjection(now: Now): string | undefined {
     return this.#parts.clock.skewWarning(now)
   }
@@ -141,12 +146,14 @@ export class EngineView {
     return this.#parts.trust.suspectReportCounts()
   }
 
-  /** Up to `most` keys whose removal is held back, oldest first. */
+  /** Up to `maxKeys` keys whose removal the mass-deletion guard is holding back, oldest first. */
   removalsHeld(most: number): HeldBackKey[] {
     return this.#parts.trust.heldBackKeys(most).map((one) => ({ ...one, items: [...one.items] }))
   }
 
-  /** Counts the stored items that have expired, and the TTL records that are no longer needed. */
+  /**
+   * Counts the stored items that have expired, and the expiry records that are no longer needed.
+   */
   itemsExpired(wall: number): number {
     const { replica } = this.#parts
     const ofFormat1 = replica.sum(boundAt(1, 0), boundAt(1, Math.floor(wall) + 1)).count
@@ -158,7 +165,10 @@ export class EngineView {
     return this.#parts.collector.state(wall)
   }
 
-  /** Wall-clock time when a loss of records was detected; 0 if there is none, or it is repaired. */
+  /**
+   * Wall-clock time when the store was found to have lost records; 0 if it has lost none, or has
+   * recovered them.
+   */
   get lossAt(): number {
     return this.#parts.loss.detectedAt
   }
@@ -168,6 +178,7 @@ export class EngineView {
     return this.#parts.own.meta
   }
 
+  /** The error message of the commit that has failed; undefined while the store works. */
   get storeFailed(): string | undefined {
     return this.#host.commits.failure
   }
@@ -203,7 +214,10 @@ export class EngineView {
     return { state: replica.changes.state, expiredBefore }
   }
 
-  /** A batch of the changes since a position; undefined if the change log does not cover it. */
+  /**
+   * The next batch of keys that have changed since a watcher's position. Undefined if the change
+   * log does not reach back that far.
+   */
   missedSince(position: WatchPosition): Missed | undefined {
     return findMissedKeys(
       this.#parts.replica,

@@ -6,12 +6,12 @@
  * reached all of them (each has its item or a later one), and none of them has an item that one of
  * them had removed before T.
  *
- * 1. *Gather.* This replica proves that it has all changes of each peer, in a session that began
+ * 1. *Gather phase.* This replica catches up with each peer, in an anti-entropy session that began
  *    after T (`anti-entropy/session.ts`). It then has every change that any of them had at T,
  *    including removals. A synced commit makes that durable.
- * 2. *Spread.* Only then is each peer asked (`convergeAsk`) to prove that it has all changes of
- *    this replica, in a session that begins after that request. The peer confirms once its proof is
- *    durable, or responds with the reason for the failure.
+ * 2. *Spread phase.* Only then is each peer asked (`convergeAsk`) to catch up with this replica, in
+ *    a session that begins after that request. The peer confirms once it has all changes on disk,
+ *    or responds with the reason for the failure.
  *
  * The check succeeds if all peers confirm, no link was lost or opened meanwhile, and no store has
  * an unrepaired loss. Any doubt fails it: the caller soon retries a false negative, but acts on a
@@ -29,19 +29,23 @@ import type { LinkBodies, LinkType } from '../wire/link.ts'
 import { syncBarrier } from '../work.ts'
 import type { Work } from '../work.ts'
 
-/** The limit of concurrent operator requests. They are cheap, because they share sessions. */
+/**
+ * The maximum number of concurrent convergence checks. A check is cheap, because concurrent checks
+ * use the same anti-entropy sessions.
+ */
 export const QUERIES_MAX = 64
-/** The limit of pending convergence requests per peer. Further requests get `busy`. */
+/** The maximum number of pending catch-up checks per peer. Further requests get `busy`. */
 const PROOFS_MAX = 64
 /** The maximum timeout of a check. */
 export const WITHIN_MS_MAX = 60_000
 /**
- * The fraction of the timeout for gathering. If gathering times out, the peers are still asked, to
- * learn which of them are behind.
+ * The fraction of a check's timeout in which this replica must catch up with its peers. If that
+ * times out, the peers are still queried, to learn which of them are behind.
  */
 const GATHER_FRACTION = 0.5
 /**
- * A peer's timeout, as a fraction of the time left after gathering. The rest is for its response.
+ * The fraction of a check's remaining time that a peer gets to catch up with this replica. The rest
+ * is a margin in which the peer's response can arrive.
  */
 export const ANSWER_PART = 0.8
 
@@ -63,11 +67,12 @@ export interface ConvergeHost {
   peers: ReadonlyMap<string, Peer>
   proofs: Proofs
   now(): Now
-  /** Whether the store has lost records that are not all recovered yet. */
+  /** Whether the store has lost records, and is still recovering them from peers. */
   hasLoss(): boolean
   /**
-   * On a read-only leaf: whether its replica is identical to its member's, which is stricter than
-   * having all of the member's changes (L8 reader-divergence). Undefined on other daemons.
+   * On a read-only replica, `has-all` if it is identical to its upstream, or else the reason why
+   * not. That is stricter than having all of the upstream's changes (L8 reader-divergence).
+   * Undefined on writable replicas.
    */
   standingOfReader(): SyncState | undefined
   emit(effect: CoreEffect): void
@@ -75,9 +80,12 @@ export interface ConvergeHost {
   send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
 }
 
+/** The results of one check for one peer. Each is undefined while it is pending. */
 interface Row {
   peer: Peer
+  /** Whether this replica has all changes of the peer. */
   here: Side | undefined
+  /** Whether the peer has all changes of this replica. */
   there: Side | undefined
 }
 
@@ -85,8 +93,9 @@ interface Query {
   id: number
   asOf: number
   startedAt: number
-  /** The monotonic deadlines of the gather phase and of the whole check. */
+  /** Monotonic time by which this replica must have caught up with its peers. */
   gatherBy: number
+  /** Monotonic time when the whole check times out. */
   by: number
   rows: Row[]
   spreading: boolean
@@ -101,7 +110,7 @@ export class Converge {
     this.#host = host
   }
 
-  // The initiator's side.
+  // Checks that this daemon starts.
 
   startCheck(id: number, withinMs: number): void {
     const { mono, wall } = this.#host.now()
@@ -141,13 +150,16 @@ export class Converge {
     })
   }
 
-  /** A peer is asked even if gathering failed, to learn which peers are behind. */
+  /**
+   * Asks a peer to catch up with this replica. The request is sent even if this replica has failed
+   * to catch up itself, so that the result names the peers that are behind.
+   */
   #queryPeer(query: Query, index: number, row: Row): void {
     if (row.there !== undefined || this.#host.peers.get(row.peer.id) !== row.peer) return
     if (row.peer.hello === undefined) return
     const standing = this.#host.standingOfReader()
     if (standing !== undefined) {
-      // A member never pulls from a read-only leaf, so do not ask it to catch up with this leaf.
+      // An upstream never pulls from a read-only replica, so do not ask it to catch up.
       row.there = { standing }
       return
     }
@@ -214,7 +226,7 @@ export class Converge {
     }
   }
 
-  // The responder's side.
+  // Checks that peers start.
 
   onRequest(peer: Peer, { id, withinMs }: LinkBodies['convergeAsk']): void {
     if (peer.proofs.length >= PROOFS_MAX) return this.#reply(peer, id, 'busy')
@@ -278,7 +290,7 @@ export class Converge {
   }
 }
 
-/** A 32-bit request id for the wire, distinct for each peer of a query. */
+/** A 32-bit request id for the wire, distinct for each peer of a check. */
 function wireRequestId(query: number, index: number): number {
   return (query * 65_537 + index) >>> 0
 }

@@ -2,9 +2,9 @@
  * Drain: before a daemon stops, another daemon must have stored the changes that only this one has,
  * because its disk may be discarded.
  *
- * The daemon sends `stopping`, and asks its running peers to prove that they have all its changes
- * (`convergeAsk`, which every release supports). If all its peers are stopping too, it asks each of
- * those instead.
+ * The daemon sends `stopping`, and asks its running peers to confirm that they have all its changes
+ * (`convergeAsk`, which every release supports). If all its peers are stopping too, it asks those
+ * stopping peers instead.
  *
  * One confirmation preserves the data, but the confirming peer may reach the others only through
  * this daemon, as a spoke does through its hub. So the daemon also waits for each responsive
@@ -27,16 +27,18 @@ import type { ConvergeHost } from './converge.ts'
 /** The retry delay for a peer that has not confirmed. */
 const RETRY_MS = 250
 /**
- * How long to wait for a peer that was in sync at the last digest comparison, before its silence
- * counts as a confirmation. The wait lets it announce that it is stopping too.
+ * If a peer's last digest showed that it has all local changes, the drain relies on that digest
+ * after this delay, without a response. The delay lets the peer announce that it is stopping too.
  */
 const SILENT_PEER_MS = 500
 /**
- * A peer's timeout, as a fraction of the remaining time. A negative response must arrive before the
- * deadline, because it says how many changes the peer lacks.
+ * The fraction of the drain's remaining time that a peer gets to catch up. A peer that fails must
+ * still be able to respond in time, because its response says how many changes it lacks.
  */
 const ANSWER_TIME_SHARE = 0.9
-/** Request ids count down from here, to avoid those of `converge.ts`, which count up from 0. */
+/**
+ * Request ids count down from here, to avoid those of convergence checks, which count up from 0.
+ */
 const FIRST_ID = 0xffff_ffff
 
 export interface DrainHost extends ConvergeHost {
@@ -44,6 +46,7 @@ export interface DrainHost extends ConvergeHost {
   isNew(): boolean
 }
 
+/** A request that a peer confirm that it has all changes of this replica. */
 interface Ask {
   id: number
   /** This replica's dot count when the request was sent. */
@@ -56,18 +59,24 @@ interface Ask {
 interface Run {
   id: number
   /**
-   * Whether this daemon is leaving the fleet for good. If so, each confirmation needs an explicit
-   * response, the only evidence that the peer knows of the departure.
+   * Whether this daemon is leaving the fleet for good. If so, equal digests are not enough to
+   * finish the drain: only a peer's response shows that it has heard of the departure.
    */
   leaves: boolean
-  /** Monotonic time after which an unresponsive peer that was in sync counts as confirmed. */
+  /**
+   * Monotonic time after which a peer whose last digest matched is assumed to have all local
+   * changes, even without a response. Infinity once that time has passed.
+   */
   silentAt: number
   /** The deadline of the drain, in monotonic time. */
   by: number
   asks: Map<Peer, Ask>
-  /** The peers that have confirmed, and this replica's dot count at that time. */
+  /**
+   * The peers that have confirmed that they have all local changes, and the dot count that their
+   * confirmations cover. Undefined until enough peers have confirmed.
+   */
   stored: { outcome: 'stored' | 'exchanged'; peers: string[]; dots: number } | undefined
-  /** Whether this daemon has announced that it has drained. */
+  /** Whether this daemon has told its peers that its changes are safely handed over. */
   isDrained: boolean
 }
 
@@ -75,11 +84,14 @@ export class Drain {
   readonly #host: DrainHost
   #run: Run | undefined
   /**
-   * How many of this replica's dots are known to be on a peer that stays in the fleet: the highest
-   * dot count at which their digests matched since this daemon started.
+   * A lower bound on how many local dots are also on a peer that stays in the fleet. It is the
+   * highest dot count at which this replica's digest has matched such a peer's.
    */
   #sharedDots = 0
-  /** Whether this replica started empty, and all its peers so far are still running and linked. */
+  /**
+   * Whether every peer from which this replica may have copied data is still linked and running.
+   * False if the replica already had data at startup.
+   */
   #hasAllSources: boolean
   #nextId = FIRST_ID
 
@@ -104,7 +116,6 @@ export class Drain {
     this.afterEvents()
   }
 
-  /** Called when a peer's hello has arrived. */
   onPeerHello(peer: Peer): void {
     this.#sendStopping(peer)
     this.afterEvents()
@@ -124,7 +135,8 @@ export class Drain {
     peer.stopping = drained ? 'drained' : 'draining'
     const run = this.#run
     if (run !== undefined && isNews && this.#runningPeers().length > 0) {
-      // The peer may rely on this daemon to pass on its changes. Discard older confirmations.
+      // The stopping peer may rely on this daemon to pass its changes on to a running peer. So
+      // confirmations that predate the latest local changes no longer count.
       const { dots } = this.#host.replica.context
       for (const [other, ask] of run.asks) if (ask.dots !== dots) run.asks.delete(other)
       if (run.stored?.dots !== dots) run.stored = undefined
@@ -180,8 +192,8 @@ export class Drain {
   }
 
   /**
-   * Whether this replica is still in its initial sync, and has only data that its peers have too.
-   * Verifying that a peer has all its changes would then take as long as the sync.
+   * Whether this replica is still in its initial sync, and has only data copied from peers that are
+   * still running. The drain then skips the peers' catch-up, which would take as long as that sync.
    */
   #isInInitialSyncWithNoUniqueData(): boolean {
     return this.#hasAllSources && this.#host.isNew()
@@ -255,7 +267,10 @@ export class Drain {
   }
 }
 
-/** The dot count at the last comparison if the digests were equal, otherwise 0. */
+/**
+ * How many of this replica's dots the last digest comparison showed the peer to have: all dots at
+ * that time if the digests were equal, otherwise 0.
+ */
 function dotCountIfDigestsMatched({ lastDigest, dots }: Peer): number {
   return lastDigest?.agreed === true ? (dots?.seen ?? 0) : 0
 }

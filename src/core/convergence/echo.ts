@@ -6,15 +6,18 @@
  * the request to its other peers. To a duplicate it responds at once that it is not a child. When
  * all its peers have reported, it reports to its parent.
  *
- * An `Echo` is one daemon's state in one such pass. It finishes exactly once, even if peers fail.
- * Its callers, `fleet-converge.ts` and `expiry/gc/round.ts`, send and receive the messages, and
- * detect duplicate requests.
+ * An `EchoWave` is one daemon's state in one run of the algorithm. It finishes exactly once, even
+ * if peers fail. Its callers, `fleet-convergence-check.ts` and `expiry/gc/round.ts`, send and
+ * receive the messages, and detect duplicate requests.
  */
 import type { Peer } from '../peers/peer.ts'
 
 /** The length of a random request id. */
 export const ECHO_ID_BYTES = 8
-/** How many requests each caller remembers, including finished ones. */
+/**
+ * The maximum number of echo waves, running or finished, that one protocol (the convergence check
+ * or garbage collection) remembers.
+ */
 export const ECHOES_MAX = 64
 
 export interface EchoCallbacks {
@@ -40,7 +43,7 @@ export class Echo {
   #folding = 0
   #state: 'new' | 'running' | 'finished' = 'new'
 
-  /** @param reportsBy monotonic time when silent peers are abandoned */
+  /** @param reportDeadlineAt monotonic time when peers that have not reported are abandoned */
   constructor(reportsBy: number, steps: EchoCallbacks) {
     this.#reportsBy = reportsBy
     this.#steps = steps
@@ -60,8 +63,8 @@ export class Echo {
   }
 
   /**
-   * Handles a report; ignores duplicates and peers that are not awaited. `fold` is omitted if the
-   * peer is not a child.
+   * Handles a peer's response to the flooded request, unless it is a duplicate or was never
+   * requested. The caller passes `merge` only if the peer is its child in the spanning tree.
    */
   onReport(peer: Peer, fold: Fold = (done) => done()): void {
     if (!this.#awaited.delete(peer)) return

@@ -1,16 +1,16 @@
 /**
- * The fleet-wide convergence check: the check of `converge.ts`, extended to daemons without a
- * direct link. It takes two passes of the echo algorithm (`echo.ts`):
+ * The fleet-wide convergence check: the check of `peer-convergence-check.ts`, extended to daemons
+ * without a direct link. It has two phases, each a run of the echo algorithm (`echo.ts`):
  *
- * 1. *Gather*, over all links. Each daemon proves that it has all changes of its children, makes
- *    them durable, and reports `gathered`. In the end the root has every change that any daemon had
- *    when the request reached it.
- * 2. *Spread*, over the spanning tree of the first pass. Each child proves that it has all changes
- *    of its parent, and only then asks its own children. It reports `done`, with the members and
- *    the laggards of its subtree.
+ * 1. *Gather*, over all links. Each daemon catches up with its children, makes their changes
+ *    durable, and reports `gathered`. In the end the root has every change that any daemon had when
+ *    the request reached it.
+ * 2. *Spread*, over the spanning tree of the first phase. Each child catches up with its parent,
+ *    and only then asks its own children. It reports `done`, with the members and the laggards of
+ *    its subtree.
  *
- * Any doubt marks a daemon as a laggard, and fails the check: a missing report, a failed proof, a
- * link that was lost or opened meanwhile, or a store that has lost records.
+ * Any doubt marks a daemon as a laggard, and fails the check: a missing report, a failed catch-up
+ * check, a link that was lost or opened meanwhile, or a store that has lost records.
  *
  * Messages: `tourAsk` and `tourSpread` go down the tree, `tourReport` goes up. Their field `tour`
  * is the request id.
@@ -30,14 +30,17 @@ import { syncBarrier } from '../work.ts'
 const LISTED_MEMBERS_MAX = 1024
 const LAGGARDS_MAX = 128
 const TEXT_MAX = 256
-/**
- * The fraction of the timeout for the gather pass, and the fraction that each level of the tree
- * passes on to its children.
- */
+/** The fraction of the timeout for the first phase, in which the root collects all changes. */
 const GATHER_FRACTION = 0.5
+/** The fraction of its remaining time that a daemon grants its children in the spanning tree. */
 const LEVEL_FRACTION = 0.85
 
-/** The kinds of report. `already`: the sender has another parent. */
+/**
+ * What a `tourReport` tells the daemon that sent the request:
+ * - `already`: the sender got the request from another daemon first, so it is not a child.
+ * - `gathered`: the sender has all changes of its subtree.
+ * - `done`: the sender's subtree has finished, and the report carries its result.
+ */
 const STEP = { already: 1, gathered: 2, done: 3 } as const
 
 export interface FleetConvergenceCheckHost extends ConvergeHost {
@@ -47,21 +50,23 @@ export interface FleetConvergenceCheckHost extends ConvergeHost {
 
 interface Question {
   id: string
-  /** The peer from which the request arrived first; absent at the root. */
+  /** The peer from which the request arrived first; absent on the daemon that started the check. */
   parent: Peer | undefined
-  /** Only at the root. */
+  /** The client's request; present only on the daemon that started the check. */
   client: { id: number; asOf: number; startedAt: number } | undefined
-  /** The monotonic deadlines of the gather pass and of the whole check. */
+  /** Monotonic time by which this daemon must have collected the changes of its subtree. */
   gatherBy: number
+  /** Monotonic time when the whole check times out. */
   by: number
-  /** The echo state of the gather pass and of the spread pass; each is absent until it begins. */
+  /** The first phase, in which changes flow up the spanning tree. Absent until it begins. */
   gather?: Echo
+  /** The second phase, in which changes flow down the spanning tree. Absent until it begins. */
   spread?: Echo
-  /** The parent has sent `tourSpread`. */
+  /** Whether this daemon's parent in the spanning tree has asked it to start the second phase. */
   isSpreadAsked: boolean
   /** The peers that were linked when the request arrived. */
   linked: Set<Peer>
-  /** Children that have reported `gathered`, and wait for the second pass. */
+  /** The children in the spanning tree that have finished the first phase, and await the second. */
   children: Set<Peer>
   /** The result for this daemon's subtree. */
   count: number
@@ -72,8 +77,8 @@ interface Question {
 export class FleetConvergenceCheck {
   readonly #host: FleetConvergenceCheckHost
   /**
-   * By request id. Except at the root, an entry stays until its deadline, so that a late duplicate
-   * does not restart the check.
+   * The checks in which this daemon takes part, by request id. A check that another daemon started
+   * stays until its deadline, so that a late duplicate request does not restart it.
    */
   readonly #questions = new Map<string, Question>()
 
@@ -96,14 +101,14 @@ export class FleetConvergenceCheck {
     this.#end(question)
   }
 
-  // Messages.
+  // Messages from peers.
 
-  /** False if the message is malformed. */
+  /** Joins a check that another daemon has started. Returns false if the message is malformed. */
   onRequest(peer: Peer, wire: LinkBodies['tourAsk']): boolean {
     if (wire.tour.length !== ECHO_ID_BYTES) return false
     const id = toBinary(wire.tour)
     if (this.#questions.has(id)) this.#reportToParent(peer, id, STEP.already)
-    // At the limit the request is dropped. The parent counts a missing report as a failure.
+    // If too many checks are running, drop the request. The missing report then fails the check.
     else if (this.#makeRoomForCheck()) {
       const withinMs = Math.min(wire.withinMs, WITHIN_MS_MAX)
       const gatherMs = Math.min(wire.gatherMs, withinMs)
@@ -132,6 +137,7 @@ export class FleetConvergenceCheck {
     }
   }
 
+  /** Catches up with the parent in the spanning tree, and then asks the children to do the same. */
   onSpreadRequest(peer: Peer, wire: LinkBodies['tourSpread']): void {
     const question = this.#questions.get(toBinary(wire.tour))
     if (question?.parent !== peer || question.gather?.isFinished !== true) return
@@ -175,11 +181,11 @@ export class FleetConvergenceCheck {
     return deadline
   }
 
-  // The two passes.
+  // Starting a check, running its two phases, and finishing it.
 
   /**
-   * Evicts the oldest finished request if the table is full, since reads with a staleness bound may
-   * start many checks per second. Returns whether there is room.
+   * Returns whether there is room for another check, after evicting the oldest finished one if
+   * needed. Eviction matters because each read with a fleet-wide staleness bound may start a check.
    */
   #makeRoomForCheck(): boolean {
     if (this.#questions.size < ECHOES_MAX) return true
@@ -259,8 +265,8 @@ export class FleetConvergenceCheck {
   }
 
   /**
-   * Waits for proof that this replica has all of the peer's changes. If the proof fails, this
-   * daemon is reported as lagging.
+   * Runs anti-entropy until this replica has all of the peer's changes. If that fails, this daemon
+   * is reported as lagging.
    */
   #confirmCaughtUpWithPeer(question: Question, peer: Peer, by: number, done: () => void): void {
     this.#host.proofs.requestSyncCheck(peer, by, (outcome) => {
@@ -290,12 +296,15 @@ export class FleetConvergenceCheck {
     })
   }
 
-  /** The timeout for a child: a fraction of the time until `by`. The rest is for its response. */
+  /**
+   * The timeout for a child: a fraction of the time that is left. The rest is a margin in which the
+   * child's response can arrive.
+   */
   #childTimeoutMs(by: number): number {
     return Math.ceil(Math.max(by - this.#host.now().mono, 0) * LEVEL_FRACTION)
   }
 
-  // The result.
+  // Collecting the members and the lagging daemons of this daemon's subtree.
 
   #addResult(question: Question, wire: LinkBodies['tourReport']): void {
     question.count += Math.max(wire.count, 1)

@@ -12,7 +12,10 @@ import type { Peer } from '../peers/peer.ts'
 import type { Proofs } from '../peers/proofs.ts'
 import type { Now } from '../now.ts'
 
-/** The limit of waiting clients. Further clients get the known ages at once. */
+/**
+ * The maximum number of clients that may wait for this replica to catch up. Further clients get the
+ * current staleness at once.
+ */
 const WAITS_MAX = 4096
 
 export interface FreshnessHost {
@@ -35,8 +38,8 @@ export class Freshness {
   }
 
   /**
-   * Forgets when each peer was last in sync. After a suspend or a clock step, those times are
-   * wrong.
+   * Forgets when this replica was last in sync with each peer, because those times are wrong after
+   * a system suspend or a clock step.
    */
   invalidateSyncConfirmations(): void {
     for (const peer of this.#host.peers.values()) {

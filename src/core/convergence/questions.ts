@@ -1,6 +1,6 @@
 /**
- * Dispatches events and messages to the parts that track which daemons have which changes:
- * `converge`, `fleet-converge`, `write-confirmations`, `freshness` and `drain`.
+ * Dispatches events and messages to the protocols that wait for replication: convergence checks,
+ * write confirmations, bounded staleness, and the drain before a shutdown.
  */
 import { Converge } from './converge.ts'
 import { Drain } from './drain.ts'
@@ -35,7 +35,7 @@ export class Questions implements Part {
     this.drain = new Drain(withProofs)
   }
 
-  /** Dispatches a message. Returns `unknown` if its type belongs to none of these parts. */
+  /** Dispatches a message. Returns `unknown` if its type belongs to none of these protocols. */
   onMessage(peer: Peer, message: LinkMessage): Dispatched {
     if (message.type === 'convergeAsk') this.converge.onRequest(peer, message.body)
     else if (message.type === 'convergeAnswer') {
@@ -53,7 +53,6 @@ export class Questions implements Part {
     return 'done'
   }
 
-  /** Called when a peer's hello has arrived. */
   onPeerHello(peer: Peer): void {
     this.confirmations.onPeerHello(peer)
     this.drain.onPeerHello(peer)

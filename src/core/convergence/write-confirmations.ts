@@ -3,13 +3,13 @@
  *
  * - *Confirm*: a client waits until N peers have a write of this daemon. Each linked peer is asked
  *   (`coverAsk`), including peers that link later. A peer responds (`coverAnswer`) once it has the
- *   write in a synced commit; there is no negative response. If the neighbours are too few or too
- *   slow, they *relay* the request: each forwards it once it has the write, and forwards the
- *   responses back.
+ *   write in a synced commit; there is no negative response. If the direct peers are too few or too
+ *   slow, they *relay* the request. Each forwards the request to its own peers once it has the
+ *   write, and passes their responses back.
  * - *Await*: a client waits until this daemon has a write that it made on another daemon.
  *
  * A daemon has a write when it has applied that write and all earlier ones of the same writer
- * (O10 confirm-when-applied), and no longer holds the items that the write removed. With write
+ * (O10 confirm-when-applied), and no longer stores the items that the write removed. With write
  * ordering off, it cannot check the earlier writes. A write that gossip does not deliver quickly is
  * pulled.
  *
@@ -30,13 +30,14 @@ import type { LinkBodies, LinkType } from '../wire/link.ts'
 import { syncBarrier } from '../work.ts'
 import type { Work } from '../work.ts'
 
-/**
- * The limits of waiting clients, and of pending requests per peer. Beyond them a client's request
- * fails at once, and a peer's is dropped.
- */
+/** The maximum number of clients that may wait for a write. Further requests fail at once. */
 export const WAITS_MAX = 4096
+/** The maximum number of pending confirmation requests from one peer. Further ones are dropped. */
 const ASKS_MAX = 4096
-/** The limit of dots per request. A write has one dot, and removes at most its key's siblings. */
+/**
+ * The maximum number of dots in one request. A put has one dot, and removes at most its key's
+ * siblings.
+ */
 export const AWAITED_DOTS_MAX = 1024
 const WITHIN_MS_MAX = 10 * 60_000
 /**
@@ -44,7 +45,10 @@ const WITHIN_MS_MAX = 10 * 60_000
  * lost, or the writer is not a direct peer.
  */
 const FETCH_AFTER_MS = 250
-/** The cap of the exponential backoff for further pulls: the usual anti-entropy interval. */
+/**
+ * The longest delay between two attempts to pull an awaited write. It equals the default
+ * anti-entropy interval.
+ */
 const FETCH_RETRY_MAX_MS = 5_000
 /**
  * If direct peers have not confirmed a write within this time, they are asked to relay the request
@@ -52,7 +56,9 @@ const FETCH_RETRY_MAX_MS = 5_000
  */
 const RELAY_AFTER_MS = 1_000
 const RELAY_BYTES = 8
-/** How many relay ids are remembered, so that each request is forwarded only once. */
+/**
+ * How many ids of forwarded confirmation requests are remembered, so that none is forwarded twice.
+ */
 const RELAYS_KEPT = 16_384
 const PEER_ID_LENGTH_MAX = 128
 const QUESTION_BYTES = 256
@@ -70,28 +76,34 @@ export interface WriteConfirmationsHost {
   send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
 }
 
+/** A pending request that peers confirm that they have a write on disk. */
 interface Confirmation {
   /** The id of the client's request; negative for a request that is relayed for a peer. */
   id: number
   target: Target
+  /** How many daemons must confirm the write. */
   wanted: number
   by: number
+  /** The peer ids of the daemons that have confirmed the write so far. */
   on: Set<string>
-  /** The fleet-wide id of a relayed request; absent while only neighbours are asked. */
+  /** The fleet-wide id of a relayed request; absent while only direct peers are asked. */
   relay: string | undefined
-  /** Monotonic time when relaying begins. */
+  /** Monotonic time when the direct peers are asked to forward the request to their own peers. */
   relayAt: number
-  /** The peer to which responses are forwarded, and its request id; absent for a client. */
+  /**
+   * The peer to which responses are forwarded, and that peer's request id. Absent if the request
+   * comes from a client.
+   */
   parent: { peer: Peer; id: number } | undefined
 }
 
-/** A client's or a peer's wait for the target write to arrive here. */
+/** A client or a peer that waits for a write to be applied on this replica. */
 interface Wait {
   target: Target
   by: number
   fetchAt: number
   fetches: number
-  /** The requesting peer, which has the write. Absent for a client. */
+  /** The requesting peer, which has the write. Absent if the waiter is a client. */
   peer: Peer | undefined
   done(covered: boolean): void
 }
@@ -107,7 +119,7 @@ export class WriteConfirmations {
     this.#host = host
   }
 
-  // Clients.
+  // Requests from local clients, and the peers' responses to them.
 
   requestConfirmations(id: number, target: Target, wanted: number, withinMs: number): void {
     const by = this.#deadlineAfter(withinMs)
@@ -148,7 +160,7 @@ export class WriteConfirmations {
     this.#requestFromAllPeers(one)
   }
 
-  /** Records a relay id. Returns false for a duplicate. */
+  /** Remembers the fleet-wide id of a relayed request. Returns false if it was already known. */
   #recordRelayIdIfNew(relay: string): boolean {
     if (this.#relayed.has(relay)) return false
     this.#relayed.add(relay)
@@ -204,9 +216,9 @@ export class WriteConfirmations {
     if (one.on.size >= one.wanted) this.#finish(one)
   }
 
-  // Peers.
+  // Confirmation requests from peers.
 
-  /** False when the message is malformed. */
+  /** Confirms a write to a peer once it is on disk here. Returns false for a malformed message. */
   onRequest(peer: Peer, wire: LinkBodies['coverAsk']): boolean {
     const actors = decodeActors(wire.actors)
     const dots = actors && decodeDots(wire.dots, actors)
@@ -239,8 +251,8 @@ export class WriteConfirmations {
   }
 
   /**
-   * Forwards a request. The write must be here already, because the next peers pull it from this
-   * daemon.
+   * Forwards a confirmation request to further peers. The write must already be applied here,
+   * because those peers pull it from this daemon.
    */
   #relayRequest(from: Peer, wire: LinkBodies['coverAsk'], target: Target, by: number): void {
     if (wire.relay?.length !== RELAY_BYTES) return
@@ -263,14 +275,14 @@ export class WriteConfirmations {
     this.#host.submit(syncBarrier(done))
   }
 
-  // Waiting.
+  // Waiting for writes that have not been applied here yet.
 
   #addWaiter(target: Target, withinMs: number, peer: Peer | undefined, done: Wait['done']): void {
     const fetchAt = this.#host.now().mono + FETCH_AFTER_MS
     this.#waits.push({ target, by: this.#deadlineAfter(withinMs), fetchAt, fetches: 0, peer, done })
   }
 
-  /** Ends the waits that a commit has satisfied. */
+  /** Resolves the waiters whose writes the latest commit has applied. */
   onCommitted(): void {
     if (this.#waits.length > 0) this.#resolveWaiters((wait) => this.#hasArrived(wait.target), true)
   }
@@ -306,7 +318,10 @@ export class WriteConfirmations {
     for (const wait of over) wait.done(covered)
   }
 
-  /** Pulls the write from the requesting peer, or for a client from any peer that may have it. */
+  /**
+   * Pulls a write that gossip has not delivered. If a peer waits for the write, pulls from that
+   * peer. If a client waits, pulls from all peers.
+   */
   #pullAwaitedWrite(wait: Wait, mono: number): void {
     wait.fetchAt = mono + Math.min(FETCH_AFTER_MS * 2 ** ++wait.fetches, FETCH_RETRY_MAX_MS)
     for (const peer of wait.peer === undefined ? this.#host.peers.values() : [wait.peer]) {

@@ -36,8 +36,8 @@ export interface MemberGossipHost {
 
 interface Exchange {
   /**
-   * Whether the peer's response to the digest has arrived. Until then, the links in the local copy
-   * of its record may be from an earlier run.
+   * Whether the peer has sent the records in which its member list differs from the local one.
+   * Until then, the neighbours listed in the peer's own record may be out of date.
    */
   isSynced: boolean
   /** The members whose records must be sent to the peer. */
@@ -49,7 +49,7 @@ export class MemberGossip implements Part {
   readonly #host: MemberGossipHost
   readonly #exchanges = new Map<Peer, Exchange>()
   #delayMs = SEND_AFTER_MS
-  /** When changed records are sent next; monotonic. */
+  /** Monotonic time when the changed records are sent next. */
   #dueAt = Infinity
   #expiredAt = -Infinity
 
@@ -117,8 +117,9 @@ export class MemberGossip implements Part {
       if (kept === undefined) continue
       if (!isNewer(kept, record)) known.push(record.peer)
       else if (this.#list.hasHolders && record.version === 0) {
-        // The peer has only a placeholder (version 0). It ignored the real record earlier, because
-        // it did not know yet that the record's daemon may write this map. Send the record again.
+        // Version 0 is a placeholder, so the peer lacks the real record. The peer ignores records
+        // of daemons that it does not know as writers of this map, so an earlier copy may have been
+        // dropped. Send the record again.
         exchange.unsent.add(record.peer)
         this.#list.isUnsettled = true
       }
@@ -130,7 +131,9 @@ export class MemberGossip implements Part {
     this.#list.isUnsettled = true
   }
 
-  /** Whether the lists of all linked peers have been merged, and reachability is up to date. */
+  /**
+   * Whether the member lists of all linked peers have been merged, and reachability is up to date.
+   */
   get isMemberListSynced(): boolean {
     return (
       !this.#list.isUnsettled && [...this.#exchanges.values()].every(({ isSynced }) => isSynced)
@@ -148,12 +151,12 @@ export class MemberGossip implements Part {
     return this.#dueAt
   }
 
-  /** Sends the changed records if they are due. The engine calls it after every event. */
+  /** Recomputes reachability and sends the changed member records, once the send delay is over. */
   afterEvents(): void {
     const now = this.#host.now()
     const isNew = this.#host.isNew()
     if (this.#list.self.record.isNew !== isNew) this.#list.describe({ isNew })
-    // The host process calls `expire` only for the map `default`, so do it here for named maps.
+    // The daemon expires members only in the list of the map `default`. Other maps do so here.
     if (this.#list.hasHolders && now.mono >= this.#expiredAt + EXPIRE_EVERY_MS) {
       this.#expiredAt = now.mono
       this.#list.expire(now)

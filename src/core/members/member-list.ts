@@ -1,26 +1,22 @@
 /**
  * The member list: one record per member (`record.ts`), and which members are reachable from here.
+ * The list survives an engine restart. The daemon persists it, and `member-gossip.ts` replicates
+ * it.
  *
  * There are no heartbeats. As in link-state routing, each record lists neighbours of its member,
- * and a member is reachable if these links form a path to it. So a daemon behind a failed hub, or
- * on the other side of a partition, becomes unreachable without any message about it.
+ * and a member is reachable if these links form a path to it. So a daemon behind a failed hub or a
+ * partition becomes unreachable without any message about it.
  *
  * A daemon advertises a link only if the advertised links do not reach that neighbour yet, and
- * withdraws it when the link closes. So every real link is covered by a path of advertised links,
- * and every advertised link is real. In a large fleet most links come and go without changing a
- * record.
+ * withdraws the link when it closes. So every real link is covered by a path of advertised links,
+ * and every advertised link is real. In a large fleet most links never change a record.
  *
- * After being unreachable for `forgetAfterMs`, a member is no longer expected to return. If the
- * `keeps` callback retains it, it stays in the list as *overdue*. Otherwise it is removed, but
- * remembered as *silent*, because silence does not prove that it is gone.
+ * A member that is unreachable for `forgetAfterMs` is dropped, unless the `keeps` callback retains
+ * it. Dropped members are remembered locally, because silence does not prove that they are gone.
  *
- * A named map's list contains exactly the daemons that may write the map, called its *holders*.
- * These are the members and writing leaves in the roster, the signed access list (N3 holder-list).
- * Such a list need not be persisted, because a holder is expected even before its record arrives.
- * Reachability paths never lead through a leaf.
- *
- * The list survives an engine restart. The daemon's I/O layer persists it, and `member-gossip.ts`
- * replicates it.
+ * In a map other than `default`, the list has exactly the daemons that the roster (the signed
+ * access list) allows to write the map (N3 holder-list). The roster recreates these entries, so
+ * such a list need not be persisted. No path leads through a leaf (a restricted daemon).
  */
 import { evictOldest } from '../evict-oldest.ts'
 import type { Hash } from '../map/item.ts'
@@ -38,17 +34,17 @@ import type { MemberFields, MemberRecord } from './record.ts'
 /** All members detect a daemon's failure within this time after the first one does. */
 const NOTICED_WITHIN_MS = 60_000
 /**
- * The maximum number of members to remember after they were dropped as unreachable. The latest are
- * kept. A single one is enough to show that this daemon belongs to a cluster.
+ * How many of the members that were dropped as unreachable are remembered. The latest are kept.
+ * While this daemon remembers any, it does not assume that it is the whole fleet.
  */
 export const SILENT_MAX = 100
 
-/** A member of the fleet, or a leaf that may write the map. */
+/** A daemon with write access to a map: any full member, or a leaf that was granted access. */
 export interface MapWriter {
   peer: string
   name: string
   isLeaf: boolean
-  /** Whether the writer has left the cluster, according to the member list of the map `default`. */
+  /** Whether this daemon has left the fleet, according to the fleet-wide member list. */
   isGone: boolean
 }
 
@@ -58,7 +54,7 @@ export interface MemberEntry {
   /** Whether this is a leaf (a daemon with access to only some maps) that may write this map. */
   isLeaf?: boolean
   isReachable: boolean
-  /** Whether an operator has told this daemon to stop expecting the member (see `forget`). */
+  /** Whether an operator has told this daemon to stop waiting for the member (see `forget`). */
   isForgotten: boolean
   /**
    * Whether the member has been unreachable for longer than `forgetAfterMs`, and stays in the list
@@ -69,8 +65,8 @@ export interface MemberEntry {
   firstSeen: number
   lastSeen: number
   /**
-   * Monotonic times. `seenAt` is `lastSeen` without this daemon's downtime. `unreachableAt` is when
-   * the member became unreachable.
+   * Monotonic times. `seenAt` is when the member was last seen, not counting this daemon's
+   * downtime. `unreachableAt` is when the member became unreachable.
    */
   seenAt: number
   unreachableAt: number
@@ -103,16 +99,16 @@ export interface Ages {
 }
 
 export interface Neighbours {
-  /** Linked daemons whose lists have arrived. */
+  /** The linked daemons whose member lists have been merged into the local one. */
   synced: readonly string[]
-  /** Linked daemons of releases without a member list. */
+  /** The linked daemons that run a release too old to exchange member lists. */
   legacy: ReadonlyMap<string, About>
 }
 
 export interface MemberListOptions {
   self: { peer: string; name: string; release: string }
   hash: Hash
-  /** An unreachable member is no longer expected after this time. */
+  /** How long a member may be unreachable before this daemon stops waiting for it to return. */
   forgetAfterMs: number
   /**
    * Whether a member stays in the list after `forgetAfterMs`. `hasDeparted`: the member is gone, or
@@ -125,13 +121,13 @@ export type SilentMember = Pick<MemberEntry, 'record' | 'firstSeen' | 'lastSeen'
 
 interface Entry extends MemberEntry {
   /**
-   * Set if the member's link to this daemon has closed: when it closed, and when the member was
-   * last heard. Monotonic times.
+   * Set if the member's link to this daemon has closed: when the link closed, and when the member's
+   * last message arrived. Both times are monotonic.
    */
   lost?: { at: number; heardAt: number }
-  /** Monotonic time. */
+  /** Monotonic time when an operator told this daemon to forget the member. */
   forgottenAt?: number
-  /** See `MapWriter.isGone`. */
+  /** Whether the fleet-wide member list says that this daemon has left. */
   isGoneElsewhere?: boolean
 }
 
@@ -143,16 +139,17 @@ export class MemberList {
   readonly #silent = new Map<string, SilentMember>()
   /** Members whose record has changed since the last `takeChanged`. */
   readonly #changed = new Set<string>()
-  /** The members that legacy neighbours (releases without a member list) report as linked. */
+  /** The members that neighbours on releases too old for member lists report as running. */
   #legacyReported: ReadonlyMap<string, About> = new Map()
   /**
-   * `hasHolders`: the list belongs to a named map, and `setMapWriters` sets its entries.
-   * `hasLeaves`: at least one entry is a leaf daemon.
+   * Whether `setMapWriters` alone decides which daemons are listed. That is so for every map but
+   * `default`.
    */
   hasHolders = false
+  /** Whether any listed daemon is a leaf, which has access to only some maps. */
   hasLeaves = false
   #expectsMembers = { revision: -1, answer: false }
-  /** A dirty flag: `settle` must recompute reachability. */
+  /** Whether links or records have changed since reachability was last computed. */
   isUnsettled = true
   /** Incremented by each change that must be persisted. */
   revision = 0
@@ -212,7 +209,10 @@ export class MemberList {
     return this.#entriesNotTimedOut().some((entry) => entry !== this.#self && !entry.record.isGone)
   }
 
-  /** Whether this daemon is a leaf, or some other member is not known to be gone. */
+  /**
+   * Whether the fleet may still have a full member other than this daemon. Always true if this
+   * daemon is a leaf, which cannot be the last member.
+   */
   get expectsMembers(): boolean {
     if (this.#expectsMembers.revision !== this.revision) {
       const answer = [...this.#entries.values()].some((entry) =>
@@ -261,20 +261,23 @@ export class MemberList {
   }
 
   computeMemberAges({ isReachable, firstSeen, lastSeen, seenAt }: MemberEntry, now: Now): Ages {
-    // Include this daemon's downtime, so that it does not resurrect members that the fleet has
-    // removed meanwhile.
+    // Count this daemon's own downtime as time in which the member was not seen. Otherwise the
+    // member would look recently seen, and peers that have dropped it would add it again.
     const silentMs = isReachable ? 0 : Math.max(now.mono - seenAt, now.wall - lastSeen)
     return { knownMs: Math.ceil(Math.max(0, now.wall - firstSeen)), silentMs: Math.ceil(silentMs) }
   }
 
   // Local changes.
 
-  /** Updates this daemon's own record. `isGone` announces that it leaves the fleet. */
+  /**
+   * Updates this daemon's own member record. Setting `isGone` announces that this daemon is leaving
+   * the fleet.
+   */
   describe(fields: Partial<Pick<MemberFields, 'secrets' | 'isNew' | 'isGone' | 'format'>>): void {
     this.#updateRecord(this.#self, fields)
   }
 
-  /** Replaces the membership with this daemon and `holders`, the daemons that may write the map. */
+  /** Replaces the listed daemons with this daemon and `writers`, which may write the map. */
   setMapWriters(holders: readonly MapWriter[], now: Now): void {
     this.hasHolders = true
     this.hasLeaves = holders.some(({ isLeaf }) => isLeaf)
@@ -295,9 +298,9 @@ export class MemberList {
   }
 
   /**
-   * Marks daemons as gone in this list if they are gone in the member list of the map `default`.
-   * Skips reachable daemons, which would refute the mark. The new record version exceeds any that
-   * peers may have.
+   * Copies departures from the fleet-wide member list into this map's list. A reachable daemon is
+   * skipped, because it would announce that it is still running. The new record's version is based
+   * on the wall clock, so that it exceeds any version that peers may have.
    */
   #retireDepartedWriters({ wall }: Now): void {
     for (const entry of this.#entries.values()) {
@@ -308,7 +311,10 @@ export class MemberList {
     }
   }
 
-  /** Declares a member gone for the whole fleet. If the member is running, it refutes that. */
+  /**
+   * Announces to the whole fleet that a member is gone for good. If the member is still running, it
+   * refutes that with a newer record.
+   */
   retire(peer: string, now: Now, replacedBy?: string): void {
     const entry = this.#entries.get(peer) ?? this.#addOrRestoreMember(peer, now)
     if (entry === undefined || entry === this.#self) return
@@ -334,6 +340,7 @@ export class MemberList {
 
   // Updates from links and peers.
 
+  /** Merges a member record from a peer. The higher version wins. */
   merge(record: MemberRecord, { knownMs, silentMs }: Ages, now: Now): void {
     const entry = this.#entries.get(record.peer)
     if (entry === undefined) {
@@ -368,6 +375,7 @@ export class MemberList {
     this.isUnsettled = true
   }
 
+  /** Records that a link to a member has opened. */
   linked(peer: string): void {
     const entry = this.#entries.get(peer)
     if (entry !== undefined) {
@@ -377,7 +385,7 @@ export class MemberList {
     this.isUnsettled = true
   }
 
-  /** Records the members that legacy neighbours report as running. */
+  /** Records which members are running, according to neighbours too old for member lists. */
   reportLegacy(members: ReadonlyMap<string, About>): void {
     const before = this.#legacyReported
     this.#legacyReported = members
@@ -387,7 +395,10 @@ export class MemberList {
     this.isUnsettled ||= !isSame || ![...members].every(isNamed)
   }
 
-  /** Stops expecting the members that have been unreachable for too long, and returns them. */
+  /**
+   * Marks the members that have been unreachable for over `forgetAfterMs` as overdue, and returns
+   * their ids. Drops each overdue member that need not be kept.
+   */
   expire({ mono }: Now): string[] {
     for (const entry of this.#entries.values()) {
       // Clear `isForgotten` if the member has stayed reachable: it was running when the operator
@@ -443,8 +454,9 @@ export class MemberList {
   }
 
   /**
-   * Writes records on behalf of members whose release has no member list. The name and release of a
-   * direct neighbour are authoritative; a second-hand report only fills in missing ones.
+   * Creates or updates the records of members that run a release too old to write their own. A
+   * direct neighbour's name and release are authoritative. Those that another daemon reports only
+   * fill in missing values.
    */
   #writeRecordsForLegacyMembers(legacy: Neighbours['legacy'], now: Now): void {
     for (const [peer, { name = '', release }] of legacy) {
@@ -478,8 +490,8 @@ export class MemberList {
   }
 
   /**
-   * Writes a new version of a record, if a field changes or the version `refuted` must be
-   * superseded.
+   * Writes a new version of a member's record if a field changes. If `versionToExceed` is given,
+   * always writes one, with a version above that.
    */
   #updateRecord(entry: Entry, fields: Partial<MemberFields>, refuted?: number): void {
     const { record } = entry
@@ -516,8 +528,8 @@ export class MemberList {
   }
 
   /**
-   * Adds a member that is not in the list. A silent member gets its last record back, so that the
-   * next update has a higher version than the peers' copies.
+   * Adds a member that is not in the list. A member that was dropped as unreachable gets its last
+   * record back, so that the next update has a higher version than the peers' copies.
    */
   #addOrRestoreMember(peer: string, now: Now): Entry | undefined {
     const record = this.#silent.get(peer)?.record

@@ -2,9 +2,9 @@
  * A member record: the replicated state of one member. Each member writes its own record, and the
  * higher version wins.
  *
- * Other members write a record only to mark its member as gone, or as a proxy for a release without
- * a member list. A member that sees such a record about itself refutes it with a higher version, as
- * in SWIM.
+ * Other members write a record only to mark its member as gone, or on behalf of a member whose
+ * release is too old to write one. A member that sees such a record about itself refutes it with a
+ * higher version, as in SWIM.
  *
  * A record is forwarded as the bytes that its writer encoded, so fields of later releases survive.
  */
@@ -31,26 +31,32 @@ export interface MemberFields {
   name: string
   /** The member's software release. Absent if it runs release 0.1.0. */
   release: string | undefined
-  /** Whether another member wrote this record, because this member's release has no member list. */
+  /**
+   * Whether another member wrote this record, because this member's release is too old to do so.
+   */
   isProxy: boolean
   /** The member has left, was forgotten by the fleet, or was replaced. */
   isGone: boolean
   replacedBy: string | undefined
   /** The member has never completed its initial sync. */
   isNew: boolean
-  /** The member preserves the order of writes (`order/`). */
+  /** Whether the member's release applies each daemon's writes in order (`order/`). */
   isOrdered: boolean
-  /** The member can hold named maps and serve leaves (L3 leaf-prerequisites). */
+  /**
+   * Whether the member's release supports maps other than `default`, and daemons that have access
+   * to only some maps (L3 leaf-prerequisites).
+   */
   holdsMaps: boolean
-  /** The highest data format version that the member offers to use (`self/format.ts`). */
+  /** The highest data format that the member is ready to switch to (`self/format.ts`). */
   format: number
-  /** Public labels of the admission secrets that the member accepts. */
+  /** Fingerprints of the shared secrets that the member accepts in a connection handshake. */
   secrets: readonly string[]
-  /** Short ids of the neighbours with which the member exchanges records. */
+  /** The direct neighbours that the member advertises, as truncated hashes of their peer ids. */
   links: readonly string[]
   /**
-   * Short ids of members that this member knows to be running, but that send it no records. They
-   * end a path in the link graph, and are unrelated to the leaf role.
+   * Members that this member knows to be running, but whose release is too old to advertise links.
+   * They are given as truncated hashes of their peer ids. The name refers to leaves of a graph, not
+   * to leaf daemons.
    */
   leaves: readonly string[]
 }

@@ -8,8 +8,8 @@
  *
  * There are two exceptions (O8 bounded-wait). A write is applied out of order if its actor's writes
  * are already out of order here, or if it has waited for `order.wait` and its writer is still
- * alive. The write then stays in the queue, so that the `applied` watermark can advance over it
- * once its predecessors have arrived.
+ * alive. Such a write stays in the queue, so that the `applied` watermark can advance over it once
+ * its predecessors have arrived.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -35,9 +35,12 @@ import type { Part } from '../life-cycle.ts'
  * for the pulls that fetch the writes it waits for.
  */
 const STAGING_SHARE = 1 / 4
-/** A writer's queue is dropped when the writer has been silent for this long. */
+/** A daemon's held-back writes are dropped after that daemon has been silent for this long. */
 const SILENT_MS_MAX = 2 * 60_000
-/** A writer counts as alive for this fraction of `order.wait` after its last message. */
+/**
+ * How long a daemon counts as alive after its last message, as a fraction of the hold-back timeout
+ * (`order.wait`).
+ */
 const ALIVE_SHARE = 1 / 5
 const PULL_RETRY_MS_MAX = 60_000
 const SUPERSEDED_DOT_BYTES = 48
@@ -55,8 +58,8 @@ export interface HoldBackHost {
    */
   pull(author: string | undefined): void
   /**
-   * Counts mutations whose dots arrived without their effect. Each may have removed an item, so it
-   * raises the limit of the mass-deletion guard (R13 removal-guard).
+   * Adjusts the limit of the mass-deletion guard by the number of mutations whose dots are seen,
+   * but whose deltas never arrived. Each of them may have removed an item (R13 removal-guard).
    */
   countUnexplainedMutations(mutations: number): void
   submit(work: Work): void
@@ -77,29 +80,38 @@ interface HeldWrite {
 /** The writes and messages of one actor that are held back. Times are monotonic. */
 interface Queue {
   author: string
-  /** The writes by the counter of their first delta, in the order of arrival. */
+  /** The held-back writes in order of arrival, each keyed by the counter of its first delta. */
   writes: Map<number, HeldWrite>
-  /** Complete writes that are not visible yet, and since when each has been waiting. */
+  /**
+   * The writes whose deltas have all arrived but are not applied yet, each with the time when it
+   * began to wait.
+   */
   hidden: Map<HeldWrite, number>
   /** Pub/Sub messages by request id. */
   messages: Map<number, { counter: number; since: number }>
-  /** The highest counter that is known to exist. The queue is closed when that is applied. */
+  /**
+   * The actor's highest counter that any held-back write or message has named. This queue is
+   * deleted once the actor's writes are applied up to that counter.
+   */
   highestKnown: number
-  /** The actor's `applied` watermark at the last `release`. */
+  /** The counter up to which the actor's writes were applied in order, as of the latest commit. */
   applied: number
   bytes: number
   heardAt: number
   /**
-   * When the writer was first heard again after being silent for `order.wait`. The timeout of its
-   * held-back writes restarts at that time.
+   * When the author first sent a message after a silence as long as the hold-back timeout. The
+   * timeout of its held-back writes restarts at that time.
    */
   returnedAt?: number
   /**
-   * Whether an entry has timed out while its writer is alive, so that the queue's entries may be
-   * applied out of order.
+   * Whether the next commit must apply this queue's writes out of order. Set when a write or
+   * message has waited too long, although its author is alive.
    */
   isOverdue: boolean
   pullAt: number
+  /**
+   * The number of pulls since the actor's writes last made progress; the exponent of the backoff.
+   */
   pulls: number
 }
 
@@ -112,7 +124,7 @@ export class HoldBack implements Part {
     this.#host = host
   }
 
-  /** The number of complete writes that are not visible yet. */
+  /** The number of writes whose deltas have all arrived, but that wait for earlier writes. */
   get waitingWriteCount(): number {
     let count = 0
     for (const { hidden } of this.#queues.values()) count += hidden.size
@@ -120,8 +132,8 @@ export class HoldBack implements Part {
   }
 
   /**
-   * Applies each write of a payload that is complete and next in order. The others are held back
-   * until `release` applies them.
+   * Applies each single-delta write of a gossip payload that is next in order. Other writes are
+   * held back until `applyReadyWrites` applies them.
    */
   receive(change: Change, author: string, deltas: readonly Delta[]): void {
     const { watermarks } = change
@@ -144,8 +156,8 @@ export class HoldBack implements Part {
   }
 
   /**
-   * Holds back a Pub/Sub message until the write with `dot` is visible. An `awaited` effect is
-   * emitted later, and tells whether the message may be delivered.
+   * Holds back a Pub/Sub message until the write with `dot` is visible. A response with the same
+   * `id` later tells the caller whether to deliver or drop the message.
    */
   holdMessage(id: number, author: string, dot: Dot): void {
     // Go through the commit queue, so that the message cannot overtake earlier gossip.
@@ -202,8 +214,8 @@ export class HoldBack implements Part {
   }
 
   /**
-   * Runs after the queued work of each commit. Applies the held writes that are now next in order,
-   * or overdue.
+   * Runs after the queued work of each commit. Applies the held-back writes that are now next in
+   * order, or overdue.
    */
   release(change: Change): void {
     // Repeat until nothing changes, because a write can wait for a write of another actor.
@@ -327,7 +339,8 @@ export class HoldBack implements Part {
   }
 
   /**
-   * Records that a peer is alive. Only a live peer's writes are applied out of order on timeout.
+   * Records that a peer is alive. When a held-back write has waited too long for its predecessors,
+   * it is applied out of order only if its author is alive.
    */
   recordPeerAlive(peer: string): void {
     const { mono } = this.#host.now()
@@ -340,8 +353,8 @@ export class HoldBack implements Part {
   }
 
   /**
-   * When the oldest waiting entry may be applied out of order. Infinity while its writer is silent:
-   * the writer may have died with the only copy of the missing writes.
+   * Monotonic time when the oldest held-back write or message may be applied out of order. Infinity
+   * while its author is silent: the author may have died with the only copy of the missing writes.
    */
   #orderTimeoutAt({ hidden, messages, heardAt, returnedAt = -Infinity, isOverdue }: Queue): number {
     const waitMs = orderTimeoutMs(this.#host.settings)
@@ -406,7 +419,8 @@ function deltasInOrder({ span, deltas }: HeldWrite): Delta[] {
 }
 
 /**
- * Whether a write directly follows its actor's `applied` watermark, and waits for no other actor.
+ * Whether all earlier writes of a write's actor are applied, and the write depends on no unapplied
+ * write of another actor.
  */
 function isNextInOrder(
   { watermarks }: Change,

@@ -29,13 +29,16 @@ export interface Member {
 export interface OrderStatus {
   state: OrderVerdict
   /**
-   * In state `off`, the members that do not support write ordering. In state `catching-up`, the
-   * known members whose writes are out of order here.
+   * The members that keep this replica from guaranteeing write order. In state `off`, they run a
+   * release without write ordering. In state `catching-up`, some of their writes are visible here
+   * before earlier ones.
    */
   members: Member[]
-  /** Whether write order is still guaranteed for every daemon that is not in `members`. */
+  /**
+   * True if only the daemons in `members` are affected, and all others' writes are still in order.
+   */
   isPartial: boolean
-  /** For how long write order has not been guaranteed (`state` has not been `kept`). */
+  /** For how long write order has not been guaranteed; 0 while it is guaranteed. */
   forMs: number
 }
 
@@ -44,7 +47,7 @@ export interface OrderKeeperHost {
   policy: MapPolicy
   replica: Replica
   peers: ReadonlyMap<string, Peer>
-  /** Whether there is no other member against which this replica could verify its watermarks. */
+  /** Whether this daemon is the only member, so that no peer can confirm its write order. */
   isAlone(): boolean
   now(): Now
   submit(work: Work): void
@@ -56,16 +59,16 @@ export class OrderKeeper implements Part {
   readonly #host: OrderKeeperHost
   #olderMembers: Member[] = []
   /**
-   * The revision of the member list when `#olderMembers` was computed; -1 if the links have changed
-   * since.
+   * The revision of the member list when `#membersWithoutOrdering` was computed; -1 if a link has
+   * opened or closed since.
    */
   #revision = -1
   /**
-   * For each out-of-order actor, the monotonic time since which no peer has offered more of its
-   * writes.
+   * For each actor whose writes are visible out of order: the monotonic time when that began, or
+   * when a peer last had more of that actor's writes than this replica.
    */
   readonly #stuckSince = new Map<ActorId, number>()
-  /** Monotonic time when order was lost. */
+  /** Monotonic time since which write order has not been guaranteed; undefined while it is. */
   #lostAt: number | undefined
   #isCommitting = false
 
@@ -82,10 +85,11 @@ export class OrderKeeper implements Part {
   }
 
   /**
-   * Records a peer's watermarks. `offered` lists the actors for which the peer is ahead of this
-   * replica. The report is dated at the start of its anti-entropy session, so it is older than its
-   * own offers. That keeps `#abandonLostWrites` from taking it as evidence that the offered writes
-   * are lost.
+   * Records a peer's report of how far it has applied each actor's writes in order. `actorsAhead`:
+   * the actors for which the peer is further than this replica.
+   *
+   * The report is dated at the start of its session, before the progress that it shows. So
+   * `#abandonLostWrites` cannot take it as evidence that those actors' writes are lost.
    */
   recordPeerWatermarks(peer: Peer, isVerified: boolean, offered: Iterable<ActorId>): void {
     const { mono } = this.#host.now()
@@ -94,10 +98,10 @@ export class OrderKeeper implements Part {
   }
 
   /**
-   * Whether this replica may trust its write-order watermarks after a complete anti-entropy
-   * comparison with this peer. Normally the peer's own watermarks must be verified. If no linked
-   * peer has verified ones, a fully synced peer is presumed to be in order. Otherwise no cluster
-   * could start ordering writes after an upgrade.
+   * Whether this replica may guarantee write order again once it has all changes of this peer. The
+   * peer must be fully synced, and normally must know its own write-order watermarks. If no linked
+   * peer knows them, this peer's writes are presumed to be in order. Without that exception, no
+   * cluster could start ordering writes after an upgrade.
    */
   mayVerifyWatermarks(peer: Peer): boolean {
     if (this.#host.replica.watermarks.isOff || !peer.complete) return false
@@ -114,7 +118,7 @@ export class OrderKeeper implements Part {
     this.#host.emit({ type: 'log', level: 'info', message, fields: { code: 'ORDER_PRESUMED' } })
   }
 
-  /** Updates the order state, and submits a commit if it needs one. Called after every event. */
+  /** Updates whether write order is guaranteed, and submits a commit if that must be persisted. */
   afterEvents(): void {
     const { watermarks } = this.#host.replica
     this.#refreshLegacyMembers()
@@ -163,10 +167,10 @@ export class OrderKeeper implements Part {
   }
 
   /**
-   * Stops waiting for an actor's missing writes once they count as lost (O9 order-recovery). That
-   * takes two conditions. Every linked peer has reported that it lacks them, since the last time
-   * that any peer offered some. And their writer is a linked peer, or has left. A timeout alone
-   * proves nothing, because a pull can take hours.
+   * Stops waiting for an actor's missing writes once they count as lost (O9 order-recovery). A
+   * timeout alone proves nothing, because a pull can take hours. Two more conditions must hold:
+   * - Every linked peer has reported that it lacks the writes, after the last sign of progress.
+   * - The daemon that made the writes is linked, or has left the fleet.
    */
   #abandonLostWrites(): void {
     if (this.#host.policy.followsMember) return
@@ -200,8 +204,9 @@ export class OrderKeeper implements Part {
   }
 
   /**
-   * Submits one commit at a time, because the condition that triggers it persists until the commit
-   * is stored. After a failed commit the engine is replaced.
+   * Submits a change of the watermarks. Until it is stored, `afterEvents` would request the same
+   * change again, so `#isCommitting` blocks further ones. After a failed commit the flag stays set,
+   * because the engine is about to be replaced.
    */
   #commit(run: (change: Change) => void): void {
     this.#isCommitting = true
@@ -231,7 +236,6 @@ export class OrderKeeper implements Part {
     }
   }
 
-  /** The names of members and linked peers by their ids. */
   #namesByPeer(): Map<string, string> {
     const known = new Map<string, string>()
     for (const { record } of this.#host.options.members?.entries() ?? [])

@@ -7,8 +7,9 @@ import { ATOMIC } from '../anti-entropy/sizes.ts'
 import type { RepairSizes } from '../anti-entropy/sizes.ts'
 
 /**
- * The lower and upper bounds of the staging limit, as multiples of the largest atomic pull. The
- * lower one holds the largest write, of 10,000 changes, if its values are small.
+ * The bounds of the memory for changes that cannot be applied yet, as multiples of the largest pull
+ * that is applied in one commit. The lower bound fits the largest write (10,000 changes) if its
+ * values are small.
  */
 const SHARE_MIN = 1 / 4
 const SHARE_MAX = 2
@@ -25,8 +26,9 @@ export class Staging {
   }
 
   /**
-   * The memory limit for changes that cannot be applied yet. In `default` it scales with the
-   * daemon's memory. A named map may stage its whole size, because one write may fill it.
+   * The memory limit for changes that cannot be applied yet. For the map `default`, it scales with
+   * the daemon's memory. For any other map it follows the map's size limit, because a single write
+   * may fill that map.
    */
   get bytesMax(): number {
     const { isConfined, bufferBytes, logBytes } = this.#memory

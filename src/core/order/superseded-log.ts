@@ -1,10 +1,10 @@
 /**
- * The log of superseded dots: for each commit, the mutations that it applied in order, and the dots
- * that they superseded.
+ * The log of superseded dots. Each commit adds an entry with two sets: the mutations that the
+ * commit applied in their writers' order, and the dots of the items that those mutations removed.
  *
- * A pull transfers items, and the dots of removed items. It does not say which of the requester's
- * items the pulled mutations removed. This log does, so a pull's removals can be committed together
- * with its items (O5 superseded-log).
+ * Without this log, a pull could not tell which of the requester's items the pulled mutations have
+ * removed. With it, the requester commits those removals together with the pulled items
+ * (O5 superseded-log).
  *
  * Each entry is stored inside a change log entry, and shares its limits. Purges and the results of
  * range reconciliation are never logged. So every logged removal was made by a real write, and may

@@ -1,10 +1,12 @@
 /**
- * The pending changes of one commit to the watermarks. Like its `Change`, it is an overlay in which
- * later steps see the earlier ones.
+ * The write-order watermarks (`watermarks.ts`) as the commit being built will leave them. Each
+ * actor has two: its writes are fully applied up to the counter `applied`, and may be visible up to
+ * the counter `exposed`.
  *
- * Every dot that enters the causal context implicitly raises its actor's `exposed` watermark, but
- * not `applied`. If code adds dots without calling `applyWrite` or `advance`, their actors count as
- * out of order. So it cannot silently break the ordering guarantee (O6 exact-watermarks).
+ * A dot that enters the causal context raises `exposed` implicitly. Only an explicit call, such as
+ * `recordAppliedWrite`, raises `applied`. If code adds dots and omits that call, their actors count
+ * as out of order. So the omission cannot silently break the ordering guarantee
+ * (O6 exact-watermarks).
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -18,7 +20,7 @@ import { encodeLogEntry } from './superseded-log.ts'
 import { isInOrder, lastDotOf, MARKS_MAX, NO_MARKS } from './watermarks.ts'
 import type { Mark, Marks, OrderState, OrderVerdict, Watermarks, WriteSpan } from './watermarks.ts'
 
-/** The part of a `Change` that its watermarks read. */
+/** The members of `Change` that `PendingWatermarks` uses. */
 interface Commit {
   readonly seenAfter: ReadonlyMap<ActorId, Intervals>
   seenActors(): Iterable<ActorId>
@@ -35,21 +37,21 @@ export class WatermarkChange {
   readonly #before: Watermarks
   readonly #commit: Commit
   /**
-   * The watermarks that this commit has changed. The `exposed` values here may be stale, so the
-   * method `of` raises each to its actor's highest counter.
+   * The per-actor watermarks that this commit has set. Read them through `forActor`, which also
+   * accounts for dots that the commit has added to the causal context since.
    */
   readonly #marks = new Map<ActorId, Mark>()
   /**
-   * This commit's entry in the log of superseded dots: mutations, and what they removed
-   * (O5 superseded-log).
+   * The mutations that this commit has applied in order. They are logged with the dots that they
+   * removed (`#supersededDots`), so that a later pull can name those removals (O5 superseded-log).
    */
   readonly #logged = new Map<ActorId, Intervals>()
   readonly #superseded: DotRange[] = []
   #isVerified: boolean
   #lastRun: ActorId | undefined
   /**
-   * Whether a watermark must be persisted, because its change cannot be derived from the causal
-   * context.
+   * Whether this commit has changed an actor's watermarks in a way that must be stored, because a
+   * restart could not derive it from the causal context.
    */
   #isRecorded = false
   #after: OrderState | undefined
@@ -65,7 +67,7 @@ export class WatermarkChange {
     return this.#isVerified
   }
 
-  /** The replica's order state, including this commit's changes so far. */
+  /** Whether the replica guarantees write order, including this commit's changes so far. */
   get verdict(): OrderVerdict {
     if (this.#before.isOff) return 'off'
     const actors = [...this.#before.outOfOrder, ...this.#marks.keys(), ...this.#commit.seenActors()]
@@ -78,6 +80,7 @@ export class WatermarkChange {
     return lastDotOf(this.#lastRun, (actor) => this.#commit.head(actor))
   }
 
+  /** An actor's watermarks, including this commit's changes so far. */
   of(actor: ActorId): Mark {
     const head = this.#commit.head(actor)
     if (!this.#isVerified) return { applied: head, exposed: head }
@@ -86,8 +89,8 @@ export class WatermarkChange {
   }
 
   /**
-   * Whether a dependency on this dot is satisfied: the dot is applied, or its actor is already out
-   * of order.
+   * Whether a write that depends on this dot may be applied now. Normally the dot must be applied
+   * first. If the dot's actor is already out of order here, waiting would preserve no guarantee.
    */
   isDependencyMet({ actor, counter }: Dot): boolean {
     const mark = this.of(actor)
@@ -95,8 +98,9 @@ export class WatermarkChange {
   }
 
   /**
-   * Advances the watermarks over a local write. The write is logged even while the watermarks are
-   * unverified, because a writer always knows the full effect of its own write.
+   * Records a local write as applied in order. Its removals enter the log of superseded dots even
+   * while the order of other writes is unknown, because a writer knows all that its own write
+   * removed.
    */
   applyOwnWrite(span: WriteSpan, deltas: readonly Mutation[]): void {
     this.#lastRun = deltas[0]!.dot.actor
@@ -104,7 +108,8 @@ export class WatermarkChange {
   }
 
   /**
-   * Logs the next write of an actor, which has had its full effect, and advances `applied` over it.
+   * Records that an actor's next write is fully applied, in order. Adds the dots that the write
+   * removed to the log of superseded dots.
    */
   applyWrite({ first, last }: WriteSpan, deltas: readonly Mutation[]): void {
     const { actor } = deltas[0]!.dot
@@ -116,8 +121,8 @@ export class WatermarkChange {
   }
 
   /**
-   * Records that a pull has applied each actor's mutations up to the given counter. `superseded`
-   * includes all dots that they superseded.
+   * Records that a pull has applied each actor's mutations up to its counter in `applied`.
+   * `superseded` must include every dot that those mutations removed.
    */
   applyPull(
     applied: ReadonlyMap<ActorId, number>,
@@ -133,8 +138,9 @@ export class WatermarkChange {
   }
 
   /**
-   * Raises an actor's `applied` watermark. Unless the caller also logs the mutations, the log of
-   * superseded dots can no longer serve pulls that begin below the new watermark.
+   * Records that an actor's writes are applied in order up to the counter `applied`. The caller
+   * should also log what those writes removed. Otherwise this replica cannot name those removals to
+   * a peer that pulls the writes.
    */
   advance(actor: ActorId, applied: number): void {
     const mark = this.of(actor)
@@ -144,7 +150,10 @@ export class WatermarkChange {
     this.#commit.forceCommit()
   }
 
-  /** Raises `exposed`: the effect of a mutation up to this dot may be visible. */
+  /**
+   * Records that the actor's mutations up to this dot may be visible, even if earlier ones are
+   * missing.
+   */
   expose({ actor, counter }: Dot): void {
     const mark = this.of(actor)
     if (!this.#isVerified || counter <= mark.exposed) return
@@ -154,8 +163,8 @@ export class WatermarkChange {
   }
 
   /**
-   * Marks the watermarks as unreliable, because the replica has merged data without knowing which
-   * writes it belongs to.
+   * Records that this replica no longer knows which writes it has applied in order. For example, it
+   * has merged deltas that do not say where their writes begin and end.
    */
   markUnverified(): void {
     if (this.#isVerified) this.#commit.forceCommit()
@@ -163,9 +172,9 @@ export class WatermarkChange {
   }
 
   /**
-   * Marks the watermarks as reliable again. `marks` must include every actor whose `applied`
-   * watermark is below its highest counter. It must also include every remote actor that gains dots
-   * in this commit.
+   * Records that this replica again knows how far each actor's writes are applied in order.
+   * `watermarks` must include every actor whose writes are not applied in order up to its highest
+   * counter. It must also include every remote actor that gains dots in this commit.
    */
   verify(marks: Marks): void {
     this.#isVerified = true
@@ -185,7 +194,7 @@ export class WatermarkChange {
 
   // The following methods and getters are valid only once the commit's changes are final.
 
-  /** The actors whose `exposed` may have risen. */
+  /** The actors of which this commit may make further mutations visible. */
   *touched(): Generator<ActorId> {
     yield* this.#commit.seenAfter.keys()
     yield* this.#marks.keys()
@@ -195,7 +204,7 @@ export class WatermarkChange {
     return encodeLogEntry(this.#logged, groupRangesByActor(this.#superseded))
   }
 
-  /** The state after the commit. */
+  /** The watermarks of all actors after the commit. */
   get after(): OrderState {
     if (this.#after !== undefined) return this.#after
     const marks = this.#isVerified ? this.#watermarksAfterCommit() : undefined
@@ -218,8 +227,9 @@ export class WatermarkChange {
   }
 
   /**
-   * The watermarks to store after the commit: those that differ from their actor's highest counter.
-   * Undefined if there are more than `MARKS_MAX`.
+   * The per-actor watermarks to store after the commit. An actor needs no entry if both of its
+   * watermarks equal its highest counter. Undefined if more than `WATERMARK_ENTRIES_MAX` entries
+   * remain.
    */
   #watermarksAfterCommit(): Marks | undefined {
     let marks: Map<ActorId, Mark> | undefined
@@ -233,15 +243,16 @@ export class WatermarkChange {
       else marks.set(actor, mark)
     }
     if (marks === undefined) return this.#before.state.marks
-    // Over the limit, first evict the watermarks of actors whose lost writes are no longer awaited.
-    // At worst the alarm about those writes is raised again.
+    // If there are too many entries, evict those of actors that count as in order because this
+    // replica has given up on their lost writes. At worst, `ORDER_BROKEN` is logged again for those
+    // writes.
     for (const [actor, mark] of marks) {
       if (marks.size > MARKS_MAX && isInOrder(mark)) marks.delete(actor)
     }
     return marks.size > MARKS_MAX ? undefined : marks
   }
 
-  /** Publishes the new state. Call it only when the batch is in the store. */
+  /** Makes these watermarks the replica's current ones. Call it only after the commit is stored. */
   apply(): void {
     this.#before.set(this.after)
     this.#before.isStored = true

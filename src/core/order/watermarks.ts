@@ -1,17 +1,17 @@
 /**
- * Watermarks: up to which counter this replica has applied each actor's writes atomically and in
- * order.
+ * Write-order watermarks: how far this replica has applied each actor's writes atomically and in
+ * order. Each actor has two counters:
  *
- * - `applied`: every mutation up to here has had its full effect, and a write ends here.
- * - `exposed`: the effect of some mutation up to here may be visible.
+ * - `applied`: all mutations up to this counter are fully applied. It is never inside a write.
+ * - `exposed`: the highest counter whose mutation may be visible, even if earlier ones are missing.
  *
  * An actor is *in order* if `applied` is at least `exposed`. Nearly always both equal the actor's
- * highest counter in the causal context. Only actors for which they differ from that counter have
- * an entry (a `Mark`) in memory, in the store and on the wire.
+ * highest counter in the causal context. Only the exceptions have an entry in memory, in the store
+ * and on the wire.
  *
- * A replica that does not know the watermarks of all its actors is *unverified*. It keeps no `Mark`
- * entries. It makes no ordering guarantee until an anti-entropy comparison shows that it has all
- * changes of a peer (O9 order-recovery).
+ * A replica that does not know the watermarks of all its actors is *unverified*, and keeps no
+ * entries. It guarantees no write order until anti-entropy shows that it has all changes of a peer
+ * (O9 order-recovery).
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -31,16 +31,19 @@ export interface WriteSpan {
 }
 
 export interface Mark {
+  /** The counter up to which all of the actor's writes are fully applied. */
   applied: number
+  /** The highest counter whose mutation may be visible, even if earlier ones are missing. */
   exposed: number
 }
 
 export type Marks = ReadonlyMap<ActorId, Mark>
 
 /**
- * The maximum number of actors whose watermarks differ from their highest counter. Each pull
- * carries all such watermarks, at about 24 bytes per actor. A replica that would need more discards
- * them, and guarantees no write order until they are verified again.
+ * The maximum number of actors that need explicit watermarks, because the causal context does not
+ * imply how far their writes are applied. Each pull carries all these entries, at about 24 bytes
+ * each. A replica that would need more discards them all, and guarantees no write order until it
+ * has caught up with a peer.
  */
 export const MARKS_MAX = 256
 export const NO_MARKS: Marks = new Map()
@@ -49,10 +52,11 @@ export type OrderVerdict = 'kept' | 'catching-up' | 'off'
 
 export interface OrderState {
   marks: Marks
+  /** Whether the replica knows, for every actor, how far its writes are applied in order. */
   isVerified: boolean
   /**
-   * Whether the store has lost records since the watermarks were last verified. The replica then
-   * does not even know what its own writes removed (R8 loss-detection).
+   * Whether the store has lost records, and the watermarks have not been rebuilt since. The replica
+   * then cannot tell peers which items its own writes removed (R8 loss-detection).
    */
   isDamaged: boolean
   /** The actor of this daemon's latest write, in this run or an earlier one. */
@@ -63,11 +67,11 @@ export class Watermarks {
   readonly #context: ContextView
   #state: OrderState = { marks: NO_MARKS, isVerified: false, isDamaged: false, lastRun: undefined }
   #outOfOrder: ActorId[] = []
-  /** Whether the current state is persisted. */
+  /** Whether the store has the current watermarks. */
   isStored = false
   /**
-   * Whether ordering is off, because a reachable member runs a release without it
-   * (O11 off-with-old-members).
+   * Whether write ordering is off, because a reachable member runs a release that does not support
+   * it (O11 off-with-old-members).
    */
   isOff = false
 
@@ -79,16 +83,17 @@ export class Watermarks {
     return this.#state
   }
 
-  /** The actors whose `exposed` is above their `applied`. */
+  /** The actors of which a write may be visible although an earlier one is not fully applied. */
   get outOfOrder(): readonly ActorId[] {
     return this.#outOfOrder
   }
 
-  /** Whether the replica shows only complete writes, and a prefix of each daemon's writes. */
+  /** Whether clients see every write atomically, and the writes of each daemon in order. */
   get isKept(): boolean {
     return !this.isOff && this.#state.isVerified && this.#outOfOrder.length === 0
   }
 
+  /** Whether write order is guaranteed (`kept`), being restored (`catching-up`), or disabled. */
   get verdict(): OrderVerdict {
     return this.isKept ? 'kept' : this.isOff ? 'off' : 'catching-up'
   }
@@ -98,8 +103,8 @@ export class Watermarks {
   }
 
   /**
-   * Whether the write with this dot, and all earlier writes of its daemon, are applied. While
-   * ordering is off, only that write is checked.
+   * Whether the write with this dot is applied, along with all earlier writes of the daemon that
+   * made it. While write ordering is disabled, the earlier writes are not checked.
    */
   covers({ actor, counter }: Dot): boolean {
     const { isVerified, lastRun = '' } = this.#state
@@ -116,7 +121,7 @@ export class Watermarks {
     return lastDotOf(this.#state.lastRun, (actor) => intervals.head(this.#context.get(actor)))
   }
 
-  /** Replaces the state. Only `WatermarkChange` and the loading of the store call this. */
+  /** Replaces the state. Only `PendingWatermarks` and the loading of the store call this. */
   set(state: OrderState): void {
     this.#state = state
     this.#outOfOrder = []
@@ -124,8 +129,8 @@ export class Watermarks {
   }
 
   /**
-   * Loads the stored record; the causal context must be loaded first. A malformed record leaves the
-   * replica unverified.
+   * Loads the watermarks from their record in the store. The causal context must be loaded first.
+   * If the record is malformed, the watermarks stay unknown, and write order is not guaranteed.
    */
   load(bytes: Uint8Array): void {
     let record: OrderRecord
@@ -136,7 +141,8 @@ export class Watermarks {
     }
     const stored = decodeWatermarks(record.marks)
     if (stored === undefined) return
-    // The record is not rewritten when only the context's head rises, so `exposed` may be stale.
+    // The stored watermarks are not rewritten for every new dot, so the causal context may have a
+    // higher counter than the stored `exposed`.
     for (const [actor, mark] of stored) {
       mark.exposed = Math.max(mark.exposed, intervals.head(this.#context.get(actor)))
     }
@@ -146,8 +152,8 @@ export class Watermarks {
   }
 
   /**
-   * Initializes the watermarks at startup. `isCurrent`: whether the latest commit was made by a
-   * release that maintains them. If not, the stored ones are discarded.
+   * Initializes the watermarks at startup. The stored ones are valid only if the latest commit was
+   * made by a release that maintains them. Otherwise they are discarded.
    */
   begin(isCurrent: boolean): void {
     const isEmpty = this.#context.dots === 0
@@ -170,7 +176,7 @@ export function isInOrder({ applied, exposed }: Mark): boolean {
   return applied >= exposed
 }
 
-/** The watermarks of an actor whose highest counter in the causal context is `head`. */
+/** The watermarks of an actor whose highest counter in the causal context is `maxCounter`. */
 export function watermarkOrDefault(marks: Marks, actor: ActorId, head: number): Mark {
   return marks.get(actor) ?? { applied: head, exposed: head }
 }
@@ -183,7 +189,7 @@ export function guessWatermarks(context: ContextView): Marks {
   const marks = new Map<ActorId, Mark>()
   for (const [actor, seen] of context) {
     const [missing] = intervals.gaps(seen)
-    // Stay well below `MARKS_MAX`, above which the watermarks would become unverified again.
+    // Stay well below `WATERMARK_ENTRIES_MAX`, above which all entries would be discarded again.
     if (missing === undefined || marks.size >= MARKS_MAX / 2) continue
     marks.set(actor, { applied: missing - 1, exposed: intervals.head(seen) })
   }
@@ -199,7 +205,7 @@ export function encodeWatermarks(marks: Marks): WireMark[] {
   return Array.from(marks, ([actor, mark]) => ({ actor: fromBinary(actor), ...mark }))
 }
 
-/** Returns undefined if a mark is malformed. */
+/** Returns undefined if an actor id or a counter is malformed. */
 export function decodeWatermarks(wire: readonly WireMark[]): Map<ActorId, Mark> | undefined {
   const marks = new Map<ActorId, Mark>()
   for (const { actor, applied, exposed } of wire) {
