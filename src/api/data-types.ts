@@ -31,7 +31,7 @@ export interface CollectionRow {
   readonly hasSiblings: boolean
   /** Whether a part can be a counter. A tombstone can then hide the items beside it. */
   readonly hasCounters: boolean
-  /** What orders its parts, if they have ranks (`core/data-types/read/ordered.ts`). */
+  /** What orders its parts, if they have ranks (`core/data-types/read/rank-access.ts`). */
   readonly order?: 'score' | 'name'
   /** The first format that has it. */
   readonly format: 1 | 2

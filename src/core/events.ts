@@ -4,22 +4,22 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type {
-  Convergence,
+  ConvergenceResult,
   DrainResult,
-  FleetConvergence,
+  FleetConvergenceResult,
   PeerFreshness,
   ReaderConvergence,
   ResyncResult,
-  Target,
-} from './answers.ts'
-import type { WatchPosition } from './map/change-log/missed.ts'
+  AwaitedWrite,
+} from './query-results.ts'
+import type { WatchPosition } from './map/change-log/missed-changes.ts'
 import type { WriteRequest } from './data-types/write/transaction.ts'
 import type { Dot, Format, Item } from './map/item.ts'
 import type { RawBatch } from './map/records/raw-batch.ts'
-import type { RepairResult } from './anti-entropy/receipt.ts'
-import type { LocalResult } from './data-types/write/operations.ts'
+import type { RepairResult } from './anti-entropy/repair-result.ts'
+import type { LocalResult } from './data-types/write/operation-batch.ts'
 import type { LocalMutation } from './data-types/write/put-delete.ts'
-import type { WriteRejection } from './map/refusal.ts'
+import type { WriteRejection } from './map/write-rejection.ts'
 import type { Delta } from './map/delta.ts'
 import type { MapRole } from '../api/maps.ts'
 
@@ -77,9 +77,9 @@ export type CoreEvent =
    */
   | { type: 'saved'; file: string | undefined }
   /** Waits until a local write is on the disks of `peers` other daemons. Response: `confirmed`. */
-  | { type: 'confirm'; id: number; target: Target; peers: number; withinMs: number }
+  | { type: 'confirm'; id: number; target: AwaitedWrite; peers: number; withinMs: number }
   /** Waits until a write of another replica has arrived here. Response: `awaited`. */
-  | { type: 'await'; id: number; target: Target; withinMs: number }
+  | { type: 'await'; id: number; target: AwaitedWrite; withinMs: number }
   /**
    * Delays a Pub/Sub message until `dot`, its author's latest write, is applied. Response:
    * `awaited`.
@@ -144,8 +144,8 @@ export type CoreEffect =
   /** `isLinked`: true if the peer has sent its hello, false if its link has closed. */
   | { type: 'greeted'; id: number; isLinked: boolean }
   | { type: 'repaired'; id: number; peer: string; receipt: RepairResult }
-  | { type: 'convergence'; id: number; result: Convergence }
-  | { type: 'fleetConvergence'; id: number; result: FleetConvergence }
+  | { type: 'convergence'; id: number; result: ConvergenceResult }
+  | { type: 'fleetConvergence'; id: number; result: FleetConvergenceResult }
   | { type: 'readerConvergence'; id: number; result: ReaderConvergence }
   | { type: 'resynced'; id: number; result: ResyncResult }
   /**

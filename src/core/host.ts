@@ -2,18 +2,18 @@
 import { CommitQueue } from './commit-queue.ts'
 import type { CoreEffect } from './events.ts'
 import type { Now } from './now.ts'
-import { Unsynced } from './unsynced.ts'
-import type { Work } from './work.ts'
-import type { ReportLimit } from './report-limit.ts'
+import { UnsyncedCommits } from './unsynced-commits.ts'
+import type { CommitWork } from './work.ts'
+import type { LogRateLimiter } from './log-rate-limiter.ts'
 
 export class EngineHost {
   readonly commits = new CommitQueue()
-  readonly unsynced = new Unsynced((work) => this.commits.submit(work))
+  readonly unsynced = new UnsyncedCommits((work) => this.commits.submit(work))
   readonly #counters = new Map<string, number>()
   #effects: CoreEffect[] = []
   #now: Now
   /** Rate-limits log messages. Undefined for the map `default`, and on a read-only replica. */
-  reportLimit: ReportLimit | undefined
+  logRateLimiter: LogRateLimiter | undefined
 
   constructor(now: Now) {
     this.#now = now
@@ -23,9 +23,10 @@ export class EngineHost {
 
   readonly now = (): Now => this.#now
   readonly emit = (effect: CoreEffect): void => {
-    if (this.reportLimit?.allows(effect, this.#now.mono) !== false) this.#effects.push(effect)
+    if (this.logRateLimiter?.shouldEmit(effect, this.#now.mono) !== false)
+      this.#effects.push(effect)
   }
-  readonly submit = (work: Work): void => this.commits.submit(work)
+  readonly submit = (work: CommitWork): void => this.commits.submit(work)
   readonly count = (name: string, by: number): void => {
     this.#counters.set(name, (this.#counters.get(name) ?? 0) + by)
   }

@@ -11,10 +11,10 @@ import type { LinkMessage } from './wire/link.ts'
  * The outcome of offering a message to a component. `unknown`: another component handles that
  * message type. `malformed`: the link must be closed.
  */
-export type Dispatched = 'done' | 'malformed' | 'unknown'
+export type DispatchOutcome = 'done' | 'malformed' | 'unknown'
 
 /** A component of the engine. It implements only the hooks that it needs. */
-export interface Part {
+export interface Component {
   /** Monotonic time when this component next needs `onTick` or `afterEvents`. */
   nextWakeupAt?(now: Now): number
   /** Called on every `tick` event, even if the timer fired for another component's deadline. */
@@ -30,14 +30,14 @@ export interface Part {
   /**
    * Handles a peer's message if its type belongs to this component. Called only after the hello.
    */
-  onMessage?(peer: Peer, message: LinkMessage): Dispatched
+  onMessage?(peer: Peer, message: LinkMessage): DispatchOutcome
   /** Called when a peer's link has closed. `silentMs`: how long the peer had been silent. */
   onLinkDown?(peer: Peer, silentMs: number): void
 }
 
 /** Calls a hook on each component that implements it, in order of registration. */
-export class LifeCycle implements Required<Part> {
-  readonly #parts: Part[] = []
+export class ComponentLifeCycle implements Required<Component> {
+  readonly #components: Component[] = []
   /**
    * `nextWakeupAt` and `afterEvents` run after every batch of events, so they are bound only once.
    */
@@ -47,12 +47,14 @@ export class LifeCycle implements Required<Part> {
   /**
    * Appends components, skipping undefined entries (components that this replica does not have).
    */
-  register(parts: readonly (Part | undefined)[]): void {
-    for (const part of parts) {
-      if (part === undefined) continue
-      this.#parts.push(part)
-      if (part.nextWakeupAt !== undefined) this.#wakeupHooks.push(part.nextWakeupAt.bind(part))
-      if (part.afterEvents !== undefined) this.#afterEventsHooks.push(part.afterEvents.bind(part))
+  register(components: readonly (Component | undefined)[]): void {
+    for (const component of components) {
+      if (component === undefined) continue
+      this.#components.push(component)
+      if (component.nextWakeupAt !== undefined)
+        this.#wakeupHooks.push(component.nextWakeupAt.bind(component))
+      if (component.afterEvents !== undefined)
+        this.#afterEventsHooks.push(component.afterEvents.bind(component))
     }
   }
 
@@ -63,7 +65,7 @@ export class LifeCycle implements Required<Part> {
   }
 
   onTick(now: Now): void {
-    for (const part of this.#parts) part.onTick?.(now)
+    for (const component of this.#components) component.onTick?.(now)
   }
 
   afterEvents(now: Now): void {
@@ -71,26 +73,26 @@ export class LifeCycle implements Required<Part> {
   }
 
   onCommitted(change: Change, now: Now): void {
-    for (const part of this.#parts) part.onCommitted?.(change, now)
+    for (const component of this.#components) component.onCommitted?.(change, now)
   }
 
   onLinkUp(peer: Peer): void {
-    for (const part of this.#parts) part.onLinkUp?.(peer)
+    for (const component of this.#components) component.onLinkUp?.(peer)
   }
 
   onPeerHello(peer: Peer): void {
-    for (const part of this.#parts) part.onPeerHello?.(peer)
+    for (const component of this.#components) component.onPeerHello?.(peer)
   }
 
-  onMessage(peer: Peer, message: LinkMessage): Dispatched {
-    for (const part of this.#parts) {
-      const outcome = part.onMessage?.(peer, message) ?? 'unknown'
+  onMessage(peer: Peer, message: LinkMessage): DispatchOutcome {
+    for (const component of this.#components) {
+      const outcome = component.onMessage?.(peer, message) ?? 'unknown'
       if (outcome !== 'unknown') return outcome
     }
     return 'unknown'
   }
 
   onLinkDown(peer: Peer, silentMs: number): void {
-    for (const part of this.#parts) part.onLinkDown?.(peer, silentMs)
+    for (const component of this.#components) component.onLinkDown?.(peer, silentMs)
   }
 }

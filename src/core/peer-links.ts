@@ -11,65 +11,65 @@ import { PullScheduler } from './anti-entropy/pull/pull-scheduler.ts'
 import { TokenBucket } from './anti-entropy/pull/token-bucket.ts'
 import { toBinary } from './dots/bytes.ts'
 import type { RecentDots } from './gossip/recent-dots.ts'
-import type { LifeCycle, Part } from './life-cycle.ts'
+import type { ComponentLifeCycle, Component } from './life-cycle.ts'
 import type { Change } from './map/change.ts'
 import type { Delta } from './map/delta.ts'
-import { isEarlierDotOfActor } from './map/item.ts'
+import { isSameActorAndEarlier } from './map/item.ts'
 import type { Now } from './now.ts'
-import { comparisonIntervalMs } from './pace.ts'
-import { CatchUp } from './peers/catch-up.ts'
+import { comparisonIntervalMs } from './pacing.ts'
+import { CatchUpTracker } from './peers/catch-up.ts'
 import { countLostDots } from './peers/gaps.ts'
-import { Greeting, HELLO_TIMEOUT_MS, REFUSED_RETRY_MS } from './peers/greeting.ts'
-import { LeafGuard } from './peers/leaf-guard.ts'
+import { HelloHandshake, HELLO_TIMEOUT_MS, REFUSED_RETRY_MS } from './peers/handshake.ts'
+import { LeafMessageGuard } from './peers/leaf-guard.ts'
 import type { LinkSender } from './peers/link-sender.ts'
 import type { NeighbourTracker } from './peers/neighbours.ts'
-import { isBeingSentToNeighbour } from './peers/parallel-pulls.ts'
+import { canPullFromNeighbourInstead } from './peers/parallel-pulls.ts'
 import { Peer } from './peers/peer.ts'
-import type { Schedule } from './peers/schedule.ts'
-import type { Sessions, SessionsHost } from './peers/sessions.ts'
+import type { AntiEntropySchedule } from './peers/schedule.ts'
+import type { AntiEntropySessions, SessionsHost } from './peers/sessions.ts'
 import { ReaderLinks } from './readers/reader-links.ts'
 import type { ReaderLinksHost } from './readers/reader-links.ts'
 import type { Completeness } from './self/completeness.ts'
-import type { FormatSwitch } from './self/format.ts'
+import type { DataFormatSwitch } from './self/format.ts'
 import type { MapIdentity } from './self/map-identity.ts'
-import { decodeLink, isForInitiator } from './wire/link.ts'
+import { decodeLinkMessage, isForInitiator } from './wire/link.ts'
 import type { LinkBodies, LinkMessage } from './wire/link.ts'
 
 /**
  * After a replica has caught up with a fully synced peer, it reports itself as fully synced for
  * this many anti-entropy intervals.
  */
-const CONFIRMED_INTERVALS = 3
+const SYNC_VALID_INTERVALS = 3
 
 export interface PeerLinksHost extends SessionsHost {
   /** The linked peers by id. Only `PeerLinks` adds and removes them. */
   peers: Map<string, Peer>
-  lifeCycle: LifeCycle
+  lifeCycle: ComponentLifeCycle
   sender: LinkSender
-  schedule: Schedule
-  sessions: Sessions
+  schedule: AntiEntropySchedule
+  sessions: AntiEntropySessions
   neighbours: NeighbourTracker
-  recent: RecentDots
+  recentDots: RecentDots
   /**
    * The random id that tells this map from unrelated maps. Undefined if the cluster has a shared
    * network key, because the cluster id then serves that purpose.
    */
   identity: MapIdentity | undefined
-  format: FormatSwitch
+  format: DataFormatSwitch
   /** Whether the commit queue is idle. */
   isIdle(): boolean
 }
 
-export class PeerLinks implements Part {
+export class PeerLinks implements Component {
   readonly peers: Map<string, Peer>
   readonly readers: ReaderLinks
-  readonly greeting: Greeting
+  readonly handshake: HelloHandshake
   readonly pulls: PullScheduler
-  readonly leafGuard: LeafGuard
+  readonly leafGuard: LeafMessageGuard
   /** The shortest interval between digest exchanges that a linked member requested in its hello. */
-  #idleMs = 0
+  #requestedIntervalMs = 0
   readonly #host: PeerLinksHost
-  readonly #catchUp: CatchUp
+  readonly #catchUp: CatchUpTracker
 
   constructor(host: PeerLinksHost) {
     const { options, replica } = host
@@ -78,33 +78,33 @@ export class PeerLinks implements Part {
     const { mono } = host.now()
     this.#host = host
     this.peers = host.peers
-    this.leafGuard = new LeafGuard(host)
-    this.#catchUp = new CatchUp(this.peers, replica.hearsay.any ? mono : undefined)
-    this.greeting = new Greeting(options, host.identity, {
+    this.leafGuard = new LeafMessageGuard(host)
+    this.#catchUp = new CatchUpTracker(this.peers, replica.hearsay.hasEntries ? mono : undefined)
+    this.handshake = new HelloHandshake(options, host.identity, {
       emit: (effect) => host.emit(effect),
       count: (name, by) => host.count(name, by),
       buildOffer: () => host.format.buildOffer(),
       negotiateFormat: (theirs) => host.format.negotiateFormat(theirs),
-      greeted: () => this.#peersAfterHandshake().length,
+      handshakenPeerCount: () => this.#peersAfterHandshake().length,
       send,
       disconnect: (peer, reason, retryMs) => this.#disconnect(peer, reason, retryMs),
-      violation: (peer, what) => this.#closeForViolation(peer, what),
+      closeForViolation: (peer, what) => this.#closeForViolation(peer, what),
     })
-    const answerers = (): Responder[] => [...this.peers.values()].map(({ answerer }) => answerer)
+    const responders = (): Responder[] => [...this.peers.values()].map(({ responder }) => responder)
     this.pulls = new PullScheduler(
       new TokenBucket(repair, mono),
       repair.sessionsMax,
-      answerers,
-      () => this.readers.answerers(),
+      responders,
+      () => this.readers.activeResponders(),
     )
     this.readers = new ReaderLinks({
       ...host,
       map: options.map,
       send,
-      answering: this.#responderDependencies(),
-      buildHello: () => this.greeting.hello(),
+      responderDependencies: this.#responderDependencies(),
+      buildHello: () => this.handshake.buildHello(),
       buildDigest: (clock) => host.sessions.buildDigest(clock),
-      isProvisional: () => host.format.isProvisional,
+      isProvisional: () => host.format.mayUndoUpgrade,
     })
   }
 
@@ -114,97 +114,97 @@ export class PeerLinks implements Part {
    * spread those removals (E19 tentative-removal).
    */
   get mayGossip(): boolean {
-    if (this.peers.size + this.readers.size === 0) return false
+    if (this.peers.size + this.readers.linkCount === 0) return false
     if (this.#host.replica.tentative.entries.size === 0) return true
     return ![...this.peers.values()].some((peer) =>
-      this.#host.sessions.tentative.mustWithholdRemovals(peer),
+      this.#host.sessions.tentativeRemovals.mustWithholdRemovals(peer),
     )
   }
 
   // Link events.
 
-  up(id: string, dialled: boolean, role: MapRole = 'member'): void {
-    this.down(id)
-    if (role === 'reader') return this.readers.up(id)
-    this.readers.down(id)
+  addLink(peerId: string, dialled: boolean, role: MapRole = 'member'): void {
+    this.removeLink(peerId)
+    if (role === 'reader') return this.readers.addLink(peerId)
+    this.readers.removeLink(peerId)
     const { mono } = this.#host.now()
-    const peer = new Peer(id, this.#createResponder(id), {
+    const peer = new Peer(peerId, this.#createResponder(peerId), {
       linkedAt: mono,
-      nextDigestAt: this.#host.schedule.firstComparisonAt(id, this.#host.policy),
-      helloBy: mono + HELLO_TIMEOUT_MS,
+      nextDigestAt: this.#host.schedule.firstDigestExchangeAt(peerId, this.#host.policy),
+      helloDeadlineAt: mono + HELLO_TIMEOUT_MS,
     })
     peer.dialled = dialled
     peer.isLeaf = role === 'writer'
-    this.peers.set(id, peer)
+    this.peers.set(peerId, peer)
     this.#host.lifeCycle.onLinkUp(peer)
-    this.greeting.sendHello(peer)
+    this.handshake.sendHello(peer)
   }
 
   /** Sends the map's new identity to the peers that do not know it yet. */
-  announceIdentity(): void {
-    for (const peer of this.peers.values()) this.greeting.announceIdentity(peer)
+  announceMapIdentity(): void {
+    for (const peer of this.peers.values()) this.handshake.announceMapIdentity(peer)
   }
 
   /** Tells all peers that this daemon has switched to another data format. */
-  announceFormat(): void {
-    for (const peer of this.peers.values()) this.greeting.announceFormat(peer)
+  announceDataFormat(): void {
+    for (const peer of this.peers.values()) this.handshake.announceDataFormat(peer)
   }
 
   /** Releases all state of a closed link. `silentMs`: how long the peer had been silent. */
-  down(id: string, silentMs = 0): void {
-    this.#host.sender.discard(id)
-    const peer = this.peers.get(id)
+  removeLink(peerId: string, silentMs = 0): void {
+    this.#host.sender.discardBuffered(peerId)
+    const peer = this.peers.get(peerId)
     if (peer === undefined) return
-    this.peers.delete(id)
-    this.greeting.answerWaiters(peer, false)
-    this.#catchUp.onPeerLeft(peer, this.#host.replica.context)
+    this.peers.delete(peerId)
+    this.handshake.resolveHelloWaiters(peer, false)
+    this.#catchUp.onPeerDisconnected(peer, this.#host.replica.context)
     peer.session?.fail('the link was lost', this.#host.now())
     this.#host.lifeCycle.onLinkDown(peer, silentMs)
-    this.#updateIdleMs()
-    this.#host.clock.removePeer(id)
+    this.#updateRequestedInterval()
+    this.#host.clock.removePeer(peerId)
   }
 
   /** Restarts a peer's idle timeouts when a fragment of a large message has been delivered. */
-  progress(id: string): void {
-    const peer = this.peers.get(id)
+  onTransferProgress(peerId: string): void {
+    const peer = this.peers.get(peerId)
     peer?.restartTimeouts(this.#host.now().mono)
-    peer?.noteProgress(this.#host.now().mono)
-    peer?.session?.progress()
+    peer?.recordPullProgress(this.#host.now().mono)
+    peer?.session?.onFragmentReceived()
   }
 
-  gossipSkipped(id: string): void {
-    const peer = this.peers.get(id)
-    if (peer !== undefined) this.#host.schedule.gossipSkipped(peer)
+  onOutboundGossipDropped(peerId: string): void {
+    const peer = this.peers.get(peerId)
+    if (peer !== undefined) this.#host.schedule.onOutboundGossipDropped(peer)
   }
 
-  suspect(id: string, isSuspect: boolean): void {
-    const peer = this.peers.get(id)
+  setLinkSuspect(peerId: string, isSuspect: boolean): void {
+    const peer = this.peers.get(peerId)
     if (peer === undefined) return
     peer.isSuspect = isSuspect
     this.#host.neighbours.scheduleAnnouncement()
   }
 
-  receive(id: string, bytes: Uint8Array): void {
-    if (this.#host.sender.isOverLimit(id))
-      return this.#disconnect({ id }, 'the disk does not answer')
-    const peer = this.peers.get(id)
+  receiveMessage(peerId: string, bytes: Uint8Array): void {
+    if (this.#host.sender.isSendBufferFull(peerId))
+      return this.#disconnect({ id: peerId }, 'the disk does not answer')
+    const peer = this.peers.get(peerId)
     if (peer === undefined) return
     peer.unansweredSince = undefined
-    const objection = peer.isLeaf ? this.leafGuard.objection(peer, bytes.length) : undefined
-    if (objection !== undefined) return this.#closeForViolation(peer, objection)
-    const message = decodeLink(bytes)
+    const violation = peer.isLeaf ? this.leafGuard.findSizeViolation(peer, bytes.length) : undefined
+    if (violation !== undefined) return this.#closeForViolation(peer, violation)
+    const message = decodeLinkMessage(bytes)
     if (message === 'malformed')
       return this.#closeForViolation(peer, 'a message that cannot be decoded')
     if (message === 'unknown') return this.#host.count('messagesUnknown', 1)
-    if (!peer.isLeaf) return this.#handle(peer, message, bytes)
-    const handle = (): void => this.#handle(peer, message, bytes)
-    if (!this.leafGuard.pass(peer, message, bytes.length, handle))
+    if (!peer.isLeaf) return this.#dispatchMessage(peer, message, bytes)
+    const handle = (): void => this.#dispatchMessage(peer, message, bytes)
+    if (!this.leafGuard.handleIfWithinLimits(peer, message, bytes.length, handle))
       this.#closeForViolation(peer, `an oversized ${message.type}`)
   }
 
-  #handle(peer: Peer, message: LinkMessage, bytes: Uint8Array): void {
+  #dispatchMessage(peer: Peer, message: LinkMessage, bytes: Uint8Array): void {
     if (message.type === 'hello') return this.#onHello(peer, message.body)
-    if (message.type === 'refused') return this.greeting.onRefused(peer, message.body)
+    if (message.type === 'refused') return this.handshake.onRefused(peer, message.body)
     if (peer.hello === undefined)
       return this.#closeForViolation(peer, `${message.type} before hello`)
     const outcome = this.#host.lifeCycle.onMessage(peer, message)
@@ -216,11 +216,12 @@ export class PeerLinks implements Part {
     }
     if (isForInitiator(message)) {
       const { session } = message.body
-      peer.noteProgress(this.#host.now().mono)
-      if (peer.session?.id === session) peer.session.handle(message, bytes.length, this.#host.now())
+      peer.recordPullProgress(this.#host.now().mono)
+      if (peer.session?.id === session)
+        peer.session.handleMessage(message, bytes.length, this.#host.now())
       return
     }
-    peer.answerer.handle(message)
+    peer.responder.handleMessage(message)
   }
 
   /**
@@ -228,10 +229,11 @@ export class PeerLinks implements Part {
    * another process that writes under this daemon's actor id, and schedules a pull for items that
    * were too large to be sent inline.
    */
-  gossip(author: string, deltas: readonly Delta[]): void {
+  inspectGossip(author: string, deltas: readonly Delta[]): void {
     const writer = this.#host.writer()
     for (const [index, { dot, announcedBytes }] of deltas.entries()) {
-      if (!isEarlierDotOfActor(dot, deltas[index + 1]?.dot)) this.#host.trust.recordTrustedDot(dot)
+      if (!isSameActorAndEarlier(dot, deltas[index + 1]?.dot))
+        this.#host.trust.recordTrustedDot(dot)
       if (dot.actor === writer?.actor && dot.counter > writer.head) {
         this.#host.retireActor('another process wrote under it')
       }
@@ -245,21 +247,21 @@ export class PeerLinks implements Part {
     const { sessionTimeout } = this.#host.options.settings.repair
     for (const peer of this.peers.values()) {
       if (peer.hello === undefined) {
-        if (now.mono >= peer.helloBy) this.#closeForViolation(peer, 'no hello')
+        if (now.mono >= peer.helloDeadlineAt) this.#closeForViolation(peer, 'no hello')
         continue
       }
-      if (now.mono >= peer.answerer.expiresAt) peer.answerer.expire()
+      if (now.mono >= peer.responder.expiresAt) peer.responder.dropTimedOutPull()
       if (peer.session !== undefined) {
-        const isStuck = now.mono - peer.session.progressAt >= sessionTimeout
+        const isStuck = now.mono - peer.session.lastActivityAt >= sessionTimeout
         if (isStuck) peer.session.fail('no progress', now)
       } else if (now.mono >= peer.nextDigestAt) {
-        this.#host.sessions.startComparison(peer)
+        this.#host.sessions.startDigestExchange(peer)
       }
     }
   }
 
   onCommitted(change: Change): void {
-    for (const { answerer } of this.peers.values()) answerer.onCommitted(change)
+    for (const { responder } of this.peers.values()) responder.onCommitted(change)
   }
 
   /**
@@ -269,35 +271,38 @@ export class PeerLinks implements Part {
   restartTimeouts(): void {
     const { mono } = this.#host.now()
     for (const peer of this.peers.values()) {
-      peer.helloBy = mono + HELLO_TIMEOUT_MS
+      peer.helloDeadlineAt = mono + HELLO_TIMEOUT_MS
       peer.restartTimeouts(mono)
     }
     this.readers.restartTimeouts()
-    this.#host.sessions.recordStall()
+    this.#host.sessions.recordProcessStall()
   }
 
   nextWakeupAt(): number {
     let deadline = Infinity
     for (const peer of this.peers.values()) {
       if (peer.hello === undefined) {
-        deadline = Math.min(deadline, peer.helloBy)
+        deadline = Math.min(deadline, peer.helloDeadlineAt)
         continue
       }
       const { sessionTimeout } = this.#host.options.settings.repair
       const at =
-        peer.session === undefined ? peer.nextDigestAt : peer.session.progressAt + sessionTimeout
-      deadline = Math.min(deadline, at, peer.answerer.expiresAt)
+        peer.session === undefined
+          ? peer.nextDigestAt
+          : peer.session.lastActivityAt + sessionTimeout
+      deadline = Math.min(deadline, at, peer.responder.expiresAt)
     }
     return deadline
   }
 
   completeness(now: Now): Completeness {
     const { clock, completeness, options, policy, reader, replica } = this.#host
-    const { asOf } = completeness
+    const { syncedAsOf: asOf } = completeness
     if (asOf > 0 && replica.memory.isSkippingItems) return { state: 'complete-as-of', asOf }
     // A member on a metered link requests a longer interval between digest exchanges. If every
     // linked member has done so, the status "fully synced" must stay valid for longer too.
-    const confirmedMs = CONFIRMED_INTERVALS * Math.max(comparisonIntervalMs(options), this.#idleMs)
+    const confirmedMs =
+      SYNC_VALID_INTERVALS * Math.max(comparisonIntervalMs(options), this.#requestedIntervalMs)
     // A leaf with write access has one link, and rarely compares digests. Report such a leaf as
     // stale as soon as the link is lost, because the usual timeout would take minutes.
     const isCutOff = policy.isWritingLeaf && this.peers.size === 0
@@ -317,16 +322,18 @@ export class PeerLinks implements Part {
   isCaughtUpWithAllPeers(): boolean {
     const { mono } = this.#host.now()
     const { context } = this.#host.replica
-    return [...this.peers.values()].every((peer) => !peer.isAhead(context, mono))
+    return [...this.peers.values()].every((peer) => !peer.shouldWaitForMissingDots(context, mono))
   }
 
   isCaughtUpWithAnyPeer(): boolean {
-    return [...this.peers.values()].some((peer) => peer.wasFullyPulled(this.#host.replica.context))
+    return [...this.peers.values()].some((peer) =>
+      peer.hasEverDeliveredAllDots(this.#host.replica.context),
+    )
   }
 
   /** Whether peers have reported changes that have not arrived here yet. */
   isCatchingUp(): boolean {
-    return this.#catchUp.isInProgress(this.#host.replica.context, this.#host.now().mono)
+    return this.#catchUp.isCatchingUp(this.#host.replica.context, this.#host.now().mono)
   }
 
   /**
@@ -334,29 +341,29 @@ export class PeerLinks implements Part {
    * removal may be half of an overwrite whose new value has not arrived here yet. Passing it on
    * would leave the key empty (R5 atomic-replacement).
    */
-  withholdsHearsayRemovals(): boolean {
-    return this.#catchUp.mayLackSupersedingWrites(this.#host.replica.context, this.#host.now().mono)
+  mustHideSecondHandRemovals(): boolean {
+    return this.#catchUp.mayLackReplacementValues(this.#host.replica.context, this.#host.now().mono)
   }
 
   #onHello(peer: Peer, hello: LinkBodies['hello']): void {
-    if (!this.greeting.onHello(peer, hello)) return
+    if (!this.handshake.onHello(peer, hello)) return
     this.#host.completeness.onPeerSeen()
     this.#host.lifeCycle.onPeerHello(peer)
-    this.#updateIdleMs()
+    this.#updateRequestedInterval()
     const now = this.#host.now()
-    const isDue = now.mono >= peer.nextDigestAt || peer.proofs.length > 0
-    if (isDue && peer.session === undefined) this.#host.sessions.startComparison(peer)
+    const isDue = now.mono >= peer.nextDigestAt || peer.queuedChecks.length > 0
+    if (isDue && peer.session === undefined) this.#host.sessions.startDigestExchange(peer)
   }
 
   #peersAfterHandshake(): Peer[] {
     return [...this.peers.values()].filter(({ hello }) => hello !== undefined)
   }
 
-  #updateIdleMs(): void {
-    const wanted = this.#peersAfterHandshake().flatMap(({ isLeaf, idleMs }) =>
-      isLeaf ? [] : [idleMs],
+  #updateRequestedInterval(): void {
+    const intervals = this.#peersAfterHandshake().flatMap(({ isLeaf, requestedIntervalMs }) =>
+      isLeaf ? [] : [requestedIntervalMs],
     )
-    this.#idleMs = wanted.length === 0 ? 0 : Math.min(...wanted)
+    this.#requestedIntervalMs = intervals.length === 0 ? 0 : Math.min(...intervals)
   }
 
   #closeForViolation(peer: Peer, what: string): void {
@@ -365,7 +372,7 @@ export class PeerLinks implements Part {
   }
 
   #disconnect(peer: { id: string }, reason: string, retryMs = REFUSED_RETRY_MS): void {
-    this.down(peer.id)
+    this.removeLink(peer.id)
     this.#host.emit({ type: 'disconnect', peer: peer.id, reason, retryMs })
   }
 
@@ -377,14 +384,18 @@ export class PeerLinks implements Part {
         const peer = peerOf()
         return peer === undefined ? 0 : this.#host.sender.send(peer, type, body)
       },
-      mayPull: () => this.pulls.mayBegin(this.#host.now().mono),
+      mayPull: () => this.pulls.mayStartPull(this.#host.now().mono),
       withholdsRemovals: () => {
         const peer = peerOf()
-        return peer !== undefined && this.#host.sessions.tentative.mustWithholdRemovals(peer)
+        return (
+          peer !== undefined && this.#host.sessions.tentativeRemovals.mustWithholdRemovals(peer)
+        )
       },
       isBeingSentToNeighbour: (transfer) => {
         const peer = peerOf()
-        return peer !== undefined && isBeingSentToNeighbour(peer, this.peers.values(), transfer)
+        return (
+          peer !== undefined && canPullFromNeighbourInstead(peer, this.peers.values(), transfer)
+        )
       },
       violation: (what) => {
         const peer = peerOf()
@@ -394,7 +405,7 @@ export class PeerLinks implements Part {
   }
 
   /** The dependencies that the responders for peers and for read-only leaves have in common. */
-  #responderDependencies(): ReaderLinksHost['answering'] {
+  #responderDependencies(): ReaderLinksHost['responderDependencies'] {
     return {
       replica: this.#host.replica,
       peerHash: toBinary(this.#host.options.peerHash),
@@ -402,12 +413,12 @@ export class PeerLinks implements Part {
       windowBytes: this.#host.options.settings.repair.windowBytes,
       timeoutMs: this.#host.options.settings.repair.sessionTimeout,
       mono: () => this.#host.now().mono,
-      recent: () => this.#host.recent.at(this.#host.now().mono),
+      recentDots: () => this.#host.recentDots.getRecentByActor(this.#host.now().mono),
       isMetered: this.#host.options.metered === true,
-      complete: () => this.#host.complete(),
+      isFullySynced: () => this.#host.complete(),
       isCatchingUp: () => this.isCatchingUp(),
-      withholdsHearsayRemovals: () => this.withholdsHearsayRemovals(),
-      serve: () => this.pulls.serve(this.#host.now().mono),
+      mustHideSecondHandRemovals: () => this.mustHideSecondHandRemovals(),
+      sendNextChunk: () => this.pulls.sendNextChunk(this.#host.now().mono),
     }
   }
 }

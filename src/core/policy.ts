@@ -18,7 +18,7 @@ interface RolePolicy {
    * replica initiates the first anti-entropy session. It relies on its upstream to confirm that it
    * is fully synced, that it has applied writes in order, and that its clock is right.
    */
-  followsMember: boolean
+  followsUpstream: boolean
   /**
    * Whether the replica forwards gossip, and announces its neighbours for that purpose
    * (N2 map-channels).
@@ -38,9 +38,9 @@ export interface MapPolicy extends RolePolicy {
 }
 
 const BY_ROLE: Record<MapRole, RolePolicy> = {
-  member: { isReadOnly: false, followsMember: false, forwardsGossip: true, isWritingLeaf: false },
-  writer: { isReadOnly: false, followsMember: false, forwardsGossip: false, isWritingLeaf: true },
-  reader: { isReadOnly: true, followsMember: true, forwardsGossip: false, isWritingLeaf: false },
+  member: { isReadOnly: false, followsUpstream: false, forwardsGossip: true, isWritingLeaf: false },
+  writer: { isReadOnly: false, followsUpstream: false, forwardsGossip: false, isWritingLeaf: true },
+  reader: { isReadOnly: true, followsUpstream: true, forwardsGossip: false, isWritingLeaf: false },
 }
 
 export function policyOf({ role = 'member', members }: EngineOptions): MapPolicy {

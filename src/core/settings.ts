@@ -1,4 +1,4 @@
-import type { WriteLimits } from './map/refusal.ts'
+import type { WriteLimits } from './map/write-rejection.ts'
 import type { MapRole } from '../api/maps.ts'
 import type { Format, Hash } from './map/item.ts'
 import type { MemberList } from './members/member-list.ts'
@@ -82,7 +82,7 @@ export interface CoreSettings {
   }
 }
 
-export function orderTimeoutMs({ order }: CoreSettings): number {
+export function holdBackTimeoutMs({ order }: CoreSettings): number {
   return order?.wait ?? ORDER_WAIT_MS
 }
 
@@ -167,7 +167,7 @@ export interface EngineOptions {
  * replica of it skips the initial sync, unless an operator has created the map there
  * (N1 map-creation).
  */
-export function withNamedMapOptions<T extends Partial<EngineOptions>>(options: T): T {
+export function overrideOptionsForNamedMap<T extends Partial<EngineOptions>>(options: T): T {
   const founding = { hasPeers: true, first: false, searches: false, expectsFleet: false }
   return { ...options, ...founding, peersMax: Infinity, isFormatFinal: () => true }
 }
@@ -176,8 +176,8 @@ export function withNamedMapOptions<T extends Partial<EngineOptions>>(options: T
  * Overrides the options for a read-only replica. Such a replica always uses data format 2, has no
  * member list, and counts as fully synced only when its upstream confirms that.
  */
-export function readerOptions(given: EngineOptions): EngineOptions {
-  const options = withNamedMapOptions(given)
+export function overrideOptionsForReadOnly(given: EngineOptions): EngineOptions {
+  const options = overrideOptionsForNamedMap(given)
   delete options.members
   return options
 }

@@ -3,17 +3,17 @@
  * state.
  */
 import type { ActorId } from './dots/bytes.ts'
-import type { Context } from './dots/context.ts'
+import type { CausalContext } from './dots/context.ts'
 import type { GarbageState } from './expiry/gc/collector.ts'
 import type { FormatState } from './self/format.ts'
 import type { Hello, Peer } from './peers/peer.ts'
 import type { Digest } from './anti-entropy/digest.ts'
-import type { RepairResult } from './anti-entropy/receipt.ts'
+import type { RepairResult } from './anti-entropy/repair-result.ts'
 import type { ClockState } from './self/clock.ts'
 import type { Completeness } from './self/completeness.ts'
-import type { RolledBack } from './self/rollback.ts'
-import type { Doubts } from './trust/trust.ts'
-import type { OrderStatus } from './order/order-keeper.ts'
+import type { DetectedRollback } from './self/rollback.ts'
+import type { UnconfirmedReportCounts } from './trust/peer-report-guard.ts'
+import type { WriteOrderStatus } from './order/write-order-monitor.ts'
 import type { DivergenceState } from './readers/divergence.ts'
 
 export interface CoreStatus {
@@ -43,16 +43,16 @@ export interface CoreStatus {
    * `waitingWrites`: the writes in the hold-back queue. `waitingBytes`: the memory of those writes
    * and of staged pulls.
    */
-  order: OrderStatus & { waitingWrites: number; waitingBytes: number }
+  order: WriteOrderStatus & { waitingWrites: number; waitingBytes: number }
   /**
    * Wall-clock time when the store was found to have lost records; 0 if it has lost none, or has
    * recovered them.
    */
   lossAt: number
-  rolledBack: RolledBack | undefined
+  rolledBack: DetectedRollback | undefined
   /** Present if this read-only replica has diverged from its upstream (L8 reader-divergence). */
   divergence?: DivergenceState
-  doubts: Doubts
+  doubts: UnconfirmedReportCounts
   counters: Record<string, number>
 }
 
@@ -89,7 +89,7 @@ export interface ReaderState {
   isDiverged: boolean
 }
 
-export function buildPeerState(peer: Peer, context: Context, mono: number): PeerState {
+export function buildPeerState(peer: Peer, context: CausalContext, mono: number): PeerState {
   const { hello, complete, lastDigest, dots, unansweredSince, lastReceipt } = peer
   const waited = unansweredSince === undefined ? undefined : Math.round(mono - unansweredSince)
   return {

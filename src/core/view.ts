@@ -1,34 +1,34 @@
 /** The engine's read-only interface, for use between events. All results are copies. */
 import type { ActorId } from './dots/bytes.ts'
-import type { ExpiredArrival } from './expiry/expired-arrivals.ts'
+import type { ExpiredOnArrivalCount } from './expiry/expired-on-arrival-stats.ts'
 import type { GarbageState } from './expiry/gc/collector.ts'
 import type { EngineHost } from './host.ts'
-import { findMissedKeys } from './map/change-log/missed.ts'
-import type { Missed, WatchPosition } from './map/change-log/missed.ts'
-import type { Meta } from './map/records/record-layout.ts'
-import { boundAt, compareBounds } from './map/replica.ts'
-import type { EngineParts } from './parts.ts'
+import { findMissedKeys } from './map/change-log/missed-changes.ts'
+import type { MissedKeysPage, WatchPosition } from './map/change-log/missed-changes.ts'
+import type { ReplicaMeta } from './map/records/record-layout.ts'
+import { rangeBoundAtTime, compareBounds } from './map/replica.ts'
+import type { EngineComponents } from './components.ts'
 import { makeDigest } from './anti-entropy/digest.ts'
 import type { ClockState } from './self/clock.ts'
 import type { Completeness } from './self/completeness.ts'
 import type { Now } from './now.ts'
 import { buildPeerState } from './status.ts'
 import type { CoreStatus, PeerState, ReaderState } from './status.ts'
-import type { HeldBackKey } from './trust/removal-guard.ts'
-import type { Doubts } from './trust/trust.ts'
-import type { OrderStatus } from './order/order-keeper.ts'
+import type { QuarantinedKey } from './trust/removal-guard.ts'
+import type { UnconfirmedReportCounts } from './trust/peer-report-guard.ts'
+import type { WriteOrderStatus } from './order/write-order-monitor.ts'
 
 export class EngineView {
-  readonly #parts: EngineParts
+  readonly #components: EngineComponents
   readonly #host: EngineHost
 
-  constructor(parts: EngineParts, host: EngineHost) {
-    this.#parts = parts
+  constructor(components: EngineComponents, host: EngineHost) {
+    this.#components = components
     this.#host = host
   }
 
   status(now: Now): CoreStatus {
-    const { replica, links, holdBack, staging } = this.#parts
+    const { replica, links, holdBack, staging } = this.#components
     const { context, memory } = replica
     const self = { writer: undefined, complete: false }
     const { divergence } = this
@@ -38,9 +38,9 @@ export class EngineView {
       clock: this.clock(now),
       keys: replica.keys,
       itemsExpired: this.itemsExpired(now.wall),
-      tombstones: { ...this.#parts.replica.tombstones },
+      tombstones: { ...this.#components.replica.tombstones },
       garbage: this.garbage(now.wall),
-      format: this.#parts.format.state(),
+      format: this.#components.format.state(),
       digest: makeDigest(replica, self, now.wall, now.wall),
       context: {
         actors: context.actors,
@@ -68,7 +68,7 @@ export class EngineView {
 
   /** The linked peers by their ids. */
   peers(now: Now): Map<string, PeerState> {
-    const { links, replica } = this.#parts
+    const { links, replica } = this.#components
     return new Map(
       Array.from(links.peers, ([id, peer]) => [
         id,
@@ -79,35 +79,35 @@ export class EngineView {
 
   /** The linked read-only replicas, which `peers` does not include. */
   readers(): ReaderState[] {
-    return this.#parts.links.readers.states()
+    return this.#components.links.readers.listSyncStates()
   }
 
   /** Present if this read-only replica has diverged from its upstream (L8 reader-divergence). */
   get divergence(): CoreStatus['divergence'] {
-    return this.#parts.reader?.divergence.state()
+    return this.#components.reader?.divergence.state()
   }
 
   /** The number of missing dots that no peer has either. */
   get dotsLost(): number {
-    return this.#parts.links.dotsLost()
+    return this.#components.links.dotsLost()
   }
 
   /** Present if the store was found to be reverted to an earlier state, such as a backup. */
   get rolledBack(): CoreStatus['rolledBack'] {
-    return this.#parts.sessions.rollback.detectedRollback
+    return this.#components.sessions.rollback.detectedRollback
   }
 
   /** For each remote writer, how many of its values had already expired when they arrived. */
-  expiredArrivals(): ExpiredArrival[] {
-    return this.#parts.expiredArrivals.all()
+  expiredArrivals(): ExpiredOnArrivalCount[] {
+    return this.#components.expiredArrivals.listByWriter()
   }
 
   get readerCount(): number {
-    return this.#parts.links.readers.size
+    return this.#components.links.readers.linkCount
   }
 
   get actor(): ActorId | undefined {
-    return this.#parts.writes.writer?.actor
+    return this.#components.writes.writerState?.actor
   }
 
   /**
@@ -115,16 +115,16 @@ export class EngineView {
    * latest event, because a partitioned replica may get no event for a long time.
    */
   completeness(now: Now): Completeness {
-    return this.#parts.links.completeness(now)
+    return this.#components.links.completeness(now)
   }
 
   /** Whether this replica applies the writes of other daemons atomically and in order. */
-  order(now: Now): OrderStatus {
-    return this.#parts.order.status(now)
+  order(now: Now): WriteOrderStatus {
+    return this.#components.order.status(now)
   }
 
   clock(now: Now): ClockState {
-    return this.#parts.clock.state(now)
+    return this.#components.clock.state(now)
   }
 
   /**
@@ -132,7 +132,7 @@ export class EngineView {
    * that has just set a TTL.
    */
   clockObjection(now: Now): string | undefined {
-    return this.#parts.clock.skewWarning(now)
+    return this.#components.clock.skewWarning(now)
   }
 
   counters(): Record<string, number> {
@@ -142,27 +142,32 @@ export class EngineView {
   /**
    * Counts the suspect peer reports that await confirmation: mass removals and implausible dots.
    */
-  doubts(): Doubts {
-    return this.#parts.trust.suspectReportCounts()
+  doubts(): UnconfirmedReportCounts {
+    return this.#components.reportGuard.countUnconfirmedReports()
   }
 
   /** Up to `maxKeys` keys whose removal the mass-deletion guard is holding back, oldest first. */
-  removalsHeld(most: number): HeldBackKey[] {
-    return this.#parts.trust.heldBackKeys(most).map((one) => ({ ...one, items: [...one.items] }))
+  removalsHeld(maxKeys: number): QuarantinedKey[] {
+    return this.#components.reportGuard
+      .listQuarantinedKeys(maxKeys)
+      .map((one) => ({ ...one, items: [...one.items] }))
   }
 
   /**
    * Counts the stored items that have expired, and the expiry records that are no longer needed.
    */
   itemsExpired(wall: number): number {
-    const { replica } = this.#parts
-    const ofFormat1 = replica.sum(boundAt(1, 0), boundAt(1, Math.floor(wall) + 1)).count
-    return ofFormat1 + replica.generations.garbage(wall).items
+    const { replica } = this.#components
+    const ofFormat1 = replica.sum(
+      rangeBoundAtTime(1, 0),
+      rangeBoundAtTime(1, Math.floor(wall) + 1),
+    ).count
+    return ofFormat1 + replica.generations.garbageSize(wall).items
   }
 
   /** What garbage collection has not deleted yet. */
   garbage(wall: number): GarbageState {
-    return this.#parts.collector.state(wall)
+    return this.#components.collector.garbageState(wall)
   }
 
   /**
@@ -170,22 +175,22 @@ export class EngineView {
    * recovered them.
    */
   get lossAt(): number {
-    return this.#parts.loss.detectedAt
+    return this.#components.loss.detectedAt
   }
 
   /** The metadata record, as the latest commit wrote it or the next one will. */
-  get meta(): Meta {
-    return this.#parts.own.meta
+  get meta(): ReplicaMeta {
+    return this.#components.metaWriter.currentMeta
   }
 
   /** The error message of the commit that has failed; undefined while the store works. */
   get storeFailed(): string | undefined {
-    return this.#host.commits.failure
+    return this.#host.commits.storeFailure
   }
 
   /** Whether no commit is queued or in progress. */
   get idle(): boolean {
-    return this.#host.commits.idle
+    return this.#host.commits.isIdle
   }
 
   /**
@@ -193,20 +198,20 @@ export class EngineView {
    * Earlier gossip is ignored, and the first anti-entropy session recovers it.
    */
   isGreeted(peer: string): boolean {
-    return this.#parts.links.peers.get(peer)?.hello !== undefined
+    return this.#components.links.peers.get(peer)?.hello !== undefined
   }
 
   /** Whether a gossip payload of `author` may be new for one of this daemon's neighbours. */
   needsForwarding(author: string): boolean {
-    return this.#parts.neighbours.needsForwarding(author)
+    return this.#components.neighbours.needsForwarding(author)
   }
 
   /** The position from which a watcher can resume. */
   get watchPosition(): WatchPosition {
-    const { purge, keyDeadlines, replica } = this.#parts
+    const { purge, keyDeadlines, replica } = this.#components
     const { wall } = this.#host.now()
     const items = purge.expiryCursor
-    const keys = boundAt(1, keyDeadlines.expiriesNotifiedUntil + 1)
+    const keys = rangeBoundAtTime(1, keyDeadlines.expiriesNotifiedUntil + 1)
     // Expired items and expired keys are notified in batches, each with its own cursor. Use the
     // cursor that lags more: a change may then be delivered twice, but none is skipped.
     const clockWentBack = Math.max(items.ms, keys.ms) > Math.floor(wall) + 1
@@ -218,10 +223,10 @@ export class EngineView {
    * The next batch of keys that have changed since a watcher's position. Undefined if the change
    * log does not reach back that far.
    */
-  missedSince(position: WatchPosition): Missed | undefined {
+  missedSince(position: WatchPosition): MissedKeysPage | undefined {
     return findMissedKeys(
-      this.#parts.replica,
-      this.#parts.keyDeadlines,
+      this.#components.replica,
+      this.#components.keyDeadlines,
       position,
       this.watchPosition,
     )

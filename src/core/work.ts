@@ -7,7 +7,7 @@ import type { Change } from './map/change.ts'
  */
 export const MUTATION_OVERHEAD_BYTES = 512
 
-export interface Work {
+export interface CommitWork {
   /** The size that counts towards the queue and batch limits. */
   bytes: number
   /**
@@ -22,6 +22,6 @@ export interface Work {
 }
 
 /** A sync barrier: an empty commit. When it completes, the replica's current state is durable. */
-export function syncBarrier(done: (committed: boolean) => void): Work {
+export function syncBarrier(done: (committed: boolean) => void): CommitWork {
   return { bytes: 0, needsSync: true, run: (change) => change.forceCommit(), done }
 }

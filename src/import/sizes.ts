@@ -4,7 +4,7 @@ import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../api/limits.ts'
 import { encodeSubkey } from '../core/data-types/keys/subkeys.ts'
 import { COLLECTION_TYPES } from '../api/data-types.ts'
 import type { CollectionType, Part } from '../api/data-types.ts'
-import { lengthForKeyLimit } from '../core/map/key-length.ts'
+import { lengthWithoutDbPrefix } from '../core/map/key-length.ts'
 import { latin1Of } from '../util/latin1.ts'
 import { BadLine } from './file-key.ts'
 import type { FileKey } from './file-key.ts'
@@ -14,7 +14,9 @@ const ELEMENT_NAME_BYTES = 32
 
 /** What a part takes of `KEY_BYTES_MAX` besides its field or member. */
 export function partKeyOverheadBytes(key: string, { tag, name }: CollectionType): number {
-  return lengthForKeyLimit(encodeSubkey(key, tag)) + (name === undefined ? ELEMENT_NAME_BYTES : 0)
+  return (
+    lengthWithoutDbPrefix(encodeSubkey(key, tag)) + (name === undefined ? ELEMENT_NAME_BYTES : 0)
+  )
 }
 
 /** Throws a `BadLine` if a key or one of its values exceeds a size limit. */
@@ -37,7 +39,7 @@ function describeExceededLimit({ key, siblings, operations }: ImportedKey): stri
     value = Math.max(value, part.value?.length ?? 0)
   }
   return (
-    over('the key has', lengthForKeyLimit(latin1Of(key)), KEY_BYTES_MAX) ??
+    over('the key has', lengthWithoutDbPrefix(latin1Of(key)), KEY_BYTES_MAX) ??
     over('the key and the field or member together have', subkey, KEY_BYTES_MAX) ??
     over('the value has', value, VALUE_BYTES_MAX)
   )

@@ -1,5 +1,5 @@
 /** What all Redis clients of one map share. */
-import type { RequestMemory } from '../core/map/request-memory.ts'
+import type { RequestMemoryBudget } from '../core/map/request-memory.ts'
 import type { Log } from '../log.ts'
 import { AccessEvents } from './pubsub/access-events.ts'
 import { Claims } from './monitoring/claims.ts'
@@ -92,7 +92,7 @@ export class ServerState implements Shared {
   readonly since = Date.now()
   readonly limits: RequestLimits
   readonly input: ByteBudget
-  readonly memory = (): RequestMemory => this.driver.map.memory.requests
+  readonly memory = (): RequestMemoryBudget => this.driver.map.memory.requests
   readonly backlogs: Shared['backlogs']
   readonly disconnects: ThrottledLog
   readonly scriptLog: ThrottledLog

@@ -1,7 +1,7 @@
 /**
  * The file `image` of a data directory: blocks of bytes, each after its length and its CRC-32 (4 bytes each, big-endian).
  *
- * It is a cache (`core/map/records/image.ts`), so it is never synced. Its reader must notice blocks that are missing at the end.
+ * It is a cache (`core/map/records/snapshot-file.ts`), so it is never synced. Its reader must notice blocks that are missing at the end.
  */
 import { open, rename, rm, statfs } from 'node:fs/promises'
 import path from 'node:path'

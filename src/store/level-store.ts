@@ -1,7 +1,7 @@
 /**
  * The durable store: LevelDB, by way of classic-level. `level-records.ts` has the format on disk.
  *
- * ## What is durable when (seen with strace; the test of it is `store-level.test.ts`)
+ * ## What is durable when (seen with strace; the test of it is `store-level.slow.test.ts`)
  *
  * LevelDB writes a batch to its log as one record. For a synced write it calls fdatasync on that log before it reports
  * success. Tables and the manifest are synced before the log that they replace is removed. But a synced write syncs only

@@ -4,7 +4,7 @@
  * them had seen, and hold nothing that one of them had removed.
  */
 import assert from 'node:assert/strict'
-import type { Convergence, FleetConvergence } from '../../src/core/answers.ts'
+import type { ConvergenceResult, FleetConvergenceResult } from '../../src/core/query-results.ts'
 import * as intervals from '../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../src/core/dots/intervals.ts'
 import type { CoreEffect, CoreEvent } from '../../src/core/events.ts'
@@ -23,11 +23,11 @@ interface Seen {
 }
 
 export interface Asked {
-  result: Convergence | undefined
+  result: ConvergenceResult | undefined
 }
 
 export interface AskedFleet {
-  fleetResult: FleetConvergence | undefined
+  fleetResult: FleetConvergenceResult | undefined
 }
 
 interface Question extends Asked, AskedFleet {

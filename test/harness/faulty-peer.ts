@@ -9,9 +9,12 @@
  * A *poisoned* item is one that no other build can read. It is garbage of the same length in everything that anybody sends.
  */
 import { decodeItem } from '../../src/core/map/item.ts'
-import { joinEnvelopes, splitEnvelopes } from '../../src/core/anti-entropy/pull/lone-items.ts'
+import {
+  concatEncodedItems,
+  splitEncodedItems,
+} from '../../src/core/anti-entropy/pull/single-value-keys.ts'
 import { decodeGossip } from '../../src/core/gossip/codec.ts'
-import { decodeLink, encodeLink } from '../../src/core/wire/link.ts'
+import { decodeLinkMessage, encodeLinkMessage } from '../../src/core/wire/link.ts'
 import type { LinkMessage } from '../../src/core/wire/link.ts'
 import { Gossip } from '../../src/core/wire/messages.ts'
 import type { Chunk } from '../../src/core/wire/messages.ts'
@@ -53,7 +56,7 @@ export function mangleLink(bytes: Uint8Array, random: Seeded, only: Corruption):
 /** If the decoder throws, that is a bug of the core, which shows when a node gets the message. */
 function isMalformed(bytes: Uint8Array): boolean {
   try {
-    return decodeLink(bytes) === 'malformed'
+    return decodeLinkMessage(bytes) === 'malformed'
   } catch {
     return true
   }
@@ -79,13 +82,13 @@ export function itemLists(message: LinkMessage): Items[] {
 }
 
 function loneItems(chunk: Chunk): Items {
-  return { items: splitEnvelopes(chunk) ?? [] }
+  return { items: splitEncodedItems(chunk) ?? [] }
 }
 
 /** A message with changed items; undefined if it has none. `change` gets those of each key that has any. */
 function changeItems(bytes: Uint8Array, change: (keys: Items[]) => void): Uint8Array | undefined {
   if (!HAVE_ITEMS.has(bytes[0]!)) return undefined
-  const message = decodeLink(bytes)
+  const message = decodeLinkMessage(bytes)
   if (typeof message === 'string') return undefined
   if (message.type !== 'chunk' && message.type !== 'resolved') return undefined
   const lists = itemLists(message)
@@ -93,8 +96,8 @@ function changeItems(bytes: Uint8Array, change: (keys: Items[]) => void): Uint8A
   if (keys.length === 0) return undefined
   change(keys)
   return message.type === 'chunk'
-    ? encodeLink('chunk', { ...message.body, ...joinEnvelopes(lists[0]!.items) })
-    : encodeLink('resolved', message.body)
+    ? encodeLinkMessage('chunk', { ...message.body, ...concatEncodedItems(lists[0]!.items) })
+    : encodeLinkMessage('resolved', message.body)
 }
 
 /** The message with every item of the key made unreadable. Its length stays, because both sides count bytes. */
@@ -148,9 +151,9 @@ export function gossipOfLaterVersion(payload: Uint8Array): Uint8Array {
 
 /** A message on a link with a release that keeps no order. Without the word in their hellos, neither end keeps it. */
 export function withoutOrder(bytes: Uint8Array): Uint8Array {
-  const message = bytes[0] === HELLO ? decodeLink(bytes) : 'unknown'
+  const message = bytes[0] === HELLO ? decodeLinkMessage(bytes) : 'unknown'
   if (typeof message === 'string' || message.type !== 'hello') return bytes
-  return encodeLink('hello', { ...message.body, isOrdered: false })
+  return encodeLinkMessage('hello', { ...message.body, isOrdered: false })
 }
 
 export function gossipWithoutOrder(payload: Uint8Array): Uint8Array {

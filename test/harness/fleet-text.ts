@@ -2,7 +2,7 @@
 import { toBinary, toHex } from '../../src/core/dots/bytes.ts'
 import type { CoreEvent } from '../../src/core/events.ts'
 import type { LocalMutation } from '../../src/core/data-types/write/put-delete.ts'
-import { decodeLink } from '../../src/core/wire/link.ts'
+import { decodeLinkMessage } from '../../src/core/wire/link.ts'
 import type { SimNode } from './sim-node.ts'
 
 export function eventText(event: CoreEvent): string {
@@ -21,7 +21,7 @@ export function eventText(event: CoreEvent): string {
 /** Also for a message that makes the decoder throw, because this text explains the failure. */
 function typeOf(bytes: Uint8Array): string {
   try {
-    const message = decodeLink(bytes)
+    const message = decodeLinkMessage(bytes)
     return typeof message === 'string' ? message : message.type
   } catch {
     return 'undecodable'

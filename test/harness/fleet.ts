@@ -11,9 +11,9 @@ import type { Command } from '../../src/core/data-types/write/transaction.ts'
 import { toBinary } from '../../src/core/dots/bytes.ts'
 import type { CoreEvent } from '../../src/core/events.ts'
 import { isChangeLogRecord } from '../../src/core/map/change-log/change-log.ts'
-import { HEARSAY } from '../../src/core/map/records/record-layout.ts'
+import { SECOND_HAND_RECORD } from '../../src/core/map/records/record-layout.ts'
 import { encodeBirth } from '../../src/core/map/records/records.ts'
-import { TentativeLog } from '../../src/core/map/tentative-log.ts'
+import { TentativeRemovalLog } from '../../src/core/map/tentative-removal-log.ts'
 import type { Now } from '../../src/core/now.ts'
 import type { CoreSettings } from '../../src/core/settings.ts'
 import { CALM, SETTINGS } from './fleet-options.ts'
@@ -185,10 +185,15 @@ export class SimCluster implements NetworkHost<SimNode>, GossipHost<SimNode>, Sh
   /** A restart after which the node does not know what its commits have removed, as after an upgrade from 0.3.0. */
   restartWithoutLogs(node: SimNode): void {
     if (node.isOn) this.crash(node, node.disk.batches)
-    const tentative = new TentativeLog(() => 0)
+    const tentative = new TentativeRemovalLog(() => 0)
     const log = node.disk
       .records()
-      .filter((one) => one.key[0] === HEARSAY && isChangeLogRecord(one) && !tentative.load(one))
+      .filter(
+        (one) =>
+          one.key[0] === SECOND_HAND_RECORD &&
+          isChangeLogRecord(one) &&
+          !tentative.tryLoadRecord(one),
+      )
     node.disk.write({ puts: [], deletes: log.map(({ key }) => key) })
     node.disk.sync()
     this.restart(node)

@@ -34,8 +34,8 @@ const PATCHES: Patch[] = [
   },
   {
     file: 'core/peer-links.js',
-    find: 'this.peers.set(id, peer);',
-    put: `this.peers.set(id, peer); ${send('id', 'control')}`,
+    find: 'this.peers.set(peerId, peer);',
+    put: `this.peers.set(peerId, peer); ${send('peerId', 'control')}`,
   },
   {
     file: 'core/peer-links.js',
@@ -54,13 +54,13 @@ const PATCHES: Patch[] = [
   },
   {
     file: 'core/map/item.js',
-    find: 'const envelope = Envelope.encode(fields);',
+    find: 'const encodedItem = Envelope.encode(fields);',
     put: `if (item.key.startsWith('next/')) { fields.kind = 7; }
     if (item.key.startsWith('next/cell/')) { fields.field = Uint8Array.of(1); }
-    const envelope = Uint8Array.from([...Envelope.encode(fields), ${UNKNOWN_FIELD}]);`,
+    const encodedItem = Uint8Array.from([...Envelope.encode(fields), ${UNKNOWN_FIELD}]);`,
   },
   {
-    file: 'core/data-types/read/shown.js',
+    file: 'core/data-types/read/visible-values.js',
     find: "item.kind === KIND_REGISTER && item.field === ''",
     put: "(item.kind === KIND_REGISTER && item.field === '') || item.kind === 7",
   },

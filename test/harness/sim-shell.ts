@@ -12,7 +12,7 @@ import type { CoreEffect, CoreEvent } from '../../src/core/events.ts'
 import { decodeGossip } from '../../src/core/gossip/codec.ts'
 import type { Delta } from '../../src/core/map/delta.ts'
 import { Loader } from '../../src/core/map/records/loader.ts'
-import type { Meta } from '../../src/core/map/records/record-layout.ts'
+import type { ReplicaMeta } from '../../src/core/map/records/record-layout.ts'
 import { encodeReplica } from '../../src/core/map/records/records.ts'
 import type { Replica } from '../../src/core/map/replica.ts'
 import type { Now } from '../../src/core/now.ts'
@@ -143,7 +143,7 @@ export class SimShell {
   }
 
   /** Takes the intact records of a damaged store, and writes them to a new one (R8). */
-  #load(node: SimNode): { replica: Replica; meta: Meta } {
+  #load(node: SimNode): { replica: Replica; meta: ReplicaMeta } {
     const loader = new Loader(hash)
     loader.add(node.disk.records())
     const { replica, meta, map, damage } = loader.finish()

@@ -1,7 +1,7 @@
 /** A small named map with two members, in which a test speaks for the writing leaf. */
 import type { CoreEffect } from '../../src/core/events.ts'
 import type { Delta } from '../../src/core/map/delta.ts'
-import { encodeLink } from '../../src/core/wire/link.ts'
+import { encodeLinkMessage } from '../../src/core/wire/link.ts'
 import type { LinkBodies, LinkType } from '../../src/core/wire/link.ts'
 import { RedisFleet } from './redis-fleet.ts'
 import type { SimNode } from './fleet.ts'
@@ -31,7 +31,7 @@ export class WritingLeafFixture {
   }
 
   say<T extends LinkType>(type: T, body: LinkBodies[T]): void {
-    this.sayBytes(encodeLink(type, body))
+    this.sayBytes(encodeLinkMessage(type, body))
   }
 
   sayBytes(bytes: Uint8Array): void {

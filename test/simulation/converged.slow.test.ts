@@ -3,7 +3,7 @@
  * lie. `SEEDS` and `SEED` choose the number of fleets, and the first one.
  */
 import assert from 'node:assert/strict'
-import { PERSISTENT_MS } from '../../src/core/peers/peer.ts'
+import { PERSISTENT_DIFFERENCE_MS } from '../../src/core/peers/peer.ts'
 import type { LocalMutation } from '../../src/core/data-types/write/put-delete.ts'
 import { ConvergeCheck } from '../harness/converge-check.ts'
 import { binary, SimCluster, SETTINGS } from '../harness/fleet.ts'
@@ -76,8 +76,8 @@ class Run {
     fleet.heal()
     // What a replica has only heard of empties no key for a while after its start (R5).
     const speaks = (): boolean =>
-      fleet.nodes.every(({ live }) => !live.links.withholdsHearsayRemovals())
-    fleet.until(speaks, PERSISTENT_MS)
+      fleet.nodes.every(({ live }) => !live.links.mustHideSecondHandRemovals())
+    fleet.until(speaks, PERSISTENT_DIFFERENCE_MS)
     fleet.pass(40_000)
     for (const node of fleet.nodes) {
       const answer = check.ask(node, 5_000)

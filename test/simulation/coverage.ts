@@ -2,8 +2,8 @@
  * Pairwise coverage: which features have met in one run. A situation counts only if it was
  * observed, since drawing its fault does not make it happen.
  */
-import type { PullStep } from '../../src/core/anti-entropy/pull/pull-step.ts'
-import { PERSISTENT_MS } from '../../src/core/peers/peer.ts'
+import type { PullPhase } from '../../src/core/anti-entropy/pull/pull-phase.ts'
+import { PERSISTENT_DIFFERENCE_MS } from '../../src/core/peers/peer.ts'
 import type { Observer } from '../harness/fleet-options.ts'
 import type { SimCluster } from '../harness/fleet.ts'
 import type { SimNode } from '../harness/sim-node.ts'
@@ -93,17 +93,18 @@ export class Coverage implements Observer {
 
   committed(node: SimNode): void {
     const { memory, watermarks } = node.live.replica
-    const pullMs = this.#fleet.now(node).mono - (pullUnderWay(node)?.since ?? Infinity)
-    if (pullMs > PERSISTENT_MS) this.#seen.add('pull over two minutes')
+    const pullMs = this.#fleet.now(node).mono - (pullUnderWay(node)?.startedAt ?? Infinity)
+    if (pullMs > PERSISTENT_DIFFERENCE_MS) this.#seen.add('pull over two minutes')
     if (memory.isSkippingItems) this.#seen.add('items skipped')
-    if (!watermarks.isKept) this.#seen.add('out of order')
+    if (!watermarks.isOrderGuaranteed) this.#seen.add('out of order')
   }
 }
 
 /** A pull of the node that has committed some changes, and has more to bring. */
-export function pullUnderWay({ live }: SimNode): PullStep | undefined {
+export function pullUnderWay({ live }: SimNode): PullPhase | undefined {
   for (const { session } of live.links.peers.values()) {
-    if (session?.receivedChanges === true && session.pull?.isBehind === true) return session.pull
+    if (session?.receivedChanges === true && session.activePull?.isAnyDotStillMissing === true)
+      return session.activePull
   }
   return undefined
 }

@@ -156,7 +156,7 @@ export class DamageInjector {
       .sort()
     if (actors.length === 0) return
     const actor = random.pick(actors)
-    const from = intervals.head(node.live.replica.context.get(actor)) + 1
+    const from = intervals.maxCounter(node.live.replica.context.get(actor)) + 1
     node.broken = true
     node.live.replica.context.add(actor, [from, from + 2 ** bit])
     const repairFault = (): void => {
@@ -200,5 +200,5 @@ export class DamageInjector {
 
 function headOnDisk(node: SimNode, actor: string): number {
   const record = node.disk.image().get(`c${actor}`)
-  return record === undefined ? 0 : intervals.head(intervals.decodeIntervals(record) ?? [])
+  return record === undefined ? 0 : intervals.maxCounter(intervals.decodeIntervals(record) ?? [])
 }

@@ -3,10 +3,10 @@
  * converge, every verdict must turn positive, traffic must return to idle, and garbage must go.
  */
 import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
-import { PERSISTENT_MS } from '../../src/core/peers/peer.ts'
+import { PERSISTENT_DIFFERENCE_MS } from '../../src/core/peers/peer.ts'
 import { DIVERGED_MS } from '../../src/core/readers/divergence.ts'
 import type { Completeness } from '../../src/core/self/completeness.ts'
-import { orderTimeoutMs } from '../../src/core/settings.ts'
+import { holdBackTimeoutMs } from '../../src/core/settings.ts'
 import { check } from '../harness/checks/check-failure.ts'
 import { differenceBeside } from '../harness/checks/poison.ts'
 import { RepairCostWatch } from '../harness/checks/repair-cost.ts'
@@ -79,7 +79,7 @@ export class Recovery {
     // A held removal goes from replica to replica if only one of them is its witness (R13).
     const holdMs = this.#sim.causes.hasAmnesia ? nodes.length * (removalHold + MINUTE_MS) : 0
     // Hearsay is not passed on while dots that may never arrive are waited for (R5).
-    const hearsayMs = PERSISTENT_MS
+    const hearsayMs = PERSISTENT_DIFFERENCE_MS
     const transferMs = Math.ceil(
       (this.#sim.checks.itemBytes * nodes.length * 1_000) / bytesPerSecond,
     )
@@ -118,7 +118,7 @@ export class Recovery {
   #checkPoison(): void {
     const key = this.#fleet.poisonedKey
     if (key === undefined) return
-    this.#sim.eventually('poison', this.#agreeMs + PERSISTENT_MS, () =>
+    this.#sim.eventually('poison', this.#agreeMs + PERSISTENT_DIFFERENCE_MS, () =>
       differenceBeside(key, this.#sim.checks),
     )
     this.#fleet.poisonedKey = undefined
@@ -137,7 +137,7 @@ export class Recovery {
         ])
         this.#fleet.pass(random.int(1, 200))
       }
-      return peers.find(({ live }) => !live.replica.watermarks.isKept)?.id
+      return peers.find(({ live }) => !live.replica.watermarks.isOrderGuaranteed)?.id
     })
   }
 
@@ -190,7 +190,12 @@ export class Recovery {
     const { running } = fleet
     sim.eventually('members', this.#agreeMs, () => fleet.roster.lists.difference(fleet))
     sim.eventuallyAll('never complete', ms, running, (node) => this.#stateOf(node) === 'complete')
-    sim.eventuallyAll('never kept', ms, running, ({ live }) => live.replica.watermarks.isKept)
+    sim.eventuallyAll(
+      'never kept',
+      ms,
+      running,
+      ({ live }) => live.replica.watermarks.isOrderGuaranteed,
+    )
     sim.eventuallyAll(
       'lasting alarm',
       ms,
@@ -218,7 +223,7 @@ export class Recovery {
 
   get #isOrdinary(): boolean {
     const { isFormed, kinds, sizes, settings, endMs, closedActors } = this.#world
-    const isPatient = orderTimeoutMs(settings) === PATIENT_MS && endMs < PATIENT_MS / 2
+    const isPatient = holdBackTimeoutMs(settings) === PATIENT_MS && endMs < PATIENT_MS / 2
     const isAtomic = sizes.atomic === undefined && sizes.actorsPerPull === SIZES.actorsPerPull
     const isFast = settings.repair.bytesPerSecond === SETTINGS.repair.bytesPerSecond
     // A founder that restarts or withdraws its claim may repeat its first sync, which is not atomic.
@@ -245,7 +250,7 @@ export class Recovery {
       const directions = running.reduce((sum, node) => sum + network.peersOf(node).length, 0)
       const bytes = Math.round((network.bytes - before) / intervals / directions)
       // A replica that is out of order also requests the watermarks with each comparison (O9).
-      const outOfOrder = running.filter(({ live }) => !live.replica.watermarks.isKept)
+      const outOfOrder = running.filter(({ live }) => !live.replica.watermarks.isOrderGuaranteed)
       const summaries = outOfOrder.map(({ live: { replica } }) =>
         replica.context.actors > sizes.actorsInline ? replica.context.bucketHashes().length : 0,
       )

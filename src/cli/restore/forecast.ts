@@ -7,8 +7,8 @@ import type { ControlClient } from '../../control/client/client.ts'
 import { fromBinary } from '../../core/dots/bytes.ts'
 import * as intervals from '../../core/dots/intervals.ts'
 import type { Intervals } from '../../core/dots/intervals.ts'
-import { isExpiryRecordName, userKeyOf } from '../../core/data-types/keys/subkeys.ts'
-import { isTombstone } from '../../core/data-types/counter/item-counts.ts'
+import { isExpiryRecordSubkey, userKeyOf } from '../../core/data-types/keys/subkeys.ts'
+import { isTombstone } from '../../core/data-types/counter/item-state.ts'
 import { compareDots } from '../../core/map/item.ts'
 import type { Item } from '../../core/map/item.ts'
 import { decodeRecordContent } from '../../core/map/records/record-layout.ts'
@@ -107,7 +107,7 @@ class StoreItemReader {
       if (typeof content === 'string') continue
       if (!('item' in content)) this.#context.set(content.actor, content.seen)
       // An expiry record is no value, nor is what a deleted counter leaves.
-      else if (!isExpiryRecordName(content.item.key) && !isTombstone(content.item))
+      else if (!isExpiryRecordSubkey(content.item.key) && !isTombstone(content.item))
         return content.item
     }
   }

@@ -9,10 +9,10 @@ import {
 import { paginateParts, elementRestoreWrites } from '../../control/format/parts.ts'
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { isNonStringItem, userKeyOf } from '../../core/data-types/keys/subkeys.ts'
-import { KNOWN_KINDS } from '../../core/data-types/write/renewing.ts'
-import { readVisibleValues } from '../../core/data-types/read/shown.ts'
-import { DATABASES } from '../../core/data-types/keys/databases.ts'
-import { keysFrom } from '../../core/data-types/keys/user-keys.ts'
+import { KNOWN_KINDS } from '../../core/data-types/write/item-rewrite.ts'
+import { readVisibleValues } from '../../core/data-types/read/visible-values.ts'
+import { DATABASES_PREFIX } from '../../core/data-types/keys/databases.ts'
+import { storedKeysFrom } from '../../core/data-types/keys/user-keys.ts'
 import type { Item } from '../../core/map/item.ts'
 import { decodeRecordContent } from '../../core/map/records/record-layout.ts'
 import { Replica } from '../../core/map/replica.ts'
@@ -61,7 +61,7 @@ export function revive(
     const keys = new Set(keysWithPrefix(replica, toBinary(prefix)))
     const before = keys.size
     if (!overwrite) {
-      for (const one of prefix.length === 0 ? [prefix, fromBinary(DATABASES)] : [prefix]) {
+      for (const one of prefix.length === 0 ? [prefix, fromBinary(DATABASES_PREFIX)] : [prefix]) {
         for await (const { key } of await client.list({ prefix: one })) keys.delete(toBinary(key))
       }
     }
@@ -125,8 +125,8 @@ async function readMap(
 
 function* keysWithPrefix(replica: Replica, prefix: string): Generator<string> {
   // A listing has keys of the other databases of Redis clients only where it is asked for them.
-  if (prefix === '') yield* keysWithPrefix(replica, DATABASES)
-  for (const key of keysFrom(replica, prefix)) {
+  if (prefix === '') yield* keysWithPrefix(replica, DATABASES_PREFIX)
+  for (const key of storedKeysFrom(replica, prefix)) {
     if (!key.startsWith(prefix)) return
     if (readVisibleValues(replica, key, Date.now()).length > 0) yield key
   }

@@ -4,7 +4,7 @@ import type { FastifyReply } from 'fastify'
 import * as z from 'zod'
 import type { EntryView, KeyRange, MapReader } from '../../api/daemon.ts'
 import { count, flag, text, texts } from '../../api/fields.ts'
-import { DATABASE_COUNT, DATABASES, databasePrefix } from '../../core/data-types/index.ts'
+import { DATABASE_COUNT, DATABASES_PREFIX, databasePrefix } from '../../core/data-types/index.ts'
 import { fromBinary } from '../../core/dots/bytes.ts'
 import { formatListedKeyJson } from '../format/entry-json.ts'
 import { formatExportLines, isLargeCollection } from '../format/export-lines.ts'
@@ -260,7 +260,10 @@ export function streamRoutes(app: App, context: ControlContext): void {
       if (isPartialRange(range))
         return sendNdjson(reply, streamListings(map, { ...pages, ...range }))
       // A listing has keys of the other databases of Redis clients only where it is asked for them.
-      sendNdjson(reply, streamListings(map, pages, { ...pages, prefix: fromBinary(DATABASES) }))
+      sendNdjson(
+        reply,
+        streamListings(map, pages, { ...pages, prefix: fromBinary(DATABASES_PREFIX) }),
+      )
     },
   )
 

@@ -6,14 +6,14 @@
  * allows. Only then does backpressure reach the client.
  */
 import type { ServerResponse } from 'node:http'
-import type { Reservation } from '../../core/map/request-memory.ts'
+import type { MemoryReservation } from '../../core/map/request-memory.ts'
 import { CHUNK_BYTES, WRITE_BACKLOG_BYTES_MAX } from '../format/limits.ts'
 import type { InputBudget } from './context.ts'
 
 interface Parts {
   response: ServerResponse
   input: InputBudget
-  memory: Reservation
+  memory: MemoryReservation
   /** Nothing is sent before `uncork`, not even the headers. */
   isCorked: boolean
   /** The client has read some answers. */

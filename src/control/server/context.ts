@@ -2,7 +2,11 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Daemon, DaemonMap, MapReader } from '../../api/daemon.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
-import { outOfMemoryMessage, RequestMemory, Reservation } from '../../core/map/request-memory.ts'
+import {
+  outOfMemoryMessage,
+  RequestMemoryBudget,
+  MemoryReservation,
+} from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
 import { ConfinedView } from './confined-view.ts'
 import { confinedMapOf, mapInPath } from './map-choice.ts'
@@ -39,7 +43,7 @@ export class ControlContext {
   readonly snapshotReadTimeoutMs: number
   readonly input: InputBudget
   readonly #streams = new Set<AbortController>()
-  readonly #memory: () => RequestMemory
+  readonly #memory: () => RequestMemoryBudget
   closing = false
 
   constructor(
@@ -47,7 +51,7 @@ export class ControlContext {
       ControlContext,
       'daemon' | 'mapName' | 'version' | 'watchHeartbeatMs' | 'snapshotReadTimeoutMs'
     >,
-    memory = (): RequestMemory => new RequestMemory(),
+    memory = (): RequestMemoryBudget => new RequestMemoryBudget(),
     inputBytesMax?: number,
   ) {
     this.input = new InputBudget(inputBytesMax)
@@ -93,8 +97,8 @@ export class ControlContext {
   }
 
   /** Memory of one request, until its response is over. */
-  createReservation(reply: FastifyReply): Reservation {
-    const reservation = new Reservation(this.#memory)
+  createReservation(reply: FastifyReply): MemoryReservation {
+    const reservation = new MemoryReservation(this.#memory)
     onRequestEnd(reply, () => reservation.release())
     return reservation
   }

@@ -6,7 +6,7 @@
  */
 import type { IncomingMessage } from 'node:http'
 import type { FastifyRequest } from 'fastify'
-import { lengthForKeyLimit } from '../../core/map/key-length.ts'
+import { lengthWithoutDbPrefix } from '../../core/map/key-length.ts'
 import { HearsayError } from '../../errors.ts'
 import { latin1Of } from '../../util/latin1.ts'
 import { KEY_BYTES_MAX } from '../../api/limits.ts'
@@ -65,7 +65,7 @@ export function parseRequestKey(request: FastifyRequest): Uint8Array {
   if (key.length === 0) {
     throw new HearsayError('EMPTY_KEY', 'the key is empty; a key has at least one byte')
   }
-  const length = key.length <= KEY_BYTES_MAX ? key.length : lengthForKeyLimit(latin1Of(key))
+  const length = key.length <= KEY_BYTES_MAX ? key.length : lengthWithoutDbPrefix(latin1Of(key))
   if (length <= KEY_BYTES_MAX) return key
   throw new HearsayError(
     'KEY_TOO_LARGE',

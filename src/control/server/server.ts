@@ -14,7 +14,7 @@ import type { TlsOptions } from 'node:tls'
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Daemon } from '../../api/daemon.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
-import type { RequestMemory } from '../../core/map/request-memory.ts'
+import type { RequestMemoryBudget } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import { ControlContext, overloadedError, stoppingError } from './context.ts'
@@ -77,7 +77,7 @@ export interface ApiOptions {
   version: string
   log: Pick<Log, 'info' | 'error'>
   /** The daemon's budget for the memory of requests. Without it, only the fixed limits apply. */
-  memory?: () => RequestMemory
+  memory?: () => RequestMemoryBudget
   /** If absent, all maps are open. */
   opening?: MapOpening
   watchHeartbeatMs?: number

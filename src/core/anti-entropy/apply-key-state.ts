@@ -10,7 +10,7 @@
  */
 import { isSupersededBy } from '../data-types/hooks/item-rules.ts'
 import type { Change } from '../map/change.ts'
-import { winsDotConflict } from '../map/dropped.ts'
+import { removedItemWinsDotConflict } from '../map/recently-removed-cache.ts'
 import { compareDots, dotToMapKey, hashPrefix } from '../map/item.ts'
 import type { Dot, Item } from '../map/item.ts'
 import type { KeyState } from './key-state.ts'
@@ -22,7 +22,7 @@ import type { KeyState } from './key-state.ts'
  * - `heard`: remove them, and mark the removal as second-hand.
  * - `confirmed`: remove them.
  */
-export type UnprovenRemovalVerdict = 'ask' | 'hold' | 'heard' | 'confirmed'
+export type MassDeletionVerdict = 'ask' | 'hold' | 'heard' | 'confirmed'
 
 /** The checks that the initiator makes before it removes a sibling. */
 export interface RemovalChecks {
@@ -36,12 +36,12 @@ export interface RemovalChecks {
    * delete or overwrite for them (R13 removal-guard). `isFirstHand` tells whether the responder saw
    * an item's removal itself, rather than inferring it from another peer.
    */
-  judgeUnprovenRemovals(
+  checkMassDeletionGuard(
     items: readonly Item[],
-    vouched: (item: Item) => boolean,
-  ): UnprovenRemovalVerdict
+    isFirstHand: (item: Item) => boolean,
+  ): MassDeletionVerdict
   /** Whether the responder is still receiving changes from its other peers. */
-  catchingUp: boolean
+  isPeerCatchingUp: boolean
   /** Whether an item has expired by the responder's clock. */
   hasExpired(item: Item): boolean
 }
@@ -52,9 +52,9 @@ export interface KeyMergeResult {
   /**
    * Items skipped for lack of memory. The items that they supersede stay (R5 atomic-replacement).
    */
-  itemsLeftOut: number
+  itemsSkipped: number
   /** Dots that the responder stores for the key, but whose items did not arrive. */
-  missing: Dot[]
+  missingDots: Dot[]
   /**
    * Dot conflicts: two different items with the same dot, as winner and loser (R14 dot-conflict).
    */
@@ -62,39 +62,41 @@ export interface KeyMergeResult {
   /**
    * Whether the mass-deletion guard held back removals of this key's siblings (R13 removal-guard).
    */
-  heldBack: boolean
+  hasHeldBackRemovals: boolean
   /** Whether removals of this key were postponed until the peer has been queried about the key. */
-  toAsk: boolean
+  needsPeerQuery: boolean
   /** Items that expired at the responder, and stay until they expire by the local clock. */
-  leftToExpire: Item[]
+  expiredAtPeer: Item[]
 }
 
 /** Applies the responder's state of one key to `change`. */
 export function applyKeyState(
   change: Change,
   state: KeyState,
-  judge: RemovalChecks,
+  checks: RemovalChecks,
 ): KeyMergeResult {
-  const applied: KeyMergeResult = {
+  const result: KeyMergeResult = {
     itemsAdded: 0,
     itemsRemoved: 0,
-    itemsLeftOut: 0,
-    missing: [],
+    itemsSkipped: 0,
+    missingDots: [],
     conflicts: [],
-    heldBack: false,
-    toAsk: false,
-    leftToExpire: [],
+    hasHeldBackRemovals: false,
+    needsPeerQuery: false,
+    expiredAtPeer: [],
   }
-  for (const item of state.items) applyItem(change, item, state, applied)
-  applied.missing = state.held.filter((dot) => !change.covers(dot.actor, dot.counter))
-  if (applied.missing.length > 0 || state.key === '') return applied
+  for (const item of state.items) applyItem(change, item, state, result)
+  result.missingDots = state.held.filter((dot) => !change.covers(dot.actor, dot.counter))
+  if (result.missingDots.length > 0 || state.key === '') return result
   const siblings = change.siblings(state.key)
-  const others = excludeDots(siblings, state.held)
-  const gone = others.filter((own) => judge.isDead(own) && !change.replica.kept.has(own))
-  if (gone.length === 0) return applied
-  const shown = siblings.filter((item) => !others.includes(item))
-  removeMissingSiblings(change, gone, { state, shown, judge, applied })
-  return applied
+  const localOnly = excludeDots(siblings, state.held)
+  const removedAtPeer = localOnly.filter(
+    (own) => checks.isDead(own) && !change.replica.kept.has(own),
+  )
+  if (removedAtPeer.length === 0) return result
+  const commonSiblings = siblings.filter((item) => !localOnly.includes(item))
+  removeMissingSiblings(change, removedAtPeer, { state, commonSiblings, checks, result })
+  return result
 }
 
 /** The items whose dots are not among `dots`. */
@@ -102,16 +104,16 @@ function excludeDots(items: readonly Item[], dots: readonly Dot[]): Item[] {
   const [only] = dots
   // Fast path: a key nearly always has one dot, and an initial sync runs this for every key.
   if (dots.length === 1) return items.filter((item) => compareDots(item, only!) !== 0)
-  const texts = new Set(dots.map(dotToMapKey))
-  return items.filter((item) => !texts.has(dotToMapKey(item)))
+  const excluded = new Set(dots.map(dotToMapKey))
+  return items.filter((item) => !excluded.has(dotToMapKey(item)))
 }
 
 interface KeyComparison {
   state: KeyState
   /** The siblings that both replicas store now. */
-  shown: readonly Item[]
-  judge: RemovalChecks
-  applied: KeyMergeResult
+  commonSiblings: readonly Item[]
+  checks: RemovalChecks
+  result: KeyMergeResult
 }
 
 /**
@@ -126,85 +128,86 @@ interface KeyComparison {
  */
 function removeMissingSiblings(
   change: Change,
-  gone: readonly Item[],
+  removedAtPeer: readonly Item[],
   comparison: KeyComparison,
 ): void {
-  const { state, shown, judge, applied } = comparison
+  const { state, commonSiblings, checks, result } = comparison
   const mutations = new Map(state.logged.map((one) => [dotToMapKey(one.removed), one.mutation]))
-  for (const mutation of mutations.values()) change.noteDelete(mutation, state.key)
-  const bare: Item[] = []
-  for (const own of gone) {
+  for (const mutation of mutations.values()) change.recordPeerDelete(mutation, state.key)
+  const inferred: Item[] = []
+  for (const own of removedAtPeer) {
     const mutation = mutations.get(dotToMapKey(own))
-    if (mutation === undefined && !isSupersededBy(own, shown)) {
-      const left = judge.hasExpired(own) ? applied.leftToExpire : bare
+    if (mutation === undefined && !isSupersededBy(own, commonSiblings)) {
+      const left = checks.hasExpired(own) ? result.expiredAtPeer : inferred
       left.push(own)
       continue
     }
-    applied.itemsRemoved++
+    result.itemsRemoved++
     if (mutation === undefined) dropItemOnPeerReport(change, own)
     else {
       change.remove(own)
       change.logRemoval(mutation, own)
     }
   }
-  if (bare.length === 0) return
+  if (inferred.length === 0) return
   // A responder that is still catching up may store only an older value of the key, and lack the
   // write that superseded these siblings. So do not empty the key on its word
   // (R5 atomic-replacement).
-  const empties = state.held.length > 0 && change.siblings(state.key).length === bare.length
-  applied.toAsk = empties && judge.catchingUp
-  if (applied.toAsk) return
+  const wouldEmptyKey =
+    state.held.length > 0 && change.siblings(state.key).length === inferred.length
+  result.needsPeerQuery = wouldEmptyKey && checks.isPeerCatchingUp
+  if (result.needsPeerQuery) return
   const own = new Set(state.removed.map(dotToMapKey))
   for (const dot of state.hearsay) own.delete(dotToMapKey(dot))
-  const verdict = judge.judgeUnprovenRemovals(bare, (item) => own.has(dotToMapKey(item)))
-  applied.heldBack = verdict === 'hold'
-  applied.toAsk = verdict === 'ask'
+  const verdict = checks.checkMassDeletionGuard(inferred, (item) => own.has(dotToMapKey(item)))
+  result.hasHeldBackRemovals = verdict === 'hold'
+  result.needsPeerQuery = verdict === 'ask'
   if (verdict === 'hold' || verdict === 'ask') return
-  applied.itemsRemoved += bare.length
-  for (const item of bare) {
+  result.itemsRemoved += inferred.length
+  for (const item of inferred) {
     if (verdict === 'heard') dropItemOnPeerReport(change, item)
-    else change.drop(item)
+    else change.removeAndCacheItem(item)
   }
 }
 
 /** Removes an item, and marks the removal as second-hand: inferred only from a peer's context. */
 function dropItemOnPeerReport(change: Change, item: Item): void {
-  change.drop(item)
-  change.addHearsay(item.actor, [item.counter, item.counter])
+  change.removeAndCacheItem(item)
+  change.markRemovalsSecondHand(item.actor, [item.counter, item.counter])
 }
 
-function applyItem(change: Change, item: Item, { held }: KeyState, applied: KeyMergeResult): void {
+function applyItem(change: Change, item: Item, { held }: KeyState, result: KeyMergeResult): void {
   if (!change.covers(item.actor, item.counter)) {
     const replaced = (): Item[] => excludeDots(change.siblings(item.key), held)
-    if (!change.admits(item, replaced)) {
-      applied.itemsLeftOut++
+    if (!change.hasMemoryForItem(item, replaced)) {
+      result.itemsSkipped++
       return
     }
     change.add(item)
-    applied.itemsAdded++
+    result.itemsAdded++
     return
   }
   // The dot is already known. If it was issued twice, for different items, every replica keeps the
   // item with the greater hash. Otherwise nothing changes, and a removed item stays removed.
-  const own = change.held(item.actor, item.counter)
-  if (own === undefined) return resolveConflictWithRemovedItem(change, item, applied)
+  const own = change.findItemByDot(item.actor, item.counter)
+  if (own === undefined) return resolveConflictWithRemovedItem(change, item, result)
   if (hashPrefix(own) >= hashPrefix(item) || change.exceedsHardLimit(item)) return
-  change.replace(own, item)
-  applied.conflicts.push({ kept: item, lost: own })
-  applied.itemsAdded++
+  change.resolveDotConflict(own, item)
+  result.conflicts.push({ kept: item, lost: own })
+  result.itemsAdded++
 }
 
 /**
  * Checks whether this replica recently removed a different item with the same dot as `item`. If so,
  * the dot was issued twice, and the item with the greater hash is stored (R14 dot-conflict).
  */
-function resolveConflictWithRemovedItem(change: Change, item: Item, applied: KeyMergeResult): void {
-  const dropped = change.replica.dropped.findConflictingItem(item, hashPrefix(item))
-  if (dropped === undefined || change.exceedsHardLimit(item)) return
-  const [kept, lost] = winsDotConflict(dropped, hashPrefix(item))
-    ? [dropped, item]
-    : [item, dropped]
-  change.readmit(kept)
-  applied.conflicts.push({ kept, lost })
-  applied.itemsAdded++
+function resolveConflictWithRemovedItem(change: Change, item: Item, result: KeyMergeResult): void {
+  const removedItem = change.replica.dropped.findConflictingItem(item, hashPrefix(item))
+  if (removedItem === undefined || change.exceedsHardLimit(item)) return
+  const [kept, lost] = removedItemWinsDotConflict(removedItem, hashPrefix(item))
+    ? [removedItem, item]
+    : [item, removedItem]
+  change.insertDotConflictWinner(kept)
+  result.conflicts.push({ kept, lost })
+  result.itemsAdded++
 }

@@ -17,11 +17,11 @@ import { toBinary, fromBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { ACTOR_BYTES } from '../dots/dot.ts'
 import { int32sToBytes } from '../map/item.ts'
-import { addItemToSum } from '../map/records/record-layout.ts'
-import { boundAt, itemToBound, compareBounds } from '../map/replica.ts'
-import type { Bound, Replica } from '../map/replica.ts'
+import { addItemToChecksum } from '../map/records/record-layout.ts'
+import { rangeBoundAtTime, itemToBound, compareBounds } from '../map/replica.ts'
+import type { RangeBound, Replica } from '../map/replica.ts'
 import type { Digest as WireDigest } from '../wire/messages.ts'
-import type { Sum } from '../map/range-index.ts'
+import type { CountAndHashSum } from '../map/range-index.ts'
 
 const MINUTE_MS = 60_000
 /** Gossip that has not arrived after this long counts as lost. */
@@ -30,10 +30,10 @@ const SETTLED_MS = 5_000
  * The length of a digest's second fingerprint, which leaves out recent writes. It can be short,
  * because the full fingerprint is what confirms equality.
  */
-const SETTLED_BYTES = 8
+const SETTLED_FINGERPRINT_BYTES = 8
 
 /** How out of date a replica may be. */
-export interface Age {
+export interface ReplicaStaleness {
   /** How long ago the replica was last known to be fully synced. */
   ms: number
   /** Whether that is so long ago that the replica reports the status `complete-as-of`. */
@@ -61,32 +61,32 @@ export interface Digest {
   /** Set if the sender skips items for lack of memory (R19 skip-when-full). */
   isFull?: true
   /** How out of date the sender may be. Sent only on links to or from a leaf (an edge replica). */
-  age?: Age
+  age?: ReplicaStaleness
 }
 
 /** The positions in the sorted item index that delimit what a digest covers. */
-export interface Scope {
+export interface DigestItemRanges {
   /** The end of the items that have no expiry and are too old to be in flight by gossip. */
-  settledEnd: Bound
+  settledEnd: RangeBound
   /** The end of all items without expiry. */
-  persistentEnd: Bound
+  persistentEnd: RangeBound
   /** The start of the items with an expiry, after those that have already expired. */
-  expiringStart: Bound
+  expiringStart: RangeBound
 }
 
-export function computeDigestScope(clock: number): Scope {
+export function computeDigestItemRanges(wallMs: number): DigestItemRanges {
   return {
-    settledEnd: boundAt(0, clock - SETTLED_MS),
-    persistentEnd: boundAt(1, 0),
-    expiringStart: boundAt(1, clock - (clock % MINUTE_MS) + 1),
+    settledEnd: rangeBoundAtTime(0, wallMs - SETTLED_MS),
+    persistentEnd: rangeBoundAtTime(1, 0),
+    expiringStart: rangeBoundAtTime(1, wallMs - (wallMs % MINUTE_MS) + 1),
   }
 }
 
-export interface Self {
+export interface LocalDigestFields {
   writer: { actor: ActorId; head: number } | undefined
   complete: boolean
   isDiverged?: boolean
-  age?: Age | undefined
+  age?: ReplicaStaleness | undefined
 }
 
 /**
@@ -95,14 +95,14 @@ export interface Self {
  */
 export function makeDigest(
   replica: Replica,
-  self: Self,
-  scopeClock: number,
+  local: LocalDigestFields,
+  initiatorClock: number,
   clock: number,
 ): Digest {
-  const scope = computeDigestScope(scopeClock)
-  const settled = rangeHashSum(replica, undefined, scope.settledEnd)
-  const persistent = rangeHashSum(replica, undefined, scope.persistentEnd)
-  const expiring = rangeHashSum(replica, scope.expiringStart, undefined)
+  const ranges = computeDigestItemRanges(initiatorClock)
+  const settled = rangeHashSum(replica, undefined, ranges.settledEnd)
+  const persistent = rangeHashSum(replica, undefined, ranges.persistentEnd)
+  const expiring = rangeHashSum(replica, ranges.expiringStart, undefined)
   const lanes = persistent.lanes.map((value, index) => (value + expiring.lanes[index]!) | 0)
   return {
     contextHash: toBinary(replica.context.hash()),
@@ -110,13 +110,13 @@ export function makeDigest(
     dots: Math.min(replica.context.dots, Number.MAX_SAFE_INTEGER),
     fingerprint: toBinary(int32sToBytes(lanes)),
     items: persistent.count + expiring.count,
-    settled: toBinary(int32sToBytes(settled.lanes).subarray(0, SETTLED_BYTES)),
-    writer: self.writer,
+    settled: toBinary(int32sToBytes(settled.lanes).subarray(0, SETTLED_FINGERPRINT_BYTES)),
+    writer: local.writer,
     clock,
-    complete: self.complete,
-    ...(self.age && { age: self.age }),
+    complete: local.complete,
+    ...(local.age && { age: local.age }),
     ...(replica.memory.isSkippingItems && { isFull: true }),
-    ...(self.isDiverged === true && { isDiverged: true }),
+    ...(local.isDiverged === true && { isDiverged: true }),
   }
 }
 
@@ -124,14 +124,18 @@ export function makeDigest(
  * Sums the item hashes in a range. A read-only leaf leaves out the items whose removal it has
  * deferred, so that its sum matches that of its upstream (L7 defer-early-removals).
  */
-function rangeHashSum(replica: Replica, lower: Bound | undefined, upper: Bound | undefined): Sum {
+function rangeHashSum(
+  replica: Replica,
+  lower: RangeBound | undefined,
+  upper: RangeBound | undefined,
+): CountAndHashSum {
   const all = replica.sum(lower, upper)
-  const sum = { count: all.count, lanes: [...all.lanes] as [...Sum['lanes']] }
+  const sum = { count: all.count, lanes: [...all.lanes] as [...CountAndHashSum['lanes']] }
   for (const item of replica.kept) {
     const bound = itemToBound(item)
     if (lower !== undefined && compareBounds(bound, lower) < 0) continue
     if (upper !== undefined && compareBounds(bound, upper) >= 0) continue
-    addItemToSum(sum.lanes, item, -1)
+    addItemToChecksum(sum.lanes, item, -1)
     sum.count--
   }
   return sum
@@ -160,7 +164,7 @@ export function decodeDigest(wire: WireDigest): Digest | undefined {
   const wellFormed =
     wire.context.length === 16 &&
     wire.fingerprint.length === 16 &&
-    wire.settled.length === SETTLED_BYTES &&
+    wire.settled.length === SETTLED_FINGERPRINT_BYTES &&
     (wire.actor.length === 0 || wire.actor.length === ACTOR_BYTES) &&
     [wire.dots, wire.items, wire.head, wire.clock, wire.ageMs ?? 0].every(Number.isSafeInteger)
   if (!wellFormed) return undefined
@@ -178,7 +182,7 @@ export function decodeDigest(wire: WireDigest): Digest | undefined {
   }
 }
 
-export interface Comparison {
+export interface DigestComparison {
   contextsEqual: boolean
   /**
    * How many fewer dots the peer has seen than this replica; negative if the peer has seen more.
@@ -189,7 +193,7 @@ export interface Comparison {
   settledEqual: boolean
 }
 
-export function compareDigests(theirs: Digest, mine: Digest): Comparison {
+export function compareDigests(theirs: Digest, mine: Digest): DigestComparison {
   return {
     contextsEqual: theirs.contextHash === mine.contextHash && theirs.dots === mine.dots,
     behind: mine.dots - theirs.dots,

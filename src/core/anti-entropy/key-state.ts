@@ -23,7 +23,7 @@ import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { decodeDots } from '../dots/codec.ts'
 import type { ActorTable } from '../dots/codec.ts'
-import { decodeItem, NAME_BYTES_MAX, readInt32BE, writeInt32BE } from '../map/item.ts'
+import { decodeItem, INTERNAL_KEY_BYTES_MAX, readInt32BE, writeInt32BE } from '../map/item.ts'
 import type { Dot, Hash, Item } from '../map/item.ts'
 import type { Arena } from '../wire/arena.ts'
 import type { KeyState as WireKeyState } from '../wire/messages.ts'
@@ -52,7 +52,7 @@ export interface KeyState {
   itemsRefused: number
 }
 
-export interface KeyStateParts {
+export interface KeyStateFields {
   key: string
   held: readonly Dot[]
   items: readonly Item[]
@@ -61,21 +61,21 @@ export interface KeyStateParts {
   hearsay?: readonly Dot[]
 }
 
-export const CHECK_BYTES = 4
+export const CHECKSUM_BYTES = 4
 /** Upper bounds of the encoding overhead per key, per dot, and per item (on top of its bytes). */
 const STATE_BYTES = 24
 const DOT_BYTES = 9
-const ITEM_BYTES = 6 + CHECK_BYTES
+const ITEM_BYTES = 6 + CHECKSUM_BYTES
 /** One shared empty list, because most lists of most keys are empty. */
-export const NONE: readonly never[] = []
+export const EMPTY_LIST: readonly never[] = []
 
 /** Encodes a key state without its empty lists. */
-export function encodeKeyState(parts: KeyStateParts, table: ActorTable): WireKeyState {
-  const { held, items, removed = NONE, logged = NONE, hearsay = NONE } = parts
+export function encodeKeyState(fields: KeyStateFields, table: ActorTable): WireKeyState {
+  const { held, items, removed = EMPTY_LIST, logged = EMPTY_LIST, hearsay = EMPTY_LIST } = fields
   const wire: WireKeyState = {
     items: items.map((item) => item.envelope as Uint8Array<ArrayBuffer>),
   }
-  if (items.length === 0) wire.key = fromBinary(parts.key)
+  if (items.length === 0) wire.key = fromBinary(fields.key)
   else wire.checks = packItemChecksums(items, table.arena)
   if (held.length > 0) wire.held = table.encodeDots(held)
   if (removed.length > 0) wire.removed = table.encodeDots(removed)
@@ -88,26 +88,26 @@ export function encodeKeyState(parts: KeyStateParts, table: ActorTable): WireKey
 }
 
 export function packItemChecksums(items: readonly Item[], arena: Arena): Uint8Array<ArrayBuffer> {
-  const checks = arena.allocate(CHECK_BYTES * items.length)
+  const checks = arena.allocate(CHECKSUM_BYTES * items.length)
   let at = 0
   for (const item of items) {
     writeInt32BE(checks, at, item.lane0)
-    at += CHECK_BYTES
+    at += CHECKSUM_BYTES
   }
   return checks
 }
 
 /** Upper bound of a key state's encoded size, excluding the actor table. */
-export function estimateKeyStateBytes(parts: KeyStateParts): number {
-  const { held, removed = NONE, logged = NONE, hearsay = NONE } = parts
+export function estimateKeyStateBytes(fields: KeyStateFields): number {
+  const { held, removed = EMPTY_LIST, logged = EMPTY_LIST, hearsay = EMPTY_LIST } = fields
   const dots = held.length + removed.length + 2 * logged.length + hearsay.length
-  let bytes = STATE_BYTES + parts.key.length + DOT_BYTES * dots
-  for (const item of parts.items) bytes += ITEM_BYTES + item.envelopeBytes
+  let bytes = STATE_BYTES + fields.key.length + DOT_BYTES * dots
+  for (const item of fields.items) bytes += ITEM_BYTES + item.envelopeBytes
   return bytes
 }
 
 /** Upper bound of the encoded size of a key that has only this item. */
-export function estimateSingleItemBytes({ key, envelopeBytes }: Item): number {
+export function estimateSingleValueKeyBytes({ key, envelopeBytes }: Item): number {
   return STATE_BYTES + key.length + DOT_BYTES + ITEM_BYTES + envelopeBytes
 }
 
@@ -126,19 +126,19 @@ export function decodeKeyState(
   const hearsay = decodeDots(wire.hearsay, actors)
   if (held === undefined || removed === undefined) return undefined
   if (logged === undefined || hearsay === undefined) return undefined
-  const named = wire.key !== undefined && wire.key.length > 0 ? wire.key : undefined
-  if (named !== undefined && named.length > NAME_BYTES_MAX)
-    return rejectedKeyState(held, wire.items.length)
+  const keyBytes = wire.key !== undefined && wire.key.length > 0 ? wire.key : undefined
+  if (keyBytes !== undefined && keyBytes.length > INTERNAL_KEY_BYTES_MAX)
+    return makeMalformedKeyPlaceholder(held, wire.items.length)
   const checks = wire.checks !== undefined && wire.checks.length > 0 ? wire.checks : undefined
-  if (checks !== undefined && checks.length !== CHECK_BYTES * wire.items.length) return undefined
+  if (checks !== undefined && checks.length !== CHECKSUM_BYTES * wire.items.length) return undefined
   const decoded = wire.items.map((bytes, index) =>
     decodeItemWithChecksum(bytes, checks, index, hash),
   )
-  const key = named === undefined ? decoded.find(Boolean)?.key : toBinary(named)
+  const key = keyBytes === undefined ? decoded.find(Boolean)?.key : toBinary(keyBytes)
   if (key === undefined) {
-    return wire.items.length > 0 ? rejectedKeyState(held, wire.items.length) : undefined
+    return wire.items.length > 0 ? makeMalformedKeyPlaceholder(held, wire.items.length) : undefined
   }
-  const items = filterAvoidingCopy(decoded, (item): item is Item => item?.key === key)
+  const items = filterIfNeeded(decoded, (item): item is Item => item?.key === key)
   const itemsRefused = decoded.length - items.length
   return { key, held, items, removed, logged, hearsay, itemsRefused }
 }
@@ -146,13 +146,14 @@ export function decodeKeyState(
 /** Decodes an item. Returns undefined if it is malformed or fails its checksum. */
 export function decodeItemWithChecksum(
   bytes: Uint8Array,
-  checks: Uint8Array | undefined,
+  checksums: Uint8Array | undefined,
   index: number,
   hash: Hash,
 ): Item | undefined {
   const item = decodeItem(bytes, hash)
-  const isWhole = checks === undefined || item?.lane0 === readInt32BE(checks, CHECK_BYTES * index)
-  return isWhole ? item : undefined
+  const isIntact =
+    checksums === undefined || item?.lane0 === readInt32BE(checksums, CHECKSUM_BYTES * index)
+  return isIntact ? item : undefined
 }
 
 function decodeLoggedRemovals(
@@ -169,7 +170,7 @@ function decodeLoggedRemovals(
  * Builds a placeholder for a key whose name is invalid, or whose items are all malformed. Merging
  * the placeholder changes nothing, so its dots stay out of the context.
  */
-export function rejectedKeyState(held: readonly Dot[], itemsRefused: number): KeyState {
+export function makeMalformedKeyPlaceholder(held: readonly Dot[], itemsRefused: number): KeyState {
   return { key: '', held, items: [], removed: [], logged: [], hearsay: [], itemsRefused }
 }
 
@@ -177,9 +178,9 @@ export function rejectedKeyState(held: readonly Dot[], itemsRefused: number): Ke
  * Like `filter`, but returns the same array if all elements match, as they nearly always do. V8
  * would allocate a new array with room for 17 elements.
  */
-function filterAvoidingCopy<T, U extends T>(
-  all: readonly T[],
-  is: (one: T) => one is U,
+function filterIfNeeded<T, U extends T>(
+  array: readonly T[],
+  predicate: (one: T) => one is U,
 ): readonly U[] {
-  return all.every(is) ? all : all.filter(is)
+  return array.every(predicate) ? array : array.filter(predicate)
 }

@@ -5,13 +5,13 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
-import type { ContextPart, ContextSnapshot } from '../dots/context.ts'
+import type { DotsByActor, CausalContextSnapshot } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import type { Change } from '../map/change.ts'
 import type { Dot, Item } from '../map/item.ts'
-import type { UnprovenRemovalVerdict } from './apply-key-state.ts'
-import type { PullInitiator } from './pull/pull-ask.ts'
+import type { MassDeletionVerdict } from './apply-key-state.ts'
+import type { PullInitiator } from './pull/pull-initiator.ts'
 import type { SessionHost } from './session-host.ts'
 
 export class PeerView {
@@ -19,30 +19,30 @@ export class PeerView {
   /** The finished pulls of this session. They show which dots the peer has seen. */
   readonly #pulls: PullInitiator[] = []
   /** The peer's highest counter for each actor in which the two contexts differ. */
-  readonly #heads = new Map<ActorId, number>()
+  readonly #maxCounters = new Map<ActorId, number>()
   /** Whether the peer reports an implausibly high counter for some actor (R15 far-range). */
   #hasImplausibleContext = false
   /**
    * A snapshot of the local context, taken when the digests showed that both contexts are equal.
    */
-  equalContext: ContextSnapshot | undefined
+  equalContext: CausalContextSnapshot | undefined
   /** The peer's wall clock minus local monotonic time, so that local clock jumps do not matter. */
-  clockAhead = 0
+  clockOffsetMs = 0
 
   constructor(host: SessionHost) {
     this.#host = host
   }
 
-  noteContext(actor: ActorId, seen: Intervals): void {
-    this.#heads.set(actor, intervals.head(seen))
+  recordSeenCounters(actor: ActorId, seen: Intervals): void {
+    this.#maxCounters.set(actor, intervals.maxCounter(seen))
   }
 
-  notePull(pull: PullInitiator): void {
+  recordFinishedPull(pull: PullInitiator): void {
     this.#pulls.push(pull)
   }
 
   /** The local dots that the peer lacks, according to this session's pulls. */
-  dotsPeerLacks(): ContextPart {
+  dotsPeerLacks(): DotsByActor {
     return new Map(this.#pulls.flatMap((pull) => [...pull.dotsPeerLacks()]))
   }
 
@@ -60,7 +60,7 @@ export class PeerView {
    * context was checked for implausibly high counters, so the removal of a newer dot must wait for
    * the next session (R15 far-range).
    */
-  hadSeenAtSnapshot(dot: Dot): boolean {
+  wasDotInFetchedContext(dot: Dot): boolean {
     return this.hasSeen(dot) ?? this.equalContext?.covers(dot.actor, dot.counter) ?? true
   }
 
@@ -69,11 +69,12 @@ export class PeerView {
    * too high, the peer treats the actor's future writes as removed (R15 far-range). Checking each
    * received dot range would not suffice, because a range may end far below that counter.
    */
-  isHeadPlausible(change: Change, actor: ActorId): boolean {
-    const to = this.#heads.get(actor) ?? 0
+  isMaxCounterPlausible(change: Change, actor: ActorId): boolean {
+    const to = this.#maxCounters.get(actor) ?? 0
     if (to === 0) return true
     const isPlausible =
-      this.#host.believed({ actor, from: to, to }, change.head(actor)) !== undefined
+      this.#host.filterImplausibleRange({ actor, from: to, to }, change.maxSeenCounter(actor)) !==
+      undefined
     if (!isPlausible) this.#hasImplausibleContext = true
     return isPlausible
   }
@@ -83,15 +84,17 @@ export class PeerView {
    * context has an implausibly high counter, nothing is removed: that context may be corrupt, and
    * may falsely cover the writes that replaced the items.
    */
-  judgeUnprovenRemovals(
+  checkMassDeletionGuard(
     items: readonly Item[],
-    vouched: (item: Item) => boolean,
-  ): UnprovenRemovalVerdict {
-    return this.#hasImplausibleContext ? 'ask' : this.#host.judgeUnprovenRemovals(items, vouched)
+    isFirstHand: (item: Item) => boolean,
+  ): MassDeletionVerdict {
+    return this.#hasImplausibleContext
+      ? 'ask'
+      : this.#host.judgeUnprovenRemovals(items, isFirstHand)
   }
 
   /** Whether an item has expired by the peer's clock. */
   hasExpired({ expiry }: Item): boolean {
-    return expiry !== 0 && expiry <= this.#host.mono() + this.clockAhead
+    return expiry !== 0 && expiry <= this.#host.mono() + this.clockOffsetMs
   }
 }

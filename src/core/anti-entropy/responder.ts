@@ -11,27 +11,27 @@
 import { bucketOf, BUCKETS } from '../dots/context.ts'
 import type { Change } from '../map/change.ts'
 import type { Replica } from '../map/replica.ts'
-import type { ContextPart, ContextSnapshot } from '../dots/context.ts'
+import type { DotsByActor, CausalContextSnapshot } from '../dots/context.ts'
 import { decodeContext } from '../dots/codec.ts'
 import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
 import type { PullRequest } from '../wire/messages.ts'
 import { packNumbers, unpackNumbers } from '../wire/numbers.ts'
-import { countChunkKeys } from './pull/lone-items.ts'
-import { PullResponder } from './pull/pull-answer.ts'
-import { respondToRanges } from './ranges/ranges.ts'
+import { countChunkKeys } from './pull/single-value-keys.ts'
+import { PullResponder } from './pull/pull-responder.ts'
+import { respondToRanges } from './ranges/range-reconciliation.ts'
 import { decodeRangeSummaries, encodeRangeSummaries } from './ranges/range-codec.ts'
-import { respondToResolve } from './ranges/resolve.ts'
-import { RemovedSince } from './pull/removed-since.ts'
+import { buildKeyStateResponse } from './ranges/key-reconciliation.ts'
+import { SessionRemovalTracker } from './pull/session-removal-tracker.ts'
 import type { RepairSizes } from './sizes.ts'
 import { decodeWatermarks } from '../order/watermarks.ts'
-import type { Marks } from '../order/watermarks.ts'
-import { buildWatermarkResponse } from './pull/pull-order.ts'
-import type { InitiatorState } from './pull/pull-order.ts'
-import type { PullScope } from './pull/pull-answer.ts'
-import { Transfer } from './pull/transfer.ts'
+import type { WatermarksByActor } from '../order/watermarks.ts'
+import { buildWatermarkResponse } from './pull/peer-watermarks.ts'
+import type { InitiatorState } from './pull/peer-watermarks.ts'
+import type { PullScope } from './pull/pull-responder.ts'
+import { OutgoingTransfer } from './pull/outgoing-transfer.ts'
 
 const BUCKET_HASH_BYTES = 8
-const NOTHING: ContextPart = new Map()
+const NO_DOTS: DotsByActor = new Map()
 /** Retry delay for a rejected initiator, before jitter. */
 const BUSY_RETRY_MS = 1_000
 /** A transfer without progress for this long counts as stalled, and may never complete. */
@@ -47,7 +47,7 @@ export interface ResponderHost {
   mono(): number
   send<T extends LinkType>(type: T, body: LinkBodies[T]): number
   /** Recently written dots, which a pull omits because gossip may still deliver them. */
-  recent(): ContextPart
+  recentDots(): DotsByActor
   /** Whether there is capacity to serve another pull. */
   mayPull(): boolean
   /**
@@ -64,17 +64,17 @@ export interface ResponderHost {
    * Whether this daemon is already sending some of the same dots to a neighbour of the initiator.
    * The initiator can then pull them from that neighbour instead (R17 slow-link-isolation).
    */
-  isBeingSentToNeighbour(transfer: Transfer): boolean
-  complete(): boolean
+  isBeingSentToNeighbour(transfer: OutgoingTransfer): boolean
+  isFullySynced(): boolean
   /** Whether this replica is, or may be, still receiving changes from a peer. */
   isCatchingUp(): boolean
   /**
    * Whether this replica may still lack the overwrites behind removals that it learned second-hand.
    * Reporting such a removal could wrongly empty a key at the initiator.
    */
-  withholdsHearsayRemovals(): boolean
+  mustHideSecondHandRemovals(): boolean
   /** Lets the `PullScheduler` send a chunk to the peer whose turn it is. */
-  serve(): void
+  sendNextChunk(): void
   /** Closes the link because the peer has sent a malformed `what`. */
   violation(what: string): void
 }
@@ -83,24 +83,24 @@ export class Responder {
   readonly #host: ResponderHost
   #pull: PullResponder | undefined
   /** The flow-control state of the latest pull. It outlives the pull while chunks are in flight. */
-  #transfer: Transfer | undefined
+  #transfer: OutgoingTransfer | undefined
   /** Whether the link was slow at the last measurement. */
-  #isSlow = false
+  #isLinkSlow = false
   /** Whether gossip to the peer was dropped, so that its next pull must include recent dots too. */
   hasSkippedGossip = false
   /** Dots removed since the latest session began. They are kept until that session times out. */
-  #removed: RemovedSince | undefined
+  #removalTracker: SessionRemovalTracker | undefined
   /**
    * A snapshot of the local context from when its hashes (one per bucket of actors) were compared
    * with the initiator's, and the buckets that differed. Kept for the pull request that follows.
    */
-  #compared: { context: ContextSnapshot; differing: readonly number[] } | undefined
+  #bucketComparison: { context: CausalContextSnapshot; differing: readonly number[] } | undefined
   /**
    * Dots whose items the initiator of the latest pull has skipped for lack of memory
    * (R19 skip-when-full).
    */
-  #skipped: { session: number; dots: ContextPart } | undefined
-  #progressAt = 0
+  #skipped: { session: number; dots: DotsByActor } | undefined
+  #lastActivityAt = 0
   /** Sequence number of this peer's latest turn in the `PullScheduler`; 0 before the first. */
   lastTurn = 0
 
@@ -108,7 +108,7 @@ export class Responder {
     this.#host = host
   }
 
-  get pulling(): boolean {
+  get isServingPull(): boolean {
     return this.#pull !== undefined
   }
 
@@ -116,136 +116,149 @@ export class Responder {
    * Whether this peer's pull counts towards `repair.sessionsMax`. A pull that is blocked on a slow
    * link does not.
    */
-  get holdsSlot(): boolean {
-    return this.pulling && this.#transfer?.isSlow(this.#host.mono()) !== true
+  get countsTowardsPullLimit(): boolean {
+    return this.isServingPull && this.#transfer?.isSlow(this.#host.mono()) !== true
   }
 
   /** The transfer that is in flight to the peer, unless it has stalled. */
-  get transfer(): Transfer | undefined {
-    const isAlive = this.#host.mono() - this.#progressAt < STALLED_MS
-    return isAlive && (this.pulling || this.#transfer?.isInFlight) ? this.#transfer : undefined
+  get activeTransfer(): OutgoingTransfer | undefined {
+    const isAlive = this.#host.mono() - this.#lastActivityAt < STALLED_MS
+    return isAlive && (this.isServingPull || this.#transfer?.hasUnackedBytes)
+      ? this.#transfer
+      : undefined
   }
 
   /** Monotonic time when the current pull times out, unless the initiator sends a message. */
   get expiresAt(): number {
-    return this.#pull === undefined ? Infinity : this.#progressAt + this.#host.timeoutMs
+    return this.#pull === undefined ? Infinity : this.#lastActivityAt + this.#host.timeoutMs
   }
 
   /** The id of the session for which state is kept, if any. */
   get session(): number | undefined {
-    return this.#removed?.session
+    return this.#removalTracker?.session
   }
 
   /** Whether the initiator has been silent for longer than the session timeout. */
-  get isSilent(): boolean {
-    return this.#host.mono() > this.#progressAt + this.#host.timeoutMs
+  get hasSessionTimedOut(): boolean {
+    return this.#host.mono() > this.#lastActivityAt + this.#host.timeoutMs
   }
 
   /** Discards the session's state, and tells the initiator to retry. */
   endSession(): void {
     const { session } = this
-    if (session !== undefined && (this.pulling || !this.isSilent)) this.#rejectAsBusy(session)
-    this.#abort()
+    if (session !== undefined && (this.isServingPull || !this.hasSessionTimedOut))
+      this.#rejectAsBusy(session)
+    this.#clearSessionState()
   }
 
-  expire(): void {
+  dropTimedOutPull(): void {
     this.#pull = undefined
   }
 
   /** Restarts the session timeout. */
   restartTimeouts(): void {
-    this.#progressAt = this.#host.mono()
+    this.#lastActivityAt = this.#host.mono()
   }
 
-  handle(message: LinkMessage): void {
-    this.#progressAt = this.#host.mono()
-    const tellsRemovals = message.type === 'pullRequest' || message.type === 'resolve'
-    if (tellsRemovals && this.#host.withholdsRemovals?.() === true)
+  handleMessage(message: LinkMessage): void {
+    this.#lastActivityAt = this.#host.mono()
+    const mayReportRemovals = message.type === 'pullRequest' || message.type === 'resolve'
+    if (mayReportRemovals && this.#host.withholdsRemovals?.() === true)
       this.#abortAsBusy(message.body.session)
     else if (message.type === 'pullRequest') this.#onPullRequest(message.body)
     else if (message.type === 'credit') this.#onCredit(message.body)
-    else if (message.type === 'rangesAsk') this.#onRanges(message.body)
-    else if (message.type === 'resolve') this.#onResolve(message.body)
-    else if (message.type === 'sessionEnd' && this.#removed?.session === message.body.session) {
-      this.#abort()
+    else if (message.type === 'rangesAsk') this.#onRangeRequest(message.body)
+    else if (message.type === 'resolve') this.#onKeyStateRequest(message.body)
+    else if (
+      message.type === 'sessionEnd' &&
+      this.#removalTracker?.session === message.body.session
+    ) {
+      this.#clearSessionState()
     }
   }
 
-  #abort(): void {
-    this.#pull = this.#transfer = this.#removed = this.#compared = this.#skipped = undefined
+  #clearSessionState(): void {
+    this.#pull =
+      this.#transfer =
+      this.#removalTracker =
+      this.#bucketComparison =
+      this.#skipped =
+        undefined
   }
 
   /** Records the dots that a commit has removed, for the session in progress. */
   onCommitted(change: Change): void {
-    if (!this.pulling && this.isSilent) this.#removed = this.#compared = undefined
-    this.#removed?.add(change.removed, change.watermarks.touched())
+    if (!this.isServingPull && this.hasSessionTimedOut)
+      this.#removalTracker = this.#bucketComparison = undefined
+    this.#removalTracker?.recordCommit(change.removed, change.watermarks.changedActors())
   }
 
   /** Whether a chunk is pending, and the send window has room for it. */
   get isReadyToSend(): boolean {
-    return this.#pull !== undefined && !this.#pull.done && this.#transfer!.isOpen
+    return this.#pull !== undefined && !this.#pull.isDone && this.#transfer!.hasRoomInWindow
   }
 
   /** Sends the next chunk, and returns its size in bytes and in keys. */
   sendChunk(isIdle = false): { bytes: number; keys: number } {
     const pull = this.#pull!
-    const chunk = pull.nextChunk(isIdle && this.#transfer!.isFast)
+    const chunk = pull.nextChunk(isIdle && this.#transfer!.isLinkFast)
     const bytes = this.#host.send('chunk', chunk)
-    this.#transfer!.sent(bytes)
-    this.#endIfDone()
+    this.#transfer!.recordSentBytes(bytes)
+    this.#endPullIfDone()
     return { bytes, keys: countChunkKeys(chunk) }
   }
 
-  #endIfDone(): void {
+  #endPullIfDone(): void {
     const pull = this.#pull
-    if (pull?.done !== true) return
+    if (pull?.isDone !== true) return
     this.#pull = undefined
     // If the pull preserves write order, keep tracking removals: later responses in this session
     // must not report items that were removed after the pull (O7 search-as-of-pull).
-    if (pull.coversAllActors && this.#removed?.isOrdered !== true) this.#removed = undefined
-    this.#host.send('pullEnd', { session: pull.session, complete: this.#host.complete() })
+    if (pull.coversAllActors && this.#removalTracker?.isOrdered !== true)
+      this.#removalTracker = undefined
+    this.#host.send('pullEnd', { session: pull.session, complete: this.#host.isFullySynced() })
   }
 
   #onPullRequest(wire: PullRequest): void {
     const theirs = decodeContext(wire.context)
     const skipped = decodeContext(wire.skipped)
-    const list = unpackNumbers(wire.buckets, BUCKETS)
+    const bucketList = unpackNumbers(wire.buckets, BUCKETS)
     const hasSummary = wire.summary.length === BUCKETS * BUCKET_HASH_BYTES
     const marks = decodeWatermarks(wire.order?.marks ?? [])
     if (
       theirs === undefined ||
       marks === undefined ||
       skipped === undefined ||
-      list === undefined ||
-      list.some((bucket) => bucket >= BUCKETS) ||
+      bucketList === undefined ||
+      bucketList.some((bucket) => bucket >= BUCKETS) ||
       (wire.summary.length > 0 && !hasSummary)
     ) {
       return this.#host.violation('pull request')
     }
-    if (!this.pulling && !this.#host.mayPull()) return this.#rejectAsBusy(wire.session)
-    const buckets = list.length === 0 ? undefined : new Set(list)
+    if (!this.isServingPull && !this.#host.mayPull()) return this.#rejectAsBusy(wire.session)
+    const buckets = bucketList.length === 0 ? undefined : new Set(bucketList)
     const { replica, sizes } = this.#host
     const { session } = wire
-    if (this.#removed?.session !== session) {
+    if (this.#removalTracker?.session !== session) {
       // This request continues a session whose state was discarded. The items removed since that
       // session began are no longer known, so the initiator must start over.
       if (buckets !== undefined) return this.#rejectAsBusy(session)
-      this.#removed = new RemovedSince(session)
+      this.#removalTracker = new SessionRemovalTracker(session)
     }
     if (hasSummary || (buckets === undefined && replica.context.actors > sizes.actorsPerPull)) {
-      return this.#sendBuckets(wire)
+      return this.#sendDifferingBuckets(wire)
     }
     this.#skipped = { session, dots: skipped }
-    const { pull, initiator } = this.#planResponse(
+    const { pull, initiator } = this.#planPullResponse(
       wire,
       { theirs, buckets, skipped },
       marks,
-      this.#removed,
+      this.#removalTracker,
     )
     const { windowBytes, isMetered } = this.#host
-    const sending = { session, dots: pull.dots, isPaused: wire.isPaused }
-    const transfer = new Transfer(sending, windowBytes, this.#host.mono())
-    if ((isMetered || this.#isSlow) && this.#host.isBeingSentToNeighbour(transfer))
+    const sending = { session, dots: pull.dotsToSend, isPaused: wire.isPaused }
+    const transfer = new OutgoingTransfer(sending, windowBytes, this.#host.mono())
+    if ((isMetered || this.#isLinkSlow) && this.#host.isBeingSentToNeighbour(transfer))
       return this.#abortAsBusy(session)
     this.#pull = pull
     this.#transfer = transfer
@@ -254,46 +267,49 @@ export class Responder {
       ...buildWatermarkResponse(replica, this.#host.peerHash, initiator, pull),
       isAtomic: pull.tryPlanAtomicPull(),
     }
-    this.#host.send('pullOpen', { ...pull.buildPullOpen(), ...(order && { order }) })
-    this.#endIfDone()
+    this.#host.send('pullOpen', { ...pull.buildContextDiffMessage(), ...(order && { order }) })
+    this.#endPullIfDone()
     // Most pulls have one chunk. Send it in the same step as `pullOpen`, so that no item is removed
     // between the two.
-    this.#host.serve()
+    this.#host.sendNextChunk()
   }
 
   /**
    * Plans the response to a pull request. The result has `initiator` only if the pull preserves
    * write order.
    */
-  #planResponse(
+  #planPullResponse(
     { session, fresh, order }: PullRequest,
     scope: PullScope,
-    marks: Marks,
-    removed: RemovedSince,
+    marks: WatermarksByActor,
+    removalTracker: SessionRemovalTracker,
   ): { pull: PullResponder; initiator?: InitiatorState } {
     const { replica, sizes } = this.#host
-    const context = order && !replica.watermarks.isOff && this.#reconstructContext(scope)
-    this.#compared = undefined
+    const context = order && !replica.watermarks.isOrderingOff && this.#inferInitiatorContext(scope)
+    this.#bucketComparison = undefined
     const isFresh = fresh || this.hasSkippedGossip
     if (!context || !isFresh) {
       const pull = new PullResponder(
         replica,
-        removed,
+        removalTracker,
         scope,
-        isFresh ? NOTHING : this.#host.recent(),
+        isFresh ? NO_DOTS : this.#host.recentDots(),
         sizes,
       )
       // This pull omits recent dots, which gossip may still deliver. If write order is preserved,
       // that is allowed only when nothing else is missing. Otherwise fall through, and send the
       // recent dots too (O4 atomic-pull).
-      if (!context || pull.done) return { pull }
+      if (!context || pull.isDone) return { pull }
     }
     // Restart the tracking of removals. This pull takes a new snapshot of all actors, so it
     // includes the writes that caused the removals tracked so far.
-    this.#removed = new RemovedSince(session, true)
-    const whole = { ...scope, theirs: context, buckets: undefined }
+    this.#removalTracker = new SessionRemovalTracker(session, true)
+    const fullScope = { ...scope, theirs: context, buckets: undefined }
     const initiator = { context, marks, isVerified: order.isVerified }
-    return { pull: new PullResponder(replica, this.#removed, whole, NOTHING, sizes), initiator }
+    return {
+      pull: new PullResponder(replica, this.#removalTracker, fullScope, NO_DOTS, sizes),
+      initiator,
+    }
   }
 
   /**
@@ -301,16 +317,16 @@ export class Responder {
    * other buckets had equal hashes, so they are copied from the local snapshot. Returns undefined
    * if the request omits a bucket that differed, or there is no snapshot.
    */
-  #reconstructContext({ theirs, buckets }: PullScope): ContextPart | undefined {
+  #inferInitiatorContext({ theirs, buckets }: PullScope): DotsByActor | undefined {
     if (buckets === undefined) return theirs
-    const compared = this.#compared
+    const compared = this.#bucketComparison
     if (compared?.differing.every((bucket) => buckets.has(bucket)) !== true) return undefined
     const equal = [...compared.context].filter(([actor]) => !buckets.has(bucketOf(actor)))
     return new Map([...theirs, ...equal])
   }
 
   #abortAsBusy(session: number): void {
-    this.#abort()
+    this.#clearSessionState()
     this.#rejectAsBusy(session)
   }
 
@@ -319,7 +335,7 @@ export class Responder {
     this.#host.send('sessionEnd', { session, code: 'BUSY', retryMs, fromAsker: false })
   }
 
-  #sendBuckets(wire: PullRequest): void {
+  #sendDifferingBuckets(wire: PullRequest): void {
     const { context } = this.#host.replica
     const mine = context.bucketHashes()
     const differing: number[] = []
@@ -333,7 +349,7 @@ export class Responder {
               .some((byte, i) => byte !== wire.summary[at + i])
       if (differs) differing.push(bucket)
     }
-    this.#compared = { context: context.snapshot(), differing }
+    this.#bucketComparison = { context: context.snapshot(), differing }
     this.#host.send('pullBuckets', {
       session: wire.session,
       buckets: packNumbers(differing),
@@ -345,35 +361,36 @@ export class Responder {
     const transfer = this.#transfer
     if (transfer?.session !== wire.session) return
     const mono = this.#host.mono()
-    if (!transfer.isOpen && wire.bytes > 0) this.#isSlow = transfer.isSlow(mono)
-    transfer.credit(wire.bytes, mono)
-    if (this.pulling && this.#isSlow && this.#host.isBeingSentToNeighbour(transfer))
+    if (!transfer.hasRoomInWindow && wire.bytes > 0) this.#isLinkSlow = transfer.isSlow(mono)
+    transfer.recordAckedBytes(wire.bytes, mono)
+    if (this.isServingPull && this.#isLinkSlow && this.#host.isBeingSentToNeighbour(transfer))
       this.#abortAsBusy(wire.session)
   }
 
-  #onRanges(wire: LinkBodies['rangesAsk']): void {
-    const claims = decodeRangeSummaries(wire)
-    if (claims === undefined) return this.#host.violation('ranges')
-    const answer = respondToRanges(this.#host.replica, claims, this.#host.sizes)
-    this.#host.send('rangesAnswer', encodeRangeSummaries(answer, wire.session, wire.clock))
+  #onRangeRequest(wire: LinkBodies['rangesAsk']): void {
+    const summaries = decodeRangeSummaries(wire)
+    if (summaries === undefined) return this.#host.violation('ranges')
+    const response = respondToRanges(this.#host.replica, summaries, this.#host.sizes)
+    this.#host.send('rangesAnswer', encodeRangeSummaries(response, wire.session, wire.clock))
   }
 
-  #onResolve(wire: LinkBodies['resolve']): void {
+  #onKeyStateRequest(wire: LinkBodies['resolve']): void {
     const { replica, sizes } = this.#host
-    const since = this.#removed?.session === wire.session ? this.#removed : undefined
-    const asOfPull = wire.asOfPull && since?.isOrdered === true
-    const answer = respondToResolve(replica, wire, {
-      isRemovedLater: (dot) => asOfPull && since.has(dot),
-      skipped: this.#skipped?.session === wire.session ? this.#skipped.dots : NOTHING,
+    const removalTracker =
+      this.#removalTracker?.session === wire.session ? this.#removalTracker : undefined
+    const asOfPull = wire.asOfPull && removalTracker?.isOrdered === true
+    const response = buildKeyStateResponse(replica, wire, {
+      wasRemovedAfterPull: (dot) => asOfPull && removalTracker.wasRemoved(dot),
+      skippedDots: this.#skipped?.session === wire.session ? this.#skipped.dots : NO_DOTS,
       isReader: this.#host.isReader === true,
-      catchingUp: this.#host.isCatchingUp(),
-      withholdsHearsayRemovals: this.#host.withholdsHearsayRemovals(),
+      isCatchingUp: this.#host.isCatchingUp(),
+      mustHideSecondHandRemovals: this.#host.mustHideSecondHandRemovals(),
       bytesMax: sizes.resolvedBytes,
     })
-    if (answer === undefined) return this.#host.violation('resolve')
-    const later = asOfPull
+    if (response === undefined) return this.#host.violation('resolve')
+    const watermarkUpdate = asOfPull
       ? { exposure: { marks: [] } }
-      : since?.takeChangedWatermarks(replica.watermarks)
-    this.#host.send('resolved', { ...answer, ...later })
+      : removalTracker?.takeWatermarkUpdate(replica.watermarks)
+    this.#host.send('resolved', { ...response, ...watermarkUpdate })
   }
 }

@@ -8,44 +8,44 @@ import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
 import type { Now } from '../now.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
-import { emptyRepairResult } from './receipt.ts'
-import type { RepairResult } from './receipt.ts'
+import { emptyRepairResult } from './repair-result.ts'
+import type { RepairResult } from './repair-result.ts'
 import type { SessionHost } from './session-host.ts'
 
 export class SessionChannel {
   readonly id: number
   readonly host: SessionHost
-  readonly receipt = emptyRepairResult()
+  readonly result = emptyRepairResult()
   /** Monotonic time when the session began. */
   readonly startedAt: number
   /** The current time, as of the session's latest event: its start, a message, or an abort. */
   now: Now
   /** Monotonic time of the latest message or commit. */
-  progressAt: number
+  lastActivityAt: number
   /**
    * Pairs of different items with the same dot, as winner and loser (R14 dot-conflict). They are
    * reported once their commit is done.
    */
   readonly conflicts: { kept: Item; lost: Item }[] = []
-  #commitsUnderWay = 0
-  #next: (() => void) | undefined
-  #isOver = false
+  #pendingCommitCount = 0
+  #afterCommits: (() => void) | undefined
+  #hasEnded = false
 
   constructor(host: SessionHost, id: number, now: Now) {
     this.host = host
     this.id = id
     this.now = now
     this.startedAt = now.mono
-    this.progressAt = now.mono
+    this.lastActivityAt = now.mono
   }
 
   send<T extends LinkType>(type: T, body: LinkBodies[T]): void {
-    this.receipt.messageBytes += this.host.send(type, body)
+    this.result.messageBytes += this.host.send(type, body)
   }
 
   /** Sends a request, and counts it as a round trip. */
   sendRequest<T extends LinkType>(type: T, body: LinkBodies[T]): void {
-    this.receipt.rounds++
+    this.result.rounds++
     this.send(type, body)
   }
 
@@ -53,35 +53,36 @@ export class SessionChannel {
    * Submits work for a commit. `onDurable` is called once the commit is on disk, unless the session
    * has ended.
    */
-  commit(bytes: number, run: (change: Change) => void, after?: () => void): void {
-    this.#commitsUnderWay++
+  commit(bytes: number, run: (change: Change) => void, onDurable?: () => void): void {
+    this.#pendingCommitCount++
     this.host.submit({
       bytes,
       needsSync: true,
       run,
       done: (committed) => {
-        this.#commitsUnderWay--
+        this.#pendingCommitCount--
         const conflicts = this.conflicts.splice(0)
-        if (committed) for (const { kept, lost } of conflicts) this.host.dotConflict(kept, lost)
-        if (this.#isOver) return
-        this.progressAt = this.host.mono()
+        if (committed)
+          for (const { kept, lost } of conflicts) this.host.reportDotConflict(kept, lost)
+        if (this.#hasEnded) return
+        this.lastActivityAt = this.host.mono()
         if (!committed) return this.end('failed', 'the store failed')
-        after?.()
-        this.#runNextStep()
+        onDurable?.()
+        this.#continueIfCommitted()
       },
     })
   }
 
   /** Calls `next` once all pending commits of the session are on disk. */
   whenCommitted(next: () => void): void {
-    this.#next = next
-    this.#runNextStep()
+    this.#afterCommits = next
+    this.#continueIfCommitted()
   }
 
-  #runNextStep(): void {
-    if (this.#isOver || this.#commitsUnderWay > 0 || this.#next === undefined) return
-    const next = this.#next
-    this.#next = undefined
+  #continueIfCommitted(): void {
+    if (this.#hasEnded || this.#pendingCommitCount > 0 || this.#afterCommits === undefined) return
+    const next = this.#afterCommits
+    this.#afterCommits = undefined
     next()
   }
 
@@ -101,11 +102,11 @@ export class SessionChannel {
   }
 
   end(outcome: RepairResult['outcome'], reason?: string): void {
-    if (this.#isOver) return
-    this.#isOver = true
-    this.receipt.outcome = outcome
-    if (reason !== undefined) this.receipt.reason = reason
-    this.receipt.durationMs = this.now.mono - this.startedAt
-    this.host.onFinished(this.receipt)
+    if (this.#hasEnded) return
+    this.#hasEnded = true
+    this.result.outcome = outcome
+    if (reason !== undefined) this.result.reason = reason
+    this.result.durationMs = this.now.mono - this.startedAt
+    this.host.onFinished(this.result)
   }
 }

@@ -3,18 +3,18 @@ import type { ActorId } from '../dots/bytes.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import type { Hash } from '../map/item.ts'
 import type { Replica } from '../map/replica.ts'
-import type { PeerReportChecks } from '../trust/trust.ts'
+import type { PeerReportChecks } from '../trust/peer-report-guard.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
-import type { Work } from '../work.ts'
-import type { Comparison, Digest, Self } from './digest.ts'
-import type { RepairResult } from './receipt.ts'
+import type { CommitWork } from '../work.ts'
+import type { DigestComparison, Digest, LocalDigestFields } from './digest.ts'
+import type { RepairResult } from './repair-result.ts'
 import type { RepairSizes } from './sizes.ts'
-import type { Staging } from '../order/staging.ts'
-import type { ContextPart } from '../dots/context.ts'
+import type { StagingMemory } from '../order/staging.ts'
+import type { DotsByActor } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
 
 /** The phases to run after a digest comparison. They depend on earlier sessions with this peer. */
-export interface Plan {
+export interface SessionPlan {
   pull: boolean
   /** Which items to reconcile. `settled`: those without expiry that are too old to be in flight. */
   ranges: 'none' | 'settled' | 'all'
@@ -32,12 +32,12 @@ export interface Plan {
  */
 export interface DivergenceListener {
   /** Called when a pull ends. `ahead`: the local dots that the upstream lacks. */
-  recordDotsAhead(ahead: ContextPart): void
+  recordDotsAhead(ahead: DotsByActor): void
   /**
    * Called when range reconciliation ends. `unmatched`: the dots of upstream items that this
    * replica has removed, or stores with different content. `isExhaustive`: all items were compared.
    */
-  recordUnmatchedDots(unmatched: readonly Dot[], isWhole: boolean): void
+  recordUnmatchedDots(unmatched: readonly Dot[], isExhaustive: boolean): void
 }
 
 export interface SessionHost extends PeerReportChecks {
@@ -46,22 +46,22 @@ export interface SessionHost extends PeerReportChecks {
   hash: Hash
   /** The hash of this daemon's peer id, which is part of each of its actor ids. */
   peerHash: string
-  staging: Staging
+  staging: StagingMemory
   /**
    * How long a pull may buffer its chunks in order to commit them together. If negative, each chunk
    * is committed on arrival.
    */
-  stagingMs: number
+  bufferingBudgetMs: number
   /**
    * Receives the differences that a read-only leaf finds between itself and its upstream. Undefined
    * on other replicas, and until the upstream is fully synced.
    */
-  readonly reader: DivergenceListener | undefined
-  self(): Self
+  readonly divergenceListener: DivergenceListener | undefined
+  localDigestFields(): LocalDigestFields
   mono(): number
   send<T extends LinkType>(type: T, body: LinkBodies[T]): number
-  submit(work: Work): void
-  compared(theirs: Digest, comparison: Comparison): Plan
+  submit(work: CommitWork): void
+  onDigestsCompared(theirs: Digest, comparison: DigestComparison): SessionPlan
   /**
    * Decides when a pull may start, given the pulls from other peers (`peers/parallel-pulls.ts`).
    * `isUrgent`: the pull is small, and a caller is waiting for this replica to catch up.
@@ -71,30 +71,30 @@ export interface SessionHost extends PeerReportChecks {
    * Whether a pull that has so far fetched only the peer's context may now fetch the items. Another
    * pull may already be fetching the same dots.
    */
-  mayContinue(): boolean
+  mayResumePull(): boolean
   /**
    * Called when the peer's context has arrived in a pull. `missingDots`: its dots that this replica
    * lacks. Unless `coversAllActors`, the peer has sent only a part of its context.
    */
-  onOpened(part: Map<ActorId, Intervals>, wholeContext: boolean): void
-  onPulled(complete: boolean): void
+  onMissingDotsKnown(missingDots: Map<ActorId, Intervals>, coversAllActors: boolean): void
+  onPullCommitted(isPeerFullySynced: boolean): void
   /**
    * Called when the peer has reported how far it has applied each actor's writes in order.
    * `actorsAhead`: the actors of which the peer has more writes than this replica.
    */
-  onWatermarks(isVerified: boolean, offered: Iterable<ActorId>): void
+  onPeerWatermarks(isVerified: boolean, actorsAhead: Iterable<ActorId>): void
   /**
    * Whether a replica that has lost track of which writes it applied in order may adopt this peer's
    * watermarks, after all items have been compared.
    */
-  mayVerify(): boolean
+  mayRebuildWatermarks(): boolean
   /**
    * Called when this replica has adopted the peer's record of which writes are applied in order.
    */
-  onVerified(): void
+  onWatermarksRebuilt(): void
   /** Whether range reconciliation may start although the digest comparison did not call for one. */
-  mayStartRangeStep(): boolean
-  onRangeStepStart(): void
-  itemsRefused(count: number): void
-  onFinished(receipt: RepairResult): void
+  mayReconcileRanges(): boolean
+  onRangeReconciliationStart(): void
+  countRejectedItems(count: number): void
+  onFinished(result: RepairResult): void
 }

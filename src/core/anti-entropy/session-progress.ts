@@ -11,20 +11,20 @@ import { applyKeyState } from './apply-key-state.ts'
 import type { RemovalChecks } from './apply-key-state.ts'
 import type { KeyState } from './key-state.ts'
 import type { PeerView } from './peer-view.ts'
-import type { Candidates } from './ranges/ranges.ts'
+import type { RepairCandidates } from './ranges/range-reconciliation.ts'
 
 export class SessionProgress {
   readonly #channel: SessionChannel
-  readonly #view: PeerView
+  readonly #peerView: PeerView
   /** The size limit of items that gossip carries inline. */
   readonly #inlineBytes: number
-  readonly #heldBackBefore: number
-  readonly #keys = new Set<string>()
+  readonly #heldBackCountAtStart: number
+  readonly #changedKeys = new Set<string>()
   /**
    * The keys and dots that may differ between the replicas. The session will query the peer about
    * each.
    */
-  readonly candidates: Candidates = { keys: new Set(), dots: [], partial: false }
+  readonly candidates: RepairCandidates = { keys: new Set(), dots: [], partial: false }
   /** Whether the peer had items or removed dots that were missing here. */
   receivedChanges = false
   /** Whether an item has arrived that was too large for gossip. */
@@ -35,22 +35,22 @@ export class SessionProgress {
    * Whether some items have expired by the peer's clock, but not by this replica's. Later sessions
    * will find the same difference again.
    */
-  #leftToExpire = false
+  #hasItemsExpiredAtPeer = false
   /** Whether the session leaves a difference between the replicas for a later session to repair. */
-  isUndecided = false
+  hasUnresolvedDifference = false
   /** Whether an item of the peer was skipped for lack of memory. */
-  hasSkipped = false
+  hasSkippedItems = false
 
-  constructor(channel: SessionChannel, view: PeerView, inlineBytes: number) {
+  constructor(channel: SessionChannel, peerView: PeerView, inlineBytes: number) {
     this.#channel = channel
-    this.#view = view
+    this.#peerView = peerView
     this.#inlineBytes = inlineBytes
-    this.#heldBackBefore = channel.host.itemsHeldBack()
+    this.#heldBackCountAtStart = channel.host.quarantinedItemCount()
   }
 
   /** How many items were added or removed. */
   get changedItemCount(): number {
-    const { itemsReceived, itemsRemoved } = this.#channel.receipt
+    const { itemsReceived, itemsRemoved } = this.#channel.result
     return itemsReceived + itemsRemoved
   }
 
@@ -59,44 +59,45 @@ export class SessionProgress {
    * already blocked or that await local expiry. A retry would then change nothing.
    */
   get foundOnlyHeldBackRemovals(): boolean {
-    const isMore = this.#channel.host.itemsHeldBack() > this.#heldBackBefore
-    const isRepeated = this.hasHeldBackRemovals || this.#leftToExpire
-    return isRepeated && this.#channel.receipt.itemsRemoved === 0 && !isMore
+    const hasNewHeldBack = this.#channel.host.quarantinedItemCount() > this.#heldBackCountAtStart
+    const isRepeated = this.hasHeldBackRemovals || this.#hasItemsExpiredAtPeer
+    return isRepeated && this.#channel.result.itemsRemoved === 0 && !hasNewHeldBack
   }
 
   /**
    * Merges the peer's version of one key. Returns the dots that the peer stores for the key, but
    * whose items were not added. `checks` must come from `guardAgainstBogusCounters`.
    */
-  applyKey(change: Change, state: KeyState, judge: RemovalChecks): Dot[] {
-    const applied = applyKeyState(change, state, judge)
-    const { receipt, now, host, conflicts } = this.#channel
-    conflicts.push(...applied.conflicts)
-    if (applied.heldBack) this.hasHeldBackRemovals = true
-    if (applied.toAsk) this.candidates.keys.add(state.key)
-    if (applied.leftToExpire.length > 0) {
-      this.#leftToExpire = true
+  mergePeerKeyState(change: Change, state: KeyState, checks: RemovalChecks): Dot[] {
+    const merged = applyKeyState(change, state, checks)
+    const { result, now, host, conflicts } = this.#channel
+    conflicts.push(...merged.conflicts)
+    if (merged.hasHeldBackRemovals) this.hasHeldBackRemovals = true
+    if (merged.needsPeerQuery) this.candidates.keys.add(state.key)
+    if (merged.expiredAtPeer.length > 0) {
+      this.#hasItemsExpiredAtPeer = true
       // The replicas disagree while an item is still visible here and has expired there.
-      if (applied.leftToExpire.some(({ expiry }) => expiry > now.wall)) this.isUndecided = true
+      if (merged.expiredAtPeer.some(({ expiry }) => expiry > now.wall))
+        this.hasUnresolvedDifference = true
     }
-    receipt.itemsReceived += applied.itemsAdded
-    receipt.itemsRemoved += applied.itemsRemoved
-    if (applied.itemsAdded + applied.itemsRemoved > 0) this.#keys.add(state.key)
-    receipt.keysChanged = this.#keys.size
+    result.itemsReceived += merged.itemsAdded
+    result.itemsRemoved += merged.itemsRemoved
+    if (merged.itemsAdded + merged.itemsRemoved > 0) this.#changedKeys.add(state.key)
+    result.keysChanged = this.#changedKeys.size
     const inlineBytes = this.#inlineBytes
-    if (applied.itemsAdded > 0 && state.items.some((item) => item.envelopeBytes > inlineBytes)) {
+    if (merged.itemsAdded > 0 && state.items.some((item) => item.envelopeBytes > inlineBytes)) {
       this.receivedLargeItem = true
     }
-    if (applied.itemsLeftOut > 0) this.hasSkipped = true
+    if (merged.itemsSkipped > 0) this.hasSkippedItems = true
     if (state.itemsRefused > 0) {
-      this.isUndecided = true
-      host.itemsRefused(state.itemsRefused)
+      this.hasUnresolvedDifference = true
+      host.countRejectedItems(state.itemsRefused)
     } else if (
-      applied.itemsLeftOut === 0 &&
-      this.excludeDotsSkippedForMemory(applied.missing).length > 0
+      merged.itemsSkipped === 0 &&
+      this.excludeDotsSkippedForMemory(merged.missingDots).length > 0
     )
       this.candidates.keys.add(state.key)
-    return applied.missing
+    return merged.missingDots
   }
 
   /** Filters out the dots whose items were skipped for lack of memory (R19 skip-when-full). */
@@ -104,29 +105,29 @@ export class SessionProgress {
     const { skipped } = this.#channel.host.replica.memory
     if (skipped.isEmpty) return dots
     const wanted = dots.filter((dot) => !skipped.has(dot))
-    this.hasSkipped ||= wanted.length < dots.length
+    this.hasSkippedItems ||= wanted.length < dots.length
     return wanted
   }
 
   /** Counts the items that were removed because the peer's change log lists them as superseded. */
-  countRemoved(items: readonly Item[]): void {
-    const { receipt } = this.#channel
-    for (const { key } of items) this.#keys.add(key)
-    receipt.itemsRemoved += items.length
-    receipt.keysChanged = this.#keys.size
+  recordSupersededItems(items: readonly Item[]): void {
+    const { result } = this.#channel
+    for (const { key } of items) this.#changedKeys.add(key)
+    result.itemsRemoved += items.length
+    result.keysChanged = this.#changedKeys.size
   }
 
   /**
    * Wraps `checks` so that no item is removed if the peer reports an implausibly high counter for
    * the item's actor (R15 far-range).
    */
-  withPlausibilityCheck(change: Change, judge: RemovalChecks): RemovalChecks {
+  guardAgainstBogusCounters(change: Change, checks: RemovalChecks): RemovalChecks {
     const isDead = (dot: Dot): boolean => {
-      if (!judge.isDead(dot)) return false
-      const isPlausible = this.#view.isHeadPlausible(change, dot.actor)
-      if (!isPlausible) this.isUndecided = true
+      if (!checks.isDead(dot)) return false
+      const isPlausible = this.#peerView.isMaxCounterPlausible(change, dot.actor)
+      if (!isPlausible) this.hasUnresolvedDifference = true
       return isPlausible
     }
-    return { ...judge, isDead }
+    return { ...checks, isDead }
   }
 }

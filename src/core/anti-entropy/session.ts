@@ -38,19 +38,19 @@ import { SessionChannel } from './session-channel.ts'
 import { compareDigests, decodeDigest, encodeDigest, makeDigest } from './digest.ts'
 import type { Digest } from './digest.ts'
 import { PeerView } from './peer-view.ts'
-import { PullStep } from './pull/pull-step.ts'
-import { RangeStep } from './ranges/range-step.ts'
-import { ResolveStep } from './ranges/resolve-step.ts'
-import type { Plan, SessionHost } from './session-host.ts'
+import { PullPhase } from './pull/pull-phase.ts'
+import { RangeReconciliationPhase } from './ranges/range-reconciliation-phase.ts'
+import { KeyReconciliationPhase } from './ranges/key-reconciliation-phase.ts'
+import type { SessionPlan, SessionHost } from './session-host.ts'
 import { SessionProgress } from './session-progress.ts'
 import type { Change } from '../map/change.ts'
-import type { PullOrder } from './pull/pull-order.ts'
+import type { PeerWatermarks } from './pull/peer-watermarks.ts'
 
 /**
  * A catch-up check may pull up to this many dots in parallel with another pull, because receiving
  * them twice costs less than waiting.
  */
-const PROOF_PULL_DOTS_MAX = 4096
+const PARALLEL_PULL_DOTS_MAX = 4096
 
 export interface SessionOptions {
   id: number
@@ -67,7 +67,7 @@ export interface SessionOptions {
   /**
    * Whether to verify that this replica has all current changes of the peer, including removals.
    */
-  prove: boolean
+  isCatchUpCheck: boolean
   /** Limits a catch-up check to missing items. It ignores missed removals, so a pull is enough. */
   itemsOnly?: boolean
   /** The size limit of items that gossip carries inline. */
@@ -78,41 +78,41 @@ export class RepairSession {
   readonly isManual: boolean
   readonly #options: SessionOptions
   readonly #channel: SessionChannel
-  readonly #view: PeerView
+  readonly #peerView: PeerView
   readonly #progress: SessionProgress
   /** A message that belongs to another phase is ignored. */
   #phase: 'digest' | 'pull' | 'ranges' | 'resolve' = 'digest'
-  #digestsAsked = 0
+  #digestRequestCount = 0
   /**
    * The wall-clock time from which both sides decide which items to leave out of digests and range
    * reconciliation, as expired or too recent.
    */
-  #scopeClock = 0
-  #plan: Plan = { pull: false, ranges: 'none' }
-  #pull: PullStep | undefined
-  #ranges: RangeStep | undefined
-  readonly #resolve: ResolveStep
+  #comparisonClock = 0
+  #plan: SessionPlan = { pull: false, ranges: 'none' }
+  #pullPhase: PullPhase | undefined
+  #rangePhase: RangeReconciliationPhase | undefined
+  readonly #keyPhase: KeyReconciliationPhase
   /** Whether this replica is known to have everything that the peer had when the session began. */
-  proven = false
+  isCaughtUp = false
   /**
    * Present if range reconciliation over all items had no effect: no item changed, and the
    * mass-deletion guard blocked no removal. `isConclusive`: no difference was left unchecked.
    */
-  emptySearch: { isConclusive: boolean } | undefined
+  fruitlessReconciliation: { isConclusive: boolean } | undefined
   /**
    * Whether the data received in this session may be arbitrarily old, because the machine was
    * suspended or its clock was set.
    */
-  isOutdated = false
+  mayBeStale = false
 
   constructor(host: SessionHost, options: SessionOptions, now: Now) {
     this.isManual = options.isManual
     this.#options = options
     this.#channel = new SessionChannel(host, options.id, now)
-    this.#view = new PeerView(host)
-    this.#progress = new SessionProgress(this.#channel, this.#view, options.inlineBytes)
-    this.#resolve = new ResolveStep(this.#channel, this.#view, this.#progress, () =>
-      this.#onResolved(),
+    this.#peerView = new PeerView(host)
+    this.#progress = new SessionProgress(this.#channel, this.#peerView, options.inlineBytes)
+    this.#keyPhase = new KeyReconciliationPhase(this.#channel, this.#peerView, this.#progress, () =>
+      this.#onKeysReconciled(),
     )
   }
 
@@ -125,17 +125,17 @@ export class RepairSession {
   }
 
   /** Monotonic time of the session's latest message or commit. */
-  get progressAt(): number {
-    return this.#channel.progressAt
+  get lastActivityAt(): number {
+    return this.#channel.lastActivityAt
   }
 
   /** Restarts the session timeout. */
-  set progressAt(mono: number) {
-    this.#channel.progressAt = mono
+  set lastActivityAt(mono: number) {
+    this.#channel.lastActivityAt = mono
   }
 
-  get pull(): PullStep | undefined {
-    return this.#pull?.isInProgress === true ? this.#pull : undefined
+  get activePull(): PullPhase | undefined {
+    return this.#pullPhase?.isInProgress === true ? this.#pullPhase : undefined
   }
 
   // This getter and the next three are documented in `SessionProgress`.
@@ -148,21 +148,21 @@ export class RepairSession {
     return this.#progress.receivedLargeItem
   }
 
-  get heldBack(): boolean {
+  get hasHeldBackRemovals(): boolean {
     return this.#progress.hasHeldBackRemovals
   }
 
-  get onlyHeldBack(): boolean {
+  get foundOnlyHeldBackRemovals(): boolean {
     return this.#progress.foundOnlyHeldBackRemovals
   }
 
   /** Sends the local digest and requests the peer's. This starts a session. */
-  ask(): void {
+  requestPeerDigest(): void {
     const { host, now } = this.#channel
     this.#phase = 'digest'
-    this.#digestsAsked++
-    this.#scopeClock = now.wall
-    const digest = makeDigest(host.replica, host.self(), now.wall, now.wall)
+    this.#digestRequestCount++
+    this.#comparisonClock = now.wall
+    const digest = makeDigest(host.replica, host.localDigestFields(), now.wall, now.wall)
     this.#channel.sendRequest('digestAsk', encodeDigest(digest, this.id))
   }
 
@@ -171,38 +171,43 @@ export class RepairSession {
    * is the peer's wall-clock time: both digests leave out the items that had expired by then.
    */
   startFromPeerDigest(theirs: Digest, mine: Digest, clock: number): void {
-    this.#scopeClock = clock
+    this.#comparisonClock = clock
     this.#compareDigestsAndProceed(theirs, mine)
   }
 
-  handle(message: LinkMessage, bytes: number, now: Now): void {
+  handleMessage(message: LinkMessage, bytes: number, now: Now): void {
     const channel = this.#channel
     channel.now = now
-    channel.progressAt = now.mono
-    channel.receipt.messageBytes += bytes
+    channel.lastActivityAt = now.mono
+    channel.result.messageBytes += bytes
     if (message.type === 'sessionEnd') {
       const { code } = message.body
       channel.end(code === 'BUSY' ? 'busy' : 'failed', code)
-    } else if (this.#phase === 'pull') this.#pull?.handle(message, bytes)
-    else if (this.#phase === 'ranges') this.#ranges?.handle(message)
-    else if (this.#phase === 'resolve') this.#resolve.handle(message)
+    } else if (this.#phase === 'pull') this.#pullPhase?.handleMessage(message, bytes)
+    else if (this.#phase === 'ranges') this.#rangePhase?.handleMessage(message)
+    else if (this.#phase === 'resolve') this.#keyPhase.handleMessage(message)
     else if (message.type === 'digestAnswer') this.#onDigest(message.body)
   }
 
   /** Called when a fragment of a large message has arrived, so that a pull can check its limits. */
-  progress(): void {
-    this.#pull?.progress()
+  onFragmentReceived(): void {
+    this.#pullPhase?.onDataReceived()
   }
 
   /** Frees the uncommitted chunks of an ended session. Returns how many ms they were buffered. */
-  dropStaged(): number {
-    return this.#pull?.dropStaged() ?? 0
+  discardBufferedChunks(): number {
+    return this.#pullPhase?.discardBufferedChunks() ?? 0
   }
 
   /** Aborts a slow pull whose dots have all arrived from other sources. */
-  endIfOvertaken(now: Now): void {
-    const { pull } = this
-    if (pull === undefined || pull.missing.size === 0 || !pull.isSlow(now.mono) || pull.isBehind)
+  abortPullIfRedundant(now: Now): void {
+    const { activePull } = this
+    if (
+      activePull === undefined ||
+      activePull.missingDots.size === 0 ||
+      !activePull.isSlow(now.mono) ||
+      activePull.isAnyDotStillMissing
+    )
       return
     this.#channel.now = now
     this.#channel.postpone('another pull has delivered its changes')
@@ -220,116 +225,140 @@ export class RepairSession {
     const { host, now } = this.#channel
     this.#compareDigestsAndProceed(
       theirs,
-      makeDigest(host.replica, host.self(), this.#scopeClock, now.wall),
+      makeDigest(host.replica, host.localDigestFields(), this.#comparisonClock, now.wall),
     )
   }
 
   #compareDigestsAndProceed(theirs: Digest, mine: Digest): void {
     const { host, now } = this.#channel
-    const { prove, itemsOnly = false } = this.#options
+    const { isCatchUpCheck, itemsOnly = false } = this.#options
     const comparison = compareDigests(theirs, mine)
     const { contextsEqual, fingerprintsEqual } = comparison
-    this.#view.clockAhead = theirs.clock - now.mono
+    this.#peerView.clockOffsetMs = theirs.clock - now.mono
     // A digest from before a suspend is stale, so it must not mark this replica as fully synced.
-    const reported = this.isOutdated ? { ...theirs, complete: false } : theirs
-    this.#plan = host.compared(reported, comparison)
+    const reported = this.mayBeStale ? { ...theirs, complete: false } : theirs
+    this.#plan = host.onDigestsCompared(reported, comparison)
     if (this.isManual && contextsEqual && !fingerprintsEqual) {
       this.#plan = { pull: false, ranges: 'all' }
     }
     if (this.isManual && !contextsEqual) this.#plan = { pull: true, ranges: this.#plan.ranges }
     // An unsolicited digest has an unknown age, so it cannot show that this replica is caught up.
-    this.proven = this.#digestsAsked > 0 && contextsEqual && fingerprintsEqual
-    if (prove)
-      this.#plan = { pull: !contextsEqual, ranges: this.proven || itemsOnly ? 'none' : 'all' }
+    this.isCaughtUp = this.#digestRequestCount > 0 && contextsEqual && fingerprintsEqual
+    if (isCatchUpCheck)
+      this.#plan = { pull: !contextsEqual, ranges: this.isCaughtUp || itemsOnly ? 'none' : 'all' }
     // Snapshot the causal context only if range reconciliation follows: a snapshot forces the next
     // write to copy the context.
     if (contextsEqual && this.#plan.ranges !== 'none') {
-      this.#view.equalContext = host.replica.context.snapshot()
+      this.#peerView.equalContext = host.replica.context.snapshot()
     }
-    if (this.#plan.isFutile === true) return this.#afterPull()
-    if (!this.#plan.pull) return this.#needsWatermarks ? this.#startPull() : this.#afterPull()
+    if (this.#plan.isFutile === true) return this.#startReconciliation()
+    if (!this.#plan.pull)
+      return this.#needsPullForWriteOrder ? this.#startPull() : this.#startReconciliation()
     // A catch-up check may pull in parallel with other pulls if few dots are missing. A replica at
     // its memory limit may do so however many it lacks, because it must still fetch the TTL changes
     // among them (E11 collect-then-evict).
-    const small =
-      prove &&
-      (theirs.dots - mine.dots <= PROOF_PULL_DOTS_MAX || host.replica.memory.isSkippingItems)
-    const start = this.isManual ? 'now' : host.decidePullStart(small)
+    const isUrgent =
+      isCatchUpCheck &&
+      (theirs.dots - mine.dots <= PARALLEL_PULL_DOTS_MAX || host.replica.memory.isSkippingItems)
+    const start = this.isManual ? 'now' : host.decidePullStart(isUrgent)
     if (start !== 'later') return this.#startPull(start === 'probe')
     this.#channel.end('postponed', 'another pull is in progress, or the store has failed')
   }
 
-  get #needsWatermarks(): boolean {
-    const { isOff, isKept } = this.#channel.host.replica.watermarks
+  get #needsPullForWriteOrder(): boolean {
+    const { isOrderingOff: isOff, isOrderGuaranteed: isKept } =
+      this.#channel.host.replica.watermarks
     return !isOff && (!isKept || this.#plan.ranges !== 'none')
   }
 
   #startPull(isPaused = false): void {
-    const { prove, includeRecent: isNew } = this.#options
-    const fresh = isNew || prove || this.isManual || this.#needsWatermarks
-    const done = (): void => this.#afterPull()
+    const { isCatchUpCheck, includeRecent: isNew } = this.#options
+    const fresh = isNew || isCatchUpCheck || this.isManual || this.#needsPullForWriteOrder
+    const done = (): void => this.#startReconciliation()
     this.#phase = 'pull'
-    this.#pull = new PullStep(this.#channel, this.#view, this.#progress, { fresh, isPaused }, done)
-    this.#pull.begin()
+    this.#pullPhase = new PullPhase(
+      this.#channel,
+      this.#peerView,
+      this.#progress,
+      { fresh, isPaused },
+      done,
+    )
+    this.#pullPhase.start()
   }
 
-  #afterPull(): void {
-    if (this.#plan.pull && this.isManual && this.#digestsAsked === 1) return this.ask()
-    if (this.#mayRecoverWatermarks && this.#channel.host.mayStartRangeStep()) {
+  #startReconciliation(): void {
+    if (this.#plan.pull && this.isManual && this.#digestRequestCount === 1)
+      return this.requestPeerDigest()
+    if (this.#mayRestoreWriteOrder && this.#channel.host.mayReconcileRanges()) {
       this.#plan = { ...this.#plan, ranges: 'all' }
     }
-    const failsToProve = this.#options.prove && this.#pull?.isBehind === true
-    if (this.#plan.ranges === 'none' || failsToProve) return this.#startResolve()
+    const hasCheckFailed =
+      this.#options.isCatchUpCheck && this.#pullPhase?.isAnyDotStillMissing === true
+    if (this.#plan.ranges === 'none' || hasCheckFailed) return this.#startKeyReconciliation()
     // Use the earlier clock. Otherwise a peer's fast clock would exclude items from the comparison
     // that have not expired here.
-    const clock = Math.min(this.#scopeClock, this.#channel.now.wall)
+    const clock = Math.min(this.#comparisonClock, this.#channel.now.wall)
     const scope = { clock, isAll: this.#plan.ranges === 'all' }
-    const done = (): void => this.#startResolve()
-    this.#ranges = new RangeStep(this.#channel, this.#view, this.#progress, scope, done)
-    this.#startRanges(this.#ranges)
+    const done = (): void => this.#startKeyReconciliation()
+    this.#rangePhase = new RangeReconciliationPhase(
+      this.#channel,
+      this.#peerView,
+      this.#progress,
+      scope,
+      done,
+    )
+    this.#startRangeReconciliation(this.#rangePhase)
   }
 
-  get #mayRecoverWatermarks(): boolean {
+  get #mayRestoreWriteOrder(): boolean {
     const { host } = this.#channel
-    if (this.#pull?.needsProof !== true) return false
-    return host.replica.watermarks.state.isVerified || host.mayVerify()
+    if (this.#pullPhase?.needsRangeReconciliation !== true) return false
+    return host.replica.watermarks.state.isVerified || host.mayRebuildWatermarks()
   }
 
-  #startRanges(ranges: RangeStep): void {
+  #startRangeReconciliation(phase: RangeReconciliationPhase): void {
     this.#phase = 'ranges'
-    ranges.begin()
+    phase.startPass()
   }
 
-  #startResolve(): void {
+  #startKeyReconciliation(): void {
     this.#phase = 'resolve'
-    this.#resolve.begin(this.#pull)
+    this.#keyPhase.requestNextBatch(this.#pullPhase)
   }
 
-  #recoverWatermarks(change: Change, order: PullOrder): void {
+  #restoreWriteOrder(change: Change, peerWatermarks: PeerWatermarks): void {
     const { host } = this.#channel
-    if (change.watermarks.isVerified) order.advance(change)
-    else if (host.mayVerify()) {
-      order.verify(change, host.peerHash)
-      host.onVerified()
+    if (change.watermarks.isWriteOrderKnown) peerWatermarks.advanceLocalWatermarks(change)
+    else if (host.mayRebuildWatermarks()) {
+      peerWatermarks.rebuildLocalWatermarks(change, host.peerHash)
+      host.onWatermarksRebuilt()
     }
   }
 
-  #onResolved(): void {
-    const ranges = this.#ranges
-    if (ranges?.shouldRepeat === true) return this.#startRanges(ranges)
+  #onKeysReconciled(): void {
+    const rangePhase = this.#rangePhase
+    if (rangePhase?.needsAnotherPass === true) return this.#startRangeReconciliation(rangePhase)
     const {
-      isUndecided,
+      hasUnresolvedDifference,
       hasHeldBackRemovals: heldBack,
-      hasSkipped,
+      hasSkippedItems,
       changedItemCount: changes,
     } = this.#progress
-    if (ranges !== undefined && this.#plan.ranges === 'all' && changes === 0 && !heldBack)
-      this.emptySearch = { isConclusive: ranges.isExhaustive && !isUndecided }
-    const isProof = ranges?.isExhaustive === true && !isUndecided && !heldBack && !hasSkipped
-    if (this.#options.prove && ranges !== undefined) this.proven = isProof
+    if (rangePhase !== undefined && this.#plan.ranges === 'all' && changes === 0 && !heldBack)
+      this.fruitlessReconciliation = {
+        isConclusive: rangePhase.hasComparedAllItems && !hasUnresolvedDifference,
+      }
+    const isCaughtUp =
+      rangePhase?.hasComparedAllItems === true &&
+      !hasUnresolvedDifference &&
+      !heldBack &&
+      !hasSkippedItems
+    if (this.#options.isCatchUpCheck && rangePhase !== undefined) this.isCaughtUp = isCaughtUp
     const channel = this.#channel
-    const order = isProof && this.#mayRecoverWatermarks ? this.#pull?.order : undefined
-    if (order !== undefined) channel.commit(0, (change) => this.#recoverWatermarks(change, order))
+    const peerWatermarks =
+      isCaughtUp && this.#mayRestoreWriteOrder ? this.#pullPhase?.peerWatermarks : undefined
+    if (peerWatermarks !== undefined)
+      channel.commit(0, (change) => this.#restoreWriteOrder(change, peerWatermarks))
     channel.whenCommitted(() => channel.end(changes > 0 ? 'repaired' : 'equal'))
   }
 }

@@ -18,11 +18,11 @@
  * A daemon stays up until its stopping peers have drained, because it may be their only path to a
  * running daemon. It forwards the changes that they send meanwhile.
  */
-import type { DrainResult, Side } from '../answers.ts'
+import type { DrainResult, SyncStatus } from '../query-results.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { LinkBodies } from '../wire/link.ts'
-import { decodeSyncStatus } from './converge.ts'
-import type { ConvergeHost } from './converge.ts'
+import { decodeSyncStatus } from './peer-convergence-check.ts'
+import type { ConvergenceHost } from './peer-convergence-check.ts'
 
 /** The retry delay for a peer that has not confirmed. */
 const RETRY_MS = 250
@@ -35,42 +35,42 @@ const SILENT_PEER_MS = 500
  * The fraction of the drain's remaining time that a peer gets to catch up. A peer that fails must
  * still be able to respond in time, because its response says how many changes it lacks.
  */
-const ANSWER_TIME_SHARE = 0.9
+const PEER_TIMEOUT_FRACTION = 0.9
 /**
  * Request ids count down from here, to avoid those of convergence checks, which count up from 0.
  */
 const FIRST_ID = 0xffff_ffff
 
-export interface DrainHost extends ConvergeHost {
+export interface ShutdownDrainHost extends ConvergenceHost {
   /** Whether this replica has never finished its initial sync, and has no writes of its own. */
   isNew(): boolean
 }
 
 /** A request that a peer confirm that it has all changes of this replica. */
-interface Ask {
+interface DrainRequest {
   id: number
   /** This replica's dot count when the request was sent. */
   dots: number
   /** Monotonic time of the next retry; Infinity while a request is pending, or once confirmed. */
   retryAt: number
-  answer: Side | undefined
+  response: SyncStatus | undefined
 }
 
-interface Run {
+interface DrainState {
   id: number
   /**
    * Whether this daemon is leaving the fleet for good. If so, equal digests are not enough to
    * finish the drain: only a peer's response shows that it has heard of the departure.
    */
-  leaves: boolean
+  isLeavingFleet: boolean
   /**
    * Monotonic time after which a peer whose last digest matched is assumed to have all local
    * changes, even without a response. Infinity once that time has passed.
    */
-  silentAt: number
+  trustDigestsAt: number
   /** The deadline of the drain, in monotonic time. */
-  by: number
-  asks: Map<Peer, Ask>
+  deadlineAt: number
+  requests: Map<Peer, DrainRequest>
   /**
    * The peers that have confirmed that they have all local changes, and the dot count that their
    * confirmations cover. Undefined until enough peers have confirmed.
@@ -80,35 +80,35 @@ interface Run {
   isDrained: boolean
 }
 
-export class Drain {
-  readonly #host: DrainHost
-  #run: Run | undefined
+export class ShutdownDrain {
+  readonly #host: ShutdownDrainHost
+  #state: DrainState | undefined
   /**
    * A lower bound on how many local dots are also on a peer that stays in the fleet. It is the
    * highest dot count at which this replica's digest has matched such a peer's.
    */
-  #sharedDots = 0
+  #replicatedDotCount = 0
   /**
    * Whether every peer from which this replica may have copied data is still linked and running.
    * False if the replica already had data at startup.
    */
-  #hasAllSources: boolean
+  #areAllSourcesLinked: boolean
   #nextId = FIRST_ID
 
-  constructor(host: DrainHost) {
+  constructor(host: ShutdownDrainHost) {
     this.#host = host
-    this.#hasAllSources = host.replica.context.dots === 0
+    this.#areAllSourcesLinked = host.replica.context.dots === 0
   }
 
   /** Starts the drain. The caller must have stopped accepting writes, and finished pending ones. */
-  begin(id: number, withinMs: number, leaves: boolean): void {
+  startDrain(id: number, withinMs: number, isLeavingFleet: boolean): void {
     const { mono } = this.#host.now()
-    this.#run = {
+    this.#state = {
       id,
-      leaves,
-      silentAt: mono + Math.min(SILENT_PEER_MS, withinMs),
-      by: mono + withinMs,
-      asks: new Map(),
+      isLeavingFleet,
+      trustDigestsAt: mono + Math.min(SILENT_PEER_MS, withinMs),
+      deadlineAt: mono + withinMs,
+      requests: new Map(),
       stored: undefined,
       isDrained: false,
     }
@@ -123,60 +123,67 @@ export class Drain {
 
   onLinkDown(peer: Peer): void {
     this.#recordReplicatedDotCount(peer)
-    this.#hasAllSources &&= peer.hello === undefined
-    this.#run?.asks.delete(peer)
+    this.#areAllSourcesLinked &&= peer.hello === undefined
+    this.#state?.requests.delete(peer)
     this.afterEvents()
   }
 
   onStopping(peer: Peer, { drained, leaves }: LinkBodies['stopping']): void {
-    this.#hasAllSources = false
-    peer.leaves = leaves
+    this.#areAllSourcesLinked = false
+    peer.isLeavingFleet = leaves
     const isNews = drained && peer.stopping !== 'drained'
     peer.stopping = drained ? 'drained' : 'draining'
-    const run = this.#run
-    if (run !== undefined && isNews && this.#runningPeers().length > 0) {
+    const drain = this.#state
+    if (drain !== undefined && isNews && this.#runningPeers().length > 0) {
       // The stopping peer may rely on this daemon to pass its changes on to a running peer. So
       // confirmations that predate the latest local changes no longer count.
       const { dots } = this.#host.replica.context
-      for (const [other, ask] of run.asks) if (ask.dots !== dots) run.asks.delete(other)
-      if (run.stored?.dots !== dots) run.stored = undefined
+      for (const [other, request] of drain.requests)
+        if (request.dots !== dots) drain.requests.delete(other)
+      if (drain.stored?.dots !== dots) drain.stored = undefined
     }
     this.afterEvents()
   }
 
   onResponse(peer: Peer, wire: LinkBodies['convergeAnswer']): void {
-    const ask = this.#run?.asks.get(peer)
-    if (ask?.id !== wire.id) return
-    ask.answer = decodeSyncStatus(wire)
-    if (!wire.proven) ask.retryAt = this.#host.now().mono + RETRY_MS
+    const request = this.#state?.requests.get(peer)
+    if (request?.id !== wire.id) return
+    request.response = decodeSyncStatus(wire)
+    if (!wire.proven) request.retryAt = this.#host.now().mono + RETRY_MS
     this.afterEvents()
   }
 
   nextWakeupAt(): number {
-    const run = this.#run
-    if (run === undefined) return Infinity
-    const asks =
-      run.stored === undefined ? this.#drainTargets().map((peer) => run.asks.get(peer)) : []
-    return Math.min(run.by, run.silentAt, ...asks.map((ask) => ask?.retryAt ?? Infinity))
+    const drain = this.#state
+    if (drain === undefined) return Infinity
+    const requests =
+      drain.stored === undefined ? this.#drainTargets().map((peer) => drain.requests.get(peer)) : []
+    return Math.min(
+      drain.deadlineAt,
+      drain.trustDigestsAt,
+      ...requests.map((request) => request?.retryAt ?? Infinity),
+    )
   }
 
   afterEvents(): void {
-    const run = this.#run
-    if (run === undefined) return
+    const drain = this.#state
+    if (drain === undefined) return
     const { mono } = this.#host.now()
-    if (mono >= run.silentAt) run.silentAt = Infinity
-    run.stored ??= this.#evaluateHandoff(run, mono >= run.by)
+    if (mono >= drain.trustDigestsAt) drain.trustDigestsAt = Infinity
+    drain.stored ??= this.#evaluateHandoff(drain, mono >= drain.deadlineAt)
     const peers = [...this.#host.peers.values()]
-    const isDone = run.stored !== undefined
-    if (isDone && !run.isDrained) {
-      run.isDrained = true
+    const isDone = drain.stored !== undefined
+    if (isDone && !drain.isDrained) {
+      drain.isDrained = true
       for (const peer of peers) this.#sendStopping(peer)
     }
     const isNeeded = peers.some(({ stopping }) => stopping === 'draining')
-    if (peers.length === 0 || mono >= run.by || (isDone && !isNeeded)) return this.#end(run)
+    if (peers.length === 0 || mono >= drain.deadlineAt || (isDone && !isNeeded))
+      return this.#finishDrain(drain)
     if (isDone) return
     for (const peer of this.#drainTargets()) {
-      if (mono >= (run.asks.get(peer)?.retryAt ?? mono)) this.#requestConfirmation(run, peer)
+      if (mono >= (drain.requests.get(peer)?.retryAt ?? mono))
+        this.#requestConfirmation(drain, peer)
     }
   }
 
@@ -196,73 +203,92 @@ export class Drain {
    * still running. The drain then skips the peers' catch-up, which would take as long as that sync.
    */
   #isInInitialSyncWithNoUniqueData(): boolean {
-    return this.#hasAllSources && this.#host.isNew()
+    return this.#areAllSourcesLinked && this.#host.isNew()
   }
 
-  #evaluateHandoff(run: Run, isLate: boolean): Run['stored'] {
+  #evaluateHandoff(drain: DrainState, isLate: boolean): DrainState['stored'] {
     const { dots } = this.#host.replica.context
     const isCopy = this.#isInInitialSyncWithNoUniqueData()
     const hasAll = (peer: Peer): boolean => {
-      const answer = run.asks.get(peer)?.answer
-      if (answer !== undefined && (isCopy || answer.standing === 'has-all')) return true
+      const response = drain.requests.get(peer)?.response
+      if (response !== undefined && (isCopy || response.standing === 'has-all')) return true
       return (
-        !run.leaves &&
-        run.silentAt === Infinity &&
-        (isCopy || dotCountIfDigestsMatched(peer) === dots)
+        !drain.isLeavingFleet &&
+        drain.trustDigestsAt === Infinity &&
+        (isCopy || countDotsKnownOnPeer(peer) === dots)
       )
     }
     const running = this.#runningPeers()
-    const holders = running.filter(hasAll)
-    const [one] = holders
-    if (one !== undefined) {
+    const confirmedPeers = running.filter(hasAll)
+    const [firstConfirmed] = confirmedPeers
+    if (firstConfirmed !== undefined) {
       const dependsOnThis = (peer: Peer): boolean =>
         peer.hello !== undefined &&
         !peer.isSuspect &&
         !peer.isLeaf &&
-        !holders.some((holder) => holder === peer || holder.neighbours.has(peer.hello!.nonce))
+        !confirmedPeers.some(
+          (confirmed) => confirmed === peer || confirmed.neighbourNonces.has(peer.hello!.nonce),
+        )
       if (!isLate && running.some(dependsOnThis)) return undefined
-      const asked = holders.map((holder) => run.asks.get(holder)?.dots ?? dots)
-      return { outcome: 'stored', peers: holders.map(({ id }) => id), dots: Math.min(...asked) }
+      const dotCounts = confirmedPeers.map(
+        (confirmed) => drain.requests.get(confirmed)?.dots ?? dots,
+      )
+      return {
+        outcome: 'stored',
+        peers: confirmedPeers.map(({ id }) => id),
+        dots: Math.min(...dotCounts),
+      }
     }
     const peers = [...this.#host.peers.values()]
     if (running.length > 0 || peers.length === 0 || !peers.every(hasAll)) return undefined
     return { outcome: 'exchanged', peers: peers.map(({ id }) => id), dots }
   }
 
-  #requestConfirmation(run: Run, peer: Peer): void {
+  #requestConfirmation(drain: DrainState, peer: Peer): void {
     const id = this.#nextId--
     const { dots } = this.#host.replica.context
-    run.asks.set(peer, { id, dots, retryAt: Infinity, answer: run.asks.get(peer)?.answer })
-    const leftMs = this.#isInInitialSyncWithNoUniqueData() ? 0 : run.by - this.#host.now().mono
-    const withinMs = Math.ceil(leftMs * ANSWER_TIME_SHARE)
+    drain.requests.set(peer, {
+      id,
+      dots,
+      retryAt: Infinity,
+      response: drain.requests.get(peer)?.response,
+    })
+    const leftMs = this.#isInInitialSyncWithNoUniqueData()
+      ? 0
+      : drain.deadlineAt - this.#host.now().mono
+    const withinMs = Math.ceil(leftMs * PEER_TIMEOUT_FRACTION)
     this.#host.send(peer, 'convergeAsk', { id, withinMs })
   }
 
   #sendStopping(peer: Peer): void {
-    if (this.#run === undefined || peer.hello === undefined) return
-    this.#host.send(peer, 'stopping', { drained: this.#run.isDrained, leaves: this.#run.leaves })
+    if (this.#state === undefined || peer.hello === undefined) return
+    this.#host.send(peer, 'stopping', {
+      drained: this.#state.isDrained,
+      leaves: this.#state.isLeavingFleet,
+    })
   }
 
   #recordReplicatedDotCount(peer: Peer): void {
-    if (!peer.leaves) this.#sharedDots = Math.max(this.#sharedDots, dotCountIfDigestsMatched(peer))
+    if (!peer.isLeavingFleet)
+      this.#replicatedDotCount = Math.max(this.#replicatedDotCount, countDotsKnownOnPeer(peer))
   }
 
-  #end(run: Run): void {
-    this.#run = undefined
-    this.#host.emit({ type: 'drained', id: run.id, result: this.#buildResult(run) })
+  #finishDrain(drain: DrainState): void {
+    this.#state = undefined
+    this.#host.emit({ type: 'drained', id: drain.id, result: this.#buildResult(drain) })
   }
 
-  #buildResult({ stored, asks }: Run): DrainResult {
+  #buildResult({ stored, requests }: DrainState): DrainResult {
     const { dots } = this.#host.replica.context
     if (stored !== undefined)
       return { outcome: stored.outcome, peers: stored.peers, unconfirmed: 0 }
     const peers = [...this.#host.peers.values()]
     for (const peer of peers) this.#recordReplicatedDotCount(peer)
-    const lacking = [...asks.values()].flatMap(({ answer }) => answer?.lacking ?? [])
+    const lacking = [...requests.values()].flatMap(({ response }) => response?.lacking ?? [])
     return {
       outcome: peers.length === 0 ? 'no-peer' : 'timeout',
       peers: peers.map(({ id }) => id),
-      unconfirmed: lacking.length > 0 ? Math.min(...lacking) : dots - this.#sharedDots,
+      unconfirmed: lacking.length > 0 ? Math.min(...lacking) : dots - this.#replicatedDotCount,
     }
   }
 }
@@ -271,6 +297,6 @@ export class Drain {
  * How many of this replica's dots the last digest comparison showed the peer to have: all dots at
  * that time if the digests were equal, otherwise 0.
  */
-function dotCountIfDigestsMatched({ lastDigest, dots }: Peer): number {
+function countDotsKnownOnPeer({ lastDigest, dots }: Peer): number {
   return lastDigest?.agreed === true ? (dots?.seen ?? 0) : 0
 }

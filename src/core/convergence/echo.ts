@@ -22,82 +22,83 @@ export const ECHOES_MAX = 64
 
 export interface EchoCallbacks {
   /** Sends the request to a peer. */
-  ask(peer: Peer): void
+  sendRequest(peer: Peer): void
   /** Called for a peer that has timed out or disconnected without reporting. */
   abandon?(peer: Peer, why: 'no-answer' | 'link-lost'): void
   /** Called when every peer has reported or was abandoned, and all reports are merged. */
-  finish(): void
+  onFinished(): void
 }
 
 /**
  * Merges a child's report into the result. The callback may first pull from the child, and must
  * enforce its own deadline for calling `done`.
  */
-type Fold = (done: () => void) => void
+type MergeReport = (done: () => void) => void
 
-export class Echo {
-  readonly #reportsBy: number
-  readonly #steps: EchoCallbacks
+export class EchoWave {
+  readonly #reportDeadlineAt: number
+  readonly #callbacks: EchoCallbacks
   /** Peers that were asked, and have not reported. */
-  readonly #awaited = new Set<Peer>()
-  #folding = 0
+  readonly #awaitedPeers = new Set<Peer>()
+  #pendingMergeCount = 0
   #state: 'new' | 'running' | 'finished' = 'new'
 
   /** @param reportDeadlineAt monotonic time when peers that have not reported are abandoned */
-  constructor(reportsBy: number, steps: EchoCallbacks) {
-    this.#reportsBy = reportsBy
-    this.#steps = steps
+  constructor(reportDeadlineAt: number, callbacks: EchoCallbacks) {
+    this.#reportDeadlineAt = reportDeadlineAt
+    this.#callbacks = callbacks
   }
 
   get isFinished(): boolean {
     return this.#state === 'finished'
   }
 
-  start(peers: Iterable<Peer>): void {
+  floodRequest(peers: Iterable<Peer>): void {
     for (const peer of peers) {
-      this.#awaited.add(peer)
-      this.#steps.ask(peer)
+      this.#awaitedPeers.add(peer)
+      this.#callbacks.sendRequest(peer)
     }
     this.#state = 'running'
-    this.#advance()
+    this.#finishIfAllResponded()
   }
 
   /**
    * Handles a peer's response to the flooded request, unless it is a duplicate or was never
    * requested. The caller passes `merge` only if the peer is its child in the spanning tree.
    */
-  onReport(peer: Peer, fold: Fold = (done) => done()): void {
-    if (!this.#awaited.delete(peer)) return
-    this.#folding++
-    fold(() => {
-      this.#folding--
-      this.#advance()
+  onPeerResponse(peer: Peer, merge: MergeReport = (done) => done()): void {
+    if (!this.#awaitedPeers.delete(peer)) return
+    this.#pendingMergeCount++
+    merge(() => {
+      this.#pendingMergeCount--
+      this.#finishIfAllResponded()
     })
   }
 
   onLinkDown(peer: Peer): void {
-    if (this.#awaited.has(peer)) this.#abandonPeers([peer], 'link-lost')
+    if (this.#awaitedPeers.has(peer)) this.#abandonPeers([peer], 'link-lost')
   }
 
   onTick(mono: number): void {
-    if (mono >= this.nextWakeupAt()) this.#abandonPeers([...this.#awaited], 'no-answer')
+    if (mono >= this.nextWakeupAt()) this.#abandonPeers([...this.#awaitedPeers], 'no-answer')
   }
 
   nextWakeupAt(): number {
-    return this.#awaited.size > 0 ? this.#reportsBy : Infinity
+    return this.#awaitedPeers.size > 0 ? this.#reportDeadlineAt : Infinity
   }
 
   #abandonPeers(peers: readonly Peer[], why: 'no-answer' | 'link-lost'): void {
     for (const peer of peers) {
-      this.#awaited.delete(peer)
-      this.#steps.abandon?.(peer, why)
+      this.#awaitedPeers.delete(peer)
+      this.#callbacks.abandon?.(peer, why)
     }
-    this.#advance()
+    this.#finishIfAllResponded()
   }
 
-  #advance(): void {
-    if (this.#state !== 'running' || this.#awaited.size > 0 || this.#folding > 0) return
+  #finishIfAllResponded(): void {
+    if (this.#state !== 'running' || this.#awaitedPeers.size > 0 || this.#pendingMergeCount > 0)
+      return
     this.#state = 'finished'
-    this.#steps.finish()
+    this.#callbacks.onFinished()
   }
 }

@@ -18,50 +18,50 @@
  * Rules: docs/internals/order.md#the-rules
  */
 import { evictOldest } from '../evict-oldest.ts'
-import type { Target } from '../answers.ts'
+import type { AwaitedWrite } from '../query-results.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Peer } from '../peers/peer.ts'
-import type { Proofs } from '../peers/proofs.ts'
+import type { CatchUpChecks } from '../peers/catch-up-checks.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import { ActorTable, decodeActors, decodeDots } from '../dots/codec.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 import { syncBarrier } from '../work.ts'
-import type { Work } from '../work.ts'
+import type { CommitWork } from '../work.ts'
 
 /** The maximum number of clients that may wait for a write. Further requests fail at once. */
 export const WAITS_MAX = 4096
 /** The maximum number of pending confirmation requests from one peer. Further ones are dropped. */
-const ASKS_MAX = 4096
+const PEER_REQUESTS_MAX = 4096
 /**
  * The maximum number of dots in one request. A put has one dot, and removes at most its key's
  * siblings.
  */
 export const AWAITED_DOTS_MAX = 1024
-const WITHIN_MS_MAX = 10 * 60_000
+const TIMEOUT_MS_MAX = 10 * 60_000
 /**
  * The delay before a missing write is pulled. Gossip takes milliseconds, so by then the message was
  * lost, or the writer is not a direct peer.
  */
-const FETCH_AFTER_MS = 250
+const PULL_AFTER_MS = 250
 /**
  * The longest delay between two attempts to pull an awaited write. It equals the default
  * anti-entropy interval.
  */
-const FETCH_RETRY_MAX_MS = 5_000
+const PULL_RETRY_MAX_MS = 5_000
 /**
  * If direct peers have not confirmed a write within this time, they are asked to relay the request
  * to their own peers.
  */
 const RELAY_AFTER_MS = 1_000
-const RELAY_BYTES = 8
+const RELAY_ID_BYTES = 8
 /**
  * How many ids of forwarded confirmation requests are remembered, so that none is forwarded twice.
  */
-const RELAYS_KEPT = 16_384
+const RELAY_IDS_MAX = 16_384
 const PEER_ID_LENGTH_MAX = 128
-const QUESTION_BYTES = 256
+const REQUEST_BYTES = 256
 const DOT_BYTES = 48
 
 export interface WriteConfirmationsHost {
@@ -69,18 +69,18 @@ export interface WriteConfirmationsHost {
   randomBytes(count: number): Uint8Array
   replica: Replica
   peers: ReadonlyMap<string, Peer>
-  proofs: Proofs
+  proofs: CatchUpChecks
   now(): Now
   emit(effect: CoreEffect): void
-  submit(work: Work): void
+  submit(work: CommitWork): void
   send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
 }
 
 /** A pending request that peers confirm that they have a write on disk. */
-interface Confirmation {
+interface ConfirmationRequest {
   /** The id of the client's request; negative for a request that is relayed for a peer. */
   id: number
-  target: Target
+  target: AwaitedWrite
   /** How many daemons must confirm the write. */
   wanted: number
   by: number
@@ -98,22 +98,22 @@ interface Confirmation {
 }
 
 /** A client or a peer that waits for a write to be applied on this replica. */
-interface Wait {
-  target: Target
+interface WriteWaiter {
+  target: AwaitedWrite
   by: number
-  fetchAt: number
-  fetches: number
+  pullAt: number
+  pullCount: number
   /** The requesting peer, which has the write. Absent if the waiter is a client. */
   peer: Peer | undefined
-  done(covered: boolean): void
+  done(isApplied: boolean): void
 }
 
 export class WriteConfirmations {
   readonly #host: WriteConfirmationsHost
-  readonly #confirmations = new Map<number, Confirmation>()
-  readonly #relayed = new Set<string>()
-  #relays = 0
-  #waits: Wait[] = []
+  readonly #requests = new Map<number, ConfirmationRequest>()
+  readonly #relayedRequestIds = new Set<string>()
+  #relayedRequestCount = 0
+  #waiters: WriteWaiter[] = []
 
   constructor(host: WriteConfirmationsHost) {
     this.#host = host
@@ -121,10 +121,10 @@ export class WriteConfirmations {
 
   // Requests from local clients, and the peers' responses to them.
 
-  requestConfirmations(id: number, target: Target, wanted: number, withinMs: number): void {
+  requestConfirmations(id: number, target: AwaitedWrite, wanted: number, withinMs: number): void {
     const by = this.#deadlineAfter(withinMs)
     const relayAt = this.#host.now().mono + RELAY_AFTER_MS
-    const one = {
+    const request = {
       id,
       target,
       wanted,
@@ -135,10 +135,10 @@ export class WriteConfirmations {
       parent: undefined,
     }
     if (wanted <= 0 || !this.#makeRoomForRequest() || exceedsDotLimit(target))
-      return this.#finish(one)
-    this.#confirmations.set(id, one)
-    if (wanted > this.#host.peers.size) this.#startRelay(one)
-    else this.#requestFromAllPeers(one)
+      return this.#finishRequest(request)
+    this.#requests.set(id, request)
+    if (wanted > this.#host.peers.size) this.#askPeersToRelayRequest(request)
+    else this.#requestFromAllPeers(request)
   }
 
   /**
@@ -146,49 +146,52 @@ export class WriteConfirmations {
    * Relayed requests can pile up: each stays until its deadline if too few daemons confirm it.
    */
   #makeRoomForRequest(): boolean {
-    if (this.#confirmations.size < WAITS_MAX) return true
-    for (const { id, parent } of this.#confirmations.values()) {
-      if (parent !== undefined) return this.#confirmations.delete(id)
+    if (this.#requests.size < WAITS_MAX) return true
+    for (const { id, parent } of this.#requests.values()) {
+      if (parent !== undefined) return this.#requests.delete(id)
     }
     return false
   }
 
-  #startRelay(one: Confirmation): void {
-    one.relay = toBinary(this.#host.randomBytes(RELAY_BYTES))
-    one.relayAt = Infinity
-    this.#recordRelayIdIfNew(one.relay)
-    this.#requestFromAllPeers(one)
+  #askPeersToRelayRequest(request: ConfirmationRequest): void {
+    request.relay = toBinary(this.#host.randomBytes(RELAY_ID_BYTES))
+    request.relayAt = Infinity
+    this.#tryMarkRequestRelayed(request.relay)
+    this.#requestFromAllPeers(request)
   }
 
   /** Remembers the fleet-wide id of a relayed request. Returns false if it was already known. */
-  #recordRelayIdIfNew(relay: string): boolean {
-    if (this.#relayed.has(relay)) return false
-    this.#relayed.add(relay)
-    evictOldest(this.#relayed, RELAYS_KEPT)
+  #tryMarkRequestRelayed(requestId: string): boolean {
+    if (this.#relayedRequestIds.has(requestId)) return false
+    this.#relayedRequestIds.add(requestId)
+    evictOldest(this.#relayedRequestIds, RELAY_IDS_MAX)
     return true
   }
 
-  #requestFromAllPeers(one: Confirmation): void {
-    for (const peer of this.#host.peers.values()) this.#requestFromPeer(one, peer)
+  #requestFromAllPeers(request: ConfirmationRequest): void {
+    for (const peer of this.#host.peers.values()) this.#requestFromPeer(request, peer)
   }
 
-  waitForWrite(id: number, target: Target, withinMs: number): void {
-    const waits = this.#waits.filter(({ peer }) => peer === undefined).length
-    const done = (covered: boolean): void => {
-      const missing = covered ? 0 : Math.max(this.#countUnappliedChanges(target), 1)
+  waitForWrite(id: number, target: AwaitedWrite, withinMs: number): void {
+    const waitingClientCount = this.#waiters.filter(({ peer }) => peer === undefined).length
+    const done = (isApplied: boolean): void => {
+      const missing = isApplied ? 0 : Math.max(this.#countUnappliedChanges(target), 1)
       this.#host.emit({ type: 'awaited', id, missing })
     }
-    if (this.#hasArrived(target)) return done(true)
-    if (waits >= WAITS_MAX) return done(false)
+    if (this.#isWriteApplied(target)) return done(true)
+    if (waitingClientCount >= WAITS_MAX) return done(false)
     this.#addWaiter(target, withinMs, undefined, done)
   }
 
-  #finish({ id, on, parent }: Confirmation): void {
-    this.#confirmations.delete(id)
+  #finishRequest({ id, on, parent }: ConfirmationRequest): void {
+    this.#requests.delete(id)
     if (parent === undefined) this.#host.emit({ type: 'confirmed', id, peers: [...on] })
   }
 
-  #requestFromPeer({ id, target, by, relay, wanted, parent }: Confirmation, peer: Peer): void {
+  #requestFromPeer(
+    { id, target, by, relay, wanted, parent }: ConfirmationRequest,
+    peer: Peer,
+  ): void {
     if (peer.hello === undefined || (parent !== undefined && !needsRelay(peer, parent.peer))) return
     const table = new ActorTable()
     const withinMs = Math.ceil(Math.max(by - this.#host.now().mono, 0))
@@ -201,19 +204,19 @@ export class WriteConfirmations {
 
   /** Sends the pending requests to a peer whose hello has just arrived. */
   onPeerHello(peer: Peer): void {
-    for (const one of this.#confirmations.values())
-      if (!one.on.has(peer.id)) this.#requestFromPeer(one, peer)
+    for (const request of this.#requests.values())
+      if (!request.on.has(peer.id)) this.#requestFromPeer(request, peer)
   }
 
   onResponse(peer: Peer, { id, peer: who = peer.id }: LinkBodies['coverAnswer']): void {
-    const one = this.#confirmations.get(id) ?? this.#confirmations.get(id | 0)
-    if (one === undefined || one.on.has(who) || who === this.#host.self.peer) return
+    const request = this.#requests.get(id) ?? this.#requests.get(id | 0)
+    if (request === undefined || request.on.has(who) || who === this.#host.self.peer) return
     if (who.length > PEER_ID_LENGTH_MAX || (peer.isLeaf && who !== peer.id)) return
-    one.on.add(who)
-    const { parent } = one
+    request.on.add(who)
+    const { parent } = request
     if (parent !== undefined)
       this.#host.send(parent.peer, 'coverAnswer', { id: parent.id, peer: who })
-    if (one.on.size >= one.wanted) this.#finish(one)
+    if (request.on.size >= request.wanted) this.#finishRequest(request)
   }
 
   // Confirmation requests from peers.
@@ -224,27 +227,28 @@ export class WriteConfirmations {
     const dots = actors && decodeDots(wire.dots, actors)
     const gone = actors && decodeDots(wire.gone, actors)
     if (dots === undefined || gone === undefined || exceedsDotLimit({ dots, gone })) return false
-    if (this.#waits.filter((wait) => wait.peer === peer).length >= ASKS_MAX) return true
-    if (peer.isLeaf && this.#pendingRequestBytes(peer) > this.#host.replica.memory.bufferBytes)
+    if (this.#waiters.filter((waiter) => waiter.peer === peer).length >= PEER_REQUESTS_MAX)
+      return true
+    if (peer.isLeaf && this.#pendingRequestBytes(peer) > this.#host.replica.memory.bufferBytesMax)
       return true
     const target = { dots, gone }
     const by = this.#deadlineAfter(wire.withinMs)
-    const answer = (covered: boolean): void => {
-      if (!covered) return
+    const respond = (isApplied: boolean): void => {
+      if (!isApplied) return
       this.#respondWhenDurable(peer, wire.id)
       this.#relayRequest(peer, wire, target, by)
     }
-    if (this.#hasArrived(target)) answer(true)
-    else this.#addWaiter(target, wire.withinMs, peer, answer)
+    if (this.#isWriteApplied(target)) respond(true)
+    else this.#addWaiter(target, wire.withinMs, peer, respond)
     return true
   }
 
   /** The memory used by a peer's pending and relayed requests (N4 map-isolation). */
   #pendingRequestBytes(peer: Peer): number {
     let bytes = 0
-    for (const wait of this.#waits)
-      if (wait.peer === peer) bytes += estimateRequestBytes(wait.target)
-    for (const { parent, target } of this.#confirmations.values()) {
+    for (const waiter of this.#waiters)
+      if (waiter.peer === peer) bytes += estimateRequestBytes(waiter.target)
+    for (const { parent, target } of this.#requests.values()) {
       if (parent?.peer === peer) bytes += estimateRequestBytes(target)
     }
     return bytes
@@ -254,17 +258,26 @@ export class WriteConfirmations {
    * Forwards a confirmation request to further peers. The write must already be applied here,
    * because those peers pull it from this daemon.
    */
-  #relayRequest(from: Peer, wire: LinkBodies['coverAsk'], target: Target, by: number): void {
-    if (wire.relay?.length !== RELAY_BYTES) return
+  #relayRequest(from: Peer, wire: LinkBodies['coverAsk'], target: AwaitedWrite, by: number): void {
+    if (wire.relay?.length !== RELAY_ID_BYTES) return
     const relay = toBinary(wire.relay)
     const hasOthers = [...this.#host.peers.values()].some((peer) => needsRelay(peer, from))
-    if (!hasOthers || !this.#recordRelayIdIfNew(relay) || !this.#makeRoomForRequest()) return
-    const id = -1 - (this.#relays++ % 2 ** 31)
+    if (!hasOthers || !this.#tryMarkRequestRelayed(relay) || !this.#makeRoomForRequest()) return
+    const id = -1 - (this.#relayedRequestCount++ % 2 ** 31)
     const parent = { peer: from, id: wire.id }
     const { wanted = 1 } = wire
-    const one = { id, target, wanted, by, on: new Set<string>(), relay, relayAt: Infinity, parent }
-    this.#confirmations.set(id, one)
-    this.#requestFromAllPeers(one)
+    const request = {
+      id,
+      target,
+      wanted,
+      by,
+      on: new Set<string>(),
+      relay,
+      relayAt: Infinity,
+      parent,
+    }
+    this.#requests.set(id, request)
+    this.#requestFromAllPeers(request)
   }
 
   #respondWhenDurable(peer: Peer, id: number): void {
@@ -277,87 +290,102 @@ export class WriteConfirmations {
 
   // Waiting for writes that have not been applied here yet.
 
-  #addWaiter(target: Target, withinMs: number, peer: Peer | undefined, done: Wait['done']): void {
-    const fetchAt = this.#host.now().mono + FETCH_AFTER_MS
-    this.#waits.push({ target, by: this.#deadlineAfter(withinMs), fetchAt, fetches: 0, peer, done })
+  #addWaiter(
+    target: AwaitedWrite,
+    withinMs: number,
+    peer: Peer | undefined,
+    done: WriteWaiter['done'],
+  ): void {
+    const pullAt = this.#host.now().mono + PULL_AFTER_MS
+    this.#waiters.push({
+      target,
+      by: this.#deadlineAfter(withinMs),
+      pullAt,
+      pullCount: 0,
+      peer,
+      done,
+    })
   }
 
   /** Resolves the waiters whose writes the latest commit has applied. */
   onCommitted(): void {
-    if (this.#waits.length > 0) this.#resolveWaiters((wait) => this.#hasArrived(wait.target), true)
+    if (this.#waiters.length > 0)
+      this.#resolveWaiters((waiter) => this.#isWriteApplied(waiter.target), true)
   }
 
   onLinkDown(peer: Peer): void {
-    this.#waits = this.#waits.filter((wait) => wait.peer !== peer)
-    for (const one of this.#confirmations.values()) if (one.parent?.peer === peer) this.#finish(one)
+    this.#waiters = this.#waiters.filter((waiter) => waiter.peer !== peer)
+    for (const request of this.#requests.values())
+      if (request.parent?.peer === peer) this.#finishRequest(request)
   }
 
   onTick(): void {
     const { mono } = this.#host.now()
-    this.#resolveWaiters((wait) => wait.by <= mono, false)
-    for (const wait of this.#waits) if (wait.fetchAt <= mono) this.#pullAwaitedWrite(wait, mono)
-    for (const one of this.#confirmations.values()) {
-      if (one.by <= mono) this.#finish(one)
-      else if (one.relayAt <= mono) this.#startRelay(one)
+    this.#resolveWaiters((waiter) => waiter.by <= mono, false)
+    for (const waiter of this.#waiters)
+      if (waiter.pullAt <= mono) this.#pullAwaitedWrite(waiter, mono)
+    for (const request of this.#requests.values()) {
+      if (request.by <= mono) this.#finishRequest(request)
+      else if (request.relayAt <= mono) this.#askPeersToRelayRequest(request)
     }
   }
 
   nextWakeupAt(): number {
     let deadline = Infinity
-    for (const { by, fetchAt } of this.#waits) deadline = Math.min(deadline, by, fetchAt)
-    for (const { by, relayAt } of this.#confirmations.values())
+    for (const { by, pullAt } of this.#waiters) deadline = Math.min(deadline, by, pullAt)
+    for (const { by, relayAt } of this.#requests.values())
       deadline = Math.min(deadline, by, relayAt)
     return deadline
   }
 
-  #resolveWaiters(isOver: (wait: Wait) => boolean, covered: boolean): void {
-    const over: Wait[] = []
-    const open: Wait[] = []
-    for (const wait of this.#waits) (isOver(wait) ? over : open).push(wait)
-    this.#waits = open
-    for (const wait of over) wait.done(covered)
+  #resolveWaiters(isOver: (waiter: WriteWaiter) => boolean, isApplied: boolean): void {
+    const over: WriteWaiter[] = []
+    const open: WriteWaiter[] = []
+    for (const waiter of this.#waiters) (isOver(waiter) ? over : open).push(waiter)
+    this.#waiters = open
+    for (const waiter of over) waiter.done(isApplied)
   }
 
   /**
    * Pulls a write that gossip has not delivered. If a peer waits for the write, pulls from that
    * peer. If a client waits, pulls from all peers.
    */
-  #pullAwaitedWrite(wait: Wait, mono: number): void {
-    wait.fetchAt = mono + Math.min(FETCH_AFTER_MS * 2 ** ++wait.fetches, FETCH_RETRY_MAX_MS)
-    for (const peer of wait.peer === undefined ? this.#host.peers.values() : [wait.peer]) {
-      if (peer.proofs.length > 0 || peer.proving.length > 0) continue
-      this.#host.proofs.requestSyncCheck(peer, wait.by, () => undefined)
+  #pullAwaitedWrite(waiter: WriteWaiter, mono: number): void {
+    waiter.pullAt = mono + Math.min(PULL_AFTER_MS * 2 ** ++waiter.pullCount, PULL_RETRY_MAX_MS)
+    for (const peer of waiter.peer === undefined ? this.#host.peers.values() : [waiter.peer]) {
+      if (peer.queuedChecks.length > 0 || peer.runningChecks.length > 0) continue
+      this.#host.proofs.requestCheck(peer, waiter.by, () => undefined)
     }
   }
 
-  #hasArrived(target: Target): boolean {
-    return this.#countUnappliedChanges(target) === 0
+  #isWriteApplied(write: AwaitedWrite): boolean {
+    return this.#countUnappliedChanges(write) === 0
   }
 
   /**
    * Counts what is left to apply of a write: its missing dots, and the items it has yet to remove.
    */
-  #countUnappliedChanges({ dots, gone }: Target): number {
+  #countUnappliedChanges({ dots, gone }: AwaitedWrite): number {
     const { replica } = this.#host
     const uncovered = dots.filter((dot) => !replica.watermarks.covers(dot))
-    const held = gone.filter((dot) => replica.held(dot.actor, dot.counter) !== undefined)
-    return uncovered.length + held.length
+    const stillStored = gone.filter((dot) => replica.held(dot.actor, dot.counter) !== undefined)
+    return uncovered.length + stillStored.length
   }
 
   #deadlineAfter(withinMs: number): number {
-    return this.#host.now().mono + Math.min(Math.max(withinMs, 0), WITHIN_MS_MAX)
+    return this.#host.now().mono + Math.min(Math.max(withinMs, 0), TIMEOUT_MS_MAX)
   }
 }
 
 /** Whether a request from `from` must be relayed to `peer`, because the two have no direct link. */
 function needsRelay(peer: Peer, from: Peer): boolean {
-  return peer !== from && peer.hello !== undefined && !from.neighbours.has(peer.hello.nonce)
+  return peer !== from && peer.hello !== undefined && !from.neighbourNonces.has(peer.hello.nonce)
 }
 
-function estimateRequestBytes({ dots, gone }: Target): number {
-  return QUESTION_BYTES + DOT_BYTES * (dots.length + gone.length)
+function estimateRequestBytes({ dots, gone }: AwaitedWrite): number {
+  return REQUEST_BYTES + DOT_BYTES * (dots.length + gone.length)
 }
 
-function exceedsDotLimit({ dots, gone }: Target): boolean {
+function exceedsDotLimit({ dots, gone }: AwaitedWrite): boolean {
   return dots.length + gone.length > AWAITED_DOTS_MAX
 }

@@ -3,38 +3,38 @@
  * lists the types.
  */
 export { encodeSubkey, subkeyPrefix, isSubkey, userKeyOf, parseSubkey } from './keys/subkeys.ts'
-export type { Subkey } from './keys/subkeys.ts'
+export type { ParsedSubkey } from './keys/subkeys.ts'
 export {
   DATABASE_COUNT,
-  DATABASES,
+  DATABASES_PREFIX,
   databaseOf,
   belongsToDatabase,
   databasePrefix,
 } from './keys/databases.ts'
 export { CommittedView, createCommittedView } from './keys/map-view.ts'
 export type { MapView } from './keys/map-view.ts'
-export { compareRanked } from './keys/orders.ts'
-export type { Ranked, Ranks } from './keys/orders.ts'
+export { compareByScoreThenField } from './keys/rank-indexes.ts'
+export type { RankedElement, ReadonlyRankIndex } from './keys/rank-indexes.ts'
 export {
-  keysFrom,
-  keysIn,
-  mergeSortedNames,
+  storedKeysFrom,
+  storedKeysIn,
+  mergeSortedKeys,
   countVisibleElements,
-  snapshotOfSet,
+  snapshotSetMembers,
 } from './keys/user-keys.ts'
-export type { KeyInterval } from './keys/user-keys.ts'
+export type { UserKeyRange } from './keys/user-keys.ts'
 export { parseDecimal } from './counter/decimals.ts'
-export { isTombstone } from './counter/item-counts.ts'
-export { isInGenerations, isKeyTtlExpired, keyTtlOf, keyTtlState } from './keys/ttl-subkey.ts'
-export { countKeys } from './read/key-count.ts'
-export { updateKeyIndexes } from './read/key-ends.ts'
-export { SnapshotView } from './read/past-view.ts'
-export { normalizeRankRange, getRankIndex } from './read/ordered.ts'
+export { isTombstone } from './counter/item-state.ts'
+export { isInKeyGenerations, isKeyTtlExpired, keyTtlOf, keyTtlState } from './keys/ttl-subkey.ts'
+export { countKeysFromIndexes } from './read/count-keys.ts'
+export { updateKeyIndexes } from './read/key-expiry.ts'
+export { SnapshotView } from './read/snapshot-view.ts'
+export { normalizeRankRange, getRankIndex } from './read/rank-access.ts'
 export {
   mergedValueBytes,
   parseDecimalBytes,
-  entriesInOrder,
-  entriesOf,
+  visibleElementsSorted,
+  visibleElements,
   keyExpiryTime,
   hasFixedTtl,
   parseRedisInteger,
@@ -42,31 +42,37 @@ export {
   visibleKeyType,
   readMergedValue,
 } from './read/reading.ts'
-export type { MergedValue, KeyKind } from './read/reading.ts'
+export type { MergedValue, KeyType } from './read/reading.ts'
 export { encodeScore, mergeScores } from './read/scores.ts'
-export { readVisibleValues, visibleValuesOfSiblings } from './read/shown.ts'
-export type { VisibleValue } from './read/shown.ts'
-export { MODULES } from './types/all.ts'
+export { readVisibleValues, visibleValuesOfSiblings } from './read/visible-values.ts'
+export type { VisibleValue } from './read/visible-values.ts'
+export { COLLECTION_MODULES } from './types/registry.ts'
 export { increment, incrementFloat } from './types/counter.ts'
 export { setField } from './types/hash.ts'
-export { elementAt, listEndOf, pushElements, removeElements, trimList } from './types/list.ts'
-export type { End } from './types/list.ts'
+export {
+  listElementValue,
+  pushSideOfElement,
+  pushElements,
+  removeElements,
+  trimList,
+} from './types/list.ts'
+export type { ListEnd } from './types/list.ts'
 export { addMember } from './types/set.ts'
-export { incrementScore, scoreAt, setScore } from './types/sorted-set.ts'
+export { incrementScore, readMemberScore, setScore } from './types/sorted-set.ts'
 export { setString } from './types/string.ts'
-export { Operations } from './write/operations.ts'
-export type { LocalOperation, LocalResult } from './write/operations.ts'
-export { clearInternalKey } from './write/format2.ts'
+export { OperationBatch } from './write/operation-batch.ts'
+export type { LocalOperation, LocalResult } from './write/operation-batch.ts'
+export { removeItems } from './write/format2.ts'
 export {
   removeCollectionElement,
   removeKey,
   removeElementsByRank,
   setExpiry,
 } from './write/key-writes.ts'
-export { makeReplaceCommand } from './write/replacement.ts'
-export type { NewCollection } from './write/replacement.ts'
-export { makeTransferCommand } from './write/transfer.ts'
-export { NoRequestMemory } from './write/budget.ts'
+export { makeReplaceCommand } from './write/key-replacement.ts'
+export type { NewCollection } from './write/key-replacement.ts'
+export { makeCopyOrRenameCommand } from './write/copy-rename.ts'
+export { RequestMemoryExhausted } from './write/memory-budget.ts'
 export { RefusedWrite } from './write/refusals.ts'
-export { runStep, STEP_MUTATIONS_MAX, UNFINISHED, Yield } from './write/step-limit.ts'
-export type { Command, Mutated, WriteRequest, WriteTransaction } from './write/transaction.ts'
+export { runStep, STEP_MUTATIONS_MAX, UNFINISHED, Yield } from './write/commit-work-limit.ts'
+export type { Command, MutationDots, WriteRequest, WriteTransaction } from './write/transaction.ts'

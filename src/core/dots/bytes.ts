@@ -24,7 +24,7 @@ export function toBinary(bytes: Uint8Array): string {
 
 /** `toBinary` of a byte range, without allocating a subarray. */
 export function sliceToBinary(bytes: Uint8Array, from: number, length: number): string {
-  if (length === 16) return toBinary16(bytes, from)
+  if (length === 16) return sixteenBytesToString(bytes, from)
   if (length > SHORT_BYTES_MAX) return latin1At(bytes, from, length)
   let text = ''
   for (let i = 0; i < length; i++) text += String.fromCharCode(bytes[from + i]!)
@@ -52,29 +52,29 @@ export function fromHex(hex: string): string | undefined {
  * Converts 16 bytes (an actor id or a hash) to a binary string. Unrolled, which is twice as fast as
  * `latin1At`.
  */
-function toBinary16(b: Uint8Array, at: number): string {
+function sixteenBytesToString(bytes: Uint8Array, offset: number): string {
   return String.fromCharCode(
-    b[at]!,
-    b[at + 1]!,
-    b[at + 2]!,
-    b[at + 3]!,
-    b[at + 4]!,
-    b[at + 5]!,
-    b[at + 6]!,
-    b[at + 7]!,
-    b[at + 8]!,
-    b[at + 9]!,
-    b[at + 10]!,
-    b[at + 11]!,
-    b[at + 12]!,
-    b[at + 13]!,
-    b[at + 14]!,
-    b[at + 15]!,
+    bytes[offset]!,
+    bytes[offset + 1]!,
+    bytes[offset + 2]!,
+    bytes[offset + 3]!,
+    bytes[offset + 4]!,
+    bytes[offset + 5]!,
+    bytes[offset + 6]!,
+    bytes[offset + 7]!,
+    bytes[offset + 8]!,
+    bytes[offset + 9]!,
+    bytes[offset + 10]!,
+    bytes[offset + 11]!,
+    bytes[offset + 12]!,
+    bytes[offset + 13]!,
+    bytes[offset + 14]!,
+    bytes[offset + 15]!,
   )
 }
 
 /** Compares binary strings in byte order. */
-export function compareText(a: string, b: string): number {
+export function compareBinaryStrings(a: string, b: string): number {
   return a === b ? 0 : a < b ? -1 : 1
 }
 

@@ -8,7 +8,7 @@ import { decodeIntervals, encodeIntervals, fromRanges } from './intervals.ts'
 import type { Intervals, Range } from './intervals.ts'
 import { ACTOR_BYTES, isValidCounter } from './dot.ts'
 import type { Dot } from './dot.ts'
-import type { ContextPart } from './context.ts'
+import type { DotsByActor } from './context.ts'
 import { Arena } from '../wire/arena.ts'
 import type { ActorIntervals } from '../wire/messages.ts'
 import { packNumbers, unpackNumbers } from '../wire/numbers.ts'
@@ -117,18 +117,18 @@ export function decodeRanges(
   return ranges
 }
 
-export function encodeContext(part: ContextPart): ActorIntervals[] {
-  return [...part].map(([actor, intervals]) => ({
+export function encodeContext(dots: DotsByActor): ActorIntervals[] {
+  return [...dots].map(([actor, intervals]) => ({
     actor: fromBinary(actor),
     intervals: encodeIntervals(intervals),
   }))
 }
 
 export function decodeContext(
-  part: readonly ActorIntervals[],
+  entries: readonly ActorIntervals[],
 ): Map<ActorId, Intervals> | undefined {
   const context = new Map<ActorId, Intervals>()
-  for (const { actor, intervals } of part) {
+  for (const { actor, intervals } of entries) {
     const decoded = decodeIntervals(intervals)
     if (actor.length !== ACTOR_BYTES || decoded === undefined) return undefined
     context.set(toBinary(actor), decoded)

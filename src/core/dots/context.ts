@@ -20,68 +20,68 @@ import type { ActorId } from './bytes.ts'
 import * as intervals from './intervals.ts'
 import type { Intervals } from './intervals.ts'
 import { ACTOR_BYTES } from './dot.ts'
-import { bucketOf, BUCKETS, PackedHeads } from './packed-heads.ts'
+import { bucketOf, BUCKETS, PackedVersionVector } from './packed-version-vector.ts'
 
-export { bucketOf, BUCKETS } from './packed-heads.ts'
+export { bucketOf, BUCKETS } from './packed-version-vector.ts'
 
 /**
  * Actors whose counters have no gaps are moved from the Maps to the compact version vector in
  * batches. A batch must exceed this count, and also `GAPLESS_ACTORS_SHARE` of the vector.
  */
-const PACKABLE_MAX = 1024
+const GAPLESS_ACTORS_MAX = 1024
 /**
  * Each batch of actors that joins the compact version vector must exceed this fraction of its size,
  * which keeps the total cost of rebuilds linear. Until then an actor takes about 150 bytes in a
  * Map, an overhead of 2.3 bytes per actor in the vector.
  */
-const PACKABLE_PART = 1 / 64
+const GAPLESS_ACTORS_SHARE = 1 / 64
 /** Maximum number of actors with a pending hash update. Bounds memory during a long pull. */
-const DIRTY_MAX = 4096
+const PENDING_HASHES_MAX = 4096
 /**
  * Size of the encoding cache. A commit encodes its actors' intervals before and after the change,
  * and the next commit reuses them.
  */
-const ENCODED_MAX = 16
+const ENCODING_CACHE_SIZE = 16
 
 /** Memory of one actor in the compact version vector: its id and its highest counter. */
 const PACKED_ACTOR_BYTES = 24
 /** Memory of one actor's entry in a Map, without its intervals. */
-export const OPEN_ACTOR_BYTES = 134
+export const ACTOR_ENTRY_BYTES = 134
 /** Memory of one interval of counters. */
 export const INTERVAL_BYTES = 16
 
-const LANES = 4
+const HASH_WORDS = 4
 const BUCKET_HASH_BYTES = 8
 
-interface Encoded {
+interface EncodedActorDots {
   actor: ActorId
   set: Intervals
   bytes: Uint8Array<ArrayBuffer>
   hash: Uint8Array
 }
 
-type OpenBucket = Map<ActorId, Intervals>
+type ActorBucket = Map<ActorId, Intervals>
 
 /** The read-only interface shared by a causal context and its snapshots. */
-export abstract class ContextView implements Iterable<[ActorId, Intervals]> {
+export abstract class CausalContextView implements Iterable<[ActorId, Intervals]> {
   /**
    * The mutable tier of the context: the seen counters of actors that changed recently or have
    * gaps. There is one Map for each bucket (first byte of the actor id).
    */
-  protected open: (OpenBucket | undefined)[]
+  protected open: (ActorBucket | undefined)[]
   /** The immutable tier of the context: the highest counter of each actor that has no gaps. */
-  protected packed: PackedHeads
+  protected packed: PackedVersionVector
   protected dotCount: number
   protected missingCount: number
   /** The number of actors in each bucket. */
   protected readonly actorCounts: Uint32Array
 
-  constructor(from?: ContextView) {
+  constructor(from?: CausalContextView) {
     this.open =
       from === undefined
         ? Array.from({ length: BUCKETS }, () => undefined)
         : from.open.map((bucket) => bucket && new Map(bucket))
-    this.packed = from === undefined ? PackedHeads.EMPTY : from.packed
+    this.packed = from === undefined ? PackedVersionVector.EMPTY : from.packed
     this.dotCount = from === undefined ? 0 : from.dotCount
     this.missingCount = from === undefined ? 0 : from.missingCount
     this.actorCounts = from === undefined ? new Uint32Array(BUCKETS) : from.actorCounts.slice()
@@ -110,19 +110,19 @@ export abstract class ContextView implements Iterable<[ActorId, Intervals]> {
   covers(actor: ActorId, counter: number): boolean {
     const open = this.open[bucketOf(actor)]?.get(actor)
     if (open !== undefined) return intervals.covers(open, counter)
-    return counter >= 1 && counter <= this.packed.headOf(actor)
+    return counter >= 1 && counter <= this.packed.maxCounterOf(actor)
   }
 
   /** The seen counters of an actor. Empty if the actor was never seen. */
   get(actor: ActorId): Intervals {
     const open = this.open[bucketOf(actor)]?.get(actor)
     if (open !== undefined) return open
-    const head = this.packed.headOf(actor)
+    const head = this.packed.maxCounterOf(actor)
     return head === 0 ? intervals.EMPTY : [1, head]
   }
 
   /** Whether this context has every dot of another one. */
-  includes(other: ContextView | ContextPart): boolean {
+  includes(other: CausalContextView | DotsByActor): boolean {
     for (const [actor, seen] of other) {
       if (intervals.subtract(seen, this.get(actor)).length > 0) return false
     }
@@ -142,35 +142,35 @@ export abstract class ContextView implements Iterable<[ActorId, Intervals]> {
   /** Yields each actor whose id begins with the byte `bucket`, with its seen counters. */
   *bucket(bucket: number): Generator<[ActorId, Intervals], undefined> {
     const open = this.open[bucket]
-    const end = this.packed.start(bucket + 1)
-    for (let position = this.packed.start(bucket); position < end; position++) {
+    const end = this.packed.bucketStartIndex(bucket + 1)
+    for (let position = this.packed.bucketStartIndex(bucket); position < end; position++) {
       const actor = this.packed.actorAt(position)
-      if (open?.has(actor) !== true) yield [actor, [1, this.packed.headAt(position)]]
+      if (open?.has(actor) !== true) yield [actor, [1, this.packed.maxCounterAt(position)]]
     }
     if (open !== undefined) yield* open
   }
 }
 
 /** An immutable copy of a causal context. */
-export class ContextSnapshot extends ContextView {}
+export class CausalContextSnapshot extends CausalContextView {}
 
-export class Context extends ContextView {
+export class CausalContext extends CausalContextView {
   readonly #hash: (bytes: Uint8Array) => Uint8Array
   /** The number of actors that have no gaps and wait to be moved to the compact version vector. */
-  #packable = 0
+  #gaplessActorCount = 0
   #openBytes = 0
   /**
    * The context's hash is updated lazily. For each actor that has changed since the last update,
    * this Map has the old counters, whose hash must be subtracted.
    */
-  readonly #dirty = new Map<ActorId, Intervals>()
+  readonly #lastHashedCounters = new Map<ActorId, Intervals>()
   /**
    * A ring buffer that caches the latest results of `encode`: an actor's dots as bytes and hash.
    */
-  readonly #encoded: Encoded[] = []
-  #encodedNext = 0
-  readonly #sums = new Int32Array(BUCKETS * LANES)
-  readonly #total = new Int32Array(LANES)
+  readonly #encodingCache: EncodedActorDots[] = []
+  #nextCacheSlot = 0
+  readonly #bucketHashSums = new Int32Array(BUCKETS * HASH_WORDS)
+  readonly #totalHashSum = new Int32Array(HASH_WORDS)
 
   /**
    * Creates an empty causal context.
@@ -185,7 +185,7 @@ export class Context extends ContextView {
 
   /** Approximate memory usage. */
   get bytes(): number {
-    return PACKED_ACTOR_BYTES * this.packed.size + this.#openBytes
+    return PACKED_ACTOR_BYTES * this.packed.actorCount + this.#openBytes
   }
 
   /** Marks dots of an actor as seen. */
@@ -199,15 +199,18 @@ export class Context extends ContextView {
   /**
    * Replaces the seen counters of an actor with `superset`, which must include all current ones.
    */
-  grow(actor: ActorId, after: Intervals): void {
+  grow(actor: ActorId, superset: Intervals): void {
     const before = this.get(actor)
-    const gained = intervals.count(after) - intervals.count(before)
+    const gained = intervals.count(superset) - intervals.count(before)
     if (gained === 0) return
-    this.#updateCounts(actor, before, after, gained)
-    this.#setUnpackedIntervals(actor, after)
-    if (!this.#dirty.has(actor)) this.#dirty.set(actor, before)
-    if (this.#dirty.size > DIRTY_MAX) this.#updateHashes()
-    if (this.#packable > Math.max(PACKABLE_MAX, this.packed.size * PACKABLE_PART))
+    this.#updateCounts(actor, before, superset, gained)
+    this.#storeSeenCounters(actor, superset)
+    if (!this.#lastHashedCounters.has(actor)) this.#lastHashedCounters.set(actor, before)
+    if (this.#lastHashedCounters.size > PENDING_HASHES_MAX) this.#updateHashes()
+    if (
+      this.#gaplessActorCount >
+      Math.max(GAPLESS_ACTORS_MAX, this.packed.actorCount * GAPLESS_ACTORS_SHARE)
+    )
       this.#packGaplessActors()
   }
 
@@ -218,27 +221,28 @@ export class Context extends ContextView {
   remove(actors: { has(actor: ActorId): boolean }): void {
     const others = [...this].filter(([actor]) => !actors.has(actor))
     this.open.fill(undefined)
-    this.packed = PackedHeads.EMPTY
-    this.dotCount = this.missingCount = this.#packable = this.#openBytes = 0
-    this.#dirty.clear()
-    for (const numbers of [this.actorCounts, this.#sums, this.#total]) numbers.fill(0)
+    this.packed = PackedVersionVector.EMPTY
+    this.dotCount = this.missingCount = this.#gaplessActorCount = this.#openBytes = 0
+    this.#lastHashedCounters.clear()
+    for (const numbers of [this.actorCounts, this.#bucketHashSums, this.#totalHashSum])
+      numbers.fill(0)
     for (const [actor, seen] of others) this.grow(actor, seen)
   }
 
-  snapshot(): ContextSnapshot {
-    return new ContextSnapshot(this)
+  snapshot(): CausalContextSnapshot {
+    return new CausalContextSnapshot(this)
   }
 
   /** The 16-byte hash of the context. Equal sets of dots have equal hashes. */
   hash(): Uint8Array<ArrayBuffer> {
     this.#updateHashes()
-    return int32sToBigEndian(this.#total)
+    return int32sToBigEndian(this.#totalHashSum)
   }
 
   /** The concatenated hashes of all buckets of actors. Each is truncated to its first 8 bytes. */
   bucketHashes(): Uint8Array<ArrayBuffer> {
     this.#updateHashes()
-    const lanes = this.#sums.filter((_, i) => i % LANES < BUCKET_HASH_BYTES / 4)
+    const lanes = this.#bucketHashSums.filter((_, i) => i % HASH_WORDS < BUCKET_HASH_BYTES / 4)
     return int32sToBigEndian(lanes)
   }
 
@@ -246,8 +250,8 @@ export class Context extends ContextView {
    * Returns the canonical encoding of an actor's dots, and its keyed hash. The hash of the context
    * is the sum of these hashes.
    */
-  encode(actor: ActorId, set: Intervals): Encoded {
-    for (const known of this.#encoded) {
+  encode(actor: ActorId, set: Intervals): EncodedActorDots {
+    for (const known of this.#encodingCache) {
       if (known.set === set && known.actor === actor) return known
     }
     const bytes = intervals.encodeIntervals(set)
@@ -255,70 +259,71 @@ export class Context extends ContextView {
     hashed.set(fromBinary(actor))
     hashed.set(bytes, ACTOR_BYTES)
     const encoded = { actor, set, bytes, hash: this.#hash(hashed) }
-    this.#encoded[this.#encodedNext] = encoded
-    this.#encodedNext = (this.#encodedNext + 1) % ENCODED_MAX
+    this.#encodingCache[this.#nextCacheSlot] = encoded
+    this.#nextCacheSlot = (this.#nextCacheSlot + 1) % ENCODING_CACHE_SIZE
     return encoded
   }
 
   #updateCounts(actor: ActorId, before: Intervals, after: Intervals, gained: number): void {
     if (before.length === 0) this.actorCounts[bucketOf(actor)]!++
     this.dotCount += gained
-    this.missingCount += intervals.head(after) - intervals.head(before) - gained
+    this.missingCount += intervals.maxCounter(after) - intervals.maxCounter(before) - gained
   }
 
-  #setUnpackedIntervals(actor: ActorId, after: Intervals): void {
+  #storeSeenCounters(actor: ActorId, counters: Intervals): void {
     const bucket = (this.open[bucketOf(actor)] ??= new Map())
     const before = bucket.get(actor)
-    if (before !== undefined && isPackable(before)) this.#packable--
-    if (isPackable(after)) this.#packable++
+    if (before !== undefined && isContiguousFromOne(before)) this.#gaplessActorCount--
+    if (isContiguousFromOne(counters)) this.#gaplessActorCount++
     this.#openBytes +=
-      unpackedActorBytes(after) - (before === undefined ? 0 : unpackedActorBytes(before))
-    bucket.set(actor, after)
+      estimateEntryMemoryBytes(counters) -
+      (before === undefined ? 0 : estimateEntryMemoryBytes(before))
+    bucket.set(actor, counters)
   }
 
   #packGaplessActors(): void {
-    const closed: [ActorId, number][] = []
+    const gapless: [ActorId, number][] = []
     for (const bucket of this.open) {
       if (bucket === undefined) continue
       for (const [actor, set] of bucket) {
-        if (!isPackable(set)) continue
-        closed.push([actor, intervals.head(set)])
+        if (!isContiguousFromOne(set)) continue
+        gapless.push([actor, intervals.maxCounter(set)])
         bucket.delete(actor)
-        this.#openBytes -= unpackedActorBytes(set)
+        this.#openBytes -= estimateEntryMemoryBytes(set)
       }
     }
-    closed.sort(([a], [b]) => (a < b ? -1 : 1))
-    this.packed = this.packed.with(closed)
-    this.#packable = 0
+    gapless.sort(([a], [b]) => (a < b ? -1 : 1))
+    this.packed = this.packed.withEntries(gapless)
+    this.#gaplessActorCount = 0
   }
 
   /** Brings the context's hash up to date with the actors that have changed. */
   #updateHashes(): void {
-    for (const [actor, before] of this.#dirty) {
+    for (const [actor, before] of this.#lastHashedCounters) {
       this.#addToHashSums(actor, before, -1)
       this.#addToHashSums(actor, this.get(actor), 1)
     }
-    this.#dirty.clear()
+    this.#lastHashedCounters.clear()
   }
 
   #addToHashSums(actor: ActorId, set: Intervals, sign: 1 | -1): void {
     if (set.length === 0) return
     const { hash } = this.encode(actor, set)
     const lanes = new DataView(hash.buffer, hash.byteOffset, hash.byteLength)
-    const at = bucketOf(actor) * LANES
-    for (let i = 0; i < LANES; i++) {
-      this.#sums[at + i]! += sign * lanes.getInt32(i * 4)
-      this.#total[i]! += sign * lanes.getInt32(i * 4)
+    const at = bucketOf(actor) * HASH_WORDS
+    for (let i = 0; i < HASH_WORDS; i++) {
+      this.#bucketHashSums[at + i]! += sign * lanes.getInt32(i * 4)
+      this.#totalHashSum[i]! += sign * lanes.getInt32(i * 4)
     }
   }
 }
 
-function unpackedActorBytes(set: Intervals): number {
-  return OPEN_ACTOR_BYTES + (INTERVAL_BYTES * set.length) / 2
+function estimateEntryMemoryBytes(counters: Intervals): number {
+  return ACTOR_ENTRY_BYTES + (INTERVAL_BYTES * counters.length) / 2
 }
 
-function isPackable(set: Intervals): boolean {
-  return set.length === 2 && set[0] === 1
+function isContiguousFromOne(counters: Intervals): boolean {
+  return counters.length === 2 && counters[0] === 1
 }
 
 /** Serializes 32-bit words as big-endian, the byte order in which they were read from hashes. */
@@ -330,8 +335,8 @@ function int32sToBigEndian(lanes: Int32Array): Uint8Array<ArrayBuffer> {
 }
 
 /** A subset of a causal context as sent to peers: intervals by actor. */
-export type ContextPart = ReadonlyMap<ActorId, Intervals>
+export type DotsByActor = ReadonlyMap<ActorId, Intervals>
 
-export function intervalsOfActor(part: ContextPart, actor: ActorId): Intervals {
-  return part.get(actor) ?? intervals.EMPTY
+export function intervalsOfActor(dots: DotsByActor, actor: ActorId): Intervals {
+  return dots.get(actor) ?? intervals.EMPTY
 }

@@ -3,7 +3,7 @@ import type { ActorId } from './bytes.ts'
 
 export const ACTOR_BYTES = 16
 /** Length of the actor id's suffix that identifies its daemon. */
-export const PEER_BYTES = 8
+export const PEER_HASH_BYTES = 8
 
 export interface Dot {
   actor: ActorId
@@ -21,5 +21,5 @@ export function copyDot({ actor, counter }: Dot): Dot {
 
 /** The hash of the peer id of the daemon that ran this actor. */
 export function peerHashOfActor(actor: ActorId): string {
-  return actor.slice(-PEER_BYTES)
+  return actor.slice(-PEER_HASH_BYTES)
 }

@@ -51,7 +51,7 @@ export function covers(set: Intervals, n: number): boolean {
 }
 
 /** The highest counter in the set; 0 if the set is empty. */
-export function head(set: Intervals): number {
+export function maxCounter(set: Intervals): number {
   return set.length === 0 ? 0 : set[set.length - 1]!
 }
 
@@ -211,7 +211,7 @@ export function decodeIntervals(bytes: Uint8Array): Intervals | undefined {
     steps[i + 1] = steps[i]! + steps[i + 1]!
     lowest = steps[i + 1]! + 2
   }
-  return Number.isSafeInteger(head(steps)) ? steps : undefined
+  return Number.isSafeInteger(maxCounter(steps)) ? steps : undefined
 }
 
 /** Detects an overlong varint: a zero byte that follows a continuation byte. */

@@ -5,7 +5,7 @@
  */
 import type { ActorId } from './bytes.ts'
 
-export interface Writer {
+export interface WriterState {
   actor: ActorId
   /** The sequence number of the latest dot that this actor has allocated. */
   head: number
@@ -22,19 +22,25 @@ export interface Writer {
  * Capacity of the cache of latest increments. If a CRDT counter's entry is evicted, its next
  * increment at worst starts a new counter shard.
  */
-const COUNTED_MAX = 65_536
-const COUNTED_BYTES_MAX = 2 * 1024 * 1024
+const CACHE_ENTRIES_MAX = 65_536
+const CACHE_BYTES_MAX = 2 * 1024 * 1024
 /** Eviction shrinks the cache to this fraction of its limits. */
 const KEPT_SHARE = 15 / 16
 
-export function cacheLatestIncrement(writer: Writer, name: string, counter: number): void {
+export function cacheLastIncrementDot(
+  writer: WriterState,
+  incrementedKey: string,
+  dotCounter: number,
+): void {
   const counted = (writer.counted ??= new Map())
-  let bytes = (writer.countedBytes ?? 0) + (counted.delete(name) ? 0 : name.length)
-  counted.set(name, counter)
-  if (counted.size > COUNTED_MAX || bytes > COUNTED_BYTES_MAX) {
+  let bytes =
+    (writer.countedBytes ?? 0) + (counted.delete(incrementedKey) ? 0 : incrementedKey.length)
+  counted.set(incrementedKey, dotCounter)
+  if (counted.size > CACHE_ENTRIES_MAX || bytes > CACHE_BYTES_MAX) {
     // Evict in bulk: a Map scans past all its deleted entries to find the oldest live one.
     for (const oldest of counted.keys()) {
-      if (counted.size <= KEPT_SHARE * COUNTED_MAX && bytes <= KEPT_SHARE * COUNTED_BYTES_MAX) break
+      if (counted.size <= KEPT_SHARE * CACHE_ENTRIES_MAX && bytes <= KEPT_SHARE * CACHE_BYTES_MAX)
+        break
       counted.delete(oldest)
       bytes -= oldest.length
     }

@@ -10,36 +10,39 @@ import type { Now } from '../now.ts'
 import { isSubkey, parseSubkey } from '../data-types/keys/subkeys.ts'
 import { keyTtlOf } from '../data-types/keys/ttl-subkey.ts'
 import { createCommittedView } from '../data-types/keys/map-view.ts'
-import type { Part } from '../life-cycle.ts'
 
 /** The number of expired keys of which watchers are notified in one batch. */
-const KEYS_PER_STEP = 10_000
+const KEYS_PER_BATCH = 10_000
 
-interface End {
+interface KeyDeadline {
   key: string
   /** Wall-clock milliseconds. */
   deadline: number
 }
 
-export class KeyDeadlines implements Part {
+export class KeyDeadlines {
   readonly #replica: Replica
-  readonly #changed: (keys: ReadonlySet<string>) => void
+  readonly #notifyWatchers: (keys: ReadonlySet<string>) => void
   /**
    * The deadlines of the keys whose TTL is stored in the old data format 1. An expired key stays in
    * this Map until its items are deleted.
    */
-  readonly #ends = new Map<string, End>()
-  readonly #inOrder = new RangeIndex<End>({
+  readonly #format1ByKey = new Map<string, KeyDeadline>()
+  readonly #format1ByDeadline = new RangeIndex<KeyDeadline>({
     compare: (a, b) => a.deadline - b.deadline || (a.key === b.key ? 0 : a.key < b.key ? -1 : 1),
   })
   /** Watchers have been notified of exactly the expirations up to this wall-clock time, in ms. */
   #expiriesNotifiedUntil: number
 
-  constructor(replica: Replica, { wall }: Now, changed: (keys: ReadonlySet<string>) => void) {
-    this.#changed = changed
+  constructor(
+    replica: Replica,
+    { wall }: Now,
+    notifyWatchers: (keys: ReadonlySet<string>) => void,
+  ) {
+    this.#notifyWatchers = notifyWatchers
     this.#replica = replica
     this.#expiriesNotifiedUntil = Math.floor(wall)
-    for (const key of replica.subkeyCounts.names()) this.#refreshDeadline(key)
+    for (const key of replica.subkeyCounts.userKeys()) this.#refreshFormat1Deadline(key)
   }
 
   /** The wall-clock time up to which watchers have been notified of expired keys. */
@@ -50,22 +53,24 @@ export class KeyDeadlines implements Part {
   /** Monotonic time when the next key expires. */
   nextWakeupAt({ wall, mono }: Now): number {
     if (Math.floor(wall) < this.#expiriesNotifiedUntil) return mono
-    const old =
-      this.#ends.size === 0 ? undefined : this.#expiringAfter(this.#expiriesNotifiedUntil).take()
+    const nextFormat1 =
+      this.#format1ByKey.size === 0
+        ? undefined
+        : this.#format1ExpiringAfter(this.#expiriesNotifiedUntil).nextItem()
     const { generations } = this.#replica
-    const next = generations.expires
-      ? generations.endingAfter(this.#expiriesNotifiedUntil).take()
+    const next = generations.hasDeadlinesOrGarbage
+      ? generations.expiringAfter(this.#expiriesNotifiedUntil).nextItem()
       : undefined
-    const first = Math.min(old?.deadline ?? Infinity, next?.deadline ?? Infinity)
+    const first = Math.min(nextFormat1?.deadline ?? Infinity, next?.deadline ?? Infinity)
     return mono + Math.max(first - wall, 0)
   }
 
   onCommitted(change: Change): void {
-    if (!change.subkeys.hasKinds && this.#ends.size === 0) return
+    if (!change.subkeys.hasNonStringItems && this.#format1ByKey.size === 0) return
     for (const items of [change.added, change.removed]) {
       for (const { key: name } of items) {
         const subkey = isSubkey(name) ? parseSubkey(name) : undefined
-        if (subkey?.tag === 't') this.#refreshDeadline(subkey.key)
+        if (subkey?.tag === 't') this.#refreshFormat1Deadline(subkey.key)
       }
     }
   }
@@ -74,12 +79,12 @@ export class KeyDeadlines implements Part {
   afterEvents({ wall }: Now): void {
     const now = Math.floor(wall)
     // Fast path: this runs on every event, often many times per millisecond.
-    if (this.#ends.size === 0 && !this.#replica.generations.expires)
+    if (this.#format1ByKey.size === 0 && !this.#replica.generations.hasDeadlinesOrGarbage)
       this.#expiriesNotifiedUntil = now
     if (now === this.#expiriesNotifiedUntil) return
     const { keys, until } = this.keysExpiredBetween(this.#expiriesNotifiedUntil, now)
     this.#expiriesNotifiedUntil = until
-    if (keys.size > 0) this.#changed(keys)
+    if (keys.size > 0) this.#notifyWatchers(keys)
   }
 
   /**
@@ -91,11 +96,11 @@ export class KeyDeadlines implements Part {
   keysExpiredBetween(notified: number, until: number): { keys: Set<string>; until: number } {
     const keys = new Set<string>()
     const from = Math.min(notified, until)
-    const reached = collectExpiredKeys(this.#expiringAfter(from), keys, notified, until)
+    const reached = collectExpiredKeys(this.#format1ExpiringAfter(from), keys, notified, until)
     return {
       keys,
       until: collectExpiredKeys(
-        this.#replica.generations.endingAfter(from),
+        this.#replica.generations.expiringAfter(from),
         keys,
         notified,
         reached,
@@ -103,21 +108,21 @@ export class KeyDeadlines implements Part {
     }
   }
 
-  #expiringAfter(moment: number): Cursor<End> {
-    return this.#inOrder.from(({ deadline }) => deadline - moment, { inclusive: false })
+  #format1ExpiringAfter(afterMs: number): Cursor<KeyDeadline> {
+    return this.#format1ByDeadline.from(({ deadline }) => deadline - afterMs, { inclusive: false })
   }
 
-  #refreshDeadline(key: string): void {
-    const before = this.#ends.get(key)
+  #refreshFormat1Deadline(key: string): void {
+    const before = this.#format1ByKey.get(key)
     if (before !== undefined) {
-      this.#ends.delete(key)
-      this.#inOrder.delete(before)
+      this.#format1ByKey.delete(key)
+      this.#format1ByDeadline.delete(before)
     }
     const until = keyTtlOf(createCommittedView(this.#replica), key)?.until ?? 0
     if (until === 0) return
-    const end = { key, deadline: until }
-    this.#ends.set(key, end)
-    this.#inOrder.insert(end)
+    const entry = { key, deadline: until }
+    this.#format1ByKey.set(key, entry)
+    this.#format1ByDeadline.insert(entry)
   }
 }
 
@@ -126,16 +131,16 @@ export class KeyDeadlines implements Part {
  * up to which all keys were added.
  */
 function collectExpiredKeys(
-  ends: Iterable<End>,
+  deadlines: Iterable<KeyDeadline>,
   keys: Set<string>,
   notified: number,
   until: number,
 ): number {
   let last = notified
   let count = 0
-  for (const { key, deadline } of ends) {
+  for (const { key, deadline } of deadlines) {
     if (deadline > Math.max(notified, until)) break
-    if (notified < until && count >= KEYS_PER_STEP && deadline > last) return last
+    if (notified < until && count >= KEYS_PER_BATCH && deadline > last) return last
     keys.add(key)
     count++
     last = deadline

@@ -12,7 +12,7 @@
 import type { ActorId } from '../dots/bytes.ts'
 import { SUPERSEDES_MAX } from '../map/delta.ts'
 import type { Delta } from '../map/delta.ts'
-import { decodeItem, ENVELOPE_BYTES_MAX } from '../map/item.ts'
+import { decodeItem, ENCODED_ITEM_BYTES_MAX } from '../map/item.ts'
 import type { Hash, Item } from '../map/item.ts'
 import { ActorTable, decodeActors, decodeDots } from '../dots/codec.ts'
 import { Gossip } from '../wire/messages.ts'
@@ -43,26 +43,26 @@ export function encodeGossip(
   for (const delta of deltas) {
     const size = estimateGossipBytes(delta, inlineBytesMax)
     if (bytes + size > bytesMax || batch.length === DELTAS_MAX) flush()
-    batch.push(toWire(delta, inlineBytesMax, table))
+    batch.push(encodeDelta(delta, inlineBytesMax, table))
     bytes += size
   }
   flush()
   return payloads
 }
 
-function itemToInline(delta: Delta, inlineBytesMax: number): Item | undefined {
+function itemIfFitsInline(delta: Delta, inlineBytesMax: number): Item | undefined {
   const { item } = delta
   return item !== undefined && item.envelopeBytes <= inlineBytesMax ? item : undefined
 }
 
 /** The largest number of bytes that a delta can add to a payload, including new actors. */
 export function estimateGossipBytes(delta: Delta, inlineBytesMax: number): number {
-  const dots = delta.supersedes.length + (delta.follows === undefined ? 1 : 2)
-  return 32 + dots * 32 + (itemToInline(delta, inlineBytesMax)?.envelopeBytes ?? 0)
+  const dotCount = delta.supersedes.length + (delta.follows === undefined ? 1 : 2)
+  return 32 + dotCount * 32 + (itemIfFitsInline(delta, inlineBytesMax)?.envelopeBytes ?? 0)
 }
 
-function toWire(delta: Delta, inlineBytesMax: number, table: ActorTable): WireDelta {
-  const inline = itemToInline(delta, inlineBytesMax)
+function encodeDelta(delta: Delta, inlineBytesMax: number, table: ActorTable): WireDelta {
+  const inline = itemIfFitsInline(delta, inlineBytesMax)
   const { counter } = delta.dot
   const { first = counter, last = counter } = delta.write ?? {}
   const wire: WireDelta = { announcedBytes: 0, earlier: counter - first, later: last - counter }
@@ -92,11 +92,8 @@ export function decodeGossip(bytes: Uint8Array, hash: Hash): Delta[] | undefined
   if (actors === undefined) return undefined
   const deltas: Delta[] = []
   for (const wire of gossip.deltas) {
-    const delta = fromWire(wire, actors, hash)
-    if (
-      delta === undefined ||
-      (gossip.isOrdered && !decodeWriteRangeAndPredecessor(delta, wire, actors))
-    )
+    const delta = decodeDelta(wire, actors, hash)
+    if (delta === undefined || (gossip.isOrdered && !decodeWriteOrderFields(delta, wire, actors)))
       return undefined
     deltas.push(delta)
   }
@@ -107,7 +104,7 @@ export function decodeGossip(bytes: Uint8Array, hash: Hash): Delta[] | undefined
  * Decodes a delta's ordering data: the counter range of its atomic write and, after a restart, the
  * writer's previous dot. Returns false if either is malformed.
  */
-function decodeWriteRangeAndPredecessor(
+function decodeWriteOrderFields(
   delta: Delta,
   wire: WireDelta,
   actors: readonly ActorId[],
@@ -121,7 +118,7 @@ function decodeWriteRangeAndPredecessor(
   return follows?.length === 1
 }
 
-function fromWire(wire: WireDelta, actors: readonly ActorId[], hash: Hash): Delta | undefined {
+function decodeDelta(wire: WireDelta, actors: readonly ActorId[], hash: Hash): Delta | undefined {
   const supersedes = decodeDots(wire.supersedes, actors)
   if (supersedes === undefined || supersedes.length > SUPERSEDES_MAX) return undefined
   if (wire.item !== undefined && wire.item.length > 0) {
@@ -131,7 +128,7 @@ function fromWire(wire: WireDelta, actors: readonly ActorId[], hash: Hash): Delt
   }
   const dots = decodeDots(wire.dot, actors)
   const dot = dots?.[0]
-  if (dots?.length !== 1 || dot === undefined || wire.announcedBytes > ENVELOPE_BYTES_MAX) {
+  if (dots?.length !== 1 || dot === undefined || wire.announcedBytes > ENCODED_ITEM_BYTES_MAX) {
     return undefined
   }
   const delta: Delta = { dot, supersedes, announcedBytes: wire.announcedBytes }

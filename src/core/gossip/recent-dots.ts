@@ -13,41 +13,42 @@ import type { DotRange } from '../dots/codec.ts'
  * The limit of tracked ranges of dots; the oldest are evicted. A pull may then resend a few dots,
  * which is harmless.
  */
-const RUNS_MAX = 16_384
+const RANGES_MAX = 16_384
 
-interface Run extends DotRange {
-  at: number
+interface TimedDotRange extends DotRange {
+  addedAt: number
 }
 
 export class RecentDots {
   readonly #windowMs: number
-  #runs: Run[] = []
+  #ranges: TimedDotRange[] = []
 
   /** @param windowMs how long a dot counts as recent */
-  constructor(forMs: number) {
-    this.#windowMs = forMs
+  constructor(windowMs: number) {
+    this.#windowMs = windowMs
   }
 
   add(dots: readonly Dot[], mono: number): void {
     // Prune on insert too: otherwise old entries would stay until the next pull.
-    if ((this.#runs[0]?.at ?? mono) < mono - 2 * this.#windowMs) this.#prune(mono)
+    if ((this.#ranges[0]?.addedAt ?? mono) < mono - 2 * this.#windowMs) this.#prune(mono)
     for (const { actor, counter } of dots) {
-      const last = this.#runs.at(-1)
-      if (last?.actor === actor && last.to + 1 === counter && last.at === mono) last.to = counter
-      else this.#runs.push({ actor, from: counter, to: counter, at: mono })
+      const last = this.#ranges.at(-1)
+      if (last?.actor === actor && last.to + 1 === counter && last.addedAt === mono)
+        last.to = counter
+      else this.#ranges.push({ actor, from: counter, to: counter, addedAt: mono })
     }
-    if (this.#runs.length > RUNS_MAX) this.#runs.splice(0, RUNS_MAX / 2)
+    if (this.#ranges.length > RANGES_MAX) this.#ranges.splice(0, RANGES_MAX / 2)
   }
 
-  at(mono: number): Map<ActorId, Intervals> {
+  getRecentByActor(mono: number): Map<ActorId, Intervals> {
     this.#prune(mono)
-    return groupRangesByActor(this.#runs)
+    return groupRangesByActor(this.#ranges)
   }
 
   #prune(mono: number): void {
     const oldest = mono - this.#windowMs
-    const firstRecent = this.#runs.findIndex((run) => run.at > oldest)
-    if (firstRecent === -1) this.#runs = []
-    else this.#runs.splice(0, firstRecent)
+    const firstRecent = this.#ranges.findIndex((range) => range.addedAt > oldest)
+    if (firstRecent === -1) this.#ranges = []
+    else this.#ranges.splice(0, firstRecent)
   }
 }

@@ -9,14 +9,14 @@
  */
 import type { ActorId } from '../dots/bytes.ts'
 import { intervalsOfActor } from '../dots/context.ts'
-import { MutableDotSet } from '../dots/growing-set.ts'
+import { MutableDotSet } from '../dots/mutable-sets.ts'
 import * as intervals from '../dots/intervals.ts'
 import { invariant } from '../invariant.ts'
 import {
   SubkeyChanges,
   findKeysRewrittenWithSameValue,
 } from '../data-types/hooks/subkey-changes.ts'
-import { isPlainString } from '../data-types/hooks/item-rules.ts'
+import { isStringValue } from '../data-types/hooks/item-rules.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import { requiresFormat2, estimateItemBytes, compareWinnerFirst } from './item.ts'
 import type { Dot, Format, Item } from './item.ts'
@@ -24,8 +24,8 @@ import type { Removal } from './removal-log.ts'
 import type { Replica } from './replica.ts'
 import { addOrMoveToEnd, sortInWriteOrder } from './write-order.ts'
 import type { KeyMutation } from './write-order.ts'
-import { TentativeChange } from './tentative-log.ts'
-import { WatermarkChange } from '../order/watermark-change.ts'
+import { TentativeRemovalLogUpdate } from './tentative-removal-log.ts'
+import { PendingWatermarks } from '../order/pending-watermarks.ts'
 import { groupRangesByActor, dotToRange } from '../dots/codec.ts'
 
 export class Change {
@@ -38,54 +38,56 @@ export class Change {
    * The cause of each removal, where known: a client's command on any daemon, or a peer's garbage
    * collection (E17 lost-extension-alarm).
    */
-  readonly removers = new Map<Item, 'command' | 'collector'>()
+  readonly removalCauses = new Map<Item, 'command' | 'collector'>()
   readonly #seen = new MutableDotSet()
   /** Dots whose removal is known only from a peer's report, and not from the delete itself. */
-  readonly hearsay = new MutableDotSet()
+  readonly secondHandRemovals = new MutableDotSet()
   readonly subkeys: SubkeyChanges
-  readonly watermarks: WatermarkChange
-  readonly tentative: TentativeChange
+  readonly watermarks: PendingWatermarks
+  readonly tentative: TentativeRemovalLogUpdate
   /** Dots of removed items to delete from the causal context, so that peers resend those items. */
-  #forgotten: Map<ActorId, Intervals> | undefined
+  #dotsToForget: Map<ActorId, Intervals> | undefined
   readonly #addedByKey = new Map<string, Item[]>()
   readonly #addedByDot = new Map<ActorId, Map<number, Item>>()
   readonly #removals: Removal[] = []
   readonly #deletes: KeyMutation[] = []
   #mutations: readonly KeyMutation[] | undefined
-  readonly #dropped = new Set<Item>()
-  readonly #readmitted = new Set<Item>()
+  readonly #removedItemsToCache = new Set<Item>()
+  readonly #dotConflictWinners = new Set<Item>()
   readonly #purged = new Set<Item>()
-  #growth = 0
+  #growthBytes = 0
   #hasFormat2 = false
-  #touched = false
-  #forgetsDeadDots = false
+  #isCommitForced = false
+  #isContextReset = false
   /**
    * True while the items of a write or pull are added that has passed the memory check as a whole.
    */
-  #hasRoom = false
+  #isBatchAdmitted = false
   /**
    * Whether a stored item was replaced by a different item with the same dot (R14 dot-conflict).
    */
   #hasDotConflict = false
-  #seenAfter: ReadonlyMap<ActorId, Intervals> | undefined
-  #renewed: ReadonlySet<string> | undefined
+  #contextUpdates: ReadonlyMap<ActorId, Intervals> | undefined
+  #noOpRewrittenKeys: ReadonlySet<string> | undefined
 
   constructor(replica: Replica, wall = 0) {
     this.replica = replica
     this.wall = wall
-    this.tentative = new TentativeChange(replica.tentative)
+    this.tentative = new TentativeRemovalLogUpdate(replica.tentative)
     this.subkeys = new SubkeyChanges(replica)
-    this.watermarks = new WatermarkChange(replica.watermarks, this)
+    this.watermarks = new PendingWatermarks(replica.watermarks, this)
   }
 
   /** Approximate memory of the stored items and their indexes after this change. */
   get bytes(): number {
-    return this.replica.bytes + this.#growth
+    return this.replica.bytes + this.#growthBytes
   }
 
-  get empty(): boolean {
+  get isEmpty(): boolean {
     const { added, removed } = this
-    return !this.#touched && added.size === 0 && removed.size === 0 && this.#seen.size === 0
+    return (
+      !this.#isCommitForced && added.size === 0 && removed.size === 0 && this.#seen.actorCount === 0
+    )
   }
 
   /**
@@ -98,7 +100,7 @@ export class Change {
 
   /** Forces a commit even if the map is unchanged, which persists the metadata record. */
   forceCommit(): void {
-    this.#touched = true
+    this.#isCommitForced = true
   }
 
   covers(actor: ActorId, counter: number): boolean {
@@ -106,12 +108,12 @@ export class Change {
   }
 
   /** An actor's highest counter in the causal context after this change; 0 if there is none. */
-  head(actor: ActorId): number {
-    const before = intervals.head(this.replica.context.get(actor))
-    return Math.max(before, this.#seen.head(actor))
+  maxSeenCounter(actor: ActorId): number {
+    const before = intervals.maxCounter(this.replica.context.get(actor))
+    return Math.max(before, this.#seen.maxCounter(actor))
   }
 
-  held(actor: ActorId, counter: number): Item | undefined {
+  findItemByDot(actor: ActorId, counter: number): Item | undefined {
     const added = this.#addedByDot.get(actor)?.get(counter)
     if (added !== undefined) return added
     const item = this.replica.held(actor, counter)
@@ -134,9 +136,16 @@ export class Change {
    * Whether a peer's item fits the memory limit. If not, the item is recorded as skipped. For the
    * callbacks, see `MemoryLimiter.admitOrSkipItem`.
    */
-  admits(item: Item, replaced: () => readonly Item[], replaceable = replaced): boolean {
+  hasMemoryForItem(
+    item: Item,
+    superseded: () => readonly Item[],
+    maybeSuperseded = superseded,
+  ): boolean {
     if (this.exceedsHardLimit(item)) return false
-    return this.#hasRoom || this.replica.memory.admits(this, item, replaced, replaceable)
+    return (
+      this.#isBatchAdmitted ||
+      this.replica.memory.admitOrSkipItem(this, item, superseded, maybeSuperseded)
+    )
   }
 
   /**
@@ -145,7 +154,7 @@ export class Change {
    */
   exceedsHardLimit(item: Item): boolean {
     const { replica } = this
-    if (!replica.memory.isConfined) return false
+    if (!replica.memory.hasHardLimits) return false
     const siblings = replica.siblingCount(item.key) + (this.#addedByKey.get(item.key)?.length ?? 0)
     return replica.memory.exceedsHardLimit(this, item, siblings)
   }
@@ -155,11 +164,15 @@ export class Change {
    * supersede, then calls `addItems`. A check of each item alone could reject an item although a
    * later removal in the batch frees enough memory.
    */
-  admitAsBatch(items: readonly Item[], replaced: () => readonly Item[], take: () => void): void {
+  withBatchMemoryCheck(
+    items: readonly Item[],
+    superseded: () => readonly Item[],
+    addItems: () => void,
+  ): void {
     const unseen = items.filter(({ actor, counter }) => !this.covers(actor, counter))
-    this.#hasRoom = this.replica.memory.fitsAll(this, unseen, replaced)
-    take()
-    this.#hasRoom = false
+    this.#isBatchAdmitted = this.replica.memory.fitsAll(this, unseen, superseded)
+    addItems()
+    this.#isBatchAdmitted = false
   }
 
   /** Marks dots as seen. This alone removes nothing (R3 whole-ranges). */
@@ -176,23 +189,27 @@ export class Change {
    * The new causal context entry of each actor that this change affects. The result is cached, so
    * read it only after the last operation on the change.
    */
-  get seenAfter(): ReadonlyMap<ActorId, Intervals> {
-    return (this.#seenAfter ??= this.#forgetsDeadDots ? this.#heldDots() : this.#changedDots())
+  get contextUpdates(): ReadonlyMap<ActorId, Intervals> {
+    return (this.#contextUpdates ??= this.#isContextReset
+      ? this.#collectStoredItemDots()
+      : this.#computeContextUpdates())
   }
 
-  #changedDots(): Map<ActorId, Intervals> {
+  #computeContextUpdates(): Map<ActorId, Intervals> {
     const { context } = this.replica
     const after = new Map(
       Array.from(this.#seen, ([actor, seen]) => [actor, intervals.union(context.get(actor), seen)]),
     )
-    if (this.#forgotten === undefined) return after
+    if (this.#dotsToForget === undefined) return after
     // The dot of a stored item must stay in the causal context. A dot conflict can store an item
     // under a dot that is queued to be forgotten (R14 dot-conflict).
-    const items = [...this.replica.heldOf(this.#forgotten), ...this.added]
-    const held = groupRangesByActor(items.filter((item) => !this.removed.has(item)).map(dotToRange))
-    for (const [actor, dots] of this.#forgotten) {
-      const dead = intervals.subtract(dots, intervalsOfActor(held, actor))
-      after.set(actor, intervals.subtract(after.get(actor) ?? context.get(actor), dead))
+    const items = [...this.replica.heldOf(this.#dotsToForget), ...this.added]
+    const storedDots = groupRangesByActor(
+      items.filter((item) => !this.removed.has(item)).map(dotToRange),
+    )
+    for (const [actor, dots] of this.#dotsToForget) {
+      const removedDots = intervals.subtract(dots, intervalsOfActor(storedDots, actor))
+      after.set(actor, intervals.subtract(after.get(actor) ?? context.get(actor), removedDots))
     }
     return after
   }
@@ -201,49 +218,53 @@ export class Change {
    * Deletes the dots of removed items from the causal context, so that peers send those items again
    * (E19 tentative-removal).
    */
-  forget(actor: ActorId, dots: Intervals): void {
-    this.#forgotten ??= new Map()
-    this.#forgotten.set(actor, intervals.union(intervalsOfActor(this.#forgotten, actor), dots))
-    this.#touched = true
-    this.watermarks.markUnverified()
+  removeDotsFromContext(actor: ActorId, dots: Intervals): void {
+    this.#dotsToForget ??= new Map()
+    this.#dotsToForget.set(
+      actor,
+      intervals.union(intervalsOfActor(this.#dotsToForget, actor), dots),
+    )
+    this.#isCommitForced = true
+    this.watermarks.markWriteOrderUnknown()
   }
 
   /**
    * Resets the causal context to exactly the dots of the stored items, so that peers resend
    * everything else (L8 reader-divergence).
    */
-  forgetDeadDots(): void {
-    this.#forgetsDeadDots = this.#touched = true
-    this.watermarks.markUnverified()
+  resetContextToStoredDots(): void {
+    this.#isContextReset = this.#isCommitForced = true
+    this.watermarks.markWriteOrderUnknown()
   }
 
-  get forgetsDeadDots(): boolean {
-    return this.#forgetsDeadDots
+  get isContextReset(): boolean {
+    return this.#isContextReset
   }
 
   /**
    * The dots of the items stored after this change. An actor that is in the causal context but has
    * no items maps to the empty set.
    */
-  #heldDots(): Map<ActorId, Intervals> {
-    const stay = [...this.replica.fromDot('', 0)].filter((item) => !this.removed.has(item))
-    const held = groupRangesByActor([...stay, ...this.added].map(dotToRange))
+  #collectStoredItemDots(): Map<ActorId, Intervals> {
+    const remaining = [...this.replica.fromDot('', 0)].filter((item) => !this.removed.has(item))
+    const storedDots = groupRangesByActor([...remaining, ...this.added].map(dotToRange))
     for (const [actor] of this.replica.context)
-      if (!held.has(actor)) held.set(actor, intervals.EMPTY)
-    return held
+      if (!storedDots.has(actor)) storedDots.set(actor, intervals.EMPTY)
+    return storedDots
   }
 
   /** The dots `from`..`to` that neither the replica nor this change has seen. */
-  unseen(actor: ActorId, from: number, to: number): Intervals {
+  findUnseenDots(actor: ActorId, from: number, to: number): Intervals {
     const rest = intervals.subtract([from, to], this.replica.context.get(actor))
-    return this.#seen.missingOf(actor, rest)
+    return this.#seen.countersNotInSet(actor, rest)
   }
 
   /**
    * Records that the removal of these dots is known only from a peer's report (R13 removal-guard).
    */
-  addHearsay(actor: ActorId, dots: Intervals): void {
-    for (const { from, to } of intervals.rangesOf(dots)) this.hearsay.addRange(actor, from, to)
+  markRemovalsSecondHand(actor: ActorId, dots: Intervals): void {
+    for (const { from, to } of intervals.rangesOf(dots))
+      this.secondHandRemovals.addRange(actor, from, to)
   }
 
   /**
@@ -263,8 +284,8 @@ export class Change {
   #insert(item: Item): void {
     this.added.add(item)
     this.#hasFormat2 ||= requiresFormat2(item)
-    this.#growth += estimateItemBytes(item)
-    this.subkeys.add(item)
+    this.#growthBytes += estimateItemBytes(item)
+    this.subkeys.recordAddedItem(item)
     const byKey = this.#addedByKey.get(item.key)
     if (byKey === undefined) this.#addedByKey.set(item.key, [item])
     else byKey.push(item)
@@ -278,8 +299,8 @@ export class Change {
    */
   remove(item: Item): void {
     if (this.removed.has(item)) return
-    this.#growth -= estimateItemBytes(item)
-    this.subkeys.remove(item)
+    this.#growthBytes -= estimateItemBytes(item)
+    this.subkeys.recordRemovedItem(item)
     if (!this.added.delete(item)) {
       this.removed.add(item)
       return
@@ -290,41 +311,41 @@ export class Change {
   }
 
   /** Undoes this change's removal of an item that the replica stores (L7 defer-early-removals). */
-  restore(item: Item): void {
+  undoRemoval(item: Item): void {
     invariant(
       this.removed.delete(item),
       'L7 defer-early-removals',
       'an item is restored that was not removed',
     )
-    this.#growth += estimateItemBytes(item)
-    this.subkeys.add(item)
-    this.#dropped.delete(item)
+    this.#growthBytes += estimateItemBytes(item)
+    this.subkeys.recordAddedItem(item)
+    this.#removedItemsToCache.delete(item)
   }
 
   /** Replaces a stored item with a different item that has the same dot (R14 dot-conflict). */
-  replace(own: Item, other: Item): void {
+  resolveDotConflict(loser: Item, winner: Item): void {
     invariant(
-      own.actor === other.actor && own.counter === other.counter,
+      loser.actor === winner.actor && loser.counter === winner.counter,
       'R14 dot-conflict',
       'two dots',
     )
     this.#hasDotConflict = true
-    this.remove(own)
-    this.#insert(other)
+    this.remove(loser)
+    this.#insert(winner)
   }
 
   /**
    * Removes a stored item when no superseding mutation is known. The item goes into the cache of
    * recently removed items, so that a different item with the same dot can still be detected.
    */
-  drop(item: Item): void {
+  removeAndCacheItem(item: Item): void {
     this.remove(item)
-    this.#dropped.add(item)
+    this.#removedItemsToCache.add(item)
   }
 
   /** Removes an expired item. Reads already hide it, so watchers are not notified. */
-  purge(item: Item): void {
-    this.drop(item)
+  purgeExpiredItem(item: Item): void {
+    this.removeAndCacheItem(item)
     this.#purged.add(item)
   }
 
@@ -332,14 +353,14 @@ export class Change {
    * Inserts the winner of a dot conflict, although the causal context marks its dot as removed. One
    * of the two conflicting items was removed here before the other arrived (R14 dot-conflict).
    */
-  readmit(item: Item): void {
+  insertDotConflictWinner(item: Item): void {
     invariant(
-      this.held(item.actor, item.counter) === undefined,
+      this.findItemByDot(item.actor, item.counter) === undefined,
       'R14 dot-conflict',
       'two contents are held',
     )
     this.#insert(item)
-    this.#readmitted.add(item)
+    this.#dotConflictWinners.add(item)
   }
 
   /** Records in the removal log that the delete `mutation` removed `item`. */
@@ -357,18 +378,18 @@ export class Change {
    * log is not enough for that: it omits a delete whose superseded value never reached this
    * replica.
    */
-  noteDelete({ actor, counter }: Dot, key: string): void {
+  recordPeerDelete({ actor, counter }: Dot, key: string): void {
     this.#deletes.push({ actor, counter, key })
   }
 
   /** Applies this change to the replica. Call it only after the batch is in the store. */
   apply(): void {
     this.replica.beforeChange?.(this)
-    this.watermarks.apply()
-    this.tentative.apply()
+    this.watermarks.applyToReplica()
+    this.tentative.applyToLog()
     const placed = new Set<Item>()
     for (const item of this.removed) {
-      const successor = this.#findInPlaceSuccessor(item)
+      const successor = this.#findOverwritingItem(item)
       if (successor === undefined) this.replica.remove(item)
       else {
         this.replica.replace(item, successor)
@@ -377,14 +398,14 @@ export class Change {
     }
     for (const item of this.added) if (!placed.has(item)) this.replica.insert(item)
     this.replica.settle()
-    this.subkeys.applied(this.#removals, this.wall)
-    const { seenAfter } = this
-    if (this.#forgetsDeadDots || this.#forgotten !== undefined)
-      this.replica.context.remove(seenAfter)
-    for (const [actor, after] of seenAfter) this.replica.context.grow(actor, after)
-    for (const [actor, dots] of this.hearsay) this.replica.hearsay.add(actor, dots)
-    for (const item of this.#dropped) this.replica.dropped.add(item)
-    for (const item of this.#readmitted) this.replica.dropped.delete(item)
+    this.subkeys.updateIndexesAfterApply(this.#removals, this.wall)
+    const { contextUpdates } = this
+    if (this.#isContextReset || this.#dotsToForget !== undefined)
+      this.replica.context.remove(contextUpdates)
+    for (const [actor, after] of contextUpdates) this.replica.context.grow(actor, after)
+    for (const [actor, dots] of this.secondHandRemovals) this.replica.hearsay.add(actor, dots)
+    for (const item of this.#removedItemsToCache) this.replica.dropped.add(item)
+    for (const item of this.#dotConflictWinners) this.replica.dropped.delete(item)
     for (const removal of this.#removals) this.replica.removals.add(removal)
   }
 
@@ -392,14 +413,14 @@ export class Change {
    * Returns the added item that overwrites `removed`, if both are string values and each is the
    * only item of the key. Such an overwrite can reuse the old item's slot in the key index.
    */
-  #findInPlaceSuccessor(removed: Item): Item | undefined {
+  #findOverwritingItem(removed: Item): Item | undefined {
     // After a dot conflict, the new item may share its dot with a removed item of another key. The
     // index by dot cannot store both, so all removals must precede the inserts.
     if (this.#hasDotConflict) return undefined
     const added = this.#addedByKey.get(removed.key)
-    if (added?.length !== 1 || !isPlainString(removed) || !this.replica.isAlone(removed))
+    if (added?.length !== 1 || !isStringValue(removed) || !this.replica.isAlone(removed))
       return undefined
-    return isPlainString(added[0]!) ? added[0] : undefined
+    return isStringValue(added[0]!) ? added[0] : undefined
   }
 
   /**
@@ -408,7 +429,7 @@ export class Change {
    * before `apply`.
    */
   get renewed(): ReadonlySet<string> {
-    return (this.#renewed ??= findKeysRewrittenWithSameValue(this))
+    return (this.#noOpRewrittenKeys ??= findKeysRewrittenWithSameValue(this))
   }
 
   /**
@@ -430,7 +451,7 @@ export class Change {
   keysChanged(expiredUntil = -Infinity): Set<string> {
     const gone = new Set<string>()
     for (const item of this.removed) {
-      if (!this.#purged.has(item) && this.subkeys.isRemovalVisible(item, expiredUntil))
+      if (!this.#purged.has(item) && this.subkeys.shouldNotifyOfRemoval(item, expiredUntil))
         gone.add(item.key)
     }
     const keys = new Set<string>()
@@ -438,7 +459,7 @@ export class Change {
       if (ms !== undefined || gone.has(key)) addOrMoveToEnd(keys, key)
     }
     for (const key of gone) keys.add(key)
-    for (const name of this.#renewed ?? []) keys.delete(name)
+    for (const name of this.#noOpRewrittenKeys ?? []) keys.delete(name)
     return keys
   }
 }

@@ -47,9 +47,9 @@ export function applyDeltas(
   if (deltas.length === 1) unexplained = applyDelta(change, deltas[0]!)
   else {
     const items = deltas.flatMap(({ item }) => item ?? [])
-    const replaced = (): Item[] =>
-      deltas.flatMap(({ supersedes }) => findHeldItems(change, supersedes))
-    change.admitAsBatch(items, replaced, () => {
+    const superseded = (): Item[] =>
+      deltas.flatMap(({ supersedes }) => findItemsByDots(change, supersedes))
+    change.withBatchMemoryCheck(items, superseded, () => {
       for (const delta of deltas) unexplained += applyDelta(change, delta)
     })
   }
@@ -75,7 +75,7 @@ export function applyDelta(change: Change, delta: Delta): number {
   // together with its removals.
   if (delta.announcedBytes > 0) return 0
   const { dot, item } = delta
-  if (item !== undefined && !hasRoomFor(change, item, delta.supersedes)) return 0
+  if (item !== undefined && !hasMemoryForDelta(change, item, delta.supersedes)) return 0
   const wasSeen = change.covers(dot.actor, dot.counter)
   let removed = 0
   let missed = 0
@@ -85,15 +85,15 @@ export function applyDelta(change: Change, delta: Delta): number {
   }
   // Apply the removals even if the delta's dot was already seen: a dot can enter the context
   // without the removals of its mutation.
-  for (const gone of delta.supersedes) {
-    const held = change.held(gone.actor, gone.counter)
-    if (held !== undefined) {
-      change.remove(held)
-      change.removers.set(held, delta.isCollected === true ? 'collector' : 'command')
-      if (item === undefined) change.logRemoval(dot, held)
+  for (const superseded of delta.supersedes) {
+    const stored = change.findItemByDot(superseded.actor, superseded.counter)
+    if (stored !== undefined) {
+      change.remove(stored)
+      change.removalCauses.set(stored, delta.isCollected === true ? 'collector' : 'command')
+      if (item === undefined) change.logRemoval(dot, stored)
       removed++
-    } else if (!change.covers(gone.actor, gone.counter)) missed++
-    change.markSeen(gone.actor, gone.counter)
+    } else if (!change.covers(superseded.actor, superseded.counter)) missed++
+    change.markSeen(superseded.actor, superseded.counter)
   }
   return wasSeen && removed + missed > 0 ? missed - 1 : missed
 }
@@ -102,15 +102,15 @@ export function applyDelta(change: Change, delta: Delta): number {
  * Whether a delta's item fits the memory limit. If not, the whole delta is ignored: the superseded
  * items stay until anti-entropy fetches the item and its removals together (R5 atomic-replacement).
  */
-function hasRoomFor(change: Change, item: Item, supersedes: readonly Dot[]): boolean {
+function hasMemoryForDelta(change: Change, item: Item, supersedes: readonly Dot[]): boolean {
   if (change.covers(item.actor, item.counter)) return true
-  return change.admits(
+  return change.hasMemoryForItem(
     item,
-    () => findHeldItems(change, supersedes),
+    () => findItemsByDots(change, supersedes),
     () => change.siblings(item.key),
   )
 }
 
-function findHeldItems(change: Change, dots: readonly Dot[]): Item[] {
-  return dots.flatMap(({ actor, counter }) => change.held(actor, counter) ?? [])
+function findItemsByDots(change: Change, dots: readonly Dot[]): Item[] {
+  return dots.flatMap(({ actor, counter }) => change.findItemByDot(actor, counter) ?? [])
 }

@@ -10,22 +10,22 @@ export const KEY_BYTES_MAX = 1024
  * number. `DB_KEY_PREFIX` is for top-level keys. `DB_SUBKEY_PREFIX` is for subkeys (such as hash
  * fields and set members), in which zero bytes are escaped.
  */
-const OF_KEY = '\0\xff\0d'
-const OF_SUBKEY = '\0\xff\0\xff\xff\0\xffd'
+const DB_KEY_PREFIX = '\0\xff\0d'
+const DB_SUBKEY_PREFIX = '\0\xff\0\xff\xff\0\xffd'
 /** Length of the prefix `00 FF` that marks a subkey (such as a hash field), even in database 0. */
 const SUBKEY_MARK_BYTES = 2
 
 /** The length that an internal key would have in database 0. `KEY_BYTES_MAX` limits this length. */
-export function lengthForKeyLimit(name: string): number {
-  if (name.startsWith(OF_KEY)) return name.length - OF_KEY.length - 1
-  return name.startsWith(OF_SUBKEY)
-    ? name.length - OF_SUBKEY.length - 1 + SUBKEY_MARK_BYTES
-    : name.length
+export function lengthWithoutDbPrefix(internalKey: string): number {
+  if (internalKey.startsWith(DB_KEY_PREFIX)) return internalKey.length - DB_KEY_PREFIX.length - 1
+  return internalKey.startsWith(DB_SUBKEY_PREFIX)
+    ? internalKey.length - DB_SUBKEY_PREFIX.length - 1 + SUBKEY_MARK_BYTES
+    : internalKey.length
 }
 
 /** Whether an internal key is too long for data format 1, which counts the database prefix. */
-export function isTooLongForFormat1(name: string): boolean {
-  return name.length > KEY_BYTES_MAX
+export function isKeyTooLongForDataFormat1(internalKey: string): boolean {
+  return internalKey.length > KEY_BYTES_MAX
 }
 
 /**

@@ -15,12 +15,12 @@ const CHARACTER_VALUES = 257
  * Each item is sorted as the number `digit * INDEX_RANGE + input index`, which fits in the 53 bits
  * of a double.
  */
-const POSITIONS = 2 ** 28
+const INDEX_RANGE = 2 ** 28
 /**
  * Each radix sort pass first skips the prefix that all its keys share, up to this many characters.
  * Without a limit, keys that are prefixes of each other would take cubic time.
  */
-const LOOKAHEAD = 64
+const PREFIX_SKIP_MAX = 64
 
 /** Sorts items by key. The sort is stable: items with the same key keep their order. */
 export function sortedByKey<T extends Keyed>(items: readonly T[]): readonly T[] {
@@ -28,17 +28,17 @@ export function sortedByKey<T extends Keyed>(items: readonly T[]): readonly T[] 
   if (items.every(({ key }, at) => at === 0 || items[at - 1]!.key <= key)) return items
   const keys = items.map(({ key }) => key)
   const numbers = new Float64Array(items.length).map((_, position) => position)
-  const keyAt = (at: number): string => keys[unpackPosition(numbers[at]!)]!
+  const keyAt = (at: number): string => keys[unpackInputIndex(numbers[at]!)]!
 
   /** Sorts the range [from, to), whose keys share their first `depth` characters. */
   function sort(from: number, to: number, depth: number): void {
     const first = keyAt(from)
-    let common = Math.min(first.length, depth + LOOKAHEAD)
+    let common = Math.min(first.length, depth + PREFIX_SKIP_MAX)
     for (let at = from + 1; at < to && common > depth; at++) {
       common = commonPrefixLength(first, keyAt(at), depth, common)
     }
     for (let at = from; at < to; at++) {
-      numbers[at] = radixDigit(keyAt(at), common) * POSITIONS + unpackPosition(numbers[at]!)
+      numbers[at] = radixDigit(keyAt(at), common) * INDEX_RANGE + unpackInputIndex(numbers[at]!)
     }
     numbers.subarray(from, to).sort()
     for (let start = from, end = from; start < to; start = end) {
@@ -50,7 +50,7 @@ export function sortedByKey<T extends Keyed>(items: readonly T[]): readonly T[] 
   }
 
   sort(0, items.length, 0)
-  return items.map((_, at) => items[unpackPosition(numbers[at]!)]!)
+  return items.map((_, at) => items[unpackInputIndex(numbers[at]!)]!)
 }
 
 function commonPrefixLength(a: string, b: string, min: number, max: number): number {
@@ -67,10 +67,10 @@ function radixDigit(key: string, from: number): number {
   return digit
 }
 
-function unpackDigit(number: number): number {
-  return Math.floor(number / POSITIONS)
+function unpackDigit(digitAndIndex: number): number {
+  return Math.floor(digitAndIndex / INDEX_RANGE)
 }
 
-function unpackPosition(number: number): number {
-  return number & (POSITIONS - 1)
+function unpackInputIndex(digitAndIndex: number): number {
+  return digitAndIndex & (INDEX_RANGE - 1)
 }

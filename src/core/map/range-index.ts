@@ -16,7 +16,7 @@
  * - The fields that order an item, and its hash, do not change while it is in the tree.
  * - A cursor is valid until the tree next changes.
  */
-interface Laned {
+interface HasHashWords {
   readonly lane0: number
   readonly lane1: number
   readonly lane2: number
@@ -24,12 +24,12 @@ interface Laned {
 }
 
 /** A 128-bit hash, or a sum of such hashes, as four 32-bit words. */
-export type Lanes = readonly [number, number, number, number]
+export type HashWords = readonly [number, number, number, number]
 
 /** The size of a set, and the sum of the hashes of its elements (`lanes`). */
-export interface Sum {
+export interface CountAndHashSum {
   readonly count: number
-  readonly lanes: Lanes
+  readonly lanes: HashWords
 }
 
 export interface RangeIndexOptions<T> {
@@ -37,7 +37,7 @@ export interface RangeIndexOptions<T> {
   /** Set if most inserts are appends: an insert then checks the end of each node first. */
   isMostlyAppended?: boolean
   /** Whether to maintain sums of the items' hashes. */
-  lanes?: T extends Laned ? boolean : false
+  lanes?: T extends HasHashWords ? boolean : false
 }
 
 export type ItemBound<T> = (item: T) => number
@@ -50,9 +50,9 @@ const NODE_SLOTS_BULK = (NODE_SLOTS * 7) / 8
 /** Slot arrays grow in steps of this size. V8's default growth by half would waste memory. */
 const SLOTS_STEP = 8
 
-const EMPTY_SUM: Sum = { count: 0, lanes: [0, 0, 0, 0] }
+const EMPTY_SUM: CountAndHashSum = { count: 0, lanes: [0, 0, 0, 0] }
 
-class Totals implements Laned {
+class Aggregate implements HasHashWords {
   count = 0
   lane0 = 0
   lane1 = 0
@@ -61,7 +61,7 @@ class Totals implements Laned {
 }
 
 /** A tree node. The inherited totals cover all items in its subtree. */
-class Node<T> extends Totals {
+class Node<T> extends Aggregate {
   /**
    * Items of a leaf, or the least items of an inner node's children. The first `length` are in use.
    */
@@ -94,12 +94,12 @@ export class Cursor<T> implements IterableIterator<T> {
   }
 
   next(): IteratorResult<T, undefined> {
-    const value = this.take()
+    const value = this.nextItem()
     return value === undefined ? { done: true, value: undefined } : { done: false, value }
   }
 
   /** Like `next`, but allocates no result object, for hot paths. Returns undefined at the end. */
-  take(): T | undefined {
+  nextItem(): T | undefined {
     let leaf = this.#leaf
     if (leaf !== undefined && this.#at >= leaf.length) {
       leaf = this.#leaf = leaf.next
@@ -115,7 +115,7 @@ export class Cursor<T> implements IterableIterator<T> {
 
 export class RangeIndex<T> implements Iterable<T> {
   readonly #compare: (a: T, b: T) => number
-  readonly #lanes: boolean
+  readonly #sumsHashes: boolean
   readonly #isMostlyAppended: boolean
   /** The root of the tree. It is not a `#` field, so that tests can walk the tree. */
   private root: Node<T> = new Node<T>([], undefined, 0)
@@ -123,7 +123,7 @@ export class RangeIndex<T> implements Iterable<T> {
   constructor(options: RangeIndexOptions<T>) {
     this.#compare = options.compare
     this.#isMostlyAppended = options.isMostlyAppended === true
-    this.#lanes = options.lanes ?? false
+    this.#sumsHashes = options.lanes ?? false
   }
 
   /** Builds the tree in O(n) from items in strictly ascending order. */
@@ -168,8 +168,8 @@ export class RangeIndex<T> implements Iterable<T> {
    * Inserts an item. Returns false, and changes nothing, if an equal item exists. `onNeighbour` is
    * called with the new item's predecessor and successor.
    */
-  insert(item: T, meet?: (neighbour: T) => void): boolean {
-    if (!this.#insert(this.root, item, meet)) return false
+  insert(item: T, onNeighbour?: (neighbour: T) => void): boolean {
+    if (!this.#insert(this.root, item, onNeighbour)) return false
     if (this.root.length === NODE_SLOTS) {
       const root = new Node([leastItem(this.root)], [this.root], 1)
       this.#recomputeAggregate(root)
@@ -215,10 +215,10 @@ export class RangeIndex<T> implements Iterable<T> {
    * items at the bound are skipped.
    */
   from(bound?: ItemBound<T>, options?: { inclusive?: boolean }): Cursor<T> {
-    const limit = options?.inclusive === false ? 1 : 0
+    const skipEqual = options?.inclusive === false ? 1 : 0
     let node = this.root
     for (;;) {
-      const below = bound === undefined ? 0 : countBelow(node, bound, limit)
+      const below = bound === undefined ? 0 : countSlotsBelow(node, bound, skipEqual)
       if (node.children === undefined) return new Cursor(node, below)
       node = node.children[Math.max(below - 1, 0)]!
     }
@@ -247,9 +247,9 @@ export class RangeIndex<T> implements Iterable<T> {
   }
 
   /** The count and hash sum of the items in the half-open range [`lower`, `upper`). */
-  sum(lower?: ItemBound<T>, upper?: ItemBound<T>): Sum {
+  countAndHashRange(lower?: ItemBound<T>, upper?: ItemBound<T>): CountAndHashSum {
     const high = upper === undefined ? this.root : this.#prefixSum(upper)
-    const low = lower === undefined ? new Totals() : this.#prefixSum(lower)
+    const low = lower === undefined ? new Aggregate() : this.#prefixSum(lower)
     // If the bounds cross, there is nothing between them.
     if (low.count >= high.count) return EMPTY_SUM
     return {
@@ -264,17 +264,17 @@ export class RangeIndex<T> implements Iterable<T> {
   }
 
   /** The prefix sum: count and hash sum of the items below the bound. */
-  #prefixSum(bound: ItemBound<T>): Totals {
-    const totals = new Totals()
+  #prefixSum(bound: ItemBound<T>): Aggregate {
+    const totals = new Aggregate()
     let node = this.root
     for (;;) {
-      const below = countBelow(node, bound, 0)
+      const below = countSlotsBelow(node, bound, 0)
       const at = node.children === undefined ? below : Math.max(below - 1, 0)
       // Sum from the nearer end of the node.
       if (at <= node.length / 2) {
         for (let i = 0; i < at; i++) this.#addSlot(totals, node, i)
       } else {
-        addTotals(totals, node)
+        addAggregate(totals, node)
         for (let i = at; i < node.length; i++) this.#subtractSlot(totals, node, i)
       }
       if (node.children === undefined) return totals
@@ -282,29 +282,29 @@ export class RangeIndex<T> implements Iterable<T> {
     }
   }
 
-  #addSlot(totals: Totals, node: Node<T>, i: number): void {
-    if (node.children !== undefined) addTotals(totals, node.children[i]!)
+  #addSlot(totals: Aggregate, node: Node<T>, i: number): void {
+    if (node.children !== undefined) addAggregate(totals, node.children[i]!)
     else this.#addItem(totals, node.slots[i]!)
   }
 
-  #subtractSlot(totals: Totals, node: Node<T>, i: number): void {
-    if (node.children !== undefined) subtractTotals(totals, node.children[i]!)
+  #subtractSlot(totals: Aggregate, node: Node<T>, i: number): void {
+    if (node.children !== undefined) subtractAggregate(totals, node.children[i]!)
     else this.#subtractItem(totals, node.slots[i]!)
   }
 
-  #addItem(totals: Totals, item: T): void {
+  #addItem(totals: Aggregate, item: T): void {
     totals.count++
-    if (this.#lanes) addHash(totals, item as Laned)
+    if (this.#sumsHashes) addHash(totals, item as HasHashWords)
   }
 
-  #subtractItem(totals: Totals, item: T): void {
+  #subtractItem(totals: Aggregate, item: T): void {
     totals.count--
-    if (this.#lanes) subtractHash(totals, item as Laned)
+    if (this.#sumsHashes) subtractHash(totals, item as HasHashWords)
   }
 
   /** Recomputes the aggregate of a node from its slots. */
   #recomputeAggregate(node: Node<T>): void {
-    const totals = new Totals()
+    const totals = new Aggregate()
     for (let i = 0; i < node.length; i++) this.#addSlot(totals, node, i)
     node.count = totals.count
     node.lane0 = totals.lane0
@@ -313,19 +313,19 @@ export class RangeIndex<T> implements Iterable<T> {
     node.lane3 = totals.lane3
   }
 
-  #insert(node: Node<T>, item: T, meet: ((neighbour: T) => void) | undefined): boolean {
+  #insert(node: Node<T>, item: T, onNeighbour: ((neighbour: T) => void) | undefined): boolean {
     const { slots, length } = node
     const isLast =
       this.#isMostlyAppended && length > 0 && this.#compare(slots[length - 1]!, item) < 0
     const found = isLast ? ~length : this.#binarySearch(node, item)
     if (node.children === undefined) {
       if (found >= 0) return false
-      if (meet !== undefined) visitNeighbours(node, ~found, meet)
+      if (onNeighbour !== undefined) visitNeighbours(node, ~found, onNeighbour)
       node.slots = insertEntry(node.slots, node.length++, ~found, item)
     } else {
       const at = found < 0 ? Math.max(~found - 1, 0) : found
       const child = node.children[at]!
-      if (!this.#insert(child, item, meet)) return false
+      if (!this.#insert(child, item, onNeighbour)) return false
       node.slots[at] = leastItem(child)
       if (child.length === NODE_SLOTS) this.#split(node, at)
     }
@@ -418,7 +418,7 @@ export class RangeIndex<T> implements Iterable<T> {
       left.next = right
     }
     this.#recomputeAggregate(right)
-    subtractTotals(left, right)
+    subtractAggregate(left, right)
     parent.slots = insertEntry(parent.slots, parent.length, at + 1, leastItem(right))
     parent.children = insertEntry(parent.children!, parent.length, at + 1, right)
     parent.length++
@@ -466,14 +466,14 @@ function leastItem<T>(node: Node<T>): T {
 }
 
 /** Counts a node's slots below the bound. If `includeEqual` is 1, slots at the bound count too. */
-function countBelow<T>(node: Node<T>, bound: ItemBound<T>, limit: 0 | 1): number {
+function countSlotsBelow<T>(node: Node<T>, bound: ItemBound<T>, includeEqual: 0 | 1): number {
   const { slots } = node
   let low = 0
   let high = node.length
   while (low < high) {
     const middle = (low + high) >>> 1
     const order = bound(slots[middle]!)
-    if (order < 0 || (order === 0 && limit === 1)) low = middle + 1
+    if (order < 0 || (order === 0 && includeEqual === 1)) low = middle + 1
     else high = middle
   }
   return low
@@ -483,11 +483,11 @@ function countBelow<T>(node: Node<T>, bound: ItemBound<T>, limit: 0 | 1): number
  * Calls `onNeighbour` with the items just before and after an insertion point. The previous leaf is
  * never needed, because `at` can be 0 only in the first leaf.
  */
-function visitNeighbours<T>(leaf: Node<T>, at: number, meet: (neighbour: T) => void): void {
+function visitNeighbours<T>(leaf: Node<T>, at: number, onNeighbour: (neighbour: T) => void): void {
   const before = leaf.slots[at - 1]
   const after = at < leaf.length ? leaf.slots[at] : leaf.next?.slots[0]
-  if (before !== undefined) meet(before)
-  if (after !== undefined) meet(after)
+  if (before !== undefined) onNeighbour(before)
+  if (after !== undefined) onNeighbour(after)
 }
 
 /**
@@ -525,26 +525,26 @@ function splitEvenly(length: number): [start: number, end: number][] {
   ])
 }
 
-function addHash(totals: Totals, by: Laned): void {
+function addHash(totals: Aggregate, by: HasHashWords): void {
   totals.lane0 = (totals.lane0 + by.lane0) | 0
   totals.lane1 = (totals.lane1 + by.lane1) | 0
   totals.lane2 = (totals.lane2 + by.lane2) | 0
   totals.lane3 = (totals.lane3 + by.lane3) | 0
 }
 
-function subtractHash(totals: Totals, by: Laned): void {
+function subtractHash(totals: Aggregate, by: HasHashWords): void {
   totals.lane0 = (totals.lane0 - by.lane0) | 0
   totals.lane1 = (totals.lane1 - by.lane1) | 0
   totals.lane2 = (totals.lane2 - by.lane2) | 0
   totals.lane3 = (totals.lane3 - by.lane3) | 0
 }
 
-function addTotals(totals: Totals, by: Totals): void {
+function addAggregate(totals: Aggregate, by: Aggregate): void {
   totals.count += by.count
   addHash(totals, by)
 }
 
-function subtractTotals(totals: Totals, by: Totals): void {
+function subtractAggregate(totals: Aggregate, by: Aggregate): void {
   totals.count -= by.count
   subtractHash(totals, by)
 }

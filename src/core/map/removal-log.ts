@@ -26,15 +26,15 @@ export interface Removal extends Dot {
   key: string
 }
 
-type ByRemoved = Map<ActorId, Map<number, Removal>>
+type RemovalsByItemDot = Map<ActorId, Map<number, Removal>>
 
 export class RemovalLog {
   /** Entries by the delete's actor, sorted by counter. Nearly all arrive in this order. */
   readonly #byActor = new Map<ActorId, Removal[]>()
   /** For each log entry, in order of arrival, the actor that made the delete. */
-  readonly #arrivals: ActorId[] = []
+  readonly #actorsByArrival: ActorId[] = []
   /** An index by the removed item's dot. Built lazily, because only set reconciliation needs it. */
-  #byRemoved: ByRemoved | undefined
+  #byItemDot: RemovalsByItemDot | undefined
   readonly #bytesMax: () => number
   #bytes = 0
 
@@ -46,21 +46,21 @@ export class RemovalLog {
   add(removal: Removal): void {
     let ofActor = this.#byActor.get(removal.actor)
     if (ofActor === undefined) this.#byActor.set(removal.actor, (ofActor = []))
-    const at = countWhile(ofActor, (one) => compare(one, removal) < 0)
+    const at = countWhile(ofActor, (one) => compareRemovals(one, removal) < 0)
     if (at === ofActor.length) ofActor.push(removal)
-    else if (compare(ofActor[at]!, removal) === 0) return
+    else if (compareRemovals(ofActor[at]!, removal) === 0) return
     else ofActor.splice(at, 0, removal)
-    this.#arrivals.push(removal.actor)
-    if (this.#byRemoved !== undefined) indexRemoval(this.#byRemoved, removal)
+    this.#actorsByArrival.push(removal.actor)
+    if (this.#byItemDot !== undefined) indexRemoval(this.#byItemDot, removal)
     this.#bytes += estimateRemovalBytes(removal)
     const bytesMax = Math.max(0, this.#bytesMax())
-    while (this.#arrivals.length > REMOVALS_MAX || this.#bytes > bytesMax) {
-      this.#evict(Math.ceil(this.#arrivals.length * EVICTED_SHARE))
+    while (this.#actorsByArrival.length > REMOVALS_MAX || this.#bytes > bytesMax) {
+      this.#evict(Math.ceil(this.#actorsByArrival.length * EVICTED_SHARE))
     }
   }
 
   clear(): void {
-    this.#evict(this.#arrivals.length)
+    this.#evict(this.#actorsByArrival.length)
   }
 
   /**
@@ -68,7 +68,7 @@ export class RemovalLog {
    */
   #evict(count: number): void {
     const counts = new Map<ActorId, number>()
-    for (const actor of this.#arrivals.splice(0, count)) {
+    for (const actor of this.#actorsByArrival.splice(0, count)) {
       counts.set(actor, (counts.get(actor) ?? 0) + 1)
     }
     for (const [actor, oldest] of counts) {
@@ -76,18 +76,18 @@ export class RemovalLog {
       for (const removal of ofActor.splice(0, oldest)) this.#bytes -= estimateRemovalBytes(removal)
       if (ofActor.length === 0) this.#byActor.delete(actor)
     }
-    this.#byRemoved = undefined
+    this.#byItemDot = undefined
   }
 
   /** The dot of the delete that removed an item, if it is still in the log. */
-  of(removed: Dot): Dot | undefined {
-    if (this.#byRemoved === undefined) {
-      this.#byRemoved = new Map()
+  findDeleteOfItem(itemDot: Dot): Dot | undefined {
+    if (this.#byItemDot === undefined) {
+      this.#byItemDot = new Map()
       for (const ofActor of this.#byActor.values()) {
-        for (const removal of ofActor) indexRemoval(this.#byRemoved, removal)
+        for (const removal of ofActor) indexRemoval(this.#byItemDot, removal)
       }
     }
-    return this.#byRemoved.get(removed.actor)?.get(removed.counter)
+    return this.#byItemDot.get(itemDot.actor)?.get(itemDot.counter)
   }
 
   /** The number of removals that `inRange` would yield. */
@@ -105,14 +105,14 @@ export class RemovalLog {
   }
 }
 
-function indexRemoval(byRemoved: ByRemoved, removal: Removal): void {
+function indexRemoval(byRemoved: RemovalsByItemDot, removal: Removal): void {
   const { actor, counter } = removal.removed
   let ofActor = byRemoved.get(actor)
   if (ofActor === undefined) byRemoved.set(actor, (ofActor = new Map()))
   ofActor.set(counter, removal)
 }
 
-function compare(a: Removal, b: Removal): number {
+function compareRemovals(a: Removal, b: Removal): number {
   return a.counter - b.counter || compareDots(a.removed, b.removed)
 }
 

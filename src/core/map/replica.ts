@@ -16,14 +16,14 @@
  * - A removal leaves no tombstone: its dot in the context distinguishes removed from never seen.
  *   The tombstones of counters are ordinary items.
  */
-import { compareText } from '../dots/bytes.ts'
+import { compareBinaryStrings } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { ChangeLog } from './change-log/change-log.ts'
 import { groupRangesByActor } from '../dots/codec.ts'
 import type { DotRange } from '../dots/codec.ts'
-import { Context } from '../dots/context.ts'
-import { Dropped } from './dropped.ts'
-import { HearsayDots } from './hearsay-dots.ts'
+import { CausalContext } from '../dots/context.ts'
+import { RecentlyRemovedCache } from './recently-removed-cache.ts'
+import { SecondHandRemovals } from './second-hand-removals.ts'
 import { ReplicaIndexes } from '../data-types/hooks/replica-indexes.ts'
 import {
   compareDots,
@@ -34,19 +34,19 @@ import {
 } from './item.ts'
 import type { Dot, Format, Hash, Item } from './item.ts'
 import { sortedByKey } from './key-sort.ts'
-import { LOAD_STEP_ITEMS, MemoryBound } from './memory-bound.ts'
-import type { MemoryCheck } from './memory-bound.ts'
+import { LOAD_STEP_ITEMS, MemoryLimiter } from './memory-limiter.ts'
+import type { MemoryCheck } from './memory-limiter.ts'
 import { RangeIndex } from './range-index.ts'
-import type { Cursor, RangeIndexOptions, Sum } from './range-index.ts'
-import { RecentItems } from './recent-items.ts'
+import type { Cursor, RangeIndexOptions, CountAndHashSum } from './range-index.ts'
+import { ItemLookupCache } from './item-lookup-cache.ts'
 import { RemovalLog } from './removal-log.ts'
-import { Slabs } from './slabs.ts'
-import type { Place } from './slabs.ts'
-import { TentativeLog } from './tentative-log.ts'
-import { Watermarks } from '../order/watermarks.ts'
-import type { ContextPart } from '../dots/context.ts'
+import { SlabAllocator } from './slabs.ts'
+import type { SlabLocation } from './slabs.ts'
+import { TentativeRemovalLog } from './tentative-removal-log.ts'
+import { WriteOrderWatermarks } from '../order/watermarks.ts'
+import type { DotsByActor } from '../dots/context.ts'
 import { rangesOf } from '../dots/intervals.ts'
-import { readHead } from './envelope-head.ts'
+import { decodeItemHeader } from './item-header.ts'
 
 /**
  * A position in the sort order of range-based set reconciliation. The order has two partitions
@@ -54,7 +54,7 @@ import { readHead } from './envelope-head.ts'
  * others, by (expiry, dot). So expired items form a prefix of partition 1, which a comparison can
  * exclude with one bound.
  */
-export interface Bound {
+export interface RangeBound {
   space: number
   ms: number
   tick: number
@@ -62,7 +62,7 @@ export interface Bound {
   counter: number
 }
 
-export function itemToBound(item: Item): Bound {
+export function itemToBound(item: Item): RangeBound {
   return item.expiry === 0
     ? { space: 0, ms: item.ms, tick: item.tick, actor: item.actor, counter: item.counter }
     : { space: 1, ms: item.expiry, tick: 0, actor: item.actor, counter: item.counter }
@@ -72,11 +72,11 @@ export function itemToBound(item: Item): Bound {
  * The lower bound of a reconciliation range that starts at the time `ms`. In partition 0 that time
  * is a write timestamp, and in partition 1 an expiry time.
  */
-export function boundAt(space: number, ms: number): Bound {
-  return { space, ms, tick: 0, actor: '', counter: 0 }
+export function rangeBoundAtTime(partition: number, ms: number): RangeBound {
+  return { space: partition, ms, tick: 0, actor: '', counter: 0 }
 }
 
-export function compareBounds(a: Bound, b: Bound): number {
+export function compareBounds(a: RangeBound, b: RangeBound): number {
   return a.space - b.space || compareStamps(a, b) || compareDots(a, b)
 }
 
@@ -88,7 +88,7 @@ function compareByExpiryOrStamp(a: Item, b: Item): number {
 }
 
 /** Returns a function that compares an item with `bound`, without allocating an object per item. */
-function comparatorFor(bound: Bound): (item: Item) => number {
+function comparatorFor(bound: RangeBound): (item: Item) => number {
   return (item) => {
     const space = item.expiry === 0 ? 0 : 1
     if (space !== bound.space) return space - bound.space
@@ -101,10 +101,10 @@ function comparatorFor(bound: Bound): (item: Item) => number {
 }
 
 const BY_KEY: RangeIndexOptions<Item> = {
-  compare: (a, b) => compareText(a.key, b.key) || compareDots(a, b),
+  compare: (a, b) => compareBinaryStrings(a.key, b.key) || compareDots(a, b),
 }
 const BY_DOT: RangeIndexOptions<Item> = { compare: compareDots, isMostlyAppended: true }
-const BY_ORDER: RangeIndexOptions<Item> = {
+const BY_TIME: RangeIndexOptions<Item> = {
   compare: compareByExpiryOrStamp,
   lanes: true,
   isMostlyAppended: true,
@@ -115,7 +115,7 @@ const BY_ORDER: RangeIndexOptions<Item> = {
  * applies to all maps but `default`. Without this limit and `SLAB_SHARE`, a thousand small maps
  * that purge items would retain gigabytes.
  */
-const DROPPED_SHARE = 1 / 64
+const REMOVED_CACHE_SHARE = 1 / 64
 /** The size limit of a slab, as a fraction of the map's capacity. Not for the map `default`. */
 const SLAB_SHARE = 1 / 128
 
@@ -125,22 +125,24 @@ export interface ItemChanges {
 }
 
 export class Replica {
-  readonly context: Context
-  readonly watermarks: Watermarks
+  readonly context: CausalContext
+  readonly watermarks: WriteOrderWatermarks
   /** The latest deletes, each with the dot that it removed. */
-  readonly removals = new RemovalLog(() => this.memory.logBytes)
+  readonly removals = new RemovalLog(() => this.memory.logBytesMax)
   /** The purges of expired items that were made before a peer confirmed this daemon's clock. */
-  readonly tentative = new TentativeLog(() => this.memory.logBytes)
+  readonly tentative = new TentativeRemovalLog(() => this.memory.logBytesMax)
   /** Second-hand removals: dots whose removal is known only from a peer's report. */
-  readonly hearsay = new HearsayDots()
+  readonly hearsay = new SecondHandRemovals()
   /** Recently removed items, cached to detect a different item with the same dot. */
-  readonly dropped = new Dropped(() => this.memory.bufferBytes * DROPPED_SHARE)
+  readonly dropped = new RecentlyRemovedCache(
+    () => this.memory.bufferBytesMax * REMOVED_CACHE_SHARE,
+  )
   /**
    * Expiry records and counter tombstones that a peer has removed, but that this read-only replica
    * keeps until the values that depend on them are gone too (L7 defer-early-removals).
    */
   readonly kept = new Set<Item>()
-  readonly changes = new ChangeLog(undefined, () => this.memory.logBytes)
+  readonly changes = new ChangeLog(undefined, () => this.memory.logBytesMax)
   /** A callback that runs before each change is applied. Set while a read view is open. */
   beforeChange: ((change: ItemChanges) => void) | undefined
   readonly #indexes = new ReplicaIndexes(this)
@@ -148,7 +150,7 @@ export class Replica {
   readonly subkeyCounts = this.#indexes.subkeyCounts
   /** The name of `subkeyCounts` up to 0.4.0, for users of the library. */
   readonly cellCounts = this.subkeyCounts
-  readonly orders = this.#indexes.orders
+  readonly orders = this.#indexes.rankIndexes
   readonly keyCounts = this.#indexes.keyCounts
   readonly generations = this.#indexes.generations
   readonly tombstones = this.#indexes.tombstones
@@ -158,28 +160,28 @@ export class Replica {
   whyFormat1 = (): string => 'this map has format 1'
   #byKey = new RangeIndex<Item>(BY_KEY)
   #byDot = new RangeIndex<Item>(BY_DOT)
-  #byOrder = new RangeIndex<Item>(BY_ORDER)
+  #byTime = new RangeIndex<Item>(BY_TIME)
   /** A cache for `#byKey`, of keys with a single item. */
-  readonly #recent = new RecentItems()
+  readonly #lookupCache = new ItemLookupCache()
   /** Interned actor ids with reference counts, so that all items of an actor share one string. */
   readonly #actors = new Map<ActorId, { id: ActorId; items: number }>()
   /** The off-heap memory for the encoded bytes of the stored items. */
-  readonly slabs = new Slabs(
-    (place) => this.#relocateEnvelope(place),
-    () => this.memory.bufferBytes * SLAB_SHARE,
+  readonly slabs = new SlabAllocator(
+    (place) => this.#moveItemToNewSlab(place),
+    () => this.memory.bufferBytesMax * SLAB_SHARE,
   )
   /** Enforces the map's memory limits on local writes and on items from peers. */
-  readonly memory = new MemoryBound()
+  readonly memory = new MemoryLimiter()
   /** Item counts of the keys that have more than one item. */
   readonly #siblingCounts = new Map<string, number>()
   #bytes = 0
-  #itemsOfFormat2 = 0
-  #expiringItems = 0
-  #fixedItems = 0
+  #format2ItemCount = 0
+  #expiringItemCount = 0
+  #fixedTtlItemCount = 0
 
   constructor(hash: Hash) {
-    this.context = new Context(hash)
-    this.watermarks = new Watermarks(this.context)
+    this.context = new CausalContext(hash)
+    this.watermarks = new WriteOrderWatermarks(this.context)
   }
 
   /** The number of stored items. */
@@ -194,33 +196,33 @@ export class Replica {
 
   /** Whether any stored item has an expiry time of its own (`Item.expiry`). */
   get expires(): boolean {
-    return this.#expiringItems > 0
+    return this.#expiringItemCount > 0
   }
 
   /** Whether any stored string has a fixed TTL, which cannot be changed after the write. */
   get hasFixed(): boolean {
-    return this.#fixedItems > 0
+    return this.#fixedTtlItemCount > 0
   }
 
   /** Whether any stored item requires data format 2. */
   get hasFormat2(): boolean {
-    return this.#itemsOfFormat2 > 0
+    return this.#format2ItemCount > 0
   }
 
   /** Whether any item belongs to a data type other than a plain string. */
   get hasKinds(): boolean {
-    return this.#indexes.hasKinds
+    return this.#indexes.hasNonStringItems
   }
 
   /** The number of user-visible keys with at least one stored item. A hash or set counts once. */
   get keys(): number {
-    return this.#indexes.keys
+    return this.#indexes.storedKeyCount
   }
 
   /** The stored item with this dot, if any. */
   held(actor: ActorId, counter: number): Item | undefined {
     const probe: Dot = { actor, counter }
-    const item = this.#byDot.from((entry) => compareDots(entry, probe)).take()
+    const item = this.#byDot.from((entry) => compareDots(entry, probe)).nextItem()
     return item !== undefined && item.counter === counter && item.actor === actor ? item : undefined
   }
 
@@ -243,28 +245,28 @@ export class Replica {
    * All stored items of a key, the winner first. Keys with one item are cached for repeated reads.
    */
   siblings(key: string): Item[] {
-    const recent = this.#recent.get(key)
+    const recent = this.#lookupCache.get(key)
     if (recent !== undefined) return [recent]
     const items = this.findSiblings(key)
-    if (items.length === 1) this.#recent.add(items[0]!, this.size)
+    if (items.length === 1) this.#lookupCache.add(items[0]!, this.size)
     return items
   }
 
   /** Like `siblings`, but bypasses the cache. For writes, whose keys are rarely read again soon. */
   findSiblings(key: string): Item[] {
     const cursor = this.#byKey.from((entry) => (entry.key < key ? -1 : 1))
-    const first = cursor.take()
+    const first = cursor.nextItem()
     if (first?.key !== key) return []
     // Start with an exact-size array: this runs for every key of a pull, most keys have one item,
     // and V8 allocates 17 slots on the first push.
     const items = [first]
-    for (let item = cursor.take(); item?.key === key; item = cursor.take()) items.push(item)
+    for (let item = cursor.nextItem(); item?.key === key; item = cursor.nextItem()) items.push(item)
     return items.length > 1 ? items.sort(compareWinnerFirst) : items
   }
 
   /** Iterates over the stored items in byte order of their keys, starting at or after `key`. */
-  fromKey(key: string): Iterable<Item> {
-    return this.#byKey.from((entry) => (entry.key < key ? -1 : 1))
+  fromKey(startKey: string): Iterable<Item> {
+    return this.#byKey.from((entry) => (entry.key < startKey ? -1 : 1))
   }
 
   /** The number of stored items whose internal key sorts before `name`. */
@@ -276,10 +278,10 @@ export class Replica {
    * Locates the items whose key begins with `prefix`. Returns their count, and the rank of the
    * first one in key order.
    */
-  ranksWith(prefix: string): { first: number; count: number } {
-    const first = this.rankOfName(prefix)
+  ranksWith(keyPrefix: string): { first: number; count: number } {
+    const first = this.rankOfName(keyPrefix)
     // Keys are binary strings, so U+0100 sorts after every character in them.
-    return { first, count: this.rankOfName(`${prefix}\u0100`) - first }
+    return { first, count: this.rankOfName(`${keyPrefix}\u0100`) - first }
   }
 
   /** The internal key of the item with this rank in key order. */
@@ -291,17 +293,17 @@ export class Replica {
    * Iterates over the stored items in dot order, starting at or after the given dot. The iteration
    * continues with later actors.
    */
-  fromDot(actor: ActorId, from: number): Cursor<Item> {
-    const probe: Dot = { actor, counter: from }
+  fromDot(actor: ActorId, startCounter: number): Cursor<Item> {
+    const probe: Dot = { actor, counter: startCounter }
     return this.#byDot.from((entry) => compareDots(entry, probe))
   }
 
   /** Yields the stored items whose dots are in `dots`. */
-  *heldOf(dots: ContextPart): Generator<Item, undefined> {
+  *heldOf(dots: DotsByActor): Generator<Item, undefined> {
     for (const [actor, set] of dots) {
       for (const { from, to } of rangesOf(set)) {
         const items = this.fromDot(actor, from)
-        for (let item = items.take(); item?.actor === actor; item = items.take()) {
+        for (let item = items.nextItem(); item?.actor === actor; item = items.nextItem()) {
           if (item.counter > to) break
           yield item
         }
@@ -313,13 +315,13 @@ export class Replica {
    * Returns the subset of `dots` whose items are stored. A range whose items are all stored takes
    * O(log n), however long it is.
    */
-  heldDotsOf(dots: ContextPart): ContextPart {
-    const held: DotRange[] = []
+  heldDotsOf(dots: DotsByActor): DotsByActor {
+    const storedRanges: DotRange[] = []
     const rankOf = (probe: Dot): number =>
       this.#byDot.rank((one) => (compareDots(one, probe) < 0 ? -1 : 1))
     const bisect = (actor: ActorId, from: number, to: number): void => {
       const count = rankOf({ actor, counter: to + 1 }) - rankOf({ actor, counter: from })
-      if (count > to - from) held.push({ actor, from, to })
+      if (count > to - from) storedRanges.push({ actor, from, to })
       else if (count > 0) {
         const middle = from + Math.floor((to - from) / 2)
         bisect(actor, from, middle)
@@ -328,33 +330,33 @@ export class Replica {
     }
     for (const [actor, set] of dots)
       for (const { from, to } of rangesOf(set)) bisect(actor, from, to)
-    return groupRangesByActor(held)
+    return groupRangesByActor(storedRanges)
   }
 
   /**
    * Iterates over the stored items from `bound` on. Items without an expiry come first, by
    * timestamp. The others follow by expiry time.
    */
-  fromBound(bound: Bound): Iterable<Item> {
-    return this.#byOrder.from(comparatorFor(bound))
+  fromBound(start: RangeBound): Iterable<Item> {
+    return this.#byTime.from(comparatorFor(start))
   }
 
   /** The count and the fingerprint (sum of hashes) of the stored items in [lower, upper). */
-  sum(lower: Bound | undefined, upper: Bound | undefined): Sum {
-    return this.#byOrder.sum(
+  sum(lower: RangeBound | undefined, upper: RangeBound | undefined): CountAndHashSum {
+    return this.#byTime.countAndHashRange(
       lower === undefined ? undefined : comparatorFor(lower),
       upper === undefined ? undefined : comparatorFor(upper),
     )
   }
 
   /** The number of stored items that sort before `bound`. */
-  rank(bound: Bound): number {
-    return this.#byOrder.rank(comparatorFor(bound))
+  rank(bound: RangeBound): number {
+    return this.#byTime.rank(comparatorFor(bound))
   }
 
   /** The item with this rank in the sort order of range reconciliation (see `RangeBound`). */
   atRank(rank: number): Item | undefined {
-    return this.#byOrder.at(rank)
+    return this.#byTime.at(rank)
   }
 
   /** Bulk-loads an empty replica. `items` must be sorted by dot, and is emptied. */
@@ -364,14 +366,14 @@ export class Replica {
     let count = 0
     let last: string | undefined
     const cursor = this.#byKey.from()
-    for (let item = cursor.take(); item !== undefined; item = cursor.take()) {
+    for (let item = cursor.nextItem(); item !== undefined; item = cursor.nextItem()) {
       this.#internActor(item)
       if (!item.isIn(this.slabs)) item.moveTo(this.slabs)
       this.#updateCounts(item, 1)
       this.#addToIndexes(item, item.key === last)
       last = item.key
       if (++count % LOAD_STEP_ITEMS > 0) continue
-      this.#indexes.recomputeDirtyGenerations()
+      this.#indexes.recomputeKeyDeadlines()
       checkMemory?.()
     }
     this.settle()
@@ -381,7 +383,7 @@ export class Replica {
   #buildIndexes(items: Item[]): void {
     this.#byDot = RangeIndex.fromSorted(items, BY_DOT)
     this.#byKey = RangeIndex.fromSorted(sortedByKey(items), BY_KEY)
-    this.#byOrder = RangeIndex.fromSorted(items.sort(compareByExpiryOrStamp), BY_ORDER)
+    this.#byTime = RangeIndex.fromSorted(items.sort(compareByExpiryOrStamp), BY_TIME)
   }
 
   /** Stores an item and indexes it. Only `Change.apply` may call this, after the commit. */
@@ -392,20 +394,20 @@ export class Replica {
     let hasSiblings = false
     this.#byKey.insert(item, ({ key }) => (hasSiblings ||= key === item.key))
     this.#addToIndexes(item, hasSiblings)
-    if (hasSiblings) this.#recent.invalidate(item.key)
+    if (hasSiblings) this.#lookupCache.invalidate(item.key)
     this.#byDot.insert(item)
-    this.#byOrder.insert(item)
+    this.#byTime.insert(item)
   }
 
   /** Removes an item from all indexes. Only `Change.apply` may call this, after the commit. */
   remove(item: Item): void {
-    this.#recent.invalidate(item.key)
+    this.#lookupCache.invalidate(item.key)
     this.#byKey.delete(item)
     this.#byDot.delete(item)
-    this.#byOrder.delete(item)
+    this.#byTime.delete(item)
     this.#updateCounts(item, -1)
     this.#removeFromIndexes(item)
-    this.#releaseEnvelope(item)
+    this.#releaseItemMemory(item)
   }
 
   /**
@@ -420,11 +422,11 @@ export class Replica {
     this.#byKey.replace(old, item)
     this.#byDot.delete(old)
     this.#byDot.insert(item)
-    this.#byOrder.delete(old)
-    this.#byOrder.insert(item)
-    this.#recent.replace(old, item)
-    this.#indexes.replace(old, item)
-    this.#releaseEnvelope(old)
+    this.#byTime.delete(old)
+    this.#byTime.insert(item)
+    this.#lookupCache.replace(old, item)
+    this.#indexes.replaceString(old, item)
+    this.#releaseItemMemory(old)
   }
 
   /**
@@ -433,16 +435,16 @@ export class Replica {
    * `load`.
    */
   settle(): void {
-    this.#indexes.recomputeDirtyGenerations()
+    this.#indexes.recomputeKeyDeadlines()
     this.slabs.compact()
     if (this.hasFormat2) this.format = 2
   }
 
-  #updateCounts(item: Item, by: 1 | -1): void {
-    this.#bytes += by * estimateItemBytes(item)
-    if (requiresFormat2(item)) this.#itemsOfFormat2 += by
-    if (item.expiry !== 0) this.#expiringItems += by
-    if (item.isFixed) this.#fixedItems += by
+  #updateCounts(item: Item, sign: 1 | -1): void {
+    this.#bytes += sign * estimateItemBytes(item)
+    if (requiresFormat2(item)) this.#format2ItemCount += sign
+    if (item.expiry !== 0) this.#expiringItemCount += sign
+    if (item.isFixed) this.#fixedTtlItemCount += sign
   }
 
   #addToIndexes(item: Item, hasSiblings: boolean): void {
@@ -458,16 +460,16 @@ export class Replica {
     this.#indexes.remove(item, others)
   }
 
-  #releaseEnvelope(item: Item): void {
+  #releaseItemMemory(item: Item): void {
     item.releaseSlab()
     const actor = this.#actors.get(item.actor)
     if (actor !== undefined && --actor.items === 0) this.#actors.delete(item.actor)
   }
 
-  #relocateEnvelope(place: Place): void {
-    const { actor, counter } = readHead(place.slab.envelopeAt(place.at))
+  #moveItemToNewSlab(location: SlabLocation): void {
+    const { actor, counter } = decodeItemHeader(location.slab.encodedItemAt(location.at))
     const item = this.held(actor, counter)
-    if (item?.isAt(place) === true) item.moveTo(this.slabs)
+    if (item?.isAt(location) === true) item.moveTo(this.slabs)
   }
 
   #internActor(item: Item): void {

@@ -8,7 +8,7 @@
  */
 
 /** Estimated memory usage in bytes. */
-export interface Footprint {
+export interface MemoryFootprint {
   heap: number
   /** Off-heap memory: buffers, and strings of a megabyte or more created from them. */
   external: number
@@ -29,7 +29,7 @@ export interface FreeMemory {
  * A request up to this size is never rejected. If memory is low, its client gets backpressure
  * instead.
  */
-export const SMALL_BYTES = 64 * 1024
+export const SMALL_REQUEST_BYTES = 64 * 1024
 /**
  * Queued requests may use only this fraction of free memory, because executing a write takes
  * several times as much.
@@ -40,60 +40,63 @@ export function outOfMemoryMessage(what: string, advice: string): string {
   return `this daemon has too little free memory for ${what}: ${advice}, or give the daemon more memory`
 }
 
-export class RequestMemory {
-  #spare = (): FreeMemory => ({ heap: Infinity, all: Infinity })
+export class RequestMemoryBudget {
+  #probeFreeMemory = (): FreeMemory => ({ heap: Infinity, all: Infinity })
   /** The memory reserved for this map's in-flight requests. */
-  readonly #held: Footprint = { heap: 0, external: 0 }
+  readonly #reserved: MemoryFootprint = { heap: 0, external: 0 }
   /**
    * The memory reserved for the in-flight requests of all maps of the daemon, including this map.
    */
-  #total: Footprint = { heap: 0, external: 0 }
-  #commit: Footprint = { heap: 0, external: 0 }
-  #peak = 0
+  #reservedByAllMaps: MemoryFootprint = { heap: 0, external: 0 }
+  #reservedForCommit: MemoryFootprint = { heap: 0, external: 0 }
+  #peakBytes = 0
 
   /** Sets the callback that reports free memory. */
-  setFreeMemoryProbe(spare: () => FreeMemory): void {
-    this.#spare = spare
+  setFreeMemoryProbe(probe: () => FreeMemory): void {
+    this.#probeFreeMemory = probe
   }
 
   /**
    * Counts the memory reserved for requests to this map in `total`, which all maps of a daemon
    * share.
    */
-  shareTotal(total: Footprint): void {
-    if (total === this.#total) return
-    add(total, this.#held, 1)
-    this.#total = total
+  useDaemonWideTotal(total: MemoryFootprint): void {
+    if (total === this.#reservedByAllMaps) return
+    add(total, this.#reserved, 1)
+    this.#reservedByAllMaps = total
   }
 
   /** Whether `footprint` fits in addition to all current reservations. */
-  fits(footprint: Footprint): boolean {
+  fits(footprint: MemoryFootprint): boolean {
     const bytes = footprint.heap + footprint.external
-    if (bytes <= SMALL_BYTES) return true
+    if (bytes <= SMALL_REQUEST_BYTES) return true
     const fits = this.#fitsInFractionOfFreeMemory(footprint, 1)
-    if (fits) this.#peak = Math.max(this.#peak, this.#heldBytes + bytes)
+    if (fits) this.#peakBytes = Math.max(this.#peakBytes, this.#reservedBytes + bytes)
     return fits
   }
 
   /** Returns the peak memory of requests since the last call, and resets it. */
   takePeak(): number {
-    const peak = Math.max(this.#peak, this.#heldBytes)
-    this.#peak = this.#heldBytes
+    const peak = Math.max(this.#peakBytes, this.#reservedBytes)
+    this.#peakBytes = this.#reservedBytes
     return peak
   }
 
-  get #heldBytes(): number {
-    return this.#held.heap + this.#held.external
+  get #reservedBytes(): number {
+    return this.#reserved.heap + this.#reserved.external
   }
 
   /** Whether memory is too low for further long-lived allocations. */
   get isExhausted(): boolean {
-    return this.#spare().isExhausted === true
+    return this.#probeFreeMemory().isExhausted === true
   }
 
   get freeHeap(): number {
-    const { heap, all } = this.#spare()
-    return Math.max(SMALL_BYTES, Math.min(heap, all - this.#total.external) - this.#total.heap)
+    const { heap, all } = this.#probeFreeMemory()
+    return Math.max(
+      SMALL_REQUEST_BYTES,
+      Math.min(heap, all - this.#reservedByAllMaps.external) - this.#reservedByAllMaps.heap,
+    )
   }
 
   /**
@@ -104,73 +107,73 @@ export class RequestMemory {
   }
 
   /** Reserves memory for a request, without checking that it fits. `release` undoes this. */
-  hold(footprint: Footprint): void {
-    add(this.#held, footprint, 1)
-    add(this.#total, footprint, 1)
+  hold(footprint: MemoryFootprint): void {
+    add(this.#reserved, footprint, 1)
+    add(this.#reservedByAllMaps, footprint, 1)
   }
 
-  release(footprint: Footprint): void {
-    add(this.#held, footprint, -1)
-    add(this.#total, footprint, -1)
+  release(footprint: MemoryFootprint): void {
+    add(this.#reserved, footprint, -1)
+    add(this.#reservedByAllMaps, footprint, -1)
   }
 
   /** Reserves memory for a write until the current commit ends. */
-  holdForCommit(footprint: Footprint): void {
+  reserveUntilCommitEnds(footprint: MemoryFootprint): void {
     this.hold(footprint)
-    add(this.#commit, footprint, 1)
+    add(this.#reservedForCommit, footprint, 1)
   }
 
-  commitEnded(): void {
-    this.release(this.#commit)
-    this.#commit = { heap: 0, external: 0 }
+  releaseCommitReservations(): void {
+    this.release(this.#reservedForCommit)
+    this.#reservedForCommit = { heap: 0, external: 0 }
   }
 
-  #fitsInFractionOfFreeMemory({ heap, external }: Footprint, share: number): boolean {
-    const spare = this.#spare()
-    const onHeap = this.#total.heap + heap
-    const all = onHeap + this.#total.external + external
-    return onHeap <= share * spare.heap && all <= share * spare.all
+  #fitsInFractionOfFreeMemory({ heap, external }: MemoryFootprint, share: number): boolean {
+    const free = this.#probeFreeMemory()
+    const onHeap = this.#reservedByAllMaps.heap + heap
+    const all = onHeap + this.#reservedByAllMaps.external + external
+    return onHeap <= share * free.heap && all <= share * free.all
   }
 }
 
-function add(sum: Footprint, { heap, external }: Footprint, sign: 1 | -1): void {
+function add(sum: MemoryFootprint, { heap, external }: MemoryFootprint, sign: 1 | -1): void {
   sum.heap += sign * heap
   sum.external += sign * external
 }
 
 /** The memory reserved for one request while it is being received. */
-export class Reservation {
-  readonly #memory: () => RequestMemory
+export class MemoryReservation {
+  readonly #currentBudget: () => RequestMemoryBudget
   /**
    * The budget in which the memory was reserved, and to which it must be released. That may no
    * longer be the current budget, because a failed commit makes the daemon create a new one.
    */
-  #holder: RequestMemory | undefined
-  #footprint: Footprint = { heap: 0, external: 0 }
+  #reservedIn: RequestMemoryBudget | undefined
+  #footprint: MemoryFootprint = { heap: 0, external: 0 }
 
-  constructor(memory: () => RequestMemory) {
-    this.#memory = memory
+  constructor(currentBudget: () => RequestMemoryBudget) {
+    this.#currentBudget = currentBudget
   }
 
   /** Adds to the footprint. Returns false, and releases everything, if the sum would not fit. */
-  grow({ heap, external }: Footprint): boolean {
+  grow({ heap, external }: MemoryFootprint): boolean {
     const whole = {
       heap: this.#footprint.heap + heap,
       external: this.#footprint.external + external,
     }
     this.release()
-    const memory = this.#memory()
-    if (!memory.fits(whole)) return false
-    memory.hold(whole)
-    this.#holder = memory
+    const budget = this.#currentBudget()
+    if (!budget.fits(whole)) return false
+    budget.hold(whole)
+    this.#reservedIn = budget
     this.#footprint = whole
     return true
   }
 
   release(): void {
-    if (this.#holder === undefined) return
-    this.#holder.release(this.#footprint)
-    this.#holder = undefined
+    if (this.#reservedIn === undefined) return
+    this.#reservedIn.release(this.#footprint)
+    this.#reservedIn = undefined
     this.#footprint = { heap: 0, external: 0 }
   }
 }

@@ -5,7 +5,7 @@
  * Rules: docs/internals/order.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
-import type { Context } from '../dots/context.ts'
+import type { CausalContext } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
 
 /** A put or delete of the internal key `key`. Only a put has a timestamp (`ms`). */
@@ -22,7 +22,10 @@ export interface KeyMutation extends Dot {
  * after the restart wait for those before it (O3 run-chaining). So if a commit has both, the later
  * actor is always new to the context.
  */
-export function sortInWriteOrder(mutations: KeyMutation[], before: Context): KeyMutation[] {
+export function sortInWriteOrder(
+  mutations: KeyMutation[],
+  contextBefore: CausalContext,
+): KeyMutation[] {
   mutations.sort((a, b) => a.counter - b.counter)
   if (mutations.every(({ actor }) => actor === mutations[0]!.actor)) return mutations
   const runs = new Map<ActorId, { ms: number; mutations: KeyMutation[] }>()
@@ -32,12 +35,12 @@ export function sortInWriteOrder(mutations: KeyMutation[], before: Context): Key
     run.ms = mutation.ms ?? run.ms
     run.mutations.push(mutation)
   }
-  for (const [actor, run] of runs) if (before.get(actor).length > 0) run.ms = 0
+  for (const [actor, run] of runs) if (contextBefore.get(actor).length > 0) run.ms = 0
   return [...runs.values()].sort((a, b) => a.ms - b.ms).flatMap((run) => run.mutations)
 }
 
 /** Adds a key or moves it to the end, so that the set is ordered by latest change. */
-export function addOrMoveToEnd(names: Set<string>, name: string): void {
-  names.delete(name)
-  names.add(name)
+export function addOrMoveToEnd(keys: Set<string>, key: string): void {
+  keys.delete(key)
+  keys.add(key)
 }

@@ -7,12 +7,12 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { Dispatched, Part } from '../life-cycle.ts'
+import type { DispatchOutcome } from '../life-cycle.ts'
 import type { Hash } from '../map/item.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { Now } from '../now.ts'
 import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
-import type { About, MemberEntry, MemberList } from './member-list.ts'
+import type { NameAndRelease, MemberEntry, MemberList } from './member-list.ts'
 import { decodeRecord, isNewer } from './record.ts'
 
 /** Debounces updates, because links change in bursts. */
@@ -34,7 +34,7 @@ export interface MemberGossipHost {
   send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
 }
 
-interface Exchange {
+interface MemberListExchange {
   /**
    * Whether the peer has sent the records in which its member list differs from the local one.
    * Until then, the neighbours listed in the peer's own record may be out of date.
@@ -44,13 +44,13 @@ interface Exchange {
   unsent: Set<string>
 }
 
-export class MemberGossip implements Part {
+export class MemberGossip {
   readonly #list: MemberList
   readonly #host: MemberGossipHost
-  readonly #exchanges = new Map<Peer, Exchange>()
+  readonly #exchanges = new Map<Peer, MemberListExchange>()
   #delayMs = SEND_AFTER_MS
   /** Monotonic time when the changed records are sent next. */
-  #dueAt = Infinity
+  #sendAt = Infinity
   #expiredAt = -Infinity
 
   constructor(list: MemberList, host: MemberGossipHost) {
@@ -80,7 +80,7 @@ export class MemberGossip implements Part {
     )
   }
 
-  onMessage(peer: Peer, { type, body }: LinkMessage): Dispatched {
+  onMessage(peer: Peer, { type, body }: LinkMessage): DispatchOutcome {
     if (type === 'memberDigest') return this.#onDigest(peer, body) ? 'done' : 'malformed'
     if (type !== 'memberUpdates') return 'unknown'
     this.#onUpdates(peer, body)
@@ -95,7 +95,7 @@ export class MemberGossip implements Part {
       if (byte !== buckets[at]) differing.add(Math.floor(at / BUCKET_HASH_BYTES))
     }
     const entries = [...this.#list.entries()].filter((entry) => differing.has(bucketOf(entry)))
-    this.#send(peer, entries, true)
+    this.#sendRecords(peer, entries, true)
     return true
   }
 
@@ -143,12 +143,12 @@ export class MemberGossip implements Part {
   /** Sends changes without delay from now on, because this daemon is about to stop. */
   disableSendDelay(): void {
     this.#delayMs = 0
-    this.#dueAt = -Infinity
+    this.#sendAt = -Infinity
     this.afterEvents()
   }
 
   nextWakeupAt(): number {
-    return this.#dueAt
+    return this.#sendAt
   }
 
   /** Recomputes reachability and sends the changed member records, once the send delay is over. */
@@ -161,21 +161,21 @@ export class MemberGossip implements Part {
       this.#expiredAt = now.mono
       this.#list.expire(now)
     }
-    if (this.#list.isUnsettled) this.#dueAt = Math.min(this.#dueAt, now.mono + this.#delayMs)
-    if (now.mono < this.#dueAt) return
-    this.#dueAt = Infinity
+    if (this.#list.isUnsettled) this.#sendAt = Math.min(this.#sendAt, now.mono + this.#delayMs)
+    if (now.mono < this.#sendAt) return
+    this.#sendAt = Infinity
     this.#updateReachability(now)
     this.#queueChangesForPeers()
     for (const [peer, { unsent }] of this.#exchanges) {
       const entries = [...unsent].flatMap((member) => this.#list.get(member) ?? [])
       unsent.clear()
-      if (entries.length > 0) this.#send(peer, entries, false)
+      if (entries.length > 0) this.#sendRecords(peer, entries, false)
     }
   }
 
   #updateReachability(now: Now): void {
     const synced = [...this.#exchanges].flatMap(([{ id }, { isSynced }]) => (isSynced ? [id] : []))
-    const legacy = new Map<string, About>()
+    const legacy = new Map<string, NameAndRelease>()
     for (const { id, hello, hasMemberList } of this.#host.peers.values()) {
       if (hello !== undefined && !hasMemberList) legacy.set(id, hello)
     }
@@ -188,7 +188,7 @@ export class MemberGossip implements Part {
     }
   }
 
-  #send(peer: Peer, entries: readonly MemberEntry[], isSync: boolean): void {
+  #sendRecords(peer: Peer, entries: readonly MemberEntry[], isSync: boolean): void {
     let updates: LinkBodies['memberUpdates']['updates'] = []
     let bytes = 0
     const { self } = this.#list

@@ -37,7 +37,7 @@ const NOTICED_WITHIN_MS = 60_000
  * How many of the members that were dropped as unreachable are remembered. The latest are kept.
  * While this daemon remembers any, it does not assume that it is the whole fleet.
  */
-export const SILENT_MAX = 100
+export const DROPPED_MEMBERS_MAX = 100
 
 /** A daemon with write access to a map: any full member, or a leaf that was granted access. */
 export interface MapWriter {
@@ -73,7 +73,7 @@ export interface MemberEntry {
 }
 
 /** A persisted entry. `record` is absent in lists written by releases without member records. */
-export interface StoredMember extends About {
+export interface StoredMember extends NameAndRelease {
   peer: string
   record?: Uint8Array | undefined
   isForgotten?: boolean | undefined
@@ -84,7 +84,7 @@ export interface StoredMember extends About {
   lastSeen: number
 }
 
-export interface About {
+export interface NameAndRelease {
   name?: string | undefined
   release?: string | undefined
 }
@@ -93,7 +93,7 @@ export interface About {
  * How long the sender of a record has known the member, and how long it has not seen it. These are
  * durations, so clocks need not be synchronized.
  */
-export interface Ages {
+export interface MemberAges {
   knownMs: number
   silentMs: number
 }
@@ -102,7 +102,7 @@ export interface Neighbours {
   /** The linked daemons whose member lists have been merged into the local one. */
   synced: readonly string[]
   /** The linked daemons that run a release too old to exchange member lists. */
-  legacy: ReadonlyMap<string, About>
+  legacy: ReadonlyMap<string, NameAndRelease>
 }
 
 export interface MemberListOptions {
@@ -117,7 +117,7 @@ export interface MemberListOptions {
   keeps?: (peer: string, hasDeparted: boolean) => boolean
 }
 
-export type SilentMember = Pick<MemberEntry, 'record' | 'firstSeen' | 'lastSeen'>
+export type DroppedMember = Pick<MemberEntry, 'record' | 'firstSeen' | 'lastSeen'>
 
 interface Entry extends MemberEntry {
   /**
@@ -136,11 +136,11 @@ export class MemberList {
   readonly #entries = new Map<string, Entry>()
   readonly #self: Entry
   /** Members that were dropped from the list as unreachable, oldest first. Not sent to peers. */
-  readonly #silent = new Map<string, SilentMember>()
+  readonly #droppedMembers = new Map<string, DroppedMember>()
   /** Members whose record has changed since the last `takeChanged`. */
   readonly #changed = new Set<string>()
   /** The members that neighbours on releases too old for member lists report as running. */
-  #legacyReported: ReadonlyMap<string, About> = new Map()
+  #legacyReported: ReadonlyMap<string, NameAndRelease> = new Map()
   /**
    * Whether `setMapWriters` alone decides which daemons are listed. That is so for every map but
    * `default`.
@@ -157,18 +157,18 @@ export class MemberList {
   constructor(options: MemberListOptions, stored: readonly StoredMember[], now: Now) {
     this.#options = options
     const { self, hash } = options
-    for (const one of stored) {
-      const { firstSeen, lastSeen, isSilent = false } = one
+    for (const member of stored) {
+      const { firstSeen, lastSeen, isSilent = false } = member
       if (isSilent)
-        this.#recordSilentMember({ record: this.#restoreRecord(one), firstSeen, lastSeen })
+        this.#rememberDroppedMember({ record: this.#restoreRecord(member), firstSeen, lastSeen })
     }
     const others = stored.filter(({ peer, isSilent }) => peer !== self.peer && isSilent !== true)
     // Measure each member's absence from the latest `lastSeen` instead of from now, so that a
     // machine that was off for a month does not expire its whole fleet.
     const latest = others.reduce((max, { lastSeen }) => Math.max(max, lastSeen), 0)
-    for (const one of others.slice(-MEMBERS_MAX + 1)) {
-      const entry = this.#add(this.#restoreRecord(one), now)
-      const { firstSeen, lastSeen, isForgotten = false, isOverdue = false } = one
+    for (const member of others.slice(-MEMBERS_MAX + 1)) {
+      const entry = this.#add(this.#restoreRecord(member), now)
+      const { firstSeen, lastSeen, isForgotten = false, isOverdue = false } = member
       Object.assign(entry, {
         firstSeen,
         lastSeen,
@@ -190,7 +190,7 @@ export class MemberList {
     this.#self.isReachable = true
     // If this daemon's own entry was never stored, date it back to the oldest stored member.
     this.#self.firstSeen =
-      before?.firstSeen ?? Math.min(now.wall, ...others.map((one) => one.firstSeen))
+      before?.firstSeen ?? Math.min(now.wall, ...others.map((member) => member.firstSeen))
     this.#changed.clear()
   }
 
@@ -241,8 +241,8 @@ export class MemberList {
   }
 
   /** Members that were removed from the list only because they were unreachable for too long. */
-  silent(): SilentMember[] {
-    return [...this.#silent.values()]
+  silent(): DroppedMember[] {
+    return [...this.#droppedMembers.values()]
   }
 
   get(peer: string): Readonly<MemberEntry> | undefined {
@@ -260,7 +260,10 @@ export class MemberList {
     return changed
   }
 
-  computeMemberAges({ isReachable, firstSeen, lastSeen, seenAt }: MemberEntry, now: Now): Ages {
+  computeMemberAges(
+    { isReachable, firstSeen, lastSeen, seenAt }: MemberEntry,
+    now: Now,
+  ): MemberAges {
     // Count this daemon's own downtime as time in which the member was not seen. Otherwise the
     // member would look recently seen, and peers that have dropped it would add it again.
     const silentMs = isReachable ? 0 : Math.max(now.mono - seenAt, now.wall - lastSeen)
@@ -278,12 +281,12 @@ export class MemberList {
   }
 
   /** Replaces the listed daemons with this daemon and `writers`, which may write the map. */
-  setMapWriters(holders: readonly MapWriter[], now: Now): void {
+  setMapWriters(writers: readonly MapWriter[], now: Now): void {
     this.hasHolders = true
-    this.hasLeaves = holders.some(({ isLeaf }) => isLeaf)
+    this.hasLeaves = writers.some(({ isLeaf }) => isLeaf)
     const unlisted = new Set(this.#entries.values())
     unlisted.delete(this.#self)
-    for (const { peer, name, isLeaf, isGone } of holders) {
+    for (const { peer, name, isLeaf, isGone } of writers) {
       const fields = { ...emptyMemberFields(peer), name, isOrdered: true, format: 2 }
       const entry =
         this.#entries.get(peer) ?? this.#add(makeRecord(fields, this.#options.hash), now)
@@ -327,7 +330,10 @@ export class MemberList {
    */
   forget(peer: string, now: Now): void {
     let entry = this.#entries.get(peer)
-    if (entry === undefined && (this.#silent.has(peer) || this.#shouldKeep(peer, true))) {
+    if (
+      entry === undefined &&
+      (this.#droppedMembers.has(peer) || this.#shouldKeepUnreachableMember(peer, true))
+    ) {
       entry = this.#addOrRestoreMember(peer, now)
       // Backdate the entry, so that peers do not treat the member as recently seen.
       if (entry !== undefined) this.#setLastSeen(entry, this.#options.forgetAfterMs + 1, now)
@@ -341,11 +347,15 @@ export class MemberList {
   // Updates from links and peers.
 
   /** Merges a member record from a peer. The higher version wins. */
-  merge(record: MemberRecord, { knownMs, silentMs }: Ages, now: Now): void {
+  merge(record: MemberRecord, { knownMs, silentMs }: MemberAges, now: Now): void {
     const entry = this.#entries.get(record.peer)
     if (entry === undefined) {
       const isOverdue = silentMs > this.#options.forgetAfterMs
-      if ((isOverdue && !this.#shouldKeep(record.peer, record.isGone)) || !this.#makeRoom()) return
+      if (
+        (isOverdue && !this.#shouldKeepUnreachableMember(record.peer, record.isGone)) ||
+        !this.#makeRoom()
+      )
+        return
       const added = this.#add(record, now)
       added.firstSeen = now.wall - knownMs
       this.#setLastSeen(added, silentMs, now)
@@ -386,12 +396,13 @@ export class MemberList {
   }
 
   /** Records which members are running, according to neighbours too old for member lists. */
-  reportLegacy(members: ReadonlyMap<string, About>): void {
+  reportLegacy(members: ReadonlyMap<string, NameAndRelease>): void {
     const before = this.#legacyReported
     this.#legacyReported = members
     const isSame =
       before.size === members.size && [...members.keys()].every((peer) => before.has(peer))
-    const isNamed = ([peer, { name }]: [string, About]): boolean => name === before.get(peer)?.name
+    const isNamed = ([peer, { name }]: [string, NameAndRelease]): boolean =>
+      name === before.get(peer)?.name
     this.isUnsettled ||= !isSame || ![...members].every(isNamed)
   }
 
@@ -412,19 +423,22 @@ export class MemberList {
     for (const entry of old) entry.isOverdue = true
     this.revision += old.length
     for (const entry of this.#entries.values()) {
-      if (entry.isOverdue && !this.#shouldKeep(entry.record.peer, hasDeparted(entry)))
+      if (
+        entry.isOverdue &&
+        !this.#shouldKeepUnreachableMember(entry.record.peer, hasDeparted(entry))
+      )
         this.#remove(entry)
     }
     return old.map(({ record }) => record.peer)
   }
 
-  #shouldKeep(peer: string, dismissed: boolean): boolean {
-    return this.hasHolders || this.#options.keeps?.(peer, dismissed) === true
+  #shouldKeepUnreachableMember(peer: string, isDeparted: boolean): boolean {
+    return this.hasHolders || this.#options.keeps?.(peer, isDeparted) === true
   }
 
   /** Updates the links in this daemon's own record, and recomputes which members are reachable. */
   settle({ synced, legacy }: Neighbours, now: Now): void {
-    this.#writeRecordsForLegacyMembers(legacy, now)
+    this.#upsertOldReleaseMembers(legacy, now)
     const byShortId = new Map([...this.#entries.values()].map((entry) => [entry.shortId, entry]))
     const idsOf = (peers: Iterable<string>): Set<string> =>
       new Set([...peers].flatMap((peer) => this.#entries.get(peer)?.shortId ?? []))
@@ -458,7 +472,7 @@ export class MemberList {
    * direct neighbour's name and release are authoritative. Those that another daemon reports only
    * fill in missing values.
    */
-  #writeRecordsForLegacyMembers(legacy: Neighbours['legacy'], now: Now): void {
+  #upsertOldReleaseMembers(legacy: Neighbours['legacy'], now: Now): void {
     for (const [peer, { name = '', release }] of legacy) {
       const entry =
         this.#entries.get(peer) ?? this.#addPlaceholderEntry(peer, { name, release }, now)
@@ -493,13 +507,16 @@ export class MemberList {
    * Writes a new version of a member's record if a field changes. If `versionToExceed` is given,
    * always writes one, with a version above that.
    */
-  #updateRecord(entry: Entry, fields: Partial<MemberFields>, refuted?: number): void {
+  #updateRecord(entry: Entry, fields: Partial<MemberFields>, versionToExceed?: number): void {
     const { record } = entry
     const next = { ...record, ...fields, version: record.version }
     const { hash } = this.#options
     const isSame = makeRecord(next, hash).hash === makeRecord(record, hash).hash
-    if (isSame && refuted === undefined) return
-    this.#setRecord(entry, makeRecord({ ...next, version: (refuted ?? record.version) + 1 }, hash))
+    if (isSame && versionToExceed === undefined) return
+    this.#setRecord(
+      entry,
+      makeRecord({ ...next, version: (versionToExceed ?? record.version) + 1 }, hash),
+    )
   }
 
   #setRecord(entry: Entry, record: MemberRecord): void {
@@ -519,7 +536,11 @@ export class MemberList {
     this.isUnsettled = true
   }
 
-  #addPlaceholderEntry(peer: string, { name = '', release }: About, now: Now): Entry | undefined {
+  #addPlaceholderEntry(
+    peer: string,
+    { name = '', release }: NameAndRelease,
+    now: Now,
+  ): Entry | undefined {
     if (!this.#makeRoom()) return undefined
     return this.#add(
       makeRecord({ ...emptyMemberFields(peer), name, release }, this.#options.hash),
@@ -532,7 +553,7 @@ export class MemberList {
    * record back, so that the next update has a higher version than the peers' copies.
    */
   #addOrRestoreMember(peer: string, now: Now): Entry | undefined {
-    const record = this.#silent.get(peer)?.record
+    const record = this.#droppedMembers.get(peer)?.record
     if (record === undefined) return this.#addPlaceholderEntry(peer, {}, now)
     return this.#makeRoom() ? this.#add(record, now) : undefined
   }
@@ -550,7 +571,7 @@ export class MemberList {
       unreachableAt: mono,
     }
     this.#entries.set(record.peer, entry)
-    this.#silent.delete(record.peer)
+    this.#droppedMembers.delete(record.peer)
     this.#setRecord(entry, record)
     this.revision++
     return entry
@@ -575,13 +596,13 @@ export class MemberList {
     this.#entries.delete(record.peer)
     this.#changed.delete(record.peer)
     if (!hasDeparted(entry) && !this.hasHolders)
-      this.#recordSilentMember({ record, firstSeen, lastSeen })
+      this.#rememberDroppedMember({ record, firstSeen, lastSeen })
     this.revision++
   }
 
-  #recordSilentMember(member: SilentMember): void {
-    this.#silent.set(member.record.peer, member)
-    evictOldest(this.#silent, SILENT_MAX)
+  #rememberDroppedMember(member: DroppedMember): void {
+    this.#droppedMembers.set(member.record.peer, member)
+    evictOldest(this.#droppedMembers, DROPPED_MEMBERS_MAX)
   }
 }
 
@@ -597,17 +618,17 @@ export function hasDeparted({ record, isReachable, isForgotten }: MemberEntry): 
  * linked. Any other neighbour is added only if no advertised path reaches it.
  */
 function neighboursToAdvertise(
-  before: readonly string[],
-  real: ReadonlySet<string>,
-  follow: (id: string) => void,
-  isCovered: (id: string) => boolean,
+  advertised: readonly string[],
+  linked: ReadonlySet<string>,
+  markReachableFrom: (id: string) => void,
+  isReachable: (id: string) => boolean,
 ): string[] {
-  const ids = before.filter((id) => real.has(id))
-  for (const id of ids) follow(id)
-  for (const id of real) {
-    if (isCovered(id)) continue
+  const ids = advertised.filter((id) => linked.has(id))
+  for (const id of ids) markReachableFrom(id)
+  for (const id of linked) {
+    if (isReachable(id)) continue
     ids.push(id)
-    follow(id)
+    markReachableFrom(id)
   }
   return ids
 }

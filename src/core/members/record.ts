@@ -142,7 +142,7 @@ function decodeShortIds(bytes: Uint8Array): string[] | undefined {
 }
 
 /** A total order, so that all members keep the same record. */
-export function isNewer(one: MemberRecord, than: MemberRecord): boolean {
-  if (one.version !== than.version) return one.version > than.version
-  return one.isGone === than.isGone ? one.hash > than.hash : one.isGone
+export function isNewer(record: MemberRecord, other: MemberRecord): boolean {
+  if (record.version !== other.version) return record.version > other.version
+  return record.isGone === other.isGone ? record.hash > other.hash : record.isGone
 }

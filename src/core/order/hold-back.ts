@@ -21,14 +21,13 @@ import { applyDelta, applyDeltas } from '../map/delta.ts'
 import type { Delta } from '../map/delta.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
-import { orderTimeoutMs } from '../settings.ts'
+import { holdBackTimeoutMs } from '../settings.ts'
 import type { CoreSettings } from '../settings.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../work.ts'
-import type { Work } from '../work.ts'
-import type { Staging } from './staging.ts'
-import { isInOrder } from './watermarks.ts'
+import type { CommitWork } from '../work.ts'
+import type { StagingMemory } from './staging.ts'
+import { isActorInOrder } from './watermarks.ts'
 import type { WriteSpan } from './watermarks.ts'
-import type { Part } from '../life-cycle.ts'
 
 /**
  * The fraction of the staging memory (`staging.ts`) that the hold-back queue may use. The rest is
@@ -47,27 +46,27 @@ const SUPERSEDED_DOT_BYTES = 48
 /** The estimated memory overhead of one actor's queue, in bytes. */
 const QUEUE_BYTES = 1024
 
-export interface HoldBackHost {
+export interface HoldBackQueueHost {
   settings: CoreSettings
   replica: Replica
-  staging: Staging
+  staging: StagingMemory
   now(): Now
   /**
    * Starts a pull from `author`, the daemon that made the missing writes. If `author` is undefined
    * or not connected, pulls from any peer.
    */
-  pull(author: string | undefined): void
+  pullMissingWrites(author: string | undefined): void
   /**
    * Adjusts the limit of the mass-deletion guard by the number of mutations whose dots are seen,
    * but whose deltas never arrived. Each of them may have removed an item (R13 removal-guard).
    */
-  countUnexplainedMutations(mutations: number): void
-  submit(work: Work): void
+  adjustMassDeletionLimit(missedMutationCount: number): void
+  submit(work: CommitWork): void
   emit(effect: CoreEffect): void
   count(name: string, by: number): void
 }
 
-interface HeldWrite {
+interface HeldBackWrite {
   span: WriteSpan
   /**
    * The write's deltas by counter. A delta that only announces a large item is never stored,
@@ -78,22 +77,22 @@ interface HeldWrite {
 }
 
 /** The writes and messages of one actor that are held back. Times are monotonic. */
-interface Queue {
+interface ActorQueue {
   author: string
   /** The held-back writes in order of arrival, each keyed by the counter of its first delta. */
-  writes: Map<number, HeldWrite>
+  writes: Map<number, HeldBackWrite>
   /**
    * The writes whose deltas have all arrived but are not applied yet, each with the time when it
    * began to wait.
    */
-  hidden: Map<HeldWrite, number>
+  hidden: Map<HeldBackWrite, number>
   /** Pub/Sub messages by request id. */
   messages: Map<number, { counter: number; since: number }>
   /**
    * The actor's highest counter that any held-back write or message has named. This queue is
    * deleted once the actor's writes are applied up to that counter.
    */
-  highestKnown: number
+  maxKnownCounter: number
   /** The counter up to which the actor's writes were applied in order, as of the latest commit. */
   applied: number
   bytes: number
@@ -115,12 +114,12 @@ interface Queue {
   pulls: number
 }
 
-export class HoldBack implements Part {
-  readonly #host: HoldBackHost
-  readonly #queues = new Map<ActorId, Queue>()
+export class HoldBackQueue {
+  readonly #host: HoldBackQueueHost
+  readonly #queues = new Map<ActorId, ActorQueue>()
   #bytes = 0
 
-  constructor(host: HoldBackHost) {
+  constructor(host: HoldBackQueueHost) {
     this.#host = host
   }
 
@@ -135,31 +134,32 @@ export class HoldBack implements Part {
    * Applies each single-delta write of a gossip payload that is next in order. Other writes are
    * held back until `applyReadyWrites` applies them.
    */
-  receive(change: Change, author: string, deltas: readonly Delta[]): void {
+  receiveDeltas(change: Change, author: string, deltas: readonly Delta[]): void {
     const { watermarks } = change
     for (const delta of deltas) {
       const { write: span, dot } = delta
-      if (span === undefined) watermarks.markUnverified()
-      if (span === undefined || !watermarks.isVerified || this.#isApplied(change, dot)) {
-        this.#countUnexplainedMutations(applyDelta(change, delta))
+      if (span === undefined) watermarks.markWriteOrderUnknown()
+      if (span === undefined || !watermarks.isWriteOrderKnown || this.#isApplied(change, dot)) {
+        this.#adjustMassDeletionLimit(applyDelta(change, delta))
         continue
       }
       const isAlone = span.first === span.last && delta.announcedBytes === 0
-      if (isAlone && isNextInOrder(change, span, [delta])) this.#apply(change, span, [delta], true)
-      else this.#holdDelta(change, author, delta, span)
+      if (isAlone && isNextInOrder(change, span, [delta]))
+        this.#applyWrite(change, span, [delta], true)
+      else this.#holdBackDelta(change, author, delta, span)
     }
     this.recordPeerAlive(author)
   }
 
   #isApplied(change: Change, { actor, counter }: Dot): boolean {
-    return counter <= change.watermarks.of(actor).applied
+    return counter <= change.watermarks.forActor(actor).applied
   }
 
   /**
    * Holds back a Pub/Sub message until the write with `dot` is visible. A response with the same
    * `id` later tells the caller whether to deliver or drop the message.
    */
-  holdMessage(id: number, author: string, dot: Dot): void {
+  holdBackMessage(id: number, author: string, dot: Dot): void {
     // Go through the commit queue, so that the message cannot overtake earlier gossip.
     this.#host.submit({
       bytes: 0,
@@ -175,7 +175,7 @@ export class HoldBack implements Part {
     })
   }
 
-  #holdDelta(change: Change, author: string, delta: Delta, span: WriteSpan): void {
+  #holdBackDelta(change: Change, author: string, delta: Delta, span: WriteSpan): void {
     const { dot, item, supersedes } = delta
     const isFull = this.#queues.size * QUEUE_BYTES > STAGING_SHARE * this.#host.staging.bytesMax
     if (isFull && !this.#queues.has(dot.actor)) return this.#host.count('gossipDropped', 1)
@@ -194,21 +194,21 @@ export class HoldBack implements Part {
     if (span.first === queue.applied + 1) this.#restartPullTimer(queue)
   }
 
-  #getOrCreateQueue(change: Change, author: string, { actor, counter }: Dot): Queue {
+  #getOrCreateQueue(change: Change, author: string, { actor, counter }: Dot): ActorQueue {
     let queue = this.#queues.get(actor)
     if (queue === undefined) {
-      const { applied } = change.watermarks.of(actor)
+      const { applied } = change.watermarks.forActor(actor)
       const waiting = { writes: new Map(), hidden: new Map(), messages: new Map(), bytes: 0 }
       const times = { heardAt: this.#host.now().mono, isOverdue: false, pullAt: 0, pulls: 0 }
-      queue = { author, highestKnown: 0, applied, ...waiting, ...times }
+      queue = { author, maxKnownCounter: 0, applied, ...waiting, ...times }
       this.#restartPullTimer(queue)
       this.#queues.set(actor, queue)
     }
-    queue.highestKnown = Math.max(queue.highestKnown, counter)
+    queue.maxKnownCounter = Math.max(queue.maxKnownCounter, counter)
     return queue
   }
 
-  #restartPullTimer(queue: Queue): void {
+  #restartPullTimer(queue: ActorQueue): void {
     queue.pullAt = this.#host.now().mono + this.#host.settings.repair.gapDelay
     queue.pulls = 0
   }
@@ -217,7 +217,7 @@ export class HoldBack implements Part {
    * Runs after the queued work of each commit. Applies the held-back writes that are now next in
    * order, or overdue.
    */
-  release(change: Change): void {
+  applyReadyWrites(change: Change): void {
     // Repeat until nothing changes, because a write can wait for a write of another actor.
     for (let hasMoved = this.#queues.size > 0; hasMoved;) {
       hasMoved = false
@@ -226,14 +226,14 @@ export class HoldBack implements Part {
         if (this.#applyOutOfOrder(change, actor, queue)) hasMoved = true
       }
     }
-    this.#evict()
+    this.#enforceMemoryLimit()
   }
 
-  #applyInOrder(change: Change, actor: ActorId, queue: Queue): boolean {
-    const { applied } = change.watermarks.of(actor)
-    if (applied !== queue.applied && change.watermarks.isVerified) {
+  #applyInOrder(change: Change, actor: ActorId, queue: ActorQueue): boolean {
+    const { applied } = change.watermarks.forActor(actor)
+    if (applied !== queue.applied && change.watermarks.isWriteOrderKnown) {
       for (const write of queue.writes.values()) {
-        if (write.span.first <= applied) this.#drop(queue, write)
+        if (write.span.first <= applied) this.#removeWrite(queue, write)
       }
     }
     let hasMoved = false
@@ -242,26 +242,27 @@ export class HoldBack implements Part {
       const deltas = write !== undefined && hasAllDeltas(write) ? deltasInOrder(write) : undefined
       if (write === undefined || deltas === undefined || !isNextInOrder(change, write.span, deltas))
         break
-      this.#apply(change, write.span, deltas, true)
-      this.#drop(queue, write)
+      this.#applyWrite(change, write.span, deltas, true)
+      this.#removeWrite(queue, write)
       next = write.span.last + 1
       hasMoved = true
     }
-    const after = change.watermarks.of(actor).applied
+    const after = change.watermarks.forActor(actor).applied
     if (after !== queue.applied) this.#restartPullTimer(queue)
     queue.applied = after
     return hasMoved
   }
 
-  #applyOutOfOrder(change: Change, actor: ActorId, queue: Queue): boolean {
+  #applyOutOfOrder(change: Change, actor: ActorId, queue: ActorQueue): boolean {
     const { watermarks } = change
     const { isOverdue, hidden, messages } = queue
     queue.isOverdue = false
-    if (!isOverdue && watermarks.isVerified && isInOrder(watermarks.of(actor))) return false
-    for (const { counter } of messages.values()) watermarks.expose({ actor, counter })
+    if (!isOverdue && watermarks.isWriteOrderKnown && isActorInOrder(watermarks.forActor(actor)))
+      return false
+    for (const { counter } of messages.values()) watermarks.markVisibleUpTo({ actor, counter })
     const writes = [...hidden.keys()]
     hidden.clear()
-    for (const write of writes) this.#apply(change, write.span, deltasInOrder(write), false)
+    for (const write of writes) this.#applyWrite(change, write.span, deltasInOrder(write), false)
     return writes.length > 0
   }
 
@@ -269,25 +270,30 @@ export class HoldBack implements Part {
    * Merges a write into the pending commit. A write that does not fit in memory is merged
    * partially, and its actor's writes then count as out of order.
    */
-  #apply(change: Change, span: WriteSpan, deltas: readonly Delta[], isInTurn: boolean): void {
+  #applyWrite(
+    change: Change,
+    span: WriteSpan,
+    deltas: readonly Delta[],
+    isInOrderWrite: boolean,
+  ): void {
     const { watermarks } = change
     const { dot, follows } = deltas[0]!
-    if (follows !== undefined) watermarks.expose(follows)
+    if (follows !== undefined) watermarks.markVisibleUpTo(follows)
     const { unexplained, isComplete } = applyDeltas(change, deltas)
-    this.#countUnexplainedMutations(unexplained)
-    if (isComplete && isInTurn) watermarks.applyWrite(span, deltas)
-    else watermarks.expose({ actor: dot.actor, counter: span.last })
+    this.#adjustMassDeletionLimit(unexplained)
+    if (isComplete && isInOrderWrite) watermarks.recordAppliedWrite(span, deltas)
+    else watermarks.markVisibleUpTo({ actor: dot.actor, counter: span.last })
   }
 
-  #countUnexplainedMutations(mutations: number): void {
-    if (mutations !== 0) this.#host.countUnexplainedMutations(mutations)
+  #adjustMassDeletionLimit(missedMutationCount: number): void {
+    if (missedMutationCount !== 0) this.#host.adjustMassDeletionLimit(missedMutationCount)
   }
 
   /**
    * Enforces the memory limit. Evicts the oldest writes of the largest queue first, so that one
    * writer cannot crowd out the others.
    */
-  #evict(): void {
+  #enforceMemoryLimit(): void {
     const bytesMax = STAGING_SHARE * this.#host.staging.bytesMax
     if (this.#bytes <= bytesMax) return
     const largestFirst = [...this.#queues.values()].sort((a, b) => b.bytes - a.bytes)
@@ -295,19 +301,19 @@ export class HoldBack implements Part {
       for (const write of queue.writes.values()) {
         if (this.#bytes <= bytesMax) return
         if (queue.hidden.has(write)) this.#host.count('gossipDropped', write.deltas.size)
-        this.#drop(queue, write)
+        this.#removeWrite(queue, write)
       }
     }
   }
 
-  #addBufferedBytes(queue: Queue, write: HeldWrite, bytes: number): void {
+  #addBufferedBytes(queue: ActorQueue, write: HeldBackWrite, bytes: number): void {
     write.bytes += bytes
     queue.bytes += bytes
     this.#bytes += bytes
     this.#host.staging.bytes += bytes
   }
 
-  #drop(queue: Queue, write: HeldWrite): void {
+  #removeWrite(queue: ActorQueue, write: HeldBackWrite): void {
     queue.writes.delete(write.span.first)
     queue.hidden.delete(write)
     this.#addBufferedBytes(queue, write, -write.bytes)
@@ -320,21 +326,21 @@ export class HoldBack implements Part {
   deliverMessages(): void {
     const { watermarks } = this.#host.replica
     for (const [actor, queue] of this.#queues) {
-      const { applied, exposed } = watermarks.of(actor)
+      const { applied, exposed } = watermarks.forActor(actor)
       const { isVerified } = watermarks.state
       for (const [id, { counter }] of queue.messages) {
         if (isVerified && counter > exposed) continue
         queue.messages.delete(id)
         this.#host.emit({ type: 'awaited', id, missing: 0 })
       }
-      const isOver = isVerified ? applied >= queue.highestKnown : queue.hidden.size === 0
+      const isOver = isVerified ? applied >= queue.maxKnownCounter : queue.hidden.size === 0
       if (isOver) this.#closeQueue(actor, queue)
     }
   }
 
-  #closeQueue(actor: ActorId, queue: Queue): void {
+  #closeQueue(actor: ActorId, queue: ActorQueue): void {
     this.#queues.delete(actor)
-    for (const write of queue.writes.values()) this.#drop(queue, write)
+    for (const write of queue.writes.values()) this.#removeWrite(queue, write)
     for (const id of queue.messages.keys()) this.#host.emit({ type: 'awaited', id, missing: 1 })
   }
 
@@ -346,9 +352,9 @@ export class HoldBack implements Part {
     const { mono } = this.#host.now()
     for (const queue of this.#queues.values()) {
       if (queue.author !== peer) continue
-      if (mono - queue.heardAt >= orderTimeoutMs(this.#host.settings)) queue.returnedAt ??= mono
+      if (mono - queue.heardAt >= holdBackTimeoutMs(this.#host.settings)) queue.returnedAt ??= mono
       queue.heardAt = mono
-      if (mono >= this.#orderTimeoutAt(queue)) this.#onOrderTimeout(queue)
+      if (mono >= this.#applyOutOfOrderAt(queue)) this.#scheduleOutOfOrderApply(queue)
     }
   }
 
@@ -356,8 +362,14 @@ export class HoldBack implements Part {
    * Monotonic time when the oldest held-back write or message may be applied out of order. Infinity
    * while its author is silent: the author may have died with the only copy of the missing writes.
    */
-  #orderTimeoutAt({ hidden, messages, heardAt, returnedAt = -Infinity, isOverdue }: Queue): number {
-    const waitMs = orderTimeoutMs(this.#host.settings)
+  #applyOutOfOrderAt({
+    hidden,
+    messages,
+    heardAt,
+    returnedAt = -Infinity,
+    isOverdue,
+  }: ActorQueue): number {
+    const waitMs = holdBackTimeoutMs(this.#host.settings)
     const [write = Infinity] = hidden.values()
     const [message] = messages.values()
     const at = Math.max(returnedAt, Math.min(write, message?.since ?? Infinity)) + waitMs
@@ -365,7 +377,7 @@ export class HoldBack implements Part {
   }
 
   /** Triggers a commit that applies a queue's timed-out writes out of order. */
-  #onOrderTimeout(queue: Queue): void {
+  #scheduleOutOfOrderApply(queue: ActorQueue): void {
     queue.isOverdue = true
     this.#host.submit({ bytes: 0, needsSync: false, run: () => undefined, done: () => undefined })
   }
@@ -374,7 +386,7 @@ export class HoldBack implements Part {
     const { mono } = this.#host.now()
     for (const [actor, queue] of this.#queues) {
       if (mono >= queue.heardAt + SILENT_MS_MAX) this.#abandonQueue(actor, queue)
-      else if (mono >= this.#orderTimeoutAt(queue)) this.#onOrderTimeout(queue)
+      else if (mono >= this.#applyOutOfOrderAt(queue)) this.#scheduleOutOfOrderApply(queue)
       else if (mono >= queue.pullAt) this.#requestPull(queue, mono)
     }
   }
@@ -383,7 +395,7 @@ export class HoldBack implements Part {
     let deadline = Infinity
     for (const queue of this.#queues.values()) {
       const { pullAt, heardAt } = queue
-      deadline = Math.min(deadline, pullAt, heardAt + SILENT_MS_MAX, this.#orderTimeoutAt(queue))
+      deadline = Math.min(deadline, pullAt, heardAt + SILENT_MS_MAX, this.#applyOutOfOrderAt(queue))
     }
     return deadline
   }
@@ -392,13 +404,13 @@ export class HoldBack implements Part {
    * Pulls the missing writes, with exponential backoff. Their author has them, but its link may be
    * bad, so attempts alternate between the author and other peers.
    */
-  #requestPull(queue: Queue, mono: number): void {
-    this.#host.pull(queue.pulls % 2 === 0 ? queue.author : undefined)
+  #requestPull(queue: ActorQueue, mono: number): void {
+    this.#host.pullMissingWrites(queue.pulls % 2 === 0 ? queue.author : undefined)
     const { gapDelay } = this.#host.settings.repair
     queue.pullAt = mono + Math.min(gapDelay * 2 ** ++queue.pulls, PULL_RETRY_MS_MAX)
   }
 
-  #abandonQueue(actor: ActorId, queue: Queue): void {
+  #abandonQueue(actor: ActorId, queue: ActorQueue): void {
     const writes = queue.hidden.size
     this.#closeQueue(actor, queue)
     if (writes === 0) return
@@ -410,11 +422,11 @@ export class HoldBack implements Part {
   }
 }
 
-function hasAllDeltas({ span, deltas }: HeldWrite): boolean {
+function hasAllDeltas({ span, deltas }: HeldBackWrite): boolean {
   return deltas.size === span.last - span.first + 1
 }
 
-function deltasInOrder({ span, deltas }: HeldWrite): Delta[] {
+function deltasInOrder({ span, deltas }: HeldBackWrite): Delta[] {
   return Array.from({ length: deltas.size }, (_, at) => deltas.get(span.first + at)!)
 }
 
@@ -428,9 +440,9 @@ function isNextInOrder(
   deltas: readonly Delta[],
 ): boolean {
   const { dot, follows } = deltas[0]!
-  if (watermarks.of(dot.actor).applied !== first - 1) return false
-  if (follows !== undefined && !watermarks.isDependencyMet(follows)) return false
+  if (watermarks.forActor(dot.actor).applied !== first - 1) return false
+  if (follows !== undefined && !watermarks.mayApplyWriteAfter(follows)) return false
   const isReady = (gone: Dot): boolean =>
-    gone.actor === dot.actor || watermarks.isDependencyMet(gone)
+    gone.actor === dot.actor || watermarks.mayApplyWriteAfter(gone)
   return deltas.every(({ supersedes }) => supersedes.every(isReady))
 }

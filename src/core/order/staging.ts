@@ -2,7 +2,7 @@
  * Memory accounting for changes that have arrived but cannot be applied yet: writes in the
  * hold-back queue, and chunks of atomic pulls.
  */
-import type { MemoryBound } from '../map/memory-bound.ts'
+import type { MemoryLimiter } from '../map/memory-limiter.ts'
 import { ATOMIC } from '../anti-entropy/sizes.ts'
 import type { RepairSizes } from '../anti-entropy/sizes.ts'
 
@@ -14,13 +14,13 @@ import type { RepairSizes } from '../anti-entropy/sizes.ts'
 const SHARE_MIN = 1 / 4
 const SHARE_MAX = 2
 
-export class Staging {
-  readonly #memory: MemoryBound
+export class StagingMemory {
+  readonly #memory: MemoryLimiter
   readonly #pullBytesMax: number
   /** The estimated memory of all staged changes. */
   bytes = 0
 
-  constructor(memory: MemoryBound, { atomic = ATOMIC }: RepairSizes) {
+  constructor(memory: MemoryLimiter, { atomic = ATOMIC }: RepairSizes) {
     this.#pullBytesMax = atomic.bytes
     this.#memory = memory
   }
@@ -31,7 +31,11 @@ export class Staging {
    * may fill that map.
    */
   get bytesMax(): number {
-    const { isConfined, bufferBytes, logBytes } = this.#memory
+    const {
+      hasHardLimits: isConfined,
+      bufferBytesMax: bufferBytes,
+      logBytesMax: logBytes,
+    } = this.#memory
     const wanted = isConfined ? bufferBytes : Math.max(logBytes, SHARE_MIN * this.#pullBytesMax)
     return Math.min(wanted, SHARE_MAX * this.#pullBytesMax)
   }

@@ -15,7 +15,7 @@
 import type { ActorId } from '../dots/bytes.ts'
 import { decodeContext, encodeContext, groupRangesByActor } from '../dots/codec.ts'
 import type { DotRange } from '../dots/codec.ts'
-import type { ContextPart } from '../dots/context.ts'
+import type { DotsByActor } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Range } from '../dots/intervals.ts'
 import type { Replica } from '../map/replica.ts'
@@ -24,11 +24,11 @@ import { Superseded } from '../wire/messages.ts'
 /** The limit of intervals in one response: a few hundred kilobytes. */
 const INTERVALS_MAX = 65_536
 
-export function encodeLogEntry(by: ContextPart, dots: ContextPart): Uint8Array {
+export function encodeLogEntry(by: DotsByActor, dots: DotsByActor): Uint8Array {
   return Superseded.encode({ by: encodeContext(by), dots: encodeContext(dots) })
 }
 
-function decodeLogEntry(bytes: Uint8Array): { by: ContextPart; dots: ContextPart } | undefined {
+function decodeLogEntry(bytes: Uint8Array): { by: DotsByActor; dots: DotsByActor } | undefined {
   try {
     const wire = Superseded.decode(bytes)
     const [by, dots] = [decodeContext(wire.by), decodeContext(wire.dots)]
@@ -45,10 +45,10 @@ function decodeLogEntry(bytes: Uint8Array): { by: ContextPart; dots: ContextPart
 export function findSupersededDots(
   replica: Replica,
   mutations: ReadonlyMap<ActorId, Range>,
-): ContextPart | undefined {
+): DotsByActor | undefined {
   const missing = new Map(mutations)
   const found: DotRange[] = []
-  for (const bytes of replica.changes.supersededLatestFirst()) {
+  for (const bytes of replica.changes.supersededDotsNewestFirst()) {
     if (missing.size === 0) break
     const entry = bytes && decodeLogEntry(bytes)
     if (entry === undefined) return undefined
@@ -57,7 +57,7 @@ export function findSupersededDots(
       const range = missing.get(actor)
       if (range === undefined) continue
       // The log has a gap: mutations after this entry were applied without being logged.
-      if (intervals.head(logged) < range.to) return undefined
+      if (intervals.maxCounter(logged) < range.to) return undefined
       isNeeded = true
       if (logged[0]! <= range.from) missing.delete(actor)
       else missing.set(actor, { from: range.from, to: logged[0]! - 1 })
@@ -77,7 +77,7 @@ export function findSupersededDots(
  * bypass the mass-deletion guard (R13 removal-guard), so this check keeps a corrupt log entry from
  * removing live items.
  */
-function areAllRemoved(replica: Replica, dots: ContextPart): boolean {
+function areAllRemoved(replica: Replica, dots: DotsByActor): boolean {
   const isSeen = [...dots].every(
     ([actor, set]) => intervals.subtract(set, replica.context.get(actor)).length === 0,
   )

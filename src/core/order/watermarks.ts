@@ -17,7 +17,7 @@
  */
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
-import type { ContextView } from '../dots/context.ts'
+import type { CausalContextView } from '../dots/context.ts'
 import { ACTOR_BYTES, peerHashOfActor } from '../dots/dot.ts'
 import type { Dot } from '../dots/dot.ts'
 import * as intervals from '../dots/intervals.ts'
@@ -30,14 +30,14 @@ export interface WriteSpan {
   last: number
 }
 
-export interface Mark {
+export interface ActorWatermarks {
   /** The counter up to which all of the actor's writes are fully applied. */
   applied: number
   /** The highest counter whose mutation may be visible, even if earlier ones are missing. */
   exposed: number
 }
 
-export type Marks = ReadonlyMap<ActorId, Mark>
+export type WatermarksByActor = ReadonlyMap<ActorId, ActorWatermarks>
 
 /**
  * The maximum number of actors that need explicit watermarks, because the causal context does not
@@ -45,13 +45,13 @@ export type Marks = ReadonlyMap<ActorId, Mark>
  * each. A replica that would need more discards them all, and guarantees no write order until it
  * has caught up with a peer.
  */
-export const MARKS_MAX = 256
-export const NO_MARKS: Marks = new Map()
+export const WATERMARK_ENTRIES_MAX = 256
+export const NO_WATERMARKS: WatermarksByActor = new Map()
 
-export type OrderVerdict = 'kept' | 'catching-up' | 'off'
+export type OrderGuarantee = 'kept' | 'catching-up' | 'off'
 
-export interface OrderState {
-  marks: Marks
+export interface WatermarkState {
+  marks: WatermarksByActor
   /** Whether the replica knows, for every actor, how far its writes are applied in order. */
   isVerified: boolean
   /**
@@ -63,43 +63,52 @@ export interface OrderState {
   lastRun: ActorId | undefined
 }
 
-export class Watermarks {
-  readonly #context: ContextView
-  #state: OrderState = { marks: NO_MARKS, isVerified: false, isDamaged: false, lastRun: undefined }
-  #outOfOrder: ActorId[] = []
+export class WriteOrderWatermarks {
+  readonly #context: CausalContextView
+  #state: WatermarkState = {
+    marks: NO_WATERMARKS,
+    isVerified: false,
+    isDamaged: false,
+    lastRun: undefined,
+  }
+  #outOfOrderActors: ActorId[] = []
   /** Whether the store has the current watermarks. */
-  isStored = false
+  isPersisted = false
   /**
    * Whether write ordering is off, because a reachable member runs a release that does not support
    * it (O11 off-with-old-members).
    */
-  isOff = false
+  isOrderingOff = false
 
-  constructor(context: ContextView) {
+  constructor(context: CausalContextView) {
     this.#context = context
   }
 
-  get state(): OrderState {
+  get state(): WatermarkState {
     return this.#state
   }
 
   /** The actors of which a write may be visible although an earlier one is not fully applied. */
-  get outOfOrder(): readonly ActorId[] {
-    return this.#outOfOrder
+  get outOfOrderActors(): readonly ActorId[] {
+    return this.#outOfOrderActors
   }
 
   /** Whether clients see every write atomically, and the writes of each daemon in order. */
-  get isKept(): boolean {
-    return !this.isOff && this.#state.isVerified && this.#outOfOrder.length === 0
+  get isOrderGuaranteed(): boolean {
+    return !this.isOrderingOff && this.#state.isVerified && this.#outOfOrderActors.length === 0
   }
 
   /** Whether write order is guaranteed (`kept`), being restored (`catching-up`), or disabled. */
-  get verdict(): OrderVerdict {
-    return this.isKept ? 'kept' : this.isOff ? 'off' : 'catching-up'
+  get verdict(): OrderGuarantee {
+    return this.isOrderGuaranteed ? 'kept' : this.isOrderingOff ? 'off' : 'catching-up'
   }
 
-  of(actor: ActorId): Mark {
-    return watermarkOrDefault(this.#state.marks, actor, intervals.head(this.#context.get(actor)))
+  forActor(actor: ActorId): ActorWatermarks {
+    return watermarkOrDefault(
+      this.#state.marks,
+      actor,
+      intervals.maxCounter(this.#context.get(actor)),
+    )
   }
 
   /**
@@ -108,31 +117,33 @@ export class Watermarks {
    */
   covers({ actor, counter }: Dot): boolean {
     const { isVerified, lastRun = '' } = this.#state
-    if (!isVerified && !this.isOff && peerHashOfActor(actor) !== peerHashOfActor(lastRun))
+    if (!isVerified && !this.isOrderingOff && peerHashOfActor(actor) !== peerHashOfActor(lastRun))
       return false
-    if (this.of(actor).applied < counter || !this.#context.covers(actor, counter)) return false
-    return this.#outOfOrder.every(
+    if (this.forActor(actor).applied < counter || !this.#context.covers(actor, counter))
+      return false
+    return this.#outOfOrderActors.every(
       (run) => run === actor || peerHashOfActor(run) !== peerHashOfActor(actor),
     )
   }
 
   /** The last dot of this daemon; undefined if it has never written. */
   get lastDot(): Dot | undefined {
-    return lastDotOf(this.#state.lastRun, (actor) => intervals.head(this.#context.get(actor)))
+    return lastDotOf(this.#state.lastRun, (actor) => intervals.maxCounter(this.#context.get(actor)))
   }
 
   /** Replaces the state. Only `PendingWatermarks` and the loading of the store call this. */
-  set(state: OrderState): void {
+  setState(state: WatermarkState): void {
     this.#state = state
-    this.#outOfOrder = []
-    for (const [actor, mark] of state.marks) if (!isInOrder(mark)) this.#outOfOrder.push(actor)
+    this.#outOfOrderActors = []
+    for (const [actor, mark] of state.marks)
+      if (!isActorInOrder(mark)) this.#outOfOrderActors.push(actor)
   }
 
   /**
    * Loads the watermarks from their record in the store. The causal context must be loaded first.
    * If the record is malformed, the watermarks stay unknown, and write order is not guaranteed.
    */
-  load(bytes: Uint8Array): void {
+  loadFromStore(bytes: Uint8Array): void {
     let record: OrderRecord
     try {
       record = OrderRecord.decode(bytes)
@@ -144,77 +155,84 @@ export class Watermarks {
     // The stored watermarks are not rewritten for every new dot, so the causal context may have a
     // higher counter than the stored `exposed`.
     for (const [actor, mark] of stored) {
-      mark.exposed = Math.max(mark.exposed, intervals.head(this.#context.get(actor)))
+      mark.exposed = Math.max(mark.exposed, intervals.maxCounter(this.#context.get(actor)))
     }
     const lastRun = record.lastRun?.length === ACTOR_BYTES ? toBinary(record.lastRun) : undefined
     const { isVerified = false, isDamaged } = record
-    this.set({ marks: stored, isVerified, isDamaged, lastRun })
+    this.setState({ marks: stored, isVerified, isDamaged, lastRun })
   }
 
   /**
    * Initializes the watermarks at startup. The stored ones are valid only if the latest commit was
    * made by a release that maintains them. Otherwise they are discarded.
    */
-  begin(isCurrent: boolean): void {
+  initializeAtStartup(areStoredValid: boolean): void {
     const isEmpty = this.#context.dots === 0
-    if (isEmpty || !isCurrent) this.set({ ...this.#state, marks: NO_MARKS, isVerified: isEmpty })
-    this.isStored = false
-    this.isOff = false
+    if (isEmpty || !areStoredValid)
+      this.setState({ ...this.#state, marks: NO_WATERMARKS, isVerified: isEmpty })
+    this.isPersisted = false
+    this.isOrderingOff = false
   }
 }
 
 /** The greatest dot of an actor; undefined if there is no actor, or it has no dot. */
 export function lastDotOf(
   actor: ActorId | undefined,
-  headOf: (actor: ActorId) => number,
+  maxCounterOf: (actor: ActorId) => number,
 ): Dot | undefined {
-  const counter = actor === undefined ? 0 : headOf(actor)
+  const counter = actor === undefined ? 0 : maxCounterOf(actor)
   return actor === undefined || counter === 0 ? undefined : { actor, counter }
 }
 
-export function isInOrder({ applied, exposed }: Mark): boolean {
+export function isActorInOrder({ applied, exposed }: ActorWatermarks): boolean {
   return applied >= exposed
 }
 
 /** The watermarks of an actor whose highest counter in the causal context is `maxCounter`. */
-export function watermarkOrDefault(marks: Marks, actor: ActorId, head: number): Mark {
-  return marks.get(actor) ?? { applied: head, exposed: head }
+export function watermarkOrDefault(
+  marks: WatermarksByActor,
+  actor: ActorId,
+  maxCounter: number,
+): ActorWatermarks {
+  return marks.get(actor) ?? { applied: maxCounter, exposed: maxCounter }
 }
 
 /**
  * Guesses the watermarks when no peer can verify them: each actor counts as applied up to its first
  * gap.
  */
-export function guessWatermarks(context: ContextView): Marks {
-  const marks = new Map<ActorId, Mark>()
+export function guessWatermarks(context: CausalContextView): WatermarksByActor {
+  const marks = new Map<ActorId, ActorWatermarks>()
   for (const [actor, seen] of context) {
     const [missing] = intervals.gaps(seen)
     // Stay well below `WATERMARK_ENTRIES_MAX`, above which all entries would be discarded again.
-    if (missing === undefined || marks.size >= MARKS_MAX / 2) continue
-    marks.set(actor, { applied: missing - 1, exposed: intervals.head(seen) })
+    if (missing === undefined || marks.size >= WATERMARK_ENTRIES_MAX / 2) continue
+    marks.set(actor, { applied: missing - 1, exposed: intervals.maxCounter(seen) })
   }
   return marks
 }
 
-export function encodeOrderState({ marks, lastRun, ...flags }: OrderState): Uint8Array {
+export function encodeWatermarkState({ marks, lastRun, ...flags }: WatermarkState): Uint8Array {
   const run = lastRun === undefined ? {} : { lastRun: fromBinary(lastRun) }
   return OrderRecord.encode({ marks: encodeWatermarks(marks), ...flags, ...run })
 }
 
-export function encodeWatermarks(marks: Marks): WireMark[] {
+export function encodeWatermarks(marks: WatermarksByActor): WireMark[] {
   return Array.from(marks, ([actor, mark]) => ({ actor: fromBinary(actor), ...mark }))
 }
 
 /** Returns undefined if an actor id or a counter is malformed. */
-export function decodeWatermarks(wire: readonly WireMark[]): Map<ActorId, Mark> | undefined {
-  const marks = new Map<ActorId, Mark>()
+export function decodeWatermarks(
+  wire: readonly WireMark[],
+): Map<ActorId, ActorWatermarks> | undefined {
+  const marks = new Map<ActorId, ActorWatermarks>()
   for (const { actor, applied, exposed } of wire) {
-    if (actor.length !== ACTOR_BYTES || ![applied, exposed].every(isValidCount)) return undefined
+    if (actor.length !== ACTOR_BYTES || ![applied, exposed].every(isValidCounter)) return undefined
     marks.set(toBinary(actor), { applied, exposed })
   }
   return marks
 }
 
-function isValidCount(count: number): boolean {
-  return Number.isSafeInteger(count) && count >= 0
+function isValidCounter(counter: number): boolean {
+  return Number.isSafeInteger(counter) && counter >= 0
 }

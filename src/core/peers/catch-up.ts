@@ -11,29 +11,29 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { evictOldest } from '../evict-oldest.ts'
-import type { Context } from '../dots/context.ts'
-import { PERSISTENT_MS } from './peer.ts'
+import type { CausalContext } from '../dots/context.ts'
+import { PERSISTENT_DIFFERENCE_MS } from './peer.ts'
 import type { Peer } from './peer.ts'
 
 /** The limit of remembered disconnected peers. The oldest are evicted first. */
 const DISCONNECTED_MAX = 64
 
-export class CatchUp {
+export class CatchUpTracker {
   readonly #peers: ReadonlyMap<string, Peer>
   /**
    * Monotonic time when this daemon started. Undefined if its store then had no removals that were
    * learnt only from a peer, because a restart is harmless without them.
    */
-  readonly #beganAt: number | undefined
+  readonly #restartedAt: number | undefined
   readonly #disconnected = new Set<Peer>()
 
-  constructor(peers: ReadonlyMap<string, Peer>, beganAt: number | undefined) {
+  constructor(peers: ReadonlyMap<string, Peer>, restartedAt: number | undefined) {
     this.#peers = peers
-    this.#beganAt = beganAt
+    this.#restartedAt = restartedAt
   }
 
-  onPeerLeft(peer: Peer, context: Context): void {
-    if (!peer.hasMore(context)) return
+  onPeerDisconnected(peer: Peer, context: CausalContext): void {
+    if (!peer.mayHaveUnpulledDots(context)) return
     // Remember only the latest disconnect of an untrusted leaf daemon. Otherwise the leaf could
     // fill this daemon's memory with sets of missing dots by reconnecting (N4 map-isolation).
     for (const one of this.#disconnected)
@@ -46,17 +46,18 @@ export class CatchUp {
    * Whether an overwrite may have arrived only in part: the old value is known to be removed, but
    * the new value is still missing here.
    */
-  mayLackSupersedingWrites(context: Context, mono: number): boolean {
-    const hasJustBegun = this.#beganAt !== undefined && mono - this.#beganAt <= PERSISTENT_MS
-    return hasJustBegun || this.isInProgress(context, mono)
+  mayLackReplacementValues(context: CausalContext, mono: number): boolean {
+    const hasJustRestarted =
+      this.#restartedAt !== undefined && mono - this.#restartedAt <= PERSISTENT_DIFFERENCE_MS
+    return hasJustRestarted || this.isCatchingUp(context, mono)
   }
 
   /** @param mono monotonic milliseconds */
-  isInProgress(context: Context, mono: number): boolean {
+  isCatchingUp(context: CausalContext, mono: number): boolean {
     for (const peer of this.#disconnected) {
-      if (peer.isAhead(context, mono)) return true
+      if (peer.shouldWaitForMissingDots(context, mono)) return true
       this.#disconnected.delete(peer)
     }
-    return [...this.#peers.values()].some((peer) => peer.isAhead(context, mono))
+    return [...this.#peers.values()].some((peer) => peer.shouldWaitForMissingDots(context, mono))
   }
 }

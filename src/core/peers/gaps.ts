@@ -4,16 +4,16 @@
  * with exponential backoff. If every linked peer has the same gap, the dot is lost rather than
  * late: only its writer's disk had it.
  */
-import { backoff } from '../backoff.ts'
+import { backoffMs } from '../backoff.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { intervalsOfActor } from '../dots/context.ts'
-import type { Context, ContextPart } from '../dots/context.ts'
+import type { CausalContext, DotsByActor } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 
 const RETRY_MAX_MS = 60_000
 
-export function findContextGaps(context: Context): ContextPart {
+export function findContextGaps(context: CausalContext): DotsByActor {
   const gaps = new Map<ActorId, Intervals>()
   for (const [actor, seen] of context.gapCount === 0 ? [] : context) {
     if (seen.length > 2 || seen[0] !== 1) gaps.set(actor, intervals.gaps(seen))
@@ -26,13 +26,13 @@ export function findContextGaps(context: Context): ContextPart {
  * `offered`: the missing dots that the peer offered in that session.
  */
 export interface GapReport {
-  gaps: ContextPart
-  offered: ContextPart
+  gaps: DotsByActor
+  offered: DotsByActor
 }
 
 /** Counts the dots in gaps that were requested from every linked peer, and that none has. */
 export function countLostDots(
-  context: Context,
+  context: CausalContext,
   reports: readonly (GapReport | undefined)[],
 ): number {
   if (reports.length === 0 || !reports.every((report) => report !== undefined)) return 0
@@ -52,44 +52,44 @@ export function countLostDots(
 }
 
 /** Decides when to pull the dots that are missing in gaps of the causal context. */
-export class GapTracker {
-  readonly #context: Context
-  readonly #delay: number
+export class GapPullTimer {
+  readonly #context: CausalContext
+  readonly #delayMs: number
   /** The number of gaps at the last check. */
-  #count = 0
-  #askAt = Infinity
-  #tries = 0
+  #gapCount = 0
+  #requestAt = Infinity
+  #attemptCount = 0
 
-  constructor(context: Context, delay: number) {
+  constructor(context: CausalContext, delayMs: number) {
     this.#context = context
-    this.#delay = delay
+    this.#delayMs = delayMs
   }
 
   /** Whether it is time to request the missing dots from a peer. */
   isRequestDue(mono: number): boolean {
     this.#refreshGaps(mono)
-    return mono >= this.#askAt
+    return mono >= this.#requestAt
   }
 
   nextWakeupAt(mono: number): number {
     this.#refreshGaps(mono)
-    return this.#askAt
+    return this.#requestAt
   }
 
   recordRequest(mono: number): void {
-    this.#tries++
-    this.#askAt = mono + backoff(this.#delay, this.#tries, RETRY_MAX_MS)
+    this.#attemptCount++
+    this.#requestAt = mono + backoffMs(this.#delayMs, this.#attemptCount, RETRY_MAX_MS)
   }
 
   #refreshGaps(mono: number): void {
     const count = this.#context.gapCount
-    if (count === this.#count) return
-    if (count > this.#count) {
-      this.#tries = 0
+    if (count === this.#gapCount) return
+    if (count > this.#gapCount) {
+      this.#attemptCount = 0
       // A new gap never postpones a request that is already scheduled.
-      this.#askAt = Math.min(this.#askAt, mono + this.#delay)
+      this.#requestAt = Math.min(this.#requestAt, mono + this.#delayMs)
     }
-    this.#count = count
-    if (count === 0) this.#askAt = Infinity
+    this.#gapCount = count
+    if (count === 0) this.#requestAt = Infinity
   }
 }

@@ -10,16 +10,16 @@
  */
 import { toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
-import { INTERVAL_BYTES, OPEN_ACTOR_BYTES } from '../dots/context.ts'
-import { countChunkKeys } from '../anti-entropy/pull/lone-items.ts'
+import { INTERVAL_BYTES, ACTOR_ENTRY_BYTES } from '../dots/context.ts'
+import { countChunkKeys } from '../anti-entropy/pull/single-value-keys.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Delta } from '../map/delta.ts'
-import { ENVELOPE_BYTES_MAX } from '../map/item.ts'
+import { ENCODED_ITEM_BYTES_MAX } from '../map/item.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
 import { isForInitiator } from '../wire/link.ts'
 import type { LinkMessage, LinkType } from '../wire/link.ts'
-import type { Work } from '../work.ts'
+import type { CommitWork } from '../work.ts'
 import type { Peer } from './peer.ts'
 
 /**
@@ -43,7 +43,7 @@ const MESSAGE_OVERHEAD_BYTES = 256
  * How far a leaf's data may exceed a size limit, to allow for data in flight. Twice the default
  * flow-control window, `repair.windowBytes`.
  */
-const WINDOW_BYTES = 2 * 1024 * 1024
+const IN_FLIGHT_SLACK_BYTES = 2 * 1024 * 1024
 /** An encoded range is three numbers of at least one byte each. */
 const RANGE_BYTES_MIN = 3
 
@@ -52,42 +52,53 @@ export interface LeafGuardHost {
   now(): Now
   emit(effect: CoreEffect): void
   count(name: string, by: number): void
-  submit(work: Work): void
+  submit(work: CommitWork): void
   /** Whether the commit queue is idle. */
   isIdle(): boolean
 }
 
-export class LeafGuard {
+export class LeafMessageGuard {
   readonly #host: LeafGuardHost
   /**
    * By leaf id, the bytes of received messages that may not be committed yet. The count survives a
    * reconnect.
    */
-  readonly #waiting = new Map<string, number>()
+  readonly #uncommittedBytes = new Map<string, number>()
   /** Per session, the bytes received and the worst-case growth of the causal context. */
-  readonly #sessions = new WeakMap<object, { bytes: number; growth: number }>()
+  readonly #sessionCosts = new WeakMap<object, { bytes: number; growth: number }>()
 
   constructor(host: LeafGuardHost) {
     this.#host = host
   }
 
   /** Checks the size limits before decoding. Returns the reason to close the link, if any. */
-  objection(leaf: Peer, bytes: number): string | undefined {
-    const largest = Math.min(this.#host.replica.memory.bufferBytes, ENVELOPE_BYTES_MAX)
-    if (bytes > largest + WINDOW_BYTES) return 'a message that is larger than its map'
-    const waiting = this.#waiting.get(leaf.id) ?? 0
-    return waiting > largest + WINDOW_BYTES ? 'more messages than the disk can store' : undefined
+  findSizeViolation(leaf: Peer, messageBytes: number): string | undefined {
+    const largest = Math.min(this.#host.replica.memory.bufferBytesMax, ENCODED_ITEM_BYTES_MAX)
+    if (messageBytes > largest + IN_FLIGHT_SLACK_BYTES)
+      return 'a message that is larger than its map'
+    const uncommittedBytes = this.#uncommittedBytes.get(leaf.id) ?? 0
+    return uncommittedBytes > largest + IN_FLIGHT_SLACK_BYTES
+      ? 'more messages than the disk can store'
+      : undefined
   }
 
   /**
    * Calls `handle` unless the message exceeds a limit. Returns false if the excess is a protocol
    * violation, for which the link must be closed.
    */
-  pass(leaf: Peer, message: LinkMessage, bytes: number, handle: () => void): boolean {
+  handleIfWithinLimits(
+    leaf: Peer,
+    message: LinkMessage,
+    bytes: number,
+    handle: () => void,
+  ): boolean {
     if (bytes > CONTROL_BYTES_MAX && !ANTI_ENTROPY_TYPES.has(message.type)) return false
     if (countKeys(message) > KEYS_MAX) return false
-    const cost = { bytes: bytes + MESSAGE_OVERHEAD_BYTES, growth: this.#estimateGrowth(message) }
-    if (!this.#enforceSessionLimit(leaf, message, cost)) return true
+    const cost = {
+      bytes: bytes + MESSAGE_OVERHEAD_BYTES,
+      growth: this.#maxContextGrowthBytes(message),
+    }
+    if (!this.#tryChargeSessionBytes(leaf, message, cost)) return true
     handle()
     if (!this.#host.isIdle()) this.#reserveBytesUntilCommit(leaf.id, cost.bytes + cost.growth)
     return true
@@ -97,13 +108,13 @@ export class LeafGuard {
    * The worst-case growth of the causal context from a gossip payload, in bytes. Undefined if the
    * context has no room for it.
    */
-  estimateGossipGrowth(author: string, deltas: readonly Delta[]): number | undefined {
+  estimateContextGrowth(author: string, deltas: readonly Delta[]): number | undefined {
     const { context } = this.#host.replica
     const dots = deltas.flatMap(({ dot, supersedes }) => [dot, ...supersedes])
     const unseen = dots.filter(({ actor, counter }) => !context.covers(actor, counter))
     const growth =
       INTERVAL_BYTES * unseen.length + this.#bytesOfNewActors(unseen.map((dot) => dot.actor))
-    if (this.#hasRoom(author, growth)) return growth
+    if (this.#hasRoomInContext(author, growth)) return growth
     this.#host.count('gossipDropped', deltas.length)
     return undefined
   }
@@ -112,7 +123,7 @@ export class LeafGuard {
    * Adds a message's cost to its session's total. If the total exceeds what the map can hold,
    * aborts the session and returns false, because a session buffers keys and chunks in memory.
    */
-  #enforceSessionLimit(
+  #tryChargeSessionBytes(
     leaf: Peer,
     message: LinkMessage,
     cost: { bytes: number; growth: number },
@@ -120,27 +131,27 @@ export class LeafGuard {
     const { session } = leaf
     if (session === undefined || !isForInitiator(message) || message.body.session !== session.id)
       return true
-    const { bytes = 0, growth = 0 } = this.#sessions.get(session) ?? {}
+    const { bytes = 0, growth = 0 } = this.#sessionCosts.get(session) ?? {}
     const sum = { bytes: bytes + cost.bytes, growth: growth + cost.growth }
-    this.#sessions.set(session, sum)
-    const isWithin = sum.bytes <= this.#host.replica.memory.bufferBytes + WINDOW_BYTES
-    if (isWithin && (cost.growth === 0 || this.#hasRoom(leaf.id, sum.growth))) return true
+    this.#sessionCosts.set(session, sum)
+    const isWithin = sum.bytes <= this.#host.replica.memory.bufferBytesMax + IN_FLIGHT_SLACK_BYTES
+    if (isWithin && (cost.growth === 0 || this.#hasRoomInContext(leaf.id, sum.growth))) return true
     session.fail('it brings more than the map can hold', this.#host.now())
     return false
   }
 
-  #hasRoom(leaf: string, growth: number): boolean {
+  #hasRoomInContext(leafId: string, growthBytes: number): boolean {
     const { context, memory } = this.#host.replica
-    if (context.bytes + growth <= memory.bufferBytes) return true
+    if (context.bytes + growthBytes <= memory.bufferBytesMax) return true
     const message =
       'changes of a leaf were refused, because the list of all changes that this map has seen would outgrow the size of the map. Give the map a larger size, or remove the leaf'
-    const fields = { code: 'MEMORY_FULL', peer: leaf, actors: context.actors }
+    const fields = { code: 'MEMORY_FULL', peer: leafId, actors: context.actors }
     this.#host.emit({ type: 'log', level: 'warn', message, fields })
     return false
   }
 
   /** The worst-case growth of the causal context from a message. Each item may add a new actor. */
-  #estimateGrowth({ type, body }: LinkMessage): number {
+  #maxContextGrowthBytes({ type, body }: LinkMessage): number {
     if (type !== 'chunk' && type !== 'resolved') return 0
     let items = type === 'chunk' ? countChunkKeys(body) - body.keys.length : 0
     for (const key of body.keys) items += key.items.length
@@ -149,21 +160,21 @@ export class LeafGuard {
     // context, so the hole can split an interval in two.
     const splits = body.keys.reduce((sum, { held }) => sum + (held?.length ?? 0) / 2, 0)
     const intervals = items + ranges + splits
-    const actors = OPEN_ACTOR_BYTES * items + this.#bytesOfNewActors(body.actors.map(toBinary))
+    const actors = ACTOR_ENTRY_BYTES * items + this.#bytesOfNewActors(body.actors.map(toBinary))
     return Math.ceil(INTERVAL_BYTES * intervals + actors)
   }
 
   #bytesOfNewActors(actors: readonly ActorId[]): number {
     const { context } = this.#host.replica
     const unknown = [...new Set(actors)].filter((actor) => context.get(actor).length === 0)
-    return OPEN_ACTOR_BYTES * unknown.length
+    return ACTOR_ENTRY_BYTES * unknown.length
   }
 
-  #reserveBytesUntilCommit(leaf: string, bytes: number): void {
+  #reserveBytesUntilCommit(leafId: string, bytes: number): void {
     const add = (by: number): void => {
-      const waiting = (this.#waiting.get(leaf) ?? 0) + by
-      if (waiting > 0) this.#waiting.set(leaf, waiting)
-      else this.#waiting.delete(leaf)
+      const total = (this.#uncommittedBytes.get(leafId) ?? 0) + by
+      if (total > 0) this.#uncommittedBytes.set(leafId, total)
+      else this.#uncommittedBytes.delete(leafId)
     }
     add(bytes)
     this.#host.submit({ bytes: 0, needsSync: false, run: () => undefined, done: () => add(-bytes) })

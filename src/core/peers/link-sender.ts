@@ -5,12 +5,12 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { CoreEffect } from '../events.ts'
-import type { Unsynced } from '../unsynced.ts'
-import { encodeLink } from '../wire/link.ts'
+import type { UnsyncedCommits } from '../unsynced-commits.ts'
+import { encodeLinkMessage } from '../wire/link.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 
 /** Message types that need not wait for an fsync, because they reveal no state of the map. */
-const SENT_AT_ONCE: ReadonlySet<LinkType> = new Set([
+const TYPES_WITHOUT_FSYNC: ReadonlySet<LinkType> = new Set([
   'hello',
   'refused',
   'neighbours',
@@ -20,15 +20,15 @@ const SENT_AT_ONCE: ReadonlySet<LinkType> = new Set([
   'coverAnswer',
 ])
 /** The limit of messages per peer that wait for an fsync. Only a stalled disk reaches it. */
-const UNSENT_MAX = 4096
+const BUFFERED_MESSAGES_MAX = 4096
 
 export class LinkSender {
-  readonly #unsynced: Unsynced
+  readonly #unsynced: UnsyncedCommits
   readonly #emit: (effect: CoreEffect) => void
   /** The buffered messages, by peer id. */
-  readonly #unsent = new Map<string, CoreEffect[]>()
+  readonly #bufferedByPeer = new Map<string, CoreEffect[]>()
 
-  constructor(unsynced: Unsynced, emit: (effect: CoreEffect) => void) {
+  constructor(unsynced: UnsyncedCommits, emit: (effect: CoreEffect) => void) {
     this.#unsynced = unsynced
     this.#emit = emit
   }
@@ -39,32 +39,32 @@ export class LinkSender {
     type: T,
     body: LinkBodies[T],
   ): number => {
-    const bytes = encodeLink(type, body)
+    const bytes = encodeLinkMessage(type, body)
     const lane = type === 'chunk' || type === 'pullEnd' || type === 'pullOpen' ? 'bulk' : 'control'
     const effect: CoreEffect = { type: 'send', peer: peer.id, lane, bytes }
     const unsynced = this.#unsynced
-    if (unsynced.hasUnsyncedCommits && !SENT_AT_ONCE.has(type)) {
-      const unsent = this.#unsent.get(peer.id) ?? []
-      this.#unsent.set(peer.id, unsent)
+    if (unsynced.hasUnsyncedCommits && !TYPES_WITHOUT_FSYNC.has(type)) {
+      const unsent = this.#bufferedByPeer.get(peer.id) ?? []
+      this.#bufferedByPeer.set(peer.id, unsent)
       unsent.push(effect)
-      unsynced.requestSync()
+      unsynced.requestFsync()
     } else this.#emit(effect)
     return bytes.length
   }
 
   /** Flushes the buffered messages if every commit has been fsynced. */
-  flushIfSynced(): void {
-    if (this.#unsynced.hasUnsyncedCommits || this.#unsent.size === 0) return
-    for (const effects of this.#unsent.values()) effects.forEach((one) => this.#emit(one))
-    this.#unsent.clear()
+  flushIfFsynced(): void {
+    if (this.#unsynced.hasUnsyncedCommits || this.#bufferedByPeer.size === 0) return
+    for (const effects of this.#bufferedByPeer.values()) effects.forEach((one) => this.#emit(one))
+    this.#bufferedByPeer.clear()
   }
 
-  isOverLimit(id: string): boolean {
-    return (this.#unsent.get(id)?.length ?? 0) > UNSENT_MAX
+  isSendBufferFull(peerId: string): boolean {
+    return (this.#bufferedByPeer.get(peerId)?.length ?? 0) > BUFFERED_MESSAGES_MAX
   }
 
   /** Drops the buffered messages of a closed link. */
-  discard(id: string): void {
-    this.#unsent.delete(id)
+  discardBuffered(peerId: string): void {
+    this.#bufferedByPeer.delete(peerId)
   }
 }

@@ -13,7 +13,7 @@
  * (N2 map-channels).
  */
 import { fromBinary, toBinary } from '../dots/bytes.ts'
-import type { Dispatched, Part } from '../life-cycle.ts'
+import type { DispatchOutcome, Component } from '../life-cycle.ts'
 import type { Now } from '../now.ts'
 import type { MapPolicy } from '../policy.ts'
 import type { LinkBodies, LinkMessage } from '../wire/link.ts'
@@ -32,7 +32,7 @@ interface NeighbourHost {
   send(peer: Peer, type: 'neighbours', body: LinkBodies['neighbours']): void
 }
 
-export class NeighbourTracker implements Part {
+export class NeighbourTracker implements Component {
   readonly #host: NeighbourHost
   /** Monotonic time when the links are announced to the neighbours. */
   #announceAt = Infinity
@@ -71,7 +71,7 @@ export class NeighbourTracker implements Part {
   }
 
   /** Records a peer's announcement. */
-  onMessage(peer: Peer, { type, body }: LinkMessage): Dispatched {
+  onMessage(peer: Peer, { type, body }: LinkMessage): DispatchOutcome {
     if (type !== 'neighbours') return 'unknown'
     if (peer.isLeaf) return 'done'
     const { nonces } = body
@@ -83,7 +83,7 @@ export class NeighbourTracker implements Part {
     for (let at = 0; at < text.length; at += NONCE_BYTES) {
       neighbours.add(text.slice(at, at + NONCE_BYTES))
     }
-    peer.neighbours = neighbours
+    peer.neighbourNonces = neighbours
     return 'done'
   }
 
@@ -94,7 +94,7 @@ export class NeighbourTracker implements Part {
     if (publisher === undefined) return true
     for (const peer of this.#host.peers.values()) {
       if (peer === publisher || peer.isLeaf) continue
-      if (peer.hello === undefined || !publisher.neighbours.has(peer.hello.nonce)) return true
+      if (peer.hello === undefined || !publisher.neighbourNonces.has(peer.hello.nonce)) return true
     }
     return false
   }

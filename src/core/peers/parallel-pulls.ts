@@ -11,9 +11,9 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { PullStep } from '../anti-entropy/pull/pull-step.ts'
-import { haveCommonDots, YOUNG_MS } from '../anti-entropy/pull/transfer.ts'
-import type { Transfer } from '../anti-entropy/pull/transfer.ts'
+import type { PullPhase } from '../anti-entropy/pull/pull-phase.ts'
+import { haveCommonDots, SLOW_PULL_AGE_MIN_MS } from '../anti-entropy/pull/outgoing-transfer.ts'
+import type { OutgoingTransfer } from '../anti-entropy/pull/outgoing-transfer.ts'
 import type { Peer } from './peer.ts'
 
 /**
@@ -28,8 +28,8 @@ const FAST_ROUND_TRIP_MS = 250
  */
 export type PullStart = 'now' | 'probe' | 'later'
 
-function otherPulls(peer: Peer, peers: Iterable<Peer>): PullStep[] {
-  return [...peers].flatMap((other) => (other === peer ? [] : (other.session?.pull ?? [])))
+function otherPulls(peer: Peer, peers: Iterable<Peer>): PullPhase[] {
+  return [...peers].flatMap((other) => (other === peer ? [] : (other.session?.activePull ?? [])))
 }
 
 /**
@@ -46,9 +46,11 @@ export function decidePullStart(
   if (others.length === 0) return 'now'
   // A peer too old to preserve write order cannot send only the list of missing dots: it always
   // sends the items too.
-  const mayProbe = peer.isOrdered
+  const mayProbe = peer.preservesWriteOrder
   if (isUrgent) return mayProbe && others.some((pull) => pull.isSlow(mono)) ? 'probe' : 'now'
-  return mayProbe && others.every(({ since }) => mono - since >= YOUNG_MS) ? 'probe' : 'later'
+  return mayProbe && others.every(({ startedAt: since }) => mono - since >= SLOW_PULL_AGE_MIN_MS)
+    ? 'probe'
+    : 'later'
 }
 
 /**
@@ -57,34 +59,35 @@ export function decidePullStart(
  * all slow, and none of them is already racing another pull.
  */
 export function mayContinuePull(peer: Peer, peers: Iterable<Peer>, mono: number): boolean {
-  const pull = peer.session?.pull
+  const pull = peer.session?.activePull
   if (pull === undefined) return false
-  const same = otherPulls(peer, peers).filter((other) =>
-    haveCommonDots(pull.missing, other.missing),
+  const overlapping = otherPulls(peer, peers).filter((other) =>
+    haveCommonDots(pull.missingDots, other.missingDots),
   )
-  if (same.length === 0) return true
-  pull.overtakes = true
-  const isFast = mono - pull.since < FAST_ROUND_TRIP_MS
-  return isFast && same.every((other) => other.isSlow(mono) && !other.overtakes)
+  if (overlapping.length === 0) return true
+  pull.duplicatesSlowerPull = true
+  const isFast = mono - pull.startedAt < FAST_ROUND_TRIP_MS
+  return isFast && overlapping.every((other) => other.isSlow(mono) && !other.duplicatesSlowerPull)
 }
 
 /**
  * Whether `requester` can get some of the dots of `transfer` from one of its neighbours, because
  * this daemon is already sending those dots to that neighbour.
  */
-export function isBeingSentToNeighbour(
-  peer: Peer,
+export function canPullFromNeighbourInstead(
+  requester: Peer,
   peers: Iterable<Peer>,
-  transfer: Transfer,
+  transfer: OutgoingTransfer,
 ): boolean {
   return [...peers].some((other) => {
-    const earlier = other === peer ? undefined : other.answerer.transfer
+    const earlier = other === requester ? undefined : other.responder.activeTransfer
     if (earlier === undefined || other.hello === undefined) return false
     const isEarlier =
-      earlier.since < transfer.since || (earlier.since === transfer.since && earlier.isInFlight)
+      earlier.startedAt < transfer.startedAt ||
+      (earlier.startedAt === transfer.startedAt && earlier.hasUnackedBytes)
     return (
       isEarlier &&
-      peer.neighbours.has(other.hello.nonce) &&
+      requester.neighbourNonces.has(other.hello.nonce) &&
       haveCommonDots(earlier.dots, transfer.dots)
     )
   })

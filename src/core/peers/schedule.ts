@@ -7,18 +7,18 @@
  * - soon after a gap appears;
  * - soon after a comparison that differed, so that `status` is quickly up to date again.
  */
-import { backoff } from '../backoff.ts'
-import type { Context } from '../dots/context.ts'
-import type { RepairResult } from '../anti-entropy/receipt.ts'
+import { backoffMs } from '../backoff.ts'
+import type { CausalContext } from '../dots/context.ts'
+import type { RepairResult } from '../anti-entropy/repair-result.ts'
 import type { Now } from '../now.ts'
 import type { MapPolicy } from '../policy.ts'
 import type { EngineOptions } from '../settings.ts'
-import { GapTracker } from './gaps.ts'
+import { GapPullTimer } from './gaps.ts'
 import type { Peer } from './peer.ts'
-import { comparisonIntervalMs } from '../pace.ts'
+import { comparisonIntervalMs } from '../pacing.ts'
 
 /** On a new link, how long this side waits for the other to initiate before it does so itself. */
-const SECOND_ASK_MS = 1_000
+const INITIATE_FALLBACK_MS = 1_000
 const RETRY_BASE_MS = 500
 const RETRY_MAX_MS = 30_000
 /**
@@ -28,41 +28,41 @@ const RETRY_MAX_MS = 30_000
  */
 const PEERS_PER_INTERVAL = 4
 
-export class Schedule {
+export class AntiEntropySchedule {
   readonly #peers: ReadonlyMap<string, Peer>
   readonly #options: EngineOptions
   readonly #now: () => Now
-  readonly #gaps: GapTracker
+  readonly #gapTimer: GapPullTimer
 
   constructor(
     peers: ReadonlyMap<string, Peer>,
-    context: Context,
+    context: CausalContext,
     options: EngineOptions,
     now: () => Now,
   ) {
     this.#peers = peers
     this.#options = options
     this.#now = now
-    this.#gaps = new GapTracker(context, options.settings.repair.gapDelay)
+    this.#gapTimer = new GapPullTimer(context, options.settings.repair.gapDelay)
   }
 
   /** Monotonic time of the first digest exchange on a new link. */
-  firstComparisonAt(peer: string, { followsMember }: MapPolicy): number {
-    const asksFirst = followsMember || this.#options.peerId < peer
-    return this.#now().mono + (asksFirst ? 0 : SECOND_ASK_MS)
+  firstDigestExchangeAt(peerId: string, { followsUpstream: followsMember }: MapPolicy): number {
+    const initiatesFirst = followsMember || this.#options.peerId < peerId
+    return this.#now().mono + (initiatesFirst ? 0 : INITIATE_FALLBACK_MS)
   }
 
   /** Monotonic time of the next pull for dots that are missing in gaps of the causal context. */
   nextWakeupAt(): number {
-    return this.#gaps.nextWakeupAt(this.#now().mono)
+    return this.#gapTimer.nextWakeupAt(this.#now().mono)
   }
 
   /** Picks a peer from which to pull the dots that are missing in gaps, if such a pull is due. */
-  pickPeerForGap(): Peer | undefined {
+  pickPeerToFillGaps(): Peer | undefined {
     const { mono } = this.#now()
-    if (!this.#gaps.isRequestDue(mono)) return undefined
+    if (!this.#gapTimer.isRequestDue(mono)) return undefined
     const peer = this.#randomIdlePeer()
-    this.#gaps.recordRequest(mono)
+    this.#gapTimer.recordRequest(mono)
     // Pull even the newest dots instead of waiting for gossip: a later change of the same actor has
     // already arrived, so the missing change is overdue.
     if (peer !== undefined) peer.includeRecent = true
@@ -85,8 +85,8 @@ export class Schedule {
    * Schedules a digest exchange after gossip to a peer was dropped, so that the peer pulls what it
    * has missed.
    */
-  gossipSkipped(peer: Peer): void {
-    peer.answerer.hasSkippedGossip = true
+  onOutboundGossipDropped(peer: Peer): void {
+    peer.responder.hasSkippedGossip = true
     peer.resetComparisonBackoff()
     this.#compareDigestsSoon(peer)
   }
@@ -99,31 +99,31 @@ export class Schedule {
   }
 
   /** Schedules the next comparison after a session with the peer has ended. */
-  onSessionEnded(peer: Peer, receipt: RepairResult): void {
+  onSessionEnded(peer: Peer, result: RepairResult): void {
     const { mono } = this.#now()
-    peer.nextDigestAt = mono + this.#delayAfterSession(peer, receipt)
-    if (receipt.outcome === 'equal' || receipt.outcome === 'repaired') peer.includeRecent = false
-    if (!peer.askAgain) return
-    peer.askAgain = false
+    peer.nextDigestAt = mono + this.#delayAfterSessionMs(peer, result)
+    if (result.outcome === 'equal' || result.outcome === 'repaired') peer.includeRecent = false
+    if (!peer.shouldCompareAgain) return
+    peer.shouldCompareAgain = false
     peer.includeRecent = true
     peer.nextDigestAt = mono
   }
 
-  #delayAfterSession(peer: Peer, receipt: RepairResult): number {
+  #delayAfterSessionMs(peer: Peer, result: RepairResult): number {
     const { settings, random } = this.#options
     const { jitter } = settings.repair
     const interval = comparisonIntervalMs(this.#options)
-    if (receipt.outcome === 'busy' || receipt.outcome === 'failed') {
-      const wait = backoff(RETRY_BASE_MS, peer.failures++, RETRY_MAX_MS)
+    if (result.outcome === 'busy' || result.outcome === 'failed') {
+      const wait = backoffMs(RETRY_BASE_MS, peer.failureCount++, RETRY_MAX_MS)
       return wait * (0.5 + random.float())
     }
-    peer.failures = 0
+    peer.failureCount = 0
     // Count cluster members and leaf daemons separately. Only a member can confirm that this
     // replica is up to date, so many leaves must not slow down the digest exchanges with members.
-    const alike = [...this.#peers.values()].filter(({ isLeaf }) => isLeaf === peer.isLeaf)
-    const stretch = Math.max(1, alike.length / PEERS_PER_INTERVAL)
+    const sameRolePeers = [...this.#peers.values()].filter(({ isLeaf }) => isLeaf === peer.isLeaf)
+    const stretch = Math.max(1, sameRolePeers.length / PEERS_PER_INTERVAL)
     return (
-      peer.nextComparisonDelay(Math.max(interval * stretch, peer.idleMs)) *
+      peer.nextComparisonDelayMs(Math.max(interval * stretch, peer.requestedIntervalMs)) *
       (1 + jitter * (2 * random.float() - 1))
     )
   }
@@ -135,8 +135,8 @@ export class Schedule {
    */
   resumePostponedPull(): void {
     for (const peer of this.#peers.values()) {
-      if (!peer.postponed) continue
-      peer.postponed = false
+      if (!peer.isPullPostponed) continue
+      peer.isPullPostponed = false
       return this.#compareDigestsSoon(peer)
     }
   }
@@ -159,7 +159,7 @@ export class Schedule {
    */
   announceLargeItems(source: Peer): void {
     for (const peer of this.#peers.values()) {
-      const linked = peer.hello !== undefined && source.neighbours.has(peer.hello.nonce)
+      const linked = peer.hello !== undefined && source.neighbourNonces.has(peer.hello.nonce)
       if (peer !== source && !linked) this.#compareDigestsSoon(peer)
     }
   }
@@ -167,6 +167,6 @@ export class Schedule {
   #compareDigestsSoon(peer: Peer): void {
     if (peer.session === undefined) {
       peer.nextDigestAt = Math.min(peer.nextDigestAt, this.#now().mono)
-    } else peer.askAgain = true
+    } else peer.shouldCompareAgain = true
   }
 }

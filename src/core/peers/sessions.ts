@@ -4,45 +4,44 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { decodeDigest, encodeDigest, makeDigest } from '../anti-entropy/digest.ts'
-import type { Comparison, Digest, Self } from '../anti-entropy/digest.ts'
-import { emptyRepairResult } from '../anti-entropy/receipt.ts'
-import type { RepairResult } from '../anti-entropy/receipt.ts'
-import type { Plan, SessionHost } from '../anti-entropy/session-host.ts'
+import type { DigestComparison, Digest, LocalDigestFields } from '../anti-entropy/digest.ts'
+import { emptyRepairResult } from '../anti-entropy/repair-result.ts'
+import type { RepairResult } from '../anti-entropy/repair-result.ts'
+import type { SessionPlan, SessionHost } from '../anti-entropy/session-host.ts'
 import { RepairSession } from '../anti-entropy/session.ts'
 import { toBinary } from '../dots/bytes.ts'
-import type { ContextPart } from '../dots/context.ts'
+import type { DotsByActor } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
-import type { Writer } from '../dots/writer.ts'
+import type { WriterState } from '../dots/writer.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Change } from '../map/change.ts'
 import type { Replica } from '../map/replica.ts'
 import { MEMBERS_MAX } from '../members/record.ts'
 import type { Now } from '../now.ts'
-import type { OrderKeeper } from '../order/order-keeper.ts'
-import type { Staging } from '../order/staging.ts'
-import type { Divergence } from '../readers/divergence.ts'
+import type { WriteOrderMonitor } from '../order/write-order-monitor.ts'
+import type { StagingMemory } from '../order/staging.ts'
+import type { DivergenceDetector } from '../readers/divergence.ts'
 import type { ClockMonitor } from '../self/clock.ts'
-import type { Completeness, CompletenessTracker, Moment } from '../self/completeness.ts'
+import type { Completeness, CompletenessTracker, SyncTime } from '../self/completeness.ts'
 import { RollbackDetector } from '../self/rollback.ts'
 import type { MapPolicy } from '../policy.ts'
-import { orderTimeoutMs } from '../settings.ts'
+import { holdBackTimeoutMs } from '../settings.ts'
 import type { EngineOptions } from '../settings.ts'
-import type { Trust } from '../trust/trust.ts'
+import type { PeerReportGuard } from '../trust/peer-report-guard.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
-import type { Work } from '../work.ts'
+import type { CommitWork } from '../work.ts'
 import { findContextGaps } from './gaps.ts'
 import { mayContinuePull, decidePullStart } from './parallel-pulls.ts'
 import type { Peer } from './peer.ts'
-import type { Proofs } from './proofs.ts'
-import type { Schedule } from './schedule.ts'
-import { TentativeReview } from './tentative-review.ts'
-import type { Part } from '../life-cycle.ts'
+import type { CatchUpChecks } from './catch-up-checks.ts'
+import type { AntiEntropySchedule } from './schedule.ts'
+import { TentativeRemovalChecker } from './tentative-removal-checker.ts'
 
 /**
  * For this long after the process was paused, a received message may be outdated, because it waited
  * in a socket buffer during the pause.
  */
-const BUFFERED_MS = 1_000
+const STALE_AFTER_STALL_MS = 1_000
 
 export interface SessionsHost {
   options: EngineOptions
@@ -50,102 +49,105 @@ export interface SessionsHost {
   replica: Replica
   clock: ClockMonitor
   completeness: CompletenessTracker
-  trust: Trust
-  staging: Staging
+  trust: PeerReportGuard
+  staging: StagingMemory
   /** Absent unless this replica is a read-only leaf. */
-  reader: { divergence: Divergence; earlyRemovals: { release(): void } } | undefined
+  reader: { divergence: DivergenceDetector; earlyRemovals: { applyAll(): void } } | undefined
   now(): Now
-  writer(): Writer | undefined
+  writer(): WriterState | undefined
   /** Whether this replica has ever finished its initial sync. */
   complete(): boolean
   /** Wall-clock time when a loss of stored records was detected; 0 if none, or if repaired. */
   lossAt(): number
   emit(effect: CoreEffect): void
-  submit(work: Work): void
+  submit(work: CommitWork): void
   /** Whether a commit has failed, so that the store must be reopened before the next write. */
   storeFailed(): boolean
   count(name: string, by: number): void
   retireActor(reason: string): void
 }
 
-interface Parts {
+interface SessionsDependencies {
   peers: ReadonlyMap<string, Peer>
-  schedule: Schedule
-  order: OrderKeeper
-  proofs: Proofs
+  schedule: AntiEntropySchedule
+  order: WriteOrderMonitor
+  catchUpChecks: CatchUpChecks
   completeness: () => Completeness
   send: <T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]) => number
 }
 
-export class Sessions implements Part {
+export class AntiEntropySessions {
   readonly rollback: RollbackDetector
-  readonly tentative: TentativeReview
+  readonly tentativeRemovals: TentativeRemovalChecker
   readonly #host: SessionsHost
-  readonly #parts: Parts
-  #nextSession = 1
+  readonly #deps: SessionsDependencies
+  #nextSessionId = 1
   #stalledAt = -Infinity
   /**
    * By peer id, the time that aborted pulls spent staging (buffering chunks for one atomic commit).
    * It counts against the staging timeout of the next pull, even after a reconnect, so that
    * repeated aborts cannot delay the data forever (O8 bounded-wait).
    */
-  readonly #abortedMs = new Map<string, number>()
+  readonly #abortedStagingMs = new Map<string, number>()
 
-  constructor(host: SessionsHost, parts: Parts) {
+  constructor(host: SessionsHost, deps: SessionsDependencies) {
     this.#host = host
-    this.#parts = parts
+    this.#deps = deps
     this.rollback = new RollbackDetector(host.options.peerHash)
-    this.tentative = new TentativeReview({ ...host, onRevoked: () => this.#restartAll() })
+    this.tentativeRemovals = new TentativeRemovalChecker({
+      ...host,
+      onRevoked: () => this.#restartAll(),
+    })
   }
 
   /** Restarts all sessions after the causal context has shrunk, which invalidates their results. */
   #restartAll(): void {
     const now = this.#host.now()
-    this.#host.completeness.invalidateConfirmation(now.wall)
-    for (const peer of this.#parts.peers.values()) {
+    this.#host.completeness.markLastSyncOutdated(now.wall)
+    for (const peer of this.#deps.peers.values()) {
       peer.session?.fail('the removal of expired values was revoked', now)
-      this.#parts.schedule.pullMissingWrites(peer.id)
+      this.#deps.schedule.pullMissingWrites(peer.id)
     }
   }
 
   /**
    * Starts a session for a `repair` command. The command gets its response when the session ends.
    */
-  startManualRepair(id: string, command: number): void {
-    const peer = this.#parts.peers.get(id)
+  startManualRepair(peerId: string, commandId: number): void {
+    const peer = this.#deps.peers.get(peerId)
     if (peer?.hello === undefined) {
       const receipt = {
         ...emptyRepairResult(),
         outcome: 'failed' as const,
         reason: 'the peer is not connected',
       }
-      return this.#host.emit({ type: 'repaired', id: command, peer: id, receipt })
+      return this.#host.emit({ type: 'repaired', id: commandId, peer: peerId, receipt })
     }
-    peer.waiting.push(command)
+    peer.repairCommandIds.push(commandId)
     if (peer.session === undefined) this.#initiateSession(peer, true)
   }
 
-  startComparison(peer: Peer): void {
+  startDigestExchange(peer: Peer): void {
     this.#initiateSession(peer, false)
   }
 
   nextWakeupAt(): number {
-    return this.#parts.schedule.nextWakeupAt()
+    return this.#deps.schedule.nextWakeupAt()
   }
 
   /** Starts a session with one peer to fill gaps in the causal context, if such a pull is due. */
   onTick(): void {
-    const peer = this.#parts.schedule.pickPeerForGap()
-    if (peer !== undefined) this.startComparison(peer)
+    const peer = this.#deps.schedule.pickPeerToFillGaps()
+    if (peer !== undefined) this.startDigestExchange(peer)
   }
 
   /** Pulls the items that were skipped for lack of memory, if a commit has freed enough. */
   onCommitted({ removed }: Change): void {
     if (removed.size === 0) return
     const { memory, bytes, context } = this.#host.replica
-    if (memory.room(bytes) === 0 || !memory.hasRoomForSkipped(bytes)) return
-    const peer = [...this.#parts.peers.values()].find((one) => one.hasMore(context))
-    this.#parts.schedule.pullMissingWrites(peer?.id)
+    if (memory.freeBytesForLocalWrites(bytes) === 0 || !memory.hasRoomForSkippedItem(bytes)) return
+    const peer = [...this.#deps.peers.values()].find((one) => one.mayHaveUnpulledDots(context))
+    this.#deps.schedule.pullMissingWrites(peer?.id)
   }
 
   /**
@@ -154,12 +156,12 @@ export class Sessions implements Part {
    */
   #pruneSkippedItems(): void {
     const { memory, bytes, context } = this.#host.replica
-    memory.releaseSkipped(bytes)
+    memory.retrySkippedItems(bytes)
     memory.skipped.prune(context)
   }
 
   /** Records that this process or its machine was paused. */
-  recordStall(): void {
+  recordProcessStall(): void {
     this.#stalledAt = this.#host.now().mono
   }
 
@@ -167,8 +169,13 @@ export class Sessions implements Part {
    * Builds this replica's digest. Both sides use `initiatorClock` to decide which items have
    * expired, so that their digests cover the same items. `peer` is absent for a read-only leaf.
    */
-  buildDigest(clock: number, peer?: Peer): Digest {
-    return makeDigest(this.#host.replica, this.#ownDigestFields(peer), clock, this.#host.now().wall)
+  buildDigest(initiatorClock: number, peer?: Peer): Digest {
+    return makeDigest(
+      this.#host.replica,
+      this.#localStatusForDigest(peer),
+      initiatorClock,
+      this.#host.now().wall,
+    )
   }
 
   /** Responds to a peer's digest with this replica's. Returns false if the request is malformed. */
@@ -176,39 +183,39 @@ export class Sessions implements Part {
     const theirs = decodeDigest(wire)
     if (theirs === undefined) return false
     const now = this.#host.now()
-    this.tentative.onPeerClock(peer, theirs.clock)
+    this.tentativeRemovals.checkAgainstPeerClock(peer, theirs.clock)
     const mine = this.buildDigest(theirs.clock, peer)
-    this.#parts.send(peer, 'digestAnswer', encodeDigest(mine, wire.session))
+    this.#deps.send(peer, 'digestAnswer', encodeDigest(mine, wire.session))
     // Reuse the two digests for a session in the other direction, unless one is already running.
     if (peer.session === undefined) {
-      const session = this.#createSession(peer, { isManual: false, prove: false })
-      session.isOutdated = now.mono < this.#stalledAt + BUFFERED_MS
+      const session = this.#createSession(peer, { isManual: false, isCatchUpCheck: false })
+      session.mayBeStale = now.mono < this.#stalledAt + STALE_AFTER_STALL_MS
       session.startFromPeerDigest(theirs, mine, theirs.clock)
     } else if (
-      (peer.session.pull?.isSlow(now.mono) === true || this.#host.policy.followsMember) &&
+      (peer.session.activePull?.isSlow(now.mono) === true || this.#host.policy.followsUpstream) &&
       theirs.dots > (peer.dots?.seen ?? 0)
     ) {
       // The peer has new dots that the running pull does not include. Gossip may drop them on a
       // slow link, so compare again after this session.
-      peer.askAgain = true
+      peer.shouldCompareAgain = true
     }
     return true
   }
 
   #initiateSession(peer: Peer, isManual: boolean): void {
     peer.unansweredSince ??= this.#host.now().mono
-    const prove = !isManual && peer.assignPendingProofs()
-    const itemsOnly = prove && peer.proving.every((one) => one.itemsOnly)
-    this.#createSession(peer, { isManual, prove, itemsOnly }).ask()
+    const prove = !isManual && peer.startQueuedCatchUpChecks()
+    const itemsOnly = prove && peer.runningChecks.every((one) => one.itemsOnly)
+    this.#createSession(peer, { isManual, isCatchUpCheck: prove, itemsOnly }).requestPeerDigest()
   }
 
   #createSession(
     peer: Peer,
-    mode: { isManual: boolean; prove: boolean; itemsOnly?: boolean },
+    mode: { isManual: boolean; isCatchUpCheck: boolean; itemsOnly?: boolean },
   ): RepairSession {
     const { inlineBytes } = this.#host.options.settings.gossip
     const { includeRecent } = peer
-    const options = { id: this.#nextSession++, includeRecent, ...mode, inlineBytes }
+    const options = { id: this.#nextSessionId++, includeRecent, ...mode, inlineBytes }
     const session = new RepairSession(this.#createSessionHost(peer), options, this.#host.now())
     peer.session = session
     return session
@@ -218,19 +225,20 @@ export class Sessions implements Part {
    * The digest fields that describe this daemon. Its actor's highest counter is read from the
    * causal context, which excludes writes that are not durable yet (R6 durable-before-visible).
    */
-  #ownDigestFields(peer: Peer | undefined): Self {
+  #localStatusForDigest(peer: Peer | undefined): LocalDigestFields {
     const complete = this.#host.complete()
     const actor = this.#host.writer()?.actor
-    const head = actor === undefined ? 0 : intervals.head(this.#host.replica.context.get(actor))
+    const head =
+      actor === undefined ? 0 : intervals.maxCounter(this.#host.replica.context.get(actor))
     const writer = actor === undefined || head === 0 ? undefined : { actor, head }
     const isDiverged = this.#host.reader?.divergence.isDiverged === true
     const isLeafLink = peer?.isLeaf !== false || this.#host.policy.isWritingLeaf
-    return { writer, complete, isDiverged, age: isLeafLink ? this.#replicaStaleness() : undefined }
+    return { writer, complete, isDiverged, age: isLeafLink ? this.#localReplicaAge() : undefined }
   }
 
-  #replicaStaleness(): Digest['age'] {
-    const { asOf, isOnlyMember: isAlone } = this.#host.completeness
-    const { state } = this.#parts.completeness()
+  #localReplicaAge(): Digest['age'] {
+    const { syncedAsOf: asOf, isOnlyMember: isAlone } = this.#host.completeness
+    const { state } = this.#deps.completeness()
     if (state === 'syncing' || (state === 'complete' && isAlone)) return undefined
     return {
       ms: Math.max(0, Math.ceil(this.#host.now().wall - asOf)),
@@ -240,8 +248,8 @@ export class Sessions implements Part {
 
   #createSessionHost(peer: Peer): SessionHost {
     const { replica, completeness, trust, options, reader } = this.#host
-    const { peers, order, send } = this.#parts
-    const began = this.#host.now()
+    const { peers, order, send } = this.#deps
+    const startedAt = this.#host.now()
     const gaps = findContextGaps(replica.context)
     return {
       replica,
@@ -249,62 +257,69 @@ export class Sessions implements Part {
       hash: options.hash,
       peerHash: toBinary(options.peerHash),
       staging: this.#host.staging,
-      stagingMs: this.#pullBufferingBudgetMs(peer),
-      get reader() {
+      bufferingBudgetMs: this.#stagingTimeLeftMs(peer),
+      get divergenceListener() {
         return peer.complete ? reader?.divergence : undefined
       },
-      self: () => this.#ownDigestFields(peer),
+      localDigestFields: () => this.#localStatusForDigest(peer),
       mono: () => this.#host.now().mono,
       send: (type, body) => send(peer, type, body),
       submit: (work) => this.#host.submit(work),
-      compared: (theirs, comparison) => this.#onDigestsCompared(peer, theirs, comparison, began),
+      onDigestsCompared: (theirs, comparison) =>
+        this.#onDigestsCompared(peer, theirs, comparison, startedAt),
       decidePullStart: (isUrgent) => {
         const { mono } = this.#host.now()
         const start = decidePullStart(peer, peers.values(), isUrgent, mono)
         if (isUrgent || start === 'later') return start
         return !this.#host.storeFailed() &&
-          replica.memory.mayPull(replica.bytes, mono, peer.omitsSkipped)
+          replica.memory.mayPull(replica.bytes, mono, peer.canOmitSkippedItems)
           ? start
           : 'later'
       },
-      mayContinue: () => mayContinuePull(peer, peers.values(), this.#host.now().mono),
-      onOpened: (part, wholeContext) => {
-        this.#detectRollback(peer, replica.tentative.withoutRevoked(part))
-        if (part.size > 0) completeness.stopAssumingComplete(began.wall)
+      mayResumePull: () => mayContinuePull(peer, peers.values(), this.#host.now().mono),
+      onMissingDotsKnown: (part, wholeContext) => {
+        this.#detectRollback(peer, replica.tentative.excludeUndonePurges(part))
+        if (part.size > 0) completeness.stopAssumingFullySynced(startedAt.wall)
         const { mono } = this.#host.now()
-        peer.noteMissing(part, replica.context, { mono, isPart: !wholeContext })
+        peer.recordMissingDots(part, replica.context, { mono, isPart: !wholeContext })
         if (wholeContext) peer.gapReport = { gaps, offered: part }
-        const asOf = this.#confirmedCompleteAsOf(peer, began)
+        const asOf = this.#syncedAsOfAfterPull(peer, startedAt)
         if (wholeContext && asOf !== undefined) completeness.onPullStarted(peer.id, asOf, part)
       },
-      onPulled: (complete) => {
+      onPullCommitted: (complete) => {
         peer.includeRecent = false
         replica.memory.skipped.prune(replica.context)
-        this.#abortedMs.delete(peer.id)
-        if (complete && this.#confirmedCompleteAsOf(peer, began) !== undefined)
-          completeness.accept(peer.id)
-        completeness.check(replica.context)
+        this.#abortedStagingMs.delete(peer.id)
+        if (complete && this.#syncedAsOfAfterPull(peer, startedAt) !== undefined)
+          completeness.onPullFinished(peer.id)
+        completeness.markSyncedIfCaughtUp(replica.context)
       },
-      onWatermarks: (isVerified, offered) => order.recordPeerWatermarks(peer, isVerified, offered),
-      mayVerify: () => order.mayVerifyWatermarks(peer),
-      onVerified: () => order.logIfWriteOrderUnverified(peer),
-      mayStartRangeStep: () => peer.mayStartRangeStep(this.#host.now().mono),
-      onRangeStepStart: () => peer.onRangeStepStart(this.#host.now().mono),
-      itemsRefused: (count) => this.#host.count('itemsRefused', count),
-      ...trust.createPeerChecks(peer.id),
+      onPeerWatermarks: (isVerified, offered) =>
+        order.recordPeerOrderReport(peer, isVerified, offered),
+      mayRebuildWatermarks: () => order.mayVerifyWatermarks(peer),
+      onWatermarksRebuilt: () => order.logIfWriteOrderUnverified(peer),
+      mayReconcileRanges: () => peer.mayReconcileRanges(this.#host.now().mono),
+      onRangeReconciliationStart: () => peer.recordReconciliationStart(this.#host.now().mono),
+      countRejectedItems: (count) => this.#host.count('itemsRefused', count),
+      ...trust.createReportChecksForPeer(peer.id),
       // During its initial sync, a read-only leaf accepts implausibly high counters, because it has
       // no second peer to confirm them (R15 far-range). A wrong counter harms only this leaf, which
       // later detects that it has diverged.
-      ...(this.#host.policy.followsMember &&
-        !this.#host.complete() && { believed: (range) => range }),
-      onFinished: (receipt) => this.#onFinished(peer, receipt),
+      ...(this.#host.policy.followsUpstream &&
+        !this.#host.complete() && { filterImplausibleRange: (range) => range }),
+      onFinished: (receipt) => this.#onSessionEnded(peer, receipt),
     }
   }
 
   /**
    * Updates the peer's and this replica's state from a digest comparison, and plans the session.
    */
-  #onDigestsCompared(peer: Peer, theirs: Digest, comparison: Comparison, began: Now): Plan {
+  #onDigestsCompared(
+    peer: Peer,
+    theirs: Digest,
+    comparison: DigestComparison,
+    startedAt: Now,
+  ): SessionPlan {
     const { replica, completeness, trust, options, reader } = this.#host
     const { contextsEqual, fingerprintsEqual } = comparison
     const now = this.#host.now()
@@ -312,20 +327,21 @@ export class Sessions implements Part {
     if (fingerprintsEqual) trust.onPeerInSync(peer.id)
     reader?.divergence.onDigestsCompared(comparison, theirs)
     if (contextsEqual) {
-      this.tentative.onContextsEqual(peer)
+      this.tentativeRemovals.closeRevocationsIfSynced(peer)
       this.#pruneSkippedItems()
-      if (fingerprintsEqual) reader?.earlyRemovals.release()
+      if (fingerprintsEqual) reader?.earlyRemovals.applyAll()
     }
-    peer.standstill.compared(theirs, replica, now.mono)
-    const isAtStandstill = peer.standstill.phase === 'reached' && !contextsEqual
-    const hasAll = contextsEqual || (isAtStandstill && !peer.hasMore(replica.context))
-    const plan = peer.compared(theirs, comparison, now, options.sizes.fill)
-    const asOf = hasAll ? this.#confirmedCompleteAsOf(peer, began) : undefined
-    if (asOf !== undefined) completeness.markCompleteAsOf(asOf)
-    else if (hasAll && theirs.complete) completeness.finalizeAssumedCompleteness()
-    if (!peer.isLeaf && theirs.age?.isStale === true) completeness.markStale()
-    if (theirs.dots > 0 && replica.context.dots === 0) completeness.stopAssumingComplete(began.wall)
-    return { ...plan, isFutile: isAtStandstill && !hasAll }
+    peer.fullReplicaPause.onDigestsCompared(theirs, replica, now.mono)
+    const isPaused = peer.fullReplicaPause.phase === 'reached' && !contextsEqual
+    const hasAll = contextsEqual || (isPaused && !peer.mayHaveUnpulledDots(replica.context))
+    const plan = peer.planSessionFromDigest(theirs, comparison, now, options.sizes.fill)
+    const asOf = hasAll ? this.#syncedAsOfAfterPull(peer, startedAt) : undefined
+    if (asOf !== undefined) completeness.markFullySyncedAsOf(asOf)
+    else if (hasAll && theirs.complete) completeness.onCaughtUpWithSyncedPeer()
+    if (!peer.isLeaf && theirs.age?.isStale === true) completeness.onUpstreamOutOfDate()
+    if (theirs.dots > 0 && replica.context.dots === 0)
+      completeness.stopAssumingFullySynced(startedAt.wall)
+    return { ...plan, isFutile: isPaused && !hasAll }
   }
 
   /**
@@ -336,25 +352,28 @@ export class Sessions implements Part {
    * - this replica is a read-only leaf that may have diverged (L8 reader-divergence);
    * - this replica skips items for lack of memory.
    */
-  #confirmedCompleteAsOf({ complete, isLeaf, age, session }: Peer, began: Now): Moment | undefined {
+  #syncedAsOfAfterPull(
+    { complete, isLeaf, age, session }: Peer,
+    startedAt: Now,
+  ): SyncTime | undefined {
     const isSuspected = this.#host.reader?.divergence.isSuspected === true
     if (!complete || ((isLeaf || isSuspected) && this.#host.complete())) return undefined
     // A replica at its memory limit has skipped items. This peer may lack them too, so matching the
     // peer does not show that this replica is fully synced.
     if (this.#host.replica.memory.isSkippingItems && this.#host.complete()) return undefined
-    const wall = Math.max(1, Math.min(began.wall, this.#host.now().wall) - (age?.ms ?? 0))
-    const isRecent = !isLeaf && age?.isStale !== true && session?.isOutdated !== true
-    return isRecent ? { wall, mono: began.mono } : { wall }
+    const wall = Math.max(1, Math.min(startedAt.wall, this.#host.now().wall) - (age?.ms ?? 0))
+    const isRecent = !isLeaf && age?.isStale !== true && session?.mayBeStale !== true
+    return isRecent ? { wall, mono: startedAt.mono } : { wall }
   }
 
   /**
    * Logs an error if a peer has writes of this daemon that the local store lacks. Skipped after a
    * loss detected at startup (R8 loss-detection), which is already reported.
    */
-  #detectRollback(peer: Peer, lacked: ContextPart): void {
+  #detectRollback(peer: Peer, missingDots: DotsByActor): void {
     if (this.#host.lossAt() > 0 || this.#host.policy.isReadOnly) return
     const { wall } = this.#host.now()
-    if (!this.rollback.detect(lacked, this.#host.writer()?.actor, wall)) return
+    if (!this.rollback.detect(missingDots, this.#host.writer()?.actor, wall)) return
     this.#host.count('storeRolledBack', 1)
     this.#host.emit({
       type: 'log',
@@ -372,8 +391,8 @@ export class Sessions implements Part {
   #recordPeerDigest(peer: Peer, theirs: Digest, now: Now): void {
     const { clock } = this.#host
     const offset = theirs.clock - now.wall
-    this.tentative.onPeerClock(peer, theirs.clock)
-    if (peer.isLeaf) clock.recordLeafOffset(peer.id, offset)
+    this.tentativeRemovals.checkAgainstPeerClock(peer, theirs.clock)
+    if (peer.isLeaf) clock.recordUntrustedPeerOffset(peer.id, offset)
     else clock.recordPeerOffset(peer.id, offset)
     if (theirs.writer === undefined) return
     const { actor, head } = theirs.writer
@@ -381,35 +400,38 @@ export class Sessions implements Part {
     if (actor === this.#host.writer()?.actor) this.#host.retireActor('a peer writes under it')
   }
 
-  #onFinished(peer: Peer, receipt: RepairResult): void {
-    const { peers, schedule, proofs } = this.#parts
+  #onSessionEnded(peer: Peer, receipt: RepairResult): void {
+    const { peers, schedule, catchUpChecks } = this.#deps
     const { session } = peer
     if (session?.receivedLargeItem === true) schedule.announceLargeItems(peer)
-    peer.onlyHeldBack = session?.onlyHeldBack === true
+    peer.foundOnlyQuarantined = session?.foundOnlyHeldBackRemovals === true
     peer.isDiverging = this.#host.reader?.divergence.isSuspected === true
-    if (session?.emptySearch !== undefined)
-      peer.standstill.searched(session.emptySearch.isConclusive, this.#host.now().mono)
+    if (session?.fruitlessReconciliation !== undefined)
+      peer.fullReplicaPause.recordEmptyReconciliation(
+        session.fruitlessReconciliation.isConclusive,
+        this.#host.now().mono,
+      )
     peer.session = undefined
-    this.#addWastedBufferingTime(peer.id, session?.dropStaged() ?? 0)
-    this.#countSession(receipt)
+    this.#recordAbortedPullTime(peer.id, session?.discardBufferedChunks() ?? 0)
+    this.#updateSessionMetrics(receipt)
     this.#recordResult(peer, receipt)
     schedule.onSessionEnded(peer, receipt)
-    peer.postponed = receipt.outcome === 'postponed'
+    peer.isPullPostponed = receipt.outcome === 'postponed'
     if (session?.receivedChanges === true) {
-      for (const other of peers.values()) other.session?.endIfOvertaken(this.#host.now())
+      for (const other of peers.values()) other.session?.abortPullIfRedundant(this.#host.now())
     }
-    const wasInterrupted = session?.pull !== undefined && !peer.postponed
+    const wasInterrupted = session?.activePull !== undefined && !peer.isPullPostponed
     if (session?.receivedChanges === true || wasInterrupted) schedule.resumePostponedPull()
-    proofs.onSessionEnded(peer, session, receipt)
-    if (peer.waiting.length === 0) return this.#restartForPendingSyncChecks(peer, receipt)
+    catchUpChecks.onSessionEnded(peer, session, receipt)
+    if (peer.repairCommandIds.length === 0) return this.#startSessionIfChecksQueued(peer, receipt)
     // A `repair` command arrived during an automatic session. If the link is still up, the command
     // gets a session of its own.
     if (session?.isManual !== true && peers.get(peer.id) === peer)
       return this.#initiateSession(peer, true)
-    for (const id of peer.waiting.splice(0)) {
+    for (const id of peer.repairCommandIds.splice(0)) {
       this.#host.emit({ type: 'repaired', id, peer: peer.id, receipt })
     }
-    this.#restartForPendingSyncChecks(peer, receipt)
+    this.#startSessionIfChecksQueued(peer, receipt)
   }
 
   /**
@@ -417,10 +439,10 @@ export class Sessions implements Part {
    * caught up with the peer. Only a session that began after the request can tell. After an
    * unsuccessful session, the normal retry does this instead.
    */
-  #restartForPendingSyncChecks(peer: Peer, receipt: RepairResult): void {
-    const answered = receipt.outcome === 'equal' || receipt.outcome === 'repaired'
-    const linked = this.#parts.peers.get(peer.id) === peer
-    if (answered && linked && peer.proofs.length > 0 && peer.session === undefined) {
+  #startSessionIfChecksQueued(peer: Peer, receipt: RepairResult): void {
+    const hasSucceeded = receipt.outcome === 'equal' || receipt.outcome === 'repaired'
+    const linked = this.#deps.peers.get(peer.id) === peer
+    if (hasSucceeded && linked && peer.queuedChecks.length > 0 && peer.session === undefined) {
       this.#initiateSession(peer, false)
     }
   }
@@ -430,18 +452,18 @@ export class Sessions implements Part {
    * initial sync, which commits each chunk on arrival: a new replica has no write order to
    * preserve, and its progress should be visible.
    */
-  #pullBufferingBudgetMs({ id }: Peer): number {
+  #stagingTimeLeftMs({ id }: Peer): number {
     if (!this.#host.complete()) return -1
-    return orderTimeoutMs(this.#host.options.settings) - (this.#abortedMs.get(id) ?? 0)
+    return holdBackTimeoutMs(this.#host.options.settings) - (this.#abortedStagingMs.get(id) ?? 0)
   }
 
-  #addWastedBufferingTime(peer: string, ms: number): void {
-    if (ms === 0) return
-    if (this.#abortedMs.size >= MEMBERS_MAX) this.#abortedMs.clear()
-    this.#abortedMs.set(peer, (this.#abortedMs.get(peer) ?? 0) + ms)
+  #recordAbortedPullTime(peerId: string, stagedMs: number): void {
+    if (stagedMs === 0) return
+    if (this.#abortedStagingMs.size >= MEMBERS_MAX) this.#abortedStagingMs.clear()
+    this.#abortedStagingMs.set(peerId, (this.#abortedStagingMs.get(peerId) ?? 0) + stagedMs)
   }
 
-  #countSession(receipt: RepairResult): void {
+  #updateSessionMetrics(receipt: RepairResult): void {
     this.#host.count(`sessions.${receipt.outcome}`, 1)
     this.#host.count('repairItemsReceived', receipt.itemsReceived)
     this.#host.count('repairItemsRemoved', receipt.itemsRemoved)

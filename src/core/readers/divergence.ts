@@ -10,10 +10,10 @@
  *
  * Rules: docs/internals/maps.md#readers
  */
-import type { Comparison, Digest } from '../anti-entropy/digest.ts'
+import type { DigestComparison, Digest } from '../anti-entropy/digest.ts'
 import { groupRangesByActor, dotToRange } from '../dots/codec.ts'
 import { intervalsOfActor } from '../dots/context.ts'
-import type { ContextPart } from '../dots/context.ts'
+import type { DotsByActor } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { CoreEffect } from '../events.ts'
@@ -34,7 +34,7 @@ export const DIVERGED_MS = 10 * 60_000
  * leaf may have been offline in between.
  */
 const SESSION_GAP_MS_MAX = 2 * 60_000
-const NOTHING: ContextPart = new Map()
+const NO_DOTS: DotsByActor = new Map()
 
 export interface DivergenceState {
   /** The wall-clock time when the divergence was first seen. */
@@ -46,14 +46,14 @@ export interface DivergenceState {
 }
 
 /** A set of dots in which a read-only leaf differs from its upstream, and for how long. */
-class Difference {
+class DifferingDots {
   /** The differing dots that the latest session found. */
-  latest = NOTHING
+  latest = NO_DOTS
   /** The dots in which this leaf has differed from its upstream in every session since `#since`. */
-  #lasting = NOTHING
+  #persistent = NO_DOTS
   #since: Now = { wall: 0, mono: 0 }
   /** How long the same dots have kept differing, measured at the latest session that found them. */
-  lastedMs = 0
+  durationMs = 0
   /**
    * Like `durationMs`, but counts only the time while the upstream was up to date. Replication lag
    * of the upstream cannot explain a difference during that time.
@@ -61,52 +61,57 @@ class Difference {
   unexplainedMs = 0
 
   get firstSeenAt(): number {
-    return this.#lasting.size === 0 ? Infinity : this.#since.wall
+    return this.#persistent.size === 0 ? Infinity : this.#since.wall
   }
 
   /** Records the differing dots from a session. `isExhaustive`: the session found all of them. */
-  note(found: ContextPart, now: Now, mayLag: boolean, isWhole = true): void {
-    const still = intersect(this.#lasting, found)
-    if (found.size > 0 || isWhole) this.latest = found
-    if (still.size > 0) {
-      if (isWhole) this.#lasting = still
-    } else if (isWhole || this.#lasting.size === 0) {
-      this.#lasting = found
+  recordSessionResult(
+    found: DotsByActor,
+    now: Now,
+    upstreamMayLag: boolean,
+    isExhaustive = true,
+  ): void {
+    const stillDiffering = intersect(this.#persistent, found)
+    if (found.size > 0 || isExhaustive) this.latest = found
+    if (stillDiffering.size > 0) {
+      if (isExhaustive) this.#persistent = stillDiffering
+    } else if (isExhaustive || this.#persistent.size === 0) {
+      this.#persistent = found
       this.#since = now
-      this.lastedMs = this.unexplainedMs = 0
+      this.durationMs = this.unexplainedMs = 0
     } else return
-    const gapMs = now.mono - this.#since.mono - this.lastedMs
-    this.lastedMs += gapMs
-    if (!mayLag) this.unexplainedMs += Math.min(gapMs, SESSION_GAP_MS_MAX)
+    const gapMs = now.mono - this.#since.mono - this.durationMs
+    this.durationMs += gapMs
+    if (!upstreamMayLag) this.unexplainedMs += Math.min(gapMs, SESSION_GAP_MS_MAX)
   }
 }
 
-export class Divergence {
+export class DivergenceDetector {
   /** Dots that this leaf has and its upstream lacks. */
-  readonly ahead = new Difference()
+  readonly localOnly = new DifferingDots()
   /**
    * Dots whose item the upstream stores, while this leaf has removed the item or stores different
    * content under the same dot (R14 dot-conflict).
    */
-  readonly unmatched = new Difference()
+  readonly unmatched = new DifferingDots()
   readonly #host: { now(): Now; emit(effect: CoreEffect): void }
   #wasDiverged = false
   /**
    * Whether the upstream may lag behind the cluster: its latest digest says that it is partitioned,
    * or at its memory limit.
    */
-  #mayLag = false
+  #upstreamMayLag = false
 
   constructor(host: { now(): Now; emit(effect: CoreEffect): void }) {
     this.#host = host
   }
 
   get isSuspected(): boolean {
-    return Math.max(this.ahead.lastedMs, this.unmatched.lastedMs) >= SUSPECT_MS
+    return Math.max(this.localOnly.durationMs, this.unmatched.durationMs) >= SUSPECT_MS
   }
 
   get isDiverged(): boolean {
-    return Math.max(this.ahead.unexplainedMs, this.unmatched.unexplainedMs) >= DIVERGED_MS
+    return Math.max(this.localOnly.unexplainedMs, this.unmatched.unexplainedMs) >= DIVERGED_MS
   }
 
   /**
@@ -122,35 +127,35 @@ export class Divergence {
   state(): DivergenceState | undefined {
     if (!this.isDiverged) return undefined
     return {
-      since: Math.floor(Math.min(this.ahead.firstSeenAt, this.unmatched.firstSeenAt)),
-      changesAhead: countDots(this.ahead.latest),
+      since: Math.floor(Math.min(this.localOnly.firstSeenAt, this.unmatched.firstSeenAt)),
+      changesAhead: countDots(this.localOnly.latest),
       itemsMissing: countDots(this.unmatched.latest),
     }
   }
 
-  onDigestsCompared({ contextsEqual, fingerprintsEqual }: Comparison, theirs: Digest): void {
-    this.#mayLag = theirs.age?.isStale === true || theirs.isFull === true
-    if (contextsEqual) this.recordDotsAhead(NOTHING)
+  onDigestsCompared({ contextsEqual, fingerprintsEqual }: DigestComparison, theirs: Digest): void {
+    this.#upstreamMayLag = theirs.age?.isStale === true || theirs.isFull === true
+    if (contextsEqual) this.recordDotsAhead(NO_DOTS)
     if (fingerprintsEqual) this.recordUnmatchedDots([], true)
   }
 
-  recordDotsAhead(ahead: ContextPart): void {
-    this.ahead.note(ahead, this.#host.now(), this.#mayLag)
+  recordDotsAhead(dotsUpstreamLacks: DotsByActor): void {
+    this.localOnly.recordSessionResult(dotsUpstreamLacks, this.#host.now(), this.#upstreamMayLag)
     this.#logIfDiverged()
   }
 
-  recordUnmatchedDots(unmatched: readonly Dot[], isWhole: boolean): void {
-    this.unmatched.note(
-      groupRangesByActor(unmatched.map(dotToRange)),
+  recordUnmatchedDots(upstreamItemDots: readonly Dot[], isExhaustive: boolean): void {
+    this.unmatched.recordSessionResult(
+      groupRangesByActor(upstreamItemDots.map(dotToRange)),
       this.#host.now(),
-      this.#mayLag,
-      isWhole,
+      this.#upstreamMayLag,
+      isExhaustive,
     )
     this.#logIfDiverged()
   }
 
   clear(): void {
-    this.recordDotsAhead(NOTHING)
+    this.recordDotsAhead(NO_DOTS)
     this.recordUnmatchedDots([], true)
   }
 
@@ -168,7 +173,7 @@ export class Divergence {
   }
 }
 
-function intersect(a: ContextPart, b: ContextPart): ContextPart {
+function intersect(a: DotsByActor, b: DotsByActor): DotsByActor {
   const both = Array.from(
     a,
     ([actor, dots]) => [actor, intervals.intersect(dots, intervalsOfActor(b, actor))] as const,
@@ -176,6 +181,6 @@ function intersect(a: ContextPart, b: ContextPart): ContextPart {
   return new Map(both.filter(([, dots]) => dots.length > 0))
 }
 
-function countDots(part: ContextPart): number {
+function countDots(part: DotsByActor): number {
   return [...part.values()].reduce((sum, dots) => sum + intervals.count(dots), 0)
 }

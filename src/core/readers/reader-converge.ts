@@ -5,13 +5,13 @@
  *
  * Rules: docs/internals/maps.md#readers
  */
-import type { ReaderSyncState } from '../answers.ts'
+import type { ReaderSyncState } from '../query-results.ts'
 import {
-  ANSWER_PART,
-  QUERIES_MAX,
+  PEER_TIMEOUT_FRACTION,
+  CHECKS_MAX,
   decodeSyncStatus,
-  WITHIN_MS_MAX,
-} from '../convergence/converge.ts'
+  TIMEOUT_MS_MAX,
+} from '../convergence/peer-convergence-check.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Now } from '../now.ts'
 import type { ReaderState } from '../status.ts'
@@ -40,32 +40,32 @@ export class ReaderConvergenceCheck {
     this.#host = host
   }
 
-  ask(id: number, withinMs: number, readers: readonly ReaderState[]): void {
-    const within = Math.min(Math.max(withinMs, 0), WITHIN_MS_MAX)
-    const standing = this.#queries.size < QUERIES_MAX ? 'no-answer' : 'not-asked'
+  startCheck(requestId: number, withinMs: number, readers: readonly ReaderState[]): void {
+    const within = Math.min(Math.max(withinMs, 0), TIMEOUT_MS_MAX)
+    const standing = this.#queries.size < CHECKS_MAX ? 'no-answer' : 'not-asked'
     const rows = readers.map(({ peer, name }): ReaderSyncState => ({ peer, name, standing }))
     const open = new Map(standing === 'not-asked' ? [] : rows.map((row) => [row.peer, row]))
-    const query = { id, by: this.#host.now().mono + within, rows, open }
-    if (open.size === 0) return this.#end(query)
+    const query = { id: requestId, by: this.#host.now().mono + within, rows, open }
+    if (open.size === 0) return this.#finishQuery(query)
     this.#queries.add(query)
-    const ask = { id: id >>> 0, withinMs: Math.ceil(within * ANSWER_PART) }
-    for (const peer of open.keys()) this.#host.send({ id: peer }, 'convergeAsk', ask)
+    const request = { id: requestId >>> 0, withinMs: Math.ceil(within * PEER_TIMEOUT_FRACTION) }
+    for (const peer of open.keys()) this.#host.send({ id: peer }, 'convergeAsk', request)
   }
 
-  onAnswer(peer: string, wire: LinkBodies['convergeAnswer']): void {
+  onResponse(peer: string, wire: LinkBodies['convergeAnswer']): void {
     for (const query of this.#queries) {
-      if (query.id >>> 0 === wire.id) this.#recordReaderResult(query, peer, decodeSyncStatus(wire))
+      if (query.id >>> 0 === wire.id) this.#recordSyncStatus(query, peer, decodeSyncStatus(wire))
     }
   }
 
   onLinkDown(peer: string): void {
     for (const query of this.#queries)
-      this.#recordReaderResult(query, peer, { standing: 'link-lost' })
+      this.#recordSyncStatus(query, peer, { standing: 'link-lost' })
   }
 
   onTick(): void {
     const { mono } = this.#host.now()
-    for (const query of this.#queries) if (query.by <= mono) this.#end(query)
+    for (const query of this.#queries) if (query.by <= mono) this.#finishQuery(query)
   }
 
   nextWakeupAt(): number {
@@ -74,19 +74,19 @@ export class ReaderConvergenceCheck {
     return deadline
   }
 
-  #recordReaderResult(
+  #recordSyncStatus(
     query: Query,
-    peer: string,
-    side: Omit<ReaderSyncState, 'peer' | 'name'>,
+    readerId: string,
+    status: Omit<ReaderSyncState, 'peer' | 'name'>,
   ): void {
-    const row = query.open.get(peer)
+    const row = query.open.get(readerId)
     if (row === undefined) return
-    Object.assign(row, side)
-    query.open.delete(peer)
-    if (query.open.size === 0) this.#end(query)
+    Object.assign(row, status)
+    query.open.delete(readerId)
+    if (query.open.size === 0) this.#finishQuery(query)
   }
 
-  #end(query: Query): void {
+  #finishQuery(query: Query): void {
     this.#queries.delete(query)
     const converged = query.rows.every(({ standing }) => standing === 'has-all')
     const result = { converged, readers: query.rows }

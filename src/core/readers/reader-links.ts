@@ -18,14 +18,13 @@ import { sameBytes } from '../dots/bytes.ts'
 import type { CoreEffect, CoreEvent } from '../events.ts'
 import type { Change } from '../map/change.ts'
 import type { Now } from '../now.ts'
-import { HELLO_TIMEOUT_MS, REFUSED_RETRY_MS } from '../peers/greeting.ts'
+import { HELLO_TIMEOUT_MS, REFUSED_RETRY_MS } from '../peers/handshake.ts'
 import { sanitizeHello } from '../peers/peer.ts'
 import type { Hello } from '../peers/peer.ts'
 import type { ReaderState } from '../status.ts'
-import { decodeLink } from '../wire/link.ts'
+import { decodeLinkMessage } from '../wire/link.ts'
 import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
 import { ReaderConvergenceCheck } from './reader-converge.ts'
-import type { Part } from '../life-cycle.ts'
 
 /**
  * The size limit for a message from a read-only leaf. It leaves room for the largest valid request:
@@ -36,28 +35,28 @@ const MESSAGE_BYTES_MAX = 8 * 1024 * 1024
  * Rate limit: how long a read-only leaf's next request is delayed after a request of each type.
  * Every `BYTES_PER_COOLDOWN_MS` bytes of request and response add a millisecond.
  */
-const PAUSE_MS: Partial<Record<LinkType, number>> = {
+const REQUEST_COOLDOWN_MS: Partial<Record<LinkType, number>> = {
   digestAsk: 2,
   pullRequest: 50,
   rangesAsk: 5,
   resolve: 5,
 }
-const BYTES_PER_PAUSE_MS = 4096
+const BYTES_PER_COOLDOWN_MS = 4096
 /**
  * The limit of concurrent pulls, excluding those that wait for a slow link. A further pull preempts
  * the oldest pull, if that has run for `PULL_TIME_SLICE_MS`.
  */
 const PULLS_MAX = 64
-const TURN_MS = 10_000
+const PULL_TIME_SLICE_MS = 10_000
 /**
  * The limit of removals that all open sessions together may track. Each session must remember every
  * item that is removed while it runs.
  */
-const REMOVALS_MAX = 2 ** 20
+const TRACKED_REMOVALS_MAX = 2 ** 20
 /** A session may always track this many removals, however many sessions are open. */
-const REMOVALS_EACH_MIN = 4096
+const REMOVALS_PER_SESSION_MIN = 4096
 /** How often the hello and session timeouts are checked, while any timeout is running. */
-const SWEEP_MS = 1_000
+const TIMEOUT_CHECK_MS = 1_000
 
 export interface ReaderLinksHost {
   map: Uint8Array
@@ -68,7 +67,10 @@ export interface ReaderLinksHost {
   /**
    * The constructor options that are the same for every anti-entropy `Responder` of this replica.
    */
-  answering: Omit<ResponderHost, 'send' | 'mayPull' | 'isBeingSentToNeighbour' | 'violation'>
+  responderDependencies: Omit<
+    ResponderHost,
+    'send' | 'mayPull' | 'isBeingSentToNeighbour' | 'violation'
+  >
   /** Whether this daemon may still revert its data format. No data may be sent meanwhile. */
   isProvisional(): boolean
   send<T extends LinkType>(peer: { id: string }, type: T, body: LinkBodies[T]): number
@@ -77,67 +79,67 @@ export interface ReaderLinksHost {
 }
 
 /** The link to one read-only leaf. Times are monotonic, except `lastDigest.at`. */
-interface Reader {
+interface ReaderLink {
   readonly id: string
-  readonly answerer: Responder
+  readonly responder: Responder
   hello: Hello | undefined
-  helloBy: number
+  helloDeadlineAt: number
   /** Rate limit: the earliest time at which the leaf's next request is served. */
-  mayAskAt: number
+  cooldownEndsAt: number
   /** When the leaf's current pull began. */
-  pullsSince: number
+  pullStartedAt: number
   /** How many removals the leaf's current session has tracked. */
-  removals: number
-  compared: { at: number; dotsBehind: number; isDiverged: boolean } | undefined
+  trackedRemovalCount: number
+  lastDigest: { at: number; dotsBehind: number; isDiverged: boolean } | undefined
 }
 
-export class ReaderLinks implements Part {
+export class ReaderLinks {
   readonly converge: ReaderConvergenceCheck
   readonly #host: ReaderLinksHost
-  readonly #all = new Map<string, Reader>()
-  readonly #awaitingHello = new Set<Reader>()
+  readonly #linksById = new Map<string, ReaderLink>()
+  readonly #awaitingHello = new Set<ReaderLink>()
   /** The leaves that have an open anti-entropy session. */
-  readonly #inSession = new Set<Reader>()
+  readonly #inSession = new Set<ReaderLink>()
   /** Requests that are delayed by their leaf's rate limit, oldest first. */
-  readonly #waiting = new Map<Reader, { message: LinkMessage; bytes: number }>()
-  #sweepAt = Infinity
+  readonly #delayedRequests = new Map<ReaderLink, { message: LinkMessage; bytes: number }>()
+  #timeoutCheckAt = Infinity
   /** The size of the response that is being built. */
-  #answerBytes = 0
+  #responseBytes = 0
 
   constructor(host: ReaderLinksHost) {
     this.#host = host
     this.converge = new ReaderConvergenceCheck(host)
   }
 
-  get size(): number {
-    return this.#all.size
+  get linkCount(): number {
+    return this.#linksById.size
   }
 
-  states(): ReaderState[] {
-    return Array.from(this.#all.values(), ({ id, hello, compared }) => ({
+  listSyncStates(): ReaderState[] {
+    return Array.from(this.#linksById.values(), ({ id, hello, lastDigest }) => ({
       peer: id,
       name: hello?.name ?? '',
       release: hello?.release,
-      comparedAt: compared?.at,
-      dotsBehind: compared?.dotsBehind,
-      isDiverged: compared?.isDiverged === true,
+      comparedAt: lastDigest?.at,
+      dotsBehind: lastDigest?.dotsBehind,
+      isDiverged: lastDigest?.isDiverged === true,
     }))
   }
 
   /** The responders of the open sessions, which may have items to send for a pull. */
-  *answerers(): Generator<Responder> {
-    for (const { answerer } of this.#inSession) yield answerer
+  *activeResponders(): Generator<Responder> {
+    for (const { responder } of this.#inSession) yield responder
   }
 
   // Link events.
 
-  up(id: string): void {
-    this.down(id)
+  addLink(id: string): void {
+    this.removeLink(id)
     const { mono } = this.#host.now()
-    const reader: Reader = {
+    const reader: ReaderLink = {
       id,
-      answerer: new Responder({
-        ...this.#host.answering,
+      responder: new Responder({
+        ...this.#host.responderDependencies,
         isReader: true,
         send: (type, body) => this.#send(reader, type, body),
         mayPull: () => this.#tryAcquirePullSlot(reader),
@@ -145,36 +147,37 @@ export class ReaderLinks implements Part {
         violation: (what) => this.#closeForViolation(reader, `a malformed ${what}`),
       }),
       hello: undefined,
-      helloBy: mono + HELLO_TIMEOUT_MS,
-      mayAskAt: mono,
-      pullsSince: mono,
-      removals: 0,
-      compared: undefined,
+      helloDeadlineAt: mono + HELLO_TIMEOUT_MS,
+      cooldownEndsAt: mono,
+      pullStartedAt: mono,
+      trackedRemovalCount: 0,
+      lastDigest: undefined,
     }
-    this.#all.set(id, reader)
+    this.#linksById.set(id, reader)
     this.#awaitingHello.add(reader)
     this.#scheduleTimeoutCheck()
     this.#send(reader, 'hello', this.#host.buildHello())
   }
 
-  down(id: string): void {
-    const reader = this.#all.get(id)
+  removeLink(id: string): void {
+    const reader = this.#linksById.get(id)
     if (reader === undefined) return
-    this.#all.delete(id)
+    this.#linksById.delete(id)
     this.#awaitingHello.delete(reader)
     this.#inSession.delete(reader)
-    this.#waiting.delete(reader)
+    this.#delayedRequests.delete(reader)
     this.converge.onLinkDown(id)
   }
 
   /** Handles an event if it belongs to the link of a read-only leaf. Returns whether it did. */
-  take(event: CoreEvent): boolean {
-    const reader = this.#all.size > 0 && 'peer' in event ? this.#all.get(event.peer) : undefined
+  tryHandleEvent(event: CoreEvent): boolean {
+    const reader =
+      this.#linksById.size > 0 && 'peer' in event ? this.#linksById.get(event.peer) : undefined
     if (reader === undefined) return false
     if (event.type === 'message') this.#onMessage(reader, event.bytes)
-    else if (event.type === 'linkProgress') reader.answerer.restartTimeouts()
-    else if (event.type === 'gossipSkipped') this.#onGossipSkipped(reader)
-    else if (event.type === 'linkDown') this.down(reader.id)
+    else if (event.type === 'linkProgress') reader.responder.restartTimeouts()
+    else if (event.type === 'gossipSkipped') this.#onOutboundGossipDropped(reader)
+    else if (event.type === 'linkDown') this.removeLink(reader.id)
     else return false
     return true
   }
@@ -185,41 +188,45 @@ export class ReaderLinks implements Part {
    */
   onCommitted(change: Change): void {
     if (this.#inSession.size === 0) return
-    const removalsMax = Math.max(REMOVALS_EACH_MIN, REMOVALS_MAX / this.#inSession.size)
+    const removalsMax = Math.max(
+      REMOVALS_PER_SESSION_MIN,
+      TRACKED_REMOVALS_MAX / this.#inSession.size,
+    )
     for (const reader of this.#inSession) {
-      reader.removals += change.removed.size
-      if (reader.removals > removalsMax) this.#endSession(reader)
-      else reader.answerer.onCommitted(change)
+      reader.trackedRemovalCount += change.removed.size
+      if (reader.trackedRemovalCount > removalsMax) this.#endSession(reader)
+      else reader.responder.onCommitted(change)
     }
   }
 
   onTick(): void {
     const { mono } = this.#host.now()
-    if (mono >= this.#sweepAt) this.#checkTimeouts(mono)
+    if (mono >= this.#timeoutCheckAt) this.#checkTimeouts(mono)
     this.converge.onTick()
     // Serve one request per tick, so that read-only leaves cannot starve clients and peers.
-    for (const [reader, { message, bytes }] of this.#waiting) {
-      if (mono >= reader.mayAskAt) return this.#handleRequest(reader, message, bytes)
+    for (const [reader, { message, bytes }] of this.#delayedRequests) {
+      if (mono >= reader.cooldownEndsAt) return this.#handleRequest(reader, message, bytes)
     }
   }
 
   nextWakeupAt(): number {
-    let deadline = Math.min(this.#sweepAt, this.converge.nextWakeupAt())
-    for (const { mayAskAt } of this.#waiting.keys()) deadline = Math.min(deadline, mayAskAt)
+    let deadline = Math.min(this.#timeoutCheckAt, this.converge.nextWakeupAt())
+    for (const { cooldownEndsAt } of this.#delayedRequests.keys())
+      deadline = Math.min(deadline, cooldownEndsAt)
     return deadline
   }
 
   /** Restarts the timeouts after this process has stalled, which is not the leaves' fault. */
   restartTimeouts(): void {
     const { mono } = this.#host.now()
-    for (const reader of this.#awaitingHello) reader.helloBy = mono + HELLO_TIMEOUT_MS
-    for (const { answerer } of this.#inSession) answerer.restartTimeouts()
+    for (const reader of this.#awaitingHello) reader.helloDeadlineAt = mono + HELLO_TIMEOUT_MS
+    for (const { responder } of this.#inSession) responder.restartTimeouts()
   }
 
   // Messages from read-only leaves.
 
-  #onMessage(reader: Reader, bytes: Uint8Array): void {
-    const message = bytes.length > MESSAGE_BYTES_MAX ? 'malformed' : decodeLink(bytes)
+  #onMessage(reader: ReaderLink, bytes: Uint8Array): void {
+    const message = bytes.length > MESSAGE_BYTES_MAX ? 'malformed' : decodeLinkMessage(bytes)
     if (message === 'malformed')
       return this.#closeForViolation(reader, 'a message that cannot be decoded')
     if (message === 'unknown') return this.#host.count('messagesUnknown', 1)
@@ -227,43 +234,45 @@ export class ReaderLinks implements Part {
     if (type === 'hello') return this.#onHello(reader, body)
     if (type === 'refused') return this.#disconnect(reader, `it refuses: ${body.code.slice(0, 64)}`)
     if (reader.hello === undefined) return this.#closeForViolation(reader, `${type} before hello`)
-    if (type === 'convergeAnswer') return this.converge.onAnswer(reader.id, body)
+    if (type === 'convergeAnswer') return this.converge.onResponse(reader.id, body)
     if (type === 'credit' || (type === 'sessionEnd' && body.fromAsker)) {
-      return reader.answerer.handle(message)
+      return reader.responder.handleMessage(message)
     }
     // Ignore all other message types: they are only for peers.
-    if (PAUSE_MS[type] === undefined) return
-    if (this.#host.now().mono >= reader.mayAskAt) this.#handleRequest(reader, message, bytes.length)
-    else this.#waiting.set(reader, { message, bytes: bytes.length })
+    if (REQUEST_COOLDOWN_MS[type] === undefined) return
+    if (this.#host.now().mono >= reader.cooldownEndsAt)
+      this.#handleRequest(reader, message, bytes.length)
+    else this.#delayedRequests.set(reader, { message, bytes: bytes.length })
   }
 
   /**
    * Accepts a leaf's hello without checking its data formats. That check is left to the leaf,
    * because this daemon always responds in its own data format.
    */
-  #onHello(reader: Reader, hello: LinkBodies['hello']): void {
+  #onHello(reader: ReaderLink, hello: LinkBodies['hello']): void {
     if (!sameBytes(hello.map, this.#host.map)) return this.#closeForViolation(reader, 'another map')
     reader.hello = sanitizeHello({ ...hello, nonce: new Uint8Array(0) })
     this.#awaitingHello.delete(reader)
   }
 
-  #handleRequest(reader: Reader, message: LinkMessage, bytes: number): void {
-    this.#waiting.delete(reader)
+  #handleRequest(reader: ReaderLink, message: LinkMessage, bytes: number): void {
+    this.#delayedRequests.delete(reader)
     if (this.#host.isProvisional()) {
-      return this.#disconnect(reader, 'the format of this map is not final yet', SWEEP_MS)
+      return this.#disconnect(reader, 'the format of this map is not final yet', TIMEOUT_CHECK_MS)
     }
-    this.#answerBytes = 0
+    this.#responseBytes = 0
     if (message.type === 'digestAsk') this.#onDigest(reader, message.body)
     else this.#onSessionRequest(reader, message)
-    const pauseMs = PAUSE_MS[message.type]! + (bytes + this.#answerBytes) / BYTES_PER_PAUSE_MS
-    reader.mayAskAt = this.#host.now().mono + pauseMs
+    const cooldownMs =
+      REQUEST_COOLDOWN_MS[message.type]! + (bytes + this.#responseBytes) / BYTES_PER_COOLDOWN_MS
+    reader.cooldownEndsAt = this.#host.now().mono + cooldownMs
   }
 
-  #onDigest(reader: Reader, wire: LinkBodies['digestAsk']): void {
+  #onDigest(reader: ReaderLink, wire: LinkBodies['digestAsk']): void {
     const theirs = decodeDigest(wire)
     if (theirs === undefined) return this.#closeForViolation(reader, 'a malformed digest')
     const mine = this.#host.buildDigest(theirs.clock)
-    reader.compared = {
+    reader.lastDigest = {
       at: this.#host.now().wall,
       dotsBehind: Math.max(0, mine.dots - theirs.dots),
       isDiverged: wire.isDiverged === true,
@@ -271,14 +280,14 @@ export class ReaderLinks implements Part {
     this.#send(reader, 'digestAnswer', encodeDigest(mine, wire.session))
   }
 
-  #onSessionRequest(reader: Reader, message: LinkMessage): void {
-    const { answerer } = reader
-    const { session } = answerer
+  #onSessionRequest(reader: ReaderLink, message: LinkMessage): void {
+    const { responder } = reader
+    const { session } = responder
     // Register the session first: the scheduler sends its first chunk during `handle`.
     this.#inSession.add(reader)
-    answerer.handle(message)
-    if (answerer.session !== session) reader.removals = 0
-    if (answerer.session === undefined) this.#inSession.delete(reader)
+    responder.handleMessage(message)
+    if (responder.session !== session) reader.trackedRemovalCount = 0
+    if (responder.session === undefined) this.#inSession.delete(reader)
     else this.#scheduleTimeoutCheck()
   }
 
@@ -286,8 +295,8 @@ export class ReaderLinks implements Part {
    * Sends a digest to a read-only leaf after gossip to it was dropped. The leaf sees that the
    * digest differs from its own, and pulls what it has missed.
    */
-  #onGossipSkipped(reader: Reader): void {
-    reader.answerer.hasSkippedGossip = true
+  #onOutboundGossipDropped(reader: ReaderLink): void {
+    reader.responder.hasSkippedGossip = true
     if (reader.hello === undefined) return
     this.#send(reader, 'digestAsk', encodeDigest(this.#host.buildDigest(this.#host.now().wall), 0))
   }
@@ -298,48 +307,50 @@ export class ReaderLinks implements Part {
    * Whether a leaf may start a pull. If all slots are taken, the oldest pull may be preempted, so
    * that long initial syncs do not starve other leaves.
    */
-  #tryAcquirePullSlot(reader: Reader): boolean {
+  #tryAcquirePullSlot(reader: ReaderLink): boolean {
     const { mono } = this.#host.now()
-    reader.pullsSince = mono
-    const pulling = [...this.#inSession].filter(({ answerer }) => answerer.holdsSlot)
+    reader.pullStartedAt = mono
+    const pulling = [...this.#inSession].filter(({ responder }) => responder.countsTowardsPullLimit)
     if (pulling.length < PULLS_MAX) return true
-    const oldest = pulling.reduce((a, b) => (b.pullsSince < a.pullsSince ? b : a))
-    if (mono < oldest.pullsSince + TURN_MS) return false
+    const oldest = pulling.reduce((a, b) => (b.pullStartedAt < a.pullStartedAt ? b : a))
+    if (mono < oldest.pullStartedAt + PULL_TIME_SLICE_MS) return false
     this.#endSession(oldest)
     return true
   }
 
-  #endSession(reader: Reader): void {
-    reader.answerer.endSession()
+  #endSession(reader: ReaderLink): void {
+    reader.responder.endSession()
     this.#inSession.delete(reader)
   }
 
   #scheduleTimeoutCheck(): void {
-    this.#sweepAt = Math.min(this.#sweepAt, this.#host.now().mono + SWEEP_MS)
+    this.#timeoutCheckAt = Math.min(this.#timeoutCheckAt, this.#host.now().mono + TIMEOUT_CHECK_MS)
   }
 
   #checkTimeouts(mono: number): void {
     for (const reader of this.#awaitingHello) {
-      if (mono >= reader.helloBy) this.#closeForViolation(reader, 'no hello')
+      if (mono >= reader.helloDeadlineAt) this.#closeForViolation(reader, 'no hello')
     }
-    for (const reader of this.#inSession) if (reader.answerer.isSilent) this.#endSession(reader)
-    this.#sweepAt = this.#awaitingHello.size + this.#inSession.size > 0 ? mono + SWEEP_MS : Infinity
+    for (const reader of this.#inSession)
+      if (reader.responder.hasSessionTimedOut) this.#endSession(reader)
+    this.#timeoutCheckAt =
+      this.#awaitingHello.size + this.#inSession.size > 0 ? mono + TIMEOUT_CHECK_MS : Infinity
   }
 
-  #send<T extends LinkType>(reader: Reader, type: T, body: LinkBodies[T]): number {
+  #send<T extends LinkType>(reader: ReaderLink, type: T, body: LinkBodies[T]): number {
     const bytes = this.#host.send(reader, type, body)
     // The chunks of a pull have their own rate limit, so they do not delay the leaf's next request.
-    if (type !== 'chunk') this.#answerBytes += bytes
+    if (type !== 'chunk') this.#responseBytes += bytes
     return bytes
   }
 
-  #closeForViolation(reader: Reader, what: string): void {
+  #closeForViolation(reader: ReaderLink, what: string): void {
     this.#host.count('protocolViolations', 1)
     this.#disconnect(reader, `PROTOCOL_VIOLATION: ${what}`)
   }
 
-  #disconnect({ id }: Reader, reason: string, retryMs = REFUSED_RETRY_MS): void {
-    this.down(id)
+  #disconnect({ id }: ReaderLink, reason: string, retryMs = REFUSED_RETRY_MS): void {
+    this.removeLink(id)
     this.#host.emit({ type: 'disconnect', peer: id, reason, retryMs })
   }
 }

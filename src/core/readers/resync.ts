@@ -11,31 +11,30 @@
  *
  * Rules: docs/internals/maps.md#readers
  */
-import type { ResyncResult } from '../answers.ts'
+import type { ResyncResult } from '../query-results.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
 import type { Peer } from '../peers/peer.ts'
-import type { Proofs } from '../peers/proofs.ts'
+import type { CatchUpChecks } from '../peers/catch-up-checks.ts'
 import type { CompletenessTracker } from '../self/completeness.ts'
-import type { Work } from '../work.ts'
-import type { Divergence } from './divergence.ts'
-import type { Part } from '../life-cycle.ts'
+import type { CommitWork } from '../work.ts'
+import type { DivergenceDetector } from './divergence.ts'
 
 export interface ResyncHost {
   replica: Replica
-  divergence: Divergence
+  divergence: DivergenceDetector
   completeness: CompletenessTracker
   peers: ReadonlyMap<string, Peer>
-  proofs: Proofs
+  catchUpChecks: CatchUpChecks
   now(): Now
-  submit(work: Work): void
+  submit(work: CommitWork): void
   emit(effect: CoreEffect): void
 }
 
-interface Run {
+interface ResyncRun {
   id: number
   /** Monotonic time by which both anti-entropy sessions of the resync must have ended. */
   by: number
@@ -46,36 +45,36 @@ interface Run {
   itemsReceived: number
 }
 
-export class Resync implements Part {
+export class ReaderResync {
   readonly #host: ResyncHost
-  #run: Run | undefined
+  #run: ResyncRun | undefined
 
   constructor(host: ResyncHost) {
     this.#host = host
   }
 
-  begin(id: number, withinMs: number): void {
+  start(id: number, withinMs: number): void {
     const by = this.#host.now().mono + withinMs
     const run = { id, by, saving: undefined, file: undefined, itemsDropped: 0, itemsReceived: 0 }
-    if (this.#run !== undefined) return this.#end(run, 'busy')
+    if (this.#run !== undefined) return this.#finishRun(run, 'busy')
     this.#run = run
-    this.#syncWithMember(run, (member) => {
-      if (member === undefined) this.#end(run, 'no-member')
-      else if (member.complete) this.#planKeysToDrop(run)
-      else this.#end(run, 'member-incomplete')
+    this.#syncWithUpstream(run, (upstream) => {
+      if (upstream === undefined) this.#finishRun(run, 'no-member')
+      else if (upstream.complete) this.#saveAndDropDivergedItems(run)
+      else this.#finishRun(run, 'member-incomplete')
     })
   }
 
   /**
    * Continues the resync once the items to drop are saved. `file` is undefined if saving failed.
    */
-  onKeysSaved(file: string | undefined): void {
+  onDivergedItemsSaved(file: string | undefined): void {
     const run = this.#run
     if (run?.saving === undefined) return
     const items = run.saving
     run.saving = undefined
     run.file = file
-    if (file === undefined) this.#end(run, 'not-saved')
+    if (file === undefined) this.#finishRun(run, 'not-saved')
     else this.#dropItems(run, items)
   }
 
@@ -87,45 +86,47 @@ export class Resync implements Part {
    * Runs a session that fetches all of the upstream's changes. `done` receives the upstream, or
    * undefined if no session completed in time.
    */
-  #syncWithMember({ by }: Run, done: (member: Peer | undefined) => void): void {
-    const [member] = this.#host.peers.values()
-    if (member === undefined) return done(undefined)
-    this.#host.proofs.requestSyncCheck(member, by, (outcome) =>
-      done(outcome === 'late' || outcome === 'link-lost' ? undefined : member),
+  #syncWithUpstream({ by }: ResyncRun, done: (upstream: Peer | undefined) => void): void {
+    const [upstream] = this.#host.peers.values()
+    if (upstream === undefined) return done(undefined)
+    this.#host.catchUpChecks.requestCheck(upstream, by, (outcome) =>
+      done(outcome === 'late' || outcome === 'link-lost' ? undefined : upstream),
     )
   }
 
-  #planKeysToDrop(run: Run): void {
+  #saveAndDropDivergedItems(run: ResyncRun): void {
     const { replica, divergence } = this.#host
-    const [ahead, unmatched] = [divergence.ahead.latest, divergence.unmatched.latest]
-    if (ahead.size + unmatched.size + replica.watermarks.outOfOrder.length === 0) {
-      return this.#end(run, 'not-needed')
+    const [localOnly, unmatched] = [divergence.localOnly.latest, divergence.unmatched.latest]
+    if (localOnly.size + unmatched.size + replica.watermarks.outOfOrderActors.length === 0) {
+      return this.#finishRun(run, 'not-needed')
     }
-    const items = [...new Set([...replica.heldOf(ahead), ...replica.heldOf(unmatched)])]
+    const items = [...new Set([...replica.heldOf(localOnly), ...replica.heldOf(unmatched)])]
     if (items.length === 0) return this.#dropItems(run, items)
     run.saving = items
     this.#host.emit({ type: 'dropping', items })
   }
 
-  #dropItems(run: Run, items: readonly Item[]): void {
+  #dropItems(run: ResyncRun, items: readonly Item[]): void {
     this.#abortSessions()
     this.#host.submit({
       bytes: 0,
       needsSync: true,
       run: (change) => {
-        const held = items.filter((item) => change.held(item.actor, item.counter) === item)
-        for (const item of held) change.remove(item)
-        run.itemsDropped = held.length
-        change.forgetDeadDots()
+        const stored = items.filter(
+          (item) => change.findItemByDot(item.actor, item.counter) === item,
+        )
+        for (const item of stored) change.remove(item)
+        run.itemsDropped = stored.length
+        change.resetContextToStoredDots()
         this.#host.completeness.reset()
       },
       done: (committed) => {
-        if (!committed) return this.#end(run, 'not-saved')
+        if (!committed) return this.#finishRun(run, 'not-saved')
         run.itemsReceived = 0
         this.#abortSessions()
         this.#host.completeness.reset()
         this.#host.divergence.clear()
-        this.#syncWithMember(run, () => this.#end(run, 'resynced'))
+        this.#syncWithUpstream(run, () => this.#finishRun(run, 'resynced'))
       },
     })
   }
@@ -137,10 +138,11 @@ export class Resync implements Part {
     for (const peer of this.#host.peers.values()) peer.session?.fail('resync', this.#host.now())
   }
 
-  #end(run: Run, outcome: ResyncResult['outcome']): void {
+  #finishRun(run: ResyncRun, outcome: ResyncResult['outcome']): void {
     const { id, file, itemsDropped, itemsReceived } = run
     if (this.#run === run) this.#run = undefined
-    const isComplete = this.#host.completeness.wasEverComplete && !this.#host.divergence.isSuspected
+    const isComplete =
+      this.#host.completeness.hasFinishedInitialSync && !this.#host.divergence.isSuspected
     const result = { outcome, itemsDropped, itemsReceived, isComplete, ...(file && { file }) }
     if (outcome === 'resynced') {
       const message = 'resync: this copy has dropped what the members lack'

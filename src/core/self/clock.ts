@@ -44,36 +44,36 @@ export interface ClockState {
 }
 
 export class ClockMonitor {
-  readonly #skew: number
+  readonly #allowedSkewMs: number
   readonly #hasPeersConfigured: boolean
-  readonly #offsets = new Map<string, number>()
+  readonly #peerOffsets = new Map<string, number>()
   /** Wall time minus monotonic time, at startup or after the last jump. */
-  #base: number
+  #wallMinusMono: number
   /** Whether peers agreed with this clock at the last comparison, and it has not jumped since. */
-  #agreed = false
+  #isConfirmedByPeers = false
   /**
    * The wall time of the leaf whose clock is furthest behind, minus local monotonic time. Kept when
    * that leaf disconnects. Reset to Infinity when peers confirm the local clock.
    */
-  #slowestLeaf = Infinity
+  #slowestLeafOffset = Infinity
   #doubtSince: number
-  #cause: string
+  #doubtReason: string
   /** Whether there is evidence that the clock is wrong, as opposed to merely unconfirmed. */
   #isContradicted: boolean
-  #latest: Now
+  #lastEventAt: Now
   /** Whether this is the only remaining member, so that there is no clock to compare with. */
-  isLast = false
+  isLastMember = false
   /** The number of wall-clock jumps beyond the allowed skew since startup. */
-  jumps = 0
+  jumpCount = 0
 
   constructor(skew: number, hasPeersConfigured: boolean, now: Now, committedAt: number) {
-    this.#skew = skew
+    this.#allowedSkewMs = skew
     this.#hasPeersConfigured = hasPeersConfigured
-    this.#base = now.wall - now.mono
+    this.#wallMinusMono = now.wall - now.mono
     this.#doubtSince = now.mono
-    this.#latest = now
+    this.#lastEventAt = now
     this.#isContradicted = now.wall + skew < committedAt
-    this.#cause = this.#isContradicted
+    this.#doubtReason = this.#isContradicted
       ? 'the clock is earlier than the latest commit in the store'
       : 'the clock has not been compared since the start'
   }
@@ -82,41 +82,42 @@ export class ClockMonitor {
    * Called with every event. Detects a jump or drift of the wall clock against monotonic time.
    * Returns true after a jump or a suspend, when ages measured in monotonic time are unreliable.
    */
-  observe(now: Now): boolean {
+  detectJumpOrSuspend(now: Now): boolean {
     const hasSlept = this.hasSlept(now)
-    this.#latest = now
-    const drift = now.wall - now.mono - this.#base
-    if (Math.abs(drift) <= this.#skew) return hasSlept
-    this.#base += drift
-    this.jumps++
+    this.#lastEventAt = now
+    const drift = now.wall - now.mono - this.#wallMinusMono
+    if (Math.abs(drift) <= this.#allowedSkewMs) return hasSlept
+    this.#wallMinusMono += drift
+    this.jumpCount++
     this.#doubtSince = now.mono
-    this.#cause = `the clock moved by ${Math.round(drift / 1000)} s against elapsed time`
-    this.#agreed = false
+    this.#doubtReason = `the clock moved by ${Math.round(drift / 1000)} s against elapsed time`
+    this.#isConfirmedByPeers = false
     // A daemon without peers assumes that the jump was a suspend or a correction, not a fault.
-    this.#isContradicted = this.#hasPeersConfigured || this.#offsets.size > 0
-    this.#offsets.clear()
+    this.#isContradicted = this.#hasPeersConfigured || this.#peerOffsets.size > 0
+    this.#peerOffsets.clear()
     return true
   }
 
   /** Whether the machine may have slept since the last event. */
   hasSlept(now: Now): boolean {
-    const { wall, mono } = this.#latest
+    const { wall, mono } = this.#lastEventAt
     return now.wall - wall - (now.mono - mono) >= SLEEP_MS_MIN
   }
 
   /** Records a peer's clock offset from its digest: its clock minus this one, in milliseconds. */
   recordPeerOffset(peer: string, offset: number): void {
-    this.#offsets.set(peer, offset)
-    const known = this.#offsets.size
-    let others = 0
-    for (const each of this.#offsets.values()) if (Math.abs(each) > this.#skew) others++
-    const agreeing = known - others
-    this.#agreed = agreeing > 0 && (agreeing + 1) * 2 > known + 1
-    if (this.#agreed) {
-      this.#slowestLeaf = Infinity
+    this.#peerOffsets.set(peer, offset)
+    const peerCount = this.#peerOffsets.size
+    let disagreeing = 0
+    for (const each of this.#peerOffsets.values())
+      if (Math.abs(each) > this.#allowedSkewMs) disagreeing++
+    const agreeing = peerCount - disagreeing
+    this.#isConfirmedByPeers = agreeing > 0 && (agreeing + 1) * 2 > peerCount + 1
+    if (this.#isConfirmedByPeers) {
+      this.#slowestLeafOffset = Infinity
       return
     }
-    this.#cause = `${others} of ${known} peers have another time`
+    this.#doubtReason = `${disagreeing} of ${peerCount} peers have another time`
     this.#isContradicted = true
   }
 
@@ -125,11 +126,11 @@ export class ClockMonitor {
    * so a leaf that agrees confirms the local clock, but a leaf that disagrees has no vote
    * (N4 map-isolation).
    */
-  recordLeafOffset(peer: string, offset: number): void {
-    if (Math.abs(offset) <= this.#skew) return this.recordPeerOffset(peer, offset)
+  recordUntrustedPeerOffset(peer: string, offset: number): void {
+    if (Math.abs(offset) <= this.#allowedSkewMs) return this.recordPeerOffset(peer, offset)
     this.removePeer(peer)
-    const { wall, mono } = this.#latest
-    this.#slowestLeaf = Math.min(this.#slowestLeaf, wall + offset - mono)
+    const { wall, mono } = this.#lastEventAt
+    this.#slowestLeafOffset = Math.min(this.#slowestLeafOffset, wall + offset - mono)
   }
 
   /**
@@ -137,12 +138,12 @@ export class ClockMonitor {
    * the slowest clock of any leaf device if that is earlier. A purge that is premature by that
    * device's clock would have to be undone (E19 tentative-removal).
    */
-  purgeTime({ wall, mono }: Now): number {
-    return this.#agreed ? wall : Math.min(wall, mono + this.#slowestLeaf)
+  wallTimeForPurging({ wall, mono }: Now): number {
+    return this.#isConfirmedByPeers ? wall : Math.min(wall, mono + this.#slowestLeafOffset)
   }
 
   removePeer(peer: string): void {
-    this.#offsets.delete(peer)
+    this.#peerOffsets.delete(peer)
   }
 
   /**
@@ -155,14 +156,14 @@ export class ClockMonitor {
   }
 
   /** Whether peers have confirmed this clock. A lone daemon may trust it without confirmation. */
-  get isConfirmed(): boolean {
-    return this.#agreed
+  get isConfirmedByPeers(): boolean {
+    return this.#isConfirmedByPeers
   }
 
   state(now: Now): ClockState {
-    if (this.#agreed) return { doubt: false }
-    const isAlone = this.#offsets.size === 0 && (!this.#hasPeersConfigured || this.isLast)
+    if (this.#isConfirmedByPeers) return { doubt: false }
+    const isAlone = this.#peerOffsets.size === 0 && (!this.#hasPeersConfigured || this.isLastMember)
     if (isAlone && now.mono - this.#doubtSince >= STEADY_MS) return { doubt: false }
-    return { doubt: true, reason: this.#cause }
+    return { doubt: true, reason: this.#doubtReason }
   }
 }

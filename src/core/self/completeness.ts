@@ -19,7 +19,7 @@
  * the assumption once, after all have met (`daemon/members/formation.ts`).
  */
 import type { ActorId } from '../dots/bytes.ts'
-import type { Context } from '../dots/context.ts'
+import type { CausalContext } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import type { Now } from '../now.ts'
@@ -37,13 +37,13 @@ export type Completeness =
  * A time at which this replica is known to have had all of the fleet's data. Without `mono`, that
  * time never counts as recent, so reads report `complete-as-of`.
  */
-export interface Moment {
+export interface SyncTime {
   wall: number
   mono?: number
 }
 
-interface Target {
-  asOf: Moment
+interface SyncTarget {
+  asOf: SyncTime
   missing: Map<ActorId, Intervals>
 }
 
@@ -52,25 +52,25 @@ export class CompletenessTracker {
    * The replica has all writes that the fleet had at this wall-clock time. 0 until it has finished
    * its initial sync.
    */
-  asOf: number
+  syncedAsOf: number
   /** Whether the daemon started a fleet of its own and has met no peer, so it lacks no writes. */
-  #alone: boolean
+  #isAlone: boolean
   /** Whether all other members have left, so that there is no peer to sync with. */
-  isLast = false
+  isLastMember = false
   /** Monotonic time at which this run last verified that the replica has all of a peer's data. */
   #confirmedAt: number | undefined
-  #offered: (Target & { peer: string }) | undefined
-  #target: Target | undefined
-  #claim: 'none' | 'waits' | 'holds' | 'withdrawn'
+  #runningPull: (SyncTarget & { peer: string }) | undefined
+  #finishedPull: SyncTarget | undefined
+  #assumption: 'none' | 'waits' | 'holds' | 'withdrawn'
 
   /** Whether peer discovery has dialled each known peer address once. */
-  #isSearched: boolean
+  #isDiscoveryDone: boolean
   /**
    * A fleet's first daemon normally assumes that it is up to date now. If it knows of other
    * members, or has lagged behind a peer, it may lack the latest writes. It then assumes only that
    * it was up to date at this earlier time.
    */
-  #claimsAsOf: Moment | undefined
+  #assumedAsOf: SyncTime | undefined
 
   constructor(
     options: Pick<EngineOptions, 'hasPeers' | 'first' | 'searches' | 'expectsFleet' | 'members'>,
@@ -80,27 +80,27 @@ export class CompletenessTracker {
   ) {
     const { hasPeers, first, searches, expectsFleet = false } = options
     const isNew = (completeAsOf === 0 || (isEmpty && !expectsFleet)) && lossAt === 0
-    const begins = !hasPeers || ((first || expectsFleet) && isNew)
-    const claims = begins && isNew
-    this.asOf = claims ? 0 : completeAsOf
+    const startsFleet = !hasPeers || ((first || expectsFleet) && isNew)
+    const assumesSynced = startsFleet && isNew
+    this.syncedAsOf = assumesSynced ? 0 : completeAsOf
     const knowsMembers = options.members?.hasOthers === true
-    this.#alone = begins && !knowsMembers
-    if (claims && knowsMembers && !expectsFleet) {
+    this.#isAlone = startsFleet && !knowsMembers
+    if (assumesSynced && knowsMembers && !expectsFleet) {
       // Other members may have writes that this replica lacks. So assume only that it was up to
       // date at its last recorded sync or, failing that, when it first saw any member.
       const firstSeen = Array.from(options.members?.entries() ?? [], (entry) => entry.firstSeen)
-      this.#claimsAsOf = {
+      this.#assumedAsOf = {
         wall: completeAsOf || Math.max(1, Math.floor(Math.min(wall, ...firstSeen))),
       }
     }
-    this.#claim = claims ? 'waits' : 'none'
-    this.#isSearched = !hasPeers || searches !== true
-    if (begins && !isNew) this.markCompleteAsOf({ wall, mono })
-    if (this.mayAssumeComplete(() => false)) this.assumeComplete(wall, mono)
+    this.#assumption = assumesSynced ? 'waits' : 'none'
+    this.#isDiscoveryDone = !hasPeers || searches !== true
+    if (startsFleet && !isNew) this.markFullySyncedAsOf({ wall, mono })
+    if (this.mayAssumeFullySynced(() => false)) this.assumeFullySynced(wall, mono)
   }
 
   markDiscoveryDone(): void {
-    this.#isSearched = true
+    this.#isDiscoveryDone = true
   }
 
   /**
@@ -108,33 +108,33 @@ export class CompletenessTracker {
    * must. If a peer has since shown data that this replica lacks, it must first catch up with some
    * peer, or be the last member.
    */
-  mayAssumeComplete(isCaughtUpWithAnyPeer: () => boolean): boolean {
-    if (!this.#isSearched) return false
+  mayAssumeFullySynced(isCaughtUpWithAnyPeer: () => boolean): boolean {
+    if (!this.#isDiscoveryDone) return false
     return (
-      this.#claim === 'waits' ||
-      (this.#claim === 'withdrawn' && (this.isLast || isCaughtUpWithAnyPeer()))
+      this.#assumption === 'waits' ||
+      (this.#assumption === 'withdrawn' && (this.isLastMember || isCaughtUpWithAnyPeer()))
     )
   }
 
-  assumeComplete(wall: number, mono: number): void {
-    this.markCompleteAsOf(this.#claimsAsOf ?? { wall, mono })
-    this.#claim = 'holds'
+  assumeFullySynced(wall: number, mono: number): void {
+    this.markFullySyncedAsOf(this.#assumedAsOf ?? { wall, mono })
+    this.#assumption = 'holds'
   }
 
   /** Stops assuming that this replica is fully synced, because a peer has changes that it lacks. */
-  stopAssumingComplete(wall: number): void {
-    if (this.#claim === 'none') return
-    this.#claimsAsOf ??= { wall }
-    this.#claim = 'withdrawn'
-    this.asOf = 0
+  stopAssumingFullySynced(wall: number): void {
+    if (this.#assumption === 'none') return
+    this.#assumedAsOf ??= { wall }
+    this.#assumption = 'withdrawn'
+    this.syncedAsOf = 0
   }
 
   /**
    * Called once this replica has all changes of a fully synced peer. A replica that only assumed
    * that it was fully synced now knows so. Later writes by peers no longer return it to `syncing`.
    */
-  finalizeAssumedCompleteness(): void {
-    if (this.#claim === 'holds') this.#claim = 'none'
+  onCaughtUpWithSyncedPeer(): void {
+    if (this.#assumption === 'holds') this.#assumption = 'none'
   }
 
   /**
@@ -142,57 +142,57 @@ export class CompletenessTracker {
    * longer show that the replica has all data.
    */
   reset(): void {
-    this.asOf = 0
-    this.#confirmedAt = this.#offered = this.#target = undefined
+    this.syncedAsOf = 0
+    this.#confirmedAt = this.#runningPull = this.#finishedPull = undefined
   }
 
   state(mono: number, freshMs: number): Completeness {
-    if (this.asOf === 0) return { state: 'syncing' }
+    if (this.syncedAsOf === 0) return { state: 'syncing' }
     const fresh = this.#confirmedAt !== undefined && mono - this.#confirmedAt <= freshMs
     return this.isOnlyMember || fresh
       ? { state: 'complete' }
-      : { state: 'complete-as-of', asOf: this.asOf }
+      : { state: 'complete-as-of', asOf: this.syncedAsOf }
   }
 
   /** Whether there is no other member that could confirm this replica. */
   get isOnlyMember(): boolean {
-    return this.#alone || this.isLast
+    return this.#isAlone || this.isLastMember
   }
 
-  get wasEverComplete(): boolean {
-    return this.asOf > 0
+  get hasFinishedInitialSync(): boolean {
+    return this.syncedAsOf > 0
   }
 
   /**
    * Records that another member exists. Staying fully synced now takes regular syncs with a peer.
    */
   onPeerSeen(): void {
-    this.#alone = false
-    this.isLast = false
+    this.#isAlone = false
+    this.isLastMember = false
   }
 
   /**
    * Stops counting the last sync with a peer as recent, and caps its time at `wall`. Called after a
    * suspend, a clock step, or when a purge of expired items was undone.
    */
-  invalidateConfirmation(wall: number): void {
+  markLastSyncOutdated(wall: number): void {
     this.#confirmedAt = undefined
-    this.asOf = Math.min(this.asOf, wall)
-    for (const one of [this.#offered, this.#target]) {
-      if (one !== undefined) one.asOf = { wall: Math.min(one.asOf.wall, wall) }
+    this.syncedAsOf = Math.min(this.syncedAsOf, wall)
+    for (const pull of [this.#runningPull, this.#finishedPull]) {
+      if (pull !== undefined) pull.asOf = { wall: Math.min(pull.asOf.wall, wall) }
     }
   }
 
-  markCompleteAsOf({ wall, mono }: Moment): void {
-    this.asOf = Math.max(this.asOf, wall)
+  markFullySyncedAsOf({ wall, mono }: SyncTime): void {
+    this.syncedAsOf = Math.max(this.syncedAsOf, wall)
     if (mono !== undefined) this.#confirmedAt = Math.max(this.#confirmedAt ?? mono, mono)
-    this.#claim = 'none'
+    this.#assumption = 'none'
   }
 
   /**
    * Called on a leaf when its upstream reports being out of date. The leaf is then out of date too.
    */
-  markStale(): void {
+  onUpstreamOutOfDate(): void {
     this.#confirmedAt = undefined
   }
 
@@ -200,26 +200,26 @@ export class CompletenessTracker {
    * Records the start of a pull from `peer`. `missing`: the dots of the peer's context snapshot
    * that this replica lacks.
    */
-  onPullStarted(peer: string, asOf: Moment, missing: Map<ActorId, Intervals>): void {
-    this.#offered = { peer, asOf, missing }
+  onPullStarted(peer: string, asOf: SyncTime, missing: Map<ActorId, Intervals>): void {
+    this.#runningPull = { peer, asOf, missing }
   }
 
   /**
    * Records that a pull from a fully synced peer has ended. This replica is fully synced once it
    * has all the dots that `onPullStarted` recorded as missing.
    */
-  accept(peer: string): void {
-    if (this.#offered?.peer !== peer) return
-    this.#target = this.#offered
-    this.#offered = undefined
+  onPullFinished(peer: string): void {
+    if (this.#runningPull?.peer !== peer) return
+    this.#finishedPull = this.#runningPull
+    this.#runningPull = undefined
   }
 
   /**
    * Marks this replica as fully synced if `context` now covers the dots that it lacked when its
    * last finished pull began. Returns whether it did.
    */
-  check(context: Context): boolean {
-    const target = this.#target
+  markSyncedIfCaughtUp(context: CausalContext): boolean {
+    const target = this.#finishedPull
     if (target === undefined) return false
     for (const [actor, missing] of target.missing) {
       const left = intervals.subtract(missing, context.get(actor))
@@ -229,8 +229,8 @@ export class CompletenessTracker {
       }
       target.missing.delete(actor)
     }
-    this.#target = undefined
-    this.markCompleteAsOf(target.asOf)
+    this.#finishedPull = undefined
+    this.markFullySyncedAsOf(target.asOf)
     return true
   }
 }

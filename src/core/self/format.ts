@@ -16,24 +16,23 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { CoreEffect } from '../events.ts'
-import { revertToFormat1Command } from '../data-types/format1/index.ts'
+import { makeFormatDowngradeCommand } from '../data-types/format1/index.ts'
 import type { Command } from '../data-types/write/transaction.ts'
 import type { Format } from '../map/item.ts'
-import type { Meta } from '../map/records/record-layout.ts'
+import type { ReplicaMeta } from '../map/records/record-layout.ts'
 import type { Replica } from '../map/replica.ts'
 import type { MemberEntry } from '../members/member-list.ts'
 import type { Now } from '../now.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { EngineOptions } from '../settings.ts'
 import type { Hello } from '../wire/messages.ts'
-import type { Part } from '../life-cycle.ts'
 
 /**
  * A daemon that starts with existing data waits this many anti-entropy intervals before it upgrades
  * the data format. Release 0.1.0 stored no member list, so members that are too old for the upgrade
  * may be unknown until they connect.
  */
-const SETTLE_INTERVALS = 3
+const STARTUP_WAIT_INTERVALS = 3
 
 export type FormatOffer = Pick<Hello, 'versionMin' | 'versionMax' | 'isNew' | 'isProvisional'>
 
@@ -44,64 +43,64 @@ export interface FormatState {
   heldBy: { peer: string; name: string }[]
 }
 
-export interface FormatHost {
+export interface DataFormatSwitchHost {
   options: EngineOptions
   replica: Replica
   now(): Now
   emit(effect: CoreEffect): void
   peers(): Iterable<Peer>
-  isComplete(): boolean
+  hasFinishedInitialSync(): boolean
   /** Whether the commit queue is idle. */
   isIdle(): boolean
   /** Whether the member lists of all linked peers have arrived. */
-  knowsMembers(): boolean
+  hasPeerMemberLists(): boolean
   /** Requests a commit, which persists the active data format in the replica's metadata. */
-  store(): void
+  persistFormat(): void
   /** Announces the new data format to the peers, and disconnects those that do not support it. */
-  switched(): void
+  onUpgraded(): void
   /** Runs a command while client writes are blocked. */
   runExclusively(command: Command<void>, done: () => void): void
 }
 
-export class FormatSwitch implements Part {
-  readonly #host: FormatHost
+export class DataFormatSwitch {
+  readonly #host: DataFormatSwitchHost
   /** Whether a peer may have seen items in the active data format. Always true in data format 1. */
   #isShared: boolean
-  #isReverting = false
+  #isDowngrading = false
   /** The key that blocked the last downgrade to data format 1. */
   #blockingKey: string | undefined
   /**
    * Whether this daemon has met a peer that still uses the old data format. If so, it must not
    * upgrade on its own while it has no peers.
    */
-  #hasMetFormat1 = false
+  #hasMetOldFormatPeer = false
   /**
    * Monotonic time before which this daemon does not start the fleet's upgrade to data format 2.
    */
-  readonly #settledAt: number
-  #held = { revision: -1, by: [] as MemberEntry[] }
+  readonly #earliestUpgradeAt: number
+  #blockingMembersCache = { revision: -1, by: [] as MemberEntry[] }
 
-  constructor(host: FormatHost, meta: Meta) {
+  constructor(host: DataFormatSwitchHost, meta: ReplicaMeta) {
     const { options, replica } = host
     this.#host = host
-    const isOld = meta.format2 === undefined
-    this.#isShared = isOld || meta.format2?.isShared === true
-    if (!isOld) replica.format = 2
-    if (this.#mustSwitchToFormat2) this.#finalizeFormat2()
+    const isOldFormat = meta.format2 === undefined
+    this.#isShared = isOldFormat || meta.format2?.isShared === true
+    if (!isOldFormat) replica.format = 2
+    if (this.#mustUpgrade) this.#upgradePermanently()
     const waitMs =
-      replica.context.dots === 0 ? 0 : SETTLE_INTERVALS * options.settings.repair.interval
-    this.#settledAt = host.now().mono + waitMs
+      replica.context.dots === 0 ? 0 : STARTUP_WAIT_INTERVALS * options.settings.repair.interval
+    this.#earliestUpgradeAt = host.now().mono + waitMs
     this.#advertiseFormat()
-    replica.whyFormat1 = () => this.#reasonForFormat1()
+    replica.whyFormat1 = () => this.#explainWhyNotUpgraded()
   }
 
   get #activeFormat(): Format {
     return this.#host.replica.format
   }
 
-  get #mustSwitchToFormat2(): boolean {
+  get #mustUpgrade(): boolean {
     const isFinal = this.#isShared && this.#activeFormat === 2
-    return !isFinal && !this.#isReverting && this.#host.options.isFormatFinal?.() === true
+    return !isFinal && !this.#isDowngrading && this.#host.options.isFormatFinal?.() === true
   }
 
   /**
@@ -113,7 +112,7 @@ export class FormatSwitch implements Part {
   }
 
   /** Whether the upgrade to data format 2 may still be undone. No data may be sent meanwhile. */
-  get isProvisional(): boolean {
+  get mayUndoUpgrade(): boolean {
     return !this.#isShared
   }
 
@@ -130,7 +129,7 @@ export class FormatSwitch implements Part {
   buildOffer(): FormatOffer {
     const isNew =
       this.#maxOfferedFormat === 2 &&
-      !this.#host.isComplete() &&
+      !this.#host.hasFinishedInitialSync() &&
       this.#membersBlockingUpgrade().length === 0
     return {
       versionMin: this.#isShared ? this.#activeFormat : 1,
@@ -147,53 +146,61 @@ export class FormatSwitch implements Part {
   negotiateFormat(theirs: FormatOffer): boolean {
     if (this.#isShared) {
       if (theirs.versionMin >= 2 && this.#activeFormat === 1)
-        this.#switchToFormat2('a peer has switched')
+        this.#upgradeAndAnnounce('a peer has switched')
       return true
     }
     const mayFollow =
       theirs.versionMin >= 2 || theirs.isProvisional === true || theirs.isNew === true
-    if (mayFollow && !this.#isReverting) {
-      this.#switchToFormat2('it has its first peer')
+    if (mayFollow && !this.#isDowngrading) {
+      this.#upgradeAndAnnounce('it has its first peer')
       return true
     }
-    this.#hasMetFormat1 = true
-    this.#revertToFormat1()
+    this.#hasMetOldFormatPeer = true
+    this.#downgradeFormat()
     return this.#isShared
   }
 
   /** Upgrades to data format 2, or downgrades to data format 1, if that is due. */
   afterEvents(): void {
-    if (this.#mustSwitchToFormat2) this.#switchToFormat2('the fleet has leaves or named maps')
+    if (this.#mustUpgrade) this.#upgradeAndAnnounce('the fleet has leaves or named maps')
     if (!this.#isShared && this.#maxOfferedFormat === 1 && this.#blockingKey === undefined)
-      this.#revertToFormat1()
-    if (this.#activeFormat === 2 || this.#maxOfferedFormat === 1 || !this.#host.isComplete()) return
+      this.#downgradeFormat()
+    if (
+      this.#activeFormat === 2 ||
+      this.#maxOfferedFormat === 1 ||
+      !this.#host.hasFinishedInitialSync()
+    )
+      return
     const { members } = this.#host.options
     if (members === undefined || this.#membersBlockingUpgrade().length > 0) return
     const peers = [...this.#host.peers()]
     if (peers.length === 0) {
-      if (!members.hasOthers && !this.#hasMetFormat1) this.#useFormat2Provisionally()
-    } else if (this.#host.now().mono >= this.#settledAt && this.#host.knowsMembers()) {
+      if (!members.hasOthers && !this.#hasMetOldFormatPeer) this.#upgradeReversibly()
+    } else if (
+      this.#host.now().mono >= this.#earliestUpgradeAt &&
+      this.#host.hasPeerMemberLists()
+    ) {
       if (peers.every(({ formatMax }) => formatMax >= 2))
-        this.#switchToFormat2('all members can read it')
+        this.#upgradeAndAnnounce('all members can read it')
     }
   }
 
   /** Upgrades because a peer's item in data format 2 arrived before the hello that announces it. */
-  followPeerUpgrade(): void {
-    this.#switchToFormat2('a peer has switched')
+  onNewerFormatItemReceived(): void {
+    this.#upgradeAndAnnounce('a peer has switched')
   }
 
   #membersBlockingUpgrade(): MemberEntry[] {
     const { members } = this.#host.options
     if (members === undefined) return []
-    if (this.#held.revision !== members.revision) {
+    if (this.#blockingMembersCache.revision !== members.revision) {
       const by = members.expected().filter(({ record }) => record.format < 2)
-      this.#held = { revision: members.revision, by }
+      this.#blockingMembersCache = { revision: members.revision, by }
     }
-    return this.#held.by
+    return this.#blockingMembersCache.by
   }
 
-  #reasonForFormat1(): string {
+  #explainWhyNotUpgraded(): string {
     if (this.#maxOfferedFormat === 1) return 'this daemon has the setting upgrade.format: 1'
     const names = this.#membersBlockingUpgrade().map(({ record }) => record.name || record.peer)
     if (names.length === 0)
@@ -205,45 +212,45 @@ export class FormatSwitch implements Part {
     this.#host.options.members?.describe({ format: this.#maxOfferedFormat })
   }
 
-  #useFormat2Provisionally(): void {
+  #upgradeReversibly(): void {
     this.#host.replica.format = 2
     this.#isShared = false
-    this.#host.store()
+    this.#host.persistFormat()
   }
 
-  #finalizeFormat2(): void {
+  #upgradePermanently(): void {
     this.#host.replica.format = 2
     this.#isShared = true
     this.#advertiseFormat()
-    this.#host.store()
+    this.#host.persistFormat()
   }
 
-  #switchToFormat2(reason: string): void {
+  #upgradeAndAnnounce(reason: string): void {
     const level = this.#isShared ? 'info' : 'debug'
-    this.#finalizeFormat2()
+    this.#upgradePermanently()
     this.#host.emit({ type: 'log', level, message: `switched to format 2: ${reason}`, fields: {} })
-    this.#host.switched()
+    this.#host.onUpgraded()
   }
 
-  #revertToFormat1(): void {
+  #downgradeFormat(): void {
     const { replica } = this.#host
-    if (this.#isReverting) return
-    this.#isReverting = true
+    if (this.#isDowngrading) return
+    this.#isDowngrading = true
     let blockingKey: string | undefined
     const done = (): void => {
-      if (blockingKey !== undefined) return this.#cancelRevert(blockingKey)
+      if (blockingKey !== undefined) return this.#cancelDowngradeBlockedBy(blockingKey)
       if (replica.hasFormat2) {
         const message =
           'the values cannot be written again in format 1, so older daemons stay out: free memory and restart'
         return this.#host.emit({ type: 'log', level: 'warn', message, fields: {} })
       }
-      this.#isReverting = false
+      this.#isDowngrading = false
       this.#isShared = true
       replica.format = 1
       // The removal log may list keys that data format 1 cannot represent. Clearing it is safe:
       // this daemon has sent no items yet, so no peer needs to learn of their removal.
       replica.removals.clear()
-      this.#host.store()
+      this.#host.persistFormat()
       const message = 'went back to format 1, which no peer had left'
       this.#host.emit({ type: 'log', level: 'info', message, fields: {} })
     }
@@ -252,7 +259,7 @@ export class FormatSwitch implements Part {
     if (!replica.hasFormat2 && this.#host.isIdle()) done()
     else
       this.#host.runExclusively(
-        revertToFormat1Command((key) => (blockingKey = key)),
+        makeFormatDowngradeCommand((key) => (blockingKey = key)),
         done,
       )
   }
@@ -261,8 +268,8 @@ export class FormatSwitch implements Part {
    * Cancels a downgrade because data format 1 cannot store `key`. The daemon retries at the next
    * hello from a peer in data format 1. If it first meets a peer in data format 2, it keeps that.
    */
-  #cancelRevert(key: string): void {
-    this.#isReverting = false
+  #cancelDowngradeBlockedBy(key: string): void {
+    this.#isDowngrading = false
     if (key === this.#blockingKey) return
     this.#blockingKey = key
     const message =

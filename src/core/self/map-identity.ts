@@ -40,31 +40,31 @@ export interface MapIdentityHost {
   random: Random
   now(): Now
   /** Persists `MapIdentity.latestIdentity`, and calls `done` when it is durable. */
-  store(done: () => void): void
+  persistIdentity(done: () => void): void
   /** Called when a new map identity is durable, and should be announced to peers. */
-  changed(): void
+  onIdentityPersisted(): void
 }
 
 export class MapIdentity {
   readonly #host: MapIdentityHost
-  #current: string | undefined
-  #durable: string | undefined
+  #latestIdentity: string | undefined
+  #persistedIdentity: string | undefined
 
   /** @param stored the identity in the store, a binary string */
   constructor(stored: string | undefined, host: MapIdentityHost) {
-    this.#current = stored
-    this.#durable = stored
+    this.#latestIdentity = stored
+    this.#persistedIdentity = stored
     this.#host = host
   }
 
   /** The map's identity, which may not be on disk yet. The next commit stores it. */
-  get current(): string | undefined {
-    return this.#current
+  get latestIdentity(): string | undefined {
+    return this.#latestIdentity
   }
 
   /** The map identity that is on disk. Only this one may be sent to peers. */
-  get durable(): string | undefined {
-    return this.#durable
+  get persistedIdentity(): string | undefined {
+    return this.#persistedIdentity
   }
 
   /**
@@ -73,15 +73,15 @@ export class MapIdentity {
    */
   negotiate(theirs: string | undefined, wasDialled: boolean): boolean {
     const { wall } = this.#host.now()
-    const ours = this.#current
+    const ours = this.#latestIdentity
     if (theirs === undefined) {
       if (ours === undefined && wasDialled)
         this.#adoptIdentity(generateIdentity(wall, this.#host.random))
       return true
     }
     if (ours === theirs) return true
-    if (ours !== undefined && !isSupersededBy(ours, theirs, wall))
-      return isSupersededBy(theirs, ours, wall)
+    if (ours !== undefined && !shouldReplaceIdentity(ours, theirs, wall))
+      return shouldReplaceIdentity(theirs, ours, wall)
     this.#adoptIdentity(theirs)
     return true
   }
@@ -91,16 +91,16 @@ export class MapIdentity {
    * joins it to. Only for a map that has never had a write.
    */
   discard(): void {
-    this.#current = undefined
-    this.#durable = undefined
+    this.#latestIdentity = undefined
+    this.#persistedIdentity = undefined
   }
 
   #adoptIdentity(identity: string): void {
-    this.#current = identity
-    this.#host.store(() => {
-      if (this.#current !== identity) return
-      this.#durable = identity
-      this.#host.changed()
+    this.#latestIdentity = identity
+    this.#host.persistIdentity(() => {
+      if (this.#latestIdentity !== identity) return
+      this.#persistedIdentity = identity
+      this.#host.onIdentityPersisted()
     })
   }
 }
@@ -114,7 +114,7 @@ function generateIdentity(wall: number, random: Random): string {
   return toBinary(bytes)
 }
 
-function isRecentIdentity(identity: string, wall: number): boolean {
+function wasGeneratedRecently(identity: string, wall: number): boolean {
   let time = 0
   for (const byte of fromBinary(identity.slice(0, TIME_BYTES))) time = time * 256 + byte
   return Math.abs(wall - time) < SETTLING_MS
@@ -125,6 +125,9 @@ function isRecentIdentity(identity: string, wall: number): boolean {
  * yields, and only to an older or settled identity. The timestamp comes first and binary strings
  * compare bytewise, so the older identity is the smaller.
  */
-function isSupersededBy(one: string, to: string, wall: number): boolean {
-  return isRecentIdentity(one, wall) && (!isRecentIdentity(to, wall) || to < one)
+function shouldReplaceIdentity(identity: string, otherIdentity: string, wall: number): boolean {
+  return (
+    wasGeneratedRecently(identity, wall) &&
+    (!wasGeneratedRecently(otherIdentity, wall) || otherIdentity < identity)
+  )
 }

@@ -10,9 +10,9 @@
 import type { ActorId } from '../dots/bytes.ts'
 import { toBinary } from '../dots/bytes.ts'
 import * as intervals from '../dots/intervals.ts'
-import type { ContextPart } from '../dots/context.ts'
+import type { DotsByActor } from '../dots/context.ts'
 
-export interface RolledBack {
+export interface DetectedRollback {
   /** When the rollback was detected, in wall-clock milliseconds. */
   at: number
   /** How many of this daemon's mutations were missing at that time. */
@@ -21,27 +21,27 @@ export interface RolledBack {
 
 export class RollbackDetector {
   readonly #peerHash: string
-  #found: RolledBack | undefined
+  #rollback: DetectedRollback | undefined
 
   constructor(peerHash: Uint8Array) {
     this.#peerHash = toBinary(peerHash)
   }
 
-  get detectedRollback(): RolledBack | undefined {
-    return this.#found
+  get detectedRollback(): DetectedRollback | undefined {
+    return this.#rollback
   }
 
   /**
    * Checks `missingDots`, which a peer has and this replica lacks. Returns true the first time that
    * such dots reveal a rollback.
    */
-  detect(lacked: ContextPart, writing: ActorId | undefined, wall: number): boolean {
-    if (this.#found !== undefined) return false
+  detect(missingDots: DotsByActor, currentActor: ActorId | undefined, wall: number): boolean {
+    if (this.#rollback !== undefined) return false
     let dots = 0
-    for (const [actor, seen] of lacked) {
-      if (actor.endsWith(this.#peerHash) && actor !== writing) dots += intervals.count(seen)
+    for (const [actor, seen] of missingDots) {
+      if (actor.endsWith(this.#peerHash) && actor !== currentActor) dots += intervals.count(seen)
     }
-    if (dots > 0) this.#found = { at: wall, dots }
+    if (dots > 0) this.#rollback = { at: wall, dots }
     return dots > 0
   }
 }

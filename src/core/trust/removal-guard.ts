@@ -59,7 +59,7 @@ const KEYS_FRACTION = 0.01
  * Maximum number of items in quarantine, at about 200 bytes each. The removal of any further item
  * is not applied either. It is quarantined when a peer reports it again and there is room.
  */
-const HELD_BACK_MAX = 65_536
+const QUARANTINED_ITEMS_MAX = 65_536
 /**
  * How long an operator's approval of a mass removal stays valid. Anti-entropy may need several
  * sessions to find all removed keys, and the approval must cover them all.
@@ -74,7 +74,7 @@ export interface RemovalGuardSettings {
 }
 
 /** A key whose items a peer reports as removed. The items stay until the removal is confirmed. */
-export interface HeldBackKey {
+export interface QuarantinedKey {
   key: string
   /** The first peer that reported the removal. */
   peer: string
@@ -84,16 +84,16 @@ export interface HeldBackKey {
 }
 
 /** A peer's report that these items of one key are removed, without evidence of a delete. */
-export interface RemovalClaim {
+export interface ReportedRemoval {
   peer: string
   items: readonly Item[]
   /** Whether the peer knows of the item's removal first-hand. */
-  vouched(item: Item): boolean
+  isFirstHand(item: Item): boolean
 }
 
-interface HeldBackItem {
+interface QuarantineEntry {
   /** Numbers the items in the order in which they were quarantined. */
-  number: number
+  sequenceNumber: number
   /** The first peer that reported the removal, and when (monotonic). */
   peer: string
   since: number
@@ -108,27 +108,27 @@ interface HeldBackItem {
  * - `overdue`: apply it with an alarm, because its quarantine has timed out.
  * - `hold`: keep the items, and quarantine the removal.
  */
-export type Verdict = 'confirmed' | 'fits' | 'overdue' | 'hold'
+export type RemovalVerdict = 'confirmed' | 'fits' | 'overdue' | 'hold'
 
 export class RemovalGuard {
   readonly #replica: Replica
   readonly #settings: RemovalGuardSettings
-  readonly #heldBack = new Map<Item, HeldBackItem>()
+  readonly #quarantine = new Map<Item, QuarantineEntry>()
   /** The items of `#quarantine` by key. The key that was quarantined earliest is first. */
-  readonly #byKey = new Map<string, Item[]>()
+  readonly #quarantinedByKey = new Map<string, Item[]>()
   /**
    * How many keys had items removed on a single peer's word, without evidence of a delete. A ring
    * buffer with one slot per minute.
    */
-  readonly #emptied = new Int32Array(WINDOW_MINUTES)
+  readonly #removedKeyCounts = new Int32Array(WINDOW_MINUTES)
   /**
    * How many mutations this replica has learnt of without their contents. Each may have been a
    * delete. A ring buffer with one slot per minute.
    */
-  readonly #unexplained = new Int32Array(WINDOW_MINUTES)
+  readonly #possibleDeleteCounts = new Int32Array(WINDOW_MINUTES)
   #minute = 0
-  #index = 0
-  #numbers = 0
+  #currentSlot = 0
+  #lastSequenceNumber = 0
   /**
    * Each peer is asked only once to confirm a quarantined removal. This maps a peer id to the
    * `sequenceNumber` of the latest quarantined item that the peer was asked about.
@@ -139,32 +139,32 @@ export class RemovalGuard {
   constructor(replica: Replica, settings: RemovalGuardSettings, mono: number) {
     this.#replica = replica
     this.#settings = settings
-    this.countUnexplainedMutations(unexplainedMutationsAtStartup(replica), mono)
+    this.adjustMassDeletionLimit(countPossibleDeletesAtStartup(replica), mono)
   }
 
   /** Up to `limit` keys whose removal is quarantined, oldest first. */
-  heldBackKeys(most = Infinity): HeldBackKey[] {
-    const keys: HeldBackKey[] = []
-    for (const [key, items] of this.#byKey) {
-      if (keys.length >= most) break
-      const { peer, since } = this.#heldBack.get(items[0]!)!
+  listQuarantinedKeys(limit = Infinity): QuarantinedKey[] {
+    const keys: QuarantinedKey[] = []
+    for (const [key, items] of this.#quarantinedByKey) {
+      if (keys.length >= limit) break
+      const { peer, since } = this.#quarantine.get(items[0]!)!
       keys.push({ key, peer, since, items })
     }
     return keys
   }
 
-  get keys(): number {
-    return this.#byKey.size
+  get quarantinedKeyCount(): number {
+    return this.#quarantinedByKey.size
   }
 
-  get size(): number {
-    return this.#heldBack.size
+  get quarantinedItemCount(): number {
+    return this.#quarantine.size
   }
 
   /** Stops tracking items that were removed, for whatever reason. */
   onItemsRemoved(items: Iterable<Item>): void {
-    if (this.#heldBack.size === 0) return
-    for (const item of items) this.#drop(item)
+    if (this.#quarantine.size === 0) return
+    for (const item of items) this.#removeFromQuarantine(item)
   }
 
   /**
@@ -172,19 +172,20 @@ export class RemovalGuard {
    * replica.
    */
   discardRemovalsReportedBy(peer: string): void {
-    for (const [item, claim] of this.#heldBack) if (claim.peer === peer) this.#drop(item)
+    for (const [item, entry] of this.#quarantine)
+      if (entry.peer === peer) this.#removeFromQuarantine(item)
   }
 
-  #holdBack(item: Item, state: HeldBackItem): void {
-    this.#heldBack.set(item, state)
-    this.#byKey.set(item.key, [...(this.#byKey.get(item.key) ?? []), item])
+  #addToQuarantine(item: Item, entry: QuarantineEntry): void {
+    this.#quarantine.set(item, entry)
+    this.#quarantinedByKey.set(item.key, [...(this.#quarantinedByKey.get(item.key) ?? []), item])
   }
 
-  #drop(item: Item): void {
-    if (!this.#heldBack.delete(item)) return
-    const rest = this.#byKey.get(item.key)!.filter((other) => other !== item)
-    if (rest.length === 0) this.#byKey.delete(item.key)
-    else this.#byKey.set(item.key, rest)
+  #removeFromQuarantine(item: Item): void {
+    if (!this.#quarantine.delete(item)) return
+    const rest = this.#quarantinedByKey.get(item.key)!.filter((other) => other !== item)
+    if (rest.length === 0) this.#quarantinedByKey.delete(item.key)
+    else this.#quarantinedByKey.set(item.key, rest)
   }
 
   /**
@@ -192,84 +193,89 @@ export class RemovalGuard {
    * contents this replica missed, since each may have been a real delete. A negative count undoes
    * the increase once their effects are known.
    */
-  countUnexplainedMutations(mutations: number, mono: number): void {
-    this.#unexplained[this.#advanceWindow(mono)]! += mutations
+  adjustMassDeletionLimit(mutationCount: number, mono: number): void {
+    this.#possibleDeleteCounts[this.#advanceWindow(mono)]! += mutationCount
   }
 
-  forgetUnexplainedMutations(): void {
-    this.#unexplained.fill(0)
+  resetRemovalLimit(): void {
+    this.#possibleDeleteCounts.fill(0)
   }
 
   /**
    * Returns the keys whose quarantined removal this peer should be asked to confirm, and marks them
    * as asked. Skips removals that the peer has already vouched for or been asked about.
    */
-  takeKeysToQuery(peer: string): Set<string> {
+  takeKeysNeedingConfirmation(peer: string): Set<string> {
     const keys = new Set<string>()
-    if (this.#heldBack.size === 0) {
+    if (this.#quarantine.size === 0) {
       this.#askedUpTo.clear()
       return keys
     }
     const askedUpTo = this.#askedUpTo.get(peer) ?? 0
-    if (askedUpTo === this.#numbers) return keys
-    for (const [{ key }, { number, voucher }] of this.#heldBack) {
-      if (number > askedUpTo && voucher !== peer) keys.add(key)
+    if (askedUpTo === this.#lastSequenceNumber) return keys
+    for (const [{ key }, { sequenceNumber, voucher }] of this.#quarantine) {
+      if (sequenceNumber > askedUpTo && voucher !== peer) keys.add(key)
     }
-    this.#askedUpTo.set(peer, this.#numbers)
+    this.#askedUpTo.set(peer, this.#lastSequenceNumber)
     return keys
   }
 
-  evaluateReportedRemoval(claim: RemovalClaim, mono: number): Verdict {
-    const { items } = claim
-    const verdicts = items.map((item) => this.#evaluateItem(claim, item, mono))
-    const isHeldBack = verdicts.includes('hold')
-    if (isHeldBack && mono >= this.#approvedUntil && !this.#tryConsumeRemovalQuota(mono))
+  evaluateReportedRemoval(report: ReportedRemoval, mono: number): RemovalVerdict {
+    const { items } = report
+    const verdicts = items.map((item) => this.#judgeItemRemoval(report, item, mono))
+    const isUnconfirmed = verdicts.includes('hold')
+    if (isUnconfirmed && mono >= this.#approvedUntil && !this.#tryConsumeRemovalQuota(mono))
       return 'hold'
-    for (const item of items) this.#drop(item)
+    for (const item of items) this.#removeFromQuarantine(item)
     if (mono < this.#approvedUntil) return 'confirmed'
-    if (isHeldBack) return 'fits'
+    if (isUnconfirmed) return 'fits'
     return verdicts.includes('overdue') ? 'overdue' : 'confirmed'
   }
 
-  #evaluateItem(claim: RemovalClaim, item: Item, mono: number): Verdict {
-    const { peer } = claim
-    const known = this.#heldBack.get(item)
-    const voucher = claim.vouched(item) ? peer : undefined
-    if (known === undefined) {
-      if (this.#heldBack.size < HELD_BACK_MAX) {
-        this.#holdBack(item, { number: ++this.#numbers, peer, since: mono, voucher })
+  #judgeItemRemoval(report: ReportedRemoval, item: Item, mono: number): RemovalVerdict {
+    const { peer } = report
+    const entry = this.#quarantine.get(item)
+    const voucher = report.isFirstHand(item) ? peer : undefined
+    if (entry === undefined) {
+      if (this.#quarantine.size < QUARANTINED_ITEMS_MAX) {
+        this.#addToQuarantine(item, {
+          sequenceNumber: ++this.#lastSequenceNumber,
+          peer,
+          since: mono,
+          voucher,
+        })
       }
       return 'hold'
     }
-    if (known.voucher !== undefined && voucher !== undefined && known.voucher !== voucher) {
+    if (entry.voucher !== undefined && voucher !== undefined && entry.voucher !== voucher) {
       return 'confirmed'
     }
-    known.voucher ??= voucher
-    return mono - known.since >= this.#settings.removalHold ? 'overdue' : 'hold'
+    entry.voucher ??= voucher
+    return mono - entry.since >= this.#settings.removalHold ? 'overdue' : 'hold'
   }
 
   /**
    * Approves the quarantined removals, and all further removals for the next hour. Returns the
    * items to remove, by key.
    */
-  approve(mono: number): HeldBackKey[] {
+  approveQuarantinedRemovals(mono: number): QuarantinedKey[] {
     this.#approvedUntil = mono + APPROVAL_MS
-    return this.#takeAll()
+    return this.#drainQuarantine()
   }
 
   /**
    * Refuses the quarantined removals, and returns their items. The caller must rewrite the items
    * under new dots, because peers would keep reporting the old dots as removed.
    */
-  refuse(): HeldBackKey[] {
+  refuseQuarantinedRemovals(): QuarantinedKey[] {
     this.#approvedUntil = -Infinity
-    return this.#takeAll()
+    return this.#drainQuarantine()
   }
 
-  #takeAll(): HeldBackKey[] {
-    const keys = this.heldBackKeys()
-    this.#heldBack.clear()
-    this.#byKey.clear()
+  #drainQuarantine(): QuarantinedKey[] {
+    const keys = this.listQuarantinedKeys()
+    this.#quarantine.clear()
+    this.#quarantinedByKey.clear()
     return keys
   }
 
@@ -278,29 +284,31 @@ export class RemovalGuard {
    */
   #tryConsumeRemovalQuota(mono: number): boolean {
     const slot = this.#advanceWindow(mono)
-    const emptied = sum(this.#emptied)
-    const part = Math.floor((this.#replica.keys + emptied) * KEYS_FRACTION)
-    const most = Math.max(this.#settings.removalsMax, part) + Math.max(0, sum(this.#unexplained))
-    if (emptied >= most) return false
-    this.#emptied[slot]!++
+    const removedKeyCount = sum(this.#removedKeyCounts)
+    const fractionLimit = Math.floor((this.#replica.keys + removedKeyCount) * KEYS_FRACTION)
+    const limit =
+      Math.max(this.#settings.removalsMax, fractionLimit) +
+      Math.max(0, sum(this.#possibleDeleteCounts))
+    if (removedKeyCount >= limit) return false
+    this.#removedKeyCounts[slot]!++
     return true
   }
 
   /**
    * Advances the one-hour sliding window, and returns the current slot. The window stands still
    * while this replica is catching up on missed writes. Their removals arrive only at the end, and
-   * the increases from `raiseRemovalLimit` must not have expired by then.
+   * the increases from `adjustMassDeletionLimit` must not have expired by then.
    */
   #advanceWindow(mono: number): number {
     const minute = Math.floor(mono / MINUTE_MS)
-    const isCatchingUp = this.#replica.watermarks.outOfOrder.length > 0
+    const isCatchingUp = this.#replica.watermarks.outOfOrderActors.length > 0
     const passed = isCatchingUp ? 0 : Math.min(minute - this.#minute, WINDOW_MINUTES)
     for (let i = 0; i < passed; i++) {
-      this.#index = (this.#index + 1) % WINDOW_MINUTES
-      this.#emptied[this.#index] = this.#unexplained[this.#index] = 0
+      this.#currentSlot = (this.#currentSlot + 1) % WINDOW_MINUTES
+      this.#removedKeyCounts[this.#currentSlot] = this.#possibleDeleteCounts[this.#currentSlot] = 0
     }
     this.#minute = minute
-    return this.#index
+    return this.#currentSlot
   }
 }
 
@@ -308,10 +316,10 @@ export class RemovalGuard {
  * Counts the possible deletes from before this restart: dots that are in the causal context, have
  * no item, and lie beyond the counter up to which their actor's writes were applied in order.
  */
-function unexplainedMutationsAtStartup(replica: Replica): number {
+function countPossibleDeletesAtStartup(replica: Replica): number {
   let dots = 0
-  for (const actor of replica.watermarks.outOfOrder) {
-    const { applied, exposed } = replica.watermarks.of(actor)
+  for (const actor of replica.watermarks.outOfOrderActors) {
+    const { applied, exposed } = replica.watermarks.forActor(actor)
     const seen = intervals.intersect(replica.context.get(actor), [applied + 1, exposed])
     dots += intervals.count(seen)
     for (const _ of replica.heldOf(new Map([[actor, seen]]))) dots--

@@ -20,10 +20,10 @@
  * | resolve        | initiator | its dots for the keys that may differ                            |
  * | resolved       | responder | per key: the items to add, and the dots that are removed         |
  * | convergeAsk    | both      | asks whether the receiver has all that the sender has now        |
- * | convergeAnswer | both      | the result, or how much is missing (`converge.ts`)               |
+ * | convergeAnswer | both      | the result, or how much is missing (`peer-convergence-check.ts`)               |
  * | coverAsk       | both      | requests an acknowledgement once these dots are on disk          |
  * | coverAnswer    | both      | the acknowledgement (`write-confirmations.ts`)                   |
- * | tourAsk        | both      | starts a fleet-wide convergence check (`fleet-converge.ts`)      |
+ * | tourAsk        | both      | starts a fleet-wide convergence check (`fleet-convergence-check.ts`)      |
  * | tourSpread     | both      | asks the receiver, then its subtree, to catch up with the sender |
  * | tourReport     | both      | progress: already visited, subtree pulled, or done (laggards)    |
  * | stopping       | both      | the sender is draining, or has drained (`drain.ts`)              |
@@ -117,7 +117,7 @@ const TYPE_OF_BYTE = new Map(
   (Object.keys(CODECS) as LinkType[]).map((type) => [CODECS[type].byte, type]),
 )
 
-const LIMITS: object = {
+const DECODE_LIMITS: object = {
   actors: ENTRIES_MAX,
   context: ENTRIES_MAX,
   items: ENTRIES_MAX,
@@ -130,7 +130,7 @@ const LIMITS: object = {
   keys$: { items: ENTRIES_MAX },
 }
 
-export function encodeLink<T extends LinkType>(type: T, body: LinkBodies[T]): Uint8Array {
+export function encodeLinkMessage<T extends LinkType>(type: T, body: LinkBodies[T]): Uint8Array {
   const { byte, codec } = CODECS[type]
   const w = writer()
   w.uint32(byte)
@@ -138,12 +138,14 @@ export function encodeLink<T extends LinkType>(type: T, body: LinkBodies[T]): Ui
   return w.finish()
 }
 
-export function decodeLink(bytes: Uint8Array): LinkMessage | 'unknown' | 'malformed' {
+export function decodeLinkMessage(bytes: Uint8Array): LinkMessage | 'unknown' | 'malformed' {
   try {
     const r = reader(bytes)
     const type = TYPE_OF_BYTE.get(r.uint32())
     if (type === undefined) return 'unknown'
-    const body = (CODECS[type].codec as Codec<unknown>).decode(r, undefined, { limits: LIMITS })
+    const body = (CODECS[type].codec as Codec<unknown>).decode(r, undefined, {
+      limits: DECODE_LIMITS,
+    })
     return { type, body } as LinkMessage
   } catch {
     return 'malformed'

@@ -1,5 +1,5 @@
 /** The answers of the core about convergence, with the known peers that are not connected added for operators. */
-import type { Convergence, FleetConvergence } from '../../core/answers.ts'
+import type { ConvergenceResult, FleetConvergenceResult } from '../../core/query-results.ts'
 import type { Converged, ConvergedFleet, ConvergedLeaves, NamedPeer } from '../../api/daemon.ts'
 import type { KnownPeer } from '../../api/membership.ts'
 import type { LeafStanding } from '../leaves/messages.ts'
@@ -26,7 +26,7 @@ function absentWriters(known: readonly Other[], absent: readonly string[]) {
  * @param expected whether peers are configured or remembered
  */
 export function toConvergedView(
-  result: Convergence,
+  result: ConvergenceResult,
   known: readonly Other[],
   expectsPeers: boolean,
 ): Converged {
@@ -48,7 +48,7 @@ export function toConvergedView(
 
 /** @param known the other members */
 export function toConvergedFleetView(
-  result: FleetConvergence,
+  result: FleetConvergenceResult,
   known: readonly Other[],
   expectsPeers: boolean,
 ): ConvergedFleet {

@@ -1,23 +1,23 @@
 /**
  * How old the data here may be, compared to members that are no neighbours. An echo over the whole fleet
- * (`core/convergence/fleet-converge.ts`) proves it for the moment when the echo began. Readers share echoes, and one runs at a time.
+ * (`core/convergence/fleet-convergence-check.ts`) proves it for the moment when the echo began. Readers share echoes, and one runs at a time.
  */
-import type { FleetConvergence } from '../../core/answers.ts'
+import type { FleetConvergenceResult } from '../../core/query-results.ts'
 import type { Now } from '../../core/now.ts'
 import { settlesWithin } from '../../util/settles-within.ts'
 import { readSystemClocks } from '../now.ts'
 
 export interface FleetEcho {
   began: Now
-  result: FleetConvergence
+  result: FleetConvergenceResult
 }
 
 export class FleetFreshness {
-  readonly #ask: (withinMs: number) => Promise<FleetConvergence>
+  readonly #ask: (withinMs: number) => Promise<FleetConvergenceResult>
   #latest: FleetEcho | undefined
   #running: Promise<FleetEcho> | undefined
 
-  constructor(ask: (withinMs: number) => Promise<FleetConvergence>) {
+  constructor(ask: (withinMs: number) => Promise<FleetConvergenceResult>) {
     this.#ask = ask
   }
 
@@ -28,7 +28,7 @@ export class FleetFreshness {
   async getRecentFleetCheck(
     asked: Now,
     { staleMs, timeoutMs }: { staleMs: number; timeoutMs: number },
-    suffices: (result: FleetConvergence) => boolean,
+    suffices: (result: FleetConvergenceResult) => boolean,
   ): Promise<FleetEcho | undefined> {
     for (;;) {
       const latest = this.#latest

@@ -82,7 +82,8 @@ export class ReadViews {
     const replica = this.#replica()
     const timer = setTimeout(() => this.#close(id), VIEW_TIMEOUT_MS).unref()
     this.#pasts.set(id, { past: new SnapshotView(replica, onlyKey), timer })
-    replica.beforeChange = (change) => this.#copyOnWriteForViews(change, replica.memory.readerBytes)
+    replica.beforeChange = (change) =>
+      this.#copyOnWriteForViews(change, replica.memory.oldValueBytesMax)
     return id
   }
 

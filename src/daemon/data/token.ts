@@ -54,7 +54,7 @@ export function encodeToken(
  * changes give the same token.
  */
 export function latestDotsOfKey(replica: Replica, key: string): Dot[] {
-  const ofParts: Dot[] = replica.subkeyCounts.of(key)?.latest ?? []
+  const ofParts: Dot[] = replica.subkeyCounts.of(key)?.latestWrites ?? []
   const records = [...replica.generations.withSubkeys(key)].flatMap((generation) =>
     generation.records > 0 ? replica.siblings(generation.name) : [],
   )

@@ -1,5 +1,5 @@
 /** What clients wait for on other daemons: write acknowledgements, their own writes, fresh data, convergence. */
-import type { FleetConvergence, Target } from '../../core/answers.ts'
+import type { FleetConvergenceResult, AwaitedWrite } from '../../core/query-results.ts'
 import { toBinary } from '../../core/dots/bytes.ts'
 import { AWAITED_DOTS_MAX } from '../../core/convergence/write-confirmations.ts'
 import type {
@@ -46,7 +46,7 @@ export class Waits {
   readonly tokens = new TokenWaits(() => this.#host.driver())
   readonly #host: WaitsHost
   /** The dots that a write added and removed, if its token does not name all of them. */
-  readonly #changes = new WeakMap<Written, Target>()
+  readonly #changes = new WeakMap<Written, AwaitedWrite>()
   readonly #fleet: FleetFreshness
 
   constructor(host: WaitsHost) {
@@ -58,7 +58,7 @@ export class Waits {
   }
 
   /** Remembers the dots of a commit, so that `confirm` can wait for all of them. */
-  rememberCommitDots(written: Written, target: Target): void {
+  rememberCommitDots(written: Written, target: AwaitedWrite): void {
     // Nearly all have no more than their tokens name, and each entry costs the garbage collector as much as a write.
     if (target.dots.length > 1 || target.gone.length > DOTS_MAX) this.#changes.set(written, target)
   }
@@ -121,7 +121,11 @@ export class Waits {
     }
   }
 
-  async #awaitAcknowledgements(target: Target, peers: number, withinMs: number): Promise<PeerId[]> {
+  async #awaitAcknowledgements(
+    target: AwaitedWrite,
+    peers: number,
+    withinMs: number,
+  ): Promise<PeerId[]> {
     const asked = { type: 'confirm', target, peers, withinMs } as const
     return (await this.#host.driver().submitQuery(asked)).peers
   }
@@ -129,7 +133,7 @@ export class Waits {
   /** Resolves when everything that the token names is here, with the number of these changes. Throws BAD_TOKEN, NOT_HERE_YET. */
   async arrival(key: Uint8Array, token: string, { timeoutMs }: WaitOptions): Promise<number> {
     const { observed, made, gone } = parseToken(toBinary(key), token)
-    const target: Target = { dots: [...made, ...observed], gone }
+    const target: AwaitedWrite = { dots: [...made, ...observed], gone }
     const asked = { type: 'await', target, withinMs: timeoutMs } as const
     const { missing } = await this.#host.driver().submitQuery(asked)
     const many = target.dots.length + gone.length
@@ -210,7 +214,10 @@ export class Waits {
 }
 
 /** The members whose writes an echo does not prove to be here, each with the reason. */
-function unprovenMembers(members: readonly PeerId[], result: FleetConvergence): [PeerId, string][] {
+function unprovenMembers(
+  members: readonly PeerId[],
+  result: FleetConvergenceResult,
+): [PeerId, string][] {
   // Everything behind a laggard is unproven too, but it is the one to look at.
   if (!result.converged)
     return result.laggards.map(({ peer, why }) => [peer, `did not confirm (${why})`])
@@ -221,14 +228,14 @@ function unprovenMembers(members: readonly PeerId[], result: FleetConvergence): 
 }
 
 /** The dots that a write added and removed, as its token names them. */
-function dotsOfWrite(key: Uint8Array, { actor, counter }: DotView, token: string): Target {
+function dotsOfWrite(key: Uint8Array, { actor, counter }: DotView, token: string): AwaitedWrite {
   const { gone } = parseToken(toBinary(key), token)
   return { dots: [{ actor: toBinary(Buffer.from(actor, 'hex')), counter }], gone }
 }
 
 /** Splits a target, so that no part has more dots than one request to the core takes. */
-function splitTarget({ dots, gone }: Target): Target[] {
-  const parts: Target[] = []
+function splitTarget({ dots, gone }: AwaitedWrite): AwaitedWrite[] {
+  const parts: AwaitedWrite[] = []
   const step = AWAITED_DOTS_MAX / 2
   for (let at = 0; at < Math.max(dots.length, gone.length); at += step) {
     parts.push({ dots: dots.slice(at, at + step), gone: gone.slice(at, at + step) })

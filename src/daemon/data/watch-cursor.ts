@@ -4,16 +4,16 @@
  * The state is XORed with the epoch (`store/epoch.ts`), so in another epoch it names a state that the change log does not know.
  */
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
-import { STATE_BYTES } from '../../core/map/change-log/change-entry.ts'
-import type { WatchPosition } from '../../core/map/change-log/missed.ts'
-import { boundAt, compareBounds } from '../../core/map/replica.ts'
+import { STATE_ID_BYTES } from '../../core/map/change-log/change-entry.ts'
+import type { WatchPosition } from '../../core/map/change-log/missed-changes.ts'
+import { rangeBoundAtTime, compareBounds } from '../../core/map/replica.ts'
 
 const MS_BYTES = 6
 
 export function encodeCursor({ state, expiredBefore }: WatchPosition, epoch: Uint8Array): string {
-  const bytes = Buffer.alloc(STATE_BYTES + MS_BYTES)
+  const bytes = Buffer.alloc(STATE_ID_BYTES + MS_BYTES)
   bytes.set(xor(fromBinary(state), epoch))
-  bytes.writeUIntBE(expiredBefore.ms, STATE_BYTES, MS_BYTES)
+  bytes.writeUIntBE(expiredBefore.ms, STATE_ID_BYTES, MS_BYTES)
   return bytes.toString('base64url')
 }
 
@@ -24,13 +24,13 @@ export function decodeCursor(
   epoch: Uint8Array,
 ): WatchPosition | undefined {
   const bytes = Buffer.from(cursor, 'base64url')
-  if (bytes.length !== STATE_BYTES + MS_BYTES) return undefined
-  const state = toBinary(xor(bytes.subarray(0, STATE_BYTES), epoch))
-  const ms = bytes.readUIntBE(STATE_BYTES, MS_BYTES)
-  const expiredBefore = boundAt(1, ms)
+  if (bytes.length !== STATE_ID_BYTES + MS_BYTES) return undefined
+  const state = toBinary(xor(bytes.subarray(0, STATE_ID_BYTES), epoch))
+  const ms = bytes.readUIntBE(STATE_ID_BYTES, MS_BYTES)
+  const expiredBefore = rangeBoundAtTime(1, ms)
   // Some expiries of that millisecond may have been delivered. If the clock was set back, all of them are delivered again.
   const clockWentBack = compareBounds(expiredBefore, now.expiredBefore) >= 0
-  return { state, expiredBefore: clockWentBack ? boundAt(1, ms + 1) : expiredBefore }
+  return { state, expiredBefore: clockWentBack ? rangeBoundAtTime(1, ms + 1) : expiredBefore }
 }
 
 function xor(state: Uint8Array, epoch: Uint8Array): Uint8Array {

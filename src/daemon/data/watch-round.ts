@@ -5,7 +5,7 @@
  * The rounds of a map share a memory limit. A value beyond it is read when its turn comes.
  */
 import type { EntryView } from '../../api/daemon.ts'
-import type { WatchPosition } from '../../core/map/change-log/missed.ts'
+import type { WatchPosition } from '../../core/map/change-log/missed-changes.ts'
 
 /** What an entry takes besides its values, as estimated. */
 const ENTRY_BYTES = 600

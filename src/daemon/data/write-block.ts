@@ -7,15 +7,15 @@
  */
 import type { BlockWritten, Operation } from '../../api/daemon.ts'
 import {
-  NoRequestMemory,
-  Operations,
+  RequestMemoryExhausted,
+  OperationBatch,
   RefusedWrite,
   runStep,
   UNFINISHED,
 } from '../../core/data-types/index.ts'
 import type { LocalOperation, WriteTransaction } from '../../core/data-types/index.ts'
 import type { Dot } from '../../core/map/item.ts'
-import type { WriteRejection, WriteLimits } from '../../core/map/refusal.ts'
+import type { WriteRejection, WriteLimits } from '../../core/map/write-rejection.ts'
 import { HearsayError } from '../../errors.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
 import { readSystemClocks } from '../now.ts'
@@ -34,7 +34,7 @@ export async function writeBlock(
   const local = checked.filter((one): one is LocalOperation => !(one instanceof HearsayError))
   const block = new Block(local, limits)
   if (local.length > 0) {
-    const options = { ...new Operations(local).toWriteRequest(stream), isWhole: false }
+    const options = { ...new OperationBatch(local).toWriteRequest(stream), isWhole: false }
     await waits.tokens.runAfterDependencies(local, stream, () =>
       driver.submitCommand((txn) => block.run(txn), options),
     )
@@ -65,7 +65,7 @@ class Block {
   readonly #all: readonly LocalOperation[]
   readonly #limits: WriteLimits
   /** The write that continues in the next commit, and its latest dot. */
-  #unfinished: { write: Operations; dots: Dot[] } | undefined
+  #unfinished: { write: OperationBatch; dots: Dot[] } | undefined
 
   constructor(all: readonly LocalOperation[], limits: WriteLimits) {
     this.#all = all
@@ -85,7 +85,7 @@ class Block {
 
   #runNext(txn: WriteTransaction, isFirst: boolean): boolean | WriteRejection | typeof UNFINISHED {
     const { write, dots } = this.#unfinished ?? {
-      write: new Operations([this.#all[this.outcomes.length]!]),
+      write: new OperationBatch([this.#all[this.outcomes.length]!]),
       dots: [],
     }
     this.#unfinished = undefined
@@ -102,7 +102,7 @@ class Block {
       return UNFINISHED
     } catch (error) {
       if (!(error instanceof RefusedWrite)) throw error
-      if (error instanceof NoRequestMemory && !isFirst) return rollBackAndDefer(txn)
+      if (error instanceof RequestMemoryExhausted && !isFirst) return rollBackAndDefer(txn)
       txn.rollBack()
       return error.refusal
     }

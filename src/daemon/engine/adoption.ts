@@ -13,7 +13,7 @@
  * An empty map needs no flag. It just gets the id of the fleet's map.
  */
 import { Loader } from '../../core/map/records/loader.ts'
-import { Rehash } from '../../core/map/records/rehash.ts'
+import { StoreRehasher } from '../../core/map/records/store-rehasher.ts'
 import type { RawBatch } from '../../core/map/records/raw-batch.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
@@ -45,13 +45,13 @@ export async function adoptEmptyStore(
   const { local, loader } = await loadAsLocalStore(data)
   const isLocal = loader.map !== undefined && Buffer.compare(loader.map, local.map) === 0
   if (!isLocal || loader.summary().items > 0 || loader.check().length > 0) return false
-  const rehash = new Rehash(local.hash, hash)
+  const rehash = new StoreRehasher(local.hash, hash)
   const deletes: Uint8Array[] = []
   const records = data.store.load((what) => {
     throw corruptStoreError(data, [what])
   })
-  for await (const some of records) deletes.push(...rehash.add(some).deletes)
-  await data.store.commit({ puts: rehash.finish(map).puts, deletes }, { sync: true })
+  for await (const some of records) deletes.push(...rehash.rehashRecords(some).deletes)
+  await data.store.commit({ puts: rehash.buildFinalBatch(map).puts, deletes }, { sync: true })
   log.info({}, 'the empty store now belongs to the fleet of the network key')
   return true
 }
@@ -93,12 +93,12 @@ async function* rehashRecords(
   from: Cluster,
   to: Cluster,
 ): AsyncGenerator<RawBatch> {
-  const rehash = new Rehash(from.hash, to.hash)
+  const rehash = new StoreRehasher(from.hash, to.hash)
   const records = data.store.load((what) => {
     throw corruptStoreError(data, [what])
   })
-  for await (const some of records) yield rehash.add(some)
-  yield rehash.finish(to.map)
+  for await (const some of records) yield rehash.rehashRecords(some)
+  yield rehash.buildFinalBatch(to.map)
 }
 
 function corruptStoreError({ path }: StoreDirectory, damage: readonly string[]): HearsayError {

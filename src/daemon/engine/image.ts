@@ -1,12 +1,12 @@
 /**
- * A clean stop leaves an image of a large map (`core/map/records/image.ts`), and the next start loads the items from there.
+ * A clean stop leaves an image of a large map (`core/map/records/snapshot-file.ts`), and the next start loads the items from there.
  * The image is a cache: unless it has exactly the items of the store's last commit, the store is read as usual. If it has them, it
  * also stands in for the items of a damaged store.
  */
 import type { Hash } from '../../core/map/item.ts'
-import { encodeImage } from '../../core/map/records/image.ts'
+import { encodeSnapshotBlocks } from '../../core/map/records/snapshot-file.ts'
 import { Loader } from '../../core/map/records/loader.ts'
-import { ITEM } from '../../core/map/records/record-layout.ts'
+import { ITEM_RECORD } from '../../core/map/records/record-layout.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
@@ -18,7 +18,10 @@ import type { LoadGuard } from '../memory/load-guard.ts'
 export const IMAGE_ITEMS_MIN = 20_000
 
 /** The keys of all records except the items. */
-const BESIDE_ITEMS = [{ before: Uint8Array.of(ITEM) }, { from: Uint8Array.of(ITEM + 1) }]
+const BESIDE_ITEMS = [
+  { before: Uint8Array.of(ITEM_RECORD) },
+  { from: Uint8Array.of(ITEM_RECORD + 1) },
+]
 
 /** Call it when the replica no longer changes. It gives up at the monotonic time `deadline`, and never throws. */
 export async function writeShutdownImage(
@@ -29,7 +32,7 @@ export async function writeShutdownImage(
 ): Promise<void> {
   if (replica.size < IMAGE_ITEMS_MIN) return
   try {
-    await writeImage(data.path, encodeImage(replica), { bytes: replica.bytes, deadline })
+    await writeImage(data.path, encodeSnapshotBlocks(replica), { bytes: replica.bytes, deadline })
     log.info({ items: replica.size }, 'an image of the map was written, for a faster start')
   } catch (error) {
     const { message: reason } = error as Error

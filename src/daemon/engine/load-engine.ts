@@ -8,7 +8,7 @@ import { toBinary } from '../../core/dots/bytes.ts'
 import { Engine } from '../../core/engine.ts'
 import type { Hash } from '../../core/map/item.ts'
 import { Loader } from '../../core/map/records/loader.ts'
-import type { Meta } from '../../core/map/records/record-layout.ts'
+import type { ReplicaMeta } from '../../core/map/records/record-layout.ts'
 import { encodeReplica, encodeBirth } from '../../core/map/records/records.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { IDENTITY_BYTES } from '../../core/self/map-identity.ts'
@@ -118,7 +118,7 @@ function initialMapIdentity({ keyless, hasPeers, random }: EngineOptions): strin
 /** Writes a new store with this map; the old one is kept in `store.damaged`. */
 export async function rewriteStore(
   data: StoreDirectory,
-  { replica, meta }: { replica: Replica; meta: Meta },
+  { replica, meta }: { replica: Replica; meta: ReplicaMeta },
   { map, hash }: EngineOptions,
 ): Promise<void> {
   await data.replaceStore(encodeReplica(replica, meta, map, hash), 'store.damaged')

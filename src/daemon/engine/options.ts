@@ -2,7 +2,7 @@
 import type { MapRole } from '../../api/maps.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { SIZES } from '../../core/anti-entropy/sizes.ts'
-import { withNamedMapOptions } from '../../core/settings.ts'
+import { overrideOptionsForNamedMap } from '../../core/settings.ts'
 import type { CoreSettings, EngineOptions, Random } from '../../core/settings.ts'
 import { VERSION } from '../../version.ts'
 import type { Cluster } from './cluster.ts'
@@ -32,7 +32,7 @@ export function memberOptions(
 
 /** The options of `default` on a leaf, which can only read it. */
 export function leafOptions(config: EngineConfig, environment: EngineEnvironment): EngineOptions {
-  return { ...withNamedMapOptions(commonOptions(config, environment)), role: 'reader' }
+  return { ...overrideOptionsForNamedMap(commonOptions(config, environment)), role: 'reader' }
 }
 
 /** The options of a named map, from those of `default`. A reader has no member list. */
@@ -40,7 +40,7 @@ export function namedMapOptions(
   { members: _ofDefault, ...shared }: EngineOptions,
   { map, role, members }: { map: Uint8Array; role: MapRole; members: EngineOptions['members'] },
 ): EngineOptions {
-  return withNamedMapOptions({ ...shared, map, role, ...(members && { members }) })
+  return overrideOptionsForNamedMap({ ...shared, map, role, ...(members && { members }) })
 }
 
 function commonOptions(

@@ -15,7 +15,7 @@ import { Loader } from '../../core/map/records/loader.ts'
 import { mergeBatches } from '../../core/map/records/raw-batch.ts'
 import type { RawBatch, RawRecord } from '../../core/map/records/raw-batch.ts'
 import { storeFormatOf } from '../../core/map/records/record-layout.ts'
-import type { Meta } from '../../core/map/records/record-layout.ts'
+import type { ReplicaMeta } from '../../core/map/records/record-layout.ts'
 import { encodeReplica } from '../../core/map/records/records.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type { EngineOptions } from '../../core/settings.ts'
@@ -29,7 +29,7 @@ const OUTDATED = 'commits that were acknowledged are missing'
 
 interface Memory {
   replica: Replica
-  meta: Meta
+  meta: ReplicaMeta
 }
 
 /** What the store has under the keys of a batch, by these keys. */

@@ -1,15 +1,15 @@
 /** Pending requests: each command and query has an id, with which the core answers it. */
-import type { Answer, Question } from '../../core/asking.ts'
+import type { CoreResponse, CoreRequest } from '../../core/core-requests.ts'
 import type { CoreEffect, CoreEvent, WriteOutcome } from '../../core/events.ts'
 import { RefusedWrite, Yield } from '../../core/data-types/index.ts'
-import type { Command, Mutated, WriteRequest } from '../../core/data-types/index.ts'
+import type { Command, MutationDots, WriteRequest } from '../../core/data-types/index.ts'
 import type { HearsayError } from '../../errors.ts'
 
 type CommandDone = Extract<CoreEffect, { type: 'commanded' }>
 type WriteFailure = Extract<WriteOutcome, { ok: false }>['refusal']
 
 /** The result of a command. */
-export interface CommandResult<T> extends Mutated {
+export interface CommandResult<T> extends MutationDots {
   value: T
 }
 
@@ -29,7 +29,7 @@ interface Waiting<R> {
 
 export class Requests {
   readonly #host: RequestsHost
-  readonly #questions = new Map<number, Waiting<Answer>>()
+  readonly #questions = new Map<number, Waiting<CoreResponse>>()
   #end: HearsayError | undefined
   #endOfWrites: HearsayError | undefined
   #allWritten: (() => void) | undefined
@@ -72,12 +72,12 @@ export class Requests {
     })
   }
 
-  submitQuery<Q extends Question>(question: Q): Promise<Answer<Q['type']>> {
+  submitQuery<Q extends CoreRequest>(question: Q): Promise<CoreResponse<Q['type']>> {
     const id = this.#nextQuestion++
-    const asked: Question = question
+    const asked: CoreRequest = question
     return new Promise((resolve, reject) => {
       if (this.#end !== undefined) return reject(this.#end)
-      this.#questions.set(id, { take: resolve as (reply: Answer) => void, fail: reject })
+      this.#questions.set(id, { take: resolve as (reply: CoreResponse) => void, fail: reject })
       this.#host.handle({ ...asked, id })
     })
   }
@@ -108,7 +108,7 @@ export class Requests {
     await new Promise<void>((resolve) => (this.#allWritten = resolve))
   }
 
-  settleQuery(reply: Answer): void {
+  settleQuery(reply: CoreResponse): void {
     this.#questions.get(reply.id)?.take(reply)
     this.#questions.delete(reply.id)
   }

@@ -2,7 +2,7 @@
 import path from 'node:path'
 import type { DaemonConfig } from '../../config/config.ts'
 import { toBinary, toHex } from '../../core/dots/bytes.ts'
-import type { RepairResult } from '../../core/anti-entropy/receipt.ts'
+import type { RepairResult } from '../../core/anti-entropy/repair-result.ts'
 import type { PeerState } from '../../core/status.ts'
 import type { PeerStatus, RepairReceipt, Status } from '../../api/daemon.ts'
 import type { PeerId, Transport } from '../../net/transport.ts'

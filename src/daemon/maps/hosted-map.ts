@@ -27,7 +27,7 @@ import type {
 import type { MapHealth } from '../../api/map-health.ts'
 import type { MapRole } from '../../api/maps.ts'
 import type { DaemonConfig } from '../../config/config.ts'
-import { keysFrom } from '../../core/data-types/index.ts'
+import { storedKeysFrom } from '../../core/data-types/index.ts'
 import { toBinary, toHex } from '../../core/dots/bytes.ts'
 import type { Item } from '../../core/map/item.ts'
 import type { EngineOptions } from '../../core/settings.ts'
@@ -172,9 +172,9 @@ export class HostedMap implements DaemonMap {
       read: (key) => host.views.get(driver.map, key, Date.now()),
       position: () => driver.view.watchPosition,
       missedSince: (position) => driver.view.missedSince(position),
-      keysFrom: (key) => keysFrom(driver.map, key),
+      keysFrom: (key) => storedKeysFrom(driver.map, key),
       order: () => this.order(),
-      heldBytesMax: () => driver.map.memory.readerBytes,
+      heldBytesMax: () => driver.map.memory.oldValueBytesMax,
     })
     this.views = new ReadViews(host.views, () => driver.read(), this)
     this.health = new Health({ loop: host.loop, dots: () => driver.dotCount })

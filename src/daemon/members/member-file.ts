@@ -6,7 +6,7 @@
  * daemon, members that are gone or forgotten, and the rest of a longer list. Releases up to 0.3.0 ignore `silent`.
  */
 import * as z from 'zod'
-import { SILENT_MAX } from '../../core/members/member-list.ts'
+import { DROPPED_MEMBERS_MAX } from '../../core/members/member-list.ts'
 import type { StoredMember } from '../../core/members/member-list.ts'
 import { MEMBERS_MAX } from '../../core/members/record.ts'
 import type { Log } from '../../log.ts'
@@ -33,7 +33,7 @@ const Content = z.object({
   version: z.literal(1),
   members: z.array(SavedMember).max(LISTED_MAX),
   others: z.array(SavedMember).max(MEMBERS_MAX).optional(),
-  silent: z.array(SavedMember).max(SILENT_MAX).optional(),
+  silent: z.array(SavedMember).max(DROPPED_MEMBERS_MAX).optional(),
 })
 
 /** What only this daemon knows of a member. */

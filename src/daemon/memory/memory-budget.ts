@@ -6,7 +6,7 @@
  * `default` does, and that margin also keeps `default` writable (N4 map-isolation).
  */
 import type { MapRoom } from '../../api/daemon.ts'
-import type { MemoryBounds } from '../../core/map/memory-bound.ts'
+import type { MapSizeLimits } from '../../core/map/memory-limiter.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type { FreeMemory } from '../../core/map/request-memory.ts'
 import { MemoryMonitor } from './memory-monitor.ts'
@@ -103,13 +103,13 @@ export class MemoryBudget {
       limit: this.#limit,
       mapBytes: () => sum(({ bytes }) => bytes),
       takeRequestPeak: () => sum(({ memory }) => memory.requests.takePeak()),
-      measured: (bounds: MemoryBounds, spare: () => FreeMemory) =>
+      measured: (bounds: MapSizeLimits, spare: () => FreeMemory) =>
         this.#divideBudget(bounds, host.mapBytes(), spare),
     }
     return new MemoryMonitor(host, this.#memory)
   }
 
-  #divideBudget({ writes, peers }: MemoryBounds, total: number, spare: () => FreeMemory): void {
+  #divideBudget({ writes, peers }: MapSizeLimits, total: number, spare: () => FreeMemory): void {
     // Each measurement sums the reservations anew, so those of a closed map do not stay in it.
     const reserved = { heap: 0, external: 0 }
     this.#setBounds = (map) => {
@@ -117,7 +117,7 @@ export class MemoryBudget {
       const others = total - bytes
       const size = map.bytesMax?.()
       memory.requests.setFreeMemoryProbe(spare)
-      memory.requests.shareTotal(reserved)
+      memory.requests.useDaemonWideTotal(reserved)
       if (size === undefined) memory.set({ writes: writes - others, peers: peers - others })
       else {
         memory.set({

@@ -1,5 +1,5 @@
 /**
- * Measures the memory in use, and says how large the maps may become (`memory-budget.ts`, `core/map/memory-bound.ts`).
+ * Measures the memory in use, and says how large the maps may become (`memory-budget.ts`, `core/map/memory-limiter.ts`).
  *
  * Only what is left after a full garbage collection counts: garbage is no reason to refuse a write. So the old generation of the
  * heap is measured directly after each full collection; short-lived objects rarely get there. Between collections this part
@@ -11,7 +11,7 @@
  * Two things kill the process: a full heap (V8 gives up when more than four fifths stay in use and collecting frees little),
  * and a machine or container without free memory. Keys are on the heap, values are outside of it.
  */
-import type { MemoryBounds } from '../../core/map/memory-bound.ts'
+import type { MapSizeLimits } from '../../core/map/memory-limiter.ts'
 import type { FreeMemory } from '../../core/map/request-memory.ts'
 import type { MapRoom } from '../../api/daemon.ts'
 import { runEverySecond } from '../every-second.ts'
@@ -65,7 +65,7 @@ export interface MemoryMonitorHost {
   /** The most that requests have taken since the last call. */
   takeRequestPeak(): number
   /** Takes the bounds of all maps together, and a function that says what is free for requests. */
-  measured(bounds: MemoryBounds, spare: () => FreeMemory): void
+  measured(bounds: MapSizeLimits, spare: () => FreeMemory): void
 }
 
 export class MemoryMonitor {
@@ -74,7 +74,7 @@ export class MemoryMonitor {
   readonly #endObserving: () => void
   readonly #stopPolling: () => void
   readonly #limit: number
-  #bounds: MemoryBounds = { writes: 0, peers: 0 }
+  #bounds: MapSizeLimits = { writes: 0, peers: 0 }
   /** Sizes of the map at which nothing would be left for requests. */
   #requestBounds: FreeMemory = { heap: 0, all: 0 }
   /** What requests took at most, before the latest full collection. */

@@ -6,7 +6,7 @@ import { isSubkey } from '../../core/data-types/keys/subkeys.ts'
 import { DATABASE_COUNT, databasePrefix } from '../../core/data-types/keys/databases.ts'
 import { COLLECTIONS } from '../../api/data-types.ts'
 import type { Collection, CollectionType } from '../../api/data-types.ts'
-import { lengthForKeyLimit } from '../../core/map/key-length.ts'
+import { lengthWithoutDbPrefix } from '../../core/map/key-length.ts'
 import { bytesOfLatin1, latin1Of } from '../../util/latin1.ts'
 import type { FileKey, LeftOut, ReadOptions } from '../file-key.ts'
 import { partKeyOverheadBytes } from '../sizes.ts'
@@ -131,7 +131,7 @@ export class Converter {
     if (name === '') return skippedValue('key', ' without a name')
     if (database === 0 && isSubkey(name))
       return skippedValue('key', ' beginning with the bytes 00 ff')
-    if (lengthForKeyLimit(this.#fullName(key)) > KEY_BYTES_MAX)
+    if (lengthWithoutDbPrefix(this.#fullName(key)) > KEY_BYTES_MAX)
       return skippedValue('key', LONG_NAME)
     return value.type === 'string' && value.bytes.length > VALUE_BYTES_MAX ? TOO_LARGE : undefined
   }

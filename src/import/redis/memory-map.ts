@@ -5,14 +5,14 @@
  * have renewed it. Where a key did expire, Redis has written a DEL.
  */
 import { VALUE_BYTES_MAX } from '../../api/limits.ts'
-import { runCommandStep } from '../../core/data-types/write/attempt.ts'
+import { runCommandStep } from '../../core/data-types/write/command-step.ts'
 import { mergedValueBytes, visibleKeyType } from '../../core/data-types/read/reading.ts'
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { Collection } from '../../api/data-types.ts'
-import { MODULES } from '../../core/data-types/types/all.ts'
-import { scoreAt } from '../../core/data-types/types/sorted-set.ts'
+import { COLLECTION_MODULES } from '../../core/data-types/types/registry.ts'
+import { readMemberScore } from '../../core/data-types/types/sorted-set.ts'
 import { Change } from '../../core/map/change.ts'
-import type { WriteRejection } from '../../core/map/refusal.ts'
+import type { WriteRejection } from '../../core/map/write-rejection.ts'
 import { Replica } from '../../core/map/replica.ts'
 import { bytesOfLatin1 } from '../../util/latin1.ts'
 import { Arguments } from '../../redis/commands/arguments.ts'
@@ -73,7 +73,7 @@ export class MemoryMap {
 
   /** 0 if the member is not there. */
   score(key: string, member: string): number {
-    return scoreAt(this.#view, key, member, 0) ?? 0
+    return readMemberScore(this.#view, key, member, 0) ?? 0
   }
 
   get(key: string): Pick<RedisKey, 'value' | 'expiresAt'> | undefined {
@@ -90,7 +90,7 @@ export class MemoryMap {
     const type = COLLECTIONS[kind]
     for (const { field, value: subkey } of entriesAt(this.#view, key, type.tag)) {
       const name = bytesOfLatin1(type.name === undefined ? '' : field)
-      const value = MODULES[kind].merged?.(subkey) ?? mergedValueBytes(subkey)
+      const value = COLLECTION_MODULES[kind].merged?.(subkey) ?? mergedValueBytes(subkey)
       yield type.value === undefined ? { name } : { name, value }
     }
   }

@@ -9,8 +9,8 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Connection, Stream } from '@libp2p/interface'
-import { duplicateIdentityRejection } from '../../core/peers/greeting.ts'
-import { encodeLink } from '../../core/wire/link.ts'
+import { duplicateIdentityRejection } from '../../core/peers/handshake.ts'
+import { encodeLinkMessage } from '../../core/wire/link.ts'
 import { endpointOf } from '../address/addresses.ts'
 import { ping } from '../failure-detection/keep-alive.ts'
 import type { Link, LinkEvents } from '../link/link.ts'
@@ -175,5 +175,5 @@ function answersPing(connections: readonly Connection[]): Promise<boolean> {
 
 /** The message that makes the later process exit, in every release. */
 function duplicateRejectionMessage(peer: PeerId): Uint8Array {
-  return encodeLink('refused', { ...duplicateIdentityRejection(peer), retryMs: RETRY_MS })
+  return encodeLinkMessage('refused', { ...duplicateIdentityRejection(peer), retryMs: RETRY_MS })
 }

@@ -16,7 +16,7 @@ import type { Scripts } from '../scripts/scripts.ts'
 import type { Stats } from '../monitoring/stats.ts'
 import type { Subscriptions, SubscriptionKind } from '../pubsub/subscriptions.ts'
 
-/** A prepared write. It is called again if it yields (`core/data-types/write/step-limit.ts`), so it keeps its progress in its closure. */
+/** A prepared write. It is called again if it yields (`core/data-types/write/commit-work-limit.ts`), so it keeps its progress in its closure. */
 export type Write = (txn: WriteTransaction) => Reply
 
 /** The daemon, as far as commands ask about other daemons. */

@@ -1,5 +1,5 @@
 /** The commands that replace a whole key: RENAME, COPY, SUNIONSTORE and similar ones. */
-import { makeReplaceCommand, makeTransferCommand } from '../../core/data-types/index.ts'
+import { makeReplaceCommand, makeCopyOrRenameCommand } from '../../core/data-types/index.ts'
 import type { Command, NewCollection } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
@@ -34,7 +34,7 @@ function renameWrite(args: Arguments, notify: Notify, isRenamed: Reply, needsNew
       if (!keyExists(txn, from)) throw new Failure('ERR no such key')
       if (needsNew && keyExists(txn, to)) return 0
       if (from === to) return isRenamed
-      transfer = makeTransferCommand({ from, to, isMove: true })
+      transfer = makeCopyOrRenameCommand({ from, to, isMove: true })
     }
     transfer(txn)
     notify('rename_from', from)
@@ -68,7 +68,7 @@ function copyWrite(args: Arguments, notify: Notify): Write {
   return (txn) => {
     if (transfer === undefined) {
       if (!keyExists(txn, from) || (!replaces && keyExists(txn, to))) return 0
-      transfer = makeTransferCommand({ from, to, isMove: false })
+      transfer = makeCopyOrRenameCommand({ from, to, isMove: false })
     }
     transfer(txn)
     notify('copy_to', to)

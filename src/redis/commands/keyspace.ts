@@ -8,7 +8,7 @@ import {
   visibleKeyType,
   removeKey,
 } from '../../core/data-types/index.ts'
-import type { KeyKind, WriteTransaction } from '../../core/data-types/index.ts'
+import type { KeyType, WriteTransaction } from '../../core/data-types/index.ts'
 import { estimateItemBytes } from '../../core/map/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type { Arguments } from './arguments.ts'
@@ -112,7 +112,7 @@ function createKeyCollector(
       const added = new Set(view.keysAdded(databases[at]!))
       for (const key of view.keysFrom(databases[at]!, from)) {
         from = key
-        if (++read > txn.step.wholeMax) txn.step.yieldNow()
+        if (++read > txn.step.singleCommitMutationsMax) txn.step.yieldNow()
         if (!isDeleted(view.committed, key) || added.has(key)) found.push(key)
       }
     }
@@ -129,7 +129,7 @@ function flushDatabasesWrite(args: Arguments, notify: Notify, databases = [args.
   let at = 0
   return (txn) => {
     list(txn)
-    txn.step.expect(found.length)
+    txn.step.splitIfTooLarge(found.length)
     for (; at < found.length; at++) {
       txn.step.yieldIfFull()
       removeKey(txn, found[at]!)
@@ -143,7 +143,7 @@ function flushDatabasesWrite(args: Arguments, notify: Notify, databases = [args.
 const ENCODINGS = { unordered: 'hashtable', score: 'skiplist', name: 'quicklist' }
 
 function encodingAt(view: ReadView, key: string): string | null {
-  const kind: KeyKind | undefined = visibleKeyType(view, key, view.wall)
+  const kind: KeyType | undefined = visibleKeyType(view, key, view.wall)
   if (kind === undefined) return null
   if (isCollection(kind)) return ENCODINGS[COLLECTIONS[kind].order ?? 'unordered']
   const bytes = mergedValueBytes(stringAt(view, key)!)

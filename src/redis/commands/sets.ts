@@ -2,7 +2,7 @@
 import {
   addMember,
   encodeSubkey,
-  entriesInOrder,
+  visibleElementsSorted,
   readMergedValue,
   removeCollectionElement,
 } from '../../core/data-types/index.ts'
@@ -54,7 +54,7 @@ function setsAt(view: ReadView, keys: readonly string[]): Members[] {
       has: (member) => size > 0 && hasMember(view, key, member) === 1,
       snapshot: () => (size === 0 ? [] : snapshotOfMembers(view, key)),
       *[Symbol.iterator]() {
-        for (const { field } of entriesInOrder(view, key, 'm', view.wall)) yield field
+        for (const { field } of visibleElementsSorted(view, key, 'm', view.wall)) yield field
       },
     }
   })

@@ -39,7 +39,7 @@ export class AtomicWrite {
     this.txn = txn
     this.budget = client.shared.scripts.createTimeBudget()
     this.#view = transactionView(txn)
-    this.#order = txn.order
+    this.#order = txn.writeOrderStatus
     this.#notify = notify
     this.#createdKeys = new CreatedKeys(client.shared)
   }

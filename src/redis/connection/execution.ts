@@ -7,7 +7,7 @@
  *
  * GET has a fast path, which must equal the general one: `test/unit/redis/plain-get.test.ts` compares them.
  */
-import { outOfMemoryMessage, SMALL_BYTES } from '../../core/map/request-memory.ts'
+import { outOfMemoryMessage, SMALL_REQUEST_BYTES } from '../../core/map/request-memory.ts'
 import { checkLoadingState, checkReadOnlyAccess } from './access.ts'
 import { Arguments, wrongArityError } from '../commands/arguments.ts'
 import { Client } from './client.ts'
@@ -86,7 +86,7 @@ export class Execution {
   get isBusy(): boolean {
     if (this.#isAwaitingReply || this.#whenIdle !== undefined) return true
     if (this.client.pendingReplies >= WAITING_MAX) return true
-    return this.#heldBytes > SMALL_BYTES && this.#serverState.memory().isTight
+    return this.#heldBytes > SMALL_REQUEST_BYTES && this.#serverState.memory().isTight
   }
 
   /** Runs a request, queues it for EXEC, or refuses it. */

@@ -2,8 +2,8 @@
 import { userKeyOf } from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Replica } from '../../core/map/replica.ts'
-import { Reservation } from '../../core/map/request-memory.ts'
-import type { RequestMemory } from '../../core/map/request-memory.ts'
+import { MemoryReservation } from '../../core/map/request-memory.ts'
+import type { RequestMemoryBudget } from '../../core/map/request-memory.ts'
 import { commandFootprint } from '../resp/footprints.ts'
 import { keyExists } from '../db/values.ts'
 import type { Command } from '../commands/command.ts'
@@ -76,10 +76,10 @@ export class Transaction {
   bytes = 0
   /** Whether a command was refused, so that nothing of the transaction will run. */
   isAborted = false
-  readonly #memory: Reservation
+  readonly #memory: MemoryReservation
 
-  constructor(memory: () => RequestMemory) {
-    this.#memory = new Reservation(memory)
+  constructor(memory: () => RequestMemoryBudget) {
+    this.#memory = new MemoryReservation(memory)
   }
 
   /**

@@ -3,7 +3,12 @@
  *
  * Commands that arrive together share one write transaction, because a transaction for each would cost as much as the write itself.
  */
-import { NoRequestMemory, RefusedWrite, runStep, UNFINISHED } from '../../core/data-types/index.ts'
+import {
+  RequestMemoryExhausted,
+  RefusedWrite,
+  runStep,
+  UNFINISHED,
+} from '../../core/data-types/index.ts'
 import type { Command, WriteRequest, WriteTransaction } from '../../core/data-types/index.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../core/work.ts'
 import type { Dot } from '../../core/map/item.ts'
@@ -153,7 +158,8 @@ class WriteBatch {
         if (reply === UNFINISHED) return UNFINISHED
         this.#replies.push(reply)
       } catch (error) {
-        if (error instanceof NoRequestMemory && at > first) return rollBackForRetry(command, txn)
+        if (error instanceof RequestMemoryExhausted && at > first)
+          return rollBackForRetry(command, txn)
         txn.rollBack()
         this.#replies.push(
           error instanceof RefusedWrite ? toFailure(error.refusal) : toFailureOrRethrow(error),

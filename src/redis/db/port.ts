@@ -1,10 +1,10 @@
 /** What the Redis server needs of the map. */
-import type { Answer, Question } from '../../core/asking.ts'
-import type { Command, Mutated, WriteRequest } from '../../core/data-types/index.ts'
+import type { CoreResponse, CoreRequest } from '../../core/core-requests.ts'
+import type { Command, MutationDots, WriteRequest } from '../../core/data-types/index.ts'
 import type { Replica } from '../../core/map/replica.ts'
 
 export interface Questions {
-  submitQuery<Q extends Question>(question: Q): Promise<Answer<Q['type']>>
+  submitQuery<Q extends CoreRequest>(question: Q): Promise<CoreResponse<Q['type']>>
 }
 
 export interface MapPort extends Questions {
@@ -12,7 +12,7 @@ export interface MapPort extends Questions {
   submitCommand<T>(
     run: Command<T>,
     options: Omit<WriteRequest, 'run'>,
-  ): Promise<{ value: T } & Mutated>
+  ): Promise<{ value: T } & MutationDots>
   readonly map: Replica
   /** The map, for a client that reads. This also tells the core to serve clients first. */
   read(): Replica

@@ -1,19 +1,19 @@
 /** The map for commands that read: the committed state, or the state inside a write. */
 import {
   CommittedView,
-  entriesOf,
-  keysFrom,
-  mergeSortedNames,
+  visibleElements,
+  storedKeysFrom,
+  mergeSortedKeys,
   getRankIndex,
   countVisibleElements,
 } from '../../core/data-types/index.ts'
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
 import { isOrderedPartTag } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
-import { subkeyGenerations } from '../../core/expiry/expiring.ts'
+import { keyGenerationsWithElements } from '../../core/expiry/item-expiry.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { outOfMemoryMessage } from '../../core/map/request-memory.ts'
-import type { Footprint, RequestMemory } from '../../core/map/request-memory.ts'
+import type { MemoryFootprint, RequestMemoryBudget } from '../../core/map/request-memory.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import { belongsToDatabase, databasePrefix } from './databases.ts'
 import { elementCountDelta, UncommittedKeys } from './uncommitted.ts'
@@ -69,12 +69,12 @@ export class CommittedReadView extends CommittedView implements IndexedView {
 }
 
 /** The footprint of one command that reads the committed map. */
-class ReadBudget implements Footprint {
+class ReadBudget implements MemoryFootprint {
   heap = 0
   external = 0
-  readonly #memory: RequestMemory
+  readonly #memory: RequestMemoryBudget
 
-  constructor(memory: RequestMemory) {
+  constructor(memory: RequestMemoryBudget) {
     this.#memory = memory
   }
 
@@ -114,7 +114,7 @@ function createTransactionView(txn: WriteTransaction): IndexedView {
     logs: (key, tag) => txn.logs(key, tag),
     countChanges: (key) => txn.countChanges(key),
     keysFrom: (database, from = '') =>
-      mergeSortedNames(
+      mergeSortedKeys(
         keysInDatabase(committed, database, from),
         uncommitted(database).addedKeysFrom(from),
       ),
@@ -132,14 +132,16 @@ export function countElements(view: ReadView, key: string, tag: PartTag): number
     return countVisibleElements(committed, key, tag, wall) + elementCountDelta(view, key, tag, wall)
   }
   let size = 0
-  for (const _ of entriesOf(view, key, tag, wall)) size++
+  for (const _ of visibleElements(view, key, tag, wall)) size++
   return size
 }
 
 /** Whether an uncommitted TTL may show or hide subkeys that have not changed themselves. */
 function hasUncommittedTtlChange(view: ReadView, key: string): boolean {
   if (view.changed(key, 't').some(({ size }) => size > 0)) return true
-  const deadlines = new Map(subkeyGenerations(view, key).map(({ id, deadline }) => [id, deadline]))
+  const deadlines = new Map(
+    keyGenerationsWithElements(view, key).map(({ id, deadline }) => [id, deadline]),
+  )
   return view.committed.generations
     .withSubkeys(key)
     .some(
@@ -153,7 +155,7 @@ function* keysInDatabase(
   from = '',
 ): Generator<string, undefined> {
   const prefix = databasePrefix(database)
-  for (const key of keysFrom(replica, from > prefix ? from : prefix)) {
+  for (const key of storedKeysFrom(replica, from > prefix ? from : prefix)) {
     if (!key.startsWith(prefix)) break
     if (belongsToDatabase(database, key)) yield key
   }

@@ -4,8 +4,8 @@
  * Each charges the budget of its view before it collects, and so throws if request memory has no room. Commands that read through
  * these functions need not know of memory.
  */
-import { entriesInOrder, snapshotOfSet } from '../../core/data-types/index.ts'
-import type { Ranked, Ranks } from '../../core/data-types/index.ts'
+import { visibleElementsSorted, snapshotSetMembers } from '../../core/data-types/index.ts'
+import type { RankedElement, ReadonlyRankIndex } from '../../core/data-types/index.ts'
 import { BY_TAG } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
 import { Failure } from '../resp/reply.ts'
@@ -94,7 +94,7 @@ export function pageOfEntries(
 ): Page<Entry> {
   const found: Entry[] = []
   let seen = 0
-  for (const entry of entriesInOrder(view, key, tag, view.wall, after)) {
+  for (const entry of visibleElementsSorted(view, key, tag, view.wall, after)) {
     if (matches(entry.field)) {
       view.budget.reserve(replyBytesPerEntry(tag))
       found.push(entry)
@@ -121,7 +121,7 @@ function* entriesWithBudget(
   bytes: number,
 ): Generator<Entry> {
   if (!existsWithType(view, key, BY_TAG[tag].kind)) return
-  for (const entry of entriesInOrder(view, key, tag, view.wall)) {
+  for (const entry of visibleElementsSorted(view, key, tag, view.wall)) {
     view.budget.reserve(bytes)
     yield entry
   }
@@ -138,26 +138,26 @@ export function collectMembers(view: ReadView, members: Iterable<string>): strin
 /** The members that a set has now. Later writes do not change the result. */
 export function snapshotOfMembers(view: ReadView, key: string): Iterable<string> {
   view.budget.reserve(NAME_BYTES * countElements(view, key, 'm'))
-  return snapshotOfSet(view, key, view.wall)
+  return snapshotSetMembers(view, key, view.wall)
 }
 
 /** A set as a sorted set whose scores are 1. Later writes do not change the result. */
-export function snapshotAsRanked(view: ReadView, key: string): Iterable<Ranked> {
+export function snapshotAsRanked(view: ReadView, key: string): Iterable<RankedElement> {
   view.budget.reserve(PAIR_BYTES * countElements(view, key, 'm'))
-  return withDefaultScore(snapshotOfSet(view, key, view.wall))
+  return withDefaultScore(snapshotSetMembers(view, key, view.wall))
 }
 
-function* withDefaultScore(members: Iterable<string>): Generator<Ranked> {
+function* withDefaultScore(members: Iterable<string>): Generator<RankedElement> {
   for (const field of members) yield { field, score: 1 }
 }
 
 /** A set as a sorted set whose scores are 1, read only as far as it is consumed. */
-export function* membersAsRanked(view: ReadView, key: string): Generator<Ranked> {
+export function* membersAsRanked(view: ReadView, key: string): Generator<RankedElement> {
   for (const { field } of entriesWithBudget(view, key, 'm', PAIR_BYTES)) yield { field, score: 1 }
 }
 
 /** The parts of a sorted set or a list by rank, read only as far as they are consumed. */
-export function* partsByRank(view: ReadView, ranks: Ranks): Generator<Ranked> {
+export function* partsByRank(view: ReadView, ranks: ReadonlyRankIndex): Generator<RankedElement> {
   for (let rank = 0; rank < ranks.size; rank++) {
     view.budget.reserve(PAIR_BYTES)
     yield ranks.at(rank)!
@@ -165,7 +165,12 @@ export function* partsByRank(view: ReadView, ranks: Ranks): Generator<Ranked> {
 }
 
 /** The parts of a sorted set or a list from rank `start` up to rank `end`, without that one. */
-export function readRankRange(view: ReadView, ranks: Ranks, start: number, end: number): Ranked[] {
+export function readRankRange(
+  view: ReadView,
+  ranks: ReadonlyRankIndex,
+  start: number,
+  end: number,
+): RankedElement[] {
   view.budget.reserve((end - start) * PAIR_BYTES)
   return ranks.slice(start, end)
 }
@@ -186,7 +191,11 @@ export function randomEntries(view: ReadView, key: string, tag: PartTag, count: 
 }
 
 /** Different members of a sorted set at random; with a negative count, ones that may repeat. */
-export function randomRanked(view: ReadView, ranks: Ranks, count: number): Ranked[] {
+export function randomRanked(
+  view: ReadView,
+  ranks: ReadonlyRankIndex,
+  count: number,
+): RankedElement[] {
   if (ranks.size === 0) return []
   view.budget.reserve(sampleSize(count, ranks.size) * PAIR_BYTES)
   return sampleRanks(ranks.size, count).map((rank) => ranks.at(rank)!)

@@ -5,7 +5,7 @@ import {
   visibleKeyType,
   readMergedValue,
 } from '../../core/data-types/index.ts'
-import type { MergedValue, KeyKind, WriteTransaction } from '../../core/data-types/index.ts'
+import type { MergedValue, KeyType, WriteTransaction } from '../../core/data-types/index.ts'
 import type { ReadView } from './read-view.ts'
 import { Failure } from '../resp/reply.ts'
 
@@ -26,7 +26,7 @@ export function bytesAt(view: ReadView, key: string): Uint8Array | null {
 }
 
 /** Whether the key exists. Throws WRONGTYPE if it has another type. */
-export function existsWithType(view: ReadView, key: string, kind: KeyKind): boolean {
+export function existsWithType(view: ReadView, key: string, kind: KeyType): boolean {
   const found = visibleKeyType(view, key, view.wall)
   if (found === undefined) return false
   if (found !== kind) throw new Failure(WRONG_TYPE)

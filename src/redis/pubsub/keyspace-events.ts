@@ -12,14 +12,14 @@ import {
   isVisible,
   keyTtlOf,
   parseSubkey,
-  listEndOf,
+  pushSideOfElement,
   readMergedValue,
   keyTtlState,
-  isInGenerations,
+  isInKeyGenerations,
 } from '../../core/data-types/index.ts'
-import type { Subkey } from '../../core/data-types/index.ts'
-import { unexpiredSiblings } from '../../core/expiry/expiring.ts'
-import type { Generation } from '../../core/expiry/generation-index.ts'
+import type { ParsedSubkey } from '../../core/data-types/index.ts'
+import { unexpiredSiblings } from '../../core/expiry/item-expiry.ts'
+import type { KeyGeneration } from '../../core/expiry/key-generation-index.ts'
 import type { Item } from '../../core/map/item.ts'
 import { databaseOf, userKey } from '../db/databases.ts'
 import type { ReadView } from '../db/read-view.ts'
@@ -64,7 +64,7 @@ export class KeyspaceEvents {
   /** Keys with pending events that the core has reported as changed. They may have expired before their write was answered. */
   readonly #changedWhilePending = new Map<string, () => ReadView>()
   /** The deadlines that were published as `expired`: of generations, and of TTLs of format 1. */
-  readonly #notifiedDeadlines = new WeakMap<Generation | Item, number>()
+  readonly #notifiedDeadlines = new WeakMap<KeyGeneration | Item, number>()
 
   constructor(deliver: (channel: string, text: string) => void) {
     this.#deliver = deliver
@@ -139,7 +139,7 @@ export class KeyspaceEvents {
   }
 
   /** Says `expired` once, although the core may name the key again. Returns whether that is all that has happened. */
-  #notifyExpired(view: ReadView, key: string, subkey: Subkey | undefined): boolean {
+  #notifyExpired(view: ReadView, key: string, subkey: ParsedSubkey | undefined): boolean {
     const end = causeOfExpiry(view, key, subkey)
     if (end === undefined || keyExists(view, key)) return false
     const deadline = 'id' in end ? end.deadline : 0
@@ -161,8 +161,8 @@ export class KeyspaceEvents {
 function causeOfExpiry(
   view: ReadView,
   key: string,
-  subkey: Subkey | undefined,
-): Generation | Item | undefined {
+  subkey: ParsedSubkey | undefined,
+): KeyGeneration | Item | undefined {
   const { generations } = view.committed
   const isOfKey = subkey === undefined || subkey.tag === 'e'
   const values = view.siblings(isOfKey ? key : encodeSubkey(key, subkey.tag, subkey.field))
@@ -189,7 +189,7 @@ function eventOfString(view: ReadView, key: string): string | undefined {
 function eventOfSubkey(
   view: ReadView,
   name: string,
-  { key, tag, field }: Subkey,
+  { key, tag, field }: ParsedSubkey,
 ): string | undefined {
   if (tag === 't' || tag === 'e') {
     if (!keyExists(view, key)) return undefined
@@ -197,7 +197,7 @@ function eventOfSubkey(
   }
   const isHere = readMergedValue(view, key, name, view.wall) !== undefined
   if (!isHere && wasAlreadyHidden(view, key, name)) return undefined
-  if (isHere && tag === 'list' && listEndOf(field) === 'left') return 'lpush'
+  if (isHere && tag === 'list' && pushSideOfElement(field) === 'left') return 'lpush'
   const { add, remove } = BY_TAG[tag]
   return isHere ? add : (remove ?? 'lrem')
 }
@@ -208,6 +208,6 @@ function wasAlreadyHidden(view: ReadView, key: string, name: string): boolean {
   if (items.length > 0 && unexpiredSiblings(view, key, name, view.wall).length === 0) return true
   const wasHidden = (item: Item): boolean =>
     !isVisible(item, view.wall) &&
-    isInGenerations(item, keyTtlState(view, key, item.expiry - 1).hidden)
+    isInKeyGenerations(item, keyTtlState(view, key, item.expiry - 1).expiredGenerationIds)
   return items.length > 0 && items.every(wasHidden)
 }

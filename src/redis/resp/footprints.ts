@@ -1,6 +1,6 @@
 /** What commands and replies take in memory, for `core/map/request-memory.ts`. The numbers are rounded up. */
 import type { WriteTransaction } from '../../core/data-types/index.ts'
-import type { Footprint } from '../../core/map/request-memory.ts'
+import type { MemoryFootprint } from '../../core/map/request-memory.ts'
 import { COPIED_BYTES_MAX } from './reply.ts'
 import type { Reply } from './reply.ts'
 import type { ReadView } from '../db/read-view.ts'
@@ -21,11 +21,11 @@ const LARGE_REPLY_BYTES = 1024 * 1024
 
 const stringHeapBytes = (length: number): number => (length > HEAP_STRING_BYTES_MAX ? 0 : length)
 
-export function argumentFootprint(length: number): Footprint {
+export function argumentFootprint(length: number): MemoryFootprint {
   return { heap: ARGUMENT_BYTES + stringHeapBytes(length), external: length }
 }
 
-export function commandFootprint(args: readonly Uint8Array[]): Footprint {
+export function commandFootprint(args: readonly Uint8Array[]): MemoryFootprint {
   const footprint = { heap: COMMAND_BYTES, external: 0 }
   for (const { length } of args) {
     footprint.heap += ARGUMENT_BYTES + stringHeapBytes(length)
@@ -35,7 +35,7 @@ export function commandFootprint(args: readonly Uint8Array[]): Footprint {
 }
 
 /** What it takes to send a reply to a client. */
-function replyFootprint(reply: Reply): Footprint {
+function replyFootprint(reply: Reply): MemoryFootprint {
   const footprint = { heap: 0, external: 0 }
   forEachElement(reply, (length, isText) => {
     if (length > COPIED_BYTES_MAX) footprint.heap += PIECE_BYTES
@@ -62,7 +62,7 @@ export function runWithinReplyBudget({ budget }: WriteTransaction, run: () => Re
 }
 
 /** What it takes to give a reply to a script. Each value becomes a string, a part of the encoded reply, and a string of Lua. */
-function luaFootprint(reply: Reply): Footprint {
+function luaFootprint(reply: Reply): MemoryFootprint {
   const footprint = { heap: 0, external: 0 }
   forEachElement(reply, (length) => {
     footprint.heap += LUA_ELEMENT_BYTES + length

@@ -4,8 +4,8 @@
  * Every length is checked before anything is kept, and everything that is kept is counted. An argument that is too large is
  * skipped, so its command gets an error and the connection continues.
  */
-import { SMALL_BYTES } from '../../core/map/request-memory.ts'
-import type { Footprint, Reservation } from '../../core/map/request-memory.ts'
+import { SMALL_REQUEST_BYTES } from '../../core/map/request-memory.ts'
+import type { MemoryFootprint, MemoryReservation } from '../../core/map/request-memory.ts'
 import { argumentFootprint } from './footprints.ts'
 import { splitInline } from './inline.ts'
 
@@ -87,7 +87,7 @@ interface Bulk {
 export class RequestParser {
   readonly #limits: () => RequestLimits
   readonly #budget: ByteBudget
-  readonly #memory: Reservation | undefined
+  readonly #memory: MemoryReservation | undefined
   #chunk: Buffer = NOTHING
   #at = 0
   #request: Request | undefined
@@ -95,10 +95,10 @@ export class RequestParser {
   #bytes = 0
   #bulk: Bulk | undefined
   /** What the current command takes beyond its reservation. A small command that arrives in one piece needs none. */
-  readonly #unreserved: Footprint = { heap: 0, external: 0 }
+  readonly #unreserved: MemoryFootprint = { heap: 0, external: 0 }
 
   /** `limits` is called for each command, because they change when a client gives the password. */
-  constructor(limits: () => RequestLimits, budget: ByteBudget, memory?: Reservation) {
+  constructor(limits: () => RequestLimits, budget: ByteBudget, memory?: MemoryReservation) {
     this.#memory = memory
     this.#limits = limits
     this.#budget = budget
@@ -228,7 +228,8 @@ export class RequestParser {
       const unreserved = this.#unreserved
       unreserved.heap += heap
       unreserved.external += external
-      if (unreserved.heap + unreserved.external > SMALL_BYTES && !this.#reserve()) return false
+      if (unreserved.heap + unreserved.external > SMALL_REQUEST_BYTES && !this.#reserve())
+        return false
     }
     const taken = ARGUMENT_BYTES + (isKept ? length : 0)
     this.#bytes += taken

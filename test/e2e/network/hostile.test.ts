@@ -11,7 +11,7 @@ import type { Uint8ArrayList } from 'uint8arraylist'
 import { toHex, toBinary } from '../../../src/core/dots/bytes.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
 import { encodeGossip } from '../../../src/core/gossip/codec.ts'
-import { encodeLink } from '../../../src/core/wire/link.ts'
+import { encodeLinkMessage } from '../../../src/core/wire/link.ts'
 import { deriveCluster } from '../../../src/daemon/engine/cluster.ts'
 import { admissionEncrypters } from '../../../src/net/admission/admission.ts'
 import { encodeFrame, PIECE_BYTES } from '../../../src/net/link/frames.ts'
@@ -65,7 +65,7 @@ describe('a peer of the fleet that sends garbage', function () {
   const message = (body: Uint8Array) => encodeFrame('control', true, body)
   const hello = () =>
     message(
-      encodeLink('hello', {
+      encodeLinkMessage('hello', {
         versionMin: 1,
         versionMax: 1,
         map: map as Uint8Array<ArrayBuffer>,

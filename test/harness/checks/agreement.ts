@@ -7,7 +7,7 @@
 import { toBinary } from '../../../src/core/dots/bytes.ts'
 import { dotToMapKey } from '../../../src/core/map/item.ts'
 import type { Dot } from '../../../src/core/map/item.ts'
-import { boundAt } from '../../../src/core/map/replica.ts'
+import { rangeBoundAtTime } from '../../../src/core/map/replica.ts'
 import { START_WALL_MS } from '../fleet.ts'
 import { short, stateOf } from '../fleet-text.ts'
 import type { SimNode } from '../fleet.ts'
@@ -45,8 +45,11 @@ export class Agreement {
   #unexpired(node: SimNode): string {
     const { replica } = node.live
     const { context } = replica
-    const persistent = replica.sum(undefined, boundAt(1, 0))
-    const living = replica.sum(boundAt(1, START_WALL_MS + this.#known.fleet.time + 1), undefined)
+    const persistent = replica.sum(undefined, rangeBoundAtTime(1, 0))
+    const living = replica.sum(
+      rangeBoundAtTime(1, START_WALL_MS + this.#known.fleet.time + 1),
+      undefined,
+    )
     const lanes = persistent.lanes.map((lane, index) => (lane + living.lanes[index]!) | 0)
     const items = persistent.count + living.count
     return `${toBinary(context.hash())} ${context.dots} ${items} ${lanes.join()}`

@@ -1,7 +1,7 @@
 /** At every answer to a client: the write is durable; a put is held, and what it superseded is not. */
 import { dotToMapKey } from '../../../src/core/map/item.ts'
 import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
-import type { LocalResult } from '../../../src/core/data-types/write/operations.ts'
+import type { LocalResult } from '../../../src/core/data-types/write/operation-batch.ts'
 import { short } from '../fleet-text.ts'
 import type { SimNode } from '../fleet.ts'
 import { check } from './check-failure.ts'

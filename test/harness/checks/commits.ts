@@ -13,7 +13,7 @@ import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
 import { dotToMapKey } from '../../../src/core/map/item.ts'
 import type { RawBatch } from '../../../src/core/map/records/raw-batch.ts'
-import { decodeTentativeDots } from '../../../src/core/map/tentative-log.ts'
+import { decodePurgedDots } from '../../../src/core/map/tentative-removal-log.ts'
 import { short, summaryOf } from '../fleet-text.ts'
 import type { SimNode } from '../fleet.ts'
 import { decoded, readBatch } from './batch-account.ts'
@@ -102,7 +102,7 @@ export class Commits {
     const shrunk = intervals.subtract(before, set)
     // Only the revoked removal of items with a TTL takes dots back (E19).
     const tentative = [...node.live.replica.tentative.entries.values()].map((entry) =>
-      intervalsOfActor(decodeTentativeDots(entry), actor),
+      intervalsOfActor(decodePurgedDots(entry), actor),
     )
     const lost = tentative.reduce((rest, dots) => intervals.subtract(rest, dots), shrunk)
     check(lost.length === 0, 'growth', () => `the context of ${node.id} shrank`)

@@ -4,7 +4,7 @@
  */
 import { toBinary } from '../../../src/core/dots/bytes.ts'
 import { decodeGossip } from '../../../src/core/gossip/codec.ts'
-import { decodeLink } from '../../../src/core/wire/link.ts'
+import { decodeLinkMessage } from '../../../src/core/wire/link.ts'
 import { GOSSIP_BYTES_MAX, MESSAGE_BYTES_MAX } from '../../../src/net/transport.ts'
 import { hash } from '../fleet.ts'
 import { short } from '../fleet-text.ts'
@@ -41,12 +41,12 @@ export class Messages {
       return `${node.id} sends a message of ${bytes.length} bytes`
     })
     if (this.#isAheadOfDisk(node)) {
-      const sent = decodeLink(bytes)
+      const sent = decodeLinkMessage(bytes)
       const type = typeof sent === 'string' ? sent : sent.type
       if (!NOT_OF_THE_MAP.test(type)) this.checkSynced(node, `sends ${type}`)
     }
     if (!DIGEST_TYPES.has(bytes[0]!) || node.broken) return
-    const message = decodeLink(bytes)
+    const message = decodeLinkMessage(bytes)
     if (typeof message === 'string') {
       throw new CheckFailure('bounds', `${node.id} sends a digest that is ${message}`)
     }

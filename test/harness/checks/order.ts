@@ -18,8 +18,8 @@ import { short } from '../fleet-text.ts'
 import type { SimCluster, Observer, SimNode } from '../fleet.ts'
 import { readBatch } from './batch-account.ts'
 import { check } from './check-failure.ts'
-import { isExpiryRecordName } from '../../../src/core/data-types/keys/subkeys.ts'
-import { isTombstone } from '../../../src/core/data-types/counter/item-counts.ts'
+import { isExpiryRecordSubkey } from '../../../src/core/data-types/keys/subkeys.ts'
+import { isTombstone } from '../../../src/core/data-types/counter/item-state.ts'
 
 interface Mutation extends Dot {
   /** Whether it adds an item that only another mutation can remove. One with an expiry of its own is purged. */
@@ -127,7 +127,7 @@ export class OrderOracle implements Observer {
     const earlier = this.#runsOf.get(node) ?? []
     // A run whose first commit failed has written nothing.
     const last = earlier.findLast((one) => context.get(one).length > 0)
-    const previous = last && { actor: last, counter: intervals.head(context.get(last)) }
+    const previous = last && { actor: last, counter: intervals.maxCounter(context.get(last)) }
     const run = { mutations: [], previous: previous || undefined }
     this.#runs.set(actor, run)
     this.#runsOf.set(node, [...earlier, actor])
@@ -166,7 +166,7 @@ export class OrderOracle implements Observer {
     if (run === undefined) return
     const { replica } = node.live
     const seen = replica.context.get(actor)
-    const last = { actor, counter: intervals.head(seen) }
+    const last = { actor, counter: intervals.maxCounter(seen) }
     const shows = (what: string) => () => `${node.id} says that it keeps order, but ${what}`
     check(intervals.gaps(seen).length === 0, 'order', shows(`has a gap before ${short(last)}`))
     const isWhole = this.#mutationOf(last)?.endsWrite === true
@@ -200,7 +200,7 @@ export class OrderOracle implements Observer {
   #checkCovered(node: SimNode, question: number): void {
     const { replica } = node.live
     // While order is off, a confirmation covers only its own write.
-    if (replica.watermarks.isOff || this.#fleet.nodes.some(({ isOlder }) => isOlder)) return
+    if (replica.watermarks.isOrderingOff || this.#fleet.nodes.some(({ isOlder }) => isOlder)) return
     for (const { actor, counter } of this.#questions.get(question) ?? []) {
       for (const mutation of this.#runs.get(actor)?.mutations.slice(1, counter + 1) ?? []) {
         const isApplied =
@@ -217,7 +217,7 @@ export class OrderOracle implements Observer {
   #leftOf(node: SimNode, superseded: readonly Dot[]): Dot | undefined {
     const mayStay = ({ actor, counter }: Dot): boolean => {
       const item = node.role === 'reader' ? node.live.replica.held(actor, counter) : undefined
-      return item !== undefined && (isExpiryRecordName(item.key) || isTombstone(item))
+      return item !== undefined && (isExpiryRecordSubkey(item.key) || isTombstone(item))
     }
     return this.#shownAmong(
       node,

@@ -12,7 +12,7 @@
  * A replica that begins again meanwhile (its store failed, and unsynced data is gone) lacks changes once more.
  */
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
-import type { Context } from '../../../src/core/dots/context.ts'
+import type { CausalContext } from '../../../src/core/dots/context.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
@@ -142,12 +142,13 @@ export class RepairCostWatch implements Observer {
   }
 }
 
-function countIntervals(context: Context): number {
+function countIntervals(context: CausalContext): number {
   let count = 0
   for (const [, set] of context) count += set.length / 2
   return count
 }
 
 function pullsOf({ live }: SimNode): number {
-  return [...live.links.peers.values()].filter(({ session }) => session?.pull !== undefined).length
+  return [...live.links.peers.values()].filter(({ session }) => session?.activePull !== undefined)
+    .length
 }

@@ -3,10 +3,10 @@
  * something that replaced it has arrived, or its replacement in turn (R5). Otherwise it shows the key without the latest
  * value.
  */
-import type { Context } from '../../../src/core/dots/context.ts'
+import type { CausalContext } from '../../../src/core/dots/context.ts'
 import type { Dot } from '../../../src/core/map/item.ts'
 import { decodeActors, decodeDots } from '../../../src/core/dots/codec.ts'
-import { decodeLink } from '../../../src/core/wire/link.ts'
+import { decodeLinkMessage } from '../../../src/core/wire/link.ts'
 import type { BatchAccount } from './batch-account.ts'
 import type { Fact, Facts } from './facts.ts'
 import { HAVE_ITEMS } from '../faulty-peer.ts'
@@ -35,7 +35,11 @@ export function recordSuccessors({ own, replaced }: BatchAccount): void {
  * Whether a replica that has seen `context` has a successor of what `fact` made. If the chain ends in a delete, in an
  * expired item, or in something unknown, there need not be one.
  */
-export function hasSuccessor(fact: Fact, context: Context, passed = new Set<Fact>()): boolean {
+export function hasSuccessor(
+  fact: Fact,
+  context: CausalContext,
+  passed = new Set<Fact>(),
+): boolean {
   if (fact.item === undefined || fact.item.expiry > 0) return true
   const successors = fact.replacedBy ?? 'unknown'
   if (successors === 'unknown') return true
@@ -49,7 +53,7 @@ export function hasSuccessor(fact: Fact, context: Context, passed = new Set<Fact
 /** The lists of held dots in a message, one for each key; none in other messages. */
 export function heldAsTold(bytes: Uint8Array): Dot[][] {
   if (!HAVE_ITEMS.has(bytes[0]!)) return []
-  const message = decodeLink(bytes)
+  const message = decodeLinkMessage(bytes)
   if (typeof message === 'string') return []
   if (message.type !== 'chunk' && message.type !== 'resolved') return []
   const actors = decodeActors(message.body.actors) ?? []
@@ -66,7 +70,7 @@ export function leftBehind(
   fact: Fact,
   told: readonly Dot[][],
   facts: Facts,
-  context: Context,
+  context: CausalContext,
 ): boolean {
   const key = fact.item?.key
   const ofKey = told.filter((held) => held.some((dot) => facts.get(dot)?.item?.key === key))

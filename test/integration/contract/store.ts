@@ -2,7 +2,7 @@
  * The contract of the store port: one suite, run for every implementation.
  *
  * What only a process can show (a kill, a lock between processes, the calls that reach the kernel) is in
- * `store-level.test.ts`.
+ * `store-level.slow.test.ts`.
  */
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'

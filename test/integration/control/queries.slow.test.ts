@@ -4,7 +4,7 @@ import type { Operation, ScanOptions } from '../../../src/api/daemon.ts'
 import { COLLECTIONS } from '../../../src/api/data-types.ts'
 import { Requests } from '../../../src/control/client/requests.ts'
 import { formatQueryString } from '../../../src/control/format/percent.ts'
-import { DATABASES, databasePrefix } from '../../../src/core/data-types/index.ts'
+import { DATABASES_PREFIX, databasePrefix } from '../../../src/core/data-types/index.ts'
 import { fromBinary as bytes, toBinary } from '../../../src/core/dots/bytes.ts'
 import { Replica } from '../../../src/core/map/replica.ts'
 import { collect } from '../../harness/control.ts'
@@ -196,7 +196,11 @@ function randomQueries(served: ServedMap): void {
       }
       assert.ok(found > 500, `only ${found} lines were compared`)
       assert.deepEqual(
-        served.map.scan({ from: bytes(DATABASES), before: bytes(`${DATABASES}\xff`), limit: 1 }),
+        served.map.scan({
+          from: bytes(DATABASES_PREFIX),
+          before: bytes(`${DATABASES_PREFIX}\xff`),
+          limit: 1,
+        }),
         [],
       )
     })

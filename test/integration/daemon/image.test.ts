@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { ITEM } from '../../../src/core/map/records/record-layout.ts'
+import { ITEM_RECORD } from '../../../src/core/map/records/record-layout.ts'
 import { IMAGE_ITEMS_MIN } from '../../../src/daemon/engine/image.ts'
 import type { Daemon, DaemonConfig } from '../../../src/index.ts'
 import { writeImage } from '../../../src/store/image-file.ts'
@@ -57,7 +57,7 @@ describe('the shutdown image (snapshot file) of a map', () => {
 
   it('restores the whole map although the store has lost an item, and is deleted at startup', async () => {
     const store = await openLevelStore(daemons.path('copy', 'store'))
-    for await (const [first] of store.load(assert.fail, { from: Uint8Array.of(ITEM) })) {
+    for await (const [first] of store.load(assert.fail, { from: Uint8Array.of(ITEM_RECORD) })) {
       await store.commit({ puts: [], deletes: [first!.key] }, { sync: true })
       break
     }

@@ -11,7 +11,7 @@ import type { PortLimits } from '../../../src/control/port/limits.ts'
 import { halfMemoryShare } from '../../../src/control/port/memory-share.ts'
 import { startHttpPort } from '../../../src/control/port/port.ts'
 import type { HttpPort } from '../../../src/control/port/port.ts'
-import { RequestMemory, Reservation } from '../../../src/core/map/request-memory.ts'
+import { RequestMemoryBudget, MemoryReservation } from '../../../src/core/map/request-memory.ts'
 import { certify, lackOfOpenssl } from '../../harness/certificates.ts'
 import { coded, silent, until, utf8 } from '../../harness/control.ts'
 import { clear, describeOneMap } from '../../harness/each-map.ts'
@@ -155,15 +155,15 @@ describeOneMap('the limits of the HTTP port', (served) => {
   })
 
   it('reserve half of the request memory for the unix sockets', () => {
-    const whole = new RequestMemory()
+    const whole = new RequestMemoryBudget()
     whole.setFreeMemoryProbe(() => ({ heap: 100 * MiB, all: 100 * MiB }))
     const half = halfMemoryShare(() => whole)
     const footprint = (size: number) => ({ heap: size * MiB, external: 0 })
-    const first = new Reservation(half)
+    const first = new MemoryReservation(half)
     assert.ok(first.grow(footprint(40)))
-    assert.ok(!new Reservation(half).grow(footprint(20)))
+    assert.ok(!new MemoryReservation(half).grow(footprint(20)))
     assert.ok(whole.fits(footprint(50)) && !whole.fits(footprint(70)))
     first.release()
-    assert.ok(new Reservation(half).grow(footprint(50)))
+    assert.ok(new MemoryReservation(half).grow(footprint(50)))
   })
 })

@@ -6,8 +6,8 @@
  *   member counts as one of them itself; a leaf never does.
  * - `complete-as-of` means the same of the time that it names.
  */
-import { Context } from '../../../src/core/dots/context.ts'
-import type { ContextSnapshot } from '../../../src/core/dots/context.ts'
+import { CausalContext } from '../../../src/core/dots/context.ts'
+import type { CausalContextSnapshot } from '../../../src/core/dots/context.ts'
 import type { CoreEvent } from '../../../src/core/events.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
@@ -26,7 +26,7 @@ const MOMENT_INTERVALS = 3
 interface Version {
   /** When the next version replaced it. */
   until: number
-  context: ContextSnapshot
+  context: CausalContextSnapshot
   /** Whether its node had finished its first sync. */
   isSynced?: boolean
 }
@@ -138,7 +138,7 @@ export class CompletenessChecker implements Observer {
   #record(node: SimNode): void {
     const { context } = node.live.replica
     const versions = this.#versions.get(node) ?? [
-      { until: 0, context: new Context(quickHash).snapshot() },
+      { until: 0, context: new CausalContext(quickHash).snapshot() },
     ]
     this.#versions.set(node, versions)
     versions.at(-1)!.until = this.#fleet.time

@@ -2,8 +2,8 @@
 import { PART_TAGS } from '../../../src/api/data-types.ts'
 import { userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
 import {
-  countKeys,
-  entriesOf,
+  countKeysFromIndexes,
+  visibleElements,
   visibleKeyType,
   countVisibleElements,
   createCommittedView,
@@ -21,12 +21,12 @@ export function checkCounts(replica: Replica, keys: Iterable<string>, wall: numb
   same('DBSIZE', replica.keyCounts.visible(0, wall), visible.length)
   for (const from of ['', ...visible.slice(0, 2)]) {
     const { length } = visible.filter((key) => key >= from)
-    const counted = countKeys(replica, { prefix: '', from, before: '\u0100' }, wall)
+    const counted = countKeysFromIndexes(replica, { prefix: '', from, before: '\u0100' }, wall)
     same(`the keys from ${from}`, counted ?? length, length)
   }
   for (const key of visible) {
     for (const tag of PART_TAGS) {
-      const { length } = [...entriesOf(view, key, tag, wall)]
+      const { length } = [...visibleElements(view, key, tag, wall)]
       same(`the size of ${key}`, countVisibleElements(replica, key, tag, wall), length)
     }
   }

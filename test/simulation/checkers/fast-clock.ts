@@ -1,7 +1,7 @@
 /** What a single node collects because its clock is fast stays on its peers until it really expires (E19). */
-import { isExpiryRecordName, userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
+import { isExpiryRecordSubkey, userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
-import { generationOf } from '../../../src/core/expiry/generation.ts'
+import { keyGenerationIdOf } from '../../../src/core/expiry/key-generation.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import { dotToMapKey } from '../../../src/core/map/item.ts'
 import { readBatch } from '../../harness/checks/batch-account.ts'
@@ -39,9 +39,9 @@ export class FastClockChecker implements Observer {
     for (const { supersedes, isCollected } of deltas) {
       for (const dot of supersedes) {
         const item = isCollected === true ? replica.held(dot.actor, dot.counter) : undefined
-        const isValue = item !== undefined && !isExpiryRecordName(item.key)
+        const isValue = item !== undefined && !isExpiryRecordSubkey(item.key)
         const deadline = isValue
-          ? (replica.generations.get(userKeyOf(item.key), generationOf(item))?.deadline ?? 0)
+          ? (replica.generations.get(userKeyOf(item.key), keyGenerationIdOf(item))?.deadline ?? 0)
           : 0
         // An item that any other write has removed may go.
         this.#early.set(

@@ -1,5 +1,5 @@
 /** After recovery, what has expired or was deleted must be freed on every node. */
-import { gcIntervalMs } from '../../../src/core/pace.ts'
+import { gcIntervalMs } from '../../../src/core/pacing.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import { PURGE_INTERVAL_MS } from '../../harness/redis-fleet.ts'
 import type { RedisFleet } from '../../harness/redis-fleet.ts'
@@ -94,7 +94,7 @@ export class GarbageChecker {
     commands.agree()
     if (node.live.replica.size > 0) this.#wait(TOMBSTONE_MS)
     this.#freed('items of deleted keys', ({ live }) => live.replica.size)
-    this.#freed('indexes of deleted keys', ({ live }) => live.replica.orders.kept.size)
+    this.#freed('indexes of deleted keys', ({ live }) => live.replica.orders.byPrefix.size)
     this.#freed('bytes of deleted keys', ({ live }) => live.replica.bytes)
   }
 

@@ -9,7 +9,11 @@ export function releaseChecker(fleet: SimCluster): Observer {
       const { format, watermarks } = node.live.replica
       for (const other of fleet.peers) {
         if (other.isOlder && node.live.isGreeted(other.id)) {
-          check(watermarks.isOff, 'older member', () => `${node.id} does not say that order is off`)
+          check(
+            watermarks.isOrderingOff,
+            'older member',
+            () => `${node.id} does not say that order is off`,
+          )
         }
         if (format === 1 || other.format === 2 || other.gone) continue
         const isListed = fleet.roster.lists.of(node).get(other.id) !== undefined

@@ -2,8 +2,8 @@
  * Clients that ask for verdicts. `ConvergeCheck` judges `converged`, and `OrderOracle` what a
  * confirmation covers. This file adds the readers' convergence, and that a confirmation is durable.
  */
-import type { ReaderConvergence } from '../../../src/core/answers.ts'
-import type { ContextSnapshot } from '../../../src/core/dots/context.ts'
+import type { ReaderConvergence } from '../../../src/core/query-results.ts'
+import type { CausalContextSnapshot } from '../../../src/core/dots/context.ts'
 import type { Dot } from '../../../src/core/dots/dot.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
 import { check } from '../../harness/checks/check-failure.ts'
@@ -22,7 +22,7 @@ export class Probes implements Observer {
   readonly #fleet: SimCluster
   readonly #causes: Causes
   /** By request id: the member's context at a `readersConverged`, and the write of a `confirm`. */
-  readonly #contexts = new Map<number, ContextSnapshot>()
+  readonly #contexts = new Map<number, CausalContextSnapshot>()
   readonly #writes = new Map<number, Dot>()
   /** By peer id, the writes that it has confirmed. */
   readonly #confirmed = new Map<string, Dot[]>()

@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto'
 import { fromBinary, toBinary } from '../../../src/core/dots/bytes.ts'
-import { Context } from '../../../src/core/dots/context.ts'
+import { CausalContext } from '../../../src/core/dots/context.ts'
 import { fromRanges } from '../../../src/core/dots/intervals.ts'
 import { RangeIndex } from '../../../src/core/map/range-index.ts'
 
@@ -103,7 +103,7 @@ function benchRangeIndex(): void {
   })
   timed('sum of a random range', probes.length, () => {
     for (let i = 1; i < probes.length; i++) {
-      sink += index.sum(at(probes[i - 1]!.key), at(probes[i]!.key)).count
+      sink += index.countAndHashRange(at(probes[i - 1]!.key), at(probes[i]!.key)).count
     }
   })
   timed('delete and insert again', entries, () => {
@@ -138,7 +138,7 @@ function benchContext(): void {
   console.log(`\nContext, ${entries} closed actors`)
   const hash = (input: Uint8Array): Uint8Array => createHash('md5').update(input).digest()
   const before = memoryBytes()
-  const context = new Context(hash)
+  const context = new CausalContext(hash)
   timed('add of a new actor', entries, () => {
     for (let i = 0; i < entries; i++) context.add(toBinary(randomBits(i)), [1, 1000 + i])
   })

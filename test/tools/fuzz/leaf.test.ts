@@ -1,7 +1,7 @@
 /** A writing leaf that sends mutants of its own messages, to whole engines in the middle of their sessions (N4). */
 import assert from 'node:assert/strict'
 import { decodeGossip } from '../../../src/core/gossip/codec.ts'
-import { decodeLink } from '../../../src/core/wire/link.ts'
+import { decodeLinkMessage } from '../../../src/core/wire/link.ts'
 import { runOf } from '../../harness/redis-fleet.ts'
 import { hash } from '../../harness/fleet.ts'
 import { summaryOf } from '../../harness/fleet-text.ts'
@@ -36,7 +36,7 @@ function fuzz(seed: number, types: Set<string>): void {
   let isHostile = true
   const mutateMessage = (bytes: Uint8Array): void => {
     const mutant = mutateProtobuf(1, bytes, random.pick(earlier), random)
-    const message = decodeLink(mutant)
+    const message = decodeLinkMessage(mutant)
     if (typeof message !== 'string') types.add(message.type)
     // With another nonce, the honest leaf would be told to exit as a copy.
     if (typeof message === 'string' || message.type !== 'hello') world.sayBytes(mutant)

@@ -1,6 +1,6 @@
 /** One valid input of each kind, as the program itself makes it, with which the fuzzing begins. */
 import { encodeGossip } from '../../../src/core/gossip/codec.ts'
-import { decodeLink, encodeLink } from '../../../src/core/wire/link.ts'
+import { decodeLinkMessage, encodeLinkMessage } from '../../../src/core/wire/link.ts'
 import type { LinkType } from '../../../src/core/wire/link.ts'
 import { toBinary } from '../../../src/core/dots/bytes.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
@@ -12,11 +12,11 @@ import type { Observer } from '../../harness/fleet.ts'
 export const PARTINGS: readonly (readonly [LinkType, Uint8Array])[] = [
   [
     'sessionEnd',
-    encodeLink('sessionEnd', { session: 3, code: 'BUSY', retryMs: 1_500, fromAsker: true }),
+    encodeLinkMessage('sessionEnd', { session: 3, code: 'BUSY', retryMs: 1_500, fromAsker: true }),
   ],
   [
     'refused',
-    encodeLink('refused', { code: 'WRONG_MAP', message: 'another map', retryMs: 60_000 }),
+    encodeLinkMessage('refused', { code: 'WRONG_MAP', message: 'another map', retryMs: 60_000 }),
   ],
 ]
 
@@ -73,7 +73,7 @@ export function linkSamples(): Map<LinkType, Uint8Array[]> {
   const fleet = everyMessageScene({
     before: (_node, event) => {
       if (event.type !== 'message' || event.bytes.length > SAMPLE_BYTES_MAX) return
-      const message = decodeLink(event.bytes)
+      const message = decodeLinkMessage(event.bytes)
       if (typeof message === 'string') throw new Error(message)
       const bySize = sent.get(message.type) ?? new Map<number, Uint8Array>()
       sent.set(message.type, bySize.set(event.bytes.length, event.bytes))

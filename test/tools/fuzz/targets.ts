@@ -4,11 +4,11 @@ import { Change } from '../../../src/core/map/change.ts'
 import { applyKeyState } from '../../../src/core/anti-entropy/apply-key-state.ts'
 import { decodeKeyState } from '../../../src/core/anti-entropy/key-state.ts'
 import type { RemovalChecks } from '../../../src/core/anti-entropy/apply-key-state.ts'
-import { decodeSingleItemKeys } from '../../../src/core/anti-entropy/pull/lone-items.ts'
+import { unpackSingleValueKeys } from '../../../src/core/anti-entropy/pull/single-value-keys.ts'
 import { Responder } from '../../../src/core/anti-entropy/responder.ts'
 import { compareDigests, decodeDigest, makeDigest } from '../../../src/core/anti-entropy/digest.ts'
-import { PullInitiator } from '../../../src/core/anti-entropy/pull/pull-ask.ts'
-import { processRangeResponse } from '../../../src/core/anti-entropy/ranges/ranges.ts'
+import { PullInitiator } from '../../../src/core/anti-entropy/pull/pull-initiator.ts'
+import { processRangeResponse } from '../../../src/core/anti-entropy/ranges/range-reconciliation.ts'
 import { decodeRangeSummaries } from '../../../src/core/anti-entropy/ranges/range-codec.ts'
 import { Loader } from '../../../src/core/map/records/loader.ts'
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
@@ -16,7 +16,7 @@ import { Replica } from '../../../src/core/map/replica.ts'
 import { decodeItem } from '../../../src/core/map/item.ts'
 import { decodeActors, decodeDots, decodeRanges } from '../../../src/core/dots/codec.ts'
 import { decodeGossip } from '../../../src/core/gossip/codec.ts'
-import { decodeLink } from '../../../src/core/wire/link.ts'
+import { decodeLinkMessage } from '../../../src/core/wire/link.ts'
 import type { LinkMessage, LinkType } from '../../../src/core/wire/link.ts'
 import type { KeyState as WireKeyState } from '../../../src/core/wire/messages.ts'
 import { applyDelta } from '../../../src/core/map/delta.ts'
@@ -68,8 +68,8 @@ const LINE_BYTES_MAX = 64
 /** Removes everything that it is told to remove. */
 const BELIEVER: RemovalChecks = {
   isDead: () => true,
-  judgeUnprovenRemovals: () => 'heard',
-  catchingUp: false,
+  checkMassDeletionGuard: () => 'heard',
+  isPeerCatchingUp: false,
   hasExpired: () => false,
 }
 
@@ -133,7 +133,7 @@ function linkTarget(type: LinkType, samples: Uint8Array[]): Target {
     samples,
     mutate: (input, other, random) => mutateProtobuf(TYPE_BYTES, input, other, random),
     run: (input) => {
-      const message = decodeLink(input)
+      const message = decodeLinkMessage(input)
       return typeof message !== 'string' && use.use(message)
     },
   }
@@ -153,14 +153,14 @@ class LinkUse {
     timeoutMs: 30_000,
     mono: () => MONO,
     send: () => 1,
-    recent: () => new Map(),
+    recentDots: () => new Map(),
     mayPull: () => true,
     isMetered: false,
     isBeingSentToNeighbour: () => false,
-    complete: () => true,
+    isFullySynced: () => true,
     isCatchingUp: () => false,
-    withholdsHearsayRemovals: () => false,
-    serve: () => undefined,
+    mustHideSecondHandRemovals: () => false,
+    sendNextChunk: () => undefined,
     violation: () => this.#violations++,
   })
 
@@ -175,7 +175,7 @@ class LinkUse {
       }
       case 'pullOpen': {
         const pull = new PullInitiator(message.body.session, FRESH, this.#replica, SIZES)
-        return pull.open(message.body) !== 'malformed'
+        return pull.readResponderContext(message.body) !== 'malformed'
       }
       case 'chunk':
         return this.#chunk(message.body)
@@ -193,9 +193,9 @@ class LinkUse {
       case 'rangesAsk':
       case 'resolve': {
         const before = this.#violations
-        this.#answerer.handle(message)
+        this.#answerer.handleMessage(message)
         while (this.#answerer.isReadyToSend) this.#answerer.sendChunk()
-        this.#answerer.expire()
+        this.#answerer.dropTimedOutPull()
         return this.#violations === before
       }
       case 'tourAsk':
@@ -239,7 +239,7 @@ class LinkUse {
   #chunk(wire: Extract<LinkMessage, { type: 'chunk' }>['body']): boolean {
     const actors = decodeActors(wire.actors)
     const ranges = actors && decodeRanges(wire.ranges, actors)
-    const lone = actors && decodeSingleItemKeys(wire, actors, hash)
+    const lone = actors && unpackSingleValueKeys(wire, actors, hash)
     if (ranges === undefined || lone === undefined) return false
     if (!this.#keyStates(wire.actors, wire.keys)) return false
     const change = new Change(this.#replica)

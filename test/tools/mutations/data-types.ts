@@ -9,7 +9,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'a put does not say what it had seen',
     world,
     file: 'data-types/format1/writing.js',
-    find: `    const minus = mergeCounts(shown.map(decodeItemCounts)).plus;
+    find: `    const minus = mergeCounterStates(visible.map(counterStateOfItem)).plus;
     const counts = { plus: NO_SHARDS, minus };
     const hasTtl`,
     replace: `    const minus = new Map();
@@ -22,24 +22,24 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     world,
     file: 'data-types/format1/writing.js',
     find: `    if (minus.size === 0)
-        return void txn.mutate(name, items);`,
+        return void txn.replaceItems(internalKey, items);`,
     replace: `    if (minus.size >= 0)
-        return void txn.mutate(name, items);`,
+        return void txn.replaceItems(internalKey, items);`,
   },
   {
     name: 'K2',
     what: 'increments count only where they are later than the latest put',
     world,
     file: 'data-types/read/reading.js',
-    find: `const counts = mergeCounts(visible.map(decodeItemCounts));`,
-    replace: `const counts = mergeCounts(visible.filter(({ ms }) => ms >= (register?.ms ?? 0)).map(decodeItemCounts));`,
+    find: `const counts = mergeCounterStates(visible.map(counterStateOfItem));`,
+    replace: `const counts = mergeCounterStates(visible.filter(({ ms }) => ms >= (register?.ms ?? 0)).map(counterStateOfItem));`,
   },
   {
     name: 'K3',
     what: 'an increment does not repeat what was reset',
     world,
-    file: 'data-types/counter/own-counts.js',
-    find: `const minus = shardsOfPeer(counts.minus, peer);`,
+    file: 'data-types/counter/increments.js',
+    find: `const minus = shardsOfPeer(state.minus, peer);`,
     replace: `const minus = new Map();`,
   },
   {
@@ -54,33 +54,33 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     name: 'K4',
     what: 'a run begins with what earlier runs had counted, and takes the place of their lanes',
     world,
-    file: 'data-types/counter/own-counts.js',
-    find: `    const plus = new Map(shardsOfPeer(counts.plus, peer)).set(shardId(shard), shard);`,
-    replace: `    if (!isOpen) {
-        for (const { sum } of shardsOfPeer(counts.plus, peer).values())
+    file: 'data-types/counter/increments.js',
+    find: `    const plus = new Map(shardsOfPeer(state.plus, peer)).set(shardId(shard), shard);`,
+    replace: `    if (!mayContinue) {
+        for (const { sum } of shardsOfPeer(state.plus, peer).values())
             shard.sum += sum;
-        return { plus: new Map([[shardId(shard), shard]]), minus: shardsOfPeer(counts.minus, peer) };
+        return { plus: new Map([[shardId(shard), shard]]), minus: shardsOfPeer(state.minus, peer) };
     }
-    const plus = new Map(shardsOfPeer(counts.plus, peer)).set(shardId(shard), shard);`,
+    const plus = new Map(shardsOfPeer(state.plus, peer)).set(shardId(shard), shard);`,
   },
   {
     name: 'K5',
     what: 'all runs of a daemon go on with one total',
     world,
-    file: 'data-types/counter/own-counts.js',
+    file: 'data-types/counter/increments.js',
     find: `        if (shard.actor !== actor)
             continue;
-        if (at === shard.at)`,
+        if (latestIncrement === shard.at)`,
     replace: `        if (shard.start !== 0)`,
     also: [
       {
-        file: 'data-types/counter/own-counts.js',
+        file: 'data-types/counter/increments.js',
         find: `        actor,
-        start: isOpen ? known.start : nextCounter,
+        start: mayContinue ? current.start : nextCounter,
         at: nextCounter,`,
-        replace: `        actor: isOpen ? known.actor : actor,
-        start: isOpen ? known.start : nextCounter,
-        at: isOpen ? known.at + 1 : nextCounter,`,
+        replace: `        actor: mayContinue ? current.actor : actor,
+        start: mayContinue ? current.start : nextCounter,
+        at: mayContinue ? current.at + 1 : nextCounter,`,
       },
     ],
   },
@@ -89,19 +89,19 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'earlier runs are added up sooner than a partition can last',
     world,
     file: 'data-types/counter/shards.js',
-    find: `const PAST_AFTER_MS = 2 * RETENTION_MS;`,
-    replace: `const PAST_AFTER_MS = RETENTION_MS / 20;`,
+    find: `const ROLLUP_AFTER_MS = 2 * TOMBSTONE_RETENTION_MS;`,
+    replace: `const ROLLUP_AFTER_MS = TOMBSTONE_RETENTION_MS / 20;`,
   },
   {
     name: 'K6 doubt',
     what: 'a clock that is wrong decides what belongs to the past',
     world,
-    file: 'data-types/counter/own-counts.js',
+    file: 'data-types/counter/increments.js',
     find: `ms: clockInDoubt ? Infinity : now,`,
     replace: `ms: wall,`,
     also: [
       {
-        file: 'data-types/counter/own-counts.js',
+        file: 'data-types/counter/increments.js',
         find: `return clockInDoubt ? { plus, minus } : compactShards({ plus, minus }, peer, now);`,
         replace: `return compactShards({ plus, minus }, peer, wall);`,
       },
@@ -111,25 +111,25 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     name: 'K7',
     what: 'a run goes on with whatever total it sees of itself',
     world,
-    file: 'data-types/counter/own-counts.js',
-    find: `if (at === shard.at)`,
-    replace: `if (at !== 0)`,
+    file: 'data-types/counter/increments.js',
+    find: `if (latestIncrement === shard.at)`,
+    replace: `if (latestIncrement !== 0)`,
   },
   {
     name: 'K8',
     what: 'to add a member that is there writes nothing',
     world,
     file: 'data-types/format1/writing.js',
-    find: `    txn.mutate(name, currentSiblings(txn, name), { expiry });`,
+    find: `    txn.replaceItems(subkey, siblingsOfLiveKeyGenerations(txn, subkey), { expiry });`,
     replace: `    if (isNew)
-        txn.mutate(name, currentSiblings(txn, name), { expiry });`,
+        txn.replaceItems(subkey, siblingsOfLiveKeyGenerations(txn, subkey), { expiry });`,
   },
   {
     name: 'K9',
     what: 'subkeys whose writers did not know of the end of their key stay',
     world,
     file: 'data-types/format1/expiry-writes.js',
-    find: `(isVisible(item, wall) && !isInGenerations(item, names))`,
+    find: `(isVisible(item, wall) && !isInKeyGenerations(item, generationIds))`,
     replace: `false`,
   },
   {
@@ -137,7 +137,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'a write to an expired key removes what the key has left',
     world,
     file: 'data-types/format1/expiry-writes.js',
-    find: `if (over.length > GENERATIONS_MAX)`,
+    find: `if (ended.length > GENERATIONS_MAX)`,
     replace: `if (txn.wall > 0)`,
   },
   {
@@ -145,8 +145,8 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'a new life does not say that it has no end',
     world,
     file: 'data-types/format1/expiry-writes.js',
-    find: `writeTtlSubkey(txn, key, { until: 0, goesOn: [], over: [...generations] });`,
-    replace: `writeTtlSubkey(txn, key, { goesOn: [], over: [...generations] }, Math.max(...generations));`,
+    find: `writeKeyTtl(txn, key, { until: 0, live: [], ended: [...generations] });`,
+    replace: `writeKeyTtl(txn, key, { live: [], ended: [...generations] }, Math.max(...generations));`,
   },
   {
     name: 'K9 longest',
@@ -161,7 +161,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'a key gets an end, and its subkeys get none that is later',
     world,
     file: 'data-types/format1/writing.js',
-    find: `(held) => until !== 0 && isRight(held)`,
+    find: `(itemExpiry) => until !== 0 && mayKeepExpiry(itemExpiry)`,
     replace: `() => until !== 0`,
   },
   {
@@ -169,8 +169,8 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'to remove the end of a key writes only those subkeys again that have one',
     world,
     file: 'data-types/format1/writing.js',
-    find: `(held) => until !== 0 && isRight(held)`,
-    replace: `(held) => (until === 0 ? held === 0 : isRight(held))`,
+    find: `(itemExpiry) => until !== 0 && mayKeepExpiry(itemExpiry)`,
+    replace: `(itemExpiry) => (until === 0 ? itemExpiry === 0 : mayKeepExpiry(itemExpiry))`,
   },
   {
     name: 'K11',
@@ -194,7 +194,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     world: 'expiry',
     file: 'data-types/read/reading.js',
     find: `if (isFormat1)`,
-    replace: `if (string !== undefined)`,
+    replace: `if (baseValue !== undefined)`,
   },
   {
     name: 'K13',
@@ -216,27 +216,27 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     name: 'K14',
     what: 'the index keeps the members of a generation that has expired',
     world: 'expiry',
-    file: 'data-types/read/ordered.js',
-    find: `hasGenerationExpiredOrRevived(order.alive, alive) ||`,
+    file: 'data-types/read/rank-access.js',
+    find: `hasExpiredStateChanged(index.unexpiredByGeneration, unexpiredByGeneration) ||`,
     replace: ``,
   },
   {
     name: 'K14 tombstone',
     what: 'the index ignores that a tombstone expires',
     world,
-    file: 'data-types/read/ordered.js',
-    find: `!order.isValidAt(wallMs)`,
+    file: 'data-types/read/rank-access.js',
+    find: `!index.isValidAt(wallMs)`,
     replace: `false`,
   },
   {
     name: 'K14 freed',
     what: 'the index of a deleted key stays',
     world: 'expiry',
-    file: 'data-types/read/ordered.js',
-    find: `if (count <= UNINDEXED_MAX)`,
+    file: 'data-types/read/rank-access.js',
+    find: `if (count <= UNINDEXED_ITEMS_MAX)`,
     replace: `if (count === 0)
             continue;
-        if (count <= UNINDEXED_MAX)`,
+        if (count <= UNINDEXED_ITEMS_MAX)`,
   },
   {
     name: 'K15',

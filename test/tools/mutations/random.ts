@@ -19,14 +19,14 @@ const LEFT_OUT = new Set([
   'work.js',
   'invariant.js',
   'self/completeness.js',
-  'convergence/converge.js',
+  'convergence/peer-convergence-check.js',
   'convergence/write-confirmations.js',
   'convergence/echo.js',
-  'convergence/fleet-converge.js',
-  'convergence/freshness.js',
-  'dots/packed-heads.js',
-  'peers/proofs.js',
-  'convergence/questions.js',
+  'convergence/fleet-convergence-check.js',
+  'convergence/staleness-checker.js',
+  'dots/packed-version-vector.js',
+  'peers/catch-up-checks.js',
+  'convergence/convergence-protocols.js',
 ])
 /** A limit or a wait. A difference of one changes nothing that can be promised. */
 const CONSTANT = /^(?:export )?const [A-Z][A-Z0-9_]* = /

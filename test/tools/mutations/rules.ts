@@ -34,25 +34,25 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R1',
     what: 'a delta is taken for all that its actor wrote before',
     file: 'map/delta.js',
-    find: `    for (const gone of delta.supersedes) {`,
+    find: `    for (const superseded of delta.supersedes) {`,
     replace: `    change.markSeen(dot.actor, 1, dot.counter);
-    for (const gone of delta.supersedes) {`,
+    for (const superseded of delta.supersedes) {`,
   },
   {
     name: 'R2',
     what: 'what the opening does not name is taken to be as it is now, not as it was when the pull began',
-    file: 'anti-entropy/pull/pull-ask.js',
-    find: `this.#reported = context.snapshot();`,
-    replace: `this.#reported = context;`,
+    file: 'anti-entropy/pull/pull-initiator.js',
+    find: `this.#sentContext = context.snapshot();`,
+    replace: `this.#sentContext = context;`,
   },
   {
     name: 'R3',
     what: 'the context grows by what a pull opens with, before its ranges have come',
-    file: 'anti-entropy/pull/pull-step.js',
-    find: `        host.onOpened(new Map(this.missing), !pull.moreBuckets);`,
-    replace: `        host.onOpened(new Map(this.missing), !pull.moreBuckets);
+    file: 'anti-entropy/pull/pull-phase.js',
+    find: `        host.onMissingDotsKnown(new Map(this.missingDots), !pull.hasMoreBuckets);`,
+    replace: `        host.onMissingDotsKnown(new Map(this.missingDots), !pull.hasMoreBuckets);
         this.#channel.commit(0, (change) => {
-            for (const [actor, set] of open)
+            for (const [actor, set] of peerContext)
                 for (let i = 0; i < set.length; i += 2)
                     change.markSeen(actor, set[i], set[i + 1]);
         });`,
@@ -60,21 +60,21 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R3 missing',
     what: 'a range is taken whole although an item of it did not come',
-    file: 'anti-entropy/pull/pull-step.js',
+    file: 'anti-entropy/pull/pull-phase.js',
     find: `missing.get(actor) ?? intervals.EMPTY`,
     replace: `intervals.EMPTY`,
   },
   {
     name: 'R4',
     what: 'a dot that the responder does not hold is removed, whether or not it has seen it',
-    file: 'anti-entropy/ranges/resolve.js',
-    find: `                this.#wanted++;
+    file: 'anti-entropy/ranges/key-reconciliation.js',
+    find: `                this.#unseenDotCount++;
                 continue;`,
-    replace: `                this.#wanted++;`,
+    replace: `                this.#unseenDotCount++;`,
     also: [
       {
-        file: 'anti-entropy/ranges/resolve-step.js',
-        find: ` && this.#view.hadSeenAtSnapshot(dot)`,
+        file: 'anti-entropy/ranges/key-reconciliation-phase.js',
+        find: ` && this.#peerView.wasDotInFetchedContext(dot)`,
         replace: ``,
       },
     ],
@@ -82,7 +82,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R4 initiator',
     what: 'what the list lacks is removed, whether or not the responder has seen it',
-    file: 'anti-entropy/pull/pull-step.js',
+    file: 'anti-entropy/pull/pull-phase.js',
     find: `(dot) => pull.responderCovers(dot)`,
     replace: `() => true`,
   },
@@ -91,7 +91,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     features: ['large siblings'],
     what: 'siblings go although their successor has not come',
     file: 'anti-entropy/apply-key-state.js',
-    find: `if (applied.missing.length > 0 || state.key === '')`,
+    find: `if (result.missingDots.length > 0 || state.key === '')`,
     replace: `if (state.key === '')`,
   },
   // Few seeds notice this; `test/unit/core/anti-entropy/responder.test.ts` does.
@@ -100,15 +100,15 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     features: ['hot key', 'loss'],
     what: 'a pull says that a dot is dead whose successor came after it began',
     file: 'anti-entropy/responder.js',
-    find: `this.#removed?.add(change.removed, `,
-    replace: `this.#removed?.add([], `,
+    find: `this.#removalTracker?.recordCommit(change.removed, `,
+    replace: `this.#removalTracker?.recordCommit([], `,
   },
   {
     name: 'R5 hearsay',
     what: 'a peer that may lack the successor of a dot vouches that it is dead',
     file: 'peers/catch-up.js',
-    find: `isInProgress(context, mono) {`,
-    replace: `isInProgress(context, mono) {
+    find: `isCatchingUp(context, mono) {`,
+    replace: `isCatchingUp(context, mono) {
         if (mono >= 0)
             return false;`,
   },
@@ -116,29 +116,29 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R5 untold',
     what: 'a peer that has something and has not said what, since its turn has not come, is taken to have nothing',
     file: 'peers/peer.js',
-    find: `?? partialContextAt ?? this.#unreportedSince`,
+    find: `?? partialContextAt ?? this.#awaitingContextSince`,
     replace: `?? partialContextAt`,
   },
   {
     name: 'R5 asks',
     what: 'a pull removes what nothing shows to be removed but a context',
-    file: 'anti-entropy/pull/pull-step.js',
-    find: `judgeUnprovenRemovals: () => 'ask',`,
-    replace: `judgeUnprovenRemovals: (items, vouched) => this.#channel.host.judgeUnprovenRemovals(items, vouched),`,
+    file: 'anti-entropy/pull/pull-phase.js',
+    find: `checkMassDeletionGuard: () => 'ask',`,
+    replace: `checkMassDeletionGuard: (items, isFirstHand) => this.#channel.host.checkMassDeletionGuard(items, isFirstHand),`,
   },
   {
     name: 'R5 shown',
     what: 'a key is emptied on the word of a peer that catches up, and shows what is removed here',
     file: 'anti-entropy/apply-key-state.js',
-    find: `applied.toAsk = empties && `,
-    replace: `applied.toAsk = false && `,
+    find: `result.needsPeerQuery = wouldEmptyKey && `,
+    replace: `result.needsPeerQuery = false && `,
   },
   // Few seeds notice this; `test/unit/core/peers/catch-up.test.ts` does.
   {
     name: 'R5 anew',
     what: 'who has just begun calls removed what it has only heard of',
     file: 'peers/catch-up.js',
-    find: `return hasJustBegun || `,
+    find: `return hasJustRestarted || `,
     replace: `return `,
   },
   {
@@ -151,9 +151,9 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     const { dot, item } = delta;`,
     replace: `    const { dot, item } = delta;
     if (delta.announcedBytes > 0) {
-        for (const gone of delta.supersedes) {
-            const held = change.held(gone.actor, gone.counter);
-            if (held !== undefined) change.remove(held);
+        for (const superseded of delta.supersedes) {
+            const stored = change.findItemByDot(superseded.actor, superseded.counter);
+            if (stored !== undefined) change.remove(stored);
         }
         return 0;
     }`,
@@ -162,16 +162,16 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R6',
     what: 'a mutation is broadcast before its batch is on disk',
     file: 'local-writes.js',
-    find: `result = this.#runStep(write, change);`,
-    replace: `result = this.#runStep(write, change);
+    find: `result = this.#runInTransaction(write, change);`,
+    replace: `result = this.#runInTransaction(write, change);
                 if (result.deltas !== undefined)
                     this.#host.broadcast(result.deltas);`,
     also: [
       {
-        file: 'gossip/broadcasts.js',
+        file: 'gossip/broadcaster.js',
         find: `        this.#outbox.add(deltas);`,
         replace: `        this.#outbox.add(deltas);
-        for (const bytes of this.takeUnsent())
+        for (const bytes of this.takeUnsentPayloads())
             this.#host.emit({ type: 'publish', bytes });`,
       },
     ],
@@ -216,9 +216,9 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R9',
     what: 'a delete takes the dot of the mutation before it',
     file: 'data-types/write/transaction.js',
-    find: `            const dot = { actor: this.actor, counter: ++this.#head };`,
-    replace: `            this.#head ||= 1;
-            const dot = { actor: this.actor, counter: this.#head };`,
+    find: `            const dot = { actor: this.actor, counter: ++this.#maxCounter };`,
+    replace: `            this.#maxCounter ||= 1;
+            const dot = { actor: this.actor, counter: this.#maxCounter };`,
   },
   {
     name: 'R11',
@@ -232,7 +232,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R12',
     features: ['leases', 'format 1', 'jump of ten years'],
     what: 'expired items are purged also while the clock is in doubt',
-    file: 'map/purge.js',
+    file: 'map/expiry-purger.js',
     find: `        if (host.clockInDoubt())
             return;`,
     replace: ``,
@@ -241,8 +241,8 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R12 grace',
     features: ['leases', 'format 1'],
     what: 'expired items are purged at once',
-    file: 'map/purge.js',
-    find: `return skew + (isFixed ? Math.min(grace, FIXED_GRACE_MS) : grace);`,
+    file: 'map/expiry-purger.js',
+    find: `return skew + (hasFixedTtl ? Math.min(grace, FIXED_TTL_GRACE_MS) : grace);`,
     replace: `return 0;`,
   },
   {
@@ -250,7 +250,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     features: ['leases', 'format 1'],
     what: 'the clock is in doubt for ever',
     file: 'self/clock.js',
-    find: `Math.abs(drift) <= this.#skew`,
+    find: `Math.abs(drift) <= this.#allowedSkewMs`,
     replace: `Math.abs(drift) < 0`,
   },
   {
@@ -258,16 +258,16 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     features: ['leases', 'format 1', 'skew'],
     what: 'what a peer has purged counts as removed where the clock is slow',
     file: 'anti-entropy/apply-key-state.js',
-    find: `judge.hasExpired(own) ? applied.leftToExpire : bare`,
-    replace: `bare`,
+    find: `checks.hasExpired(own) ? result.expiredAtPeer : inferred`,
+    replace: `inferred`,
   },
   {
     name: 'R13',
     features: ['items lost in memory'],
     what: 'a peer is believed that everything was removed',
     file: 'trust/removal-guard.js',
-    find: `        const { items } = claim;`,
-    replace: `        const { items } = claim;
+    find: `        const { items } = report;`,
+    replace: `        const { items } = report;
         if (items.length > 0)
             return 'fits';`,
   },
@@ -284,35 +284,36 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     features: ['items lost in memory'],
     what: 'one of several values of a key goes on the word of anybody',
     file: 'anti-entropy/apply-key-state.js',
-    find: `    if (bare.length === 0)`,
-    replace: `    if (bare.length < change.siblings(state.key).length) {
-        for (const item of bare)
-            drop(change, item);
+    find: `    if (inferred.length === 0)`,
+    replace: `    if (inferred.length < change.siblings(state.key).length) {
+        for (const item of inferred)
+            change.removeAndCacheItem(item);
         return;
     }
-    if (bare.length === 0)`,
+    if (inferred.length === 0)`,
   },
   {
     name: 'R13 shown',
     features: ['items lost in memory'],
     what: 'a value goes beside any other of its key, not only beside a later one',
     file: 'data-types/hooks/item-rules.js',
-    find: `one.field === own.field && compareStamps(one, own) > 0`,
-    replace: `one.field === own.field`,
+    find: `peerItem.field === localItem.field &&
+        compareStamps(peerItem, localItem) > 0`,
+    replace: `peerItem.field === localItem.field`,
   },
   {
     name: 'R13 for ever',
     features: ['items lost in memory'],
     what: 'removals that are held back are never applied',
     file: 'trust/removal-guard.js',
-    find: `mono - known.since >= this.#settings.removalHold`,
-    replace: `mono < known.since`,
+    find: `mono - entry.since >= this.#settings.removalHold`,
+    replace: `mono < entry.since`,
   },
   {
     name: 'R13 restart',
     what: 'a start forgets the mutations that a catch-up has missed',
     file: 'trust/removal-guard.js',
-    find: `unexplainedMutationsAtStartup(replica), mono`,
+    find: `countPossibleDeletesAtStartup(replica), mono`,
     replace: `0, mono`,
   },
   {
@@ -334,16 +335,16 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R15',
     features: ['flipped bit in memory'],
     what: 'dead dots are believed however far they are from all that was heard of their actor',
-    file: 'trust/far-ranges.js',
-    find: `        if (to <= known + FAR_DOTS)`,
+    file: 'trust/dot-range-guard.js',
+    find: `        if (to <= known + PLAUSIBLE_JUMP_MAX)`,
     replace: `        if (to > 0)`,
   },
   {
     name: 'R15 since',
     features: ['flipped bit in memory'],
     what: 'what a peer claims since the two compared is believed',
-    file: 'anti-entropy/ranges/resolve-step.js',
-    find: ` && this.#view.hadSeenAtSnapshot(dot)`,
+    file: 'anti-entropy/ranges/key-reconciliation-phase.js',
+    find: ` && this.#peerView.wasDotInFetchedContext(dot)`,
     replace: ``,
   },
   {
@@ -351,7 +352,9 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     features: ['flipped bit in memory'],
     what: 'what a peer says is removed is believed although it claims more than is',
     file: 'anti-entropy/peer-view.js',
-    find: `this.#hasImplausibleContext ? 'ask' : `,
+    find: `this.#hasImplausibleContext
+            ? 'ask'
+            : `,
     replace: ``,
   },
   {
@@ -369,15 +372,15 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     features: ['poisoned item'],
     what: 'a message with an item in it that does not decode is refused as a whole',
     file: 'anti-entropy/key-state.js',
-    find: `return wire.items.length > 0 ? rejectedKeyState(held, wire.items.length) : undefined;`,
+    find: `return wire.items.length > 0 ? makeMalformedKeyPlaceholder(held, wire.items.length) : undefined;`,
     replace: `return undefined;`,
     also: [
       {
-        file: 'anti-entropy/pull/lone-items.js',
-        find: `return envelopes.map(`,
-        replace: `if (envelopes.some((bytes, index) => !decodeItemWithChecksum(bytes, checks, index, hash)))
+        file: 'anti-entropy/pull/single-value-keys.js',
+        find: `return encodedItems.map(`,
+        replace: `if (encodedItems.some((bytes, index) => !decodeItemWithChecksum(bytes, checks, index, hash)))
         return undefined;
-    return envelopes.map(`,
+    return encodedItems.map(`,
       },
     ],
   },
@@ -393,14 +396,14 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R18 peers',
     what: 'digests and answers to pulls do not wait for the sync of what they say',
     file: 'peers/link-sender.js',
-    find: `if (unsynced.hasUnsyncedCommits && !SENT_AT_ONCE.has(type))`,
+    find: `if (unsynced.hasUnsyncedCommits && !TYPES_WITHOUT_FSYNC.has(type))`,
     replace: `if (false)`,
   },
   {
     name: 'R18 sync',
     what: 'work that changes nothing does not sync the commits before it',
-    file: 'unsynced.js',
-    find: `if (sync && this.#any)`,
+    file: 'unsynced-commits.js',
+    find: `if (sync && this.#hasUnsyncedCommits)`,
     replace: `if (false)`,
   },
   {
@@ -410,13 +413,19 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     file: 'anti-entropy/responder.js',
     find: `decodeContext(wire.skipped)`,
     replace: `new Map()`,
-    also: [{ file: 'peers/standstill.js', find: `mono < this.#searchAt`, replace: `false` }],
+    also: [
+      {
+        file: 'peers/full-replica-pause.js',
+        find: `mono < this.#nextReconcileAt`,
+        replace: `false`,
+      },
+    ],
   },
   {
     name: 'repair resends',
     what: 'a pull brings all that the responder has of an actor, whatever the initiator has said',
-    file: 'anti-entropy/pull/pull-answer.js',
-    find: `const due = intervals.subtract(missing, intervalsOfActor(recent, actor));`,
+    file: 'anti-entropy/pull/pull-responder.js',
+    find: `const due = intervals.subtract(missing, intervalsOfActor(recentDots, actor));`,
     replace: `const due = mine;`,
   },
   {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { PassThrough, Writable } from 'node:stream'
-import { RequestMemory, Reservation } from '../../../src/core/map/request-memory.ts'
+import { RequestMemoryBudget, MemoryReservation } from '../../../src/core/map/request-memory.ts'
 import { InputBudget, stoppingError } from '../../../src/control/server/context.ts'
 import {
   CHUNK_BYTES,
@@ -49,8 +49,8 @@ class Session {
     new WriteSession({
       map: { waits, write } as DaemonMap,
       input: this.input,
-      memory: new Reservation(() => new RequestMemory()),
-      backlogMemory: new Reservation(() => new RequestMemory()),
+      memory: new MemoryReservation(() => new RequestMemoryBudget()),
+      backlogMemory: new MemoryReservation(() => new RequestMemoryBudget()),
       isBounded: false,
       signal: this.stop.signal,
       anySiblings: false,
@@ -166,10 +166,10 @@ describe('control API: a write session', () => {
     session.assertReserved(0)
   })
 
-  const withoutMemory = (): Reservation => {
-    const memory = new RequestMemory()
+  const withoutMemory = (): MemoryReservation => {
+    const memory = new RequestMemoryBudget()
     memory.setFreeMemoryProbe(() => ({ heap: 0, all: 0 }))
-    return new Reservation(() => memory)
+    return new MemoryReservation(() => memory)
   }
 
   for (const [what, parts] of [

@@ -1,6 +1,6 @@
 /** How the response of `converged` reports the daemons that were not queried. */
 import assert from 'node:assert/strict'
-import type { Convergence, FleetConvergence } from '../../../src/core/answers.ts'
+import type { ConvergenceResult, FleetConvergenceResult } from '../../../src/core/query-results.ts'
 import { toConvergedFleetView, toConvergedView } from '../../../src/daemon/data/convergence.ts'
 import type { KnownPeer } from '../../../src/api/membership.ts'
 
@@ -13,8 +13,12 @@ const known = (peer: string, linked: boolean): KnownPeer => ({
 const HAS_ALL = { standing: 'has-all', missing: 0 } as const
 
 describe('the convergence response', () => {
-  const peer = { peer: 'b', here: HAS_ALL, there: HAS_ALL } as unknown as Convergence['peers'][0]
-  const alone: Convergence = { converged: true, asOf: 5.5, durationMs: 7, peers: [] }
+  const peer = {
+    peer: 'b',
+    here: HAS_ALL,
+    there: HAS_ALL,
+  } as unknown as ConvergenceResult['peers'][0]
+  const alone: ConvergenceResult = { converged: true, asOf: 5.5, durationMs: 7, peers: [] }
 
   it("contains the engine's result, and lists known daemons that are not connected", () => {
     const found = { ...alone, peers: [peer] }
@@ -23,7 +27,7 @@ describe('the convergence response', () => {
       ...expected,
       unlinked: ['c'],
     })
-    const slow = { ...found, converged: false, reason: 'busy' } as Convergence
+    const slow = { ...found, converged: false, reason: 'busy' } as ConvergenceResult
     assert.deepEqual(toConvergedView(slow, [], false), {
       ...expected,
       converged: false,
@@ -44,7 +48,7 @@ describe('the convergence response', () => {
 })
 
 describe('the fleet-wide convergence response', () => {
-  const alone: FleetConvergence = {
+  const alone: FleetConvergenceResult = {
     converged: true,
     asOf: 5.5,
     durationMs: 7,
@@ -55,7 +59,9 @@ describe('the fleet-wide convergence response', () => {
   const fleet = ['a', 'b', 'c', 'd'].map((name) => known(name, false))
 
   it("contains the engine's result, and lists known daemons that were not reached", () => {
-    const late = [{ peer: 'c', why: 'late', missing: 3 }] as unknown as FleetConvergence['laggards']
+    const late = [
+      { peer: 'c', why: 'late', missing: 3 },
+    ] as unknown as FleetConvergenceResult['laggards']
     const found = { ...alone, converged: false, count: 2, members: ['a', 'b'], laggards: late }
     assert.deepEqual(toConvergedFleetView(found, fleet, true), {
       ...found,

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
-import { ITEM } from '../../../src/core/map/records/record-layout.ts'
+import { ITEM_RECORD } from '../../../src/core/map/records/record-layout.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { processMemory } from '../../../src/daemon/memory/process-memory.ts'
 import type { Engine } from '../../../src/core/engine.ts'
@@ -120,7 +120,7 @@ describe('the engine driver (fake clock)', () => {
 
   it('retries opening a failed store with exponential backoff, up to 30 seconds', async () => {
     const data = await dataWith(['a', 'b'])
-    data.lose(ITEM)
+    data.lose(ITEM_RECORD)
     const log = new CollectedLog()
     const reread = mock.fn()
     const driver = await drivers.open({ data, onEngineReplaced: reread, log: log.logger })

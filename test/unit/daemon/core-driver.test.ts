@@ -1,7 +1,7 @@
 /** How a driver carries out the effects of its engine, and in which order. */
 import assert from 'node:assert/strict'
 import { liveNetwork } from '../../harness/sim-transport.ts'
-import { REFUSED_RETRY_MS } from '../../../src/core/peers/greeting.ts'
+import { REFUSED_RETRY_MS } from '../../../src/core/peers/handshake.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import type { HearsayError } from '../../../src/errors.ts'
 import { until } from '../../harness/control.ts'
@@ -62,7 +62,7 @@ describe('the engine driver', () => {
     const mistake = new TypeError('a mistake')
     const add = (key: string, fails = false): Promise<unknown> =>
       driver.submitCommand((txn) => {
-        txn.mutate(binary(key), txn.siblings(binary(key)), {})
+        txn.replaceItems(binary(key), txn.siblings(binary(key)), {})
         if (fails) throw mistake
       })
     for (const isBusy of [false, true]) {

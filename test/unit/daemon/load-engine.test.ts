@@ -2,7 +2,11 @@
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import { newNetworkKey } from '../../../src/config/key-file.ts'
-import { ITEM, MAP, NO_META } from '../../../src/core/map/records/record-layout.ts'
+import {
+  ITEM_RECORD,
+  MAP_ID_RECORD,
+  EMPTY_META,
+} from '../../../src/core/map/records/record-layout.ts'
 import type { EngineOptions } from '../../../src/core/settings.ts'
 import { deriveCluster } from '../../../src/daemon/engine/cluster.ts'
 import type { Cluster } from '../../../src/daemon/engine/cluster.ts'
@@ -46,7 +50,7 @@ describe('loading the map from its store', () => {
     const metaOf = async (options: EngineOptions) =>
       (await load(new MemoryData(), options)).engine.meta
     const { identity, lossAt } = await metaOf(local)
-    assert.deepEqual([identity?.length, lossAt], [16, NO_META.lossAt])
+    assert.deepEqual([identity?.length, lossAt], [16, EMPTY_META.lossAt])
     assert.equal((await metaOf(keyed)).identity, undefined)
     assert.equal((await metaOf({ ...local, hasPeers: true })).identity, undefined)
   })
@@ -71,7 +75,7 @@ describe('loading the map from its store', () => {
   it('salvages the intact items of a damaged store, and records the loss', async () => {
     const data = await dataWith(['a', 'b', 'c'], local)
     const { identity } = (await load(data, local)).engine.meta
-    data.lose(ITEM)
+    data.lose(ITEM_RECORD)
     const { loss } = await load(data, local)
     assert.deepEqual(data.kept, ['store.damaged'])
     const { code, damage, itemsLost, itemsIntact } = log.take('error', /peers send back the rest/)
@@ -83,7 +87,7 @@ describe('loading the map from its store', () => {
 
   it('does not touch a damaged store that may be of another fleet', async () => {
     const data = await dataWith(['a'], keyed)
-    data.lose(MAP)
+    data.lose(MAP_ID_RECORD)
     await assert.rejects(load(data), {
       code: 'STORE_DAMAGED',
       message: /nothing in it can be read with this network key/,
@@ -102,7 +106,7 @@ describe('loading the map from its store', () => {
 
   it('does not bind a store created without a network key to the fleet if it is empty only through data loss', async () => {
     const data = await dataWith(['a'], local)
-    data.lose(ITEM)
+    data.lose(ITEM_RECORD)
     await assert.rejects(load(data, keyed), { code: 'STORE_OF_OTHER_CLUSTER', message: /--adopt/ })
     assert.equal(log.text(), '')
   })

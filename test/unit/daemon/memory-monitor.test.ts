@@ -1,8 +1,8 @@
 /** How large the map may become, and when garbage is collected. The memory is simulated. */
 import assert from 'node:assert/strict'
-import { MemoryBound } from '../../../src/core/map/memory-bound.ts'
-import type { MemoryBounds } from '../../../src/core/map/memory-bound.ts'
-import type { RequestMemory } from '../../../src/core/map/request-memory.ts'
+import { MemoryLimiter } from '../../../src/core/map/memory-limiter.ts'
+import type { MapSizeLimits } from '../../../src/core/map/memory-limiter.ts'
+import type { RequestMemoryBudget } from '../../../src/core/map/request-memory.ts'
 import { MemoryBudget } from '../../../src/daemon/memory/memory-budget.ts'
 import type { MemoryShare } from '../../../src/daemon/memory/memory-budget.ts'
 import { memoryLimit } from '../../../src/daemon/memory/memory-monitor.ts'
@@ -44,14 +44,14 @@ class Memory implements ProcessMemory {
 
 describe('the memory monitor', () => {
   let memory: Memory
-  let map: { bytes: number; memory: MemoryBound }
+  let map: { bytes: number; memory: MemoryLimiter }
   let budget: MemoryBudget
   let watch: MemoryShare
-  let requests: RequestMemory
+  let requests: RequestMemoryBudget
 
   beforeEach(() => {
     memory = new Memory()
-    map = { bytes: 2_000, memory: new MemoryBound() }
+    map = { bytes: 2_000, memory: new MemoryLimiter() }
     requests = map.memory.requests
   })
   afterEach(() => watch.stop())
@@ -62,11 +62,11 @@ describe('the memory monitor', () => {
     watch = budget.createShare({ replica: () => map })
   }
 
-  const boundOf = (from: keyof MemoryBounds, of = map): number =>
+  const boundOf = (from: keyof MapSizeLimits, of = map): number =>
     Math.round(from === 'writes' ? of.memory.capacity : of.memory.capacityForPeers)
 
   /** Adds keys, which are on the heap, until the monitor refuses them. Calls `each` before every one. */
-  function fill(from: keyof MemoryBounds, each = (): void => {}): void {
+  function fill(from: keyof MapSizeLimits, each = (): void => {}): void {
     while (map.bytes + KEY_BYTES <= boundOf(from)) {
       each()
       map.bytes += KEY_BYTES
@@ -102,7 +102,7 @@ describe('the memory monitor', () => {
   it('caps a named map at its configured size, and rejects its writes before those of the default map (N4)', () => {
     start()
     let size = 1_000
-    const named = { bytes: 0, memory: new MemoryBound() }
+    const named = { bytes: 0, memory: new MemoryLimiter() }
     const share = budget.createShare({ replica: () => named, bytesMax: () => size })
     assert.deepEqual([share.room().mapBytesMax, share.room().boundBy], [1_000, 'size'])
     assert.ok(boundOf('peers', named) > 1_000, 'concurrent writes would never converge')
@@ -120,7 +120,7 @@ describe('the memory monitor', () => {
     start()
     let visits = 0
     const shares = Array.from({ length: 1_000 }, () => {
-      const named = { bytes: 0, memory: new MemoryBound() }
+      const named = { bytes: 0, memory: new MemoryLimiter() }
       const replica = (): typeof named => {
         visits++
         return named
@@ -179,7 +179,7 @@ describe('the memory monitor', () => {
   it('gives the requests of all maps one budget', () => {
     memory.limit = memory.machine = 1_000 * MIB
     start()
-    const named = { bytes: 0, memory: new MemoryBound() }
+    const named = { bytes: 0, memory: new MemoryLimiter() }
     const share = budget.createShare({ replica: () => named, bytesMax: () => MIB })
     const large = { heap: 0.75 * requests.freeHeap, external: 0 }
     assert.equal(named.memory.requests.fits(large), true)

@@ -86,7 +86,7 @@ describe('the limits of read views', () => {
 
   it('abort a view that retains too much memory, but not because of one hot key', async () => {
     const [client, views] = [redis.client(), viewsOf(redis)]
-    Object.defineProperty(redis.driver.map.memory, 'readerBytes', { value: 5_000 })
+    Object.defineProperty(redis.driver.map.memory, 'oldValueBytesMax', { value: 5_000 })
     await client.say(`HSET large f ${'x'.repeat(5_000)}; SADD small old`)
     const { signal } = new AbortController()
     const view = views.open()

@@ -1,7 +1,7 @@
 /** How a daemon recovers after a failed commit. */
 import assert from 'node:assert/strict'
-import { keysFrom } from '../../../src/core/data-types/keys/user-keys.ts'
-import { ITEM, MAP } from '../../../src/core/map/records/record-layout.ts'
+import { storedKeysFrom } from '../../../src/core/data-types/keys/user-keys.ts'
+import { ITEM_RECORD, MAP_ID_RECORD } from '../../../src/core/map/records/record-layout.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { loadEngine } from '../../../src/daemon/engine/load-engine.ts'
@@ -55,7 +55,7 @@ describe('reopening the store after a failed commit', () => {
     await driver.stop()
     const { engine, loss } = await loadEngine(data, engineOptions(), log.logger)
     assert.equal(loss, undefined)
-    assert.deepEqual([...keysFrom(engine.replica, '')], ['a', 'b', 'c'])
+    assert.deepEqual([...storedKeysFrom(engine.replica, '')], ['a', 'b', 'c'])
     assert.deepEqual(engine.replica.sum(undefined, undefined), map.sum(undefined, undefined))
     return data
   }
@@ -86,12 +86,16 @@ describe('reopening the store after a failed commit', () => {
       await driver.stop()
       const { engine, loss } = await loadEngine(data, engineOptions(), log.logger)
       assert.deepEqual([loss, data.kept], [undefined, []])
-      assert.deepEqual([...keysFrom(engine.replica, '')], ['a', 'b', 'before', 'last'])
+      assert.deepEqual([...storedKeysFrom(engine.replica, '')], ['a', 'b', 'before', 'last'])
     })
 
     for (const [what, harm, damage] of [
-      ['its map record', (data: MemoryData) => data.lose(MAP), /the record of the map is missing/],
-      ['an item', (data: MemoryData) => data.lose(ITEM), /1 items are intact/],
+      [
+        'its map record',
+        (data: MemoryData) => data.lose(MAP_ID_RECORD),
+        /the record of the map is missing/,
+      ],
+      ['an item', (data: MemoryData) => data.lose(ITEM_RECORD), /1 items are intact/],
       ['everything', (data: MemoryData) => data.disk.restore(new Map()), new RegExp(OUTDATED)],
     ] as const) {
       it(`rewrites a store that has lost ${what}, if the failed commit ${reachesDisk ? 'has' : 'has not'} reached the disk`, async () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import type { Answer } from '../../../src/core/asking.ts'
+import type { CoreResponse } from '../../../src/core/core-requests.ts'
 import type { CommandOutcome, CoreEvent } from '../../../src/core/events.ts'
 import { Requests } from '../../../src/daemon/engine/requests.ts'
 import { HearsayError } from '../../../src/errors.ts'
-import { Yield } from '../../../src/core/data-types/write/step-limit.ts'
+import { Yield } from '../../../src/core/data-types/write/commit-work-limit.ts'
 import { RefusedWrite } from '../../../src/core/data-types/write/refusals.ts'
 import { Seeded } from '../../harness/seeded.ts'
 
@@ -59,7 +59,7 @@ describe('requests to the core', () => {
       questions,
       [1, 2, 3].map((withinMs, i) => ({ type: 'fresh', staleMs: 7, withinMs, id: ids[i] })),
     )
-    const answerOf = (number: number, ageMs: number): Answer<'fresh'> => ({
+    const answerOf = (number: number, ageMs: number): CoreResponse<'fresh'> => ({
       type: 'freshness',
       id: ids[number]!,
       peers: [{ peer: 'b', ageMs }],

@@ -1,6 +1,6 @@
 /** A snapshot of the store for a backup is complete, or ends with an error. */
 import assert from 'node:assert/strict'
-import { ITEM } from '../../../src/core/map/records/record-layout.ts'
+import { ITEM_RECORD } from '../../../src/core/map/records/record-layout.ts'
 import { streamSnapshot } from '../../../src/daemon/engine/snapshot.ts'
 import type { Origin } from '../../../src/daemon/engine/snapshot.ts'
 import { collect } from '../../harness/control.ts'
@@ -31,7 +31,7 @@ describe('a snapshot of the store', () => {
 
   it('fails with STORE_DAMAGED if a record is missing', async () => {
     const data = await dataWith(['a', 'b', 'c'])
-    data.lose(ITEM)
+    data.lose(ITEM_RECORD)
     await assert.rejects(collect(streamSnapshot(data.store, hash, ORIGIN)), {
       code: 'STORE_DAMAGED',
       message: /2 items are intact, 3 were written.*"hearsay verify"/,

@@ -1,6 +1,6 @@
 /** A store check on an in-memory store: its report, rate limit, retries and cancellation. */
 import assert from 'node:assert/strict'
-import { ITEM } from '../../../src/core/map/records/record-layout.ts'
+import { ITEM_RECORD } from '../../../src/core/map/records/record-layout.ts'
 import { StoreChecker } from '../../../src/daemon/engine/store-check.ts'
 import type { StoreCheckHost } from '../../../src/daemon/engine/store-check.ts'
 import { HearsayError } from '../../../src/errors.ts'
@@ -58,7 +58,7 @@ describe('the store checker', () => {
   })
 
   it('checks the store soon after a startup that did not read it, and only once if scrubbing is off', async () => {
-    data.lose(ITEM)
+    data.lose(ITEM_RECORD)
     const checker = start({ isUnchecked: true })
     await time.pass(15_000)
     while (checker.latest === undefined) await soon(time.pass(1))
@@ -89,7 +89,7 @@ describe('the store checker', () => {
   })
 
   it('reports on the new store if the damaged one was replaced meanwhile', async () => {
-    data.lose(ITEM)
+    data.lose(ITEM_RECORD)
     const rewrite = async (): Promise<boolean> => {
       data = await dataWith(['a'])
       return false
@@ -157,7 +157,7 @@ describe('the store checker', () => {
     const checker = start({ intervalMs: 24 * HOUR_MS, random: () => 0.5, rewrite })
     // At the start the whole store was read.
     await assertNextCheckAfter(checker, 18 * HOUR_MS)
-    data.lose(ITEM)
+    data.lose(ITEM_RECORD)
     await assertNextCheckAfter(checker, 24 * HOUR_MS)
     const { damage, rewritten, failure } = checker.latest!
     const line = log.take('error', /could not be written again/)

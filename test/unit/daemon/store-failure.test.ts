@@ -1,6 +1,6 @@
 /** A daemon whose store failed once and was opened again, and a peer that knew it before. */
 import assert from 'node:assert/strict'
-import { keysFrom } from '../../../src/core/data-types/keys/user-keys.ts'
+import { storedKeysFrom } from '../../../src/core/data-types/keys/user-keys.ts'
 import { REOPEN_MIN_MS } from '../../../src/daemon/engine/core-driver.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { HearsayError } from '../../../src/errors.ts'
@@ -153,7 +153,7 @@ describe('after a failed commit', function () {
     assert.equal(driver.view.storeFailed, undefined)
     assert.ok(driver.view.missedSince(before.watchPosition), 'watches cannot go on')
     await writeTo(driver, [{ op: 'put', key: binary('after') }])
-    assert.deepEqual([...keysFrom(driver.map, '')], ['after', 'before'])
+    assert.deepEqual([...storedKeysFrom(driver.map, '')], ['after', 'before'])
     const reason = (line: Record<string, unknown>): unknown =>
       (line['err'] as { message?: string } | undefined)?.message
     assert.equal(reason(log.take('error', /the store failed; opening it again/)), 'the disk failed')

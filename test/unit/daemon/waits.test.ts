@@ -1,7 +1,7 @@
 /** Requests that wait for other daemons. A fake core answers the queries. */
 import assert from 'node:assert/strict'
-import type { Target } from '../../../src/core/answers.ts'
-import type { Answer, Question } from '../../../src/core/asking.ts'
+import type { AwaitedWrite } from '../../../src/core/query-results.ts'
+import type { CoreResponse, CoreRequest } from '../../../src/core/core-requests.ts'
 import { AWAITED_DOTS_MAX } from '../../../src/core/convergence/write-confirmations.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { encodeToken } from '../../../src/daemon/data/token.ts'
@@ -20,11 +20,11 @@ const member = (peer: string, state: Member['state']): Member => ({ peer, state,
 
 interface WaitsFixture {
   waits: Waits
-  asked: Question[]
+  asked: CoreRequest[]
 }
 
 function world(
-  answer: (question: Question) => object,
+  answer: (question: CoreRequest) => object,
   {
     away = [] as string[],
     far = [] as string[],
@@ -32,10 +32,10 @@ function world(
     expectsPeers = false,
   } = {},
 ): WaitsFixture {
-  const asked: Question[] = []
-  const submitQuery = (question: Question): Promise<Answer> => {
+  const asked: CoreRequest[] = []
+  const submitQuery = (question: CoreRequest): Promise<CoreResponse> => {
     asked.push(question)
-    return Promise.resolve(answer(question) as Answer)
+    return Promise.resolve(answer(question) as CoreResponse)
   }
   const waits = new Waits({
     driver: () => ({ submitQuery }) as unknown as CoreDriver,
@@ -175,7 +175,7 @@ describe('a read-your-writes read on another daemon', () => {
 describe('a write that waits for replication', () => {
   const time = useStoppedTime()
   const options = { peers: 1, timeoutMs: 1_000 }
-  const targetsOf = (asked: Question[]): Target[] =>
+  const targetsOf = (asked: CoreRequest[]): AwaitedWrite[] =>
     asked.map((question) => ('target' in question ? question.target : assert.fail(question.type)))
 
   it('is confirmed by the peers that have persisted the write and its removals', async () => {

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import { toBinary } from '../../../src/core/dots/bytes.ts'
-import { keysFrom } from '../../../src/core/data-types/keys/user-keys.ts'
+import { storedKeysFrom } from '../../../src/core/data-types/keys/user-keys.ts'
 import { Watchers } from '../../../src/daemon/data/watchers.ts'
 import type { WatchEvent } from '../../../src/api/daemon.ts'
 import { Views } from '../../../src/daemon/data/views.ts'
-import { boundAt } from '../../../src/core/map/replica.ts'
+import { rangeBoundAtTime } from '../../../src/core/map/replica.ts'
 import { decodeCursor, encodeCursor } from '../../../src/daemon/data/watch-cursor.ts'
 import { binary, SimCluster, SETTINGS } from '../../harness/fleet.ts'
 import type { SimNode } from '../../harness/fleet.ts'
@@ -42,7 +42,7 @@ class Watched {
             read: (key) => this.#views.get(node.live.replica, key, fleet.now(node).wall),
             position: () => node.live.watchPosition,
             missedSince: (position) => node.live.missedSince(position),
-            keysFrom: (key) => keysFrom(node.live.replica, key),
+            keysFrom: (key) => storedKeysFrom(node.live.replica, key),
           },
         )
       },
@@ -204,7 +204,7 @@ describe('watches with cursors', () => {
 })
 
 describe('a cursor', () => {
-  const at = (ms: number) => ({ state: 'abcdefgh', expiredBefore: boundAt(1, ms) })
+  const at = (ms: number) => ({ state: 'abcdefgh', expiredBefore: rangeBoundAtTime(1, ms) })
 
   it('encodes a state of the map, and the time up to which expiries were delivered', () => {
     assert.deepEqual(decodeCursor(encodeCursor(at(500), EPOCH), at(501), EPOCH), at(500))

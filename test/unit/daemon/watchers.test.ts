@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 
 import { toBinary } from '../../../src/core/dots/bytes.ts'
-import type { WatchPosition } from '../../../src/core/map/change-log/missed.ts'
-import { boundAt } from '../../../src/core/map/replica.ts'
+import type { WatchPosition } from '../../../src/core/map/change-log/missed-changes.ts'
+import { rangeBoundAtTime } from '../../../src/core/map/replica.ts'
 import { Watchers } from '../../../src/daemon/data/watchers.ts'
 import type { OrderState, WatchEvent } from '../../../src/api/daemon.ts'
-import { DATABASES } from '../../../src/core/data-types/keys/databases.ts'
+import { DATABASES_PREFIX } from '../../../src/core/data-types/keys/databases.ts'
 import { soon } from '../../harness/turns.ts'
 
 /** A map in which commit number N leads to state N. Its log begins with `logFrom`. */
@@ -47,7 +47,7 @@ class Numbered {
   }
 
   position(state = this.commits.length): WatchPosition {
-    return { state: String(state).padStart(8, '0'), expiredBefore: boundAt(1, 1) }
+    return { state: String(state).padStart(8, '0'), expiredBefore: rangeBoundAtTime(1, 1) }
   }
 
   commit(...keys: string[]): void {
@@ -196,9 +196,12 @@ describe('watchers', () => {
 
   it('send keys of other Redis databases only to readers that ask for them', async () => {
     const map = new Numbered(10)
-    const [all, database] = [map.watch(''), map.watch(DATABASES)]
-    map.commit(`${DATABASES}1k`, 'k')
-    assert.deepEqual([await soon(all()), await soon(database())], ['k 1', `${DATABASES}1k 1`])
+    const [all, database] = [map.watch(''), map.watch(DATABASES_PREFIX)]
+    map.commit(`${DATABASES_PREFIX}1k`, 'k')
+    assert.deepEqual(
+      [await soon(all()), await soon(database())],
+      ['k 1', `${DATABASES_PREFIX}1k 1`],
+    )
   })
 
   it('let a slow reader catch up from the log if it uses cursors, and else fail it with WATCH_OVERFLOW', async () => {
@@ -272,7 +275,7 @@ describe('watchers', () => {
 
     const reader = begin(never)
     const change = reader.next()
-    watchers.notify(['k'], { state: '1', expiredBefore: boundAt(1, 1) })
+    watchers.notify(['k'], { state: '1', expiredBefore: rangeBoundAtTime(1, 1) })
     assert.equal((await change).done, false)
     await reader.return?.()
     assert.deepEqual(getEventListeners(never, 'abort'), [])

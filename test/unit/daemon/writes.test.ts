@@ -1,7 +1,7 @@
 /** What writes of clients do to the map, and what they answer. The store is in memory. */
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
-import type { Question } from '../../../src/core/asking.ts'
+import type { CoreRequest } from '../../../src/core/core-requests.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { encodeToken, parseToken } from '../../../src/daemon/data/token.ts'
 import { toDotView, Views } from '../../../src/daemon/data/views.ts'
@@ -63,7 +63,7 @@ describe('client writes', () => {
   /** The counters of the changes that peers must confirm, and of the values that they must have removed. */
   async function awaited(written: Written): Promise<{ dots: number[]; gone: number[] }> {
     const all = { dots: [] as number[], gone: [] as number[] }
-    mock.method(driver, 'submitQuery', (question: Question) => {
+    mock.method(driver, 'submitQuery', (question: CoreRequest) => {
       assert.ok(question.type === 'confirm')
       for (const part of ['dots', 'gone'] as const)
         all[part].push(...question.target[part].map(({ counter }) => counter))

@@ -1,6 +1,6 @@
 /** Two processes with one peer id: which of them is linked, and which is told to end. */
 import assert from 'node:assert/strict'
-import { decodeLink } from '../../../src/core/wire/link.ts'
+import { decodeLinkMessage } from '../../../src/core/wire/link.ts'
 import { LINK_PROTOCOL } from '../../../src/net/link/link.ts'
 import { OwnHandshakes } from '../../../src/net/admission/own-handshakes.ts'
 import { createStartNonce } from '../../../src/net/admission/start-nonce.ts'
@@ -22,7 +22,7 @@ function refusalsOn(line: MemoryConnection): unknown[] {
     .opened(LINK_PROTOCOL)
     .flatMap(messagesOn)
     .map((bytes) => {
-      const message = decodeLink(bytes)
+      const message = decodeLinkMessage(bytes)
       return typeof message === 'object' && message.type === 'refused' ? message.body.code : message
     })
 }

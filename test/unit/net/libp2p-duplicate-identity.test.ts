@@ -1,6 +1,6 @@
 /** Two processes with one peer id: what a peer that is connected to one of them does when the other one connects. */
 import assert from 'node:assert/strict'
-import { decodeLink } from '../../../src/core/wire/link.ts'
+import { decodeLinkMessage } from '../../../src/core/wire/link.ts'
 import { decode, encode, linked, useLibp2p } from './libp2p-fixture.ts'
 import { until } from '../../integration/contract/libp2p-world.ts'
 import type { LogLine } from '../../integration/contract/libp2p-world.ts'
@@ -10,7 +10,7 @@ const ANY_PORT = { listen: ['/ip4/127.0.0.1/tcp/0'] }
 
 function codes({ messages }: TestPeer): string[] {
   return messages.flatMap(({ bytes }) => {
-    const message = decodeLink(bytes)
+    const message = decodeLinkMessage(bytes)
     return typeof message === 'object' && message.type === 'refused' ? [message.body.code] : []
   })
 }

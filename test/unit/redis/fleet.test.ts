@@ -1,6 +1,6 @@
 /** The commands that ask about other daemons: HEARSAY.* and WAIT. */
 import assert from 'node:assert/strict'
-import type { Question } from '../../../src/core/asking.ts'
+import type { CoreRequest } from '../../../src/core/core-requests.ts'
 import { encodeSubkey } from '../../../src/core/data-types/keys/subkeys.ts'
 import type { Fleet } from '../../../src/redis/commands/command.ts'
 import { dialogues, WRONG_TYPE } from '../../harness/redis-dialogues.ts'
@@ -51,7 +51,7 @@ describe('Redis commands about the fleet:', () => {
     redis.clock.tick(1)
     const value = Buffer.from('late')
     await redis.driver.submitCommand((txn) =>
-      txn.mutate(encodeSubkey('h', 'f', 'f'), [], { value }),
+      txn.replaceItems(encodeSubkey('h', 'f', 'f'), [], { value }),
     )
     assert.equal(await client.say('HGET h f; HEARSAY.SIBLINGS h f'), '"late"; *["late" "early"]')
   })
@@ -109,7 +109,7 @@ describe('Redis commands about the fleet:', () => {
 
   it('WAIT waits only for the writes of its own connection', async () => {
     const asked: unknown[] = []
-    const submitQuery = async ({ target }: Question<'confirm'>) => {
+    const submitQuery = async ({ target }: CoreRequest<'confirm'>) => {
       asked.push(...target.dots)
       return { peers: ['b', 'c'] }
     }

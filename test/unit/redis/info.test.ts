@@ -48,10 +48,10 @@ describe('INFO', () => {
     const client = redis.client()
     const { watermarks } = redis.driver.map
     await client.say('SET a 0')
-    watermarks.isOff = true
+    watermarks.isOrderingOff = true
     redis.holdDisk()
     await client.say('MULTI; SET a 1; INFO replication; EXEC')
-    watermarks.isOff = false
+    watermarks.isOrderingOff = false
     redis.releaseDisk()
     assert.equal((await info(client, ''))['hearsay_order'], 'off')
     assert.notEqual((await info(client))['hearsay_order'], 'off')
@@ -61,10 +61,10 @@ describe('INFO', () => {
     const change = new Change(redis.driver.map)
     const actor = 'a'.repeat(16)
     change.markSeen(actor, 2)
-    assert.equal(change.watermarks.verdict, 'catching-up')
+    assert.equal(change.watermarks.orderGuarantee, 'catching-up')
     change.markSeen(actor, 1)
-    change.watermarks.advance(actor, 2)
-    assert.equal(change.watermarks.verdict, 'kept')
+    change.watermarks.markAppliedUpTo(actor, 2)
+    assert.equal(change.watermarks.orderGuarantee, 'kept')
   })
 
   it('reports the same maxmemory as CONFIG GET', async () => {

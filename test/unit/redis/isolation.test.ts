@@ -1,7 +1,7 @@
 /** Multi-commit commands with concurrent clients, expiry and store failures. */
 import assert from 'node:assert/strict'
-import { Operations } from '../../../src/core/data-types/write/operations.ts'
-import { STEP_MUTATIONS_MAX } from '../../../src/core/data-types/write/step-limit.ts'
+import { OperationBatch } from '../../../src/core/data-types/write/operation-batch.ts'
+import { STEP_MUTATIONS_MAX } from '../../../src/core/data-types/write/commit-work-limit.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 import type { MemoryClient } from '../../harness/redis-memory.ts'
 import { writeTo } from '../../harness/writes.ts'
@@ -125,7 +125,7 @@ describe('a multi-commit expire operation (data format 1)', () => {
   it('is reported as a write, even if the key expires before the last commit', async () => {
     await redis.client().say(`SADD x ${names('x')}`)
     const write = { op: 'expire', key: Buffer.from('x'), expiresAt: Date.now() - 1 } as const
-    const operations = new Operations([{ op: 'typed', key: 'x', write }])
+    const operations = new OperationBatch([{ op: 'typed', key: 'x', write }])
     const request = operations.toWriteRequest()
     const [result] = operations.results(await redis.driver.submitCommand(request.run, request))
     assert.notEqual(result!.dot, undefined)

@@ -4,7 +4,7 @@ import { toBinary } from '../../../src/core/dots/bytes.ts'
 import { COLLECTIONS, isCollection } from '../../../src/api/data-types.ts'
 import {
   mergedValueBytes,
-  entriesOf,
+  visibleElements,
   visibleKeyType,
   readMergedValue,
   runStep,
@@ -88,7 +88,7 @@ for (const [format, cases] of [
         const string = readMergedValue(view, key, key, Date.now())
         if (string !== undefined) add('', toBinary(mergedValueBytes(string)))
         for (const { kind, tag } of Object.values(COLLECTIONS)) {
-          for (const { field, value } of entriesOf(view, key, tag, Date.now())) {
+          for (const { field, value } of visibleElements(view, key, tag, Date.now())) {
             const text = toBinary(mergedValueBytes(value))
             add(kind === 'list' ? text : field, `${kind} ${text}`)
           }

@@ -1,7 +1,7 @@
 /** WAIT: which requests the peers get about the writes of a client, and how often. */
 import assert from 'node:assert/strict'
 import type { Clock } from '@sinonjs/fake-timers'
-import type { Question } from '../../../src/core/asking.ts'
+import type { CoreRequest } from '../../../src/core/core-requests.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { ReplicaAcks } from '../../../src/redis/connection/replica-acks.ts'
 import { stoppedClock } from '../../harness/redis-memory.ts'
@@ -20,8 +20,8 @@ describe('WAIT for the writes of a Redis client', () => {
 
   /** A core with a peer that has everything from the given question on. */
   function peerThatHasAllFrom(question: number) {
-    const core = { questions: [] as Question[] }
-    const submitQuery = async (asked: Question) => {
+    const core = { questions: [] as CoreRequest[] }
+    const submitQuery = async (asked: CoreRequest) => {
       core.questions.push(structuredClone(asked))
       const standing = core.questions.length >= question ? 'has-all' : 'behind'
       if (asked.type === 'confirm') return { peers: standing === 'has-all' ? ['b'] : [] }

@@ -5,7 +5,7 @@ import { dialogues } from '../../harness/redis-dialogues.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 import type { MemoryClient } from '../../harness/redis-memory.ts'
 import { HearsayError } from '../../../src/errors.ts'
-import { STEP_MUTATIONS_MAX } from '../../../src/core/data-types/write/step-limit.ts'
+import { STEP_MUTATIONS_MAX } from '../../../src/core/data-types/write/commit-work-limit.ts'
 
 /** More than one commit changes. */
 const COUNT = STEP_MUTATIONS_MAX + 2

@@ -16,7 +16,6 @@
 import type { Now } from '../../now.ts'
 import type { Responder } from '../responder.ts'
 import type { TokenBucket } from './token-bucket.ts'
-import type { Part } from '../../life-cycle.ts'
 
 /**
  * The limit on concurrent pulls while the token bucket is overdrawn. One large chunk can delay the
@@ -38,72 +37,75 @@ const CLIENT_ACTIVE_MS = 250
 /** A daemon that has had no client request for this long may send large chunks. */
 const IDLE_AFTER_MS = 2_000
 
-export class PullScheduler implements Part {
-  readonly #budget: TokenBucket
+export class PullScheduler {
+  readonly #rateLimit: TokenBucket
   readonly #sessionsMax: number
   readonly #responders: () => Iterable<Responder>
-  readonly #readers: () => Iterable<Responder>
-  #served = 0
+  readonly #leafResponders: () => Iterable<Responder>
+  #turnCount = 0
   /** The pause after the latest chunk, if clients are active. */
   #pauseMs = 0
   /** Monotonic times of the latest chunk and of the latest client request. */
-  #servedAt = -Infinity
-  #clientAt = -Infinity
+  #lastChunkAt = -Infinity
+  #lastClientRequestAt = -Infinity
 
   /**
    * @param leafResponders the responders for read-only leaves. They are served last, and do not
    * count towards `sessionsMax` (L5 reader-is-no-peer).
    */
   constructor(
-    budget: TokenBucket,
+    rateLimit: TokenBucket,
     sessionsMax: number,
     responders: () => Iterable<Responder>,
-    readers: () => Iterable<Responder> = () => [],
+    leafResponders: () => Iterable<Responder> = () => [],
   ) {
-    this.#readers = readers
-    this.#budget = budget
+    this.#leafResponders = leafResponders
+    this.#rateLimit = rateLimit
     this.#sessionsMax = sessionsMax
     this.#responders = responders
   }
 
-  mayBegin(mono: number): boolean {
+  mayStartPull(mono: number): boolean {
     const responders = [...this.#responders()]
-    const pulls = responders.filter(({ pulling }) => pulling).length
-    const slots = responders.filter(({ holdsSlot }) => holdsSlot).length
+    const pulls = responders.filter(({ isServingPull }) => isServingPull).length
+    const slots = responders.filter(({ countsTowardsPullLimit }) => countsTowardsPullLimit).length
     return (
-      slots < this.#sessionsMax && (pulls < OVERDRAWN_PULLS_MAX || this.#budget.hasTokens(mono))
+      slots < this.#sessionsMax && (pulls < OVERDRAWN_PULLS_MAX || this.#rateLimit.hasTokens(mono))
     )
   }
 
   /** Records a client request, so that chunks are sent with pauses. */
-  noteClient(mono: number): void {
-    this.#clientAt = mono
+  recordClientRequest(mono: number): void {
+    this.#lastClientRequestAt = mono
   }
 
   /** Sends the next chunk, if a peer is waiting for one and the rate limit allows it. */
-  serve(mono: number): void {
-    const next = this.#budget.hasTokens(mono) ? this.#nextReadyResponder() : undefined
+  sendNextChunk(mono: number): void {
+    const next = this.#rateLimit.hasTokens(mono) ? this.#nextReadyResponder() : undefined
     if (next === undefined) return
-    next.lastTurn = ++this.#served
-    this.#servedAt = mono
-    const { bytes, keys } = next.sendChunk(mono >= this.#clientAt + IDLE_AFTER_MS)
-    this.#budget.spend(bytes)
+    next.lastTurn = ++this.#turnCount
+    this.#lastChunkAt = mono
+    const { bytes, keys } = next.sendChunk(mono >= this.#lastClientRequestAt + IDLE_AFTER_MS)
+    this.#rateLimit.spend(bytes)
     this.#pauseMs = PAUSE_MS + keys * PAUSE_MS_PER_KEY
   }
 
   /** Monotonic time when the next chunk is due; infinite if no peer is waiting. */
   nextWakeupAt(): number {
     if (this.#nextReadyResponder() === undefined) return Infinity
-    const hasClients = this.#servedAt < this.#clientAt + CLIENT_ACTIVE_MS
-    return Math.max(this.#budget.readyAt(), hasClients ? this.#servedAt + this.#pauseMs : -Infinity)
+    const hasClients = this.#lastChunkAt < this.#lastClientRequestAt + CLIENT_ACTIVE_MS
+    return Math.max(
+      this.#rateLimit.readyAt(),
+      hasClients ? this.#lastChunkAt + this.#pauseMs : -Infinity,
+    )
   }
 
   onTick({ mono }: Now): void {
-    if (mono >= this.nextWakeupAt()) this.serve(mono)
+    if (mono >= this.nextWakeupAt()) this.sendNextChunk(mono)
   }
 
   #nextReadyResponder(): Responder | undefined {
-    return pickLongestWaiting(this.#responders()) ?? pickLongestWaiting(this.#readers())
+    return pickLongestWaiting(this.#responders()) ?? pickLongestWaiting(this.#leafResponders())
   }
 }
 

@@ -6,7 +6,7 @@
 import type { CoreSettings } from '../../settings.ts'
 
 /** The longest delay that one message may cause, as a fraction of the session timeout. */
-const DEBT_PART = 1 / 3
+const DEBT_TIMEOUT_FRACTION = 1 / 3
 
 /**
  * A token bucket of bytes. It holds at most one second's worth, and one message may overdraw it.
@@ -15,32 +15,32 @@ const DEBT_PART = 1 / 3
  * (R16 fault-containment).
  */
 export class TokenBucket {
-  readonly #perSecond: number
-  readonly #debtMax: number
+  readonly #bytesPerSecond: number
+  readonly #debtBytesMax: number
   #bytes: number
-  #at: number
+  #refilledAt: number
 
   constructor({ bytesPerSecond, sessionTimeout }: CoreSettings['repair'], mono: number) {
-    this.#perSecond = bytesPerSecond
-    this.#debtMax = ((sessionTimeout * DEBT_PART) / 1000) * bytesPerSecond
+    this.#bytesPerSecond = bytesPerSecond
+    this.#debtBytesMax = ((sessionTimeout * DEBT_TIMEOUT_FRACTION) / 1000) * bytesPerSecond
     this.#bytes = bytesPerSecond
-    this.#at = mono
+    this.#refilledAt = mono
   }
 
   hasTokens(mono: number): boolean {
-    const gained = ((mono - this.#at) / 1000) * this.#perSecond
-    this.#bytes = Math.min(this.#bytes + gained, this.#perSecond)
-    this.#at = mono
+    const gained = ((mono - this.#refilledAt) / 1000) * this.#bytesPerSecond
+    this.#bytes = Math.min(this.#bytes + gained, this.#bytesPerSecond)
+    this.#refilledAt = mono
     return this.#bytes > 0
   }
 
   spend(bytes: number): void {
-    this.#bytes = Math.max(this.#bytes - bytes, -this.#debtMax)
+    this.#bytes = Math.max(this.#bytes - bytes, -this.#debtBytesMax)
   }
 
   /** Monotonic time from which the bucket has tokens. Not in the future unless it is empty. */
   readyAt(): number {
-    if (this.#bytes > 0) return this.#at
-    return this.#at + Math.ceil((-this.#bytes / this.#perSecond) * 1000) + 1
+    if (this.#bytes > 0) return this.#refilledAt
+    return this.#refilledAt + Math.ceil((-this.#bytes / this.#bytesPerSecond) * 1000) + 1
   }
 }

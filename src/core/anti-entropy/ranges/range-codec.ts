@@ -5,49 +5,56 @@ import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import { HASH_PREFIX_BYTES } from '../../map/item.ts'
 import { compareBounds } from '../../map/replica.ts'
-import type { Bound } from '../../map/replica.ts'
+import type { RangeBound } from '../../map/replica.ts'
 import { ActorTable, decodeActors, decodeDots } from '../../dots/codec.ts'
 import type { Bound as WireBound, Range as WireRange, Ranges } from '../../wire/messages.ts'
-import { BRANCHES, FINGERPRINT_BYTES, RANGES_MAX } from './ranges.ts'
-import type { Range, RangeClaim } from './ranges.ts'
+import { BRANCHES, FINGERPRINT_BYTES, RANGES_MAX } from './range-reconciliation.ts'
+import type { Range, RangeSummary } from './range-reconciliation.ts'
 
 export function encodeRangeSummaries(
-  claims: readonly RangeClaim[],
+  summaries: readonly RangeSummary[],
   session: number,
   clock: number,
 ): Ranges {
   const table = new ActorTable()
-  const ranges = claims.map((one, index): WireRange => {
-    const bounds = encodeBounds(one, claims[index - 1])
+  const ranges = summaries.map((summary, index): WireRange => {
+    const bounds = encodeBounds(summary, summaries[index - 1])
     const none = new Uint8Array(0)
-    if (!one.listed) {
-      const fingerprint = fromBinary(one.fingerprint)
-      return { ...bounds, fingerprint, count: one.count, listed: false, dots: none, hashes: none }
+    if (!summary.listed) {
+      const fingerprint = fromBinary(summary.fingerprint)
+      return {
+        ...bounds,
+        fingerprint,
+        count: summary.count,
+        listed: false,
+        dots: none,
+        hashes: none,
+      }
     }
-    const dots = table.encodeDots(one.entries.map((entry) => entry.dot))
-    const hashes = fromBinary(one.entries.map((entry) => entry.hash).join(''))
+    const dots = table.encodeDots(summary.entries.map((entry) => entry.dot))
+    const hashes = fromBinary(summary.entries.map((entry) => entry.hash).join(''))
     return { ...bounds, fingerprint: none, count: 0, listed: true, dots, hashes }
   })
   return { session, clock, actors: table.actors, ranges }
 }
 
-export function decodeRangeSummaries(wire: Ranges): RangeClaim[] | undefined {
+export function decodeRangeSummaries(wire: Ranges): RangeSummary[] | undefined {
   const actors = decodeActors(wire.actors)
   if (actors === undefined || wire.ranges.length > BRANCHES * (RANGES_MAX + 1)) return undefined
-  const claims: RangeClaim[] = []
+  const summaries: RangeSummary[] = []
   for (const range of wire.ranges) {
-    const one = decodeRange(range, claims.at(-1), actors)
-    if (one === undefined) return undefined
-    claims.push(one)
+    const summary = decodeRange(range, summaries.at(-1), actors)
+    if (summary === undefined) return undefined
+    summaries.push(summary)
   }
-  return claims
+  return summaries
 }
 
 function decodeRange(
   range: WireRange,
   previous: Range | undefined,
   actors: readonly ActorId[],
-): RangeClaim | undefined {
+): RangeSummary | undefined {
   const lower = range.lower === undefined ? previous?.upper : decodeBound(range.lower)
   const upper = decodeBound(range.upper)
   if (lower === undefined || upper === undefined || compareBounds(lower, upper) > 0) {
@@ -81,11 +88,11 @@ function encodeBounds(
   return adjacent ? bounds : { ...bounds, lower: encodeBound(lower) }
 }
 
-function encodeBound(bound: Bound): WireBound {
+function encodeBound(bound: RangeBound): WireBound {
   return { ...bound, actor: fromBinary(bound.actor) }
 }
 
-function decodeBound(wire: WireBound | undefined): Bound | undefined {
+function decodeBound(wire: WireBound | undefined): RangeBound | undefined {
   if (wire === undefined) return undefined
   const wellFormed =
     wire.space <= 2 &&

@@ -20,98 +20,107 @@ import { peerHashOfActor } from '../../dots/dot.ts'
 import type { Item } from '../../map/item.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { unexpiredSiblings } from '../../expiry/expiring.ts'
+import { unexpiredSiblings } from '../../expiry/item-expiry.ts'
 import { keyTtlOf } from '../keys/ttl-subkey.ts'
-import { itemsToMerge } from '../counter/own-counts.ts'
-import { decodeItemCounts, isTombstone, isVisible } from '../read/reading.ts'
+import { selectInputsForCounterWrite } from '../counter/increments.ts'
+import { counterStateOfItem, isTombstone, isVisible } from '../read/reading.ts'
 import {
   hasLiveIncrements,
-  isCompacted,
+  areShardsCompacted,
   mergeShards,
-  coversShardVersion,
-  RETENTION_MS,
+  includesIncrement,
+  TOMBSTONE_RETENTION_MS,
   shardsOfPeer,
   contributingPeers,
   compactShards,
-  mergeCounts,
+  mergeCounterStates,
 } from '../counter/shards.ts'
-import type { Counts, Shards } from '../counter/shards.ts'
-import { tombstoneExpiry, hasOnlyShardsOf } from '../keys/subkey-items.ts'
-import { rewriteWithNewDot } from '../write/renewing.ts'
+import type { CounterState, CounterShards } from '../counter/shards.ts'
+import { newTombstoneExpiry, hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
+import { rewriteWithNewDot } from '../write/item-rewrite.ts'
 
 /**
  * Compacts the items under one internal key, as far as they are due for a rewrite by this daemon.
  * Returns whether work remains for later.
  */
-export function compactInternalKey(txn: WriteTransaction, name: string): boolean {
-  const key = userKeyOf(name)
+export function compactInternalKey(txn: WriteTransaction, internalKey: string): boolean {
+  const key = userKeyOf(internalKey)
   if (txn.clockInDoubt) return true
   if (!txn.rules.mayCompact(txn, key)) return false
-  const items = unexpiredSiblings(txn, key, name, txn.wall).filter((item) =>
+  const items = unexpiredSiblings(txn, key, internalKey, txn.wall).filter((item) =>
     isVisible(item, txn.wall),
   )
-  const { minus } = mergeCounts(items.map(decodeItemCounts))
+  const { minus } = mergeCounterStates(items.map(counterStateOfItem))
   const keyTtl = keyTtlOf(txn, key)
-  let waits = false
+  let hasWorkLeft = false
   for (const item of items) {
     if (isTombstone(item)) continue
-    const counts = decodeItemCounts(item)
+    const counts = counterStateOfItem(item)
     const peers = contributingPeers({ plus: counts.plus, minus: new Map() })
-    const missesResets = lacksCounterResets(counts.minus, minus, peers)
+    const missesResets = isMissingCounterResets(counts.minus, minus, peers)
     const expiresBeforeKey =
       keyTtl !== undefined &&
       item.expiry !== 0 &&
       (keyTtl.until === 0 || item.expiry < keyTtl.until)
     const isOwn =
-      peers.size > 0 ? hasOnlyShardsOf(item, txn.peer) : peerHashOfActor(item.actor) === txn.peer
-    const isOld = isOwn && !isCompacted(counts.plus, txn.wall)
+      peers.size > 0
+        ? hasOnlyCounterShardsOf(item, txn.localPeerHash)
+        : peerHashOfActor(item.actor) === txn.localPeerHash
+    const needsShardCompaction = isOwn && !areShardsCompacted(counts.plus, txn.wall)
     const shouldRewrite = isOwn
-      ? missesResets || expiresBeforeKey || isOld
+      ? missesResets || expiresBeforeKey || needsShardCompaction
       : missesResets && isTombstonePastHalfRetention(item, items, txn.wall)
     if (!shouldRewrite) {
-      waits ||= missesResets
+      hasWorkLeft ||= missesResets
       continue
     }
     const expiry = expiresBeforeKey ? keyTtl.item.expiry : item.expiry
     if (peers.size === 0) {
-      rewriteWithNewDot(txn, name, item, { expiry })
+      rewriteWithNewDot(txn, internalKey, item, { expiry })
       continue
     }
-    const { plus } = mergeCounts(
-      itemsToMerge(txn, items, txn.rules.generationOf(item)).map(decodeItemCounts),
+    const { plus } = mergeCounterStates(
+      selectInputsForCounterWrite(txn, items, txn.rules.generationOf(item)).map(counterStateOfItem),
     )
-    const own = { plus: shardsOfPeer(plus, txn.peer), minus: shardsOfPeer(minus, txn.peer) }
-    const reset = Array.from(peers, (peer) => shardsOfPeer(minus, peer))
-    const joined = isOld
-      ? compactShards(own, txn.peer, txn.wall)
-      : { plus: counts.plus, minus: mergeShards(counts.minus, ...reset) }
-    rewriteCounterItem(txn, name, item, joined, expiry)
+    const ownState = {
+      plus: shardsOfPeer(plus, txn.localPeerHash),
+      minus: shardsOfPeer(minus, txn.localPeerHash),
+    }
+    const peerResets = Array.from(peers, (peer) => shardsOfPeer(minus, peer))
+    const newState = needsShardCompaction
+      ? compactShards(ownState, txn.localPeerHash, txn.wall)
+      : { plus: counts.plus, minus: mergeShards(counts.minus, ...peerResets) }
+    rewriteCounterItem(txn, internalKey, item, newState, expiry)
   }
-  return waits
+  return hasWorkLeft
 }
 
 function rewriteCounterItem(
   txn: WriteTransaction,
-  name: string,
+  internalKey: string,
   item: Item,
-  counts: Counts,
+  counts: CounterState,
   expiry: number,
 ): void {
   // A counter item whose increments were all reset is itself a tombstone, so it must expire no
   // later than a new tombstone would.
-  const isFullyReset = !hasLiveIncrements(mergeCounts([counts]))
-  const end = tombstoneExpiry(txn, [item])
-  const isTooLate = isFullyReset && (expiry === 0 || expiry > end)
-  rewriteWithNewDot(txn, name, item, { expiry: isTooLate ? end : expiry, counts })
+  const isFullyReset = !hasLiveIncrements(mergeCounterStates([counts]))
+  const expiryMax = newTombstoneExpiry(txn, [item])
+  const isTooLate = isFullyReset && (expiry === 0 || expiry > expiryMax)
+  rewriteWithNewDot(txn, internalKey, item, { expiry: isTooLate ? expiryMax : expiry, counts })
 }
 
 /**
  * Whether `knownResets` cancels increments by one of `peers` that are not yet marked as cancelled
  * in `itemResets`, the resets recorded in one counter item.
  */
-function lacksCounterResets(own: Shards, minus: Shards, peers: ReadonlySet<string>): boolean {
-  for (const [id, { actor, at }] of minus) {
-    if (peers.has(peerHashOfActor(actor)) && !coversShardVersion(own, id, at)) return true
+function isMissingCounterResets(
+  itemResets: CounterShards,
+  knownResets: CounterShards,
+  peers: ReadonlySet<string>,
+): boolean {
+  for (const [id, { actor, at }] of knownResets) {
+    if (peers.has(peerHashOfActor(actor)) && !includesIncrement(itemResets, id, at)) return true
   }
   return false
 }
@@ -122,12 +131,14 @@ function lacksCounterResets(own: Shards, minus: Shards, peers: ReadonlySet<strin
  * count again.
  */
 function isTombstonePastHalfRetention(
-  { expiry: end }: Item,
+  { expiry: counterExpiry }: Item,
   items: readonly Item[],
   wallMs: number,
 ): boolean {
   return items.some(
     ({ expiry }) =>
-      expiry !== 0 && expiry - wallMs < RETENTION_MS / 2 && (end === 0 || end > expiry),
+      expiry !== 0 &&
+      expiry - wallMs < TOMBSTONE_RETENTION_MS / 2 &&
+      (counterExpiry === 0 || counterExpiry > expiry),
   )
 }

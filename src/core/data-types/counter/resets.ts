@@ -11,15 +11,19 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { KIND_PART } from '../../map/item.ts'
-import type { Item, Lifetime } from '../../map/item.ts'
-import { tombstoneExpiry, isUnexpiredForWrite, hasOnlyShardsOf } from '../keys/subkey-items.ts'
+import { KIND_COUNTER } from '../../map/item.ts'
+import type { Item, KeyLifetime } from '../../map/item.ts'
+import {
+  newTombstoneExpiry,
+  shouldTreatAsUnexpired,
+  hasOnlyCounterShardsOf,
+} from '../keys/subkey-items.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { deadlineOfItem, createUnexpiredFilter } from '../../expiry/expiring.ts'
-import { generationOf } from '../../expiry/generation.ts'
-import { NO_SHARDS, shardsOfPeer, contributingPeers, mergeCounts } from './shards.ts'
-import type { Shard, Shards } from './shards.ts'
-import { decodeItemCounts, isTombstone } from './item-counts.ts'
+import { deadlineOfItem, createUnexpiredFilter } from '../../expiry/item-expiry.ts'
+import { keyGenerationIdOf } from '../../expiry/key-generation.ts'
+import { NO_SHARDS, shardsOfPeer, contributingPeers, mergeCounterStates } from './shards.ts'
+import type { CounterShard, CounterShards } from './shards.ts'
+import { counterStateOfItem, isTombstone } from './item-state.ts'
 
 /**
  * Maximum counter shards (running totals) that a tombstone lists per actor. An actor starts a new
@@ -27,7 +31,7 @@ import { decodeItemCounts, isTombstone } from './item-counts.ts'
  * Older shards can be left out: the counter's own items have long marked them as cancelled
  * (K3 repeat-resets).
  */
-const RUN_SHARDS_MAX = 8
+const SHARDS_PER_ACTOR_MAX = 8
 
 /**
  * Resets a counter: replaces the increments among `items` with tombstones. Returns the remaining
@@ -36,46 +40,57 @@ const RUN_SHARDS_MAX = 8
 export function replaceWithTombstones(
   txn: WriteTransaction,
   key: string,
-  name: string,
+  internalKey: string,
   items: readonly Item[],
 ): readonly Item[] {
   if (!items.some(({ hasCounts }) => hasCounts)) return items
   const isUnexpired = createUnexpiredFilter(txn, key, txn.wall)
-  const shown: Item[] = []
-  const hidden = new Map<string, Item[]>()
+  const unexpired: Item[] = []
+  const expiredByGeneration = new Map<string, Item[]>()
   for (const item of items) {
-    if (!item.hasCounts || !isUnexpiredForWrite(txn, item)) continue
-    const id = generationOf(item)
-    if (isUnexpired(item)) shown.push(item)
-    else if (item.generation !== undefined) hidden.set(id, [...(hidden.get(id) ?? []), item])
+    if (!item.hasCounts || !shouldTreatAsUnexpired(txn, item)) continue
+    const id = keyGenerationIdOf(item)
+    if (isUnexpired(item)) unexpired.push(item)
+    else if (item.generation !== undefined)
+      expiredByGeneration.set(id, [...(expiredByGeneration.get(id) ?? []), item])
   }
-  writeTombstones(txn, name, shown)
-  for (const [generation, some] of hidden) {
-    if (some.every(isTombstone)) continue
-    const lifetime = { generation, deadline: deadlineOfItem(txn, key, some[0]!) }
-    writeTombstone(txn, name, some, mergeCounts(some.map(decodeItemCounts)).plus, lifetime)
+  writeTombstonePerDaemon(txn, internalKey, unexpired)
+  for (const [generation, expired] of expiredByGeneration) {
+    if (expired.every(isTombstone)) continue
+    const lifetime = { generation, deadline: deadlineOfItem(txn, key, expired[0]!) }
+    writeResetTombstone(
+      txn,
+      internalKey,
+      expired,
+      mergeCounterStates(expired.map(counterStateOfItem)).plus,
+      lifetime,
+    )
   }
-  const left = txn.siblings(name)
-  return items.filter((item) => left.includes(item) && !isTombstone(item))
+  const remaining = txn.siblings(internalKey)
+  return items.filter((item) => remaining.includes(item) && !isTombstone(item))
 }
 
 /**
  * Resets a counter with a separate tombstone for each daemon that incremented it. A daemon that is
  * short of memory can then evict the tombstone for its own increments (K18 tombstone-limit).
  */
-function writeTombstones(txn: WriteTransaction, name: string, items: readonly Item[]): void {
-  const { plus } = mergeCounts(items.map(decodeItemCounts))
+function writeTombstonePerDaemon(
+  txn: WriteTransaction,
+  internalKey: string,
+  items: readonly Item[],
+): void {
+  const { plus } = mergeCounterStates(items.map(counterStateOfItem))
   const peers = contributingPeers(
-    mergeCounts(items.filter((item) => !isTombstone(item)).map(decodeItemCounts)),
+    mergeCounterStates(items.filter((item) => !isTombstone(item)).map(counterStateOfItem)),
   )
-  let left = items
+  let remaining = items
   for (const peer of peers) {
-    const own = left.filter((item) => hasOnlyShardsOf(item, peer))
+    const itemsOfPeer = remaining.filter((item) => hasOnlyCounterShardsOf(item, peer))
     // An atomic write may make only so many mutations. Count only the first tombstone towards that
     // limit.
-    if (left !== items) txn.step.allowOneMore()
-    left = left.filter((item) => !own.includes(item))
-    writeTombstone(txn, name, own, shardsOfPeer(plus, peer), undefined, items)
+    if (remaining !== items) txn.step.allowExtraMutation()
+    remaining = remaining.filter((item) => !itemsOfPeer.includes(item))
+    writeResetTombstone(txn, internalKey, itemsOfPeer, shardsOfPeer(plus, peer), undefined, items)
   }
 }
 
@@ -83,28 +98,32 @@ function writeTombstones(txn: WriteTransaction, name: string, items: readonly It
  * Replaces the counter items among `items` with one tombstone, which cancels the increments in
  * `observedShards`. Its retention period starts no earlier than any timestamp in `itemsForExpiry`.
  */
-function writeTombstone(
+function writeResetTombstone(
   txn: WriteTransaction,
-  name: string,
+  internalKey: string,
   items: readonly Item[],
-  seen: Shards,
-  lifetime: Lifetime | undefined,
-  dated = items,
+  observedShards: CounterShards,
+  lifetime: KeyLifetime | undefined,
+  itemsForExpiry = items,
 ): void {
-  const parts = items.filter(({ kind }) => kind === KIND_PART)
+  const counterItems = items.filter(({ kind }) => kind === KIND_COUNTER)
   const tombstone = {
-    counts: { plus: NO_SHARDS, minus: latestShards(seen) },
-    expiry: tombstoneExpiry(txn, dated),
+    counts: { plus: NO_SHARDS, minus: keepLatestShardsPerActor(observedShards) },
+    expiry: newTombstoneExpiry(txn, itemsForExpiry),
   }
-  txn.mutate(name, parts, { kind: KIND_PART, ...tombstone, ...(lifetime && { lifetime }) })
+  txn.replaceItems(internalKey, counterItems, {
+    kind: KIND_COUNTER,
+    ...tombstone,
+    ...(lifetime && { lifetime }),
+  })
 }
 
-function latestShards(shards: Shards): Shards {
-  if (shards.size <= RUN_SHARDS_MAX) return shards
+function keepLatestShardsPerActor(shards: CounterShards): CounterShards {
+  if (shards.size <= SHARDS_PER_ACTOR_MAX) return shards
   const kept = new Map<string, number>()
-  const isLatest = ([, { actor }]: [string, Shard]): boolean => {
+  const isLatest = ([, { actor }]: [string, CounterShard]): boolean => {
     kept.set(actor, (kept.get(actor) ?? 0) + 1)
-    return kept.get(actor)! <= RUN_SHARDS_MAX
+    return kept.get(actor)! <= SHARDS_PER_ACTOR_MAX
   }
   return new Map([...shards].sort(([, a], [, b]) => b.at - a.at).filter(isLatest))
 }

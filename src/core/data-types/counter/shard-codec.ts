@@ -7,9 +7,9 @@ import { ACTOR_BYTES, isValidCounter } from '../../dots/dot.ts'
 import { Tallies } from '../../wire/messages.ts'
 import type { Shard as WireShard } from '../../wire/messages.ts'
 import { parseDecimal } from './decimals.ts'
-import { PEER_BYTES } from '../../dots/dot.ts'
+import { PEER_HASH_BYTES } from '../../dots/dot.ts'
 import { shardId } from './shards.ts'
-import type { Counts, Shard, Shards } from './shards.ts'
+import type { CounterState, CounterShard, CounterShards } from './shards.ts'
 
 /**
  * Maximum shards per item. A fleet of 100 daemons, each restarted twenty times a week, has about
@@ -23,7 +23,10 @@ const TAGS = { plus: 10, minus: 18, actor: 10, start: 16, at: 24, sum: 32, ms: 4
  * Encodes a counter's state for an item written by `actor`. To save space, that actor's shards omit
  * the actor id.
  */
-export function encodeCounts({ plus, minus }: Counts, actor: ActorId): Uint8Array<ArrayBuffer> {
+export function encodeCounterState(
+  { plus, minus }: CounterState,
+  actor: ActorId,
+): Uint8Array<ArrayBuffer> {
   const wire = writer()
   for (const shard of plus.values()) writeShard(wire.uint32(TAGS.plus), shard, actor)
   for (const shard of minus.values()) writeShard(wire.uint32(TAGS.minus), shard, actor)
@@ -33,7 +36,7 @@ export function encodeCounts({ plus, minus }: Counts, actor: ActorId): Uint8Arra
 /** Encodes a shard by hand, because the protobuf runtime misencodes bigints from 2^31 to 2^32. */
 function writeShard(
   wire: Writer,
-  { actor, start, at, sum, ms, decimal }: Shard,
+  { actor, start, at, sum, ms, decimal }: CounterShard,
   itemActor: ActorId,
 ): void {
   const write = (tag: number, value: number | bigint): void => {
@@ -54,7 +57,7 @@ function writeShard(
  * Decodes an item's counter shards. Undefined if they are malformed; the item is then treated as
  * being of an unknown type.
  */
-export function decodeCounts(bytes: Uint8Array, actor: ActorId): Counts | undefined {
+export function decodeCounterState(bytes: Uint8Array, actor: ActorId): CounterState | undefined {
   try {
     const limits = { plus: SHARDS_MAX, minus: SHARDS_MAX }
     const wire = Tallies.decode(bytes, { limits })
@@ -66,13 +69,16 @@ export function decodeCounts(bytes: Uint8Array, actor: ActorId): Counts | undefi
   }
 }
 
-function decodeShards(decoded: readonly WireShard[], itemActor: ActorId): Shards | undefined {
-  const shards = new Map<string, Shard>()
+function decodeShards(
+  decoded: readonly WireShard[],
+  itemActor: ActorId,
+): CounterShards | undefined {
+  const shards = new Map<string, CounterShard>()
   for (const { actor: name, start, at, sum, ms, decimal: text } of decoded) {
     const actor = name === undefined ? itemActor : toBinary(name)
-    const isRun = actor.length === ACTOR_BYTES && isValidCounter(start) && isValidCounter(at)
-    const isOfPast = actor.length === PEER_BYTES && start === 0 && Number.isSafeInteger(at)
-    if (!isRun && !isOfPast) return undefined
+    const isActorShard = actor.length === ACTOR_BYTES && isValidCounter(start) && isValidCounter(at)
+    const isRollup = actor.length === PEER_HASH_BYTES && start === 0 && Number.isSafeInteger(at)
+    if (!isActorShard && !isRollup) return undefined
     const decimal = text === undefined ? undefined : parseDecimal(text)
     if (text !== undefined && decimal === undefined) return undefined
     const shard = {

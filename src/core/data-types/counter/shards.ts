@@ -15,30 +15,30 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { PEER_BYTES, peerHashOfActor } from '../../dots/dot.ts'
+import { PEER_HASH_BYTES, peerHashOfActor } from '../../dots/dot.ts'
 import { negateDecimal, sumOfDecimals } from './decimals.ts'
 
 /**
  * How long counter tombstones are kept. Counters stay exact across a network partition, or a
  * restore from a backup, of up to this age.
  */
-export const RETENTION_MS = 7 * 24 * 60 * 60_000
+export const TOMBSTONE_RETENTION_MS = 7 * 24 * 60 * 60_000
 /**
  * After this long without an increment, a counter shard is added into one total with the other old
  * shards of its daemon.
  */
-const PAST_AFTER_MS = 2 * RETENTION_MS
+const ROLLUP_AFTER_MS = 2 * TOMBSTONE_RETENTION_MS
 /**
  * Maximum counter shards (running totals) that one daemon may have in one counter. Further
  * increments are rejected. A tombstone may list the shards of several daemons, and must stay below
  * `SHARDS_MAX` in `shard-codec.ts` to be decodable.
  */
-export const OWN_SHARDS_MAX = 4_096
+export const SHARDS_PER_DAEMON_MAX = 4_096
 
 const SUM_MIN = -(2n ** 63n)
 const SUM_MAX = 2n ** 63n - 1n
 
-export interface Shard {
+export interface CounterShard {
   readonly actor: string
   /** Sequence number of the shard's first increment; 0 for a rollup of several old shards. */
   readonly start: number
@@ -61,17 +61,17 @@ export interface Shard {
 }
 
 /** Shards by `shardId`. */
-export type Shards = ReadonlyMap<string, Shard>
+export type CounterShards = ReadonlyMap<string, CounterShard>
 
-export interface Counts {
-  readonly plus: Shards
-  readonly minus: Shards
+export interface CounterState {
+  readonly plus: CounterShards
+  readonly minus: CounterShards
 }
 
-export const NO_SHARDS: Shards = new Map()
-export const NO_COUNTS: Counts = { plus: NO_SHARDS, minus: NO_SHARDS }
+export const NO_SHARDS: CounterShards = new Map()
+export const EMPTY_COUNTER_STATE: CounterState = { plus: NO_SHARDS, minus: NO_SHARDS }
 
-export function shardId({ actor, start }: Pick<Shard, 'actor' | 'start'>): string {
+export function shardId({ actor, start }: Pick<CounterShard, 'actor' | 'start'>): string {
   return `${actor}${start}`
 }
 
@@ -79,11 +79,14 @@ export function shardId({ actor, start }: Pick<Shard, 'actor' | 'start'>): strin
  * Whether the shard is a rollup: the sum of one daemon's old shards. A rollup spans several actors,
  * so its `actor` is only the id suffix that identifies the daemon.
  */
-function isSummaryShard({ actor }: Shard): boolean {
-  return actor.length === PEER_BYTES
+function isRollupOfOldShards({ actor }: CounterShard): boolean {
+  return actor.length === PEER_HASH_BYTES
 }
 
-export function findSummaryShard(shards: Shards, peer: string): Shard | undefined {
+export function findRollupOfOldShards(
+  shards: CounterShards,
+  peer: string,
+): CounterShard | undefined {
   return shards.get(shardId({ actor: peer, start: 0 }))
 }
 
@@ -91,33 +94,33 @@ export function findSummaryShard(shards: Shards, peer: string): Shard | undefine
  * Keeps the latest version of each shard, and discards old shards that are already counted in their
  * daemon's rollup total.
  */
-export function mergeShards(...lists: readonly Shards[]): Shards {
-  const filled = lists.filter(({ size }) => size > 0)
-  if (filled.length <= 1) return filled[0] ?? NO_SHARDS
-  const all = new Map<string, Shard>()
-  for (const shards of filled) {
+export function mergeShards(...lists: readonly CounterShards[]): CounterShards {
+  const nonEmpty = lists.filter(({ size }) => size > 0)
+  if (nonEmpty.length <= 1) return nonEmpty[0] ?? NO_SHARDS
+  const all = new Map<string, CounterShard>()
+  for (const shards of nonEmpty) {
     for (const [id, shard] of shards) {
       const known = all.get(id)
-      if (known === undefined || isLater(shard, known)) all.set(id, shard)
+      if (known === undefined || isNewerShardVersion(shard, known)) all.set(id, shard)
     }
   }
   for (const [id, shard] of all) {
-    const past = isSummaryShard(shard)
+    const rollup = isRollupOfOldShards(shard)
       ? undefined
-      : findSummaryShard(all, peerHashOfActor(shard.actor))
-    if (past !== undefined && shard.ms < past.at) all.delete(id)
+      : findRollupOfOldShards(all, peerHashOfActor(shard.actor))
+    if (rollup !== undefined && shard.ms < rollup.at) all.delete(id)
   }
   return all
 }
 
 /** A total order, so that every daemon picks the same version of a shard. */
-function isLater(a: Shard, b: Shard): boolean {
+function isNewerShardVersion(a: CounterShard, b: CounterShard): boolean {
   if (a.at !== b.at) return a.at > b.at
   if (a.decimal !== b.decimal) return (a.decimal ?? '') > (b.decimal ?? '')
   return a.sum === b.sum ? a.ms < b.ms : a.sum > b.sum
 }
 
-export function sumShards(shards: Shards): bigint {
+export function sumShards(shards: CounterShards): bigint {
   let sum = 0n
   for (const shard of shards.values()) sum += shard.sum
   return sum
@@ -127,12 +130,12 @@ export function sumShards(shards: Shards): bigint {
  * Merges the states of several items of one counter. The totals that resets observed (`minus`) are
  * also merged into `plus`: those increments did happen, even if no other item still has them.
  */
-export function mergeCounts(counts: readonly Counts[]): Counts {
-  const minus = mergeShards(...counts.map((one) => one.minus))
-  return { plus: mergeShards(minus, ...counts.map((one) => one.plus)), minus }
+export function mergeCounterStates(states: readonly CounterState[]): CounterState {
+  const minus = mergeShards(...states.map((one) => one.minus))
+  return { plus: mergeShards(minus, ...states.map((one) => one.plus)), minus }
 }
 
-export function counterValue({ plus, minus }: Counts): bigint {
+export function counterValue({ plus, minus }: CounterState): bigint {
   return sumShards(plus) - sumShards(minus)
 }
 
@@ -140,10 +143,10 @@ export function counterValue({ plus, minus }: Counts): bigint {
  * The sum of the float increments, to be added to `counterValue`. Undefined if there are none, or
  * all were reset.
  */
-export function counterFloatPart({ plus, minus }: Counts): string | undefined {
+export function counterFloatPart({ plus, minus }: CounterState): string | undefined {
   const terms = []
   for (const [id, { decimal, at }] of plus) {
-    if (decimal !== undefined && !coversShardVersion(minus, id, at))
+    if (decimal !== undefined && !includesIncrement(minus, id, at))
       terms.push(decimal, negateDecimal(minus.get(id)?.decimal))
   }
   // A reset may refer to an old shard that has since been added into its daemon's rollup total. The
@@ -153,31 +156,35 @@ export function counterFloatPart({ plus, minus }: Counts): string | undefined {
 }
 
 /** Whether any increment has not been reset. The value may still be 0. */
-export function hasLiveIncrements({ plus, minus }: Counts): boolean {
-  for (const [id, { at }] of plus) if (!coversShardVersion(minus, id, at)) return true
+export function hasLiveIncrements({ plus, minus }: CounterState): boolean {
+  for (const [id, { at }] of plus) if (!includesIncrement(minus, id, at)) return true
   return false
 }
 
 /** Whether the shard `id` in `shards` includes the increment with this sequence number. */
-export function coversShardVersion(shards: Shards, id: string, at: number): boolean {
+export function includesIncrement(
+  shards: CounterShards,
+  id: string,
+  sequenceNumber: number,
+): boolean {
   const shard = shards.get(id)
-  return shard !== undefined && shard.at >= at
+  return shard !== undefined && shard.at >= sequenceNumber
 }
 
 /**
  * Whether `whole` includes every increment in `part`, either in the same shard or in a rollup of
  * old shards.
  */
-export function coversAllShards(whole: Shards, part: Shards): boolean {
+export function includesAllIncrements(whole: CounterShards, part: CounterShards): boolean {
   for (const [id, shard] of part) {
-    if (coversShardVersion(whole, id, shard.at)) continue
-    const past = findSummaryShard(whole, peerHashOfActor(shard.actor))
-    if (past === undefined || shard.ms >= past.at) return false
+    if (includesIncrement(whole, id, shard.at)) continue
+    const rollup = findRollupOfOldShards(whole, peerHashOfActor(shard.actor))
+    if (rollup === undefined || shard.ms >= rollup.at) return false
   }
   return true
 }
 
-export function contributingPeers({ plus, minus }: Counts): Set<string> {
+export function contributingPeers({ plus, minus }: CounterState): Set<string> {
   const peers = new Set<string>()
   for (const shards of [plus, minus]) {
     for (const { actor } of shards.values()) peers.add(peerHashOfActor(actor))
@@ -185,7 +192,7 @@ export function contributingPeers({ plus, minus }: Counts): Set<string> {
   return peers
 }
 
-export function shardsOfPeer(shards: Shards, peer: string): Shards {
+export function shardsOfPeer(shards: CounterShards, peer: string): CounterShards {
   const own = [...shards].filter(([, { actor }]) => peerHashOfActor(actor) === peer)
   return own.length === shards.size ? shards : new Map(own)
 }
@@ -195,22 +202,26 @@ export function shardsOfPeer(shards: Shards, peer: string): Shards {
  * trusted. A shard without a timestamp gets one, or it would never count as old. A reset's copy of
  * that shard gets the same timestamp, so that both age out together.
  */
-export function compactShards({ plus, minus }: Counts, peer: string, wallMs: number): Counts {
+export function compactShards(
+  { plus, minus }: CounterState,
+  peer: string,
+  wallMs: number,
+): CounterState {
   // Never go back before the time up to which this daemon's increments were rolled up into one
   // total. A merge would discard a shard with an earlier timestamp as already counted
   // (K6 delayed-compaction).
-  const now = Math.max(wallMs, findSummaryShard(plus, peer)?.at ?? 0)
+  const now = Math.max(wallMs, findRollupOfOldShards(plus, peer)?.at ?? 0)
   const timed = mapShards(plus, (shard) => (lacksTimestamp(shard) ? { ...shard, ms: now } : shard))
   const timedMinus = mapShards(minus, (shard) =>
     lacksTimestamp(shard) ? { ...shard, ms: timed.get(shardId(shard))?.ms ?? Infinity } : shard,
   )
-  return { plus: foldIntoSummaryShard(timed, peer, now), minus: timedMinus }
+  return { plus: rollUpOldShards(timed, peer, now), minus: timedMinus }
 }
 
 /** Whether `compactShards` would change nothing. */
-export function isCompacted(plus: Shards, wallMs: number): boolean {
-  for (const shard of plus.values()) {
-    if (lacksTimestamp(shard) || shard.ms < wallMs - PAST_AFTER_MS) return false
+export function areShardsCompacted(shards: CounterShards, wallMs: number): boolean {
+  for (const shard of shards.values()) {
+    if (lacksTimestamp(shard) || shard.ms < wallMs - ROLLUP_AFTER_MS) return false
   }
   return true
 }
@@ -219,17 +230,20 @@ export function isCompacted(plus: Shards, wallMs: number): boolean {
  * Whether a daemon has added up old counter shards into a rollup, or has a shard old enough for
  * that.
  */
-export function hasOldShards(shards: Shards, wallMs: number): boolean {
+export function hasOrNeedsShardRollup(shards: CounterShards, wallMs: number): boolean {
   return [...shards.values()].some(
-    (shard) => isSummaryShard(shard) || shard.ms < wallMs - PAST_AFTER_MS,
+    (shard) => isRollupOfOldShards(shard) || shard.ms < wallMs - ROLLUP_AFTER_MS,
   )
 }
 
-function lacksTimestamp(shard: Shard): boolean {
-  return shard.ms === Infinity && !isSummaryShard(shard)
+function lacksTimestamp(shard: CounterShard): boolean {
+  return shard.ms === Infinity && !isRollupOfOldShards(shard)
 }
 
-function mapShards(shards: Shards, change: (shard: Shard) => Shard): Shards {
+function mapShards(
+  shards: CounterShards,
+  change: (shard: CounterShard) => CounterShard,
+): CounterShards {
   return new Map(Array.from(shards, ([id, shard]) => [id, change(shard)]))
 }
 
@@ -237,17 +251,26 @@ function mapShards(shards: Shards, change: (shard: Shard) => Shard): Shards {
  * Replaces one daemon's counter shards that have been idle for `ROLLUP_AFTER_MS` with a single
  * shard that holds their sum (K6 delayed-compaction). Changes nothing if the sum would overflow.
  */
-function foldIntoSummaryShard(shards: Shards, peer: string, wallMs: number): Shards {
-  const before = wallMs - PAST_AFTER_MS
-  const old = [...shards.values()].filter((shard) => isSummaryShard(shard) || shard.ms < before)
-  if (old.every(isSummaryShard)) return shards
+function rollUpOldShards(shards: CounterShards, peer: string, wallMs: number): CounterShards {
+  const cutoff = wallMs - ROLLUP_AFTER_MS
+  const old = [...shards.values()].filter(
+    (shard) => isRollupOfOldShards(shard) || shard.ms < cutoff,
+  )
+  if (old.every(isRollupOfOldShards)) return shards
   const sum = old.reduce((all, shard) => all + shard.sum, 0n)
   if (!fitsInt64(sum)) return shards
   const rest = new Map(shards)
   for (const shard of old) rest.delete(shardId(shard))
   const decimal = sumOfDecimals(old.map((shard) => shard.decimal))
-  const past = { actor: peer, start: 0, at: before, sum, ...(decimal && { decimal }), ms: Infinity }
-  return rest.set(shardId(past), past)
+  const rollup = {
+    actor: peer,
+    start: 0,
+    at: cutoff,
+    sum,
+    ...(decimal && { decimal }),
+    ms: Infinity,
+  }
+  return rest.set(shardId(rollup), rollup)
 }
 
 /** Counters have 64 bits, as in Redis. */

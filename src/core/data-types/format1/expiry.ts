@@ -19,7 +19,7 @@
  */
 import type { Item } from '../../map/item.ts'
 
-const NAMES = 10_000
+const GENERATION_ID_COUNT = 10_000
 /**
  * How many earlier lifetimes of a key its stored TTL may list. The limit keeps the value within
  * `TTL_VALUE_BYTES_MAX`, even after the lists of several daemons are merged.
@@ -29,24 +29,24 @@ export const GENERATIONS_MAX = 64
  * The maximum length of an encoded TTL. Peers may send anything, so a longer or malformed value is
  * read as "no TTL".
  */
-const TEXT_BYTES_MAX = 4_096
-const TEXT = /^(\d{1,16})?(?:;([\d,]*))?(?:;([\d,]*))?$/
+const TTL_VALUE_BYTES_MAX = 4_096
+const TTL_VALUE_PATTERN = /^(\d{1,16})?(?:;([\d,]*))?(?:;([\d,]*))?$/
 /**
  * The greatest allowed expiry time. Encoding a key generation id in an expiry adds up to 9,999 ms,
  * and the sum must still be a safe integer.
  */
-export const EXPIRY_MAX = Number.MAX_SAFE_INTEGER - NAMES
+export const EXPIRY_MAX = Number.MAX_SAFE_INTEGER - GENERATION_ID_COUNT
 
 /**
  * The live and the ended generations (lifetimes) of a key. Each is represented by the time at which
  * its last item expires, in wall-clock milliseconds.
  */
-export interface Generations {
-  goesOn: readonly number[]
-  over: readonly number[]
+export interface KeyGenerationExpiries {
+  live: readonly number[]
+  ended: readonly number[]
 }
 
-export interface KeyTtl extends Generations {
+export interface KeyTtl extends KeyGenerationExpiries {
   /**
    * The key's deadline in wall-clock milliseconds; 0 for never. Absent in the tombstone of a TTL.
    */
@@ -57,9 +57,11 @@ export interface KeyTtl extends Generations {
  * Returns the TTL with the latest deadline. It wins among concurrent TTLs, so that one daemon's
  * shorter TTL cannot expire the fields or members that another daemon wrote.
  */
-export function findLatestTtl(ends: readonly Item[]): { item: Item; until: number } | undefined {
+export function findLatestTtl(
+  ttlItems: readonly Item[],
+): { item: Item; until: number } | undefined {
   let latest: { item: Item; until: number } | undefined
-  for (const item of ends) {
+  for (const item of ttlItems) {
     const { until } = decodeKeyTtl(item)
     if (until === undefined) continue
     if (latest === undefined || (until || Infinity) > (latest.until || Infinity)) {
@@ -74,21 +76,24 @@ export function findLatestTtl(ends: readonly Item[]): { item: Item; until: numbe
  * live or ended. A generation is live if any TTL whose deadline has not passed lists it as live.
  * Generations whose items have all expired are omitted.
  */
-export function liveGenerations(ends: readonly Item[], wallMs: number): Generations {
-  const goesOn: number[] = []
-  const over: number[] = []
-  for (const end of ends.map(decodeKeyTtl)) {
-    const { until = 0 } = end
+export function mergeKeyGenerations(
+  ttlItems: readonly Item[],
+  wallMs: number,
+): KeyGenerationExpiries {
+  const live: number[] = []
+  const ended: number[] = []
+  for (const ttl of ttlItems.map(decodeKeyTtl)) {
+    const { until = 0 } = ttl
     const isPast = until !== 0 && until <= wallMs
-    ;(isPast ? over : goesOn).push(...end.goesOn)
-    over.push(...end.over)
+    ;(isPast ? ended : live).push(...ttl.live)
+    ended.push(...ttl.ended)
   }
-  const isLeft = (expiry: number): boolean => expiry > wallMs
-  const names = generationIdsOfExpiries(goesOn)
+  const isUnexpired = (expiry: number): boolean => expiry > wallMs
+  const liveIds = extractKeyGenerationIds(live)
   return {
-    goesOn: latestPerGeneration(goesOn.filter(isLeft)),
-    over: latestPerGeneration(
-      over.filter((one) => isLeft(one) && !names.has(generationIdOfExpiry(one))),
+    live: maxExpiryPerKeyGeneration(live.filter(isUnexpired)),
+    ended: maxExpiryPerKeyGeneration(
+      ended.filter((one) => isUnexpired(one) && !liveIds.has(extractKeyGenerationId(one))),
     ),
   }
 }
@@ -97,24 +102,24 @@ export function liveGenerations(ends: readonly Item[], wallMs: number): Generati
  * The latest expiry time that these TTL items have or list; 0 if there is none. Until that time, a
  * peer may still store one of them, or an older TTL of the same key.
  */
-export function ttlRetentionEnd(ends: readonly Item[]): number {
-  const moments = ends.flatMap((item) => {
-    const { goesOn, over } = decodeKeyTtl(item)
-    return [item.expiry, ...goesOn, ...over]
+export function latestRecordedExpiry(ttlItems: readonly Item[]): number {
+  const expiries = ttlItems.flatMap((item) => {
+    const { live, ended } = decodeKeyTtl(item)
+    return [item.expiry, ...live, ...ended]
   })
-  return Math.max(0, ...moments)
+  return Math.max(0, ...expiries)
 }
 
-export function isExpiryOfGenerations(expiry: number, names: ReadonlySet<number>): boolean {
-  return expiry !== 0 && names.has(generationIdOfExpiry(expiry))
+export function hasKeyGenerationId(expiry: number, generationIds: ReadonlySet<number>): boolean {
+  return expiry !== 0 && generationIds.has(extractKeyGenerationId(expiry))
 }
 
-export function generationIdsOfExpiries(expiries: readonly number[]): ReadonlySet<number> {
-  return new Set(expiries.map(generationIdOfExpiry))
+export function extractKeyGenerationIds(expiries: readonly number[]): ReadonlySet<number> {
+  return new Set(expiries.map(extractKeyGenerationId))
 }
 
-function generationIdOfExpiry(expiry: number): number {
-  return expiry % NAMES
+function extractKeyGenerationId(expiry: number): number {
+  return expiry % GENERATION_ID_COUNT
 }
 
 /**
@@ -122,26 +127,31 @@ function generationIdOfExpiry(expiry: number): number {
  * With `sameIdAs`, the id is that of this expiry time. Otherwise it is a new id, which no time in
  * `endedExpiries` has.
  */
-export function pickGenerationExpiry(
+export function encodeKeyGenerationInExpiry(
   earliest: number,
-  keyTtl: number | undefined,
-  over: readonly number[],
+  sameIdAs: number | undefined,
+  endedExpiries: readonly number[],
 ): number {
-  if (keyTtl !== undefined)
+  if (sameIdAs !== undefined)
     return (
-      earliest + ((generationIdOfExpiry(keyTtl) - generationIdOfExpiry(earliest) + NAMES) % NAMES)
+      earliest +
+      ((extractKeyGenerationId(sameIdAs) - extractKeyGenerationId(earliest) + GENERATION_ID_COUNT) %
+        GENERATION_ID_COUNT)
     )
-  const names = generationIdsOfExpiries(over)
-  for (let moment = earliest; moment < earliest + NAMES; moment++) {
-    if (!names.has(generationIdOfExpiry(moment))) return moment
+  const endedIds = extractKeyGenerationIds(endedExpiries)
+  for (let expiry = earliest; expiry < earliest + GENERATION_ID_COUNT; expiry++) {
+    if (!endedIds.has(extractKeyGenerationId(expiry))) return expiry
   }
   return earliest
 }
 
-function latestPerGeneration(expiries: readonly number[]): number[] {
+function maxExpiryPerKeyGeneration(expiries: readonly number[]): number[] {
   const latest = new Map<number, number>()
   for (const one of expiries)
-    latest.set(generationIdOfExpiry(one), Math.max(one, latest.get(generationIdOfExpiry(one)) ?? 0))
+    latest.set(
+      extractKeyGenerationId(one),
+      Math.max(one, latest.get(extractKeyGenerationId(one)) ?? 0),
+    )
   return [...latest.values()]
 }
 
@@ -149,22 +159,27 @@ function latestPerGeneration(expiries: readonly number[]): number[] {
  * Encodes a key's TTL as `deadline;live;ended`. `itemExpiry` is the expiry of the item that will
  * store the result; 0 for never. The decoder adds it to `live`, so it is left out here.
  */
-export function encodeKeyTtl({ until, goesOn, over }: KeyTtl, expiry: number): Uint8Array {
-  const others = latestPerGeneration(goesOn).filter(
-    (one) => expiry === 0 || generationIdOfExpiry(one) !== generationIdOfExpiry(expiry),
+export function encodeKeyTtl({ until, live, ended }: KeyTtl, itemExpiry: number): Uint8Array {
+  const others = maxExpiryPerKeyGeneration(live).filter(
+    (one) => itemExpiry === 0 || extractKeyGenerationId(one) !== extractKeyGenerationId(itemExpiry),
   )
-  const end = until === undefined ? '' : Math.floor(until)
-  const text = [end, others.join(), latestPerGeneration(over).join()].join(';').replace(/;+$/, '')
+  const deadline = until === undefined ? '' : Math.floor(until)
+  const text = [deadline, others.join(), maxExpiryPerKeyGeneration(ended).join()]
+    .join(';')
+    .replace(/;+$/, '')
   return new TextEncoder().encode(text)
 }
 
 export function decodeKeyTtl(item: Item): KeyTtl {
   const value = item.value()
-  const text = value.length > TEXT_BYTES_MAX ? null : TEXT.exec(String.fromCharCode(...value))
-  const [, until, goesOn, over] = text ?? ['', '0']
-  const generations = { goesOn: parseNumbers(goesOn), over: parseNumbers(over) }
+  const text =
+    value.length > TTL_VALUE_BYTES_MAX
+      ? null
+      : TTL_VALUE_PATTERN.exec(String.fromCharCode(...value))
+  const [, until, live, ended] = text ?? ['', '0']
+  const generations = { live: parseNumbers(live), ended: parseNumbers(ended) }
   if (until === undefined) return generations
-  if (item.expiry !== 0) generations.goesOn.push(item.expiry)
+  if (item.expiry !== 0) generations.live.push(item.expiry)
   return { ...generations, until: Number(until) }
 }
 

@@ -3,12 +3,12 @@
  * only this file. The exception is `keys/ttl-subkey.ts`, which reads this format's TTLs.
  */
 export { FORMAT_1 } from './rules.ts'
-export { convertFormat1Ttl, revertToFormat1Command } from './converting.ts'
+export { upgradeTtlToDataFormat2, makeFormatDowngradeCommand } from './format-conversion.ts'
 // These are needed after the upgrade to data format 2 as well, because keys keep their old TTLs.
 export {
-  expiredTtlStillHidesData,
+  shouldCleanUpExpiredKeyTtl,
   removeKeyTtl,
   removeOrphanTtl,
   cleanUpExpiredKeyTtl,
-  firstUsableExpiry,
+  pickNonCollidingExpiry,
 } from './expiry-writes.ts'

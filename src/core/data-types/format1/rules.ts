@@ -3,8 +3,8 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { GENERATION_ZERO } from '../../expiry/generation.ts'
-import { hasOnlyShardsOf } from '../keys/subkey-items.ts'
+import { GENERATION_ZERO } from '../../expiry/key-generation.ts'
+import { hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { keyExpiryTime, visibleKeyType } from '../read/reading.ts'
 import type { FormatRules } from '../write/format-rules.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
@@ -22,24 +22,28 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
     const end = until === 'keep' ? keyExpiryTime(txn, key, txn.wall) : until
     return writing.replaceString(txn, key, value, { until: end, isFixed: false }, observed)
   },
-  putFixedString: (txn, key, value, until, observed) =>
+  putStringWithFixedTtl: (txn, key, value, until, observed) =>
     writing.replaceString(txn, key, value, { until, isFixed: true }, observed),
-  stringsOf: writing.currentSiblings,
+  stringSiblings: writing.siblingsOfLiveKeyGenerations,
   removeStrings(txn, key, items) {
     if (items.length > 0 && !isKeyTtlExpired(txn, key, txn.wall))
-      writing.clearInternalKey(txn, key, items)
+      writing.removeItems(txn, key, items)
   },
 
-  addPart: (txn, { key, name }, _kind, value) =>
+  addElement: (txn, { key, name }, _kind, value) =>
     value === undefined
       ? writing.addMember(txn, key, name)
       : writing.setField(txn, key, name, value),
-  removePart: writing.removeSubkey,
-  removeAllParts: writing.clearFields,
+  removeElement: writing.removeElement,
+  removeAllElements: writing.removeAllElements,
 
-  beginIncrement(txn, { key, name }) {
-    const { items, expiry } = writing.beginIncrement(txn, key, name)
-    return { items, gone: items.filter((item) => hasOnlyShardsOf(item, txn.peer)), ttl: { expiry } }
+  prepareIncrement(txn, { key, name }) {
+    const { items, expiry } = writing.prepareIncrement(txn, key, name)
+    return {
+      items,
+      gone: items.filter((item) => hasOnlyCounterShardsOf(item, txn.localPeerHash)),
+      ttl: { expiry },
+    }
   },
 
   removeKey: writing.removeKey,
@@ -60,12 +64,12 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
     const progress = {}
     return (txn) => txn.rules.setExpiry(txn, key, 0, progress)
   },
-  putResult(txn, key, { name, lifetime }) {
+  putReplacementMember(txn, key, { name, lifetime }) {
     writing.addMember(txn, key, name)
     return lifetime
   },
-  removeReplaced(txn, key, name, old) {
-    if (old.length === txn.siblings(name).length) writing.removeSubkey(txn, key, name)
+  removeReplacedItems(txn, key, name, old) {
+    if (old.length === txn.siblings(name).length) writing.removeElement(txn, key, name)
   },
   endReplacement: () => undefined,
 

@@ -7,67 +7,74 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { KIND_PART, KIND_REGISTER } from '../../map/item.ts'
+import { KIND_COUNTER, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
-import { subkeysAfter, tombstoneExpiry, isUnexpiredForWrite } from '../keys/subkey-items.ts'
+import {
+  internalKeysAfter,
+  newTombstoneExpiry,
+  shouldTreatAsUnexpired,
+} from '../keys/subkey-items.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { visibleKeyType, mergeSiblings } from '../read/reading.ts'
-import { rewriteWithNewDot } from '../write/renewing.ts'
-import { NO_SHARDS, mergeCounts } from '../counter/shards.ts'
-import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
+import { rewriteWithNewDot } from '../write/item-rewrite.ts'
+import { NO_SHARDS, mergeCounterStates } from '../counter/shards.ts'
+import { counterStateOfItem, isTombstone } from '../counter/item-state.ts'
 import {
   removeKeyTtl,
   removeOrphanTtl,
-  prepareExpiryForWrite,
-  liveGenerationsOfKey,
-  writeTtlSubkey,
+  joinOrStartKeyGeneration,
+  readKeyGenerations,
+  writeKeyTtl,
 } from './expiry-writes.ts'
 import {
-  isInGenerations,
-  hasTtlSubkey,
+  isInKeyGenerations,
+  hasFormat1Ttl,
   isKeyTtlExpired,
   keyTtlOf,
   keyTtlState,
 } from '../keys/ttl-subkey.ts'
 import {
   EXPIRY_MAX,
-  isExpiryOfGenerations,
+  hasKeyGenerationId,
   GENERATIONS_MAX,
-  pickGenerationExpiry,
-  generationIdsOfExpiries,
+  encodeKeyGenerationInExpiry,
+  extractKeyGenerationIds,
 } from './expiry.ts'
-import type { Format1Progress } from '../write/progress.ts'
+import type { TtlRewriteProgress } from '../write/progress.ts'
 
 /**
  * The siblings under an internal key, without those left over from an earlier lifetime of the key.
  */
-export function currentSiblings(txn: WriteTransaction, name: string): readonly Item[] {
-  return filterLiveGenerations(
-    txn.siblings(name),
-    keyTtlState(txn, userKeyOf(name), txn.wall).hidden,
+export function siblingsOfLiveKeyGenerations(
+  txn: WriteTransaction,
+  internalKey: string,
+): readonly Item[] {
+  return withoutHiddenItems(
+    txn.siblings(internalKey),
+    keyTtlState(txn, userKeyOf(internalKey), txn.wall).expiredGenerationIds,
   )
 }
 
-function filterLiveItems(
+function filterUnexpiredItems(
   txn: WriteTransaction,
-  name: string,
-  items = currentSiblings(txn, name),
+  internalKey: string,
+  items = siblingsOfLiveKeyGenerations(txn, internalKey),
 ): Item[] {
-  return items.filter((item) => isUnexpiredForWrite(txn, item))
+  return items.filter((item) => shouldTreatAsUnexpired(txn, item))
 }
 
 /**
  * Returns the counter's current items, and the expiry for the item that will store the increment.
  */
-export function beginIncrement(
+export function prepareIncrement(
   txn: WriteTransaction,
   key: string,
-  name: string,
+  internalKey: string,
 ): { items: Item[]; expiry: number } {
-  const { expiry, isNew } = prepareExpiryForWrite(txn, key)
-  const items = isNew ? [] : filterLiveItems(txn, name)
+  const { expiry, isNew } = joinOrStartKeyGeneration(txn, key)
+  const items = isNew ? [] : filterUnexpiredItems(txn, internalKey)
   return { items, expiry: keyTtlOf(txn, key) === undefined ? expiryOfRegister(items) : expiry }
 }
 
@@ -85,23 +92,23 @@ export function replaceString(
 ): Dot {
   const dot = { actor: txn.actor, counter: txn.nextCounter }
   if (!txn.hasKinds) {
-    txn.mutate(key, observed ?? txn.siblings(key), { value, expiry: until, isFixed })
+    txn.replaceItems(key, observed ?? txn.siblings(key), { value, expiry: until, isFixed })
     return dot
   }
-  const shown = isKeyTtlExpired(txn, key, txn.wall) ? [] : filterLiveItems(txn, key)
-  const items = observed ?? currentSiblings(txn, key)
-  const minus = mergeCounts(shown.map(decodeItemCounts)).plus
+  const visible = isKeyTtlExpired(txn, key, txn.wall) ? [] : filterUnexpiredItems(txn, key)
+  const items = observed ?? siblingsOfLiveKeyGenerations(txn, key)
+  const minus = mergeCounterStates(visible.map(counterStateOfItem)).plus
   const counts = { plus: NO_SHARDS, minus }
-  const hasTtl = hasTtlSubkey(txn, key)
-  const { over } = liveGenerationsOfKey(txn, key)
+  const hasTtl = hasFormat1Ttl(txn, key)
+  const { ended } = readKeyGenerations(txn, key)
   if (until === 0 || (minus.size === 0 && !hasTtl)) {
-    txn.mutate(key, items, { value, expiry: until, isFixed, counts })
-    if (hasTtl) writeTtlSubkey(txn, key, { until, goesOn: [], over })
+    txn.replaceItems(key, items, { value, expiry: until, isFixed, counts })
+    if (hasTtl) writeKeyTtl(txn, key, { until, live: [], ended })
     return dot
   }
-  const expiry = pickGenerationExpiry(paddedSubkeyExpiry(txn, until), undefined, over)
-  txn.mutate(key, items, { value, expiry, isFixed, counts })
-  writeTtlSubkey(txn, key, { until, goesOn: [], over }, expiry)
+  const expiry = encodeKeyGenerationInExpiry(addSlackToDeadline(txn, until), undefined, ended)
+  txn.replaceItems(key, items, { value, expiry, isFixed, counts })
+  writeKeyTtl(txn, key, { until, live: [], ended }, expiry)
   return dot
 }
 
@@ -109,15 +116,15 @@ export function replaceString(
 export function setField(
   txn: WriteTransaction,
   key: string,
-  name: string,
+  subkey: string,
   value: Uint8Array,
 ): boolean {
-  const { expiry } = prepareExpiryForWrite(txn, key)
-  const shown = filterLiveItems(txn, name)
-  const isNew = mergeSiblings(shown, txn.wall) === undefined
-  const minus = mergeCounts(shown.map(decodeItemCounts)).plus
+  const { expiry } = joinOrStartKeyGeneration(txn, key)
+  const visible = filterUnexpiredItems(txn, subkey)
+  const isNew = mergeSiblings(visible, txn.wall) === undefined
+  const minus = mergeCounterStates(visible.map(counterStateOfItem)).plus
   const counts = { plus: NO_SHARDS, minus }
-  txn.mutate(name, currentSiblings(txn, name), { value, expiry, counts })
+  txn.replaceItems(subkey, siblingsOfLiveKeyGenerations(txn, subkey), { value, expiry, counts })
   return isNew
 }
 
@@ -125,19 +132,19 @@ export function setField(
  * SADD of one member. An existing member is rewritten too, so that the add wins over a concurrent
  * remove (K8 add-wins). Returns whether the member is new.
  */
-export function addMember(txn: WriteTransaction, key: string, name: string): boolean {
-  const { expiry } = prepareExpiryForWrite(txn, key)
-  const isNew = mergeSiblings(filterLiveItems(txn, name), txn.wall) === undefined
-  txn.mutate(name, currentSiblings(txn, name), { expiry })
+export function addMember(txn: WriteTransaction, key: string, subkey: string): boolean {
+  const { expiry } = joinOrStartKeyGeneration(txn, key)
+  const isNew = mergeSiblings(filterUnexpiredItems(txn, subkey), txn.wall) === undefined
+  txn.replaceItems(subkey, siblingsOfLiveKeyGenerations(txn, subkey), { expiry })
   return isNew
 }
 
 /** HDEL or SREM of one field or member. Returns whether it existed. */
-export function removeSubkey(txn: WriteTransaction, key: string, name: string): boolean {
+export function removeElement(txn: WriteTransaction, key: string, subkey: string): boolean {
   if (isKeyTtlExpired(txn, key, txn.wall)) return false
-  const wasThere = mergeSiblings(filterLiveItems(txn, name), txn.wall) !== undefined
+  const wasThere = mergeSiblings(filterUnexpiredItems(txn, subkey), txn.wall) !== undefined
   if (!wasThere) return false
-  clearInternalKey(txn, name)
+  removeItems(txn, subkey)
   removeOrphanTtl(txn, key)
   return true
 }
@@ -152,36 +159,42 @@ export function removeSubkey(txn: WriteTransaction, key: string, name: string): 
 export function removeKey(txn: WriteTransaction, key: string): boolean {
   if (isKeyTtlExpired(txn, key, txn.wall)) return false
   const wasThere = visibleKeyType(txn, key, txn.wall) !== undefined
-  clearFields(txn, key)
-  if (currentSiblings(txn, key).length > 0) clearInternalKey(txn, key)
+  removeAllElements(txn, key)
+  if (siblingsOfLiveKeyGenerations(txn, key).length > 0) removeItems(txn, key)
   removeKeyTtl(txn, key)
   return wasThere
 }
 
-export function clearFields(txn: WriteTransaction, key: string): void {
-  const { hidden } = keyTtlState(txn, key, txn.wall)
+export function removeAllElements(txn: WriteTransaction, key: string): void {
+  const { expiredGenerationIds: hidden } = keyTtlState(txn, key, txn.wall)
   for (const tag of PART_TAGS) {
     for (const name of txn.subkeys(key, tag)) {
-      const items = filterLiveGenerations(txn.siblings(name), hidden)
+      const items = withoutHiddenItems(txn.siblings(name), hidden)
       // Skip the tombstones that an earlier commit of this command wrote.
       if (items.every(isTombstone)) continue
       txn.step.yieldIfFull()
-      clearInternalKey(txn, name, items)
+      removeItems(txn, name, items)
     }
   }
 }
 
 /** Removes items under one internal key. Removing a counter leaves an expiring tombstone. */
-export function clearInternalKey(
+export function removeItems(
   txn: WriteTransaction,
-  name: string,
-  items: readonly Item[] = currentSiblings(txn, name),
+  internalKey: string,
+  items: readonly Item[] = siblingsOfLiveKeyGenerations(txn, internalKey),
 ): void {
-  const shown = isKeyTtlExpired(txn, userKeyOf(name), txn.wall) ? [] : filterLiveItems(txn, name)
-  const minus = mergeCounts(shown.map(decodeItemCounts)).plus
-  if (minus.size === 0) return void txn.mutate(name, items)
+  const visible = isKeyTtlExpired(txn, userKeyOf(internalKey), txn.wall)
+    ? []
+    : filterUnexpiredItems(txn, internalKey)
+  const minus = mergeCounterStates(visible.map(counterStateOfItem)).plus
+  if (minus.size === 0) return void txn.replaceItems(internalKey, items)
   const counts = { plus: NO_SHARDS, minus }
-  txn.mutate(name, items, { kind: KIND_PART, counts, expiry: tombstoneExpiry(txn, items) })
+  txn.replaceItems(internalKey, items, {
+    kind: KIND_COUNTER,
+    counts,
+    expiry: newTombstoneExpiry(txn, items),
+  })
 }
 
 /**
@@ -198,30 +211,31 @@ export function setExpiry(
   txn: WriteTransaction,
   key: string,
   until: number,
-  progress: Format1Progress,
+  progress: TtlRewriteProgress,
 ): boolean {
   // If an earlier commit of this command found the key, report success, even if the new TTL has
   // elapsed since.
   if (visibleKeyType(txn, key, txn.wall) === undefined) return progress.expiry !== undefined
   if (isPlainString(txn, key)) {
-    for (const item of filterLiveItems(txn, key))
+    for (const item of filterUnexpiredItems(txn, key))
       if (!item.isFixed) rewriteWithNewDot(txn, key, item, { expiry: until })
     return true
   }
-  const { goesOn, over } = liveGenerationsOfKey(txn, key)
+  const { live, ended } = readKeyGenerations(txn, key)
   // The item that stores the TTL must not expire before any of the key's values.
-  const later = Math.max(progress.expiry ?? paddedSubkeyExpiry(txn, until), ...goesOn)
-  const expiry = until === 0 ? 0 : pickGenerationExpiry(later, progress.expiry ?? goesOn[0], over)
+  const earliestExpiry = Math.max(progress.expiry ?? addSlackToDeadline(txn, until), ...live)
+  const expiry =
+    until === 0 ? 0 : encodeKeyGenerationInExpiry(earliestExpiry, progress.expiry ?? live[0], ended)
   progress.expiry = expiry
-  const names = generationIdsOfExpiries([...goesOn, expiry])
+  const liveIds = extractKeyGenerationIds([...live, expiry])
   // An expiry time also encodes the id of a key generation. An item keeps its expiry only if that
   // generation is live. Otherwise the item would need a rewrite when the key is next recreated.
-  const isRight = (held: number): boolean =>
-    held >= until && held <= expiry && isExpiryOfGenerations(held, names)
+  const mayKeepExpiry = (itemExpiry: number): boolean =>
+    itemExpiry >= until && itemExpiry <= expiry && hasKeyGenerationId(itemExpiry, liveIds)
   if (progress.isRenewed !== true) {
     const generations = (progress.generations ??= new Set())
     const writeTtl = (): void => {
-      writeTtlSubkey(txn, key, { until, goesOn: [...goesOn, ...generations], over }, expiry)
+      writeKeyTtl(txn, key, { until, live: [...live, ...generations], ended }, expiry)
       progress.generationsNamed = generations.size
     }
     const beforeYield = (): void => {
@@ -230,20 +244,28 @@ export function setExpiry(
       // items.
       if (progress.generationsNamed === undefined) writeTtl()
     }
-    rewriteSubkeyExpiries(txn, key, progress, (held) => until !== 0 && isRight(held), beforeYield)
-    const named = progress.generationsNamed
-    if (named === undefined) {
+    rewriteItemExpiries(
+      txn,
+      key,
+      progress,
+      (itemExpiry) => until !== 0 && mayKeepExpiry(itemExpiry),
+      beforeYield,
+    )
+    const listedCount = progress.generationsNamed
+    if (listedCount === undefined) {
       writeTtl()
       return true
     }
-    if (generations.size > named && keyTtlOf(txn, key)?.until === until) writeTtl()
+    if (generations.size > listedCount && keyTtlOf(txn, key)?.until === until) writeTtl()
     progress.isRenewed = true
     progress.subkey = undefined
   }
   // Items that other writers added while this command yielded may have the old expiry. Fix them in
   // a second pass, unless the TTL has been changed again.
   if (keyTtlOf(txn, key)?.until !== until) return true
-  rewriteSubkeyExpiries(txn, key, progress, (held) => (until === 0 ? held === 0 : isRight(held)))
+  rewriteItemExpiries(txn, key, progress, (itemExpiry) =>
+    until === 0 ? itemExpiry === 0 : mayKeepExpiry(itemExpiry),
+  )
   return true
 }
 
@@ -251,24 +273,24 @@ export function setExpiry(
  * Rewrites the key's items with the expiry `progress.expiry`, except those whose current expiry
  * `mayKeepExpiry` accepts. May yield.
  */
-function rewriteSubkeyExpiries(
+function rewriteItemExpiries(
   txn: WriteTransaction,
   key: string,
-  progress: Format1Progress,
-  isRight: (held: number) => boolean,
+  progress: TtlRewriteProgress,
+  mayKeepExpiry: (itemExpiry: number) => boolean,
   beforeYield?: () => void,
 ): void {
   const { expiry = 0, generations = new Set() } = progress
-  const { hidden } = keyTtlState(txn, key, txn.wall)
-  const isWanted = ({ expiry: held }: Item): boolean =>
-    !isRight(held) && !isExpiryOfGenerations(held, hidden)
-  for (const name of subkeysAfter(txn, key, progress.subkey, isWanted)) {
-    for (const item of filterLiveItems(
+  const { expiredGenerationIds: hidden } = keyTtlState(txn, key, txn.wall)
+  const shouldRewrite = ({ expiry: itemExpiry }: Item): boolean =>
+    !mayKeepExpiry(itemExpiry) && !hasKeyGenerationId(itemExpiry, hidden)
+  for (const name of internalKeysAfter(txn, key, progress.subkey, shouldRewrite)) {
+    for (const item of filterUnexpiredItems(
       txn,
       name,
-      filterLiveGenerations(txn.siblings(name), hidden),
+      withoutHiddenItems(txn.siblings(name), hidden),
     )) {
-      if (isTombstone(item) || isRight(item.expiry)) continue
+      if (isTombstone(item) || mayKeepExpiry(item.expiry)) continue
       if (txn.step.isFull()) beforeYield?.()
       txn.step.yieldIfFull()
       rewriteWithNewDot(txn, name, item, { expiry })
@@ -285,7 +307,8 @@ function rewriteSubkeyExpiries(
  * items.
  */
 function isPlainString(txn: WriteTransaction, key: string): boolean {
-  if (hasTtlSubkey(txn, key) || !filterLiveItems(txn, key).every(isPlainRegister)) return false
+  if (hasFormat1Ttl(txn, key) || !filterUnexpiredItems(txn, key).every(isPlainRegister))
+    return false
   return visibleKeyType(txn, key, txn.wall) === 'string'
 }
 
@@ -306,8 +329,8 @@ function expiryOfRegister(items: readonly Item[]): number {
  * The deadline plus half of the time left until it. With this slack, a small extension of the TTL
  * need not rewrite the key's items.
  */
-function paddedSubkeyExpiry(txn: WriteTransaction, until: number): number {
-  const later = Math.ceil(until + Math.max(0, until - txn.wall) / 2)
+function addSlackToDeadline(txn: WriteTransaction, deadline: number): number {
+  const later = Math.ceil(deadline + Math.max(0, deadline - txn.wall) / 2)
   return Math.min(EXPIRY_MAX, later)
 }
 
@@ -315,10 +338,10 @@ function paddedSubkeyExpiry(txn: WriteTransaction, until: number): number {
  * Filters out the items from ended lifetimes of the key. Counter tombstones stay, because they
  * apply to all lifetimes.
  */
-function filterLiveGenerations(
+function withoutHiddenItems(
   items: readonly Item[],
-  hidden: ReadonlySet<number>,
+  endedGenerationIds: ReadonlySet<number>,
 ): readonly Item[] {
-  if (hidden.size === 0 || items.length === 0) return items
-  return items.filter((item) => !isInGenerations(item, hidden) || isTombstone(item))
+  if (endedGenerationIds.size === 0 || items.length === 0) return items
+  return items.filter((item) => !isInKeyGenerations(item, endedGenerationIds) || isTombstone(item))
 }

@@ -3,20 +3,20 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { compareStamps, KIND_PART, KIND_RECORD, KIND_REGISTER } from '../../map/item.ts'
+import { compareStamps, KIND_COUNTER, KIND_EXPIRY_RECORD, KIND_REGISTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { isNonStringItem, isExpiryRecordName } from '../keys/subkeys.ts'
-import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
-import { coversAllShards, mergeCounts } from '../counter/shards.ts'
+import { isNonStringItem, isExpiryRecordSubkey } from '../keys/subkeys.ts'
+import { counterStateOfItem, isTombstone } from '../counter/item-state.ts'
+import { includesAllIncrements, mergeCounterStates } from '../counter/shards.ts'
 
 /** Whether the item is the value of a string in database 0: no counter, element or TTL. */
-export function isPlainString(item: Item): boolean {
+export function isStringValue(item: Item): boolean {
   return item.kind === KIND_REGISTER && !isNonStringItem(item)
 }
 
 /** Whether the item only stores a TTL, written by EXPIRE or PERSIST. Reads never return it. */
-export function isMetadata({ key }: Item): boolean {
-  return isExpiryRecordName(key)
+export function isExpiryRecord({ key }: Item): boolean {
+  return isExpiryRecordSubkey(key)
 }
 
 /**
@@ -27,8 +27,11 @@ export function isMetadata({ key }: Item): boolean {
  * - A tombstone that supersedes stored items. Deleting a counter writes such a tombstone, and a
  *   full replica must still accept deletes.
  */
-export function isExemptFromMemoryLimit(item: Item, replaced: () => readonly Item[]): boolean {
-  return item.kind === KIND_RECORD || (isTombstone(item) && replaced().length > 0)
+export function isExemptFromMemoryLimit(
+  item: Item,
+  getSupersededItems: () => readonly Item[],
+): boolean {
+  return item.kind === KIND_EXPIRY_RECORD || (isTombstone(item) && getSupersededItems().length > 0)
 }
 
 /**
@@ -39,17 +42,22 @@ export function isExemptFromMemoryLimit(item: Item, replaced: () => readonly Ite
  * values that no replica still stores. A counter item is superseded only by items that include all
  * of its increments and resets.
  */
-export function isSupersededBy(own: Item, shown: readonly Item[]): boolean {
-  if (own.kind === KIND_PART) {
-    const known = mergeCounts(shown.map(decodeItemCounts))
-    const { plus, minus } = decodeItemCounts(own)
-    return coversAllShards(known.plus, plus) && coversAllShards(known.minus, minus)
+export function isSupersededBy(localItem: Item, peerItems: readonly Item[]): boolean {
+  if (localItem.kind === KIND_COUNTER) {
+    const peerCounts = mergeCounterStates(peerItems.map(counterStateOfItem))
+    const { plus, minus } = counterStateOfItem(localItem)
+    return (
+      includesAllIncrements(peerCounts.plus, plus) && includesAllIncrements(peerCounts.minus, minus)
+    )
   }
-  return shown.some(
-    (one) => one.field === own.field && compareStamps(one, own) > 0 && !isIncrement(one),
+  return peerItems.some(
+    (peerItem) =>
+      peerItem.field === localItem.field &&
+      compareStamps(peerItem, localItem) > 0 &&
+      !isIncrement(peerItem),
   )
 }
 
 function isIncrement(item: Item): boolean {
-  return item.kind === KIND_PART && !isTombstone(item)
+  return item.kind === KIND_COUNTER && !isTombstone(item)
 }

@@ -4,100 +4,102 @@
  * The replica passes in each inserted or removed item, and calls `recomputeKeyDeadlines` at the end
  * of a commit. The indexes are neither persisted nor replicated.
  */
-import { GenerationIndex } from '../../expiry/generation-index.ts'
+import { KeyGenerationIndex } from '../../expiry/key-generation-index.ts'
 import { estimateItemBytes } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { SubkeyCountIndex } from '../keys/subkey-counts.ts'
-import { isSubkey, isNonStringItem, isExpiryRecordName, userKeyOf } from '../keys/subkeys.ts'
+import { isSubkey, isNonStringItem, isExpiryRecordSubkey, userKeyOf } from '../keys/subkeys.ts'
 import { KeyCounts } from '../keys/key-counts.ts'
-import { Orders } from '../keys/orders.ts'
-import { isTombstone } from '../counter/item-counts.ts'
+import { RankIndexes } from '../keys/rank-indexes.ts'
+import { isTombstone } from '../counter/item-state.ts'
 
 /** The replica's items by internal key. It is updated before the secondary indexes. */
-interface HeldItems {
-  siblings(name: string): readonly Item[]
-  findSiblings(name: string): readonly Item[]
-  siblingCount(name: string): number
-  fromKey(name: string): Iterable<Item>
+interface PrimaryIndex {
+  siblings(internalKey: string): readonly Item[]
+  findSiblings(internalKey: string): readonly Item[]
+  siblingCount(internalKey: string): number
+  fromKey(internalKey: string): Iterable<Item>
 }
 
 export class ReplicaIndexes {
   readonly subkeyCounts = new SubkeyCountIndex()
-  readonly orders = new Orders()
+  readonly rankIndexes = new RankIndexes()
   readonly keyCounts: KeyCounts = new KeyCounts(
-    () => this.keys,
+    () => this.storedKeyCount,
     (item) => this.generations.of(item),
   )
-  readonly generations: GenerationIndex
+  readonly generations: KeyGenerationIndex
   /** The number and the total size of counter tombstones. */
   readonly tombstones = { items: 0, bytes: 0 }
-  readonly #held: HeldItems
-  readonly #tombstonesByName = new Map<string, number>()
+  readonly #primaryIndex: PrimaryIndex
+  readonly #tombstoneCounts = new Map<string, number>()
   /** Number of internal keys with at least one stored item that is not a tombstone. */
-  #names = 0
+  #internalKeyCount = 0
   /** Number of user keys that have subkeys as well as a string or counter value. */
-  #keysWithValueAndSubkeys = 0
+  #mixedTypeKeyCount = 0
   /** Number of items that belong to counters and collections. */
-  #itemsOfKinds = 0
+  #nonStringItemCount = 0
 
-  constructor(held: HeldItems) {
-    this.#held = held
-    this.generations = new GenerationIndex(held, (one) => this.keyCounts.beforeDeadlineChange(one))
+  constructor(primaryIndex: PrimaryIndex) {
+    this.#primaryIndex = primaryIndex
+    this.generations = new KeyGenerationIndex(primaryIndex, (one) =>
+      this.keyCounts.invalidateKeyExpiry(one),
+    )
   }
 
   /** Approximate memory of the indexes. */
   get bytes(): number {
-    return this.generations.bytes + this.orders.bytes
+    return this.generations.bytes + this.rankIndexes.bytes
   }
 
   /** Whether any stored item belongs to a counter or is under a subkey, such as a hash field. */
-  get hasKinds(): boolean {
-    return this.#itemsOfKinds > 0
+  get hasNonStringItems(): boolean {
+    return this.#nonStringItemCount > 0
   }
 
   /** The number of user keys with stored values, expired or not. A collection counts as one key. */
-  get keys(): number {
+  get storedKeyCount(): number {
     return (
-      this.#names -
-      this.subkeyCounts.subkeys +
+      this.#internalKeyCount -
+      this.subkeyCounts.subkeyCount +
       this.subkeyCounts.keys -
-      this.#keysWithValueAndSubkeys
+      this.#mixedTypeKeyCount
     )
   }
 
   /** Whether an internal key has at least one item, and all its items are tombstones. */
-  hasOnlyTombstones(name: string): boolean {
-    return this.#tombstonesByName.get(name) === this.#held.siblingCount(name)
+  hasOnlyTombstones(internalKey: string): boolean {
+    return this.#tombstoneCounts.get(internalKey) === this.#primaryIndex.siblingCount(internalKey)
   }
 
   /**
    * Indexes an inserted item. `siblingCount`: the other items of its internal key indexed so far.
    */
-  insert(item: Item, others: number): void {
-    const { keys } = this
+  insert(item: Item, siblingCount: number): void {
+    const { storedKeyCount } = this
     this.#updateItemTotals(item, 1)
-    if (!isExpiryRecordName(item.key)) this.#countAddedItem(item, others)
-    this.#updateKeyCounts(item, keys)
+    if (!isExpiryRecordSubkey(item.key)) this.#incrementKeyTotals(item, siblingCount)
+    this.#updateKeyCounts(item, storedKeyCount)
   }
 
   /** Unindexes a removed item. `siblingCount`: the items that remain under its internal key. */
-  remove(item: Item, others: number): void {
-    const { keys } = this
+  remove(item: Item, siblingCount: number): void {
+    const { storedKeyCount } = this
     this.#updateItemTotals(item, -1)
-    if (!isExpiryRecordName(item.key)) this.#countRemovedItem(item, others)
-    this.#updateKeyCounts(item, keys)
+    if (!isExpiryRecordSubkey(item.key)) this.#decrementKeyTotals(item, siblingCount)
+    this.#updateKeyCounts(item, storedKeyCount)
   }
 
   /** Updates the indexes when a string without siblings is overwritten by another string. */
-  replace(old: Item, item: Item): void {
-    this.#updateItemTotals(old, -1)
-    this.#updateItemTotals(item, 1)
-    if (old.isFixed) this.keyCounts.count(old, 0)
-    this.keyCounts.count(item, 0)
+  replaceString(oldItem: Item, newItem: Item): void {
+    this.#updateItemTotals(oldItem, -1)
+    this.#updateItemTotals(newItem, 1)
+    if (oldItem.isFixed) this.keyCounts.recordItemChange(oldItem, 0)
+    this.keyCounts.recordItemChange(newItem, 0)
   }
 
-  recomputeDirtyGenerations(): void {
-    this.generations.settle()
+  recomputeKeyDeadlines(): void {
+    this.generations.recomputeDirty()
   }
 
   /**
@@ -105,74 +107,82 @@ export class ReplicaIndexes {
    * the primary index already contains the items that are still to be inserted.
    */
   onLoaded(): void {
-    this.#keysWithValueAndSubkeys = 0
-    for (const key of this.subkeyCounts.names())
-      if (this.#hasValue(key)) this.#keysWithValueAndSubkeys++
+    this.#mixedTypeKeyCount = 0
+    for (const key of this.subkeyCounts.userKeys())
+      if (this.#hasStringOrCounter(key)) this.#mixedTypeKeyCount++
   }
 
-  #updateItemTotals(item: Item, by: 1 | -1): void {
-    if (isNonStringItem(item)) this.#itemsOfKinds += by
+  #updateItemTotals(item: Item, delta: 1 | -1): void {
+    if (isNonStringItem(item)) this.#nonStringItemCount += delta
     if (isTombstone(item)) {
-      this.tombstones.items += by
-      this.tombstones.bytes += by * estimateItemBytes(item)
+      this.tombstones.items += delta
+      this.tombstones.bytes += delta * estimateItemBytes(item)
     }
-    this.generations.count(item, by)
-    this.orders.count(item, by)
+    this.generations.recordItemChange(item, delta)
+    this.rankIndexes.recordItemChange(item, delta)
   }
 
-  #countAddedItem(item: Item, others: number): void {
+  #incrementKeyTotals(item: Item, siblingCount: number): void {
     const { key: name } = item
-    const tombstones = this.#countTombstones(name)
+    const tombstoneCount = this.#countTombstones(name)
     if (isTombstone(item)) {
-      this.#tombstonesByName.set(name, tombstones + 1)
-      this.subkeyCounts.removedBy(item, name, item.ms)
+      this.#tombstoneCounts.set(name, tombstoneCount + 1)
+      this.subkeyCounts.recordElementRemoval(item, name, item.ms)
       return
     }
-    const isFirst = others === tombstones
-    if (isFirst) this.#names++
-    const owner = this.subkeyCounts.add(item, isFirst)
-    if (owner !== undefined ? this.#hasValue(owner) : isFirst && this.#hasSubkeys(name))
-      this.#keysWithValueAndSubkeys++
+    const isFirst = siblingCount === tombstoneCount
+    if (isFirst) this.#internalKeyCount++
+    const collectionKey = this.subkeyCounts.recordAddedItem(item, isFirst)
+    if (
+      collectionKey !== undefined
+        ? this.#hasStringOrCounter(collectionKey)
+        : isFirst && this.#hasSubkeys(name)
+    )
+      this.#mixedTypeKeyCount++
   }
 
-  #countRemovedItem(item: Item, others: number): void {
+  #decrementKeyTotals(item: Item, siblingCount: number): void {
     const { key: name } = item
-    const tombstones = this.#countTombstones(name)
+    const tombstoneCount = this.#countTombstones(name)
     if (isTombstone(item)) {
-      if (tombstones === 1) this.#tombstonesByName.delete(name)
-      else this.#tombstonesByName.set(name, tombstones - 1)
+      if (tombstoneCount === 1) this.#tombstoneCounts.delete(name)
+      else this.#tombstoneCounts.set(name, tombstoneCount - 1)
       return
     }
-    const isLast = others === tombstones
-    if (isLast) this.#names--
-    const owner = this.subkeyCounts.remove(item, isLast)
-    if (owner !== undefined ? this.#hasValue(owner) : isLast && this.#hasSubkeys(name))
-      this.#keysWithValueAndSubkeys--
+    const isLast = siblingCount === tombstoneCount
+    if (isLast) this.#internalKeyCount--
+    const collectionKey = this.subkeyCounts.recordRemovedItem(item, isLast)
+    if (
+      collectionKey !== undefined
+        ? this.#hasStringOrCounter(collectionKey)
+        : isLast && this.#hasSubkeys(name)
+    )
+      this.#mixedTypeKeyCount--
   }
 
-  #updateKeyCounts(item: Item, keysBefore: number): void {
+  #updateKeyCounts(item: Item, keyCountBefore: number): void {
     const { key: name } = item
-    this.keyCounts.count(item, this.keys - keysBefore)
+    this.keyCounts.recordItemChange(item, this.storedKeyCount - keyCountBefore)
     // If the item neither created nor deleted its key, the key may have other items. Then even a
     // string without a TTL can change when the key expires, so have that time recomputed.
-    if (this.keys === keysBefore) this.keyCounts.touched.add(userKeyOf(name))
+    if (this.storedKeyCount === keyCountBefore) this.keyCounts.dirtyKeys.add(userKeyOf(name))
     if (!isSubkey(name)) return
-    const hasTombstones = this.#tombstonesByName.has(name)
+    const hasTombstones = this.#tombstoneCounts.has(name)
     if (hasTombstones || isTombstone(item))
-      this.subkeyCounts.setMayBeCancelled(name, hasTombstones && !this.hasOnlyTombstones(name))
+      this.subkeyCounts.setMayBeHiddenByReset(name, hasTombstones && !this.hasOnlyTombstones(name))
   }
 
   /** Whether a string or counter value is stored for the key. Tombstones do not count. */
-  #hasValue(key: string): boolean {
-    return this.#held.siblings(key).length > this.#countTombstones(key)
+  #hasStringOrCounter(key: string): boolean {
+    return this.#primaryIndex.siblings(key).length > this.#countTombstones(key)
   }
 
   /**
    * The number of tombstones under an internal key. Skips the lookup if the Map is empty, because
    * even that lookup would hash the string.
    */
-  #countTombstones(name: string): number {
-    return this.#tombstonesByName.size === 0 ? 0 : (this.#tombstonesByName.get(name) ?? 0)
+  #countTombstones(internalKey: string): number {
+    return this.#tombstoneCounts.size === 0 ? 0 : (this.#tombstoneCounts.get(internalKey) ?? 0)
   }
 
   #hasSubkeys(key: string): boolean {

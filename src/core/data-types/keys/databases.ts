@@ -6,17 +6,17 @@
 import { subkeyPrefix, isSubkey } from './subkeys.ts'
 
 /** The prefix of the keys of all databases but 0. */
-export const DATABASES = subkeyPrefix('', 'd')
+export const DATABASES_PREFIX = subkeyPrefix('', 'd')
 export const DATABASE_COUNT = 16
 
 /** The prefix of a database's internal keys. */
 export function databasePrefix(database: number): string {
-  return database === 0 ? '' : DATABASES + String.fromCharCode(database)
+  return database === 0 ? '' : DATABASES_PREFIX + String.fromCharCode(database)
 }
 
 /** The database to which an internal key belongs. */
 export function databaseOf(key: string): number {
-  return key.startsWith(DATABASES) ? key.charCodeAt(DATABASES.length) : 0
+  return key.startsWith(DATABASES_PREFIX) ? key.charCodeAt(DATABASES_PREFIX.length) : 0
 }
 
 /** Whether an internal key belongs to this database. */
@@ -26,5 +26,5 @@ export function belongsToDatabase(database: number, key: string): boolean {
 
 /** Strips the database prefix from an internal key. */
 export function stripDatabasePrefix(key: string): string {
-  return key.startsWith(DATABASES) ? key.slice(DATABASES.length + 1) : key
+  return key.startsWith(DATABASES_PREFIX) ? key.slice(DATABASES_PREFIX.length + 1) : key
 }

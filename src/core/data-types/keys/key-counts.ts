@@ -8,105 +8,112 @@
  * For a string or counter with a single item, the index saves memory by reusing an existing object
  * as its entry: the item if its TTL cannot be changed, and otherwise its `KeyGeneration`.
  */
-import { compareText } from '../../dots/bytes.ts'
+import { compareBinaryStrings } from '../../dots/bytes.ts'
 import { KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { RangeIndex } from '../../map/range-index.ts'
 import { isSubkey, isNonStringItem, userKeyOf } from './subkeys.ts'
 import { DATABASE_COUNT, databaseOf } from './databases.ts'
-import { KeyRanks } from './key-ranks.ts'
+import { KeyRangeCountIndex } from './key-range-count-index.ts'
 
 /** The average TTL is exact up to this many keys, and is sampled at even intervals above that. */
-const SAMPLES_MAX = 100
+const TTL_SAMPLES_MAX = 100
 /** The maximum number of expired keys that a range count scans, which takes a few milliseconds. */
-const ENDED_MAX = 50_000
+const EXPIRED_SCAN_MAX = 50_000
 /** A pseudo-database for keys with the reserved prefix `00 FF` that are in no Redis database. */
-const RESERVED = DATABASE_COUNT
+const HIDDEN_DATABASE = DATABASE_COUNT
 
-interface End {
+interface KeyExpiry {
   readonly key: string
   /** Wall-clock milliseconds. */
   readonly expiry: number
 }
 
-function compare(a: End, b: End): number {
-  return a.expiry - b.expiry || compareText(a.key, b.key)
+function compareByExpiryThenKey(a: KeyExpiry, b: KeyExpiry): number {
+  return a.expiry - b.expiry || compareBinaryStrings(a.key, b.key)
 }
 
-function databaseSlotOf(key: string): number {
+function databaseIndexOf(key: string): number {
   if (!isSubkey(key)) return 0
   const database = databaseOf(key)
-  return database > 0 && database < DATABASE_COUNT ? database : RESERVED
+  return database > 0 && database < DATABASE_COUNT ? database : HIDDEN_DATABASE
 }
 
 export class KeyCounts {
   /** Keys whose expiry time may have changed in this commit, and must be recomputed. */
-  readonly touched = new Set<string>()
-  readonly ranks = new KeyRanks()
-  readonly #heldInAll: () => number
-  readonly #generationOf: (item: Item) => End | undefined
+  readonly dirtyKeys = new Set<string>()
+  readonly rangeCounts = new KeyRangeCountIndex()
+  readonly #totalStoredKeyCount: () => number
+  readonly #generationOf: (item: Item) => KeyExpiry | undefined
   /** The number of keys with stored items in each database, except database 0. */
-  readonly #held = Array.from({ length: RESERVED + 1 }, () => 0)
+  readonly #storedKeyCounts = Array.from({ length: HIDDEN_DATABASE + 1 }, () => 0)
   /**
    * The entries allocated for the expiry indexes. Reused items and key generations are not here.
    */
-  readonly #byKey = new Map<string, End>()
+  readonly #expiryByKey = new Map<string, KeyExpiry>()
   /** For each database, its keys ordered by expiry time. */
-  readonly #ends: (RangeIndex<End> | undefined)[] = []
+  readonly #expiryIndexes: (RangeIndex<KeyExpiry> | undefined)[] = []
 
-  constructor(heldInAll: () => number, generationOf: (item: Item) => End | undefined) {
+  constructor(
+    totalStoredKeyCount: () => number,
+    generationOf: (item: Item) => KeyExpiry | undefined,
+  ) {
     this.#generationOf = generationOf
-    this.#heldInAll = heldInAll
+    this.#totalStoredKeyCount = totalStoredKeyCount
   }
 
   /**
    * Updates the number of stored keys after an item was added or removed, and marks the item's key
    * dirty if its expiry time may have changed.
    */
-  count(item: Item, keys: number): void {
+  recordItemChange(item: Item, keyCountDelta: number): void {
     const key = userKeyOf(item.key)
     const isPlain = item.kind === KIND_REGISTER && item.expiry === 0 && !isNonStringItem(item)
-    if (!isPlain || (this.#byKey.size > 0 && this.#byKey.has(key))) this.touched.add(key)
-    if (item.isFixed) this.#removeSingleStringEntry(item)
-    if (keys !== 0 && isSubkey(key)) this.#held[databaseSlotOf(key)]! += keys
+    if (!isPlain || (this.#expiryByKey.size > 0 && this.#expiryByKey.has(key)))
+      this.dirtyKeys.add(key)
+    if (item.isFixed) this.#removeReusedExpiryEntry(item)
+    if (keyCountDelta !== 0 && isSubkey(key))
+      this.#storedKeyCounts[databaseIndexOf(key)]! += keyCountDelta
   }
 
   /**
    * Marks a key dirty and takes its `KeyGeneration` out of the expiry index. Call this before the
    * generation's deadline changes, because the index is sorted by that deadline.
    */
-  beforeDeadlineChange(generation: End): void {
-    this.touched.add(generation.key)
-    this.#removeSingleStringEntry(generation)
+  invalidateKeyExpiry(generation: KeyExpiry): void {
+    this.dirtyKeys.add(generation.key)
+    this.#removeReusedExpiryEntry(generation)
   }
 
   /**
    * Sets the time at which a key expires. Pass `NEVER` for a key without a TTL or without stored
    * items. `stringItems` are the key's string and counter items.
    */
-  setEnd(key: string, expiry: number, strings: readonly Item[]): void {
-    let lone: End | undefined
-    for (const item of strings) {
-      const own = item.isFixed ? item : this.#generationOf(item)
-      if (own !== undefined) this.#removeSingleStringEntry(own)
-      if (strings.length === 1 && own?.expiry === expiry) lone = own
+  setKeyExpiry(key: string, expiry: number, stringItems: readonly Item[]): void {
+    let reusedEntry: KeyExpiry | undefined
+    for (const item of stringItems) {
+      const itemEntry = item.isFixed ? item : this.#generationOf(item)
+      if (itemEntry !== undefined) this.#removeReusedExpiryEntry(itemEntry)
+      if (stringItems.length === 1 && itemEntry?.expiry === expiry) reusedEntry = itemEntry
     }
-    const old = this.#byKey.get(key)
+    const old = this.#expiryByKey.get(key)
     if ((old?.expiry ?? NEVER) === expiry) return
-    const ends = (this.#ends[databaseSlotOf(key)] ??= new RangeIndex({ compare }))
-    if (old !== undefined) ends.delete(old)
-    if (expiry === NEVER || lone !== undefined) this.#byKey.delete(key)
+    const expiryIndex = (this.#expiryIndexes[databaseIndexOf(key)] ??= new RangeIndex({
+      compare: compareByExpiryThenKey,
+    }))
+    if (old !== undefined) expiryIndex.delete(old)
+    if (expiry === NEVER || reusedEntry !== undefined) this.#expiryByKey.delete(key)
     if (expiry === NEVER) return
-    if (lone !== undefined) return void ends.insert(lone)
-    const end = { key, expiry }
-    this.#byKey.set(key, end)
-    ends.insert(end)
+    if (reusedEntry !== undefined) return void expiryIndex.insert(reusedEntry)
+    const entry = { key, expiry }
+    this.#expiryByKey.set(key, entry)
+    expiryIndex.insert(entry)
   }
 
   /** Removes an item or a key generation that the expiry index may have reused as an entry. */
-  #removeSingleStringEntry(end: End): void {
-    if (end.expiry !== NEVER && !this.#byKey.has(end.key))
-      this.#ends[databaseSlotOf(end.key)]?.delete(end)
+  #removeReusedExpiryEntry(entry: KeyExpiry): void {
+    if (entry.expiry !== NEVER && !this.#expiryByKey.has(entry.key))
+      this.#expiryIndexes[databaseIndexOf(entry.key)]?.delete(entry)
   }
 
   /**
@@ -114,34 +121,34 @@ export class KeyCounts {
    * with a single item, whose expiry the caller can check cheaply.
    */
   hasEnded(key: string, wallMs: number): boolean {
-    return (this.#byKey.get(key)?.expiry ?? NEVER) <= wallMs
+    return (this.#expiryByKey.get(key)?.expiry ?? NEVER) <= wallMs
   }
 
   /** The number of keys in a database that exist and have not expired at `wallMs`. */
   visible(database: number, wallMs: number): number {
-    const held =
+    const storedCount =
       database === 0
-        ? this.#held.reduce((rest, keys) => rest - keys, this.#heldInAll())
-        : this.#held[database]!
-    return held - this.#countExpired(database, wallMs)
+        ? this.#storedKeyCounts.reduce((rest, keys) => rest - keys, this.#totalStoredKeyCount())
+        : this.#storedKeyCounts[database]!
+    return storedCount - this.#countAllExpired(database, wallMs)
   }
 
   /**
    * Counts the stored keys that have expired. With `range`, it scans all expired keys, because the
    * index is not ordered by key. It then returns undefined if they exceed `EXPIRED_SCAN_MAX`.
    */
-  ended(
+  countExpiredKeys(
     database: number,
     wallMs: number,
     range?: { from: string; before: string },
   ): number | undefined {
-    const all = this.#countExpired(database, wallMs)
-    if (range === undefined || all === 0) return all
-    if (all > ENDED_MAX) return undefined
-    const ends = this.#ends[database]!.from()
+    const expiredCount = this.#countAllExpired(database, wallMs)
+    if (range === undefined || expiredCount === 0) return expiredCount
+    if (expiredCount > EXPIRED_SCAN_MAX) return undefined
+    const cursor = this.#expiryIndexes[database]!.from()
     let found = 0
-    for (let left = all; left > 0; left--) {
-      const { key } = ends.take()!
+    for (let left = expiredCount; left > 0; left--) {
+      const { key } = cursor.nextItem()!
       if (key >= range.from && key < range.before) found++
     }
     return found
@@ -149,18 +156,18 @@ export class KeyCounts {
 
   /** How many visible keys have a TTL. */
   expiring(database: number, wallMs: number): number {
-    return (this.#ends[database]?.size ?? 0) - this.#countExpired(database, wallMs)
+    return (this.#expiryIndexes[database]?.size ?? 0) - this.#countAllExpired(database, wallMs)
   }
 
   /** The key at index `rank` among the unexpired keys that have a TTL, sorted by expiry time. */
-  expiringAt(database: number, wallMs: number, rank: number): End | undefined {
-    return this.#ends[database]?.at(this.#countExpired(database, wallMs) + rank)
+  expiringAt(database: number, wallMs: number, rank: number): KeyExpiry | undefined {
+    return this.#expiryIndexes[database]?.at(this.#countAllExpired(database, wallMs) + rank)
   }
 
   /** The average TTL in milliseconds; 0 if no key has one. */
   averageTtl(database: number, wallMs: number): number {
     const keys = this.expiring(database, wallMs)
-    const samples = Math.min(keys, SAMPLES_MAX)
+    const samples = Math.min(keys, TTL_SAMPLES_MAX)
     let average = 0
     for (let at = 0; at < samples; at++) {
       const rank = Math.floor(((at + 0.5) * keys) / samples)
@@ -169,7 +176,7 @@ export class KeyCounts {
     return average
   }
 
-  #countExpired(database: number, wallMs: number): number {
-    return this.#ends[database]?.rank(({ expiry }) => (expiry <= wallMs ? -1 : 1)) ?? 0
+  #countAllExpired(database: number, wallMs: number): number {
+    return this.#expiryIndexes[database]?.rank(({ expiry }) => (expiry <= wallMs ? -1 : 1)) ?? 0
   }
 }

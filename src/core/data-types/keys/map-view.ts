@@ -2,42 +2,42 @@
 import type { Format, Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { subkeyPrefix, subkeysWithPrefix, isSubkey } from './subkeys.ts'
-import type { Tag } from './subkeys.ts'
+import type { SubkeyTag } from './subkeys.ts'
 import type { PartTag } from '../../../api/data-types.ts'
-import type { CountChange } from '../../expiry/generation.ts'
+import type { ElementCountChange } from '../../expiry/key-generation.ts'
 
 /**
  * A negative cache: for each collection type, the subkey prefix of the collection that was most
  * recently found empty.
  */
-export type EmptyCollections = { [Tag in PartTag]?: string | undefined }
+export type EmptyCollectionCache = { [Tag in PartTag]?: string | undefined }
 
 /** A view of the map: the replica, an uncommitted change, or a write transaction. */
 export interface MapView {
   /** The concurrent items stored under an internal key, the winner first. */
-  siblings(name: string): readonly Item[]
+  siblings(internalKey: string): readonly Item[]
   /**
    * Iterates the internal keys of the elements of `key` with the type tag `tag`, starting after
    * `after`. Some of these elements may have been deleted.
    */
-  subkeys(key: string, tag: Tag, after?: string): Iterable<string>
+  subkeys(key: string, tag: SubkeyTag, after?: string): Iterable<string>
   /** The committed state, without this view's pending changes. */
   readonly committed: Replica
   /**
    * The subkeys of `key` with the type tag `tag` that may differ from the committed state. There is
    * one set for each layer of changes, such as the pending commit and the transaction.
    */
-  changed(key: string, tag: Tag): readonly ReadonlySet<string>[]
+  changed(key: string, tag: SubkeyTag): readonly ReadonlySet<string>[]
   /**
    * The modified subkeys of `key` with the type tag `tag`, in write order. Each layer of changes
    * has one append-only log, so a rank index can replay only the new entries.
    */
-  logs(key: string, tag: Tag): readonly (readonly string[])[]
+  logs(key: string, tag: SubkeyTag): readonly (readonly string[])[]
   /**
    * How this view's element counts for the key differ from the committed counts. There is one Map
    * for each layer of changes, by key generation id.
    */
-  countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[]
+  countChanges(key: string): readonly (ReadonlyMap<string, ElementCountChange> | undefined)[]
   /**
    * The deadlines that the key had when the snapshot was taken, by key generation id. Undefined if
    * the key has not changed since. Only snapshot views implement this.
@@ -51,7 +51,7 @@ export interface MapView {
    * Remembers collections that a scan found empty, so that the scan is not repeated. Only a write
    * transaction has this cache, because it sees every write that invalidates an entry.
    */
-  readonly empty?: EmptyCollections
+  readonly empty?: EmptyCollectionCache
 }
 
 const NONE: readonly never[] = []
@@ -72,12 +72,12 @@ export class CommittedView implements MapView {
     return this.committed.format
   }
 
-  siblings(name: string): readonly Item[] {
+  siblings(internalKey: string): readonly Item[] {
     // Skip the lookup: a map of only plain strings has no collection elements or TTL entries.
-    return isSubkey(name) && !this.hasKinds ? NONE : this.committed.siblings(name)
+    return isSubkey(internalKey) && !this.hasKinds ? NONE : this.committed.siblings(internalKey)
   }
 
-  subkeys(key: string, tag: Tag, after?: string): Iterable<string> {
+  subkeys(key: string, tag: SubkeyTag, after?: string): Iterable<string> {
     return subkeysWithPrefix(this.committed, subkeyPrefix(key, tag), after)
   }
 
@@ -104,16 +104,16 @@ export function createCommittedView(replica: Replica): MapView {
  * collection. That check decodes the item's key, which takes several times as long as the
  * predicate's test of the expiry time.
  */
-const SKIPPED_MAX = 100
+const SKIPPED_ITEMS_MAX = 100
 
 /** The elements of `key` with the type tag `tag`, starting after the internal key `after`. */
 interface SubkeyRange {
   key: string
-  tag: Tag
+  tag: SubkeyTag
   after?: string | undefined
 }
 
-type Wanted = (item: Item) => boolean
+type ItemPredicate = (item: Item) => boolean
 
 /**
  * Iterates the internal keys of the elements that have an item matching `isWanted`, or an
@@ -123,7 +123,7 @@ type Wanted = (item: Item) => boolean
 export function* findSubkeys(
   view: MapView,
   range: SubkeyRange,
-  isWanted: Wanted,
+  isWanted: ItemPredicate,
 ): Generator<string> {
   yield* findCommittedSubkeys(view, range, isWanted)
   yield* findUncommittedSubkeys(view, range)
@@ -136,7 +136,7 @@ export function* findSubkeys(
 export function* findSubkeysSorted(
   view: MapView,
   range: SubkeyRange,
-  isWanted: Wanted,
+  isWanted: ItemPredicate,
 ): Generator<string> {
   const added = [...findUncommittedSubkeys(view, range)].sort()
   let next = 0
@@ -154,22 +154,22 @@ export function* findSubkeysSorted(
 function* findCommittedSubkeys(
   view: MapView,
   { key, tag, after = '' }: SubkeyRange,
-  isWanted: Wanted,
+  isWanted: ItemPredicate,
 ): Generator<string> {
   const { committed } = view
   const prefix = subkeyPrefix(key, tag)
   const changed = view.changed(key, tag)
   const isChanged = (name: string): boolean => changed.some((names) => names.has(name))
-  const skippedMax = changed.every(({ size }) => size === 0) ? SKIPPED_MAX : 0
+  const skippedMax = changed.every(({ size }) => size === 0) ? SKIPPED_ITEMS_MAX : 0
   let skipped = 0
   let last = ''
   for (const item of committed.fromKey(after >= prefix ? `${after}\0` : prefix)) {
-    const isOne = isWanted(item)
-    if (!isOne && skipped++ < skippedMax) continue
+    const isMatch = isWanted(item)
+    if (!isMatch && skipped++ < skippedMax) continue
     skipped = 0
     const name = item.key
     if (!name.startsWith(prefix)) break
-    if (name === last || (!isOne && !isChanged(name))) continue
+    if (name === last || (!isMatch && !isChanged(name))) continue
     last = name
     yield name
   }

@@ -6,18 +6,18 @@
  * Strings, counters, tombstones and the items written by EXPIRE or PERSIST do not count.
  */
 import type { Dot, Item } from '../../map/item.ts'
-import { isSubkey, userKeyOf, parseSubkey, sumByTag, emptyCountsByTag } from './subkeys.ts'
-import type { ByTag } from './subkeys.ts'
-import { DATABASES } from './databases.ts'
+import { isSubkey, userKeyOf, parseSubkey, sumOverTypes, zeroCountsByType } from './subkeys.ts'
+import type { CountsByType } from './subkeys.ts'
+import { DATABASES_PREFIX } from './databases.ts'
 
 /** The number of actors whose latest change of a key is tracked. The least recent is evicted. */
-const WRITERS_MAX = 16
+const TRACKED_ACTORS_MAX = 16
 
 /**
  * Per-collection bookkeeping. It is a class because V8 stores all fields of an instance inline. An
  * object literal with a spread takes several times the memory.
  */
-class KeySubkeys {
+class CollectionMetadata {
   /** 1 if the key has a TTL subkey of data format 1 (type tag `t`), and otherwise 0. */
   t = 0
   /**
@@ -26,7 +26,7 @@ class KeySubkeys {
    */
   declare doubtful?: Set<string>
   /** A lower bound of the expiry times of all fields and members, in wall-clock milliseconds. */
-  endsFrom = Infinity
+  earliestExpiry = Infinity
   /** The subkey of the element that the last emptiness check found visible. It may be stale. */
   declare shown?: string
   /**
@@ -38,73 +38,73 @@ class KeySubkeys {
    * Each actor's latest write to the key's elements or TTL, from which version tokens are built.
    * Removals from before the daemon started are not included.
    */
-  latest: (Dot & { ms: number })[]
+  latestWrites: (Dot & { ms: number })[]
 
   constructor({ actor, counter, ms }: Item) {
-    this.latest = [{ actor, counter, ms }]
+    this.latestWrites = [{ actor, counter, ms }]
   }
 }
 
 /** A collection's bookkeeping, with its number of stored elements of each type. */
-export type SubkeyCounts = KeySubkeys & ByTag
+export type SubkeyCounts = CollectionMetadata & CountsByType
 
 export class SubkeyCountIndex {
-  readonly #keys = new Map<string, SubkeyCounts>()
+  readonly #countsByKey = new Map<string, SubkeyCounts>()
   /** The total over all keys: one subkey per stored element, and one per data format 1 TTL. */
-  #subkeys = 0
+  #subkeyCount = 0
   /**
    * The number of user keys that begin with the reserved prefix `00 FF`, which old releases
    * allowed. Such keys can sort between subkeys. Keys of Redis databases 1 to 15 are not counted,
    * because they sort before all subkeys.
    */
-  #lookalikes = 0
+  #reservedPrefixKeyCount = 0
 
   /** The number of user keys that have subkeys. */
   get keys(): number {
-    return this.#keys.size
+    return this.#countsByKey.size
   }
 
-  get subkeys(): number {
-    return this.#subkeys
+  get subkeyCount(): number {
+    return this.#subkeyCount
   }
 
-  get hasKeysWithSubkeyPrefix(): boolean {
-    return this.#lookalikes > 0
+  get hasReservedPrefixKeys(): boolean {
+    return this.#reservedPrefixKeyCount > 0
   }
 
-  names(): Iterable<string> {
-    return this.#keys.keys()
+  userKeys(): Iterable<string> {
+    return this.#countsByKey.keys()
   }
 
   /** The element counts of a user key; undefined if the key has no subkeys. */
   of(key: string): Readonly<SubkeyCounts> | undefined {
-    return this.#keys.get(key)
+    return this.#countsByKey.get(key)
   }
 
   /**
    * Updates the counts for an added item, which must not be a tombstone. Returns the user key if
    * this item gives that key its first counted subkey.
    */
-  add(item: Item, isFirst: boolean): string | undefined {
+  recordAddedItem(item: Item, isFirstSibling: boolean): string | undefined {
     if (!isSubkey(item.key)) return undefined
     const subkey = parseSubkey(item.key)
     if (subkey === undefined) {
-      if (isFirst && !item.key.startsWith(DATABASES)) this.#lookalikes++
+      if (isFirstSibling && !item.key.startsWith(DATABASES_PREFIX)) this.#reservedPrefixKeyCount++
       return undefined
     }
     if (subkey.tag === 'e') return undefined
-    const known = this.#keys.get(subkey.key)
-    if (known !== undefined) recordLatestChange(known, item, item.ms)
-    const counts = known ?? Object.assign(new KeySubkeys(item), emptyCountsByTag())
-    if (isFirst) {
+    const known = this.#countsByKey.get(subkey.key)
+    if (known !== undefined) recordActorLatestWrite(known, item, item.ms)
+    const counts = known ?? Object.assign(new CollectionMetadata(item), zeroCountsByType())
+    if (isFirstSibling) {
       counts[subkey.tag]++
-      this.#subkeys++
+      this.#subkeyCount++
     }
     if (subkey.tag !== 't' && item.expiry !== 0) {
-      counts.endsFrom = Math.min(counts.endsFrom, item.expiry)
+      counts.earliestExpiry = Math.min(counts.earliestExpiry, item.expiry)
     }
     if (known !== undefined) return undefined
-    this.#keys.set(subkey.key, counts)
+    this.#countsByKey.set(subkey.key, counts)
     return subkey.key
   }
 
@@ -112,65 +112,65 @@ export class SubkeyCountIndex {
    * Updates the counts for a removed item, which must not be a tombstone. Returns the user key if
    * that key has no counted subkeys left.
    */
-  remove(item: Item, isLast: boolean): string | undefined {
+  recordRemovedItem(item: Item, isLastSibling: boolean): string | undefined {
     if (!isSubkey(item.key)) return undefined
     const subkey = parseSubkey(item.key)
     if (subkey === undefined) {
-      if (isLast && !item.key.startsWith(DATABASES)) this.#lookalikes--
+      if (isLastSibling && !item.key.startsWith(DATABASES_PREFIX)) this.#reservedPrefixKeyCount--
       return undefined
     }
-    if (!isLast || subkey.tag === 'e') return undefined
-    const counts = this.#keys.get(subkey.key)!
+    if (!isLastSibling || subkey.tag === 'e') return undefined
+    const counts = this.#countsByKey.get(subkey.key)!
     counts[subkey.tag]--
-    this.#subkeys--
-    if (sumByTag(counts) + counts.t > 0) return undefined
-    this.#keys.delete(subkey.key)
+    this.#subkeyCount--
+    if (sumOverTypes(counts) + counts.t > 0) return undefined
+    this.#countsByKey.delete(subkey.key)
     return subkey.key
   }
 
   /** Records a delete or a counter reset of an element as a write to its collection. */
-  removedBy(mutation: Dot, name: string, wallMs: number): void {
-    const counts = isSubkey(name) ? this.#keys.get(userKeyOf(name)) : undefined
-    if (counts !== undefined) recordLatestChange(counts, mutation, wallMs)
+  recordElementRemoval(dot: Dot, subkey: string, wallMs: number): void {
+    const counts = isSubkey(subkey) ? this.#countsByKey.get(userKeyOf(subkey)) : undefined
+    if (counts !== undefined) recordActorLatestWrite(counts, dot, wallMs)
   }
 
   /**
    * Records whether an element has a tombstone beside other items. A read must merge those items to
    * learn whether the element is visible.
    */
-  setMayBeCancelled(name: string, isDoubtful: boolean): void {
-    const counts = this.#keys.get(userKeyOf(name))
+  setMayBeHiddenByReset(subkey: string, mayBeHidden: boolean): void {
+    const counts = this.#countsByKey.get(userKeyOf(subkey))
     if (counts === undefined) return
-    if (isDoubtful) (counts.doubtful ??= new Set()).add(name)
-    else counts.doubtful?.delete(name)
+    if (mayBeHidden) (counts.doubtful ??= new Set()).add(subkey)
+    else counts.doubtful?.delete(subkey)
   }
 
-  saveDeleteCursor(key: string, name: string | undefined): void {
-    const counts = this.#keys.get(key)
-    if (counts !== undefined) counts.cleared = name
+  saveDeleteProgress(key: string, subkey: string | undefined): void {
+    const counts = this.#countsByKey.get(key)
+    if (counts !== undefined) counts.cleared = subkey
   }
 
   /** Remembers a visible element, so that the next check for emptiness can start there. */
-  cacheVisibleSubkey(key: string, name: string): void {
-    const counts = this.#keys.get(key)
-    if (counts !== undefined) counts.shown = name
+  cacheVisibleElement(key: string, subkey: string): void {
+    const counts = this.#countsByKey.get(key)
+    if (counts !== undefined) counts.shown = subkey
   }
 
   /**
    * Stores the recomputed earliest expiry of a key's elements. The old value becomes too low when
    * the element that expires first is removed or gets another expiry.
    */
-  setEarliestExpiry(key: string, moment: number): void {
-    const counts = this.#keys.get(key)
-    if (counts !== undefined) counts.endsFrom = moment
+  setEarliestExpiry(key: string, expiresAt: number): void {
+    const counts = this.#countsByKey.get(key)
+    if (counts !== undefined) counts.earliestExpiry = expiresAt
   }
 }
 
-function recordLatestChange(counts: SubkeyCounts, { actor, counter }: Dot, ms: number): void {
-  const known = counts.latest.find((one) => one.actor === actor)
+function recordActorLatestWrite(counts: SubkeyCounts, { actor, counter }: Dot, ms: number): void {
+  const known = counts.latestWrites.find((one) => one.actor === actor)
   if (known === undefined) {
-    const all = counts.latest.concat({ actor, counter, ms })
-    counts.latest = all.sort((a, b) => b.ms - a.ms).slice(0, WRITERS_MAX)
+    const all = counts.latestWrites.concat({ actor, counter, ms })
+    counts.latestWrites = all.sort((a, b) => b.ms - a.ms).slice(0, TRACKED_ACTORS_MAX)
   } else if (counter > known.counter) {
     known.counter = counter
     known.ms = ms

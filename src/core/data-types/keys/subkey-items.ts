@@ -1,20 +1,20 @@
 /** Helpers with which write commands read the siblings of a string, hash field or set member. */
-import { KIND_PART } from '../../map/item.ts'
+import { KIND_COUNTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { unexpiredSiblings } from '../../expiry/expiring.ts'
+import { unexpiredSiblings } from '../../expiry/item-expiry.ts'
 import { findSubkeys } from './map-view.ts'
 import type { MapView } from './map-view.ts'
 import { isVisible } from '../read/reading.ts'
-import { RETENTION_MS, contributingPeers } from '../counter/shards.ts'
-import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
+import { TOMBSTONE_RETENTION_MS, contributingPeers } from '../counter/shards.ts'
+import { counterStateOfItem, isTombstone } from '../counter/item-state.ts'
 
 /**
  * Whether a write must treat an item as unexpired. While the local clock is not trusted it may be
  * running fast, so a tombstone that looks expired still counts.
  */
-export function isUnexpiredForWrite(txn: WriteTransaction, item: Item): boolean {
+export function shouldTreatAsUnexpired(txn: WriteTransaction, item: Item): boolean {
   return isVisible(item, txn.wall) || (txn.clockInDoubt && isTombstone(item))
 }
 
@@ -22,9 +22,13 @@ export function isUnexpiredForWrite(txn: WriteTransaction, item: Item): boolean 
  * The unexpired siblings under an internal key. Unlike a read, this also keeps tombstones that look
  * expired while the local clock is not trusted.
  */
-export function liveItemsForWrite(txn: WriteTransaction, key: string, name: string): Item[] {
-  return unexpiredSiblings(txn, key, name, txn.wall).filter((item) =>
-    isUnexpiredForWrite(txn, item),
+export function unexpiredSiblingsForWrite(
+  txn: WriteTransaction,
+  key: string,
+  internalKey: string,
+): Item[] {
+  return unexpiredSiblings(txn, key, internalKey, txn.wall).filter((item) =>
+    shouldTreatAsUnexpired(txn, item),
   )
 }
 
@@ -32,7 +36,7 @@ export function liveItemsForWrite(txn: WriteTransaction, key: string, name: stri
  * Iterates the key itself and then the subkeys of its elements, resuming after `last`. With
  * `isWanted`, it skips elements that have neither a matching item nor a pending change.
  */
-export function* subkeysAfter(
+export function* internalKeysAfter(
   view: MapView,
   key: string,
   last: string | undefined,
@@ -47,16 +51,19 @@ export function* subkeysAfter(
  * Whether an item holds counter state (increments or resets) whose counter shards all belong to the
  * daemon `peerHash`.
  */
-export function hasOnlyShardsOf(item: Item, peer: string): boolean {
-  if (item.kind !== KIND_PART) return false
-  const peers = contributingPeers(decodeItemCounts(item))
-  return peers.size === 0 || (peers.size === 1 && peers.has(peer))
+export function hasOnlyCounterShardsOf(item: Item, peerHash: string): boolean {
+  if (item.kind !== KIND_COUNTER) return false
+  const peers = contributingPeers(counterStateOfItem(item))
+  return peers.size === 0 || (peers.size === 1 && peers.has(peerHash))
 }
 
 /**
  * The expiry of a new tombstone, counted from the latest timestamp that this daemon has seen. If it
  * were counted from a slow local clock, the tombstone would expire at once on all other daemons.
  */
-export function tombstoneExpiry({ latestWall }: WriteTransaction, items: readonly Item[]): number {
-  return Math.floor(Math.max(latestWall, ...items.map(({ ms }) => ms))) + RETENTION_MS
+export function newTombstoneExpiry(
+  { latestWall }: WriteTransaction,
+  items: readonly Item[],
+): number {
+  return Math.floor(Math.max(latestWall, ...items.map(({ ms }) => ms))) + TOMBSTONE_RETENTION_MS
 }

@@ -21,20 +21,20 @@ import type { Item } from '../../map/item.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 
-const MARK = '\0\xff'
+const SUBKEY_MARKER = '\0\xff'
 
 /**
  * What a subkey stores: expiry records (`e`), a collection element, or a data format 1 TTL (`t`).
  */
-export type Tag = 'e' | PartTag | 't'
+export type SubkeyTag = 'e' | PartTag | 't'
 
-const BY_FIRST_CHARACTER = new Map(
+const TAGS_BY_FIRST_CHARACTER = new Map(
   (['e', ...PART_TAGS, 't'] as const).map((tag) => [tag.charAt(0), tag]),
 )
 
-export interface Subkey {
+export interface ParsedSubkey {
   key: string
-  tag: Tag
+  tag: SubkeyTag
   field: string
 }
 
@@ -42,8 +42,8 @@ export interface Subkey {
  * Whether an internal key begins with `00 FF`, as all subkeys do. It runs for every item, so it
  * compares only these two bytes, and is also true for the keys of Redis databases 1 to 15.
  */
-export function isSubkey(name: string): boolean {
-  return name.charCodeAt(0) === 0 && name.charCodeAt(1) === 0xff
+export function isSubkey(internalKey: string): boolean {
+  return internalKey.charCodeAt(0) === 0 && internalKey.charCodeAt(1) === 0xff
 }
 
 /** Whether an item has counter state, or is stored under a subkey (see `isSubkey`). */
@@ -56,61 +56,72 @@ export function isNonStringItem({ key, hasCounts }: Item): boolean {
  * large write needs the same prefix many times, and V8 hashes a reused string only once for all
  * `Map` lookups.
  */
-let prefixes: { key: string; byTag: Record<string, string> } = { key: '', byTag: {} }
-let parsed: { prefix: string; key: string; tag: PartTag } | undefined
+let lastBuiltPrefixes: { key: string; byTag: Record<string, string> } = { key: '', byTag: {} }
+let lastParsed: { prefix: string; key: string; tag: PartTag } | undefined
 
 /**
  * The prefix that the internal keys of a user key's elements and TTLs share. With a type tag, the
  * prefix of only that type, such as the hash fields.
  */
 export function subkeyPrefix(key: string, tag = ''): string {
-  if (key !== prefixes.key) prefixes = { key, byTag: {} }
-  let prefix = prefixes.byTag[tag]
+  if (key !== lastBuiltPrefixes.key) lastBuiltPrefixes = { key, byTag: {} }
+  let prefix = lastBuiltPrefixes.byTag[tag]
   if (prefix === undefined) {
-    const escaped = key.includes('\0') ? key.replaceAll('\0', MARK) : key
-    prefixes.byTag[tag] = prefix = `${MARK}${escaped}\0${tag}`
+    const escaped = key.includes('\0') ? key.replaceAll('\0', SUBKEY_MARKER) : key
+    lastBuiltPrefixes.byTag[tag] = prefix = `${SUBKEY_MARKER}${escaped}\0${tag}`
   }
   return prefix
 }
 
-export function encodeSubkey(key: string, tag: Tag, field = ''): string {
+export function encodeSubkey(key: string, tag: SubkeyTag, field = ''): string {
   return subkeyPrefix(key, tag) + field
 }
 
 /** Splits a subkey into user key, type tag and field. Undefined for any other internal key. */
-export function parseSubkey(name: string): Subkey | undefined {
-  if (!isSubkey(name)) return undefined
-  if (parsed !== undefined && name.startsWith(parsed.prefix)) {
-    return { key: parsed.key, tag: parsed.tag, field: name.slice(parsed.prefix.length) }
+export function parseSubkey(internalKey: string): ParsedSubkey | undefined {
+  if (!isSubkey(internalKey)) return undefined
+  if (lastParsed !== undefined && internalKey.startsWith(lastParsed.prefix)) {
+    return {
+      key: lastParsed.key,
+      tag: lastParsed.tag,
+      field: internalKey.slice(lastParsed.prefix.length),
+    }
   }
-  let end = name.indexOf('\0', MARK.length)
-  while (end !== -1 && name[end + 1] === '\xff') end = name.indexOf('\0', end + 2)
-  const tag = end === -1 ? undefined : BY_FIRST_CHARACTER.get(name.charAt(end + 1))
-  if (tag === undefined || !name.startsWith(tag, end + 1)) return undefined
-  const field = name.slice(end + 1 + tag.length)
+  let end = internalKey.indexOf('\0', SUBKEY_MARKER.length)
+  while (end !== -1 && internalKey[end + 1] === '\xff') end = internalKey.indexOf('\0', end + 2)
+  const tag = end === -1 ? undefined : TAGS_BY_FIRST_CHARACTER.get(internalKey.charAt(end + 1))
+  if (tag === undefined || !internalKey.startsWith(tag, end + 1)) return undefined
+  const field = internalKey.slice(end + 1 + tag.length)
   if (tag === 't' && field !== '') return undefined
   if (tag === 'e' && field.length !== GENERATION_BYTES) return undefined
-  const key = name.slice(MARK.length, end).replaceAll(MARK, '\0')
+  const key = internalKey.slice(SUBKEY_MARKER.length, end).replaceAll(SUBKEY_MARKER, '\0')
   if (tag !== 'e' && tag !== 't') {
-    parsed = { prefix: name.slice(0, name.length - field.length), key, tag }
+    lastParsed = { prefix: internalKey.slice(0, internalKey.length - field.length), key, tag }
   }
   return { key, tag, field }
 }
 
 /** Strips the field from a parsed subkey, which leaves the encoded user key and the type tag. */
-export function prefixOfSubkey(name: string, { key, tag, field }: Subkey): string {
-  if (parsed?.key === key && parsed.tag === tag) return parsed.prefix
-  return name.slice(0, name.length - field.length)
+export function prefixOfParsedSubkey(
+  internalKey: string,
+  { key, tag, field }: ParsedSubkey,
+): string {
+  if (lastParsed?.key === key && lastParsed.tag === tag) return lastParsed.prefix
+  return internalKey.slice(0, internalKey.length - field.length)
 }
 
 /** Whether an internal key holds the TTL changes (EXPIRE, PERSIST) of a user key. */
-export function isExpiryRecordName(name: string): boolean {
-  return isSubkey(name) && name.at(-GENERATION_BYTES - 1) === 'e' && parseSubkey(name)?.tag === 'e'
+export function isExpiryRecordSubkey(internalKey: string): boolean {
+  return (
+    isSubkey(internalKey) &&
+    internalKey.at(-GENERATION_BYTES - 1) === 'e' &&
+    parseSubkey(internalKey)?.tag === 'e'
+  )
 }
 
 /** The user key to which an internal key belongs. */
-export function userKeyOf(name: string): string {
-  return parseSubkey(name)?.key ?? name
+export function userKeyOf(internalKey: string): string {
+  return parseSubkey(internalKey)?.key ?? internalKey
 }
 
 /** Iterates the stored internal keys with `prefix` in byte order, starting after `after`. */
@@ -129,15 +140,15 @@ export function* subkeysWithPrefix(
 }
 
 /** One count for each collection type (hash, set, sorted set, list), indexed by its type tag. */
-export type ByTag = Record<PartTag, number>
+export type CountsByType = Record<PartTag, number>
 
-const ZEROS = Object.fromEntries(PART_TAGS.map((tag) => [tag, 0])) as ByTag
+const ZEROS = Object.fromEntries(PART_TAGS.map((tag) => [tag, 0])) as CountsByType
 
-export function emptyCountsByTag(): ByTag {
+export function zeroCountsByType(): CountsByType {
   return { ...ZEROS }
 }
 
-export function sumByTag(counts: Readonly<ByTag>): number {
+export function sumOverTypes(counts: Readonly<CountsByType>): number {
   let sum = 0
   for (const tag of PART_TAGS) sum += counts[tag]
   return sum
@@ -148,30 +159,30 @@ const NONE: ReadonlySet<string> = new Set()
 /** The internal keys of modified elements and TTLs, grouped by user key and type tag. */
 export class ChangedSubkeys {
   /** Allocated lazily, because writes of plain strings never need it. */
-  #names: Map<string, Set<string>> | undefined
-  #logs: Map<string, string[]> | undefined
+  #subkeysByPrefix: Map<string, Set<string>> | undefined
+  #logsByPrefix: Map<string, string[]> | undefined
 
   /** Records that an element or a TTL was modified. Ignores the keys of strings and counters. */
-  add(name: string): void {
-    const subkey = isSubkey(name) ? parseSubkey(name) : undefined
+  add(internalKey: string): void {
+    const subkey = isSubkey(internalKey) ? parseSubkey(internalKey) : undefined
     if (subkey === undefined) return
-    const prefix = prefixOfSubkey(name, subkey)
-    this.#names ??= new Map()
-    const names = this.#names.get(prefix)
-    if (names === undefined) this.#names.set(prefix, new Set([name]))
-    else names.add(name)
-    this.#logs ??= new Map()
-    const log = this.#logs.get(prefix)
-    if (log === undefined) this.#logs.set(prefix, [name])
-    else log.push(name)
+    const prefix = prefixOfParsedSubkey(internalKey, subkey)
+    this.#subkeysByPrefix ??= new Map()
+    const names = this.#subkeysByPrefix.get(prefix)
+    if (names === undefined) this.#subkeysByPrefix.set(prefix, new Set([internalKey]))
+    else names.add(internalKey)
+    this.#logsByPrefix ??= new Map()
+    const log = this.#logsByPrefix.get(prefix)
+    if (log === undefined) this.#logsByPrefix.set(prefix, [internalKey])
+    else log.push(internalKey)
   }
 
   /** The append-only log of modified subkeys with this prefix, one entry per modification. */
   changeLogFor(prefix: string): readonly string[] | undefined {
-    return this.#logs?.get(prefix)
+    return this.#logsByPrefix?.get(prefix)
   }
 
-  namesWithPrefix(prefix: string): ReadonlySet<string> {
-    return this.#names?.get(prefix) ?? NONE
+  withPrefix(prefix: string): ReadonlySet<string> {
+    return this.#subkeysByPrefix?.get(prefix) ?? NONE
   }
 }

@@ -4,31 +4,31 @@
  * both formats consult it. Reads of a key without a TTL subkey never call into `format1/`.
  */
 import type { Item } from '../../map/item.ts'
-import { isTombstone } from '../counter/item-counts.ts'
+import { isTombstone } from '../counter/item-state.ts'
 import {
   decodeKeyTtl,
   findLatestTtl,
-  liveGenerations,
-  isExpiryOfGenerations,
-  generationIdsOfExpiries,
+  mergeKeyGenerations,
+  hasKeyGenerationId,
+  extractKeyGenerationIds,
 } from '../format1/expiry.ts'
 import { encodeSubkey } from './subkeys.ts'
 import type { MapView } from './map-view.ts'
 
 /** Whether a key has expired, and which of its key generations (lifetimes) reads must hide. */
-interface TtlState {
-  isOver: boolean
-  hidden: ReadonlySet<number>
+interface Format1TtlState {
+  isExpired: boolean
+  expiredGenerationIds: ReadonlySet<number>
 }
 
 const NO_ITEMS: readonly Item[] = []
-const WITHOUT_TTL: TtlState = { isOver: false, hidden: new Set() }
+const WITHOUT_TTL: Format1TtlState = { isExpired: false, expiredGenerationIds: new Set() }
 
 function ttlItemsOf(view: MapView, key: string): readonly Item[] {
   return view.hasKinds ? view.siblings(encodeSubkey(key, 't')) : NO_ITEMS
 }
 
-export function hasTtlSubkey(view: MapView, key: string): boolean {
+export function hasFormat1Ttl(view: MapView, key: string): boolean {
   return ttlItemsOf(view, key).length > 0
 }
 
@@ -49,17 +49,18 @@ export function concurrentTtlDeadlines(view: MapView, key: string): number[] {
   return ttlItemsOf(view, key).map((item) => decodeKeyTtl(item).until ?? 0)
 }
 
-export function keyTtlState(view: MapView, key: string, wallMs: number): TtlState {
+export function keyTtlState(view: MapView, key: string, wallMs: number): Format1TtlState {
   const items = ttlItemsOf(view, key)
   if (items.length === 0) return WITHOUT_TTL
   const { until = 0 } = findLatestTtl(items) ?? {}
-  const { over } = liveGenerations(items, wallMs)
-  const hidden = over.length === 0 ? WITHOUT_TTL.hidden : generationIdsOfExpiries(over)
-  return { isOver: until !== 0 && until <= wallMs, hidden }
+  const { ended: over } = mergeKeyGenerations(items, wallMs)
+  const expiredGenerationIds =
+    over.length === 0 ? WITHOUT_TTL.expiredGenerationIds : extractKeyGenerationIds(over)
+  return { isExpired: until !== 0 && until <= wallMs, expiredGenerationIds }
 }
 
 export function isKeyTtlExpired(view: MapView, key: string, wallMs: number): boolean {
-  return keyTtlState(view, key, wallMs).isOver
+  return keyTtlState(view, key, wallMs).isExpired
 }
 
 /**
@@ -67,14 +68,17 @@ export function isKeyTtlExpired(view: MapView, key: string, wallMs: number): boo
  * which it was written, has expired. Counter tombstones are never hidden, because they apply to all
  * lifetimes.
  */
-export function isHiddenByKeyTtl({ isOver: hasEnded, hidden }: TtlState, item: Item): boolean {
-  return (hasEnded || isInGenerations(item, hidden)) && !isTombstone(item)
+export function isHiddenByKeyTtl(
+  { isExpired: isKeyExpired, expiredGenerationIds }: Format1TtlState,
+  item: Item,
+): boolean {
+  return (isKeyExpired || isInKeyGenerations(item, expiredGenerationIds)) && !isTombstone(item)
 }
 
 /**
  * Whether an item of data format 1 belongs to one of these key generations (lifetimes of a key).
  * That format encodes the generation id in the last four digits of the item's expiry time.
  */
-export function isInGenerations({ expiry }: Item, names: ReadonlySet<number>): boolean {
-  return names.size > 0 && isExpiryOfGenerations(expiry, names)
+export function isInKeyGenerations({ expiry }: Item, generationIds: ReadonlySet<number>): boolean {
+  return generationIds.size > 0 && hasKeyGenerationId(expiry, generationIds)
 }

@@ -5,19 +5,19 @@
 import type { Item } from '../../map/item.ts'
 import type { MapView } from './map-view.ts'
 import type { Replica } from '../../map/replica.ts'
-import { subkeyPrefix, isSubkey, parseSubkey, sumByTag } from './subkeys.ts'
-import { getRankIndex } from '../read/ordered.ts'
+import { subkeyPrefix, isSubkey, parseSubkey, sumOverTypes } from './subkeys.ts'
+import { getRankIndex } from '../read/rank-access.ts'
 import { isOrderedPartTag } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
-import type { Subkey } from './subkeys.ts'
-import { DATABASES } from './databases.ts'
-import { subkeyGenerations } from '../../expiry/expiring.ts'
+import type { ParsedSubkey } from './subkeys.ts'
+import { DATABASES_PREFIX } from './databases.ts'
+import { keyGenerationsWithElements } from '../../expiry/item-expiry.ts'
 import {
-  entriesInOrder,
-  entriesOf,
+  visibleElementsSorted,
+  visibleElements,
   hasVisibleElements,
-  hasValue,
-  areAllSubkeysUnexpired,
+  hasVisibleValue,
+  areAllElementsUnexpired,
   isTombstone,
   mergeSiblings,
   createCommittedView,
@@ -33,12 +33,12 @@ const AFTER_DATABASES = `${SUBKEY_PREFIX}\0e`
  * Iterates the keys with stored items in byte order, starting at `from`. Keys of the Redis
  * databases 1 to 15 are skipped, unless `from` is in one of those databases.
  */
-export function keysFrom(replica: Replica, from: string): Generator<string, undefined> {
-  return mergeSortedNames(plainKeys(replica, from), keysWithSubkeys(replica, from))
+export function storedKeysFrom(replica: Replica, from: string): Generator<string, undefined> {
+  return mergeSortedKeys(stringKeysFrom(replica, from), collectionKeysFrom(replica, from))
 }
 
 /** The keys with `prefix` in the half-open range [`from`, `before`). */
-export interface KeyInterval {
+export interface UserKeyRange {
   prefix: string
   from: string
   before: string
@@ -48,25 +48,25 @@ export interface KeyInterval {
  * Iterates the keys with stored items in a key range. Keys of databases other than 0 are included
  * only if the prefix selects them.
  */
-export function* keysIn(
+export function* storedKeysIn(
   replica: Replica,
-  interval: KeyInterval,
+  range: UserKeyRange,
   isReverse: boolean,
 ): Generator<string, undefined> {
-  const { prefix } = interval
-  const hidden = otherDatabasesPrefix(prefix)
+  const { prefix } = range
+  const skippedPrefix = databasesPrefixToSkip(prefix)
   // Each character of a key is one byte, so this sorts after every key with the prefix.
   const end = `${prefix}\u0100`
-  const before = interval.before < end ? interval.before : end
-  let from = interval.from > prefix ? interval.from : prefix
-  if (hidden !== undefined && from.startsWith(hidden)) from = AFTER_DATABASES
+  const before = range.before < end ? range.before : end
+  let from = range.from > prefix ? range.from : prefix
+  if (skippedPrefix !== undefined && from.startsWith(skippedPrefix)) from = AFTER_DATABASES
   const keys = isReverse
-    ? mergeSortedNames(
-        plainKeysBefore(replica, before, hidden),
-        keysWithSubkeysBefore(replica, before, hidden),
+    ? mergeSortedKeys(
+        stringKeysDescending(replica, before, skippedPrefix),
+        collectionKeysDescending(replica, before, skippedPrefix),
         true,
       )
-    : keysFrom(replica, from)
+    : storedKeysFrom(replica, from)
   for (const key of keys) {
     if (key < from || key >= before) break
     yield key
@@ -75,29 +75,32 @@ export function* keysIn(
 }
 
 /** Merges two sorted sequences, without duplicates. */
-export function* mergeSortedNames(
-  some: Iterator<string, undefined>,
-  others: Iterator<string, undefined>,
+export function* mergeSortedKeys(
+  left: Iterator<string, undefined>,
+  right: Iterator<string, undefined>,
   isReverse = false,
 ): Generator<string, undefined> {
-  let name = some.next().value
-  let key = others.next().value
-  while (name !== undefined || key !== undefined) {
-    if (key === undefined || (name !== undefined && (isReverse ? name > key : name < key))) {
-      yield name!
-      name = some.next().value
+  let leftKey = left.next().value
+  let rightKey = right.next().value
+  while (leftKey !== undefined || rightKey !== undefined) {
+    if (
+      rightKey === undefined ||
+      (leftKey !== undefined && (isReverse ? leftKey > rightKey : leftKey < rightKey))
+    ) {
+      yield leftKey!
+      leftKey = left.next().value
     } else {
-      yield key
-      if (name === key) name = some.next().value
-      key = others.next().value
+      yield rightKey
+      if (leftKey === rightKey) leftKey = left.next().value
+      rightKey = right.next().value
     }
   }
   return undefined
 }
 
 /** Iterates the keys that have string or counter items, in byte order. It seeks past subkeys. */
-function* plainKeys(replica: Replica, from: string): Generator<string, undefined> {
-  const hidden = otherDatabasesPrefix(from)
+function* stringKeysFrom(replica: Replica, from: string): Generator<string, undefined> {
+  const skippedPrefix = databasesPrefixToSkip(from)
   let last: string | undefined
   let start: string | undefined = from
   while (start !== undefined) {
@@ -107,8 +110,9 @@ function* plainKeys(replica: Replica, from: string): Generator<string, undefined
       if (key === last) continue
       if (isSubkey(key)) {
         const subkey = parseSubkey(key)
-        if (subkey !== undefined) start = boundAfterSubkeys(replica, subkey)
-        else if (hidden !== undefined && key.startsWith(hidden)) start = AFTER_DATABASES
+        if (subkey !== undefined) start = seekTargetPastSubkeys(replica, subkey)
+        else if (skippedPrefix !== undefined && key.startsWith(skippedPrefix))
+          start = AFTER_DATABASES
         if (start !== undefined) break
       }
       last = key
@@ -122,8 +126,8 @@ function* plainKeys(replica: Replica, from: string): Generator<string, undefined
  * Where a scan continues after it has met a subkey. It skips all subkeys at once, unless user keys
  * with the reserved prefix lie between them. Then it skips only this key's subkeys of this type.
  */
-function boundAfterSubkeys(replica: Replica, { key, tag }: Subkey): string {
-  if (!replica.subkeyCounts.hasKeysWithSubkeyPrefix) return AFTER_SUBKEYS
+function seekTargetPastSubkeys(replica: Replica, { key, tag }: ParsedSubkey): string {
+  if (!replica.subkeyCounts.hasReservedPrefixKeys) return AFTER_SUBKEYS
   return subkeyPrefix(
     key,
     tag.slice(0, -1) + String.fromCharCode(tag.charCodeAt(tag.length - 1) + 1),
@@ -131,10 +135,10 @@ function boundAfterSubkeys(replica: Replica, { key, tag }: Subkey): string {
 }
 
 /** Iterates the keys that have subkeys, reading one subkey per key. */
-function* keysWithSubkeys(replica: Replica, from: string): Generator<string, undefined> {
+function* collectionKeysFrom(replica: Replica, from: string): Generator<string, undefined> {
   if (replica.subkeyCounts.keys === 0) return undefined
-  const hidden = otherDatabasesPrefix(from)
-  let start: string | undefined = boundBeforeSubkeys(from)
+  const skippedPrefix = databasesPrefixToSkip(from)
+  let start: string | undefined = subkeysLowerBound(from)
   while (start !== undefined) {
     const items = replica.fromKey(start)
     start = undefined
@@ -142,10 +146,10 @@ function* keysWithSubkeys(replica: Replica, from: string): Generator<string, und
       if (!name.startsWith(SUBKEY_PREFIX)) return undefined
       const subkey = parseSubkey(name)
       if (subkey === undefined) {
-        if (!name.startsWith(DATABASES)) continue
+        if (!name.startsWith(DATABASES_PREFIX)) continue
         start = AFTER_DATABASES
-      } else if (hidden !== undefined && subkey.key.startsWith(hidden)) {
-        start = boundBeforeSubkeys(AFTER_DATABASES)
+      } else if (skippedPrefix !== undefined && subkey.key.startsWith(skippedPrefix)) {
+        start = subkeysLowerBound(AFTER_DATABASES)
       } else {
         yield subkey.key
         start = subkeyPrefix(subkey.key, 'u')
@@ -156,56 +160,60 @@ function* keysWithSubkeys(replica: Replica, from: string): Generator<string, und
   return undefined
 }
 
-function nameBefore(replica: Replica, name: string): string | undefined {
-  return replica.nameAtRank(replica.rankOfName(name) - 1)
+function previousInternalKey(replica: Replica, internalKey: string): string | undefined {
+  return replica.nameAtRank(replica.rankOfName(internalKey) - 1)
 }
 
 /** Iterates the keys below `before` that have string or counter items, in descending order. */
-function* plainKeysBefore(
+function* stringKeysDescending(
   replica: Replica,
   before: string,
-  hidden: string | undefined,
+  skippedPrefix: string | undefined,
 ): Generator<string, undefined> {
   let end = before
-  for (let name; (name = nameBefore(replica, end)) !== undefined;) {
+  for (let name; (name = previousInternalKey(replica, end)) !== undefined;) {
     const subkey = parseSubkey(name)
     if (subkey !== undefined) {
-      end = replica.subkeyCounts.hasKeysWithSubkeyPrefix
+      end = replica.subkeyCounts.hasReservedPrefixKeys
         ? subkeyPrefix(subkey.key, subkey.tag)
         : AFTER_DATABASES
-    } else if (hidden !== undefined && name.startsWith(hidden)) end = hidden
+    } else if (skippedPrefix !== undefined && name.startsWith(skippedPrefix)) end = skippedPrefix
     else yield (end = name)
   }
   return undefined
 }
 
 /** Iterates the keys below `before` that have subkeys, in descending order. */
-function* keysWithSubkeysBefore(
+function* collectionKeysDescending(
   replica: Replica,
   before: string,
-  hidden: string | undefined,
+  skippedPrefix: string | undefined,
 ): Generator<string, undefined> {
   if (replica.subkeyCounts.keys === 0) return undefined
-  let end = boundBeforeSubkeys(before)
-  for (let name; (name = nameBefore(replica, end)) !== undefined && name >= AFTER_DATABASES;) {
+  let end = subkeysLowerBound(before)
+  for (
+    let name;
+    (name = previousInternalKey(replica, end)) !== undefined && name >= AFTER_DATABASES;
+  ) {
     const key = parseSubkey(name)?.key
     if (key === undefined) end = name
-    else if (hidden !== undefined && key.startsWith(hidden)) end = boundBeforeSubkeys(hidden)
+    else if (skippedPrefix !== undefined && key.startsWith(skippedPrefix))
+      end = subkeysLowerBound(skippedPrefix)
     else {
       yield key
-      end = boundBeforeSubkeys(key)
+      end = subkeysLowerBound(key)
     }
   }
   return undefined
 }
 
 /** The prefix of Redis databases 1 to 15, which a scan skips unless `from` is in one of them. */
-function otherDatabasesPrefix(from: string): string | undefined {
-  return from.startsWith(DATABASES) ? undefined : DATABASES
+function databasesPrefixToSkip(from: string): string | undefined {
+  return from.startsWith(DATABASES_PREFIX) ? undefined : DATABASES_PREFIX
 }
 
 /** A bound that sorts before this key's subkeys, and after the subkeys of all smaller keys. */
-function boundBeforeSubkeys(key: string): string {
+function subkeysLowerBound(key: string): string {
   return subkeyPrefix(key).slice(0, -1)
 }
 
@@ -223,19 +231,25 @@ export function countVisibleElements(
   if (counts === undefined || counts[tag] === 0) return 0
   if (isOrderedPartTag(tag))
     return getRankIndex(createCommittedView(replica), key, tag, wallMs).size
-  if (wallMs >= counts.endsFrom)
+  if (wallMs >= counts.earliestExpiry)
     replica.subkeyCounts.setEarliestExpiry(key, findEarliestExpiry(replica, key))
   const view = createCommittedView(replica)
-  if (!hasVisibleElements(view, { key, tag, generations: subkeyGenerations(view, key) }, wallMs))
+  if (
+    !hasVisibleElements(
+      view,
+      { key, tag, generations: keyGenerationsWithElements(view, key) },
+      wallMs,
+    )
+  )
     return 0
-  if (areAllSubkeysUnexpired(view, key, wallMs)) {
+  if (areAllElementsUnexpired(view, key, wallMs)) {
     return (
       counts[tag] -
       countElementsHiddenByReset(replica, counts.doubtful, subkeyPrefix(key, tag), wallMs)
     )
   }
   let size = 0
-  for (const _ of entriesOf(view, key, tag, wallMs)) size++
+  for (const _ of visibleElements(view, key, tag, wallMs)) size++
   return size
 }
 
@@ -247,19 +261,19 @@ export function estimateElementCount(view: MapView, key: string, wallMs = -Infin
   const subkeys = view.committed.subkeyCounts.of(key)
   if (subkeys === undefined) return 0
   let items = 0
-  for (const { deadline, counts } of subkeyGenerations(view, key)) {
-    if (deadline > wallMs) items += counts.parts + counts.old
+  for (const { deadline, counts } of keyGenerationsWithElements(view, key)) {
+    if (deadline > wallMs) items += counts.format2Count + counts.format1Count
   }
   // Take the lower of two overestimates. The item count includes every sibling of an element, and
   // the subkey count includes expired elements.
-  return Math.min(items, sumByTag(subkeys))
+  return Math.min(items, sumOverTypes(subkeys))
 }
 
 /** A snapshot of a set's visible members, in byte order. Later writes do not affect it. */
-export function snapshotOfSet(view: MapView, key: string, wallMs: number): Iterable<string> {
+export function snapshotSetMembers(view: MapView, key: string, wallMs: number): Iterable<string> {
   const isChanged = (['m', 'e', 't'] as const).some((tag) => view.logs(key, tag).length > 0)
-  if (isChanged || !areAllSubkeysUnexpired(view, key, wallMs)) {
-    return Array.from(entriesInOrder(view, key, 'm', wallMs), ({ field }) => field)
+  if (isChanged || !areAllElementsUnexpired(view, key, wallMs)) {
+    return Array.from(visibleElementsSorted(view, key, 'm', wallMs), ({ field }) => field)
   }
   // Items are immutable, so collect references now, which is cheap, and decode them lazily.
   const { committed } = view
@@ -275,14 +289,14 @@ export function snapshotOfSet(view: MapView, key: string, wallMs: number): Itera
 
 function* decodeVisibleMembers(
   items: readonly Item[],
-  start: number,
+  prefixLength: number,
   wallMs: number,
 ): Generator<string> {
   for (let at = 0; at < items.length;) {
     const first = at
     const { key: name } = items[at]!
     while (items[at]?.key === name) at++
-    if (hasValue(items.slice(first, at), wallMs)) yield name.slice(start)
+    if (hasVisibleValue(items.slice(first, at), wallMs)) yield name.slice(prefixLength)
   }
 }
 
@@ -292,16 +306,16 @@ function* decodeVisibleMembers(
  */
 function countElementsHiddenByReset(
   replica: Replica,
-  doubtful: Set<string> | undefined,
+  candidates: Set<string> | undefined,
   prefix: string,
   wallMs: number,
 ): number {
   let count = 0
-  for (const name of doubtful ?? []) {
+  for (const name of candidates ?? []) {
     const items = replica.findSiblings(name)
     // Reading at time 0 applies all tombstones, expired or not. If the element is visible even
     // then, its tombstones can never hide it, so stop tracking it.
-    if (mergeSiblings(items, 0) !== undefined) doubtful!.delete(name)
+    if (mergeSiblings(items, 0) !== undefined) candidates!.delete(name)
     else if (name.startsWith(prefix) && mergeSiblings(items, wallMs) === undefined) count++
   }
   return count

@@ -5,18 +5,18 @@
  * which type wins. The others are hidden, not deleted.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
-import { KIND_PART, KIND_REGISTER, NEVER } from '../../map/item.ts'
+import { KIND_COUNTER, KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { encodeSubkey, subkeyPrefix } from '../keys/subkeys.ts'
 import {
-  subkeyGenerations,
+  keyGenerationsWithElements,
   deadlineOfItem,
   createUnexpiredFilter,
   unexpiredSiblings,
-} from '../../expiry/expiring.ts'
-import type { SubkeyGeneration } from '../../expiry/expiring.ts'
+} from '../../expiry/item-expiry.ts'
+import type { KeyGenerationSummary } from '../../expiry/item-expiry.ts'
 import { keyTtlOf, keyTtlState } from '../keys/ttl-subkey.ts'
-import { GENERATION_ZERO, generationOf } from '../../expiry/generation.ts'
+import { GENERATION_ZERO, keyGenerationIdOf } from '../../expiry/key-generation.ts'
 import { findSubkeysSorted, findSubkeys } from '../keys/map-view.ts'
 import type { MapView } from '../keys/map-view.ts'
 import {
@@ -29,20 +29,20 @@ import {
   clampToInt64,
   counterFloatPart,
   hasLiveIncrements,
-  NO_COUNTS,
-  mergeCounts,
+  EMPTY_COUNTER_STATE,
+  mergeCounterStates,
   counterValue,
 } from '../counter/shards.ts'
-import type { Counts } from '../counter/shards.ts'
-import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
+import type { CounterState } from '../counter/shards.ts'
+import { counterStateOfItem, isTombstone } from '../counter/item-state.ts'
 import { BY_TAG, COLLECTION_TYPES, PART_TAGS } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
 
 export { createCommittedView } from '../keys/map-view.ts'
 export type { MapView } from '../keys/map-view.ts'
-export { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
+export { counterStateOfItem, isTombstone } from '../counter/item-state.ts'
 
-export type KeyKind = 'string' | 'counter' | Collection
+export type KeyType = 'string' | 'counter' | Collection
 
 /** The value of a string, counter or collection element, merged from its concurrent items. */
 export interface MergedValue {
@@ -52,7 +52,7 @@ export interface MergedValue {
   register: Item | undefined
   /** All visible registers, the winner first. */
   registers: readonly Item[]
-  counts: Counts
+  counts: CounterState
   /**
    * The value of a counter: a bigint for a 64-bit integer, and otherwise text. Absent if there are
    * no increments, or if the register is not a number.
@@ -76,18 +76,18 @@ export function mergeSiblings(items: readonly Item[], wallMs: number): MergedVal
   // Fast path: nearly every internal key holds a single register, and this runs for every read.
   if (items.length === 1 && only.kind === KIND_REGISTER && !only.hasCounts) {
     if (!isVisible(only, wallMs)) return undefined
-    return { register: only, registers: items, counts: NO_COUNTS, number: undefined }
+    return { register: only, registers: items, counts: EMPTY_COUNTER_STATE, number: undefined }
   }
   if (items.length === 1 && isTombstone(only)) return undefined
   const visible = items.filter((item) => isVisible(item, wallMs))
   const [register] = visible.filter(({ kind }) => kind === KIND_REGISTER)
   if (visible.every(({ kind }) => kind === KIND_REGISTER) && register === undefined)
     return undefined
-  const counts = mergeCounts(visible.map(decodeItemCounts))
+  const counts = mergeCounterStates(visible.map(counterStateOfItem))
   const isCounter = hasLiveIncrements(counts)
   if (register === undefined && !isCounter) return undefined
   const isFormat1 = visible.every(
-    ({ kind, generation }) => kind !== KIND_PART || generation === undefined,
+    ({ kind, generation }) => kind !== KIND_COUNTER || generation === undefined,
   )
   const number = isCounter ? applyIncrementsToBase(register?.value(), counts, isFormat1) : undefined
   const registers = visible.filter(({ kind }) => kind === KIND_REGISTER)
@@ -95,9 +95,9 @@ export function mergeSiblings(items: readonly Item[], wallMs: number): MergedVal
 }
 
 /** Whether these siblings merge into a visible value. A lone counter item is not decoded. */
-export function hasValue(items: readonly Item[], wallMs: number): boolean {
+export function hasVisibleValue(items: readonly Item[], wallMs: number): boolean {
   const [only] = items
-  if (items.length !== 1 || only!.kind !== KIND_PART)
+  if (items.length !== 1 || only!.kind !== KIND_COUNTER)
     return mergeSiblings(items, wallMs) !== undefined
   return isVisible(only!, wallMs) && !isTombstone(only!)
 }
@@ -108,17 +108,17 @@ export function hasValue(items: readonly Item[], wallMs: number): boolean {
  * releases that wrote that format (K12 numeric-base).
  */
 export function applyIncrementsToBase(
-  string: Uint8Array | undefined,
-  counts: Counts,
+  baseValue: Uint8Array | undefined,
+  counts: CounterState,
   isFormat1 = false,
 ): bigint | string | undefined {
   const decimal = counterFloatPart(counts)
   if (decimal === undefined) {
-    const whole = string === undefined ? 0n : parseRedisInteger(string)
+    const whole = baseValue === undefined ? 0n : parseRedisInteger(baseValue)
     if (whole !== undefined) return whole + counterValue(counts)
     if (isFormat1) return undefined
   }
-  const base = string === undefined ? '0' : parseDecimalBytes(string)
+  const base = baseValue === undefined ? '0' : parseDecimalBytes(baseValue)
   if (base === undefined) return undefined
   const text = formatDecimal(sumOfDecimals([base, decimal, String(counterValue(counts))])!)
   return parseRedisInteger(fromBinary(text)) ?? text
@@ -148,10 +148,10 @@ export function parseRedisInteger(value: Uint8Array): bigint | undefined {
 export function readMergedValue(
   view: MapView,
   key: string,
-  name: string,
+  internalKey: string,
   wallMs: number,
 ): MergedValue | undefined {
-  return mergeSiblings(unexpiredSiblings(view, key, name, wallMs), wallMs)
+  return mergeSiblings(unexpiredSiblings(view, key, internalKey, wallMs), wallMs)
 }
 
 /** Whether the key's visible value is a string with a fixed TTL (E18 fixed-ttl). */
@@ -161,11 +161,11 @@ export function hasFixedTtl(view: MapView, key: string, wallMs: number): boolean
 }
 
 /** The visible type of a key; undefined if the key does not exist. */
-export function visibleKeyType(view: MapView, key: string, wallMs: number): KeyKind | undefined {
+export function visibleKeyType(view: MapView, key: string, wallMs: number): KeyType | undefined {
   const string = readMergedValue(view, key, key, wallMs)
   if (string !== undefined) return string.number === undefined ? 'string' : 'counter'
   if (!view.hasKinds) return undefined
-  const generations = subkeyGenerations(view, key)
+  const generations = keyGenerationsWithElements(view, key)
   return COLLECTION_TYPES.find(({ tag }) =>
     hasVisibleElements(view, { key, tag, generations }, wallMs),
   )?.kind
@@ -175,14 +175,14 @@ export function visibleKeyType(view: MapView, key: string, wallMs: number): KeyK
  * The deadline of each key generation (one lifetime of a key) that has visible values, by id. The
  * key must exist.
  */
-export function visibleGenerations(
+export function visibleKeyGenerationDeadlines(
   view: MapView,
   key: string,
   wallMs: number,
 ): Map<string, number> {
-  const shown = new Map<string, number>()
+  const deadlines = new Map<string, number>()
   const add = (id: string, deadline: number): void => {
-    shown.set(id, Math.max(deadline, shown.get(id) ?? 0))
+    deadlines.set(id, Math.max(deadline, deadlines.get(id) ?? 0))
   }
   const strings = unexpiredSiblings(view, key, key, wallMs)
   const string = mergeSiblings(strings, wallMs)
@@ -190,29 +190,33 @@ export function visibleGenerations(
     if (string === undefined || !isVisible(item, wallMs)) continue
     // Skip a counter item if all its increments were cancelled by a counter reset.
     const { minus } = string.counts
-    if (item.kind === KIND_PART && !hasLiveIncrements({ plus: decodeItemCounts(item).plus, minus }))
+    if (
+      item.kind === KIND_COUNTER &&
+      !hasLiveIncrements({ plus: counterStateOfItem(item).plus, minus })
+    )
       continue
-    add(generationOf(item), deadlineOfItem(view, key, item))
+    add(keyGenerationIdOf(item), deadlineOfItem(view, key, item))
   }
-  const generations = view.hasKinds ? subkeyGenerations(view, key) : []
-  if (generations.length === 0) return shown
+  const generations = view.hasKinds ? keyGenerationsWithElements(view, key) : []
+  if (generations.length === 0) return deadlines
   // Overwriting a collection with a string can leave incremented elements stored, but cancelled by
   // tombstones. If no element is visible, the deadlines of the elements must not count.
-  const isShown = ({ tag }: { tag: PartTag }): boolean =>
+  const isTypeVisible = ({ tag }: { tag: PartTag }): boolean =>
     hasVisibleElements(view, { key, tag, generations }, wallMs)
-  if (string !== undefined && !COLLECTION_TYPES.some(isShown)) return shown
+  if (string !== undefined && !COLLECTION_TYPES.some(isTypeVisible)) return deadlines
   for (const { id, deadline, counts } of generations) {
-    if (deadline > wallMs && counts.parts > 0) add(id, deadline)
-    const mayShowOld = counts.old > 0 && (counts.timed > 0 || deadline > wallMs)
-    const old = mayShowOld ? findVisibleFormat1Item(view, key, wallMs) : undefined
-    if (old !== undefined) add(GENERATION_ZERO, deadlineOfItem(view, key, old))
+    if (deadline > wallMs && counts.format2Count > 0) add(id, deadline)
+    const mayShowFormat1 =
+      counts.format1Count > 0 && (counts.format1WithTtlCount > 0 || deadline > wallMs)
+    const format1Item = mayShowFormat1 ? findVisibleFormat1Element(view, key, wallMs) : undefined
+    if (format1Item !== undefined) add(GENERATION_ZERO, deadlineOfItem(view, key, format1Item))
   }
-  return shown
+  return deadlines
 }
 
 /** Finds a visible item of one of the key's elements that was written in data format 1. */
-function findVisibleFormat1Item(view: MapView, key: string, wallMs: number): Item | undefined {
-  if (keyTtlState(view, key, wallMs).isOver) return undefined
+function findVisibleFormat1Element(view: MapView, key: string, wallMs: number): Item | undefined {
+  if (keyTtlState(view, key, wallMs).isExpired) return undefined
   const isUnexpired = createUnexpiredFilter(view, key, wallMs)
   const isWanted = (item: Item): boolean =>
     item.generation === undefined &&
@@ -234,20 +238,20 @@ function findVisibleFormat1Item(view: MapView, key: string, wallMs: number): Ite
  */
 export function keyExpiryTime(view: MapView, key: string, wallMs: number): number {
   if (view.format === 1) {
-    if (keyTtlState(view, key, wallMs).isOver) return 0
+    if (keyTtlState(view, key, wallMs).isExpired) return 0
     return (
       keyTtlOf(view, key)?.until ?? readMergedValue(view, key, key, wallMs)?.register?.expiry ?? 0
     )
   }
   if (visibleKeyType(view, key, wallMs) === undefined) return 0
-  const latest = Math.max(0, ...visibleGenerations(view, key, wallMs).values())
+  const latest = Math.max(0, ...visibleKeyGenerationDeadlines(view, key, wallMs).values())
   return latest === NEVER ? 0 : latest
 }
 
-interface SubkeysOfKey {
+interface CollectionRef {
   key: string
   tag: PartTag
-  generations: readonly SubkeyGeneration[]
+  generations: readonly KeyGenerationSummary[]
 }
 
 /**
@@ -256,21 +260,21 @@ interface SubkeysOfKey {
  */
 export function hasVisibleElements(
   view: MapView,
-  collection: SubkeysOfKey,
+  collection: CollectionRef,
   wallMs: number,
 ): boolean {
   const { key, tag, generations } = collection
-  const isLive = ({ deadline, counts }: SubkeyGeneration): boolean =>
-    deadline > wallMs && counts.byTag[tag] > 0
+  const isLive = ({ deadline, counts }: KeyGenerationSummary): boolean =>
+    deadline > wallMs && counts.format2ByType[tag] > 0
   if (generations.some(isLive)) {
     // An unexpired element is stored. Only the tombstone of a counter reset could hide it, so
     // without tombstones no scan is needed.
-    if (!BY_TAG[tag].hasCounters || generations.every(({ counts }) => counts.tombstones === 0))
+    if (!BY_TAG[tag].hasCounters || generations.every(({ counts }) => counts.tombstoneCount === 0))
       return true
   } else {
-    const mayShowOld = ({ deadline, counts }: SubkeyGeneration): boolean =>
-      counts.old > 0 && (counts.timed > 0 || deadline > wallMs)
-    if (!generations.some(mayShowOld) || keyTtlState(view, key, wallMs).isOver) return false
+    const mayShowFormat1 = ({ deadline, counts }: KeyGenerationSummary): boolean =>
+      counts.format1Count > 0 && (counts.format1WithTtlCount > 0 || deadline > wallMs)
+    if (!generations.some(mayShowFormat1) || keyTtlState(view, key, wallMs).isExpired) return false
   }
   const prefix = subkeyPrefix(key, tag)
   if (view.empty?.[tag] === prefix) return false
@@ -280,65 +284,66 @@ export function hasVisibleElements(
 }
 
 /** Whether it is known, without a scan, that no TTL hides a field or member of the key. */
-export function areAllSubkeysUnexpired(
+export function areAllElementsUnexpired(
   view: MapView,
   key: string,
   wallMs: number,
-  generations: readonly SubkeyGeneration[] = subkeyGenerations(view, key),
+  generations: readonly KeyGenerationSummary[] = keyGenerationsWithElements(view, key),
 ): boolean {
-  const { isOver, hidden } = keyTtlState(view, key, wallMs)
-  const endsFrom = view.committed.subkeyCounts.of(key)?.endsFrom ?? 0
-  if (isOver || hidden.size > 0 || wallMs >= endsFrom) return false
+  const { isExpired, expiredGenerationIds } = keyTtlState(view, key, wallMs)
+  const earliestExpiry = view.committed.subkeyCounts.of(key)?.earliestExpiry ?? 0
+  if (isExpired || expiredGenerationIds.size > 0 || wallMs >= earliestExpiry) return false
   return generations.every(({ deadline }) => deadline > wallMs)
 }
 
 function scanForVisibleElement(
   view: MapView,
-  { key, tag, generations }: SubkeysOfKey,
+  { key, tag, generations }: CollectionRef,
   wallMs: number,
 ): boolean {
   const { subkeyCounts } = view.committed
   const counts = subkeyCounts.of(key)
   const changed = view.changed(key, tag)
-  const held = counts?.[tag] ?? 0
-  if (counts !== undefined && areAllSubkeysUnexpired(view, key, wallMs, generations)) {
-    const most = changed.reduce((sum, { size }) => sum + size, 0)
-    if (held > most + (counts.doubtful?.size ?? 0)) return true
+  const storedCount = counts?.[tag] ?? 0
+  if (counts !== undefined && areAllElementsUnexpired(view, key, wallMs, generations)) {
+    const changedCount = changed.reduce((sum, { size }) => sum + size, 0)
+    if (storedCount > changedCount + (counts.doubtful?.size ?? 0)) return true
   }
   const isUnexpired = createUnexpiredFilter(view, key, wallMs)
-  const isShown = (name: string): boolean =>
-    hasValue(view.siblings(name).filter(isUnexpired), wallMs)
-  const shows = (name: string | undefined): boolean => {
-    if (name !== undefined) subkeyCounts.cacheVisibleSubkey(key, name)
+  const isElementVisible = (name: string): boolean =>
+    hasVisibleValue(view.siblings(name).filter(isUnexpired), wallMs)
+  const cacheIfFound = (name: string | undefined): boolean => {
+    if (name !== undefined) subkeyCounts.cacheVisibleElement(key, name)
     return name !== undefined
   }
   const nextAfter = (after?: string): string | undefined => {
-    const next = entriesOf(view, key, tag, wallMs, after).next().value
+    const next = visibleElements(view, key, tag, wallMs, after).next().value
     return next && encodeSubkey(key, tag, next.field)
   }
   // Check the most recently changed element first: all earlier changes may be deletes.
   const latest = view.logs(key, tag).at(-1)?.at(-1)
-  if (latest !== undefined && isShown(latest)) return true
+  if (latest !== undefined && isElementVisible(latest)) return true
   const prefix = subkeyPrefix(key, tag)
   if (counts?.shown?.startsWith(prefix) === true) {
-    if (isShown(counts.shown)) return true
+    if (isElementVisible(counts.shown)) return true
     // Resume after the element that was last found visible, so that a bulk removal does not rescan
     // the removed elements each time.
-    if (shows(nextAfter(counts.shown.slice(prefix.length)))) return true
+    if (cacheIfFound(nextAfter(counts.shown.slice(prefix.length)))) return true
   }
-  for (const names of changed) for (const name of names) if (isShown(name)) return shows(name)
-  return held > 0 && shows(nextAfter())
+  for (const names of changed)
+    for (const name of names) if (isElementVisible(name)) return cacheIfFound(name)
+  return storedCount > 0 && cacheIfFound(nextAfter())
 }
 
 /**
  * Iterates the elements of a collection after the given one. Uncommitted ones come last, unsorted.
  */
-export const entriesOf = createEntryIterator(findSubkeys)
+export const visibleElements = createElementIterator(findSubkeys)
 
 /** Iterates the elements of a collection after the given one in byte order, as a scan needs. */
-export const entriesInOrder = createEntryIterator(findSubkeysSorted)
+export const visibleElementsSorted = createElementIterator(findSubkeysSorted)
 
-function createEntryIterator(subkeys: typeof findSubkeys) {
+function createElementIterator(listSubkeys: typeof findSubkeys) {
   return function* (
     view: MapView,
     key: string,
@@ -364,7 +369,7 @@ function createEntryIterator(subkeys: typeof findSubkeys) {
       !changed.some((names) => names.has(name))
         ? [found]
         : view.siblings(name).filter(isUnexpired)
-    for (const name of subkeys(view, { key, tag, after: last }, mayShow)) {
+    for (const name of listSubkeys(view, { key, tag, after: last }, mayShow)) {
       const value = mergeSiblings(itemsOf(name), wallMs)
       if (value !== undefined) yield { field: name.slice(start), value }
     }

@@ -11,10 +11,10 @@ import type { MergedValue } from './reading.ts'
 /** Which of two concurrent scores wins. By default, the later one does. */
 export type ScorePolicy = 'greater' | 'less'
 
-const MARKS = { greater: '>', less: '<' } as const
+const POLICY_PREFIXES = { greater: '>', less: '<' } as const
 
-export function encodeScore(score: number, keep?: ScorePolicy): Uint8Array {
-  return fromBinary(`${keep === undefined ? '' : MARKS[keep]}${formatScore(score)}`)
+export function encodeScore(score: number, policy?: ScorePolicy): Uint8Array {
+  return fromBinary(`${policy === undefined ? '' : POLICY_PREFIXES[policy]}${formatScore(score)}`)
 }
 
 /**
@@ -26,7 +26,11 @@ export function mergeScores({ registers, counts }: MergedValue): number {
   for (const register of registers.toReversed()) {
     const text = toBinary(register.value())
     const pick =
-      text[0] === MARKS.greater ? Math.max : text[0] === MARKS.less ? Math.min : undefined
+      text[0] === POLICY_PREFIXES.greater
+        ? Math.max
+        : text[0] === POLICY_PREFIXES.less
+          ? Math.min
+          : undefined
     const score = parseScoreText(pick === undefined ? text : text.slice(1)) ?? 0
     base = base === undefined || pick === undefined ? score : pick(base, score)
   }

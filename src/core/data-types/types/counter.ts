@@ -5,20 +5,20 @@
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
 import { toBinary } from '../../dots/bytes.ts'
-import { subkeyGenerations, deadlineOfItem } from '../../expiry/expiring.ts'
-import { generationOf } from '../../expiry/generation.ts'
-import { KIND_PART } from '../../map/item.ts'
-import { hasOnlyShardsOf } from '../keys/subkey-items.ts'
+import { keyGenerationsWithElements, deadlineOfItem } from '../../expiry/item-expiry.ts'
+import { keyGenerationIdOf } from '../../expiry/key-generation.ts'
+import { KIND_COUNTER } from '../../map/item.ts'
+import { hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
-import { decodeItemCounts } from '../counter/item-counts.ts'
-import { withIncrement } from '../counter/own-counts.ts'
-import type { Increment } from '../counter/own-counts.ts'
+import { counterStateOfItem } from '../counter/item-state.ts'
+import { computeIncrementedState } from '../counter/increments.ts'
+import type { Increment } from '../counter/increments.ts'
 import { parseDecimal, sumOfDecimals } from '../counter/decimals.ts'
 import {
   counterFloatPart,
   fitsInt64,
-  OWN_SHARDS_MAX,
-  mergeCounts,
+  SHARDS_PER_DAEMON_MAX,
+  mergeCounterStates,
   counterValue,
 } from '../counter/shards.ts'
 import {
@@ -27,13 +27,13 @@ import {
   parseRedisInteger,
   readMergedValue,
 } from '../read/reading.ts'
-import { checkKeyType, refuseIfFixedTtl } from '../write/key-writes.ts'
+import { checkKeyType, requireChangeableTtl } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { requireFormat2, RefusedWrite } from '../write/refusals.ts'
-import type { Target } from '../write/format-rules.ts'
-import type { Operations } from './module.ts'
+import type { WriteTarget } from '../write/format-rules.ts'
+import type { TypedWriteHandlers } from './module.ts'
 
-export const COUNTER_OPERATIONS: Operations<'incr' | 'incrfloat'> = {
+export const COUNTER_OPERATIONS: TypedWriteHandlers<'incr' | 'incrfloat'> = {
   incrfloat: (txn, key, { by }) => ({ value: incrementFloat(txn, key, by) }),
   incr: (txn, key, { by = 1n }) => ({ value: String(increment(txn, key, by)) }),
 }
@@ -44,9 +44,9 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
   if (fast !== undefined) return fast
   const exists = checkKeyType(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
   const name = field === undefined ? key : encodeSubkey(key, 'f', field)
-  const shown = readMergedValue(txn, key, name, txn.wall)
+  const merged = readMergedValue(txn, key, name, txn.wall)
   const current =
-    shown === undefined ? 0n : (shown.number ?? parseRedisInteger(mergedValueBytes(shown)))
+    merged === undefined ? 0n : (merged.number ?? parseRedisInteger(mergedValueBytes(merged)))
   if (typeof current !== 'bigint') {
     const what = field === undefined ? 'the value' : 'the field'
     throw new RefusedWrite('NOT_AN_INTEGER', `${what} is not a whole number of at most 64 bits`)
@@ -67,20 +67,24 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
  */
 function tryFastIncrement(txn: WriteTransaction, key: string, by: bigint): bigint | undefined {
   const items = txn.siblings(key)
-  const [part] = items
-  if (items.length !== 1 || part?.generation === undefined || part.expiry !== 0) return undefined
-  const before = decodeItemCounts(part)
-  if (!hasOnlyShardsOf(part, txn.peer) || before.plus.size === 0 || before.minus.size > 0)
+  const [item] = items
+  if (items.length !== 1 || item?.generation === undefined || item.expiry !== 0) return undefined
+  const before = counterStateOfItem(item)
+  if (
+    !hasOnlyCounterShardsOf(item, txn.localPeerHash) ||
+    before.plus.size === 0 ||
+    before.minus.size > 0
+  )
     return undefined
-  const deadline = deadlineOfItem(txn, key, part)
-  if (deadline <= txn.wall || subkeyGenerations(txn, key).length > 0) return undefined
+  const deadline = deadlineOfItem(txn, key, item)
+  if (deadline <= txn.wall || keyGenerationsWithElements(txn, key).length > 0) return undefined
   const value = counterValue(before) + by
   if (counterFloatPart(before) !== undefined || !fitsInt64(value) || !fitsInt64(by))
     return undefined
-  const counts = withIncrement(txn, key, before, { sum: by })
-  if (counts.plus.size > OWN_SHARDS_MAX) return undefined
-  const lifetime = { generation: generationOf(part), deadline }
-  txn.mutate(key, items, { kind: KIND_PART, counts, isIncrement: true, lifetime })
+  const counts = computeIncrementedState(txn, key, before, { sum: by })
+  if (counts.plus.size > SHARDS_PER_DAEMON_MAX) return undefined
+  const lifetime = { generation: keyGenerationIdOf(item), deadline }
+  txn.replaceItems(key, items, { kind: KIND_COUNTER, counts, isIncrement: true, lifetime })
   return value
 }
 
@@ -96,9 +100,9 @@ export function incrementFloat(
 ): string {
   const exists = checkKeyType(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
   const name = field === undefined ? key : encodeSubkey(key, 'f', field)
-  const shown = readMergedValue(txn, key, name, txn.wall)
+  const merged = readMergedValue(txn, key, name, txn.wall)
   const [current, decimal] = [
-    shown === undefined ? '0' : parseDecimalBytes(mergedValueBytes(shown)),
+    merged === undefined ? '0' : parseDecimalBytes(mergedValueBytes(merged)),
     parseDecimal(by),
   ]
   if (current === undefined || decimal === undefined) {
@@ -117,18 +121,23 @@ export function incrementFloat(
 }
 
 /** Replaces this daemon's item in a counter with one whose running total includes `by`. */
-export function writeIncrement(txn: WriteTransaction, target: Target, by: Increment): void {
+export function writeIncrement(txn: WriteTransaction, target: WriteTarget, by: Increment): void {
   const { key, name } = target
-  if (name === key) refuseIfFixedTtl(txn, key)
-  const { items, gone, ttl } = txn.rules.beginIncrement(txn, target)
-  const counts = withIncrement(txn, name, mergeCounts(items.map(decodeItemCounts)), by)
+  if (name === key) requireChangeableTtl(txn, key)
+  const { items, gone, ttl } = txn.rules.prepareIncrement(txn, target)
+  const counts = computeIncrementedState(
+    txn,
+    name,
+    mergeCounterStates(items.map(counterStateOfItem)),
+    by,
+  )
   // It is safe to reject here, because nothing is written yet: the code above writes only for a new
   // key, which cannot exceed this limit.
-  if (counts.plus.size > OWN_SHARDS_MAX) throw tooManyShardsError()
-  txn.mutate(name, gone, { kind: KIND_PART, counts, isIncrement: true, ...ttl })
+  if (counts.plus.size > SHARDS_PER_DAEMON_MAX) throw counterStateTooLargeError()
+  txn.replaceItems(name, gone, { kind: KIND_COUNTER, counts, isIncrement: true, ...ttl })
 }
 
-function tooManyShardsError(): RefusedWrite {
-  const message = `this daemon has started ${OWN_SHARDS_MAX} times and counted here each time. It adds these counts up two weeks after its clock was compared: until then, use another key`
+function counterStateTooLargeError(): RefusedWrite {
+  const message = `this daemon has started ${SHARDS_PER_DAEMON_MAX} times and counted here each time. It adds these counts up two weeks after its clock was compared: until then, use another key`
   return new RefusedWrite('VALUE_TOO_LARGE', message)
 }

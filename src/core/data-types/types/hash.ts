@@ -6,19 +6,19 @@
 import { toBinary } from '../../dots/bytes.ts'
 import type { Item, Stamp } from '../../map/item.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
-import { mergedValueBytes, decodeItemCounts, readMergedValue } from '../read/reading.ts'
+import { mergedValueBytes, counterStateOfItem, readMergedValue } from '../read/reading.ts'
 import { checkKeyType, removeCollectionElement } from '../write/key-writes.ts'
-import { inheritedLifetime } from '../write/renewing.ts'
+import { keyLifetimeForRewrite } from '../write/item-rewrite.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { RefusedWrite } from '../write/refusals.ts'
 import { increment, incrementFloat } from './counter.ts'
-import type { CollectionModule, Operations } from './module.ts'
+import type { CollectionModule, TypedWriteHandlers } from './module.ts'
 
 export const HASH: CollectionModule = {
-  copy: (txn, key, field, subkey) => setField(txn, key, field, mergedValueBytes(subkey)),
+  copyElement: (txn, key, field, subkey) => setField(txn, key, field, mergedValueBytes(subkey)),
 }
 
-export const HASH_OPERATIONS: Operations<'hset' | 'hdel' | 'hincr' | 'hincrfloat'> = {
+export const HASH_OPERATIONS: TypedWriteHandlers<'hset' | 'hdel' | 'hincr' | 'hincrfloat'> = {
   hset: (txn, key, { field, value, beside = false, anySiblings = false }) => ({
     added: beside
       ? addFieldSibling(txn, key, toBinary(field), { value, anySiblings })
@@ -43,7 +43,12 @@ export function setField(
   value: Uint8Array,
 ): boolean {
   const exists = checkKeyType(txn, key, ['hash'])
-  return txn.rules.addPart(txn, { key, name: encodeSubkey(key, 'f', field), exists }, 'hash', value)
+  return txn.rules.addElement(
+    txn,
+    { key, name: encodeSubkey(key, 'f', field), exists },
+    'hash',
+    value,
+  )
 }
 
 /**
@@ -64,11 +69,11 @@ function addFieldSibling(
   }
   const isNew = setField(txn, key, field, value)
   for (const item of kept) {
-    const lifetime = inheritedLifetime(txn, item)
-    txn.mutate(name, [], {
+    const lifetime = keyLifetimeForRewrite(txn, item)
+    txn.replaceItems(name, [], {
       value: item.value(),
       expiry: item.expiry,
-      counts: decodeItemCounts(item),
+      counts: counterStateOfItem(item),
       stampAfter: timestampOneTickBefore(item),
       ...(lifetime && { lifetime }),
     })

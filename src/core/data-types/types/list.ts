@@ -18,17 +18,17 @@
 import { sameBytes, toBinary } from '../../dots/bytes.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
 import type { MapView } from '../keys/map-view.ts'
-import type { Ranked, Ranks } from '../keys/orders.ts'
-import { normalizeRankRange, getRankIndex } from '../read/ordered.ts'
+import type { RankedElement, ReadonlyRankIndex } from '../keys/rank-indexes.ts'
+import { normalizeRankRange, getRankIndex } from '../read/rank-access.ts'
 import { mergedValueBytes, readMergedValue } from '../read/reading.ts'
 import { checkKeyType, removeElementsByRank } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { checkValueSize, requireFormat2 } from '../write/refusals.ts'
-import { clearInternalKey, lifetimeToJoin } from '../write/format2.ts'
-import type { Progress } from '../write/progress.ts'
-import type { CollectionModule, Operations, Outcome } from './module.ts'
+import { removeItems, chooseKeyLifetime } from '../write/format2.ts'
+import type { WriteProgress } from '../write/progress.ts'
+import type { CollectionModule, TypedWriteHandlers, TypedWriteResult } from './module.ts'
 
-export type End = 'left' | 'right'
+export type ListEnd = 'left' | 'right'
 
 /** Positions per millisecond. At a higher push rate, positions run ahead of the clock. */
 const POSITIONS_PER_MS = 2n ** 16n
@@ -36,50 +36,53 @@ const POSITIONS_PER_MS = 2n ** 16n
  * The upper limit of the timestamp in a list position. It is half of the encodable range, so that
  * there is room to push after an element from a clock that is far ahead.
  */
-const MS_MAX = 2 ** 46
+const POSITION_MS_MAX = 2 ** 46
 /**
  * List positions are derived from the time of the push. A position more than 10 s in the future is
  * assumed to come from a wrong clock. After a position that is ahead by less, pushes take
  * consecutive positions until the local clock catches up.
  */
-const AHEAD_MAX = 10_000n * POSITIONS_PER_MS
+const POSITION_AHEAD_MAX = 10_000n * POSITIONS_PER_MS
 /**
  * The length of a list element id that has a timestamp after its position. Normal ids are one byte
  * longer, so the length tells the two apart.
  */
-const TIMED_NAME_BYTES = 31
-const ZERO = 2n ** 63n
+const TIMED_ID_BYTES = 31
+const POSITION_ZERO = 2n ** 63n
 const UINT64_MAX = 2n ** 64n - 1n
 
 export const LIST: CollectionModule = {
   merged: mergedValueBytes,
-  copy: (txn, key, _name, subkey) => pushElements(txn, key, 'right', [mergedValueBytes(subkey)]),
+  copyElement: (txn, key, _name, subkey) =>
+    pushElements(txn, key, 'right', [mergedValueBytes(subkey)]),
 }
 
-export const LIST_OPERATIONS: Operations<'lpush' | 'rpush' | 'lpop' | 'rpop' | 'ltrim' | 'lrem'> = {
+export const LIST_OPERATIONS: TypedWriteHandlers<
+  'lpush' | 'rpush' | 'lpop' | 'rpop' | 'ltrim' | 'lrem'
+> = {
   lpush: (txn, key, { value }) => ({ size: pushElements(txn, key, 'left', [value]) }),
   rpush: (txn, key, { value }) => ({ size: pushElements(txn, key, 'right', [value]) }),
-  lpop: (txn, key) => popOutcome(popElement(txn, key, 'left')),
-  rpop: (txn, key) => popOutcome(popElement(txn, key, 'right')),
+  lpop: (txn, key) => toPopResult(popElement(txn, key, 'left')),
+  rpop: (txn, key) => toPopResult(popElement(txn, key, 'right')),
   ltrim: (txn, key, { start, stop }, progress) =>
-    removalOutcome(trimList(txn, key, start, stop, progress)),
+    toRemovedCountResult(trimList(txn, key, start, stop, progress)),
   lrem: (txn, key, { value, count = 0 }, progress) =>
-    removalOutcome(removeElements(txn, key, value, count, progress)),
+    toRemovedCountResult(removeElements(txn, key, value, count, progress)),
 }
 
-function popOutcome(element: Uint8Array | undefined): Outcome {
+function toPopResult(element: Uint8Array | undefined): TypedWriteResult {
   return element === undefined ? { foundNothing: true } : { element }
 }
 
-function removalOutcome(count: number): Outcome {
+function toRemovedCountResult(count: number): TypedWriteResult {
   return { foundNothing: count === 0, count }
 }
 
 /** The value of a list element found in the rank index. Undefined if it was removed since. */
-export function elementAt(
+export function listElementValue(
   view: MapView,
   key: string,
-  { field }: Ranked,
+  { field }: RankedElement,
   wallMs: number,
 ): Uint8Array | undefined {
   const subkey = readMergedValue(view, key, encodeSubkey(key, 'list', field), wallMs)
@@ -90,28 +93,28 @@ export function elementAt(
 export function pushElements(
   txn: WriteTransaction,
   key: string,
-  end: End,
+  end: ListEnd,
   values: readonly Uint8Array[],
 ): number {
   const exists = checkKeyType(txn, key, ['list'])
   requireFormat2(txn, 'lists')
   for (const value of values) checkValueSize(value, txn.limits)
   const ranks = exists ? getRankIndex(txn, key, 'list', txn.wall) : undefined
-  const before = ranks?.size ?? 0
+  const sizeBefore = ranks?.size ?? 0
   const { start, isTimed } = makeElementIdPrefix(txn, end, ranks && elementAtEnd(ranks, end)?.field)
-  let lifetime = lifetimeToJoin(txn, key, exists)
+  let lifetime = chooseKeyLifetime(txn, key, exists)
   for (const [at, value] of values.entries()) {
     // The first element has created the key. The other elements must join that key generation (one
     // lifetime of a key), so that all share one TTL.
-    if (at === 1 && !exists) lifetime = lifetimeToJoin(txn, key, true)
+    if (at === 1 && !exists) lifetime = chooseKeyLifetime(txn, key, true)
     const counter = end === 'right' ? BigInt(txn.nextCounter) : UINT64_MAX - BigInt(txn.nextCounter)
-    const name = start + encodeUint64(counter).slice(isTimed ? 1 : 0)
-    txn.mutate(encodeSubkey(key, 'list', name), [], { value, lifetime })
+    const elementId = start + encodeUint64(counter).slice(isTimed ? 1 : 0)
+    txn.replaceItems(encodeSubkey(key, 'list', elementId), [], { value, lifetime })
   }
-  return before + values.length
+  return sizeBefore + values.length
 }
 
-function elementAtEnd(ranks: Ranks, end: End): Ranked | undefined {
+function elementAtEnd(ranks: ReadonlyRankIndex, end: ListEnd): RankedElement | undefined {
   return ranks.at(end === 'left' ? 0 : ranks.size - 1)
 }
 
@@ -125,29 +128,30 @@ function elementAtEnd(ranks: Ranks, end: End): Ranked | undefined {
  */
 function makeElementIdPrefix(
   { wall, actor }: WriteTransaction,
-  end: End,
-  last: string | undefined,
+  end: ListEnd,
+  endElementId: string | undefined,
 ): { start: string; isTimed: boolean } {
   const sign = end === 'right' ? 1n : -1n
-  const encode = (distance: bigint): string => encodeUint64(ZERO + sign * distance)
-  const beyond = (name: string, at: number): bigint => sign * (readUint64(name, at) - ZERO) + 1n
-  const byTime = BigInt(Math.min(Math.max(Math.floor(wall), 0), MS_MAX)) * POSITIONS_PER_MS
+  const encode = (distance: bigint): string => encodeUint64(POSITION_ZERO + sign * distance)
+  const beyond = (name: string, at: number): bigint =>
+    sign * (readUint64(name, at) - POSITION_ZERO) + 1n
+  const byTime = BigInt(Math.min(Math.max(Math.floor(wall), 0), POSITION_MS_MAX)) * POSITIONS_PER_MS
   const next = (afterLast: bigint): string => encode(afterLast > byTime ? afterLast : byTime)
-  const isAhead = (distance: bigint): boolean => distance > byTime + AHEAD_MAX
-  const position = last === undefined ? 0n : beyond(last, 0)
+  const isAhead = (distance: bigint): boolean => distance > byTime + POSITION_AHEAD_MAX
+  const position = endElementId === undefined ? 0n : beyond(endElementId, 0)
   if (!isAhead(position)) return { start: next(position) + actor, isTimed: false }
-  const folded = encodeUint64(readUint64(actor, 0) ^ readUint64(actor, 8))
-  const time = last?.length === TIMED_NAME_BYTES ? beyond(last, 8) : undefined
+  const shortActor = encodeUint64(readUint64(actor, 0) ^ readUint64(actor, 8))
+  const time = endElementId?.length === TIMED_ID_BYTES ? beyond(endElementId, 8) : undefined
   const place =
     time === undefined || isAhead(time)
       ? encode(position) + encode(byTime)
       : encode(position - 1n) + next(time)
-  return { start: place + folded, isTimed: true }
+  return { start: place + shortActor, isTimed: true }
 }
 
 /** Whether a list element was pushed on the left or on the right, derived from its id. */
-export function listEndOf(field: string): End {
-  return readUint64(field, 0) < ZERO ? 'left' : 'right'
+export function pushSideOfElement(elementId: string): ListEnd {
+  return readUint64(elementId, 0) < POSITION_ZERO ? 'left' : 'right'
 }
 
 function readUint64(bytes: string, start: number): bigint {
@@ -164,11 +168,15 @@ function encodeUint64(number: bigint): string {
 }
 
 /** LPOP and RPOP of one element. Undefined if there is none. */
-export function popElement(txn: WriteTransaction, key: string, end: End): Uint8Array | undefined {
+export function popElement(
+  txn: WriteTransaction,
+  key: string,
+  end: ListEnd,
+): Uint8Array | undefined {
   if (!checkKeyType(txn, key, ['list'])) return undefined
-  const part = elementAtEnd(getRankIndex(txn, key, 'list', txn.wall), end)!
-  const value = elementAt(txn, key, part, txn.wall)
-  clearInternalKey(txn, key, encodeSubkey(key, 'list', part.field))
+  const element = elementAtEnd(getRankIndex(txn, key, 'list', txn.wall), end)!
+  const value = listElementValue(txn, key, element, txn.wall)
+  removeItems(txn, key, encodeSubkey(key, 'list', element.field))
   return value
 }
 
@@ -181,7 +189,7 @@ export function trimList(
   key: string,
   start: number,
   stop: number,
-  progress: Progress,
+  progress: WriteProgress,
 ): number {
   return removeElementsByRank(txn, key, 'list', progress, (ranks) => {
     const [first, end] = normalizeRankRange(ranks.size, start, stop)
@@ -198,14 +206,14 @@ export function removeElements(
   key: string,
   value: Uint8Array,
   count: number,
-  progress: Progress,
+  progress: WriteProgress,
 ): number {
   return removeElementsByRank(txn, key, 'list', progress, (ranks) => {
-    const found: Ranked[] = []
+    const found: RankedElement[] = []
     const wanted = Math.abs(count) || Infinity
     for (let at = 0; at < ranks.size && found.length < wanted; at++) {
-      const part = ranks.at(count < 0 ? ranks.size - 1 - at : at)!
-      if (sameBytes(elementAt(txn, key, part, txn.wall)!, value)) found.push(part)
+      const element = ranks.at(count < 0 ? ranks.size - 1 - at : at)!
+      if (sameBytes(listElementValue(txn, key, element, txn.wall)!, value)) found.push(element)
     }
     return found
   })

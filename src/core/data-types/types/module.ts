@@ -2,9 +2,9 @@
 import type { KindMutation, KindWritten, OperationName } from '../../../api/data-types.ts'
 import type { MergedValue } from '../read/reading.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import type { Progress } from '../write/progress.ts'
+import type { WriteProgress } from '../write/progress.ts'
 
-export interface Outcome extends KindWritten {
+export interface TypedWriteResult extends KindWritten {
   /** Whether a removal found nothing visible. It may still have removed expired items. */
   foundNothing?: boolean
   /** The popped element. */
@@ -15,13 +15,13 @@ export interface Outcome extends KindWritten {
  * The write handlers of a data type, by their names in `OPERATIONS`. A write that spans several
  * commits gets the same `progress` object each time.
  */
-export type Operations<Op extends OperationName> = {
+export type TypedWriteHandlers<Op extends OperationName> = {
   [One in Op]: (
     txn: WriteTransaction,
     key: string,
     write: KindMutation & { op: One },
-    progress: Progress,
-  ) => Outcome
+    progress: WriteProgress,
+  ) => TypedWriteResult
 }
 
 export interface CollectionModule {
@@ -31,5 +31,5 @@ export interface CollectionModule {
    */
   merged?(subkey: MergedValue): Uint8Array
   /** Adds to `key` an element that was read from another key. */
-  copy(txn: WriteTransaction, key: string, name: string, subkey: MergedValue): void
+  copyElement(txn: WriteTransaction, key: string, name: string, subkey: MergedValue): void
 }

@@ -8,11 +8,11 @@ import { toBinary } from '../../dots/bytes.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
 import { checkKeyType, removeCollectionElement } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import type { CollectionModule, Operations } from './module.ts'
+import type { CollectionModule, TypedWriteHandlers } from './module.ts'
 
-export const SET: CollectionModule = { copy: addMember }
+export const SET: CollectionModule = { copyElement: addMember }
 
-export const SET_OPERATIONS: Operations<'sadd' | 'srem'> = {
+export const SET_OPERATIONS: TypedWriteHandlers<'sadd' | 'srem'> = {
   sadd: (txn, key, { member }) => ({ added: addMember(txn, key, toBinary(member)) }),
   srem: (txn, key, { member }) => ({
     foundNothing: !removeCollectionElement(txn, key, 'm', toBinary(member)),
@@ -25,5 +25,5 @@ export const SET_OPERATIONS: Operations<'sadd' | 'srem'> = {
  */
 export function addMember(txn: WriteTransaction, key: string, member: string): boolean {
   const exists = checkKeyType(txn, key, ['set'])
-  return txn.rules.addPart(txn, { key, name: encodeSubkey(key, 'm', member), exists }, 'set')
+  return txn.rules.addElement(txn, { key, name: encodeSubkey(key, 'm', member), exists }, 'set')
 }

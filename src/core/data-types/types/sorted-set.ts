@@ -19,14 +19,14 @@ import type { WriteTransaction } from '../write/transaction.ts'
 import { requireFormat2, RefusedWrite } from '../write/refusals.ts'
 import { putElement } from '../write/format2.ts'
 import { writeIncrement } from './counter.ts'
-import type { CollectionModule, Operations } from './module.ts'
+import type { CollectionModule, TypedWriteHandlers } from './module.ts'
 
 export const SORTED_SET: CollectionModule = {
   merged: (subkey) => encodeScore(mergeScores(subkey)),
-  copy: (txn, key, member, subkey) => setScore(txn, key, member, mergeScores(subkey)),
+  copyElement: (txn, key, member, subkey) => setScore(txn, key, member, mergeScores(subkey)),
 }
 
-export const SORTED_SET_OPERATIONS: Operations<'zadd' | 'zincr' | 'zrem'> = {
+export const SORTED_SET_OPERATIONS: TypedWriteHandlers<'zadd' | 'zincr' | 'zrem'> = {
   zadd: (txn, key, { member, score, greater = false, less = false }) => {
     if (greater && less) throw new RefusedWrite('BAD_ARGUMENT', 'give greater or less, not both')
     const keep = greater ? 'greater' : less ? 'less' : undefined
@@ -41,7 +41,7 @@ export const SORTED_SET_OPERATIONS: Operations<'zadd' | 'zincr' | 'zrem'> = {
   }),
 }
 
-export function scoreAt(
+export function readMemberScore(
   view: MapView,
   key: string,
   member: string,
@@ -63,7 +63,7 @@ export function setScore(
   keep?: ScorePolicy,
 ): { before: number | undefined; after: number } {
   const exists = checkKeyIsSortedSet(txn, key)
-  const before = scoreAt(txn, key, member, txn.wall)
+  const before = readMemberScore(txn, key, member, txn.wall)
   if (before !== undefined && keep !== undefined) {
     if (keep === 'greater' ? score <= before : score >= before) return { before, after: before }
   }
@@ -80,7 +80,7 @@ export function incrementScore(
   by: number,
 ): number {
   const exists = checkKeyIsSortedSet(txn, key)
-  const sum = (scoreAt(txn, key, member, txn.wall) ?? 0) + by
+  const sum = (readMemberScore(txn, key, member, txn.wall) ?? 0) + by
   if (Number.isNaN(sum)) throw new RefusedWrite('NOT_A_NUMBER', 'the score would not be a number')
   // Counter shards cannot hold infinity, so write an infinite result as a plain score.
   if (!Number.isFinite(sum)) return setScore(txn, key, member, sum).after
@@ -89,7 +89,7 @@ export function incrementScore(
     { key, name: encodeSubkey(key, 'score', member), exists },
     { sum: 0n, decimal: String(by) },
   )
-  return scoreAt(txn, key, member, txn.wall)!
+  return readMemberScore(txn, key, member, txn.wall)!
 }
 
 /**

@@ -4,17 +4,17 @@
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
 import type { Dot, Item } from '../../map/item.ts'
-import { refuseIfFixedTtl } from '../write/key-writes.ts'
+import { requireChangeableTtl } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { checkValueSize } from '../write/refusals.ts'
-import type { Progress } from '../write/progress.ts'
+import type { WriteProgress } from '../write/progress.ts'
 import { stripDatabasePrefix } from '../keys/databases.ts'
 
 /**
  * The TTL of a new string: a deadline in wall-clock milliseconds, 0 for none, `keep` for the key's
  * current TTL, or `fixed` for a deadline that can never be changed.
  */
-export type Until = number | 'keep' | { fixed: number }
+export type StringTtl = number | 'keep' | { fixed: number }
 
 /**
  * SET: writes a register that replaces all of the key's items, including expired ones
@@ -28,18 +28,18 @@ export function setString(
   txn: WriteTransaction,
   key: string,
   value: Uint8Array,
-  until: Until,
-  progress: Progress,
+  until: StringTtl,
+  progress: WriteProgress,
 ): void {
   if (txn.hasKinds && until !== 0 && until !== 'keep' && txn.rules.writesExpiringStringLast) {
     checkValueSize(value, txn.limits)
-    txn.rules.removeAllParts(txn, key)
+    txn.rules.removeAllElements(txn, key)
     progress.written = replaceString(txn, key, value, until)
     return
   }
   progress.written ??= replaceString(txn, key, value, until)
   // A map of only plain strings has no collection subkeys to remove.
-  if (txn.hasKinds) txn.rules.removeAllParts(txn, key)
+  if (txn.hasKinds) txn.rules.removeAllElements(txn, key)
 }
 
 /**
@@ -50,14 +50,15 @@ export function replaceString(
   txn: WriteTransaction,
   key: string,
   value: Uint8Array,
-  until: Until,
+  until: StringTtl,
   observed?: readonly Item[],
 ): Dot {
   const { rules } = txn
-  if (typeof until === 'object') return rules.putFixedString(txn, key, value, until.fixed, observed)
-  if (until === 'keep') refuseIfFixedTtl(txn, key)
+  if (typeof until === 'object')
+    return rules.putStringWithFixedTtl(txn, key, value, until.fixed, observed)
+  if (until === 'keep') requireChangeableTtl(txn, key)
   else if (until !== 0 && hasFixedTtlPrefix(txn, key)) {
-    return rules.putFixedString(txn, key, value, until, observed)
+    return rules.putStringWithFixedTtl(txn, key, value, until, observed)
   }
   return rules.putString(txn, key, value, until, observed)
 }

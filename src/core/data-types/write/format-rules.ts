@@ -9,11 +9,11 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { Collection } from '../../../api/data-types.ts'
-import type { Dot, Item, Lifetime } from '../../map/item.ts'
-import type { Progress } from './progress.ts'
+import type { Dot, Item, KeyLifetime } from '../../map/item.ts'
+import type { WriteProgress } from './progress.ts'
 
 /** The target of a write: the user's `key`, the internal key `name`, and whether `key` exists. */
-export interface Target {
+export interface WriteTarget {
   key: string
   name: string
   exists: boolean
@@ -23,10 +23,10 @@ export interface Target {
  * One member that a command such as SUNIONSTORE writes to its destination. `name` is the member's
  * internal key. All members of one result share the same `lifetime`.
  */
-export interface ResultMember {
+export interface ReplacementMember {
   name: string
   value: Uint8Array | undefined
-  lifetime: Lifetime
+  lifetime: KeyLifetime
 }
 
 /**
@@ -36,7 +36,7 @@ export interface ResultMember {
 export interface IncrementBase {
   items: Item[]
   gone: Item[]
-  ttl: { expiry: number } | { lifetime: Lifetime }
+  ttl: { expiry: number } | { lifetime: KeyLifetime }
 }
 
 /** `Txn` is `WriteTransaction`. It is a type parameter to avoid an import cycle. */
@@ -60,7 +60,7 @@ export interface FormatRules<Txn> {
   /**
    * Like `putString`, but with a fixed TTL: one that no later command can change (E18 fixed-ttl).
    */
-  putFixedString(
+  putStringWithFixedTtl(
     txn: Txn,
     key: string,
     value: Uint8Array,
@@ -71,30 +71,30 @@ export interface FormatRules<Txn> {
    * The siblings stored under the key itself, without collection elements. A put or delete that
    * names the versions it has read chooses among these.
    */
-  stringsOf(txn: Txn, key: string): readonly Item[]
+  stringSiblings(txn: Txn, key: string): readonly Item[]
   /** Removes some of the items that `stringSiblings` returned. */
   removeStrings(txn: Txn, key: string, items: readonly Item[]): void
 
   /** Writes a field of a hash, or a member of a set. Returns whether it is new. */
-  addPart(txn: Txn, target: Target, kind: Collection, value?: Uint8Array): boolean
+  addElement(txn: Txn, target: WriteTarget, kind: Collection, value?: Uint8Array): boolean
   /** Removes one element of a collection. Returns whether it was visible. */
-  removePart(txn: Txn, key: string, name: string): boolean
-  removeAllParts(txn: Txn, key: string): void
+  removeElement(txn: Txn, key: string, subkey: string): boolean
+  removeAllElements(txn: Txn, key: string): void
 
-  beginIncrement(txn: Txn, target: Target): IncrementBase
+  prepareIncrement(txn: Txn, target: WriteTarget): IncrementBase
 
   /** DEL. Returns whether the key was visible. */
   removeKey(txn: Txn, key: string): boolean
   /** Implements EXPIRE, or PERSIST if `until` is 0. Returns whether the key exists. */
-  setExpiry(txn: Txn, key: string, until: number, progress: Progress): boolean
+  setExpiry(txn: Txn, key: string, until: number, progress: WriteProgress): boolean
 
   /**
    * This method and the next three are the phases in which a command such as SUNIONSTORE overwrites
    * a key (`key-replacement.ts`): prepare, write each new member, remove each old element, finish.
    */
   prepareReplacement(txn: Txn, key: string): (txn: Txn) => unknown
-  putResult(txn: Txn, key: string, member: ResultMember): Lifetime
-  removeReplaced(txn: Txn, key: string, name: string, old: readonly Item[]): void
+  putReplacementMember(txn: Txn, key: string, member: ReplacementMember): KeyLifetime
+  removeReplacedItems(txn: Txn, key: string, internalKey: string, oldItems: readonly Item[]): void
   endReplacement(txn: Txn, key: string): void
 
   /**

@@ -7,17 +7,17 @@
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
 import { encodeSubkey } from '../keys/subkeys.ts'
-import type { Ranked, Ranks } from '../keys/orders.ts'
-import { getRankIndex } from '../read/ordered.ts'
+import type { RankedElement, ReadonlyRankIndex } from '../keys/rank-indexes.ts'
+import { getRankIndex } from '../read/rank-access.ts'
 import { hasFixedTtl, visibleKeyType } from '../read/reading.ts'
-import type { KeyKind } from '../read/reading.ts'
+import type { KeyType } from '../read/reading.ts'
 import { BY_TAG, labelOf } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import type { WriteTransaction } from './transaction.ts'
 import { RefusedWrite } from './refusals.ts'
-import { STEP_MUTATIONS_MAX } from './step-limit.ts'
-import { clearInternalKey, cachedKeyState } from './format2.ts'
-import type { Progress } from './progress.ts'
+import { STEP_MUTATIONS_MAX } from './commit-work-limit.ts'
+import { removeItems, cachedTypeAndLifetime } from './format2.ts'
+import type { WriteProgress } from './progress.ts'
 
 /**
  * Removes one element of a collection, even an expired one (E4 delete-includes-expired). Returns
@@ -30,7 +30,7 @@ export function removeCollectionElement(
   field: string,
 ): boolean {
   checkKeyType(txn, key, [BY_TAG[tag].kind])
-  return txn.rules.removePart(txn, key, encodeSubkey(key, tag, field))
+  return txn.rules.removeElement(txn, key, encodeSubkey(key, tag, field))
 }
 
 /**
@@ -41,20 +41,20 @@ export function removeElementsByRank(
   txn: WriteTransaction,
   key: string,
   tag: PartTag,
-  progress: Progress,
-  choose: (ranks: Ranks) => readonly Ranked[],
+  progress: WriteProgress,
+  select: (ranks: ReadonlyRankIndex) => readonly RankedElement[],
 ): number {
   if (progress.ranked === undefined && !checkKeyType(txn, key, [BY_TAG[tag].kind])) return 0
   const ranks = getRankIndex(txn, key, tag, txn.wall)
-  const state = (progress.ranked ??= { parts: choose(ranks), at: 0, removed: 0 })
+  const state = (progress.ranked ??= { parts: select(ranks), at: 0, removed: 0 })
   // Only large removals yield, because an interrupted pipeline takes one commit per command.
   const isLarge = state.parts.length > STEP_MUTATIONS_MAX
-  txn.step.expect(state.parts.length)
+  txn.step.splitIfTooLarge(state.parts.length)
   for (; state.at < state.parts.length; state.at++) {
     if (isLarge) txn.step.yieldIfFull()
     const { field, score } = state.parts[state.at]!
     if (ranks.get(field)?.score !== score) continue
-    clearInternalKey(txn, key, encodeSubkey(key, tag, field))
+    removeItems(txn, key, encodeSubkey(key, tag, field))
     state.removed++
   }
   return state.removed
@@ -73,9 +73,9 @@ export function setExpiry(
   txn: WriteTransaction,
   key: string,
   until: number,
-  progress: Progress,
+  progress: WriteProgress,
 ): boolean {
-  if (until === 0 || until > txn.wall) refuseIfFixedTtl(txn, key)
+  if (until === 0 || until > txn.wall) requireChangeableTtl(txn, key)
   else if (hasFixedTtl(txn, key, txn.wall)) return removeKey(txn, key)
   return txn.rules.setExpiry(txn, key, until, progress)
 }
@@ -84,7 +84,7 @@ export function setExpiry(
  * Throws if the key has a fixed TTL: one that can neither be changed, nor kept for a new value as
  * with KEEPTTL (E18 fixed-ttl).
  */
-export function refuseIfFixedTtl(txn: WriteTransaction, key: string): void {
+export function requireChangeableTtl(txn: WriteTransaction, key: string): void {
   if (!hasFixedTtl(txn, key, txn.wall)) return
   throw new RefusedWrite('FIXED_TTL', 'the key has a fixed TTL: it can only be replaced or deleted')
 }
@@ -93,12 +93,12 @@ export function refuseIfFixedTtl(txn: WriteTransaction, key: string): void {
 export function checkKeyType(
   txn: WriteTransaction,
   key: string,
-  kinds: readonly KeyKind[],
+  allowedTypes: readonly KeyType[],
 ): boolean {
-  const kind = cachedKeyState(txn, key)?.kind ?? visibleKeyType(txn, key, txn.wall)
-  if (kind === undefined || kinds.includes(kind)) return kind !== undefined
+  const kind = cachedTypeAndLifetime(txn, key)?.kind ?? visibleKeyType(txn, key, txn.wall)
+  if (kind === undefined || allowedTypes.includes(kind)) return kind !== undefined
   throw new RefusedWrite(
     'WRONG_KIND',
-    `the key is a ${labelOf(kind)}, and this command is for a ${labelOf(kinds[0]!)}`,
+    `the key is a ${labelOf(kind)}, and this command is for a ${labelOf(allowedTypes[0]!)}`,
   )
 }

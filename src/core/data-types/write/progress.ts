@@ -4,13 +4,13 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { Dot } from '../../map/item.ts'
-import type { Ranked } from '../keys/orders.ts'
+import type { RankedElement } from '../keys/rank-indexes.ts'
 
 /**
  * The progress of a multi-commit EXPIRE or PERSIST. Only keys in data format 1 need it, because
  * there a TTL change rewrites the key's items.
  */
-export interface Format1Progress {
+export interface TtlRewriteProgress {
   /** The new expiry time that the key's items are given. */
   expiry?: number
   /** The cursor for resuming: the last internal key whose items were given the new expiry. */
@@ -43,7 +43,7 @@ export interface Format1Progress {
  * The state that a write keeps between its commits. The caller starts with `{}`, and passes the
  * same object each time that it resumes the write.
  */
-export interface Progress extends Format1Progress {
+export interface WriteProgress extends TtlRewriteProgress {
   /** The dot of the string that a put has written. */
   written?: Dot
   /**
@@ -59,5 +59,5 @@ export interface Progress extends Format1Progress {
    * The elements that `removeElementsByRank` selected, the index of the next one, and the number
    * removed.
    */
-  ranked?: { parts: readonly Ranked[]; at: number; removed: number }
+  ranked?: { parts: readonly RankedElement[]; at: number; removed: number }
 }

@@ -9,20 +9,20 @@
  * Rules: docs/internals/protocol.md#the-rules and docs/internals/data-types.md#the-rules
  */
 import { toHex } from '../../dots/bytes.ts'
-import { createUnexpiredFilter, unexpiredSiblings } from '../../expiry/expiring.ts'
+import { createUnexpiredFilter, unexpiredSiblings } from '../../expiry/item-expiry.ts'
 import { compareDots, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
-import { hasLiveIncrements, mergeCounts } from '../counter/shards.ts'
+import { hasLiveIncrements, mergeCounterStates } from '../counter/shards.ts'
 import { removeOrphanTtl } from '../format1/index.ts'
-import { decodeItemCounts, entriesOf, isVisible, visibleKeyType } from '../read/reading.ts'
+import { counterStateOfItem, visibleElements, isVisible, visibleKeyType } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { replaceString, setString } from '../types/string.ts'
-import type { Until } from '../types/string.ts'
+import type { StringTtl } from '../types/string.ts'
 import { removeKey } from './key-writes.ts'
 import type { WriteTransaction } from './transaction.ts'
 import { RefusedWrite } from './refusals.ts'
-import type { Progress } from './progress.ts'
+import type { WriteProgress } from './progress.ts'
 
 const NO_BYTES = new Uint8Array(0)
 
@@ -51,7 +51,7 @@ export interface LocalMutation {
 export function putOrDelete(
   txn: WriteTransaction,
   mutation: LocalMutation,
-  progress: Progress,
+  progress: WriteProgress,
 ): void {
   const { op, key, value = NO_BYTES, observed } = mutation
   if (observed !== undefined) writeWithVersionToken(txn, mutation, observed, progress)
@@ -66,7 +66,7 @@ export function putOrDelete(
   }
 }
 
-function requestedExpiry({ expiry = 0, isFixed = false }: LocalMutation): Until {
+function requestedExpiry({ expiry = 0, isFixed = false }: LocalMutation): StringTtl {
   return isFixed && expiry !== 0 ? { fixed: expiry } : expiry
 }
 
@@ -87,25 +87,25 @@ function writeWithVersionToken(
   txn: WriteTransaction,
   mutation: LocalMutation,
   observed: readonly Dot[],
-  progress: Progress,
+  progress: WriteProgress,
 ): void {
   const { op, key, value = NO_BYTES, anySiblings = false } = mutation
   checkVersionToken(txn, key, observed)
-  const held = txn.rules.stringsOf(txn, key)
-  const gone = held.filter((item) => observed.some((dot) => compareDots(dot, item) === 0))
+  const stored = txn.rules.stringSiblings(txn, key)
+  const superseded = stored.filter((item) => observed.some((dot) => compareDots(dot, item) === 0))
   if (op === 'delete') {
-    txn.rules.removeStrings(txn, key, gone)
+    txn.rules.removeStrings(txn, key, superseded)
     return removeOrphanTtl(txn, key)
   }
   const isUnexpired = createUnexpiredFilter(txn, key, txn.wall)
-  const kept = held.filter(
-    (item) => item.kind === KIND_REGISTER && !gone.includes(item) && isUnexpired(item),
+  const kept = stored.filter(
+    (item) => item.kind === KIND_REGISTER && !superseded.includes(item) && isUnexpired(item),
   )
   if (kept.length >= txn.limits.siblings && !anySiblings) {
     const message = `the key would have more than ${txn.limits.siblings} concurrent values: read them all, and write the right one without a version token, which replaces all`
     throw new RefusedWrite('TOO_MANY_SIBLINGS', message)
   }
-  progress.written = replaceString(txn, key, value, requestedExpiry(mutation), gone)
+  progress.written = replaceString(txn, key, value, requestedExpiry(mutation), superseded)
 }
 
 function checkVersionToken(txn: WriteTransaction, key: string, observed: readonly Dot[]): void {
@@ -120,7 +120,7 @@ function checkVersionToken(txn: WriteTransaction, key: string, observed: readonl
       const message = 'the version token names a write that was never made: read the key again'
       throw new RefusedWrite('BAD_TOKEN', message)
     }
-    const name = txn.held(dot)?.key
+    const name = txn.findItemByDot(dot)?.key
     if (name !== undefined && userKeyOf(name) !== key) {
       const message = `the version token names ${toHex(actor)}:${counter}, which belongs to another key`
       throw new RefusedWrite('BAD_TOKEN', message)
@@ -131,10 +131,10 @@ function checkVersionToken(txn: WriteTransaction, key: string, observed: readonl
 function hasNoCounterOrCollection(txn: WriteTransaction, key: string): boolean {
   if (!txn.hasKinds) return true
   for (const tag of PART_TAGS) {
-    if (entriesOf(txn, key, tag, txn.wall).next().done !== true) return false
+    if (visibleElements(txn, key, tag, txn.wall).next().done !== true) return false
   }
   const visible = unexpiredSiblings(txn, key, key, txn.wall).filter((item) =>
     isVisible(item, txn.wall),
   )
-  return !hasLiveIncrements(mergeCounts(visible.map(decodeItemCounts)))
+  return !hasLiveIncrements(mergeCounterStates(visible.map(counterStateOfItem)))
 }

@@ -1,8 +1,8 @@
 /** The error that refuses a write, and the checks that all data types share. */
 import { KEY_BYTES_MAX } from '../../map/item.ts'
-import { lengthForKeyLimit, keyTooLongMessage } from '../../map/key-length.ts'
-import { checkValueLimit } from '../../map/refusal.ts'
-import type { WriteRejection, WriteLimits } from '../../map/refusal.ts'
+import { lengthWithoutDbPrefix, keyTooLongMessage } from '../../map/key-length.ts'
+import { checkValueLimit } from '../../map/write-rejection.ts'
+import type { WriteRejection, WriteLimits } from '../../map/write-rejection.ts'
 import { parseSubkey } from '../keys/subkeys.ts'
 import type { MapView } from '../keys/map-view.ts'
 import { COLLECTIONS } from '../../../api/data-types.ts'
@@ -37,9 +37,10 @@ export function checkValueSize({ length }: Uint8Array, limits: WriteLimits): voi
  * key. Data format 2 does not count the prefix that selects the Redis database, so it may accept
  * the key.
  */
-export function checkLongName(view: MapView, name: string): void {
-  const length = lengthForKeyLimit(name)
-  if (length > KEY_BYTES_MAX) throw new RefusedWrite('KEY_TOO_LARGE', tooLongMessage(name, length))
+export function checkKeyLengthLimit(view: MapView, internalKey: string): void {
+  const length = lengthWithoutDbPrefix(internalKey)
+  if (length > KEY_BYTES_MAX)
+    throw new RefusedWrite('KEY_TOO_LARGE', formatKeyLengthError(internalKey, length))
   if (view.format > 1) return
   throw new RefusedWrite('KEY_TOO_LARGE', keyTooLongMessage(view.committed.whyFormat1()))
 }
@@ -48,12 +49,12 @@ export function checkLongName(view: MapView, name: string): void {
  * Builds the error message for an internal key that is too long. The message gives the length that
  * the client sent, and the limit minus the encoding overhead.
  */
-function tooLongMessage(name: string, length: number): string {
-  const subkey = parseSubkey(name)
-  const over = (given: number): string =>
+function formatKeyLengthError(internalKey: string, length: number): string {
+  const subkey = parseSubkey(internalKey)
+  const describeExcess = (given: number): string =>
     `${given} bytes, at most ${Math.max(0, KEY_BYTES_MAX - length + given)} are possible`
-  if (subkey === undefined) return `the key has ${over(length)}`
-  const key = lengthForKeyLimit(subkey.key)
-  if (subkey.tag === COLLECTIONS.list.tag) return `the key has ${over(key)} for a list`
-  return `the key and the field or member together have ${over(key + subkey.field.length)}`
+  if (subkey === undefined) return `the key has ${describeExcess(length)}`
+  const key = lengthWithoutDbPrefix(subkey.key)
+  if (subkey.tag === COLLECTIONS.list.tag) return `the key has ${describeExcess(key)} for a list`
+  return `the key and the field or member together have ${describeExcess(key + subkey.field.length)}`
 }

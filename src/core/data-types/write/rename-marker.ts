@@ -7,27 +7,32 @@
  * recreating either key invalidates the marker.
  *
  * The marker is stored under the source key, disguised as a counter tombstone that cancels nothing.
- * So every release replicates it, hides it from clients, and drops it after `RETENTION_MS`.
+ * So every release replicates it, hides it from clients, and drops it after `TOMBSTONE_RETENTION_MS`.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
-import { GENERATION_ZERO } from '../../expiry/generation.ts'
-import { GENERATION_BYTES, KIND_PART } from '../../map/item.ts'
+import { GENERATION_ZERO } from '../../expiry/key-generation.ts'
+import { GENERATION_BYTES, KIND_COUNTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { tombstoneExpiry } from '../keys/subkey-items.ts'
-import { isTombstone } from '../counter/item-counts.ts'
+import { newTombstoneExpiry } from '../keys/subkey-items.ts'
+import { isTombstone } from '../counter/item-state.ts'
 import { NO_SHARDS, shardId } from '../counter/shards.ts'
-import { visibleGenerations } from '../read/reading.ts'
+import { visibleKeyGenerationDeadlines } from '../read/reading.ts'
 import type { WriteTransaction } from './transaction.ts'
 
 /** Whether an interrupted RENAME has already moved part of `from` to `to`. */
-export function isHalfRenamed(txn: WriteTransaction, from: string, to: string): boolean {
-  return findRenameMarkers(txn, from).some((marker) => {
-    const named = decodeMarkerGenerations(marker)
-    const shows = (key: string, generations: string[]): boolean =>
-      [...visibleGenerations(txn, key, txn.wall).keys()].some((id) => generations.includes(id))
-    return shows(to, named.slice(0, 1)) && shows(from, named.slice(1))
+export function isRenameUnfinished(txn: WriteTransaction, from: string, to: string): boolean {
+  return findUnfinishedRenameMarkers(txn, from).some((marker) => {
+    const generationIds = decodeRenameMarker(marker)
+    const hasVisibleGeneration = (key: string, generations: string[]): boolean =>
+      [...visibleKeyGenerationDeadlines(txn, key, txn.wall).keys()].some((id) =>
+        generations.includes(id),
+      )
+    return (
+      hasVisibleGeneration(to, generationIds.slice(0, 1)) &&
+      hasVisibleGeneration(from, generationIds.slice(1))
+    )
   })
 }
 
@@ -36,10 +41,13 @@ export function isHalfRenamed(txn: WriteTransaction, from: string, to: string): 
  * recorded, or if nothing has moved yet. Also does nothing in data format 1, which has no ids for
  * the lifetimes of a key.
  */
-export function markHalfRenamed(txn: WriteTransaction, from: string, to: string): void {
-  const [target] = visibleGenerations(txn, to, txn.wall).keys()
-  if (target === undefined || target === GENERATION_ZERO || isHalfRenamed(txn, from, to)) return
-  const value = fromBinary([target, ...visibleGenerations(txn, from, txn.wall).keys()].join(''))
+export function markRenameUnfinished(txn: WriteTransaction, from: string, to: string): void {
+  const [target] = visibleKeyGenerationDeadlines(txn, to, txn.wall).keys()
+  if (target === undefined || target === GENERATION_ZERO || isRenameUnfinished(txn, from, to))
+    return
+  const value = fromBinary(
+    [target, ...visibleKeyGenerationDeadlines(txn, from, txn.wall).keys()].join(''),
+  )
   if (value.length > txn.limits.valueBytes) return
   // The tombstone needs one counter shard, here with a sum of 0. Without any counter state, reads
   // would treat the item as a value from a newer release.
@@ -51,24 +59,29 @@ export function markHalfRenamed(txn: WriteTransaction, from: string, to: string)
     ms: Infinity,
   }
   const counts = { plus: NO_SHARDS, minus: new Map([[shardId(shard), shard]]) }
-  txn.mutate(from, [], { kind: KIND_PART, value, counts, expiry: tombstoneExpiry(txn, []) })
+  txn.replaceItems(from, [], {
+    kind: KIND_COUNTER,
+    value,
+    counts,
+    expiry: newTombstoneExpiry(txn, []),
+  })
 }
 
-export function removeRenameMarkers(txn: WriteTransaction, from: string): void {
-  const markers = findRenameMarkers(txn, from)
-  if (markers.length > 0) txn.mutate(from, markers)
+export function removeUnfinishedRenameMarkers(txn: WriteTransaction, from: string): void {
+  const markers = findUnfinishedRenameMarkers(txn, from)
+  if (markers.length > 0) txn.replaceItems(from, markers)
 }
 
 /**
  * Finds the markers of unfinished RENAMEs of `key`. They are stored as counter tombstones with a
  * value, whereas a real counter tombstone has no value.
  */
-function findRenameMarkers(txn: WriteTransaction, key: string): Item[] {
+function findUnfinishedRenameMarkers(txn: WriteTransaction, key: string): Item[] {
   return txn.siblings(key).filter((item) => isTombstone(item) && item.value().length > 0)
 }
 
 /** Returns the key generation ids in a RENAME marker: the destination's, then the source's. */
-function decodeMarkerGenerations(marker: Item): string[] {
+function decodeRenameMarker(marker: Item): string[] {
   const ids = toBinary(marker.value())
   return Array.from({ length: ids.length / GENERATION_BYTES }, (_, at) =>
     ids.slice(at * GENERATION_BYTES, (at + 1) * GENERATION_BYTES),

@@ -10,25 +10,25 @@
  */
 import type { ActorId } from '../../dots/bytes.ts'
 import { copyDot, peerHashOfActor } from '../../dots/dot.ts'
-import { cacheLatestIncrement } from '../../dots/writer.ts'
-import type { Writer } from '../../dots/writer.ts'
+import { cacheLastIncrementDot } from '../../dots/writer.ts'
+import type { WriterState } from '../../dots/writer.ts'
 import type { Change } from '../../map/change.ts'
 import { SUPERSEDES_MAX } from '../../map/delta.ts'
 import type { Delta } from '../../map/delta.ts'
 import { KIND_REGISTER, makeItem, nextStamp } from '../../map/item.ts'
-import type { Dot, Hash, Item, Lifetime, Stamp } from '../../map/item.ts'
-import { isTooLongForFormat1 } from '../../map/key-length.ts'
-import { READ_ONLY } from '../../map/refusal.ts'
-import type { WriteLimits } from '../../map/refusal.ts'
-import { isExpiryRecordName } from '../keys/subkeys.ts'
-import { encodeCounts } from '../counter/shard-codec.ts'
-import type { Counts } from '../counter/shards.ts'
+import type { Dot, Hash, Item, KeyLifetime, Stamp } from '../../map/item.ts'
+import { isKeyTooLongForDataFormat1 } from '../../map/key-length.ts'
+import { READ_ONLY } from '../../map/write-rejection.ts'
+import type { WriteLimits } from '../../map/write-rejection.ts'
+import { isExpiryRecordSubkey } from '../keys/subkeys.ts'
+import { encodeCounterState } from '../counter/shard-codec.ts'
+import type { CounterState } from '../counter/shards.ts'
 import type { Collection } from '../../../api/data-types.ts'
-import { WriteBudget } from './budget.ts'
-import { Overlay } from './overlay.ts'
-import type { Mutation } from './overlay.ts'
-import { checkLongName, checkValueSize, RefusedWrite } from './refusals.ts'
-import { StepLimit } from './step-limit.ts'
+import { WriteMemoryBudget } from './memory-budget.ts'
+import { TransactionView } from './transaction-view.ts'
+import type { Mutation } from './transaction-view.ts'
+import { checkKeyLengthLimit, checkValueSize, RefusedWrite } from './refusals.ts'
+import { CommitWorkLimit } from './commit-work-limit.ts'
 import type { FormatRules } from './format-rules.ts'
 
 /**
@@ -55,7 +55,7 @@ export interface WriteRequest<T = unknown> {
 
 export interface TransactionHost {
   change: Change
-  writer: Writer
+  writer: WriterState
   /** Wall clock, milliseconds. */
   wall: number
   /** Whether the wall clock may be wrong. */
@@ -85,8 +85,8 @@ export interface NewItem {
   /** Whether `expiry` is a fixed TTL, which no later command can change. */
   isFixed?: boolean
   /** The key generation that the item belongs to, and its deadline. Absent in data format 1. */
-  lifetime?: Lifetime
-  counts?: Counts
+  lifetime?: KeyLifetime
+  counts?: CounterState
   /** Whether `counts` includes a new increment by this process (K7 shard-continuity). */
   isIncrement?: boolean
   /** Gives the new item the timestamp just after this one, instead of the current time. */
@@ -94,14 +94,14 @@ export interface NewItem {
 }
 
 /** The dots of some mutations, and the dots of the items that they superseded. */
-export interface Mutated {
+export interface MutationDots {
   dots: Dot[]
   removed: Dot[]
 }
 
 const NO_BYTES = new Uint8Array(0)
 
-export class WriteTransaction extends Overlay {
+export class WriteTransaction extends TransactionView {
   readonly actor: ActorId
   readonly wall: number
   readonly clockInDoubt: boolean
@@ -110,8 +110,8 @@ export class WriteTransaction extends Overlay {
   readonly fixedPrefixes: readonly string[] | undefined
   /** The write rules of the map's current data format. */
   readonly rules: FormatRules<WriteTransaction>
-  readonly budget: WriteBudget
-  readonly step: StepLimit
+  readonly budget: WriteMemoryBudget
+  readonly step: CommitWorkLimit
   /** Whether this transaction's deletes are garbage collection (E17 lost-extension-alarm). */
   isCollecting = false
   /**
@@ -124,13 +124,14 @@ export class WriteTransaction extends Overlay {
    * Caches the data type and lifetime of the collection that `putElement` last wrote to. Valid
    * until the next mutation, that is, while `nextCounter` equals `next`.
    */
-  latestPart: { key: string; kind: Collection; lifetime: Lifetime; next: number } | undefined
+  lastElementWrite:
+    { key: string; kind: Collection; lifetime: KeyLifetime; next: number } | undefined
   readonly #host: TransactionHost
   /** The counter of the latest dot that this actor has used. */
-  #head: number
-  #headAtSavepoint: number
+  #maxCounter: number
+  #maxCounterAtSavepoint: number
   /** For each internal key, the dot counter of its latest increment in this transaction. */
-  #increments: Map<string, number> | undefined
+  #incrementDotCounters: Map<string, number> | undefined
 
   constructor(host: TransactionHost, rules: FormatRules<WriteTransaction>) {
     super(host.change)
@@ -143,13 +144,13 @@ export class WriteTransaction extends Overlay {
     this.fixedPrefixes = host.fixedPrefixes
     this.rules = rules
     const { mutations } = this
-    this.budget = new WriteBudget(host.change, mutations)
-    this.step = new StepLimit(host.change, mutations, this.budget, host)
-    this.#head = this.#headAtSavepoint = host.writer.head
+    this.budget = new WriteMemoryBudget(host.change, mutations)
+    this.step = new CommitWorkLimit(host.change, mutations, this.budget, host)
+    this.#maxCounter = this.#maxCounterAtSavepoint = host.writer.head
   }
 
   /** The actor id suffix that identifies this daemon. */
-  get peer(): string {
+  get localPeerHash(): string {
     return peerHashOfActor(this.actor)
   }
 
@@ -160,34 +161,51 @@ export class WriteTransaction extends Overlay {
 
   /** The counter of the next dot. */
   get nextCounter(): number {
-    return this.#head + 1
+    return this.#maxCounter + 1
   }
 
   /** The dot counter of this process's latest increment of an internal key, if still cached. */
-  latestIncrementOf(name: string): number | undefined {
-    return this.#increments?.get(name) ?? this.#host.writer.counted?.get(name)
+  lastIncrementDotCounter(internalKey: string): number | undefined {
+    return (
+      this.#incrementDotCounters?.get(internalKey) ?? this.#host.writer.counted?.get(internalKey)
+    )
   }
 
   /**
    * Replaces the items `superseded` under an internal key with a new item, and returns that item.
    * Without `contents`, only removes them.
    */
-  mutate(name: string, gone: readonly Item[], contents?: NewItem): Item | undefined {
-    if (isTooLongForFormat1(name) && !isExpiryRecordName(name)) checkLongName(this, name)
-    const kept = this.siblings(name).filter((one) => !gone.includes(one))
-    const item = contents && this.#makeItem(name, gone, contents)
+  replaceItems(
+    internalKey: string,
+    superseded: readonly Item[],
+    contents?: NewItem,
+  ): Item | undefined {
+    if (isKeyTooLongForDataFormat1(internalKey) && !isExpiryRecordSubkey(internalKey))
+      checkKeyLengthLimit(this, internalKey)
+    const kept = this.siblings(internalKey).filter((one) => !superseded.includes(one))
+    const item = contents && this.#makeItem(internalKey, superseded, contents)
     if (item !== undefined) {
       const isIncrement = contents?.isIncrement === true
-      this.#add({ name, dot: item, item, gone: gone.slice(0, SUPERSEDES_MAX), isIncrement })
+      this.#addMutation({
+        name: internalKey,
+        dot: item,
+        item,
+        gone: superseded.slice(0, SUPERSEDES_MAX),
+        isIncrement,
+      })
       kept.push(item)
     }
     // One delta supersedes at most `SUPERSEDES_MAX` items. Extra deletes remove the rest.
-    for (let at = item === undefined ? 0 : SUPERSEDES_MAX; at < gone.length; at += SUPERSEDES_MAX) {
-      const dot = { actor: this.actor, counter: ++this.#head }
-      const some = gone.slice(at, at + SUPERSEDES_MAX)
-      this.#add({ name, dot, item: undefined, gone: some, isIncrement: false })
+    for (
+      let at = item === undefined ? 0 : SUPERSEDES_MAX;
+      at < superseded.length;
+      at += SUPERSEDES_MAX
+    ) {
+      const dot = { actor: this.actor, counter: ++this.#maxCounter }
+      const some = superseded.slice(at, at + SUPERSEDES_MAX)
+      this.#addMutation({ name: internalKey, dot, item: undefined, gone: some, isIncrement: false })
     }
-    this.setSiblings(name, kept)
+    this.setSiblings(internalKey, kept)
     return item
   }
 
@@ -197,7 +215,7 @@ export class WriteTransaction extends Overlay {
    */
   savepoint(): void {
     this.budget.savepoint()
-    this.#headAtSavepoint = this.#head
+    this.#maxCounterAtSavepoint = this.#maxCounter
   }
 
   /**
@@ -205,15 +223,15 @@ export class WriteTransaction extends Overlay {
    * exposed, so they are reused.
    */
   rollBack(): void {
-    const kept = this.#headAtSavepoint - this.#host.writer.head
+    const kept = this.#maxCounterAtSavepoint - this.#host.writer.head
     const undone = this.mutations.slice(kept)
     this.budget.rollBack(undone)
-    this.truncate(kept)
-    this.#head = this.#headAtSavepoint
-    this.latestPart = undefined
+    this.truncateMutations(kept)
+    this.#maxCounter = this.#maxCounterAtSavepoint
+    this.lastElementWrite = undefined
     if (!undone.some(({ isIncrement }) => isIncrement)) return
     const increments = this.mutations.filter(({ isIncrement }) => isIncrement)
-    this.#increments = new Map(increments.map(({ name, dot }) => [name, dot.counter]))
+    this.#incrementDotCounters = new Map(increments.map(({ name, dot }) => [name, dot.counter]))
   }
 
   /**
@@ -224,7 +242,7 @@ export class WriteTransaction extends Overlay {
     const { change, writer } = this.#host
     if (this.mutations.length > 0) this.checkWritable()
     this.savepoint()
-    this.budget.holdForCommit()
+    this.budget.reserveUntilCommitEnds()
     const deltas: Delta[] = []
     const removed: Dot[] = []
     for (const { dot: made, item, gone } of this.mutations) {
@@ -236,39 +254,43 @@ export class WriteTransaction extends Overlay {
         const one = gone[at]!
         if (item === undefined) change.logRemoval(dot, one)
         change.remove(one)
-        change.removers.set(one, 'command')
+        change.removalCauses.set(one, 'command')
         removed.push(supersedes[at]!)
       }
       const delta: Delta = { dot, item, supersedes, announcedBytes: 0, write: undefined }
       if (this.isCollecting) delta.isCollected = true
       deltas.push(delta)
     }
-    if (this.tentativeExpiry !== undefined) change.tentative.add(removed, this.tentativeExpiry)
-    writer.head = this.#head
-    this.#increments?.forEach((counter, name) => cacheLatestIncrement(writer, name, counter))
+    if (this.tentativeExpiry !== undefined)
+      change.tentative.logPurgedDots(removed, this.tentativeExpiry)
+    writer.head = this.#maxCounter
+    this.#incrementDotCounters?.forEach((counter, name) =>
+      cacheLastIncrementDot(writer, name, counter),
+    )
     return { deltas, removed }
   }
 
-  #makeItem(name: string, gone: readonly Item[], contents: NewItem): Item {
+  #makeItem(internalKey: string, superseded: readonly Item[], contents: NewItem): Item {
     const { kind = KIND_REGISTER, value = NO_BYTES, expiry = 0 } = contents
     const { isFixed, lifetime, counts, stampAfter } = contents
     const { actor, wall } = this
     const { hash } = this.#host
     checkValueSize(value, this.limits)
-    const counter = ++this.#head
+    const counter = ++this.#maxCounter
     const { ms, tick } =
-      stampAfter === undefined ? nextStamp(wall, gone) : nextStamp(0, [stampAfter])
-    const fields = { actor, counter, ms, tick, key: name, value, expiry, lifetime, isFixed }
+      stampAfter === undefined ? nextStamp(wall, superseded) : nextStamp(0, [stampAfter])
+    const fields = { actor, counter, ms, tick, key: internalKey, value, expiry, lifetime, isFixed }
     if (counts === undefined || counts.plus.size + counts.minus.size === 0) {
       return makeItem(kind, fields, hash)
     }
-    return makeItem(kind, { ...fields, tallies: encodeCounts(counts, actor) }, hash)
+    return makeItem(kind, { ...fields, tallies: encodeCounterState(counts, actor) }, hash)
   }
 
-  #add(mutation: Mutation): void {
+  #addMutation(mutation: Mutation): void {
     this.append(mutation)
-    if (mutation.isIncrement) (this.#increments ??= new Map()).set(mutation.name, this.#head)
-    this.step.count(mutation)
-    this.budget.charge(mutation)
+    if (mutation.isIncrement)
+      (this.#incrementDotCounters ??= new Map()).set(mutation.name, this.#maxCounter)
+    this.step.recordMutation(mutation)
+    this.budget.chargeMutation(mutation)
   }
 }

@@ -13,64 +13,64 @@
 import { ECHO_ID_BYTES } from '../../convergence/echo.ts'
 import { sameBytes, toBinary } from '../../dots/bytes.ts'
 import type { Dot } from '../../dots/dot.ts'
-import type { Dispatched, Part } from '../../life-cycle.ts'
+import type { DispatchOutcome } from '../../life-cycle.ts'
 import type { Change } from '../../map/change.ts'
-import type { RoundHistory } from '../../map/records/record-layout.ts'
-import { boundAt } from '../../map/replica.ts'
-import { gcIntervalMs } from '../../pace.ts'
+import type { GcHistory } from '../../map/records/record-layout.ts'
+import { rangeBoundAtTime } from '../../map/replica.ts'
+import { gcIntervalMs } from '../../pacing.ts'
 import type { Peer } from '../../peers/peer.ts'
 import type { MapPolicy } from '../../policy.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
-import type { Garbage } from '../generation-index.ts'
-import { generationCreatorDot } from '../generation.ts'
-import { Confirmations, rulesOutUnseenTtlExtension } from './confirmations.ts'
-import { deleteGenerationsCommand } from './deleting.ts'
-import { Evictor } from './eviction.ts'
-import type { EvictionScope, EvictorHost } from './eviction.ts'
-import { Fence } from './fence.ts'
-import { LostExtensions } from './lost-extensions.ts'
-import { HighWaterMark } from './mark.ts'
+import type { GarbageSize } from '../key-generation-index.ts'
+import { keyGenerationIdToDot } from '../key-generation.ts'
+import { ExpiryConfirmations, isExpiryConfirmed } from './confirmations.ts'
+import { makeDeleteKeyGenerationsCommand } from './write-commands.ts'
+import { GarbageEvictor } from './eviction.ts'
+import type { EvictionScope, GarbageEvictorHost } from './eviction.ts'
+import { IsolatedGroup } from './isolated-group.ts'
+import { LostTtlExtensionDetector } from './lost-ttl-extensions.ts'
+import { ForcedGcHighWaterMark } from './forced-gc-mark.ts'
 import { MemberWatcher } from './member-changes.ts'
-import { Rounds } from './round.ts'
-import type { RoundsHost } from './round.ts'
+import { GcRoundProtocol } from './round.ts'
+import type { GcRoundHost } from './round.ts'
 import {
-  computeFence,
-  GARBAGE_SHARE,
-  selectDeletable,
-  withoutSlowClocks,
+  maxCountersBeforeIsolation,
+  GARBAGE_HIGH_FRACTION,
+  selectKeyGenerationsToDelete,
+  dropParticipantsWithSlowClocks,
   findGarbage,
-} from './verdict.ts'
-import type { Attendance, Candidate } from './verdict.ts'
+} from './deletion-rules.ts'
+import type { GcRoundAttendance, GcCandidate } from './deletion-rules.ts'
 
 /** The minimum pause between two GC rounds. A daemon without peers uses the shorter one below. */
-const PAUSE_MS = 1_000
-const PAUSE_ALONE_MS = 50
+const ROUND_PAUSE_MS = 1_000
+const ROUND_PAUSE_ALONE_MS = 50
 /** A map counts as full at this fraction of its capacity. */
-const FULL_SHARE = 0.95
+const FULL_FRACTION = 0.95
 /**
  * Expired data slows down the commands on its key. A GC round starts early once one key has
  * `HOT_KEY_EXPIRED_VALUES` expired strings and collections, or one expired collection with
  * `HOT_KEY_EXPIRED_ELEMENTS` elements.
  */
-const HOT_KEY_ITEMS = 8
-const HOT_KEY_SUBKEYS = 1_000
+const HOT_KEY_EXPIRED_VALUES = 8
+const HOT_KEY_EXPIRED_ELEMENTS = 1_000
 /**
  * An `IsolatedGroup` is identified by the GC round that formed it. A daemon without peers is a
  * group by itself without any round, and uses this placeholder id.
  */
-const NO_ROUND = '\0'.repeat(ECHO_ID_BYTES)
+const NO_ROUND_ID = '\0'.repeat(ECHO_ID_BYTES)
 
-export interface CollectorHost
-  extends EvictorHost, Pick<RoundsHost, 'peers' | 'proofs' | 'submit' | 'send'> {
+export interface GarbageCollectorHost
+  extends GarbageEvictorHost, Pick<GcRoundHost, 'peers' | 'proofs' | 'submit' | 'send'> {
   policy: MapPolicy
   /** The latest dot of this run's actor. */
   lastDot(): Dot | undefined
   /** Requests a commit, which persists the garbage collector's state. */
-  store(): void
+  persistGcState(): void
 }
 
-export interface GarbageState extends Garbage {
+export interface GarbageState extends GarbageSize {
   /**
    * The absent members whose confirmation is still missing for the oldest expired key. Empty if
    * there is no garbage.
@@ -78,47 +78,47 @@ export interface GarbageState extends Garbage {
   waitsFor: { peer: string; name: string }[]
 }
 
-export class Collector implements Part {
-  readonly history: RoundHistory
-  readonly #host: CollectorHost
-  readonly #rounds: Rounds
-  readonly #fence: Fence
-  readonly #lostExtensions: LostExtensions
-  readonly #mark: HighWaterMark
-  readonly #evictor: Evictor
-  readonly #confirmations = new Confirmations()
-  readonly #members: MemberWatcher | undefined
-  #isRunning = false
+export class GarbageCollector {
+  readonly history: GcHistory
+  readonly #host: GarbageCollectorHost
+  readonly #rounds: GcRoundProtocol
+  readonly #isolatedGroup: IsolatedGroup
+  readonly #lostExtensions: LostTtlExtensionDetector
+  readonly #forcedGcMark: ForcedGcHighWaterMark
+  readonly #evictor: GarbageEvictor
+  readonly #confirmations = new ExpiryConfirmations()
+  readonly #memberWatcher: MemberWatcher | undefined
+  #isRoundRunning = false
   /** Whether another daemon began a GC round while this daemon's round was running. */
   #overlapsOtherRound = false
   /**
    * When to check next whether a periodic GC round is needed; undefined while there is no garbage
    * and no key has a TTL. This and the following times are monotonic.
    */
-  #nextRoundAt: number | undefined
+  #periodicRoundAt: number | undefined
   /** The earliest time at which a GC round may start ahead of schedule. */
   #pauseUntil = -Infinity
   /**
    * Before this time, a GC round starts ahead of schedule only if writes are waiting for memory.
    */
-  #earlyRoundAt = -Infinity
-  #wantsEarlyRound = false
+  #onDemandBackoffUntil = -Infinity
+  #wantsOnDemandRound = false
   /**
    * When to run an extra GC round because a member has reconnected; Infinity if none is planned.
    */
-  #returnRoundAt = Infinity
-  #lastReturnRoundAt = -Infinity
+  #reconnectRoundAt = Infinity
+  #lastReconnectRoundAt = -Infinity
   /**
    * The state at the last GC round: the bytes of garbage left, the revision of the member list, and
    * the absent members.
    */
-  #leftBytes = 0
-  #revision = -1
-  #absent: ReadonlySet<string> = new Set()
+  #garbageLeftBytes = 0
+  #memberListRevision = -1
+  #absentMembers: ReadonlySet<string> = new Set()
   /** The count of clock jumps, and this daemon's latest dot at the last jump. */
   #lastClockJump: { jumps: number; last: Dot | undefined } = { jumps: 0, last: undefined }
 
-  constructor(host: CollectorHost, history: RoundHistory) {
+  constructor(host: GarbageCollectorHost, history: GcHistory) {
     const { options, replica } = host
     this.#host = host
     this.history = history
@@ -126,40 +126,44 @@ export class Collector implements Part {
     // keys that are still live on its peers. Record the time of the restore, so that the peers log
     // such deletions (E17 lost-extension-alarm).
     history.forcedAt = Math.max(history.forcedAt, options.restoredAt ?? 0)
-    replica.memory.waitsFor = () =>
-      this.state(host.now().wall).waitsFor.map(({ peer, name }) => name || peer)
-    this.#fence = new Fence(options.peerId, NO_ROUND)
-    this.#lostExtensions = new LostExtensions(host)
-    this.#mark = new HighWaterMark({ ...host, store: () => this.#persistGcHistory() }, history)
-    this.#evictor = new Evictor(
-      { ...host, isTentative: () => this.areRemovalsTentative },
-      this.#mark,
+    replica.memory.membersBlockingGc = () =>
+      this.garbageState(host.now().wall).waitsFor.map(({ peer, name }) => name || peer)
+    this.#isolatedGroup = new IsolatedGroup(options.peerId, NO_ROUND_ID)
+    this.#lostExtensions = new LostTtlExtensionDetector(host)
+    this.#forcedGcMark = new ForcedGcHighWaterMark(
+      { ...host, persistMark: () => this.#persistGcHistory() },
+      history,
     )
-    this.#members = options.members && new MemberWatcher(options.members)
-    this.#rounds = new Rounds({
+    this.#evictor = new GarbageEvictor(
+      { ...host, isAwaitingPeerClockCheck: () => this.isAwaitingPeerClockCheck },
+      this.#forcedGcMark,
+    )
+    this.#memberWatcher = options.members && new MemberWatcher(options.members)
+    this.#rounds = new GcRoundProtocol({
       ...host,
-      self: () => this.#buildOwnReport(),
-      isSkippingItems: () => replica.memory.isSkippingOnlyValues,
-      idleMs: (peer) => this.#minRoundIntervalMs([peer]),
-      onOtherRound: () => this.#deferToOtherCollector(),
-      onFence: (round, members, since) => {
-        if (members.includes(options.peerId)) this.#fence.set(round, members, since, host.lastDot())
+      describeSelfAsParticipant: () => this.#describeSelfAsParticipant(),
+      isSkippingItems: () => replica.memory.isSkippingOnlyNonTtlItems,
+      minRoundIntervalMs: (peer) => this.#minRoundIntervalMs([peer]),
+      onJoinedRemoteRound: () => this.#deferToOtherCollector(),
+      onIsolatedGroupFormed: (round, members, since) => {
+        if (members.includes(options.peerId))
+          this.#isolatedGroup.setMembers(round, members, since, host.lastDot())
       },
     })
   }
 
-  state(wall: number): GarbageState {
+  garbageState(wall: number): GarbageState {
     const { generations } = this.#host.replica
-    const oldest = generations.allGarbage(wall).next().value
+    const oldest = generations.iterateGarbage(wall).next().value
     const waitsFor = []
     for (const { isReachable, record } of this.#host.options.members?.expected() ?? []) {
       const { peer, name } = record
-      if (oldest === undefined || (isReachable && !this.#absent.has(peer))) continue
+      if (oldest === undefined || (isReachable && !this.#absentMembers.has(peer))) continue
       const confirmation = this.#confirmations.latestFrom(peer)
-      if (confirmation?.isExact !== true || !rulesOutUnseenTtlExtension(confirmation, oldest))
+      if (confirmation?.hasSameMemberList !== true || !isExpiryConfirmed(confirmation, oldest))
         waitsFor.push({ peer, name })
     }
-    return { ...generations.garbage(wall), waitsFor }
+    return { ...generations.garbageSize(wall), waitsFor }
   }
 
   /**
@@ -167,37 +171,39 @@ export class Collector implements Part {
    * the deletion of expired items is tentative: it is undone if the clock proves to be ahead
    * (E19 tentative-removal).
    */
-  get areRemovalsTentative(): boolean {
+  get isAwaitingPeerClockCheck(): boolean {
     const { clock, options, policy } = this.#host
-    if (clock.isConfirmed || policy.followsMember) return false
+    if (clock.isConfirmedByPeers || policy.followsUpstream) return false
     return options.hasPeers || this.history.hadFleet || this.#memberIds().size > 1
   }
 
   onLinkUp({ id }: Peer): void {
-    this.#fence.onLinkUp(id)
+    this.#isolatedGroup.onLinkUp(id)
   }
 
   onPeerHello(peer: Peer): void {
     this.#setHadOtherMembers(true)
-    this.#mark.sendTo(peer)
+    this.#forcedGcMark.sendTo(peer)
   }
 
   onLinkDown(peer: Peer): void {
-    this.#fence.onLinkDown(peer.id, this.#host.now().mono)
+    this.#isolatedGroup.onLinkDown(peer.id, this.#host.now().mono)
     const { peers, options } = this.#host
     if (peers.size === 0)
-      this.#fence.set(NO_ROUND, [options.peerId], Infinity, this.#host.lastDot())
+      this.#isolatedGroup.setMembers(NO_ROUND_ID, [options.peerId], Infinity, this.#host.lastDot())
     this.#rounds.onLinkDown(peer)
   }
 
   /** Dispatches a message. Returns `unknown` if its type does not belong to garbage collection. */
-  onMessage(peer: Peer, { type, body }: LinkMessage): Dispatched {
-    if (type === 'roundAsk') return this.#rounds.onRequest(peer, body) ? 'done' : 'malformed'
-    if (type === 'roundReport') this.#rounds.onReport(peer, body)
+  onMessage(peer: Peer, { type, body }: LinkMessage): DispatchOutcome {
+    if (type === 'roundAsk')
+      return this.#rounds.handleJoinRequest(peer, body) ? 'done' : 'malformed'
+    if (type === 'roundReport') this.#rounds.handleParticipantReport(peer, body)
     else if (type === 'roundFence')
-      this.#rounds.propagateFence(toBinary(body.round), body.members, peer)
+      this.#rounds.announceIsolatedGroup(toBinary(body.round), body.members, peer)
     else if (type !== 'roundHistory') return 'unknown'
-    else if (Number.isSafeInteger(body.forcedAt)) this.#mark.merge(body.forcedAt, peer)
+    else if (Number.isSafeInteger(body.forcedAt))
+      this.#forcedGcMark.raiseAndBroadcast(body.forcedAt, peer)
     else return 'malformed'
     return 'done'
   }
@@ -209,15 +215,15 @@ export class Collector implements Part {
   }
 
   #persistGcHistory(): void {
-    if (this.#host.replica.format > 1) this.#host.store()
+    if (this.#host.replica.format > 1) this.#host.persistGcState()
   }
 
   /**
    * Logs the keys that `change` removes although their TTL was extended. Call it before the change
    * is applied.
    */
-  beforeApply(change: Change): void {
-    this.#lostExtensions.check(change, this.#mark.ms)
+  detectLostTtlExtensions(change: Change): void {
+    this.#lostExtensions.logRemovalsOfLiveKeys(change, this.#forcedGcMark.timestampMs)
   }
 
   /**
@@ -227,14 +233,19 @@ export class Collector implements Part {
   onCommitted(change: Change): void {
     const { replica } = this.#host
     const { generations, memory } = replica
-    if (!generations.expires || this.#wantsEarlyRound || this.#isRunning) return
-    const { bytes } = generations.garbage(change.wall)
+    if (!generations.hasDeadlinesOrGarbage || this.#wantsOnDemandRound || this.#isRoundRunning)
+      return
+    const { bytes } = generations.garbageSize(change.wall)
     if (bytes === 0) return
-    this.#wantsEarlyRound = bytes - this.#leftBytes > GARBAGE_SHARE * memory.capacity
+    this.#wantsOnDemandRound =
+      bytes - this.#garbageLeftBytes > GARBAGE_HIGH_FRACTION * memory.capacity
     const actor = this.#host.lastDot()?.actor
     for (const item of change.added) {
-      if (this.#wantsEarlyRound || item.actor !== actor) continue
-      this.#wantsEarlyRound = this.#hasTooManyExpiredItems(generations.of(item)?.key, change.wall)
+      if (this.#wantsOnDemandRound || item.actor !== actor) continue
+      this.#wantsOnDemandRound = this.#hasTooManyExpiredItems(
+        generations.of(item)?.key,
+        change.wall,
+      )
     }
   }
 
@@ -249,8 +260,8 @@ export class Collector implements Part {
       .withSubkeys(key)
       .filter(({ deadline }) => deadline <= wall)
     return (
-      expired.length + collections.length >= HOT_KEY_ITEMS ||
-      collections.some(({ values }) => values >= HOT_KEY_SUBKEYS)
+      expired.length + collections.length >= HOT_KEY_EXPIRED_VALUES ||
+      collections.some(({ valueCount: values }) => values >= HOT_KEY_EXPIRED_ELEMENTS)
     )
   }
 
@@ -260,26 +271,26 @@ export class Collector implements Part {
    */
   mustWaitForMemory(bytes: number): boolean {
     const waits = this.#evictor.shouldDelayWrite(bytes)
-    this.#wantsEarlyRound ||= waits
+    this.#wantsOnDemandRound ||= waits
     return waits
   }
 
   nextWakeupAt(): number {
     const next = Math.min(
-      this.#nextRoundAt ?? Infinity,
-      this.#earlyRoundDeadline(),
-      this.#returnRoundAt,
+      this.#periodicRoundAt ?? Infinity,
+      this.#nextOnDemandGcAt(),
+      this.#reconnectRoundAt,
     )
     return Math.min(
-      this.#isRunning ? Infinity : next,
+      this.#isRoundRunning ? Infinity : next,
       this.#evictor.nextWakeupAt(),
       this.#rounds.nextWakeupAt(),
     )
   }
 
-  #earlyRoundDeadline(): number {
-    if (!this.#wantsEarlyRound) return Infinity
-    return this.#evictor.hasWaitingWrites ? this.#pauseUntil : this.#earlyRoundAt
+  #nextOnDemandGcAt(): number {
+    if (!this.#wantsOnDemandRound) return Infinity
+    return this.#evictor.hasWaitingWrites ? this.#pauseUntil : this.#onDemandBackoffUntil
   }
 
   /** Starts a GC round if one is due, and otherwise evicts if memory is short. */
@@ -287,74 +298,77 @@ export class Collector implements Part {
     const { replica, clock, options } = this.#host
     const { mono, wall } = this.#host.now()
     this.#rounds.onTick()
-    if (clock.jumps !== this.#lastClockJump.jumps)
-      this.#lastClockJump = { jumps: clock.jumps, last: this.#host.lastDot() }
+    if (clock.jumpCount !== this.#lastClockJump.jumps)
+      this.#lastClockJump = { jumps: clock.jumpCount, last: this.#host.lastDot() }
     this.#handleMemberChanges()
-    this.#evictor.tombstones.afterEvents()
+    this.#evictor.tombstoneEvictor.afterEvents()
     // A daemon runs no GC rounds during its initial sync, so it can free memory only by eviction.
-    if (mono >= this.#evictor.nextWakeupAt() || !this.#host.isComplete()) this.#evictWithoutRound()
-    if (this.#isRunning) return
+    if (mono >= this.#evictor.nextWakeupAt() || !this.#host.isComplete())
+      this.#evictIfMemoryIsShort()
+    if (this.#isRoundRunning) return
     const interval = gcIntervalMs(options)
-    if (!replica.generations.expires) {
-      this.#nextRoundAt = undefined
-      this.#returnRoundAt = Infinity
-      this.#wantsEarlyRound = false
-      return this.#evictWithoutRound()
+    if (!replica.generations.hasDeadlinesOrGarbage) {
+      this.#periodicRoundAt = undefined
+      this.#reconnectRoundAt = Infinity
+      this.#wantsOnDemandRound = false
+      return this.#evictIfMemoryIsShort()
     }
     // If members are absent, run the first GC round soon. It establishes that they are cut off, so
     // keys created afterwards can be collected without asking them (`isolated-group.ts`).
-    this.#nextRoundAt ??=
+    this.#periodicRoundAt ??=
       mono +
-      (this.#isAnyMemberUnreachable() ? Math.min(interval, PAUSE_MS) : interval) *
+      (this.#isAnyMemberUnreachable() ? Math.min(interval, ROUND_PAUSE_MS) : interval) *
         (0.5 + options.random.float() / 2)
-    const isScheduled = mono >= Math.min(this.#nextRoundAt, this.#earlyRoundDeadline())
-    if (!isScheduled && mono < this.#returnRoundAt) return
-    if (this.#returnRoundAt < Infinity && mono >= this.#returnRoundAt) {
-      this.#returnRoundAt = Infinity
-      this.#lastReturnRoundAt = mono
+    const isScheduled = mono >= Math.min(this.#periodicRoundAt, this.#nextOnDemandGcAt())
+    if (!isScheduled && mono < this.#reconnectRoundAt) return
+    if (this.#reconnectRoundAt < Infinity && mono >= this.#reconnectRoundAt) {
+      this.#reconnectRoundAt = Infinity
+      this.#lastReconnectRoundAt = mono
     }
-    this.#wantsEarlyRound = false
-    this.#nextRoundAt = mono + interval
+    this.#wantsOnDemandRound = false
+    this.#periodicRoundAt = mono + interval
     // After a membership change, run a GC round even without garbage. The round establishes which
     // members are cut off, and those need not confirm the expiry of keys created afterwards
     // (`isolated-group.ts`).
     const isDue =
       findGarbage(replica, wall).next().done !== true ||
-      this.#revision !== options.members?.revision
+      this.#memberListRevision !== options.members?.revision
     if (isDue && options.members !== undefined && this.#host.isComplete())
-      this.#beginRound(!isScheduled)
-    else this.#evictWithoutRound()
+      this.#startGcRound(!isScheduled)
+    else this.#evictIfMemoryIsShort()
   }
 
   #handleMemberChanges(): void {
-    const changes = this.#members?.takeChanges()
+    const changes = this.#memberWatcher?.takeChanges()
     if (changes === undefined) return
     const { replica, options, peers } = this.#host
     const { mono, wall } = this.#host.now()
-    if (changes.hasLost) this.#confirmations.onMemberGone()
+    if (changes.hasRemovedMember) this.#confirmations.markMemberListChanged()
     // A member that was dropped from the list may return with TTL extensions for keys that were
     // collected meanwhile. Raise the mark over all current values, so that such a loss is logged
     // (`forced-gc-mark.ts`). A leaf leaves this to the members, because it takes old departures for
     // new ones after each restart.
-    if (changes.hasForgotten && replica.format > 1 && !this.#host.policy.isWritingLeaf) {
+    if (changes.hasForgottenMember && replica.format > 1 && !this.#host.policy.isWritingLeaf) {
       // Cover the newest stored value too: a fast clock may have given it a future timestamp.
-      const held = replica.rank(boundAt(1, 0))
-      this.#mark.raise(Math.max(wall, held === 0 ? 0 : replica.atRank(held - 1)!.ms))
+      const itemCount = replica.rank(rangeBoundAtTime(1, 0))
+      this.#forcedGcMark.raiseTo(
+        Math.max(wall, itemCount === 0 ? 0 : replica.atRank(itemCount - 1)!.ms),
+      )
     }
-    if (changes.returned.length === 0 || options.metered === true) return
-    if (replica.generations.garbage(wall).items === 0) return
+    if (changes.reconnectedPeers.length === 0 || options.metered === true) return
+    if (replica.generations.garbageSize(wall).items === 0) return
     // A member has reconnected, and can now confirm which keys have expired. Only the daemon that
     // runs a GC round learns this, and that daemon may go offline. So the member's neighbours, and
     // all daemons with inbound connections, each run a round of their own
     // (E6 confirm-before-collect).
-    const isVisited =
-      changes.returned.some((peer) => peers.has(peer)) ||
+    const shouldRunOwnRound =
+      changes.reconnectedPeers.some((peer) => peers.has(peer)) ||
       [...peers.values()].some(({ dialled }) => !dialled)
-    if (!isVisited || this.#returnRoundAt < Infinity) return
-    const soon = mono + PAUSE_MS * (0.5 + options.random.float())
-    this.#returnRoundAt = Math.max(
+    if (!shouldRunOwnRound || this.#reconnectRoundAt < Infinity) return
+    const soon = mono + ROUND_PAUSE_MS * (0.5 + options.random.float())
+    this.#reconnectRoundAt = Math.max(
       soon,
-      this.#lastReturnRoundAt + options.settings.expiry.purgeInterval,
+      this.#lastReconnectRoundAt + options.settings.expiry.purgeInterval,
     )
   }
 
@@ -366,16 +380,16 @@ export class Collector implements Part {
    * Evicts garbage without consulting the members, if local writes wait for memory or values from
    * peers do not fit.
    */
-  #evictWithoutRound(): void {
-    if (this.#evictor.hasWaitingWrites) this.#evictor.evictAndResume(this.#evictionScope())
+  #evictIfMemoryIsShort(): void {
+    if (this.#evictor.hasWaitingWrites) this.#evictor.evictAndResume(this.#whoseKeysMayBeEvicted())
     else if (this.#host.replica.memory.isSkippingItems)
-      this.#evictor.makeRoomForPeerItems(this.#evictionScope())
+      this.#evictor.makeRoomForPeerItems(this.#whoseKeysMayBeEvicted())
   }
 
-  #evictionScope(): EvictionScope {
+  #whoseKeysMayBeEvicted(): EvictionScope {
     const { clock, peers, options } = this.#host
     // Evict nothing if the linked peers disagree with the local clock: they are more likely right.
-    if (peers.size > 0 && !clock.isConfirmed) return 'none'
+    if (peers.size > 0 && !clock.isConfirmedByPeers) return 'none'
     return this.#memberIds().size === 1 ? 'all' : (options.settings.expiry.evict ?? 'own')
   }
 
@@ -384,13 +398,13 @@ export class Collector implements Part {
     const { options, replica } = this.#host
     const { mono, wall } = this.#host.now()
     const interval = Math.max(gcIntervalMs(options), this.#minRoundIntervalMs())
-    this.#nextRoundAt = mono + interval * (2 + options.random.float())
-    this.#overlapsOtherRound ||= this.#isRunning
-    this.#pauseUntil = this.#earlyRoundAt = mono + PAUSE_MS
-    if (!this.#isAnyMemberUnreachable()) this.#returnRoundAt = Infinity
-    this.#leftBytes = replica.generations.garbage(wall).bytes
-    this.#revision = options.members?.revision ?? -1
-    this.#absent = new Set()
+    this.#periodicRoundAt = mono + interval * (2 + options.random.float())
+    this.#overlapsOtherRound ||= this.#isRoundRunning
+    this.#pauseUntil = this.#onDemandBackoffUntil = mono + ROUND_PAUSE_MS
+    if (!this.#isAnyMemberUnreachable()) this.#reconnectRoundAt = Infinity
+    this.#garbageLeftBytes = replica.generations.garbageSize(wall).bytes
+    this.#memberListRevision = options.members?.revision ?? -1
+    this.#absentMembers = new Set()
   }
 
   /**
@@ -399,20 +413,20 @@ export class Collector implements Part {
    */
   #minRoundIntervalMs(peers: Iterable<Peer> = this.#host.peers.values()): number {
     const { metered, settings } = this.#host.options
-    const ofPeers = Array.from(peers, ({ idleMs }) => idleMs)
+    const ofPeers = Array.from(peers, ({ requestedIntervalMs: idleMs }) => idleMs)
     return Math.max(metered === true ? settings.repair.interval : 0, ...ofPeers)
   }
 
-  #buildOwnReport(): Participant {
+  #describeSelfAsParticipant(): Participant {
     const { options, replica } = this.#host
     const { capacity, isSkippingItems } = replica.memory
     const isFull =
-      isSkippingItems || this.#evictor.hasWaitingWrites || replica.bytes >= FULL_SHARE * capacity
+      isSkippingItems || this.#evictor.hasWaitingWrites || replica.bytes >= FULL_FRACTION * capacity
     return {
       peer: options.peerId,
       clock: Math.max(0, Math.floor(this.#host.now().wall)),
       members: this.#hashMemberIds(this.#memberIds()),
-      ...this.#fence.report(this.#host.lastDot()?.actor),
+      ...this.#isolatedGroup.toParticipantFields(this.#host.lastDot()?.actor),
       capacity: Math.floor(Math.min(Math.max(0, capacity), Number.MAX_SAFE_INTEGER)),
       isFull,
       idleMs: this.#minRoundIntervalMs(),
@@ -434,30 +448,35 @@ export class Collector implements Part {
     return Uint8Array.from(this.#host.options.hash(new TextEncoder().encode(text)).subarray(0, 8))
   }
 
-  #beginRound(sparesMetered: boolean): void {
+  #startGcRound(maySkipMeteredLinks: boolean): void {
     const { replica, options, clock } = this.#host
     const id = toBinary(options.random.bytes(ECHO_ID_BYTES))
     const { version } = replica.generations
-    const { jumps } = clock
-    this.#isRunning = true
-    this.#revision = options.members?.revision ?? -1
-    this.#rounds.begin(id, sparesMetered, (participants) => {
-      const present = withoutSlowClocks(participants, options.settings.expiry.skew)
+    const { jumpCount: jumps } = clock
+    this.#isRoundRunning = true
+    this.#memberListRevision = options.members?.revision ?? -1
+    this.#rounds.startRound(id, maySkipMeteredLinks, (participants) => {
+      const present = dropParticipantsWithSlowClocks(participants, options.settings.expiry.skew)
       const idleMs = Math.max(0, ...participants.map((one) => one.idleMs))
-      if (present[0]?.peer !== options.peerId || clock.jumps !== jumps)
-        return this.#endRound(0, idleMs, false)
-      const { attendance, isEveryone } = this.#recordConfirmations(present, version)
-      if (!isEveryone && computeFence(present) === undefined)
-        this.#rounds.propagateFence(
+      if (present[0]?.peer !== options.peerId || clock.jumpCount !== jumps)
+        return this.#finishGcRound(0, idleMs, false)
+      const { attendance, hasAllMembers } = this.#recordExpiryConfirmations(present, version)
+      if (!hasAllMembers && maxCountersBeforeIsolation(present) === undefined)
+        this.#rounds.announceIsolatedGroup(
           id,
           present.map(({ peer }) => peer),
         )
-      const candidates = this.#findGcCandidates(version, present, isEveryone)
-      const { safe, forced } = selectDeletable(candidates, attendance, options.settings.expiry)
-      if (safe.length + forced.length === 0) return this.#endRound(0, idleMs, isEveryone)
-      this.#mark.raiseToCover(forced)
-      this.#host.write(deleteGenerationsCommand([...safe, ...forced], version), (count) =>
-        this.#endRound(count ?? 0, idleMs, isEveryone),
+      const candidates = this.#findGcCandidates(version, present, hasAllMembers)
+      const { safe, forced } = selectKeyGenerationsToDelete(
+        candidates,
+        attendance,
+        options.settings.expiry,
+      )
+      if (safe.length + forced.length === 0) return this.#finishGcRound(0, idleMs, hasAllMembers)
+      this.#forcedGcMark.raiseToCover(forced)
+      this.#host.submitCommand(
+        makeDeleteKeyGenerationsCommand([...safe, ...forced], version),
+        (count) => this.#finishGcRound(count ?? 0, idleMs, hasAllMembers),
       )
     })
   }
@@ -467,10 +486,10 @@ export class Collector implements Part {
    * its TTL extensions. `indexVersion` is the version of the key generation index when the round
    * began.
    */
-  #recordConfirmations(
+  #recordExpiryConfirmations(
     present: readonly Participant[],
-    version: number,
-  ): { attendance: Attendance; isEveryone: boolean } {
+    indexVersion: number,
+  ): { attendance: GcRoundAttendance; hasAllMembers: boolean } {
     this.#handleMemberChanges()
     const ids = this.#memberIds()
     const hash = this.#hashMemberIds(ids)
@@ -479,16 +498,24 @@ export class Collector implements Part {
       // A fast clock may be corrected later, which makes an expired key visible again
       // (E16 exact-confirmation).
       const earlier = Math.min(clock, present[0]!.clock)
-      this.#confirmations.add(peer, { version, clock: earlier, isExact: sameBytes(members, hash) })
+      this.#confirmations.add(peer, {
+        indexVersion,
+        confirmedAt: earlier,
+        hasSameMemberList: sameBytes(members, hash),
+      })
     }
-    const isHere = new Set(present.map(({ peer }) => peer))
-    this.#absent = new Set([...ids].filter((peer) => !isHere.has(peer)))
+    const presentIds = new Set(present.map(({ peer }) => peer))
+    this.#absentMembers = new Set([...ids].filter((peer) => !presentIds.has(peer)))
     const members = ids.size === 1 && this.#mayHaveUnknownMembers() ? Infinity : ids.size
-    const isEveryone =
-      members === isHere.size && present.every((one) => sameBytes(one.members, hash))
+    const hasAllMembers =
+      members === presentIds.size && present.every((one) => sameBytes(one.members, hash))
     return {
-      attendance: { present, confirmations: this.#confirmations.retainMembers(ids), members },
-      isEveryone,
+      attendance: {
+        present,
+        confirmations: this.#confirmations.retainMembers(ids),
+        memberCount: members,
+      },
+      hasAllMembers,
     }
   }
 
@@ -512,22 +539,22 @@ export class Collector implements Part {
    * out, because the participants may not have seen that write.
    */
   #findGcCandidates(
-    version: number,
+    indexVersion: number,
     present: readonly Participant[],
-    isEveryone: boolean,
-  ): Candidate[] {
+    hasAllMembers: boolean,
+  ): GcCandidate[] {
     const { replica, clock } = this.#host
     const now = this.#host.now()
 
     // If the clock may be wrong and no peer can check it, keys may only seem expired. Then collect
     // only keys that this daemon created after the last clock jump: their deadlines were computed
     // from the same clock, so its error cancels out.
-    const doubts =
-      present.length === 1 && clock.state(now).doubt && !(isEveryone && present[0]!.isFull)
+    const distrustsClock =
+      present.length === 1 && clock.state(now).doubt && !(hasAllMembers && present[0]!.isFull)
     return [...findGarbage(replica, now.wall)].filter(
-      ({ generation: { id, values, changedAt } }) =>
-        changedAt <= version &&
-        (values === 0 || !doubts || this.#isAfterClockJump(generationCreatorDot(id))),
+      ({ generation: { id, valueCount: values, changedInVersion: changedAt } }) =>
+        changedAt <= indexVersion &&
+        (values === 0 || !distrustsClock || this.#isAfterClockJump(keyGenerationIdToDot(id))),
     )
   }
 
@@ -538,31 +565,33 @@ export class Collector implements Part {
     )
   }
 
-  #endRound(deleted: number, idleMs: number, isEveryone: boolean): void {
+  #finishGcRound(deleted: number, idleMs: number, hasAllMembers: boolean): void {
     const { options, replica, peers } = this.#host
     const { mono, wall } = this.#host.now()
     const { purgeInterval } = options.settings.expiry
     this.#host.count('collectionRounds', 1)
     this.#host.count('itemsCollected', deleted)
-    this.#isRunning = false
-    this.#leftBytes = replica.generations.garbage(wall).bytes
+    this.#isRoundRunning = false
+    this.#garbageLeftBytes = replica.generations.garbageSize(wall).bytes
     // If another daemon ran a GC round at the same time, add jitter. Rounds in lockstep would keep
     // replacing each other's `IsolatedGroup`.
     const delay = this.#overlapsOtherRound ? options.random.float() : 0
     this.#overlapsOtherRound = false
-    this.#nextRoundAt = mono + Math.max(gcIntervalMs(options), idleMs) * (1 + delay)
+    this.#periodicRoundAt = mono + Math.max(gcIntervalMs(options), idleMs) * (1 + delay)
     // Back off after a GC round that freed nothing: an immediate retry would free nothing either.
-    const pauseMs = peers.size === 0 ? PAUSE_ALONE_MS : PAUSE_MS
+    const pauseMs = peers.size === 0 ? ROUND_PAUSE_ALONE_MS : ROUND_PAUSE_MS
     this.#pauseUntil = mono + pauseMs
-    this.#earlyRoundAt =
+    this.#onDemandBackoffUntil =
       mono +
-      (deleted === 0 && this.#leftBytes > 0 ? Math.max(purgeInterval, 2 * PAUSE_MS) : pauseMs)
+      (deleted === 0 && this.#garbageLeftBytes > 0
+        ? Math.max(purgeInterval, 2 * ROUND_PAUSE_MS)
+        : pauseMs)
     // Evicting an expired key can lose a TTL extension made on another member. If all members took
     // part in this GC round, avoid that risk: the next round can ask them all again.
     if (this.#evictor.hasWaitingWrites || peers.size > 0)
-      this.#evictor.evictAndResume(this.#evictionScope(), {
+      this.#evictor.evictAndResume(this.#whoseKeysMayBeEvicted(), {
         deleted,
-        mayEvictGenerations: !isEveryone,
+        mayEvictGenerations: !hasAllMembers,
       })
   }
 }

@@ -7,24 +7,24 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import type { Generation } from '../generation-index.ts'
+import type { KeyGeneration } from '../key-generation-index.ts'
 
 /**
  * A member's confirmation, from one GC round, that it has no TTL extensions unknown to the
  * collector (the daemon that ran the round). The member had all of the collector's changes up to
  * `indexVersion` of the key generation index.
  */
-export interface Confirmation {
-  version: number
+export interface ExpiryConfirmation {
+  indexVersion: number
   /** The collector has everything that the member wrote before this wall-clock time. */
-  clock: number
+  confirmedAt: number
   /**
    * Whether the member had the same member list as the collector, and nobody has left since. If
    * not, a daemon that the collector did not ask may have extended a TTL. The confirmation then
    * still counts towards a majority, but cannot show that all members agree
    * (E16 exact-confirmation).
    */
-  isExact: boolean
+  hasSameMemberList: boolean
 }
 
 /**
@@ -32,29 +32,30 @@ export interface Confirmation {
  * must have seen the generation's latest change, and any values must have expired before it
  * confirmed.
  */
-export function rulesOutUnseenTtlExtension(
-  { version, clock }: Confirmation,
-  generation: Generation,
+export function isExpiryConfirmed(
+  { indexVersion, confirmedAt }: ExpiryConfirmation,
+  generation: KeyGeneration,
 ): boolean {
   return (
-    generation.changedAt <= version && (generation.values === 0 || generation.deadline <= clock)
+    generation.changedInVersion <= indexVersion &&
+    (generation.valueCount === 0 || generation.deadline <= confirmedAt)
   )
 }
 
-export class Confirmations {
-  readonly #latest = new Map<string, Confirmation>()
+export class ExpiryConfirmations {
+  readonly #latest = new Map<string, ExpiryConfirmation>()
 
-  latestFrom(peer: string): Confirmation | undefined {
+  latestFrom(peer: string): ExpiryConfirmation | undefined {
     return this.#latest.get(peer)
   }
 
   /** Returns the confirmations of these members, and discards all others. */
-  retainMembers(members: ReadonlySet<string>): Confirmation[] {
+  retainMembers(members: ReadonlySet<string>): ExpiryConfirmation[] {
     for (const peer of this.#latest.keys()) if (!members.has(peer)) this.#latest.delete(peer)
     return [...this.#latest.values()]
   }
 
-  add(peer: string, confirmation: Confirmation): void {
+  add(peer: string, confirmation: ExpiryConfirmation): void {
     this.#latest.set(peer, confirmation)
   }
 
@@ -63,7 +64,7 @@ export class Confirmations {
    * all members agree. The departing member may have passed a TTL extension to a member that had
    * already confirmed the key's expiry.
    */
-  onMemberGone(): void {
-    for (const confirmation of this.#latest.values()) confirmation.isExact = false
+  markMemberListChanged(): void {
+    for (const confirmation of this.#latest.values()) confirmation.hasSameMemberList = false
   }
 }

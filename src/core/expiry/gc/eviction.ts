@@ -11,17 +11,17 @@ import { toBinary } from '../../dots/bytes.ts'
 import { peerHashOfActor } from '../../dots/dot.ts'
 import { estimateItemBytes } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { boundAt } from '../../map/replica.ts'
+import { rangeBoundAtTime } from '../../map/replica.ts'
 import type { Replica } from '../../map/replica.ts'
 import type { ClockMonitor } from '../../self/clock.ts'
 import type { EngineOptions } from '../../settings.ts'
-import type { Generation } from '../generation-index.ts'
-import { generationCreatorDot } from '../generation.ts'
-import { deleteGenerationsCommand, deleteItemsCommand } from './deleting.ts'
-import type { HighWaterMark } from './mark.ts'
-import { TombstoneLimit } from './tombstone-limit.ts'
-import type { TombstoneLimitHost } from './tombstone-limit.ts'
-import { FREED_SHARE, findGarbage } from './verdict.ts'
+import type { KeyGeneration } from '../key-generation-index.ts'
+import { keyGenerationIdToDot } from '../key-generation.ts'
+import { makeDeleteKeyGenerationsCommand, makeDeleteItemsCommand } from './write-commands.ts'
+import type { ForcedGcHighWaterMark } from './forced-gc-mark.ts'
+import { TombstoneEvictor } from './tombstone-evictor.ts'
+import type { TombstoneEvictorHost } from './tombstone-evictor.ts'
+import { FRACTION_TO_FREE, findGarbage } from './deletion-rules.ts'
 
 /** How long writes that do not fit wait for garbage collection, before eviction starts. */
 const WRITES_WAIT_MS = 5_000
@@ -31,52 +31,52 @@ const WRITES_WAIT_MS = 5_000
  */
 const BACKOFF_MS_MIN = 2_000
 /** The maximum number of members that one log line lists. */
-const NAMED_MAX = 20
+const LOGGED_MEMBERS_MAX = 20
 
-export interface EvictorHost extends TombstoneLimitHost {
+export interface GarbageEvictorHost extends TombstoneEvictorHost {
   options: EngineOptions
   clock: ClockMonitor
   /** Resumes the writes that waited for memory. */
-  release(): void
+  resumeWrites(): void
   /** The total size of the queued local writes. */
   queuedBytes(): number
 }
 
-interface Host extends EvictorHost {
+interface EvictorHostWithClockCheck extends GarbageEvictorHost {
   /**
    * Whether evictions must stay revocable, because no peer has confirmed the local clock by which
    * the items have expired (E19 tentative-removal).
    */
-  isTentative(): boolean
+  isAwaitingPeerClockCheck(): boolean
 }
 
 /** Whose expired keys may be evicted: nobody's, those that this daemon created, or everyone's. */
 export type EvictionScope = 'none' | 'own' | 'all'
 
-export class Evictor {
-  readonly #host: Host
-  readonly #mark: HighWaterMark
-  readonly tombstones: TombstoneLimit
+export class GarbageEvictor {
+  readonly #host: EvictorHostWithClockCheck
+  readonly #forcedGcMark: ForcedGcHighWaterMark
+  readonly tombstoneEvictor: TombstoneEvictor
   /** The monotonic deadline of the writes that wait for memory; undefined if there are none. */
-  #waitsUntil: number | undefined
+  #writesWaitUntil: number | undefined
   /** Monotonic time until which writes are rejected without waiting. */
   #backoffUntil = -Infinity
   /** Monotonic time before which `makeRoomForPeerItems` does not try again. */
   #retryForPeersAt = -Infinity
   #isEvicting = false
 
-  constructor(host: Host, mark: HighWaterMark) {
+  constructor(host: EvictorHostWithClockCheck, forcedGcMark: ForcedGcHighWaterMark) {
     this.#host = host
-    this.#mark = mark
-    this.tombstones = new TombstoneLimit(host)
+    this.#forcedGcMark = forcedGcMark
+    this.tombstoneEvictor = new TombstoneEvictor(host)
   }
 
   get hasWaitingWrites(): boolean {
-    return this.#waitsUntil !== undefined
+    return this.#writesWaitUntil !== undefined
   }
 
   nextWakeupAt(): number {
-    return this.#isEvicting ? Infinity : (this.#waitsUntil ?? Infinity)
+    return this.#isEvicting ? Infinity : (this.#writesWaitUntil ?? Infinity)
   }
 
   /**
@@ -88,10 +88,11 @@ export class Evictor {
     const { mono, wall } = this.#host.now()
     if (!this.#lacksRoom(bytes) || mono < this.#backoffUntil) return false
     const hasFixed =
-      replica.hasFixed && replica.rank(boundAt(1, wall + 1)) > replica.rank(boundAt(1, 0))
-    if (!hasFixed && replica.tombstones.items + replica.generations.garbage(wall).items === 0)
+      replica.hasFixed &&
+      replica.rank(rangeBoundAtTime(1, wall + 1)) > replica.rank(rangeBoundAtTime(1, 0))
+    if (!hasFixed && replica.tombstones.items + replica.generations.garbageSize(wall).items === 0)
       return false
-    this.#waitsUntil ??= mono + WRITES_WAIT_MS
+    this.#writesWaitUntil ??= mono + WRITES_WAIT_MS
     return true
   }
 
@@ -115,11 +116,11 @@ export class Evictor {
     if (this.#isEvicting) return
     if (!this.#needsMemory()) return this.#resumeWrites(false)
     this.#isEvicting = true
-    const stages = scope === 'none' ? [] : [this.#evictFixedTtlItems.bind(this)]
-    if (mayEvictGenerations) stages.push(this.#evictGenerations.bind(this))
+    const stages = scope === 'none' ? [] : [this.#evictExpiredFixedTtlStrings.bind(this)]
+    if (mayEvictGenerations) stages.push(this.#evictExpiredKeyGenerations.bind(this))
     stages.push(
-      (_, done) => this.tombstones.evictTombstones(this.#bytesToFree(), 'own', done),
-      this.#evictAnyTombstones.bind(this),
+      (_, done) => this.tombstoneEvictor.evictTombstones(this.#bytesToFree(), 'own', done),
+      this.#evictTombstonesOfAllDaemons.bind(this),
     )
     const next = (count: number): void => {
       const stage = this.#needsMemory() ? stages.shift() : undefined
@@ -146,16 +147,19 @@ export class Evictor {
    */
   #lacksRoom(requestBytes: number): boolean {
     const { bytes, memory } = this.#host.replica
-    const reserve = Math.min(memory.refusedBytes, (FREED_SHARE / 2) * memory.capacity)
+    const reserve = Math.min(
+      memory.lastRejectedWriteBytes,
+      (FRACTION_TO_FREE / 2) * memory.capacity,
+    )
     return bytes + Math.max(requestBytes, reserve) > memory.capacity
   }
 
   #bytesToFree(): number {
     const { bytes, memory } = this.#host.replica
-    return bytes + this.#host.queuedBytes() - (1 - FREED_SHARE) * memory.capacity
+    return bytes + this.#host.queuedBytes() - (1 - FRACTION_TO_FREE) * memory.capacity
   }
 
-  #creatorFilterFor(scope: EvictionScope): string | undefined {
+  #peerHashToRestrictTo(scope: EvictionScope): string | undefined {
     return scope === 'own' ? toBinary(this.#host.options.peerHash) : undefined
   }
 
@@ -163,40 +167,45 @@ export class Evictor {
    * Evicts expired strings with a fixed (non-extendable) TTL. If the clock is trusted, they would
    * soon be deleted anyway, so the eviction is not logged.
    */
-  #evictFixedTtlItems(scope: EvictionScope, done: (count: number) => void): void {
+  #evictExpiredFixedTtlStrings(scope: EvictionScope, done: (count: number) => void): void {
     const now = this.#host.now()
     const { doubt } = this.#host.clock.state(now)
-    const creator = doubt ? this.#creatorFilterFor(scope) : undefined
-    const items = selectFixedTtlToEvict(this.#host.replica, now.wall, this.#bytesToFree(), creator)
+    const creator = doubt ? this.#peerHashToRestrictTo(scope) : undefined
+    const items = selectExpiredFixedTtlStrings(
+      this.#host.replica,
+      now.wall,
+      this.#bytesToFree(),
+      creator,
+    )
     if (items.length === 0) return done(0)
-    this.#evict(deleteItemsCommand(items), items.at(-1)!.expiry, (count = 0) => {
+    this.#submitEviction(makeDeleteItemsCommand(items), items.at(-1)!.expiry, (count = 0) => {
       if (doubt && count > 0) this.#logEviction(count, [])
       done(count)
     })
   }
 
-  #evictGenerations(scope: EvictionScope, done: (count: number) => void): void {
+  #evictExpiredKeyGenerations(scope: EvictionScope, done: (count: number) => void): void {
     const { replica } = this.#host
     if (scope === 'none') return done(0)
-    const evicted = selectGenerationsToEvict(
+    const evicted = selectKeyGenerationsToEvict(
       replica,
       this.#host.now().wall,
       this.#bytesToFree(),
-      this.#creatorFilterFor(scope),
+      this.#peerHashToRestrictTo(scope),
     )
     if (evicted.length === 0) return done(0)
-    const keys = evicted.filter(({ values }) => values > 0).length
-    const absent = replica.memory.waitsFor()
-    this.#mark.raiseToCover(evicted)
+    const keyCount = evicted.filter(({ valueCount: values }) => values > 0).length
+    const absent = replica.memory.membersBlockingGc()
+    this.#forcedGcMark.raiseToCover(evicted)
     const latest = evicted.reduce((ms, { deadline }) => Math.max(ms, deadline), 0)
     // The latest deadline can be in the future: the record that EXPIRE wrote is garbage as soon as
     // the key's values are gone.
     const expiredBy = Math.min(latest, this.#host.now().wall)
-    this.#evict(
-      deleteGenerationsCommand(evicted, replica.generations.version),
+    this.#submitEviction(
+      makeDeleteKeyGenerationsCommand(evicted, replica.generations.version),
       expiredBy,
       (count = 0) => {
-        if (keys > 0 && count > 0) this.#logEviction(keys, absent)
+        if (keyCount > 0 && count > 0) this.#logEviction(keyCount, absent)
         done(count)
       },
     )
@@ -207,11 +216,15 @@ export class Evictor {
    * `expiredBy`, the wall-clock time by which all its items had expired. The eviction can then be
    * revoked if a peer's clock has not reached that time.
    */
-  #evict(deletes: Command<number>, expiredBy: number, done: (count?: number) => void): void {
-    const isTentative = this.#host.isTentative()
-    this.#host.write((txn) => {
+  #submitEviction(
+    deleteCommand: Command<number>,
+    expiredBy: number,
+    done: (count?: number) => void,
+  ): void {
+    const isTentative = this.#host.isAwaitingPeerClockCheck()
+    this.#host.submitCommand((txn) => {
       if (isTentative) txn.tentativeExpiry = expiredBy
-      return deletes(txn)
+      return deleteCommand(txn)
     }, done)
   }
 
@@ -219,10 +232,10 @@ export class Evictor {
    * The last resort: also evicts the tombstones that cancel other daemons' counter increments. Does
    * nothing if tombstones take only a small part of the memory (K18 tombstone-limit).
    */
-  #evictAnyTombstones(_scope: EvictionScope, done: (count: number) => void): void {
+  #evictTombstonesOfAllDaemons(_scope: EvictionScope, done: (count: number) => void): void {
     const { tombstones, memory } = this.#host.replica
-    if (tombstones.bytes < FREED_SHARE * memory.capacity) return done(0)
-    this.tombstones.evictTombstones(this.#bytesToFree(), 'all', done)
+    if (tombstones.bytes < FRACTION_TO_FREE * memory.capacity) return done(0)
+    this.tombstoneEvictor.evictTombstones(this.#bytesToFree(), 'all', done)
   }
 
   #logEviction(count: number, absent: readonly string[]): void {
@@ -232,7 +245,7 @@ export class Evictor {
       level: 'warn',
       message:
         'memory is full, so expired keys were deleted without the absent members. If one of them has extended a TTL, it logs EXTENSION_LOST',
-      fields: { code: 'EXPIRED_EVICTED', count, absent: absent.slice(0, NAMED_MAX) },
+      fields: { code: 'EXPIRED_EVICTED', count, absent: absent.slice(0, LOGGED_MEMBERS_MAX) },
     })
   }
 
@@ -240,10 +253,10 @@ export class Evictor {
     const { purgeInterval } = this.#host.options.settings.expiry
     const retryAt = this.#host.now().mono + Math.max(purgeInterval, BACKOFF_MS_MIN)
     if (hasFreedNothing && this.#needsMemory()) this.#retryForPeersAt = retryAt
-    if (this.#waitsUntil === undefined) return
-    this.#waitsUntil = undefined
+    if (this.#writesWaitUntil === undefined) return
+    this.#writesWaitUntil = undefined
     if (hasFreedNothing) this.#backoffUntil = retryAt
-    this.#host.release()
+    this.#host.resumeWrites()
   }
 }
 
@@ -252,18 +265,18 @@ export class Evictor {
  * The most recently written go first: an unreachable member is least likely to have seen them and
  * extended their TTL. `creator` restricts the selection to the keys that one daemon created.
  */
-function selectGenerationsToEvict(
+function selectKeyGenerationsToEvict(
   replica: Replica,
   wall: number,
   bytes: number,
   creator: string | undefined,
-): Generation[] {
+): KeyGeneration[] {
   const garbage = Array.from(findGarbage(replica, wall), ({ generation }) => generation)
     .filter(
       ({ id }) =>
-        creator === undefined || peerHashOfActor(generationCreatorDot(id).actor) === creator,
+        creator === undefined || peerHashOfActor(keyGenerationIdToDot(id).actor) === creator,
     )
-    .map((generation) => ({ generation, writtenAt: replica.generations.writtenAt(generation) }))
+    .map((generation) => ({ generation, writtenAt: replica.generations.lastWrittenAt(generation) }))
     .sort((a, b) => b.writtenAt - a.writtenAt)
     .map(({ generation }) => generation)
   let count = 0
@@ -275,7 +288,7 @@ function selectGenerationsToEvict(
  * Selects about `bytes` of strings whose fixed TTL has expired. A fixed TTL cannot be extended, so
  * the oldest go first (E18 fixed-ttl).
  */
-function selectFixedTtlToEvict(
+function selectExpiredFixedTtlStrings(
   replica: Replica,
   wall: number,
   bytes: number,
@@ -283,7 +296,7 @@ function selectFixedTtlToEvict(
 ): Item[] {
   const items: Item[] = []
   let left = bytes
-  for (const item of replica.hasFixed ? replica.fromBound(boundAt(1, 0)) : []) {
+  for (const item of replica.hasFixed ? replica.fromBound(rangeBoundAtTime(1, 0)) : []) {
     if (left <= 0 || item.expiry > wall) break
     if (!item.isFixed || (creator !== undefined && peerHashOfActor(item.actor) !== creator))
       continue

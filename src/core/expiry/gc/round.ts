@@ -14,20 +14,20 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import { evictOldest } from '../../evict-oldest.ts'
-import type { ProofOutcome } from '../../answers.ts'
-import { Echo, ECHO_ID_BYTES, ECHOES_MAX } from '../../convergence/echo.ts'
+import type { CatchUpOutcome } from '../../query-results.ts'
+import { EchoWave, ECHO_ID_BYTES, ECHOES_MAX } from '../../convergence/echo.ts'
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import { MEMBERS_MAX } from '../../members/record.ts'
 import type { Now } from '../../now.ts'
 import type { Peer } from '../../peers/peer.ts'
-import type { Proofs } from '../../peers/proofs.ts'
+import type { CatchUpChecks } from '../../peers/catch-up-checks.ts'
 import type { LinkBodies, LinkType } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
 import { syncBarrier } from '../../work.ts'
-import type { Work } from '../../work.ts'
+import type { CommitWork } from '../../work.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 
-const ROUND_MS = 30_000
+const ROUND_TIMEOUT_MS = 30_000
 /**
  * Fractions of a daemon's timeout for a GC round: how long it waits for its children's reports, and
  * the timeout that it passes on to its children.
@@ -38,34 +38,34 @@ const CHILD_FRACTION = 0.8
  * Minimum interval between the GC rounds that one leaf may start. It is half the pause that a
  * daemon normally leaves between its rounds.
  */
-const LEAF_PAUSE_MS = 500
+const LEAF_ROUND_INTERVAL_MS = 500
 
-export interface RoundsHost {
+export interface GcRoundHost {
   peers: ReadonlyMap<string, Peer>
-  proofs: Proofs
+  proofs: CatchUpChecks
   now(): Now
-  submit(work: Work): void
+  submit(work: CommitWork): void
   send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
   /** This daemon's entry for the report of a GC round, with its current clock. */
-  self(): Participant
+  describeSelfAsParticipant(): Participant
   /** Whether this replica is skipping values from peers for lack of memory. */
   isSkippingItems(): boolean
   /**
    * The minimum interval between two GC rounds that query this peer; 0 unless traffic on its link
    * is metered.
    */
-  idleMs(peer: Peer): number
+  minRoundIntervalMs(peer: Peer): number
   /** Called when this daemon joins a GC round that another daemon started. */
-  onOtherRound(): void
+  onJoinedRemoteRound(): void
   /**
    * Called when a GC round announces its participants, which from then on watch for links to any
    * other daemon (`isolated-group.ts`). `since`: the monotonic time when this daemon joined the
    * round.
    */
-  onFence(round: string, members: readonly string[], since: number): void
+  onIsolatedGroupFormed(round: string, members: readonly string[], since: number): void
 }
 
-interface Round {
+interface GcRound {
   id: string
   /** The peer from which the round arrived; absent on the daemon that started it. */
   parent: Peer | undefined
@@ -78,33 +78,33 @@ interface Round {
    * Monotonic times: the round's arrival, its deadline, and the deadline for children's reports.
    */
   startedAt: number
-  by: number
-  reportsBy: number
+  deadlineAt: number
+  reportsDueAt: number
   /**
    * Collects the reports of the peers to which this daemon forwarded the GC round. Absent until
    * this daemon has pulled its parent's changes.
    */
-  echo?: Echo
+  echo?: EchoWave
   /** The peers that joined the GC round through this daemon, and whose items it has pulled. */
   children: Peer[]
   participants: Participant[]
   finish(participants: Participant[]): void
 }
 
-export class Rounds {
-  readonly #host: RoundsHost
-  readonly #rounds = new Map<string, Round>()
+export class GcRoundProtocol {
+  readonly #host: GcRoundHost
+  readonly #rounds = new Map<string, GcRound>()
   /**
    * The queries that still wait for reports from peers, even if their GC round was evicted from
    * `#rounds`.
    */
-  readonly #running = new Set<Echo>()
+  readonly #runningEchoes = new Set<EchoWave>()
   /** Monotonic time when a GC round last used each link. */
-  readonly #usedAt = new WeakMap<Peer, number>()
+  readonly #linkUsedAt = new WeakMap<Peer, number>()
   /** Monotonic time of the last GC round accepted from each leaf daemon, for rate limiting. */
-  readonly #begunAt = new WeakMap<Peer, number>()
+  readonly #leafRoundStartedAt = new WeakMap<Peer, number>()
 
-  constructor(host: RoundsHost) {
+  constructor(host: GcRoundHost) {
     this.#host = host
   }
 
@@ -112,29 +112,32 @@ export class Rounds {
    * Starts a GC round from this daemon. `finish` receives the participants, this daemon first; or
    * none if the store has failed.
    */
-  begin(id: string, sparesMetered: boolean, finish: Round['finish']): void {
+  startRound(id: string, maySkipMeteredLinks: boolean, finish: GcRound['finish']): void {
     this.#queryChildren(
-      this.#createRound({ id, parent: undefined, sparesMetered, finish }, ROUND_MS),
+      this.#createRound(
+        { id, parent: undefined, sparesMetered: maySkipMeteredLinks, finish },
+        ROUND_TIMEOUT_MS,
+      ),
     )
   }
 
   /**
    * Joins a GC round at a peer's request, or declines. Returns false if the request is malformed.
    */
-  onRequest(peer: Peer, wire: LinkBodies['roundAsk']): boolean {
+  handleJoinRequest(peer: Peer, wire: LinkBodies['roundAsk']): boolean {
     if (wire.round.length !== ECHO_ID_BYTES) return false
     const id = toBinary(wire.round)
     const report = (participants: Participant[]): void =>
       this.#send(peer, 'roundReport', { round: fromBinary(id), participants })
-    if (this.#rounds.has(id) || (peer.isLeaf && !this.#admitLeafRound(peer))) {
+    if (this.#rounds.has(id) || (peer.isLeaf && !this.#passesLeafRateLimit(peer))) {
       report([])
       return true
     }
-    const asked = { id, parent: peer, sparesMetered: wire.sparesMetered === true, finish: report }
-    const round = this.#createRound(asked, Math.min(wire.withinMs, ROUND_MS))
-    this.#usedAt.set(peer, round.startedAt)
-    this.#host.onOtherRound()
-    this.#pullItems(peer, round.reportsBy, { itemsOnly: false }, (hasItems) => {
+    const fields = { id, parent: peer, sparesMetered: wire.sparesMetered === true, finish: report }
+    const round = this.#createRound(fields, Math.min(wire.withinMs, ROUND_TIMEOUT_MS))
+    this.#linkUsedAt.set(peer, round.startedAt)
+    this.#host.onJoinedRemoteRound()
+    this.#pullItems(peer, round.reportsDueAt, { itemsOnly: false }, (hasItems) => {
       if (hasItems) this.#queryChildren(round)
       else report([])
     })
@@ -145,23 +148,24 @@ export class Rounds {
    * Limits how often a leaf daemon may start a GC round. Each round takes memory on every replica
    * of the map until it times out (N4 map-isolation).
    */
-  #admitLeafRound(leaf: Peer): boolean {
+  #passesLeafRateLimit(leaf: Peer): boolean {
     const { mono } = this.#host.now()
-    if (mono < (this.#begunAt.get(leaf) ?? -Infinity) + LEAF_PAUSE_MS) return false
-    this.#begunAt.set(leaf, mono)
+    if (mono < (this.#leafRoundStartedAt.get(leaf) ?? -Infinity) + LEAF_ROUND_INTERVAL_MS)
+      return false
+    this.#leafRoundStartedAt.set(leaf, mono)
     return true
   }
 
-  onReport(peer: Peer, wire: LinkBodies['roundReport']): void {
+  handleParticipantReport(peer: Peer, wire: LinkBodies['roundReport']): void {
     const round = this.#rounds.get(toBinary(wire.round))
     const participants = peer.isLeaf
-      ? sanitizeLeafReport(peer, wire.participants)
+      ? sanitizeParticipantsFromLeaf(peer, wire.participants)
       : wire.participants
-    if (participants.length === 0) return round?.echo?.onReport(peer)
-    round?.echo?.onReport(peer, (done) => {
+    if (participants.length === 0) return round?.echo?.onPeerResponse(peer)
+    round?.echo?.onPeerResponse(peer, (done) => {
       // Pull the reporting peer's items, which include its TTL extensions. Its removals are not
       // needed: keeping a TTL that the peer has replaced can only delay a deletion.
-      this.#pullItems(peer, round.by, { itemsOnly: true }, (hasItems) => {
+      this.#pullItems(peer, round.deadlineAt, { itemsOnly: true }, (hasItems) => {
         if (hasItems) {
           round.children.push(peer)
           const room = MEMBERS_MAX - round.participants.length
@@ -177,40 +181,40 @@ export class Rounds {
    * here, and forwards it down the round's spanning tree. `from` is the sender; undefined on the
    * daemon that started the round.
    */
-  propagateFence(id: string, members: string[], from?: Peer): void {
+  announceIsolatedGroup(id: string, members: string[], from?: Peer): void {
     const round = this.#rounds.get(id)
     if (round === undefined || round.parent !== from) return
-    this.#host.onFence(id, members, round.startedAt)
+    this.#host.onIsolatedGroupFormed(id, members, round.startedAt)
     for (const child of round.children.splice(0)) {
       this.#send(child, 'roundFence', { round: fromBinary(id), members })
     }
   }
 
   onLinkDown(peer: Peer): void {
-    for (const echo of this.#running) echo.onLinkDown(peer)
+    for (const echo of this.#runningEchoes) echo.onLinkDown(peer)
   }
 
   onTick(): void {
-    for (const echo of this.#running) echo.onTick(this.#host.now().mono)
+    for (const echo of this.#runningEchoes) echo.onTick(this.#host.now().mono)
   }
 
   nextWakeupAt(): number {
     let deadline = Infinity
-    for (const echo of this.#running) deadline = Math.min(deadline, echo.nextWakeupAt())
+    for (const echo of this.#runningEchoes) deadline = Math.min(deadline, echo.nextWakeupAt())
     return deadline
   }
 
   #pullItems(
     peer: Peer,
-    by: number,
-    what: { itemsOnly: boolean },
+    deadlineAt: number,
+    options: { itemsOnly: boolean },
     done: (hasItems: boolean) => void,
   ): void {
-    this.#host.proofs.requestSyncCheck(
+    this.#host.proofs.requestCheck(
       peer,
-      by,
+      deadlineAt,
       (outcome) => done(this.#isCaughtUpEnoughForGc(outcome)),
-      what,
+      options,
     )
   }
 
@@ -219,21 +223,21 @@ export class Rounds {
    * daemon at its memory limit qualifies without catching up fully, because it skips only values
    * and still accepts every TTL change (E11 collect-then-evict).
    */
-  #isCaughtUpEnoughForGc(outcome: ProofOutcome): boolean {
+  #isCaughtUpEnoughForGc(outcome: CatchUpOutcome): boolean {
     if (outcome === 'behind') return this.#host.isSkippingItems()
     return outcome !== 'late' && outcome !== 'link-lost'
   }
 
   #createRound(
-    fields: Pick<Round, 'id' | 'parent' | 'sparesMetered' | 'finish'>,
+    fields: Pick<GcRound, 'id' | 'parent' | 'sparesMetered' | 'finish'>,
     withinMs: number,
-  ): Round {
+  ): GcRound {
     const { mono } = this.#host.now()
-    const round: Round = {
+    const round: GcRound = {
       ...fields,
       startedAt: mono,
-      by: mono + withinMs,
-      reportsBy: mono + withinMs * REPORTS_FRACTION,
+      deadlineAt: mono + withinMs,
+      reportsDueAt: mono + withinMs * REPORTS_FRACTION,
       children: [],
       participants: [],
     }
@@ -242,27 +246,28 @@ export class Rounds {
     return round
   }
 
-  #queryChildren(round: Round): void {
+  #queryChildren(round: GcRound): void {
     const { mono } = this.#host.now()
     const { id, sparesMetered } = round
-    const withinMs = Math.max(0, Math.floor((round.by - mono) * CHILD_FRACTION))
+    const withinMs = Math.max(0, Math.floor((round.deadlineAt - mono) * CHILD_FRACTION))
     const isThrottled = (peer: Peer): boolean =>
-      sparesMetered && mono < (this.#usedAt.get(peer) ?? -Infinity) + this.#host.idleMs(peer)
-    const echo: Echo = new Echo(round.reportsBy, {
-      ask: (peer) => {
-        this.#usedAt.set(peer, mono)
+      sparesMetered &&
+      mono < (this.#linkUsedAt.get(peer) ?? -Infinity) + this.#host.minRoundIntervalMs(peer)
+    const echo: EchoWave = new EchoWave(round.reportsDueAt, {
+      sendRequest: (peer) => {
+        this.#linkUsedAt.set(peer, mono)
         const onward = sparesMetered && { sparesMetered }
         this.#send(peer, 'roundAsk', { round: fromBinary(id), withinMs, ...onward })
       },
-      finish: () => {
-        this.#running.delete(echo)
-        this.#finish(round)
+      onFinished: () => {
+        this.#runningEchoes.delete(echo)
+        this.#reportParticipants(round)
       },
     })
     round.echo = echo
-    this.#running.add(echo)
+    this.#runningEchoes.add(echo)
     const peers = [...this.#host.peers.values()]
-    echo.start(
+    echo.floodRequest(
       peers.filter(
         (peer) => peer !== round.parent && peer.hello !== undefined && !isThrottled(peer),
       ),
@@ -274,8 +279,8 @@ export class Rounds {
    * this daemon's clock, read before an fsync barrier. So every local write begun before that clock
    * reading is committed when the report is sent.
    */
-  #finish(round: Round): void {
-    const participants = [this.#host.self(), ...round.participants.splice(0)]
+  #reportParticipants(round: GcRound): void {
+    const participants = [this.#host.describeSelfAsParticipant(), ...round.participants.splice(0)]
     this.#host.submit(syncBarrier((committed) => round.finish(committed ? participants : [])))
   }
 
@@ -289,8 +294,8 @@ export class Rounds {
  * entry is kept. Its `idleMs` postpones the next GC round, so it is capped at the value from the
  * leaf's handshake (N4 map-isolation).
  */
-function sanitizeLeafReport(leaf: Peer, [own]: readonly Participant[]): Participant[] {
+function sanitizeParticipantsFromLeaf(leaf: Peer, [own]: readonly Participant[]): Participant[] {
   if (own?.peer !== leaf.id) return []
   const isSmall = [own.members, own.fence, own.actor].every(({ length }) => length <= ACTOR_BYTES)
-  return isSmall ? [{ ...own, idleMs: Math.min(own.idleMs, leaf.idleMs) }] : []
+  return isSmall ? [{ ...own, idleMs: Math.min(own.idleMs, leaf.requestedIntervalMs) }] : []
 }

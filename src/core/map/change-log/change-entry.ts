@@ -21,79 +21,86 @@ import { groupRangesByActor } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { decodeIntervals, encodeIntervals } from '../../dots/intervals.ts'
-import { isMetadata } from '../../data-types/hooks/item-rules.ts'
+import { isExpiryRecord } from '../../data-types/hooks/item-rules.ts'
 import type { Item } from '../item.ts'
 import type { KeyMutation } from '../write-order.ts'
-import type { Dots, Renewal } from './renewals.ts'
+import type { DotsByActor, NoOpRewrite } from './no-op-rewrite-index.ts'
 
-export const STATE_BYTES = 8
+export const STATE_ID_BYTES = 8
 const LENGTH_BYTES = 3
 /** An empty field, which ends a section. */
-const SECTION = '\0'.repeat(LENGTH_BYTES)
-const NO_ACTOR = '\0'.repeat(ACTOR_BYTES)
+const SECTION_END = '\0'.repeat(LENGTH_BYTES)
+const ZERO_ACTOR = '\0'.repeat(ACTOR_BYTES)
 
 /** The parts of a `Change` that a log entry records. */
-export interface Changed {
+export interface LoggedChange {
   readonly added: ReadonlySet<Item>
   readonly removed: ReadonlySet<Item>
   readonly mutations: readonly KeyMutation[]
   /** The internal keys whose items were rewritten without a visible change. */
   readonly renewed?: ReadonlySet<string>
-  readonly watermarks: { readonly logEntry: Uint8Array }
+  readonly watermarks: { readonly supersededLogEntry: Uint8Array }
 }
 
-export function stateIdBefore(entry: string): string {
-  return entry.slice(0, STATE_BYTES)
+export function mapStateIdBeforeCommit(logEntry: string): string {
+  return logEntry.slice(0, STATE_ID_BYTES)
 }
 
-export function stateIdAfter(entry: string): string {
-  return entry.slice(STATE_BYTES, 2 * STATE_BYTES)
+export function mapStateIdAfterCommit(logEntry: string): string {
+  return logEntry.slice(STATE_ID_BYTES, 2 * STATE_ID_BYTES)
 }
 
-export function encodeEntry(change: Changed, before: string, after: string): string {
+export function encodeChangeLogEntry(
+  change: LoggedChange,
+  oldStateId: string,
+  newStateId: string,
+): string {
   const { renewed } = change
-  const start = before + after + encodeSections([[NO_ACTOR + toBinary(change.watermarks.logEntry)]])
+  const start =
+    oldStateId +
+    newStateId +
+    encodeLogEntrySections([[ZERO_ACTOR + toBinary(change.watermarks.supersededLogEntry)]])
   const { added, gone } = listChangesInWriteOrder(change)
-  const renewalOf = (items: ReadonlySet<Item>): string[] =>
-    renewed?.size ? encodeDotFields([...items].filter(({ key }) => renewed.has(key))) : []
-  const places = [...gone.values()].filter((place) => place < added.length)
+  const encodeRewrittenDots = (items: ReadonlySet<Item>): string[] =>
+    renewed?.size ? encodeDotsPerActor([...items].filter(({ key }) => renewed.has(key))) : []
+  const deletePositions = [...gone.values()].filter((place) => place < added.length)
   const sections = [
-    encodeDotFields(added),
+    encodeDotsPerActor(added),
     [...gone.keys()],
-    renewalOf(change.added),
-    renewalOf(change.removed),
-    places.length === 0 ? [] : [places.map(encodeLength).join('')],
+    encodeRewrittenDots(change.added),
+    encodeRewrittenDots(change.removed),
+    deletePositions.length === 0 ? [] : [deletePositions.map(encodeLength).join('')],
   ]
   while (sections.at(-1)?.length === 0) sections.pop()
-  return start + encodeSections(sections)
+  return start + encodeLogEntrySections(sections)
 }
 
 /**
  * Lists a commit's added items and deleted keys, both in write order. Each deleted key maps to the
  * number of items that the commit added before the delete.
  */
-function listChangesInWriteOrder(change: Changed): {
+function listChangesInWriteOrder(change: LoggedChange): {
   added: KeyMutation[]
   gone: Map<string, number>
 } {
   const { renewed } = change
-  const names = new Set<string>()
+  const deletedKeys = new Set<string>()
   // Removing an expiry record (the item that EXPIRE writes) is invisible to clients, because the
   // values that it applied to were deleted earlier. So such a removal is not logged.
   for (const item of change.removed) {
-    if (!isMetadata(item) && renewed?.has(item.key) !== true) names.add(item.key)
+    if (!isExpiryRecord(item) && renewed?.has(item.key) !== true) deletedKeys.add(item.key)
   }
-  if (names.size > 0) for (const { key } of change.added) names.delete(key)
+  if (deletedKeys.size > 0) for (const { key } of change.added) deletedKeys.delete(key)
   const added: KeyMutation[] = []
   const gone = new Map<string, number>()
   for (const mutation of change.mutations) {
     const { key, ms } = mutation
-    if (names.has(key)) {
+    if (deletedKeys.has(key)) {
       gone.delete(key)
       gone.set(key, added.length)
     } else if (ms !== undefined && renewed?.has(key) !== true) added.push(mutation)
   }
-  for (const key of names) if (!gone.has(key)) gone.set(key, added.length)
+  for (const key of deletedKeys) if (!gone.has(key)) gone.set(key, added.length)
   return { added, gone }
 }
 
@@ -101,12 +108,12 @@ function listChangesInWriteOrder(change: Changed): {
  * How many items a commit added before its delete number `deleteIndex`. Infinity if the delete came
  * after all of them. `encodedCounts` is the last section of the commit's log entry.
  */
-export function positionOfDelete(places: string, index: number): number {
-  const at = index * LENGTH_BYTES
-  return at < places.length ? decodeLength(places, at) : Infinity
+export function countAddsBeforeDelete(encodedCounts: string, deleteIndex: number): number {
+  const at = deleteIndex * LENGTH_BYTES
+  return at < encodedCounts.length ? decodeLength(encodedCounts, at) : Infinity
 }
 
-function encodeDotFields(items: readonly KeyMutation[]): string[] {
+function encodeDotsPerActor(items: readonly KeyMutation[]): string[] {
   const ranges = coalesceDots(items)
   // Fast path: nearly every commit has a single range.
   if (ranges.length === 1) {
@@ -119,10 +126,10 @@ function encodeDotFields(items: readonly KeyMutation[]): string[] {
   )
 }
 
-function encodeSections(all: readonly (readonly string[])[]): string {
+function encodeLogEntrySections(sections: readonly (readonly string[])[]): string {
   const parts: string[] = []
-  for (const [index, fields] of all.entries()) {
-    if (index > 0) parts.push(SECTION)
+  for (const [index, fields] of sections.entries()) {
+    if (index > 0) parts.push(SECTION_END)
     for (const field of fields) parts.push(encodeLength(field.length), field)
   }
   return parts.join('')
@@ -139,13 +146,13 @@ function coalesceDots(added: readonly KeyMutation[]): DotRange[] {
   return ranges
 }
 
-export function parseEntrySections(entry: string): string[][] {
-  const all: string[][] = [[]]
+export function parseLogEntrySections(entry: string): string[][] {
+  const sections: string[][] = [[]]
   for (const field of splitEntryFields(entry)) {
-    if (field === '') all.push([])
-    else if (all.length > 1 || !field.startsWith(NO_ACTOR)) all.at(-1)!.push(field)
+    if (field === '') sections.push([])
+    else if (sections.length > 1 || !field.startsWith(ZERO_ACTOR)) sections.at(-1)!.push(field)
   }
-  return all
+  return sections
 }
 
 /**
@@ -154,19 +161,25 @@ export function parseEntrySections(entry: string): string[][] {
  */
 export function extractSupersededDots(entry: string): Uint8Array | undefined {
   const [first] = splitEntryFields(entry)
-  return first?.startsWith(NO_ACTOR) === true ? fromBinary(first.slice(ACTOR_BYTES)) : undefined
+  return first?.startsWith(ZERO_ACTOR) === true ? fromBinary(first.slice(ACTOR_BYTES)) : undefined
 }
 
-export function parseSameValueRewrites(entry: string): Renewal[] {
+export function parseNoOpRewrites(logEntry: string): NoOpRewrite[] {
   // An entry without a section separator has only added dots, and so no rewrites.
-  if (!entry.includes(SECTION)) return []
-  const [, , fresh, old] = parseEntrySections(entry)
-  return fresh === undefined || old === undefined || old.length === 0
+  if (!logEntry.includes(SECTION_END)) return []
+  const [, , newDotFields, oldDotFields] = parseLogEntrySections(logEntry)
+  return newDotFields === undefined || oldDotFields === undefined || oldDotFields.length === 0
     ? []
-    : [{ entry, old: decodeDotFields(old), fresh: decodeDotFields(fresh) }]
+    : [
+        {
+          logEntry,
+          oldDots: decodeDotsPerActor(oldDotFields),
+          newDots: decodeDotsPerActor(newDotFields),
+        },
+      ]
 }
 
-export function decodeDotFields(fields: readonly string[]): Dots {
+export function decodeDotsPerActor(fields: readonly string[]): DotsByActor {
   return new Map(
     fields.map((field) => {
       const dots = decodeIntervals(fromBinary(field.slice(ACTOR_BYTES))) ?? []
@@ -176,7 +189,7 @@ export function decodeDotFields(fields: readonly string[]): Dots {
 }
 
 function* splitEntryFields(entry: string): Generator<string> {
-  let at = 2 * STATE_BYTES
+  let at = 2 * STATE_ID_BYTES
   while (at < entry.length) {
     const length = decodeLength(entry, at)
     at += LENGTH_BYTES

@@ -14,7 +14,7 @@
  * lost values and gained none are logged by name.
  *
  * A commit can rewrite items under new dots without a visible change: a no-op rewrite
- * (`data-types/write/renewed.ts`). A watcher is notified of such an item only if it also missed the
+ * (`data-types/write/no-op-rewrites.ts`). A watcher is notified of such an item only if it also missed the
  * original write. So the entry lists the old dots too, which link the original write's entry to the
  * rewritten items.
  *
@@ -27,23 +27,23 @@ import type { ActorId } from '../../dots/bytes.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { rangesOf } from '../../dots/intervals.ts'
 import {
-  decodeDotFields,
-  encodeEntry,
-  positionOfDelete,
-  parseSameValueRewrites,
-  parseEntrySections,
-  stateIdAfter,
-  stateIdBefore,
-  STATE_BYTES,
+  decodeDotsPerActor,
+  encodeChangeLogEntry,
+  countAddsBeforeDelete,
+  parseNoOpRewrites,
+  parseLogEntrySections,
+  mapStateIdAfterCommit,
+  mapStateIdBeforeCommit,
+  STATE_ID_BYTES,
   extractSupersededDots,
 } from './change-entry.ts'
-import type { Changed } from './change-entry.ts'
+import type { LoggedChange } from './change-entry.ts'
 import type { Item } from '../item.ts'
 import { readInt32BE, writeInt32BE } from '../item.ts'
 import type { RawBatch, RawRecord } from '../records/raw-batch.ts'
 import { addOrMoveToEnd } from '../write-order.ts'
-import { RenewalIndex } from './renewals.ts'
-import type { Dots, Renewal } from './renewals.ts'
+import { NoOpRewriteIndex } from './no-op-rewrite-index.ts'
+import type { DotsByActor, NoOpRewrite } from './no-op-rewrite-index.ts'
 
 /**
  * `entries` limits the number of commits, because each costs about 7 µs of CPU time at startup.
@@ -51,14 +51,14 @@ import type { Dots, Renewal } from './renewals.ts'
  */
 const LIMITS = { entries: 16_384, bytes: 8 * 1024 * 1024 }
 /** Maximum number of entries that one call of `since` reads, to avoid blocking the event loop. */
-const ENTRIES_PER_STEP = 2048
+const ENTRIES_PER_READ = 2048
 
-const HEARSAY = 0x68
-const ZEROS = 12
+const RECORD_TYPE = 0x68
+const KEY_ZERO_BYTES = 12
 const KEY_BYTES = 1 + ACTOR_BYTES
-const WATERMARKS_SLOT = 2 ** 32 - 1
+const WATERMARKS_RECORD_NUMBER = 2 ** 32 - 1
 
-interface HeldItems {
+interface StoredItems {
   fromDot(actor: ActorId, from: number): Iterable<Item>
 }
 
@@ -67,23 +67,23 @@ export class ChangeLog {
   readonly #bytesMax: () => number
   /** The encoded log entries, oldest first. The first `#evictedCount` have been evicted. */
   #entries: string[] = []
-  #evicted = 0
+  #evictedCount = 0
   #bytes = 0
   /**
    * Old and new dots of items that logged commits rewrote without a visible change; oldest first.
    */
-  #renewals: Renewal[] = []
+  #rewrites: NoOpRewrite[] = []
   /** An index of `#rewrites` by old dot. Built when a watcher resumes; dropped on any change. */
-  #renewalIndex: RenewalIndex | undefined
-  #state = ''
+  #rewriteIndex: NoOpRewriteIndex | undefined
+  #stateId = ''
   /** The ring buffer slot of the next entry. */
-  #slot = 0
+  #nextSlot = 0
   /** The log entry of the commit that is being written to the store. */
-  #pending: string | undefined
-  #pendingHasRenewals = false
+  #pendingEntry: string | undefined
+  #pendingHasRewrites = false
   /** How many of the oldest log entries are evicted to make room for `#pendingEntry`. */
-  #pendingEvictions = 0
-  readonly #loaded = new Map<string, { slot: number; entry: string }>()
+  #pendingEvictionCount = 0
+  readonly #loadedByStateId = new Map<string, { slot: number; entry: string }>()
 
   /** @param bytesMax returns the current size limit, which applies if it is below `limits.bytes` */
   constructor(limits = LIMITS, bytesMax = (): number => Infinity) {
@@ -93,77 +93,80 @@ export class ChangeLog {
 
   /** The hash that identifies the map's current state. Watchers use it as their resume cursor. */
   get state(): string {
-    return this.#state
+    return this.#stateId
   }
 
   /** Loads one log entry from the store. Call `startAtState` after loading all of them. */
-  load({ key, value }: RawRecord): void {
+  loadEntry({ key, value }: RawRecord): void {
     const entry = decodeBase64(value)
-    if (entry === undefined || entry.length < 2 * STATE_BYTES) return
-    this.#loaded.set(stateIdAfter(entry), { slot: slotOfRecordKey(key), entry })
+    if (entry === undefined || entry.length < 2 * STATE_ID_BYTES) return
+    this.#loadedByStateId.set(mapStateIdAfterCommit(entry), { slot: recordNumberOfKey(key), entry })
   }
 
   /**
    * Starts the log at the map state with the hash `stateId`. Each entry names the states before and
    * after its commit. Only the unbroken chain of loaded entries that ends at `stateId` is kept.
    */
-  begin(state: string): void {
-    if (state === this.#state) return
+  startAtState(stateId: string): void {
+    if (stateId === this.#stateId) return
     const entries: string[] = []
-    const latest = this.#loaded.get(state)
+    const latest = this.#loadedByStateId.get(stateId)
     let next = latest
     while (next !== undefined) {
       const { slot, entry } = next
       entries.push(entry)
-      this.#loaded.delete(stateIdAfter(entry))
-      next = this.#loaded.get(stateIdBefore(entry))
+      this.#loadedByStateId.delete(mapStateIdAfterCommit(entry))
+      next = this.#loadedByStateId.get(mapStateIdBeforeCommit(entry))
       if (next !== undefined && this.#wrapSlot(next.slot + 1) !== slot) next = undefined
     }
-    this.#loaded.clear()
+    this.#loadedByStateId.clear()
     this.#entries = entries.reverse()
-    this.#renewals = this.#entries.flatMap(parseSameValueRewrites)
-    this.#renewalIndex = undefined
-    this.#evicted = 0
+    this.#rewrites = this.#entries.flatMap(parseNoOpRewrites)
+    this.#rewriteIndex = undefined
+    this.#evictedCount = 0
     this.#bytes = entries.reduce((sum, entry) => sum + entry.length, 0)
-    this.#slot = latest === undefined ? 0 : this.#wrapSlot(latest.slot + 1)
-    this.#state = state
+    this.#nextSlot = latest === undefined ? 0 : this.#wrapSlot(latest.slot + 1)
+    this.#stateId = stateId
   }
 
   /** Adds a commit's log entry to its write batch. `newStateId` is the map's hash afterwards. */
-  write(batch: RawBatch, change: Changed, state: string): void {
-    this.#pending = state === this.#state ? undefined : encodeEntry(change, this.#state, state)
-    if (this.#pending === undefined) return
-    this.#pendingHasRenewals = (change.renewed?.size ?? 0) > 0
-    const count = this.#entries.length - this.#evicted
-    this.#pendingEvictions = this.#countEvictions(this.#pending)
-    for (let oldest = 0; oldest < this.#pendingEvictions; oldest++) {
-      const slot = this.#wrapSlot(this.#slot - count + oldest)
-      if (slot !== this.#slot) batch.deletes.push(recordKey(slot))
+  addEntryToBatch(batch: RawBatch, change: LoggedChange, newStateId: string): void {
+    this.#pendingEntry =
+      newStateId === this.#stateId
+        ? undefined
+        : encodeChangeLogEntry(change, this.#stateId, newStateId)
+    if (this.#pendingEntry === undefined) return
+    this.#pendingHasRewrites = (change.renewed?.size ?? 0) > 0
+    const count = this.#entries.length - this.#evictedCount
+    this.#pendingEvictionCount = this.#countEntriesToEvict(this.#pendingEntry)
+    for (let oldest = 0; oldest < this.#pendingEvictionCount; oldest++) {
+      const slot = this.#wrapSlot(this.#nextSlot - count + oldest)
+      if (slot !== this.#nextSlot) batch.deletes.push(encodeNumberedKey(slot))
     }
-    batch.puts.push(encodeSlotRecord(this.#slot, this.#pending))
+    batch.puts.push(encodeBase64Record(this.#nextSlot, this.#pendingEntry))
   }
 
   /** Appends the pending log entry in memory, once its commit is in the store. */
   onCommitted(): void {
-    const entry = this.#pending
+    const entry = this.#pendingEntry
     if (entry === undefined) return
-    for (let left = this.#pendingEvictions; left > 0; left--) this.#evictOldest()
+    for (let left = this.#pendingEvictionCount; left > 0; left--) this.#evictOldest()
     this.#entries.push(entry)
-    if (this.#pendingHasRenewals) {
-      this.#renewals.push(...parseSameValueRewrites(entry))
-      this.#renewalIndex = undefined
+    if (this.#pendingHasRewrites) {
+      this.#rewrites.push(...parseNoOpRewrites(entry))
+      this.#rewriteIndex = undefined
     }
     this.#bytes += entry.length
-    this.#state = stateIdAfter(entry)
-    this.#slot = this.#wrapSlot(this.#slot + 1)
-    this.#pending = undefined
+    this.#stateId = mapStateIdAfterCommit(entry)
+    this.#nextSlot = this.#wrapSlot(this.#nextSlot + 1)
+    this.#pendingEntry = undefined
   }
 
   /** All log entries as store records, for rewriting a store. */
-  *records(): Generator<RawRecord> {
+  *toStoreRecords(): Generator<RawRecord> {
     const { length } = this.#entries
-    for (let at = this.#evicted; at < length; at++) {
-      yield encodeSlotRecord(this.#wrapSlot(this.#slot - length + at), this.#entries[at]!)
+    for (let at = this.#evictedCount; at < length; at++) {
+      yield encodeBase64Record(this.#wrapSlot(this.#nextSlot - length + at), this.#entries[at]!)
     }
   }
 
@@ -174,43 +177,44 @@ export class ChangeLog {
    */
   since(
     state: string,
-    held: HeldItems,
-    wanted: number,
+    storedItems: StoredItems,
+    wantedKeyCount: number,
   ): { keys: Set<string>; state: string } | undefined {
     const keys = new Set<string>()
-    if (state === this.#state) return { keys, state }
+    if (state === this.#stateId) return { keys, state }
     const entries = this.#entries
     let at = entries.length - 1
-    while (at >= this.#evicted && !entries[at]!.startsWith(state)) at--
-    if (at < this.#evicted || state.length !== STATE_BYTES) return undefined
-    const end = Math.min(entries.length, at + ENTRIES_PER_STEP)
-    const reached = new Set<Renewal>()
-    for (; at < end && keys.size < wanted; at++) {
-      for (const key of this.#keysChangedBy(entries[at]!, held, reached)) addOrMoveToEnd(keys, key)
+    while (at >= this.#evictedCount && !entries[at]!.startsWith(state)) at--
+    if (at < this.#evictedCount || state.length !== STATE_ID_BYTES) return undefined
+    const end = Math.min(entries.length, at + ENTRIES_PER_READ)
+    const visited = new Set<NoOpRewrite>()
+    for (; at < end && keys.size < wantedKeyCount; at++) {
+      for (const key of this.#keysChangedBy(entries[at]!, storedItems, visited))
+        addOrMoveToEnd(keys, key)
     }
-    return { keys, state: stateIdAfter(entries[at - 1]!) }
+    return { keys, state: mapStateIdAfterCommit(entries[at - 1]!) }
   }
 
   /**
    * For each logged commit, newest first, yields the encoded dots that the commit superseded
    * (`order/superseded-log.ts`). Yields undefined for a commit by a release that did not log them.
    */
-  *supersededLatestFirst(): Generator<Uint8Array | undefined, undefined> {
-    for (let at = this.#entries.length - 1; at >= this.#evicted; at--) {
+  *supersededDotsNewestFirst(): Generator<Uint8Array | undefined, undefined> {
+    for (let at = this.#entries.length - 1; at >= this.#evictedCount; at--) {
       yield extractSupersededDots(this.#entries[at]!)
     }
   }
 
   /** How many of the oldest log entries must be evicted to make room for the given new entry. */
-  #countEvictions({ length }: string): number {
+  #countEntriesToEvict({ length }: string): number {
     const bytesMax = Math.min(this.#limits.bytes, this.#bytesMax())
     let bytes = this.#bytes + length
-    let at = this.#evicted
+    let at = this.#evictedCount
     const first = this.#entries.length + 1 - this.#limits.entries
     while (at < this.#entries.length && (at < first || bytes > bytesMax)) {
       bytes -= this.#entries[at++]!.length
     }
-    return at - this.#evicted
+    return at - this.#evictedCount
   }
 
   #wrapSlot(slot: number): number {
@@ -222,34 +226,38 @@ export class ChangeLog {
    * Yields the keys that a logged commit changed. If later commits rewrote its items under new
    * dots, those rewrites are followed, except the ones already in `visited`.
    */
-  *#keysChangedBy(entry: string, held: HeldItems, reached: Set<Renewal>): Generator<string> {
-    const [added, gone = [], , , [places = ''] = []] = parseEntrySections(entry)
-    const dots = decodeDotFields(added!)
+  *#keysChangedBy(
+    entry: string,
+    storedItems: StoredItems,
+    visited: Set<NoOpRewrite>,
+  ): Generator<string> {
+    const [added, deletedKeys = [], , , [deletePositions = ''] = []] = parseLogEntrySections(entry)
+    const dots = decodeDotsPerActor(added!)
     let next = 0
-    for (const { key, place } of resolveKeys(dots, held)) {
-      while (positionOfDelete(places, next) <= place) yield gone[next++]!
+    for (const { key, place } of resolveDotsToKeys(dots, storedItems)) {
+      while (countAddsBeforeDelete(deletePositions, next) <= place) yield deletedKeys[next++]!
       yield key
     }
-    yield* gone.slice(next)
-    if (this.#renewals.length === 0) return
+    yield* deletedKeys.slice(next)
+    if (this.#rewrites.length === 0) return
     // These items may have been rewritten under new dots since, so follow the rewrites to find
     // their keys. This may also yield other keys that the same commit rewrote.
-    this.#renewalIndex ??= new RenewalIndex(this.#renewals)
-    for (const { fresh } of this.#renewalIndex.findTransitiveRewrites(dots, reached)) {
-      for (const { key } of resolveKeys(fresh, held)) yield key
+    this.#rewriteIndex ??= new NoOpRewriteIndex(this.#rewrites)
+    for (const { newDots } of this.#rewriteIndex.followRewriteChains(dots, visited)) {
+      for (const { key } of resolveDotsToKeys(newDots, storedItems)) yield key
     }
   }
 
   #evictOldest(): void {
-    if (this.#renewals[0]?.entry === this.#entries[this.#evicted]) {
-      this.#renewals.shift()
-      this.#renewalIndex = undefined
+    if (this.#rewrites[0]?.logEntry === this.#entries[this.#evictedCount]) {
+      this.#rewrites.shift()
+      this.#rewriteIndex = undefined
     }
-    this.#bytes -= this.#entries[this.#evicted]!.length
-    this.#entries[this.#evicted++] = ''
-    if (2 * this.#evicted < this.#entries.length) return
-    this.#entries = this.#entries.slice(this.#evicted)
-    this.#evicted = 0
+    this.#bytes -= this.#entries[this.#evictedCount]!.length
+    this.#entries[this.#evictedCount++] = ''
+    if (2 * this.#evictedCount < this.#entries.length) return
+    this.#entries = this.#entries.slice(this.#evictedCount)
+    this.#evictedCount = 0
   }
 }
 
@@ -258,47 +266,50 @@ export class ChangeLog {
  * `encodeNumberedRecord`. Both share the record type `h` with `second-hand-removals.ts`.
  */
 export function isChangeLogRecord({ key }: RawRecord): boolean {
-  return key.length === KEY_BYTES && key.subarray(1, 1 + ZEROS).every((byte) => byte === 0)
+  return key.length === KEY_BYTES && key.subarray(1, 1 + KEY_ZERO_BYTES).every((byte) => byte === 0)
 }
 
 /**
  * Encodes other data, such as the watermarks, in the record layout of a change log entry, so that
  * older releases ignore it too. `recordNumber` must lie outside the log's ring buffer.
  */
-export function encodeAuxRecord(slot: number, bytes: Uint8Array): RawRecord {
-  return encodeSlotRecord(slot, toBinary(bytes))
+export function encodeNumberedRecord(recordNumber: number, bytes: Uint8Array): RawRecord {
+  return encodeBase64Record(recordNumber, toBinary(bytes))
 }
 
 /** Reverses `encodeNumberedRecord`. Undefined if the record's number is outside the given range. */
-export function decodeAuxRecord(
+export function decodeNumberedRecord(
   { key, value }: RawRecord,
-  from: number,
-  to = from,
-): { slot: number; bytes: Uint8Array } | undefined {
-  const slot = slotOfRecordKey(key)
-  if (slot < from || slot > to) return undefined
-  return { slot, bytes: fromBinary(decodeBase64(value) ?? '') }
+  minNumber: number,
+  maxNumber = minNumber,
+): { recordNumber: number; bytes: Uint8Array } | undefined {
+  const recordNumber = recordNumberOfKey(key)
+  if (recordNumber < minNumber || recordNumber > maxNumber) return undefined
+  return { recordNumber, bytes: fromBinary(decodeBase64(value) ?? '') }
 }
 
 export function encodeWatermarksRecord(bytes: Uint8Array): RawRecord {
-  return encodeAuxRecord(WATERMARKS_SLOT, bytes)
+  return encodeNumberedRecord(WATERMARKS_RECORD_NUMBER, bytes)
 }
 
 /** The encoded watermarks, or undefined if this is not the watermarks record. */
 export function decodeWatermarksRecord(record: RawRecord): Uint8Array | undefined {
-  return decodeAuxRecord(record, WATERMARKS_SLOT)?.bytes
+  return decodeNumberedRecord(record, WATERMARKS_RECORD_NUMBER)?.bytes
 }
 
-function slotOfRecordKey(key: Uint8Array): number {
-  return readInt32BE(key, 1 + ZEROS) >>> 0
+function recordNumberOfKey(key: Uint8Array): number {
+  return readInt32BE(key, 1 + KEY_ZERO_BYTES) >>> 0
 }
 
 /** Resolves dots to the keys of stored items. `place` is the dot's index within `dots`. */
-function* resolveKeys(dots: Dots, held: HeldItems): Generator<{ key: string; place: number }> {
+function* resolveDotsToKeys(
+  dots: DotsByActor,
+  storedItems: StoredItems,
+): Generator<{ key: string; place: number }> {
   let before = 0
   for (const [actor, intervals] of dots) {
     for (const { from, to } of rangesOf(intervals)) {
-      for (const item of held.fromDot(actor, from)) {
+      for (const item of storedItems.fromDot(actor, from)) {
         if (item.actor !== actor || item.counter > to) break
         yield { key: item.key, place: before + item.counter - from }
       }
@@ -307,14 +318,14 @@ function* resolveKeys(dots: Dots, held: HeldItems): Generator<{ key: string; pla
   }
 }
 
-function encodeSlotRecord(slot: number, entry: string): RawRecord {
-  return { key: recordKey(slot), value: fromBinary(btoa(entry)) }
+function encodeBase64Record(recordNumber: number, binaryString: string): RawRecord {
+  return { key: encodeNumberedKey(recordNumber), value: fromBinary(btoa(binaryString)) }
 }
 
-function recordKey(slot: number): Uint8Array {
+function encodeNumberedKey(recordNumber: number): Uint8Array {
   const key = new Uint8Array(KEY_BYTES)
-  key[0] = HEARSAY
-  writeInt32BE(key, 1 + ZEROS, slot)
+  key[0] = RECORD_TYPE
+  writeInt32BE(key, 1 + KEY_ZERO_BYTES, recordNumber)
   return key
 }
 

@@ -10,38 +10,38 @@ import { isChangeLogRecord, decodeWatermarksRecord } from '../change-log/change-
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { compareDots, int32sToBytes } from '../item.ts'
 import type { Format, Hash, Item } from '../item.ts'
-import { readImageBlock, parseImageHeader } from './image.ts'
+import { readSnapshotBlock, itemBytesFromSnapshotHeader } from './snapshot-file.ts'
 import type { RawRecord } from './raw-batch.ts'
 import {
-  addItemToSum,
-  CONTEXT,
+  addItemToChecksum,
+  CONTEXT_RECORD,
   decodeMeta,
   storeFormatOf,
   matchesStoredHash,
   matchesRecordKey,
-  HEARSAY,
-  ITEM,
+  SECOND_HAND_RECORD,
+  ITEM_RECORD,
   decodeStoredItem,
-  MAP,
-  MAP_BYTES,
-  META,
-  NO_HISTORY,
-  NO_META,
-  hashToSum,
+  MAP_ID_RECORD,
+  MAP_ID_BYTES,
+  META_RECORD,
+  EMPTY_GC_HISTORY,
+  EMPTY_META,
+  hashToChecksum,
 } from './record-layout.ts'
-import type { Meta, Sum, Sums } from './record-layout.ts'
+import type { ReplicaMeta, Checksum, StoreChecksums } from './record-layout.ts'
 import { computeChecksums } from './records.ts'
 import { Replica } from '../replica.ts'
-import type { MemoryCheck } from '../memory-bound.ts'
+import type { MemoryCheck } from '../memory-limiter.ts'
 
 /** Maximum number of faults to describe. Further ones are only counted. */
-const DAMAGE_NAMED_MAX = 16
+const FAULTS_DESCRIBED_MAX = 16
 /** Memory per item of the replica's three sorted indexes, beyond the list of loaded items. */
 const INDEX_BYTES_PER_ITEM = 20
 
-export interface Loaded {
+export interface LoadedReplica {
   replica: Replica
-  meta: Meta
+  meta: ReplicaMeta
   /** The map id. Absent if the store is new, or the record is unreadable. */
   map: Uint8Array | undefined
   /**
@@ -70,18 +70,18 @@ export class Loader {
   readonly #replica: Replica
   readonly #keepsItems: boolean
   readonly #items: Item[] = []
-  readonly #damage: string[] = []
-  #damagedMore = 0
-  #meta: { meta: Meta; sums: Sums } | undefined
-  #map: Uint8Array | undefined
-  #identity: string | undefined
-  #records = 0
-  #intact = 0
-  #unreadable = 0
-  readonly #sum: Sum = [0, 0, 0, 0]
-  #last: Item | undefined
+  readonly #faults: string[] = []
+  #extraFaultCount = 0
+  #meta: { meta: ReplicaMeta; sums: StoreChecksums } | undefined
+  #mapId: Uint8Array | undefined
+  #mapIdentity: string | undefined
+  #recordCount = 0
+  #intactItemCount = 0
+  #unreadableItemCount = 0
+  readonly #itemChecksum: Checksum = [0, 0, 0, 0]
+  #lastItem: Item | undefined
   /** A cache of the causal context's counter intervals for the actor of the last loaded item. */
-  #seen = EMPTY
+  #lastActorCounters = EMPTY
 
   /**
    * @param keepsItems false to verify a store without keeping its items in memory; `finish` cannot
@@ -98,12 +98,12 @@ export class Loader {
    * verifies with this cluster's key.
    */
   get strange(): boolean {
-    return this.#map === undefined && this.#intact === 0 && this.#unreadable > 0
+    return this.#mapId === undefined && this.#intactItemCount === 0 && this.#unreadableItemCount > 0
   }
 
   add(records: readonly RawRecord[]): void {
     for (const record of records) {
-      this.#records++
+      this.#recordCount++
       if (!this.#addRecord(record)) {
         this.damaged(`record ${toHex(toBinary(record.key.subarray(0, 32)))} cannot be read`)
       }
@@ -114,8 +114,8 @@ export class Loader {
    * Prepares to load the items from a snapshot file, which is faster than reading them from the
    * store. Add the store's other records first. Returns false if the snapshot does not match them.
    */
-  expectImage(label: Uint8Array): boolean {
-    const slabBytes = this.#meta && parseImageHeader(label, this.#meta.sums)
+  expectImage(snapshotHeader: Uint8Array): boolean {
+    const slabBytes = this.#meta && itemBytesFromSnapshotHeader(snapshotHeader, this.#meta.sums)
     if (slabBytes !== undefined) this.#replica.slabs.reserve(slabBytes)
     return slabBytes !== undefined
   }
@@ -124,14 +124,16 @@ export class Loader {
    * Adds the items in one block of a snapshot file. Returns false if the block is malformed. The
    * caller may reuse the buffer afterwards.
    */
-  addImage(block: Uint8Array): boolean {
-    return readImageBlock(block, (item) => this.#acceptItem(item))
+  addImage(snapshotBlock: Uint8Array): boolean {
+    return readSnapshotBlock(snapshotBlock, (item) => this.#addDecodedItem(item))
   }
 
   /** Whether the added items match the count and checksum of the store's last commit. */
   get hasAllItems(): boolean {
     const sums = this.#meta?.sums
-    return sums?.count === this.#intact && areSumsEqual(sums.items, this.#sum)
+    return (
+      sums?.count === this.#intactItemCount && areChecksumsEqual(sums.items, this.#itemChecksum)
+    )
   }
 
   /** The additional memory that `finish` will allocate to index the loaded items. */
@@ -142,31 +144,31 @@ export class Loader {
   /**
    * Records that the store is corrupt in the described way. Loading continues with what is left.
    */
-  damaged(what: string): void {
-    if (this.#damage.includes(what)) return
-    if (this.#damage.length < DAMAGE_NAMED_MAX) this.#damage.push(what)
-    else this.#damagedMore++
+  damaged(faultDescription: string): void {
+    if (this.#faults.includes(faultDescription)) return
+    if (this.#faults.length < FAULTS_DESCRIBED_MAX) this.#faults.push(faultDescription)
+    else this.#extraFaultCount++
   }
 
   /** How many records were added. */
   get records(): number {
-    return this.#records
+    return this.#recordCount
   }
 
   /** The id of the map; absent until its record was added. */
   get map(): Uint8Array | undefined {
-    return this.#map
+    return this.#mapId
   }
 
   /** The item count and the checksums, computed from the records added so far. */
-  get sums(): Sums {
-    const context = hashToSum(this.#replica.context.hash())
-    return { count: this.#intact, items: this.#sum, context }
+  get sums(): StoreChecksums {
+    const context = hashToChecksum(this.#replica.context.hash())
+    return { count: this.#intactItemCount, items: this.#itemChecksum, context }
   }
 
   /** The replica's metadata, from the records added so far. */
-  get meta(): Meta {
-    return this.#withIdentity(this.#meta?.meta ?? NO_META)
+  get meta(): ReplicaMeta {
+    return this.#withLoadedMapIdentity(this.#meta?.meta ?? EMPTY_META)
   }
 
   /** Whether the added records have the same item count and checksums as `replica`. */
@@ -174,8 +176,8 @@ export class Loader {
     const [own, other] = [this.sums, computeChecksums(replica)]
     return (
       own.count === other.count &&
-      areSumsEqual(own.items, other.items) &&
-      areSumsEqual(own.context, other.context)
+      areChecksumsEqual(own.items, other.items) &&
+      areChecksumsEqual(own.context, other.context)
     )
   }
 
@@ -183,25 +185,25 @@ export class Loader {
   summary(): StoreSummary {
     const { context } = this.#replica
     return {
-      format: storeFormatOf(this.#meta?.meta ?? NO_META),
-      items: this.#intact,
+      format: storeFormatOf(this.#meta?.meta ?? EMPTY_META),
+      items: this.#intactItemCount,
       dots: context.dots,
       actors: context.actors,
       context: toBinary(context.hash()),
-      fingerprint: toBinary(int32sToBytes(this.#sum)),
+      fingerprint: toBinary(int32sToBytes(this.#itemChecksum)),
     }
   }
 
   /** Verifies the checksums, and returns all faults. Call it after adding all records. */
   check(): readonly string[] {
-    if (this.#records > 0) this.#verifyChecksums()
-    const more = this.#damagedMore === 0 ? [] : [`and ${this.#damagedMore} more`]
-    return [...this.#damage, ...more]
+    if (this.#recordCount > 0) this.#verifyChecksums()
+    const more = this.#extraFaultCount === 0 ? [] : [`and ${this.#extraFaultCount} more`]
+    return [...this.#faults, ...more]
   }
 
-  finish(checkMemory?: MemoryCheck): Loaded {
+  finish(checkMemory?: MemoryCheck): LoadedReplica {
     const damage = this.check()
-    const map = this.#map
+    const map = this.#mapId
     if (damage.length === 0) {
       this.#replica.load(this.#items, checkMemory)
       return {
@@ -216,50 +218,52 @@ export class Loader {
     for (const [actor, seen] of groupRangesByActor(this.#items.map(dotToRange)))
       replica.context.add(actor, seen)
     replica.load(this.#items, checkMemory)
-    replica.watermarks.set({ ...replica.watermarks.state, isDamaged: true })
-    const meta = this.#withIdentity({ ...NO_META, clock: this.#meta?.meta.clock ?? 0 })
+    replica.watermarks.setState({ ...replica.watermarks.state, isDamaged: true })
+    const meta = this.#withLoadedMapIdentity({ ...EMPTY_META, clock: this.#meta?.meta.clock ?? 0 })
     const format2 = this.#meta?.meta.format2
     if (format2 !== undefined) meta.format2 = format2
     // The metadata record is lost, so assume that the daemon had peers.
-    else if (replica.hasFormat2) meta.format2 = { ...NO_HISTORY, isShared: true, hadFleet: true }
+    else if (replica.hasFormat2)
+      meta.format2 = { ...EMPTY_GC_HISTORY, isShared: true, hadFleet: true }
     const written = this.#meta?.sums.count
-    const itemsLost = written === undefined ? undefined : Math.max(written - this.#intact, 0)
+    const itemsLost =
+      written === undefined ? undefined : Math.max(written - this.#intactItemCount, 0)
     return { replica, meta, map, damage, itemsLost }
   }
 
-  #withIdentity(meta: Meta): Meta {
-    return this.#identity === undefined ? meta : { ...meta, identity: this.#identity }
+  #withLoadedMapIdentity(meta: ReplicaMeta): ReplicaMeta {
+    return this.#mapIdentity === undefined ? meta : { ...meta, identity: this.#mapIdentity }
   }
 
   #verifyChecksums(): void {
-    if (this.#map === undefined) this.damaged('the record of the map is missing')
+    if (this.#mapId === undefined) this.damaged('the record of the map is missing')
     if (this.#meta === undefined) return this.damaged('the metadata record is missing')
     const { sums } = this.#meta
-    if (sums.count !== this.#intact) {
-      this.damaged(`${this.#intact} items are intact, ${sums.count} were written`)
+    if (sums.count !== this.#intactItemCount) {
+      this.damaged(`${this.#intactItemCount} items are intact, ${sums.count} were written`)
     }
-    if (!areSumsEqual(this.#sum, sums.items)) {
+    if (!areChecksumsEqual(this.#itemChecksum, sums.items)) {
       this.damaged('the sum of the item hashes differs from the one written')
     }
-    if (!areSumsEqual(hashToSum(this.#replica.context.hash()), sums.context)) {
+    if (!areChecksumsEqual(hashToChecksum(this.#replica.context.hash()), sums.context)) {
       this.damaged('the context differs from the one written')
     }
   }
 
   #addRecord({ key, value }: RawRecord): boolean {
     switch (key[0]) {
-      case CONTEXT:
-        return this.#addContext(key, value)
-      case HEARSAY:
-        return this.#addAuxiliaryRecord({ key, value })
-      case ITEM:
-        return this.#addItem(key, value)
-      case META:
+      case CONTEXT_RECORD:
+        return this.#addContextRecord(key, value)
+      case SECOND_HAND_RECORD:
+        return this.#addUnchecksummedRecord({ key, value })
+      case ITEM_RECORD:
+        return this.#addItemRecord(key, value)
+      case META_RECORD:
         this.#meta = decodeMeta(value, this.#hash)
         return key.length === 1 && this.#meta !== undefined
-      case MAP:
-        if (key.length !== 1 || value.length !== MAP_BYTES) return false
-        this.#map = value
+      case MAP_ID_RECORD:
+        if (key.length !== 1 || value.length !== MAP_ID_BYTES) return false
+        this.#mapId = value
         return true
       case undefined:
       default:
@@ -267,21 +271,21 @@ export class Loader {
     }
   }
 
-  #addContext(key: Uint8Array, value: Uint8Array): boolean {
+  #addContextRecord(key: Uint8Array, value: Uint8Array): boolean {
     const seen = decodeIntervals(value)
     if (key.length !== 1 + ACTOR_BYTES || seen === undefined) return false
     const actor = toBinary(key.subarray(1))
     if (seen.length > 0) this.#replica.context.add(actor, seen)
-    else this.#identity = actor
+    else this.#mapIdentity = actor
     return true
   }
 
-  #addAuxiliaryRecord(record: RawRecord): boolean {
+  #addUnchecksummedRecord(record: RawRecord): boolean {
     if (isChangeLogRecord(record)) {
-      if (this.#replica.tentative.load(record)) return true
+      if (this.#replica.tentative.tryLoadRecord(record)) return true
       const watermarks = decodeWatermarksRecord(record)
-      if (watermarks !== undefined) this.#replica.watermarks.load(watermarks)
-      else if (this.#keepsItems) this.#replica.changes.load(record)
+      if (watermarks !== undefined) this.#replica.watermarks.loadFromStore(watermarks)
+      else if (this.#keepsItems) this.#replica.changes.loadEntry(record)
       return true
     }
     const { key, value } = record
@@ -291,37 +295,37 @@ export class Loader {
     return true
   }
 
-  #addItem(key: Uint8Array, value: Uint8Array): boolean {
+  #addItemRecord(key: Uint8Array, value: Uint8Array): boolean {
     const item = decodeStoredItem(value, this.#hash)
     if (
       item === undefined ||
       !matchesStoredHash(item, value) ||
       !matchesRecordKey(item, key) ||
-      !this.#acceptItem(item)
+      !this.#addDecodedItem(item)
     ) {
-      this.#unreadable++
+      this.#unreadableItemCount++
       return false
     }
     return true
   }
 
-  #acceptItem(item: Item): boolean {
+  #addDecodedItem(item: Item): boolean {
     if (this.#isOutOfOrder(item)) return false
     // Intern strings immediately: otherwise a million duplicates would stay live until the load
     // ends.
-    if (item.generation === this.#last?.generation) item.generation = this.#last?.generation
-    if (item.actor === this.#last?.actor) item.actor = this.#last.actor
+    if (item.generation === this.#lastItem?.generation) item.generation = this.#lastItem?.generation
+    if (item.actor === this.#lastItem?.actor) item.actor = this.#lastItem.actor
     // Context records sort before item records, so the context is complete by now.
-    else this.#seen = this.#replica.context.get(item.actor)
-    this.#last = item
-    this.#intact++
-    addItemToSum(this.#sum, item, 1)
+    else this.#lastActorCounters = this.#replica.context.get(item.actor)
+    this.#lastItem = item
+    this.#intactItemCount++
+    addItemToChecksum(this.#itemChecksum, item, 1)
     if (this.#keepsItems) {
       // The copy lets the record be freed.
       item.moveTo(this.#replica.slabs)
       this.#items.push(item)
     }
-    if (!covers(this.#seen, item.counter)) {
+    if (!covers(this.#lastActorCounters, item.counter)) {
       this.damaged(`the context lacks the held item ${toHex(item.actor)}:${item.counter}`)
     }
     return true
@@ -329,10 +333,10 @@ export class Loader {
 
   /** Records ascend by dot, so a repeated or out-of-order dot means corruption. */
   #isOutOfOrder(item: Item): boolean {
-    return this.#last !== undefined && compareDots(this.#last, item) >= 0
+    return this.#lastItem !== undefined && compareDots(this.#lastItem, item) >= 0
   }
 }
 
-function areSumsEqual(a: Sum, b: Sum): boolean {
+function areChecksumsEqual(a: Checksum, b: Checksum): boolean {
   return a.every((value, index) => value === b[index])
 }

@@ -46,43 +46,43 @@ import type { RawRecord } from './raw-batch.ts'
 import { allocPooledBytes } from '../../../util/latin1.ts'
 
 /** Record types: the first byte of a record's key. */
-export const CONTEXT = 0x63
-export const HEARSAY = 0x68
-export const ITEM = 0x69
-export const META = 0x6d
-export const MAP = 0x76
+export const CONTEXT_RECORD = 0x63
+export const SECOND_HAND_RECORD = 0x68
+export const ITEM_RECORD = 0x69
+export const META_RECORD = 0x6d
+export const MAP_ID_RECORD = 0x76
 export const HASH_BYTES = 16
-export const MAP_BYTES = 16
+export const MAP_ID_BYTES = 16
 /**
  * Number of fields in the metadata record, indexed by data format. Data format 1 has the version,
  * the item count, two checksums of four 32-bit words, `completeAsOf`, `clock` and `lossAt`. Data
  * format 2 adds five fields.
  */
-const META_NUMBERS = [undefined, 13, 18]
+const META_FIELD_COUNTS = [undefined, 13, 18]
 
 /** The persistent state of garbage collection (`expiry/gc/collector.ts`). */
-export interface RoundHistory {
+export interface GcHistory {
   /** Whether other members may exist. Set by the first peer, and cleared when all others leave. */
   hadFleet: boolean
   /**
    * A high-water mark: expired values up to this timestamp may have been garbage collected although
-   * some member had not confirmed their expiry (`expiry/gc/mark.ts`).
+   * some member had not confirmed their expiry (`expiry/gc/forced-gc-mark.ts`).
    */
   forcedAt: number
 }
 
-export const NO_HISTORY: RoundHistory = {
+export const EMPTY_GC_HISTORY: GcHistory = {
   hadFleet: false,
   forcedAt: 0,
 }
 
-interface Format2 extends RoundHistory {
+interface Format2Meta extends GcHistory {
   /** Whether a peer may have seen items in data format 2, which rules out a downgrade. */
   isShared: boolean
 }
 
 /** The metadata of a replica. Times are wall-clock milliseconds; 0 for never. */
-export interface Meta {
+export interface ReplicaMeta {
   /** The replica has all writes that the fleet had at this time (`self/completeness.ts`). */
   completeAsOf: number
   /** Wall clock at the latest commit. If the clock is earlier at the start, it has jumped back. */
@@ -95,21 +95,21 @@ export interface Meta {
    */
   identity?: string
   /** The fields that data format 2 adds. Absent in data format 1. */
-  format2?: Format2
+  format2?: Format2Meta
 }
 
 /** The metadata of a new replica. */
-export const NO_META: Meta = { completeAsOf: 0, clock: 0, lossAt: 0 }
+export const EMPTY_META: ReplicaMeta = { completeAsOf: 0, clock: 0, lossAt: 0 }
 
 /** An order-independent checksum: a sum of 128-bit hashes, in four separate 32-bit words. */
-export type Sum = [number, number, number, number]
+export type Checksum = [number, number, number, number]
 
 /** The item count and checksums of a store. */
-export interface Sums {
+export interface StoreChecksums {
   count: number
-  items: Sum
-  /** The hash of the causal context (`Context.hash`). */
-  context: Sum
+  items: Checksum
+  /** The hash of the causal context (`CausalContext.hash`). */
+  context: Checksum
 }
 
 /** A decoded record, for tools that read a copy of a store without its network key. */
@@ -118,11 +118,11 @@ export type RecordContent =
 
 /** Decodes a record without verifying an item's stored hash. */
 export function decodeRecordContent({ key, value }: RawRecord): RecordContent {
-  if (key[0] === CONTEXT) {
+  if (key[0] === CONTEXT_RECORD) {
     const seen = decodeIntervals(value)
     return seen === undefined ? 'unreadable' : { actor: toBinary(key.subarray(1)), seen }
   }
-  if (key[0] !== ITEM) return 'neither'
+  if (key[0] !== ITEM_RECORD) return 'neither'
   const item = decodeStoredItem(value, () => value.subarray(0, HASH_BYTES))
   return item === undefined ? 'unreadable' : { item }
 }
@@ -131,11 +131,15 @@ export function decodeStoredItem(value: Uint8Array, hash: Hash): Item | undefine
   return decodeItem(value.subarray(HASH_BYTES), hash)
 }
 
-export function storeFormatOf({ format2 }: Meta): Format {
+export function storeFormatOf({ format2 }: ReplicaMeta): Format {
   return format2 === undefined ? 1 : 2
 }
 
-export function encodeMeta(meta: Meta, { count, items, context }: Sums, hash: Hash): Uint8Array {
+export function encodeMeta(
+  meta: ReplicaMeta,
+  { count, items, context }: StoreChecksums,
+  hash: Hash,
+): Uint8Array {
   const unsigned = [...items, ...context].map((value) => value >>> 0)
   const { format2: more } = meta
   const numbers = packNumbers([
@@ -155,26 +159,30 @@ export function encodeMeta(meta: Meta, { count, items, context }: Sums, hash: Ha
   return bytes
 }
 
-export function decodeMeta(bytes: Uint8Array, hash: Hash): { meta: Meta; sums: Sums } | undefined {
+export function decodeMeta(
+  bytes: Uint8Array,
+  hash: Hash,
+): { meta: ReplicaMeta; sums: StoreChecksums } | undefined {
   const packed = bytes.subarray(HASH_BYTES)
   if (!sameBytes(hash(packed), bytes.subarray(0, HASH_BYTES))) return undefined
-  const numbers = unpackNumbers(packed, META_NUMBERS.at(-1)!)
-  if (numbers === undefined || numbers.length !== META_NUMBERS[numbers[0] ?? 0]) return undefined
+  const numbers = unpackNumbers(packed, META_FIELD_COUNTS.at(-1)!)
+  if (numbers === undefined || numbers.length !== META_FIELD_COUNTS[numbers[0] ?? 0])
+    return undefined
   const at = (index: number): number => numbers[index]!
-  const sum = (index: number): Sum => [
+  const sum = (index: number): Checksum => [
     at(index) | 0,
     at(index + 1) | 0,
     at(index + 2) | 0,
     at(index + 3) | 0,
   ]
-  const meta: Meta = { completeAsOf: at(10), clock: at(11), lossAt: at(12) }
+  const meta: ReplicaMeta = { completeAsOf: at(10), clock: at(11), lossAt: at(12) }
   if (at(0) === 2) meta.format2 = { isShared: at(13) > 0, hadFleet: at(14) > 0, forcedAt: at(17) }
   return { sums: { count: at(1), items: sum(2), context: sum(6) }, meta }
 }
 
-export function encodeActorKey(kind: number, actor: ActorId): Uint8Array {
+export function encodeActorKey(recordType: number, actor: ActorId): Uint8Array {
   const key = new Uint8Array(1 + ACTOR_BYTES)
-  key[0] = kind
+  key[0] = recordType
   key.set(fromBinary(actor), 1)
   return key
 }
@@ -185,7 +193,7 @@ export function encodeActorKey(kind: number, actor: ActorId): Uint8Array {
  */
 export function encodeItemKey({ actor, counter }: Item): Uint8Array {
   const key = new Uint8Array(1 + ACTOR_BYTES + 8)
-  key[0] = ITEM
+  key[0] = ITEM_RECORD
   for (let i = 0; i < ACTOR_BYTES; i++) key[1 + i] = actor.charCodeAt(i)
   writeInt32BE(key, 1 + ACTOR_BYTES, Math.floor(counter / 2 ** 32))
   writeInt32BE(key, 5 + ACTOR_BYTES, counter)
@@ -229,20 +237,20 @@ export function matchesRecordKey(item: Item, key: Uint8Array): boolean {
 }
 
 export function isIdentityRecord({ key, value }: RawRecord): boolean {
-  return key[0] === CONTEXT && value.length === 0
+  return key[0] === CONTEXT_RECORD && value.length === 0
 }
 
-export function addItemToSum(sum: Sum, item: Item, sign: 1 | -1): void {
-  addHashToSum(sum, [item.lane0, item.lane1, item.lane2, item.lane3], sign)
+export function addItemToChecksum(checksum: Checksum, item: Item, sign: 1 | -1): void {
+  addHashToChecksum(checksum, [item.lane0, item.lane1, item.lane2, item.lane3], sign)
 }
 
-export function addHashToSum(sum: Sum, by: Sum, sign: 1 | -1): void {
-  sum[0] = (sum[0] + sign * by[0]) | 0
-  sum[1] = (sum[1] + sign * by[1]) | 0
-  sum[2] = (sum[2] + sign * by[2]) | 0
-  sum[3] = (sum[3] + sign * by[3]) | 0
+export function addHashToChecksum(checksum: Checksum, hash: Checksum, sign: 1 | -1): void {
+  checksum[0] = (checksum[0] + sign * hash[0]) | 0
+  checksum[1] = (checksum[1] + sign * hash[1]) | 0
+  checksum[2] = (checksum[2] + sign * hash[2]) | 0
+  checksum[3] = (checksum[3] + sign * hash[3]) | 0
 }
 
-export function hashToSum(hash: Uint8Array): Sum {
+export function hashToChecksum(hash: Uint8Array): Checksum {
   return [readInt32BE(hash, 0), readInt32BE(hash, 4), readInt32BE(hash, 8), readInt32BE(hash, 12)]
 }

@@ -5,28 +5,28 @@
  */
 import { toBinary } from '../../dots/bytes.ts'
 import { EMPTY, encodeIntervals } from '../../dots/intervals.ts'
-import { STATE_BYTES } from '../change-log/change-entry.ts'
+import { STATE_ID_BYTES } from '../change-log/change-entry.ts'
 import type { Change } from '../change.ts'
 import type { Hash } from '../item.ts'
 import type { RawBatch, RawRecord } from './raw-batch.ts'
 import {
   encodeActorKey,
-  addItemToSum,
-  addHashToSum,
-  CONTEXT,
+  addItemToChecksum,
+  addHashToChecksum,
+  CONTEXT_RECORD,
   encodeMeta,
-  HEARSAY,
+  SECOND_HAND_RECORD,
   encodeItemKey,
   encodeItemValue,
-  MAP,
-  META,
-  NO_META,
-  hashToSum,
+  MAP_ID_RECORD,
+  META_RECORD,
+  EMPTY_META,
+  hashToChecksum,
 } from './record-layout.ts'
-import type { Meta, Sums } from './record-layout.ts'
+import type { ReplicaMeta, StoreChecksums } from './record-layout.ts'
 import type { Replica } from '../replica.ts'
 import { encodeWatermarksRecord } from '../change-log/change-log.ts'
-import { encodeOrderState } from '../../order/watermarks.ts'
+import { encodeWatermarkState } from '../../order/watermarks.ts'
 
 /** Maximum records per batch when rewriting a store. */
 const REWRITE_BATCH_RECORDS = 1024
@@ -34,41 +34,42 @@ const REWRITE_BATCH_RECORDS = 1024
 const REWRITE_BATCH_BYTES = 1024 * 1024
 
 /** The atomic batch that changes the store from the replica's state to the change's. */
-export function encodeBatch(change: Change, meta: Meta, hash: Hash): RawBatch {
+export function encodeBatch(change: Change, meta: ReplicaMeta, hash: Hash): RawBatch {
   const { replica } = change
   const sums = computeChecksums(replica)
   sums.count += change.added.size - change.removed.size
   const puts: RawRecord[] = []
   const deletes: Uint8Array[] = []
   for (const item of change.removed) {
-    addItemToSum(sums.items, item, -1)
+    addItemToChecksum(sums.items, item, -1)
     deletes.push(encodeItemKey(item))
   }
   for (const item of change.added) {
-    addItemToSum(sums.items, item, 1)
+    addItemToChecksum(sums.items, item, 1)
     puts.push({ key: encodeItemKey(item), value: encodeItemValue(item) })
   }
   const { context } = replica
-  for (const [actor, after] of change.seenAfter) {
+  for (const [actor, after] of change.contextUpdates) {
     const before = context.get(actor)
     if (before.length > 0)
-      addHashToSum(sums.context, hashToSum(context.encode(actor, before).hash), -1)
+      addHashToChecksum(sums.context, hashToChecksum(context.encode(actor, before).hash), -1)
     if (after.length === 0) {
-      deletes.push(encodeActorKey(CONTEXT, actor))
+      deletes.push(encodeActorKey(CONTEXT_RECORD, actor))
       continue
     }
     const encoded = context.encode(actor, after)
-    addHashToSum(sums.context, hashToSum(encoded.hash), 1)
-    puts.push({ key: encodeActorKey(CONTEXT, actor), value: encoded.bytes })
+    addHashToChecksum(sums.context, hashToChecksum(encoded.hash), 1)
+    puts.push({ key: encodeActorKey(CONTEXT_RECORD, actor), value: encoded.bytes })
   }
-  for (const [actor, dots] of change.hearsay) {
-    const value = encodeIntervals(replica.hearsay.with(actor, dots))
-    puts.push({ key: encodeActorKey(HEARSAY, actor), value })
+  for (const [actor, dots] of change.secondHandRemovals) {
+    const value = encodeIntervals(replica.hearsay.countersAfterAdding(actor, dots))
+    puts.push({ key: encodeActorKey(SECOND_HAND_RECORD, actor), value })
   }
-  change.tentative.write({ puts, deletes })
+  change.tentative.addRecordsToBatch({ puts, deletes })
   const { watermarks } = change
-  if (watermarks.needsRecord) puts.push(encodeWatermarksRecord(encodeOrderState(watermarks.after)))
-  puts.push({ key: Uint8Array.of(META), value: encodeMeta(meta, sums, hash) })
+  if (watermarks.shouldPersist)
+    puts.push(encodeWatermarksRecord(encodeWatermarkState(watermarks.stateAfterCommit)))
+  puts.push({ key: Uint8Array.of(META_RECORD), value: encodeMeta(meta, sums, hash) })
   return { puts, deletes }
 }
 
@@ -76,53 +77,53 @@ export function encodeBatch(change: Change, meta: Meta, hash: Hash): RawBatch {
  * The id of the map's state after a batch, which watchers use as a resume cursor. It is a prefix of
  * the metadata record's hash, which covers the checksums, the item count and the clock.
  */
-export function stateIdAfterBatch({ puts }: RawBatch): string {
-  return stateIdOfMeta(puts.findLast(({ key }) => key[0] === META)!.value)
+export function mapStateIdAfterBatch({ puts }: RawBatch): string {
+  return truncatedMetaRecordHash(puts.findLast(({ key }) => key[0] === META_RECORD)!.value)
 }
 
 /** The hash that identifies the replica's current state in the change log, computed from memory. */
-export function currentStateId(replica: Replica, meta: Meta, hash: Hash): string {
-  return stateIdOfMeta(encodeMeta(meta, computeChecksums(replica), hash))
+export function currentMapStateId(replica: Replica, meta: ReplicaMeta, hash: Hash): string {
+  return truncatedMetaRecordHash(encodeMeta(meta, computeChecksums(replica), hash))
 }
 
-function stateIdOfMeta(meta: Uint8Array): string {
-  return toBinary(meta.subarray(0, STATE_BYTES))
+function truncatedMetaRecordHash(encodedMeta: Uint8Array): string {
+  return toBinary(encodedMeta.subarray(0, STATE_ID_BYTES))
 }
 
-export function computeChecksums(replica: Replica): Sums {
+export function computeChecksums(replica: Replica): StoreChecksums {
   const { count, lanes } = replica.sum(undefined, undefined)
-  return { count, items: [...lanes], context: hashToSum(replica.context.hash()) }
+  return { count, items: [...lanes], context: hashToChecksum(replica.context.hash()) }
 }
 
 /**
  * The first batch of a new store: its header records, which are the map id, empty metadata and, for
  * a map without a network key, the map identity.
  */
-export function encodeBirth(map: Uint8Array, hash: Hash, identity?: string): RawBatch {
-  const sums: Sums = { count: 0, items: [0, 0, 0, 0], context: [0, 0, 0, 0] }
+export function encodeBirth(mapId: Uint8Array, hash: Hash, identity?: string): RawBatch {
+  const sums: StoreChecksums = { count: 0, items: [0, 0, 0, 0], context: [0, 0, 0, 0] }
   return {
     puts: [
-      { key: Uint8Array.of(MAP), value: map },
-      { key: Uint8Array.of(META), value: encodeMeta(NO_META, sums, hash) },
-      ...identityRecords(identity),
+      { key: Uint8Array.of(MAP_ID_RECORD), value: mapId },
+      { key: Uint8Array.of(META_RECORD), value: encodeMeta(EMPTY_META, sums, hash) },
+      ...encodeMapIdentityRecords(identity),
     ],
     deletes: [],
   }
 }
 
 /** Adds a change of the map's identity to a batch. */
-export function addIdentityChange(
+export function addMapIdentityChange(
   batch: RawBatch,
   before: string | undefined,
   after?: string,
 ): void {
-  batch.deletes.push(...identityRecords(before).map(({ key }) => key))
-  batch.puts.push(...identityRecords(after))
+  batch.deletes.push(...encodeMapIdentityRecords(before).map(({ key }) => key))
+  batch.puts.push(...encodeMapIdentityRecords(after))
 }
 
-function identityRecords(identity: string | undefined): RawRecord[] {
+function encodeMapIdentityRecords(identity: string | undefined): RawRecord[] {
   if (identity === undefined) return []
-  return [{ key: encodeActorKey(CONTEXT, identity), value: encodeIntervals(EMPTY) }]
+  return [{ key: encodeActorKey(CONTEXT_RECORD, identity), value: encodeIntervals(EMPTY) }]
 }
 
 /**
@@ -131,28 +132,28 @@ function identityRecords(identity: string | undefined): RawRecord[] {
  */
 export function* encodeReplica(
   replica: Replica,
-  meta: Meta,
-  map: Uint8Array,
+  meta: ReplicaMeta,
+  mapId: Uint8Array,
   hash: Hash,
 ): Generator<RawBatch> {
   let puts: RawRecord[] = [
-    { key: Uint8Array.of(MAP), value: map },
-    ...identityRecords(meta.identity),
-    encodeWatermarksRecord(encodeOrderState(replica.watermarks.state)),
-    ...replica.tentative.records(),
+    { key: Uint8Array.of(MAP_ID_RECORD), value: mapId },
+    ...encodeMapIdentityRecords(meta.identity),
+    encodeWatermarksRecord(encodeWatermarkState(replica.watermarks.state)),
+    ...replica.tentative.toStoreRecords(),
   ]
   let bytes = 0
   for (const [actor, dots] of replica.hearsay) {
-    puts.push({ key: encodeActorKey(HEARSAY, actor), value: encodeIntervals(dots) })
+    puts.push({ key: encodeActorKey(SECOND_HAND_RECORD, actor), value: encodeIntervals(dots) })
   }
-  for (const entry of replica.changes.records()) {
+  for (const entry of replica.changes.toStoreRecords()) {
     puts.push(entry)
     if (puts.length < REWRITE_BATCH_RECORDS) continue
     yield { puts, deletes: [] }
     puts = []
   }
   for (const [actor, seen] of replica.context) {
-    puts.push({ key: encodeActorKey(CONTEXT, actor), value: encodeIntervals(seen) })
+    puts.push({ key: encodeActorKey(CONTEXT_RECORD, actor), value: encodeIntervals(seen) })
     if (puts.length < REWRITE_BATCH_RECORDS) continue
     yield { puts, deletes: [] }
     puts = []
@@ -165,6 +166,9 @@ export function* encodeReplica(
     puts = []
     bytes = 0
   }
-  puts.push({ key: Uint8Array.of(META), value: encodeMeta(meta, computeChecksums(replica), hash) })
+  puts.push({
+    key: Uint8Array.of(META_RECORD),
+    value: encodeMeta(meta, computeChecksums(replica), hash),
+  })
   yield { puts, deletes: [] }
 }

@@ -1,11 +1,11 @@
 /** Unions, intersections and differences of sorted sets. A set counts as one whose scores are 1. */
 import {
   encodeSubkey,
-  compareRanked,
+  compareByScoreThenField,
   visibleKeyType,
   readMergedValue,
 } from '../../../core/data-types/index.ts'
-import type { Ranked } from '../../../core/data-types/index.ts'
+import type { RankedElement } from '../../../core/data-types/index.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { membersAsRanked, partsByRank, readRankRange, snapshotAsRanked } from '../../db/results.ts'
 import { Failure } from '../../resp/reply.ts'
@@ -22,9 +22,9 @@ interface Input {
   readonly size: number
   weight: number
   scoreOf(member: string): number | undefined
-  members(): Iterable<Ranked>
+  members(): Iterable<RankedElement>
   /** All members at once. Later writes do not change the result. */
-  snapshot(): Iterable<Ranked>
+  snapshot(): Iterable<RankedElement>
 }
 
 function readCombinationInput(view: ReadView, key: string): Input {
@@ -67,16 +67,16 @@ interface Combination {
 }
 
 /** Makes one result of the inputs. Later writes do not change it. */
-type Combine = (combination: Combination) => Iterable<Ranked>
+type Combine = (combination: Combination) => Iterable<RankedElement>
 
 /** Redis adds in this order, too, and a sum of doubles depends on it. */
 const sortBySize = (inputs: readonly Input[]): Input[] => inputs.toSorted((a, b) => a.size - b.size)
 
-function union({ inputs, aggregate }: Combination): Iterable<Ranked> {
+function union({ inputs, aggregate }: Combination): Iterable<RankedElement> {
   const others = sortBySize(inputs)
   const largest = others.pop()!
   const totals = new Map<string, number>()
-  const totalWith = ({ field, score }: Ranked, { weight }: Input): number => {
+  const totalWith = ({ field, score }: RankedElement, { weight }: Input): number => {
     const [total, weighted] = [totals.get(field), nanToZero(score * weight)]
     return total === undefined ? weighted : aggregate(total, weighted)
   }
@@ -84,7 +84,7 @@ function union({ inputs, aggregate }: Combination): Iterable<Ranked> {
     for (const member of input.snapshot()) totals.set(member.field, totalWith(member, input))
   }
   // The largest input is the last term of each sum, so it is read only as the result is.
-  function* generateUnion(members: Iterable<Ranked>): Generator<Ranked> {
+  function* generateUnion(members: Iterable<RankedElement>): Generator<RankedElement> {
     for (const member of members) {
       yield { field: member.field, score: totalWith(member, largest) }
       totals.delete(member.field)
@@ -94,9 +94,9 @@ function union({ inputs, aggregate }: Combination): Iterable<Ranked> {
   return generateUnion(largest.snapshot())
 }
 
-function intersection({ inputs, aggregate, limit }: Combination): Ranked[] {
+function intersection({ inputs, aggregate, limit }: Combination): RankedElement[] {
   const [smallest, ...others] = sortBySize(inputs) as [Input, ...Input[]]
-  const found: Ranked[] = []
+  const found: RankedElement[] = []
   for (const { field, score } of smallest.members()) {
     let total = nanToZero(score * smallest.weight)
     const isInAll = others.every((input) => {
@@ -109,7 +109,7 @@ function intersection({ inputs, aggregate, limit }: Combination): Ranked[] {
   return found
 }
 
-function difference({ inputs: [first, ...others] }: Combination): Ranked[] {
+function difference({ inputs: [first, ...others] }: Combination): RankedElement[] {
   return [...first!.members()].filter(({ field }) =>
     others.every((input) => input.scoreOf(field) === undefined),
   )
@@ -130,7 +130,7 @@ function parseAndCombine(
   view: ReadView,
   args: Arguments,
   { name, combine, countAt, options }: Form,
-): { members: Iterable<Ranked>; withScores: boolean } {
+): { members: Iterable<RankedElement>; withScores: boolean } {
   const count = args.integer(countAt)
   if (count < 1) throw new Failure(`ERR at least 1 input key is needed for '${name}' command`)
   if (countAt + count >= args.length) throw new Failure(SYNTAX)
@@ -164,7 +164,7 @@ function combinationCommands(name: string, combine: Combine, options: readonly O
     -3,
     (view, args) => {
       const { members, withScores } = parseAndCombine(view, args, replied)
-      return membersReply([...members].sort(compareRanked), withScores)
+      return membersReply([...members].sort(compareByScoreThenField), withScores)
     },
     NO_KEYS,
   )

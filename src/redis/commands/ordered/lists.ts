@@ -1,12 +1,12 @@
 /** Lists, for feeds and logs. */
 import {
-  elementAt,
+  listElementValue,
   pushElements,
   normalizeRankRange,
   removeElements,
   trimList,
 } from '../../../core/data-types/index.ts'
-import type { End, Ranked } from '../../../core/data-types/index.ts'
+import type { ListEnd, RankedElement } from '../../../core/data-types/index.ts'
 import { sameBytes } from '../../../core/dots/bytes.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { existsWithType } from '../../db/values.ts'
@@ -26,8 +26,8 @@ import {
 } from './ranks.ts'
 import type { PopEnd } from './ranks.ts'
 
-const readListElement = (view: ReadView, key: string, part: Ranked): Uint8Array =>
-  elementAt(view, key, part, view.wall)!
+const readListElement = (view: ReadView, key: string, part: RankedElement): Uint8Array =>
+  listElementValue(view, key, part, view.wall)!
 
 const HEAD: PopEnd<Uint8Array> = {
   kind: 'list',
@@ -42,7 +42,7 @@ const TAIL: PopEnd<Uint8Array> = {
   read: readListElement,
 }
 
-function pushCommand(end: End, { needsKey = false } = {}): WriteCommand {
+function pushCommand(end: ListEnd, { needsKey = false } = {}): WriteCommand {
   return writeCommand(-3, (args, notify) => {
     const key = args.keyToWrite(1)
     return (txn) => {

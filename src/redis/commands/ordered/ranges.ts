@@ -1,6 +1,6 @@
 /** Ranges of sorted sets: by rank, by score and by name. Each is found as two ranks, in O(log n). */
 import { normalizeRankRange, removeElementsByRank } from '../../../core/data-types/index.ts'
-import type { Ranked, Ranks } from '../../../core/data-types/index.ts'
+import type { RankedElement, ReadonlyRankIndex } from '../../../core/data-types/index.ts'
 import { parseScoreText } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { readRankRange } from '../../db/results.ts'
@@ -14,9 +14,9 @@ import { membersReply, storeSortedSetWrite } from './scores.ts'
 
 type By = 'rank' | 'score' | 'lex'
 /** Finds the ranks of a range, as `slice` takes them. */
-type Range = (ranks: Ranks) => [start: number, end: number]
+type Range = (ranks: ReadonlyRankIndex) => [start: number, end: number]
 /** Whether a member comes before a bound. */
-type Bound = (member: Ranked) => boolean
+type Bound = (member: RankedElement) => boolean
 
 function parseScoreBound(text: string, isUpper: boolean): Bound {
   const isOpen = text.startsWith('(')
@@ -63,7 +63,7 @@ interface Form {
 
 interface Query {
   withScores: boolean
-  members: (view: ReadView) => Ranked[]
+  members: (view: ReadView) => RankedElement[]
 }
 
 function parseRangeQuery(args: Arguments, { by, isReverse, stores = false }: Form): Query {
@@ -92,7 +92,7 @@ function parseRangeQuery(args: Arguments, { by, isReverse, stores = false }: For
   }
   const range = parseRangeAt(args, keyAt + 1, by, isReverse)
   const skipped = by === 'rank' ? 0 : offset
-  const members = (view: ReadView): Ranked[] => {
+  const members = (view: ReadView): RankedElement[] => {
     const ranks = rankIndexAt(view, args.key(keyAt), 'zset')
     const [start, end] = range(ranks)
     const count = Math.min(end - start - skipped, limit < 0 ? Infinity : limit)

@@ -1,12 +1,16 @@
 /** What sorted sets and lists share: ranks, pops, and writes that take several commits. */
 import {
   encodeSubkey,
-  clearInternalKey,
+  removeItems,
   visibleKeyType,
   getRankIndex,
   STEP_MUTATIONS_MAX,
 } from '../../../core/data-types/index.ts'
-import type { Ranked, Ranks, WriteTransaction } from '../../../core/data-types/index.ts'
+import type {
+  RankedElement,
+  ReadonlyRankIndex,
+  WriteTransaction,
+} from '../../../core/data-types/index.ts'
 import { COLLECTIONS } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { existsWithType, keyExists } from '../../db/values.ts'
@@ -27,7 +31,7 @@ const STEP = STEP_MUTATIONS_MAX
 /** A larger pop asks after this many parts whether its step is full. */
 const SHORT_STEP = 25
 
-const EMPTY: Ranks = {
+const EMPTY: ReadonlyRankIndex = {
   size: 0,
   at: () => undefined,
   get: () => undefined,
@@ -37,7 +41,7 @@ const EMPTY: Ranks = {
 }
 
 /** Empty if the key does not exist. Throws WRONGTYPE for a key of another type. */
-export function rankIndexAt(view: ReadView, key: string, kind: Ordered): Ranks {
+export function rankIndexAt(view: ReadView, key: string, kind: Ordered): ReadonlyRankIndex {
   return existsWithType(view, key, kind)
     ? getRankIndex(view, key, COLLECTIONS[kind].tag, view.wall)
     : EMPTY
@@ -55,7 +59,7 @@ export interface PopEnd<T> {
   isLast: boolean
   event: string
   /** What the client gets for a part. */
-  read: (view: ReadView, key: string, part: Ranked) => T
+  read: (view: ReadView, key: string, part: RankedElement) => T
 }
 
 /** Pops up to `count` parts. Each step takes what is at the end then, so two clients of one daemon never get the same part. */
@@ -74,13 +78,13 @@ export function createPopStep<T>(
       const { size } = ranks
       const left = Math.min(count - popped.length, size)
       isLarge ||= left > STEP
-      txn.step.expect(popped.length + left)
+      txn.step.splitIfTooLarge(popped.length + left)
       const some = isLarge ? Math.min(left, SHORT_STEP) : left
       const first = isLast ? size - some : 0
       const parts = readRankRange(txn, ranks, first, first + some)
       for (const part of isLast ? parts.reverse() : parts) {
         popped.push(read(txn, key, part))
-        clearInternalKey(txn, key, encodeSubkey(key, COLLECTIONS[kind].tag, part.field))
+        removeItems(txn, key, encodeSubkey(key, COLLECTIONS[kind].tag, part.field))
       }
       if (popped.length === count || some === size) break
       txn.step.yieldIfFull()

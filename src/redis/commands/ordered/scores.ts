@@ -1,6 +1,6 @@
 /** Scores in commands and replies, and sorted sets as the result of a command. */
 import { encodeScore } from '../../../core/data-types/index.ts'
-import type { NewCollection, Ranked } from '../../../core/data-types/index.ts'
+import type { NewCollection, RankedElement } from '../../../core/data-types/index.ts'
 import { parseScoreText, formatScore } from '../../../api/data-types.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
 import { aggregateReply, Failure, Scalar } from '../../resp/reply.ts'
@@ -21,11 +21,11 @@ export function scoreReply(score: number | undefined): Reply {
   return score === undefined ? null : new Scalar(',', formatScore(score))
 }
 
-export function memberScoreReply({ field, score }: Ranked): Reply[] {
+export function memberScoreReply({ field, score }: RankedElement): Reply[] {
   return [field, scoreReply(score)]
 }
 
-export function membersReply(members: readonly Ranked[], withScores: boolean): Reply {
+export function membersReply(members: readonly RankedElement[], withScores: boolean): Reply {
   return withScores
     ? aggregateReply('pairs', members.flatMap(memberScoreReply))
     : members.map(({ field }) => field)
@@ -34,11 +34,11 @@ export function membersReply(members: readonly Ranked[], withScores: boolean): R
 /** Replaces a key by the members that `choose` gives at the start. Replies with their number. */
 export function storeSortedSetWrite(
   key: string,
-  choose: NewCollection<Ranked>['read'],
+  choose: NewCollection<RankedElement>['read'],
   event: string,
   notify: Notify,
 ): Write {
-  const result: NewCollection<Ranked> = {
+  const result: NewCollection<RankedElement> = {
     read: choose,
     tag: 'score',
     name: ({ field }) => field,

@@ -2,11 +2,11 @@
 import {
   incrementScore,
   removeCollectionElement,
-  scoreAt,
+  readMemberScore,
   mergeScores,
   setScore,
 } from '../../../core/data-types/index.ts'
-import type { Ranked } from '../../../core/data-types/index.ts'
+import type { RankedElement } from '../../../core/data-types/index.ts'
 import { formatScore } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { existsWithType } from '../../db/values.ts'
@@ -33,7 +33,7 @@ const FLAGS = new Set(['NX', 'XX', 'GT', 'LT', 'CH', 'INCR'])
 
 interface Addition {
   flags: ReadonlySet<string>
-  members: Ranked[]
+  members: RankedElement[]
 }
 
 /** The flags between the key and the first score. */
@@ -59,7 +59,7 @@ function parseZaddArguments(args: Arguments, ...implied: string[]): Addition {
   if (flags.has('INCR') && words > 2) {
     throw new Failure('ERR INCR option supports a single increment-element pair')
   }
-  const members: Ranked[] = []
+  const members: RankedElement[] = []
   for (; at < args.length; at += 2)
     members.push({ field: args.text(at + 1), score: parseScoreArgument(args, at) })
   return { flags, members }
@@ -67,7 +67,9 @@ function parseZaddArguments(args: Arguments, ...implied: string[]): Addition {
 
 /** Throws WRONGTYPE for a key of another type. */
 function readScore(view: ReadView, key: string, member: string): number | undefined {
-  return existsWithType(view, key, 'zset') ? scoreAt(view, key, member, view.wall) : undefined
+  return existsWithType(view, key, 'zset')
+    ? readMemberScore(view, key, member, view.wall)
+    : undefined
 }
 
 function addMembersWrite(key: string, { flags, members }: Addition, notify: Notify): Write {
@@ -134,7 +136,7 @@ function rankCommand({ isReverse }: { isReverse: boolean }): ReadCommand {
   })
 }
 
-const readMemberAndScore = (_view: ReadView, _key: string, member: Ranked): Reply[] =>
+const readMemberAndScore = (_view: ReadView, _key: string, member: RankedElement): Reply[] =>
   memberScoreReply(member)
 const MIN: PopEnd<Reply[]> = {
   kind: 'zset',

@@ -3,10 +3,10 @@ import { encodeIntervals } from '../../../../src/core/dots/intervals.ts'
 import { KIND_REGISTER, makeItem } from '../../../../src/core/map/item.ts'
 import {
   encodeActorKey,
-  CONTEXT,
+  CONTEXT_RECORD,
   encodeItemKey,
   encodeItemValue,
-  MAP,
+  MAP_ID_RECORD,
 } from '../../../../src/core/map/records/record-layout.ts'
 import { deriveCluster } from '../../../../src/daemon/engine/cluster.ts'
 import type { BackupManifest, DaemonMap, SnapshotPart } from '../../../../src/api/daemon.ts'
@@ -26,7 +26,7 @@ export function snapshotOf(
 ): AsyncGenerator<SnapshotPart> {
   const { hash } = deriveCluster(undefined)
   const records: StoreRecord[] = [
-    { key: encodeActorKey(CONTEXT, ACTOR), value: encodeIntervals([1, writes.length]) },
+    { key: encodeActorKey(CONTEXT_RECORD, ACTOR), value: encodeIntervals([1, writes.length]) },
   ]
   for (const [i, write] of writes.entries()) {
     if (write === null) continue
@@ -39,7 +39,7 @@ export function snapshotOf(
     const item = makeItem(kind, { ...stamp, key, expiry, value: Buffer.from(`${i + 1}`) }, hash)
     records.push({ key: encodeItemKey(item), value: encodeItemValue(item) })
   }
-  records.push({ key: Uint8Array.of(MAP), value: new Uint8Array(16) })
+  records.push({ key: Uint8Array.of(MAP_ID_RECORD), value: new Uint8Array(16) })
   return sent(
     { records: records.slice(0, 2) },
     { records: records.slice(2) },

@@ -1,7 +1,7 @@
 /** Bugs that `--plant` puts into the real daemons, each with the checker that must find it. */
-import { Broadcasts } from '../../../../src/core/gossip/broadcasts.ts'
+import { GossipBroadcaster } from '../../../../src/core/gossip/broadcaster.ts'
 import { Change } from '../../../../src/core/map/change.ts'
-import { Watermarks } from '../../../../src/core/order/watermarks.ts'
+import { WriteOrderWatermarks } from '../../../../src/core/order/watermarks.ts'
 import { RollbackDetector } from '../../../../src/core/self/rollback.ts'
 import { EngineView } from '../../../../src/core/view.ts'
 import { Waits } from '../../../../src/daemon/data/waits.ts'
@@ -35,13 +35,14 @@ export const PLANTS: Record<string, { foundBy: CheckerName; install(): void }> =
   'gossip-half-a-write': {
     foundBy: 'order',
     install: () =>
-      wrap(Broadcasts, 'add', (add) => ([delta]) => {
+      wrap(GossipBroadcaster, 'add', (add) => ([delta]) => {
         if (delta) add([{ ...delta, write: { first: delta.dot.counter, last: delta.dot.counter } }])
       }),
   },
   'always-kept': {
     foundBy: 'order',
-    install: () => void Object.defineProperty(Watermarks.prototype, 'verdict', { value: 'kept' }),
+    install: () =>
+      void Object.defineProperty(WriteOrderWatermarks.prototype, 'verdict', { value: 'kept' }),
   },
   'last-writer-wins': {
     foundBy: 'merging',

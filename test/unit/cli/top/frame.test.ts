@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 
 import { renderFrame } from '../../../../src/cli/top/frame.ts'
 import type { Sample } from '../../../../src/cli/top/frame.ts'
-import { emptyRepairResult } from '../../../../src/core/anti-entropy/receipt.ts'
+import { emptyRepairResult } from '../../../../src/core/anti-entropy/repair-result.ts'
 import type { PeerStatus, Status } from '../../../../src/api/daemon.ts'
 import { zeroCounters } from '../../../../src/net/transport.ts'
 import {

@@ -1,6 +1,6 @@
 /** How often daemons compare their data, and in which order they pull from several peers. */
 import assert from 'node:assert/strict'
-import { decodeLink } from '../../../../src/core/wire/link.ts'
+import { decodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import { binary, SimCluster, SETTINGS } from '../../../harness/fleet.ts'
 import { summaryOf } from '../../../harness/fleet-text.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
@@ -19,7 +19,7 @@ function countMessages(fleet: SimCluster): Map<string, number> {
   fleet.observers.push({
     before: (_node, event) => {
       if (event.type !== 'message') return
-      const message = decodeLink(event.bytes)
+      const message = decodeLinkMessage(event.bytes)
       if (typeof message === 'string') assert.fail(message)
       counts.set(message.type, (counts.get(message.type) ?? 0) + 1)
     },

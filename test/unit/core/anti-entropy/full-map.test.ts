@@ -1,6 +1,6 @@
 /** Anti-entropy with a replica whose memory limit is too low for all values of its peer (R19). */
 import assert from 'node:assert/strict'
-import { decodeLink, encodeLink } from '../../../../src/core/wire/link.ts'
+import { decodeLinkMessage, encodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { HOUR_MS, ExpiryFixture } from '../expiry/world.ts'
 
@@ -20,7 +20,7 @@ function traffic({ fleet }: ExpiryFixture, run: () => void): { bytes: number; ty
     after: (_node, event) => {
       if (event.type !== 'message') return
       bytes += event.bytes.length
-      const message = decodeLink(event.bytes)
+      const message = decodeLinkMessage(event.bytes)
       if (typeof message === 'object') types.add(message.type)
     },
   })
@@ -154,11 +154,12 @@ describe('a map at its memory limit', () => {
     world.fleet.observers.push({
       before: (_node, event) => {
         if (event.type !== 'message') return
-        const message = decodeLink(event.bytes)
+        const message = decodeLinkMessage(event.bytes)
         if (typeof message !== 'object') return
         const { type, body } = message
-        if (type === 'hello') event.bytes = encodeLink(type, { ...body, omitsSkipped: false })
-        if (type === 'pullRequest') event.bytes = encodeLink(type, { ...body, skipped: [] })
+        if (type === 'hello')
+          event.bytes = encodeLinkMessage(type, { ...body, omitsSkipped: false })
+        if (type === 'pullRequest') event.bytes = encodeLinkMessage(type, { ...body, skipped: [] })
       },
     })
     overfill(world).fleet.pass(10 * MINUTE_MS)

@@ -15,8 +15,8 @@ function newResponder(name: string, served: string[], chunks = Infinity, keys = 
   let left = chunks
   const one = {
     lastTurn: 0,
-    pulling: true,
-    holdsSlot: true,
+    isServingPull: true,
+    countsTowardsPullLimit: true,
     get isReadyToSend() {
       return left > 0
     },
@@ -38,7 +38,8 @@ describe('core: the pull scheduler', () => {
     const served: string[] = []
     const responders = ['a', 'b', 'c'].map((name) => newResponder(name, served))
     const scheduler = new PullScheduler(budgetOf(CHUNK_BYTES / 2), SESSIONS_MAX, () => responders)
-    for (let mono = 0; served.length < 9; mono = scheduler.nextWakeupAt()) scheduler.serve(mono)
+    for (let mono = 0; served.length < 9; mono = scheduler.nextWakeupAt())
+      scheduler.sendNextChunk(mono)
     assert.equal(served.join(''), 'abcabcabc')
   })
 
@@ -47,7 +48,7 @@ describe('core: the pull scheduler', () => {
     const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => [
       newResponder('a', served),
     ])
-    scheduler.serve(5)
+    scheduler.sendNextChunk(5)
     assert.equal(served.length, 1)
     assert.equal(scheduler.nextWakeupAt(), 5)
   })
@@ -55,14 +56,14 @@ describe('core: the pull scheduler', () => {
   it('pauses between chunks while local clients are active', () => {
     const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => [newResponder('a', [])])
     const pauseAt = (mono: number): number => {
-      scheduler.serve(mono)
+      scheduler.sendNextChunk(mono)
       return scheduler.nextWakeupAt() - mono
     }
-    scheduler.noteClient(1_000)
+    scheduler.recordClientRequest(1_000)
     assert.ok(pauseAt(1_001) > 0)
     assert.ok(pauseAt(1_100) > 0)
     assert.equal(pauseAt(2_000), 0)
-    scheduler.noteClient(2_001)
+    scheduler.recordClientRequest(2_001)
     assert.ok(scheduler.nextWakeupAt() > 2_000)
   })
 
@@ -70,8 +71,8 @@ describe('core: the pull scheduler', () => {
     const pauseAfter = (keys: number): number => {
       const responders = [newResponder('a', [], 1, keys), newResponder('b', [])]
       const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => responders)
-      scheduler.noteClient(1_000)
-      scheduler.serve(1_000)
+      scheduler.recordClientRequest(1_000)
+      scheduler.sendNextChunk(1_000)
       return scheduler.nextWakeupAt() - 1_000
     }
     assert.ok(pauseAfter(100) > 2 * pauseAfter(10))
@@ -82,7 +83,7 @@ describe('core: the pull scheduler', () => {
     const served: string[] = []
     const responders = [newResponder('a', served, 2)]
     const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => responders)
-    for (let call = 0; call < 3; call++) scheduler.serve(0)
+    for (let call = 0; call < 3; call++) scheduler.sendNextChunk(0)
     assert.equal(served.length, 2)
     assert.equal(scheduler.nextWakeupAt(), Infinity)
   })
@@ -93,7 +94,7 @@ describe('core: the pull scheduler', () => {
     const scheduler = new PullScheduler(budget, SESSIONS_MAX, () => responders)
     const pulls = (): number => {
       responders.length = 0
-      while (scheduler.mayBegin(0)) responders.push(newResponder('a', []))
+      while (scheduler.mayStartPull(0)) responders.push(newResponder('a', []))
       return responders.length
     }
     assert.equal(pulls(), SESSIONS_MAX)

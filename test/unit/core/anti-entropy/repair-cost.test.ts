@@ -1,7 +1,7 @@
 /** The cost of repair: messages, rounds and bytes for differences of a known size. Payload means the envelopes of items. */
 import assert from 'node:assert/strict'
 import type { RawRecord } from '../../../../src/core/map/records/raw-batch.ts'
-import { decodeLink } from '../../../../src/core/wire/link.ts'
+import { decodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
 import { itemLists } from '../../../harness/faulty-peer.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
@@ -64,7 +64,7 @@ function repairCost(fleet: SimCluster): Cost {
   fleet.observers.push({
     before: (node, event) => {
       if (event.type !== 'message') return
-      const message = decodeLink(event.bytes)
+      const message = decodeLinkMessage(event.bytes)
       if (typeof message === 'string') assert.fail(message)
       const { type } = message
       if (type === 'hello' || type === 'neighbours' || type.startsWith('member')) return

@@ -11,7 +11,7 @@ import type { SimNode } from '../../../harness/fleet.ts'
 import { FleetChecks } from '../../../harness/fleet-checks.ts'
 import { CHUNK } from '../../../harness/faulty-peer.ts'
 import { Seeded } from '../../../harness/seeded.ts'
-import { readHead } from '../../../../src/core/map/envelope-head.ts'
+import { decodeItemHeader } from '../../../../src/core/map/item-header.ts'
 
 function agreed(fleet: SimCluster): boolean {
   const [first, ...others] = fleet.nodes
@@ -406,7 +406,7 @@ function withFlippedBit(item: Item): Item {
   const bytes = item.envelope.slice()
   bytes[bytes.length - 1]! ^= 2
   const hashBytes = int32sToBytes([item.lane0, item.lane1, item.lane2, item.lane3])
-  return new Item(readHead(item.envelope), bytes, hashBytes)
+  return new Item(decodeItemHeader(item.envelope), bytes, hashBytes)
 }
 
 describe('a pull that skips recent writes because gossip will deliver them', () => {

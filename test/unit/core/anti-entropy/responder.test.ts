@@ -5,7 +5,7 @@ import { bucketOf } from '../../../../src/core/dots/context.ts'
 import { makeRegister } from '../../../../src/core/map/item.ts'
 import type { Item } from '../../../../src/core/map/item.ts'
 import { Responder } from '../../../../src/core/anti-entropy/responder.ts'
-import { PullInitiator } from '../../../../src/core/anti-entropy/pull/pull-ask.ts'
+import { PullInitiator } from '../../../../src/core/anti-entropy/pull/pull-initiator.ts'
 import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import { decodeActors, decodeRanges } from '../../../../src/core/dots/codec.ts'
@@ -36,21 +36,21 @@ class Side {
       this.sent.push({ type, body } as Sent)
       return 100
     },
-    recent: () => new Map(),
+    recentDots: () => new Map(),
     mayPull: () => true,
     isMetered: false,
     isBeingSentToNeighbour: () => false,
-    complete: () => true,
+    isFullySynced: () => true,
     isCatchingUp: () => false,
-    withholdsHearsayRemovals: () => false,
-    serve: () => undefined,
+    mustHideSecondHandRemovals: () => false,
+    sendNextChunk: () => undefined,
     violation: (what) => assert.fail(what),
   })
 
   /** What is sent as the answer to a request. */
   answer(body: PullRequest): Sent[] {
     this.sent.length = 0
-    this.answerer.handle({ type: 'pullRequest', body })
+    this.answerer.handleMessage({ type: 'pullRequest', body })
     while (this.answerer.isReadyToSend) this.answerer.sendChunk()
     return [...this.sent]
   }
@@ -84,7 +84,7 @@ function begun(): {
   const side = new Side()
   const random = new Seeded(1, 'answerer')
   const initiator = new Replica(hash)
-  initiator.watermarks.isOff = true
+  initiator.watermarks.isOrderingOff = true
   const { context } = initiator
   const actors = Array.from({ length: ACTORS }, () => toBinary(random.bytes(16)))
   for (const actor of actors) {

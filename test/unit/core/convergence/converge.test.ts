@@ -1,7 +1,7 @@
 /** The convergence check never succeeds while the replicas differ. */
-import type { Convergence } from '../../../../src/core/answers.ts'
+import type { ConvergenceResult } from '../../../../src/core/query-results.ts'
 import assert from 'node:assert/strict'
-import { decodeLink, encodeLink } from '../../../../src/core/wire/link.ts'
+import { decodeLinkMessage, encodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
 import type { RepairSizes } from '../../../../src/core/anti-entropy/sizes.ts'
 import type { LinkMessage } from '../../../../src/core/wire/link.ts'
@@ -33,7 +33,7 @@ function ask(
   check: ConvergeCheck,
   node: SimNode,
   withinMs = 5_000,
-): Convergence {
+): ConvergenceResult {
   const answer = check.ask(node, withinMs)
   fleet.until(() => answer.result !== undefined, withinMs + 100)
   assert.ok(answer.result !== undefined, 'an answer in time')
@@ -48,12 +48,12 @@ function tamper(
   const { network } = fleet
   const send = network.send.bind(network)
   network.send = (from, to, lane, bytes) => {
-    const message = decodeLink(bytes)
+    const message = decodeLinkMessage(bytes)
     return send(from, to, lane, typeof message === 'string' ? bytes : change(message, bytes))
   }
 }
 
-function standings(result: Convergence): string[] {
+function standings(result: ConvergenceResult): string[] {
   return result.peers.map(({ peer, here, there }) => `${peer} ${here.standing} ${there.standing}`)
 }
 
@@ -262,11 +262,11 @@ describe('the convergence check', function () {
     fleet.dispatch(a!, {
       type: 'message',
       peer: b!.id,
-      bytes: encodeLink('convergeAnswer', answer),
+      bytes: encodeLinkMessage('convergeAnswer', answer),
     })
     tamper(fleet, (message, bytes) =>
       message.type === 'convergeAnswer'
-        ? encodeLink('convergeAnswer', { ...message.body, proven: false, why: 'mood' })
+        ? encodeLinkMessage('convergeAnswer', { ...message.body, proven: false, why: 'mood' })
         : bytes,
     )
     assert.deepEqual(standings(ask(fleet, check, a!)), ['node1 has-all other'])
@@ -288,7 +288,7 @@ describe('the convergence check', function () {
         for (const effect of effects) {
           if (effect.type !== 'send') continue
           bytes += effect.bytes.length
-          const message = decodeLink(effect.bytes)
+          const message = decodeLinkMessage(effect.bytes)
           types.push(typeof message === 'string' ? message : message.type)
         }
       },

@@ -1,5 +1,5 @@
 /** The fleet-wide convergence check, which includes daemons that have no link to the initiator. */
-import type { FleetConvergence } from '../../../../src/core/answers.ts'
+import type { FleetConvergenceResult } from '../../../../src/core/query-results.ts'
 import assert from 'node:assert/strict'
 import { ConvergeCheck } from '../../../harness/converge-check.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
@@ -18,7 +18,7 @@ class ConvergenceFixture {
     this.fleet.pass(5_000)
   }
 
-  ask(node: SimNode, withinMs = 10_000): FleetConvergence {
+  ask(node: SimNode, withinMs = 10_000): FleetConvergenceResult {
     const answer = this.check.askFleet(node, withinMs)
     this.fleet.until(() => answer.fleetResult !== undefined, withinMs + 100)
     return answer.fleetResult ?? assert.fail('an answer in time')
@@ -29,7 +29,7 @@ class ConvergenceFixture {
   }
 }
 
-function whys({ laggards }: FleetConvergence): string[] {
+function whys({ laggards }: FleetConvergenceResult): string[] {
   return laggards.map(({ peer, why }) => `${peer} ${why}`).sort()
 }
 

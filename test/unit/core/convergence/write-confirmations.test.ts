@@ -1,9 +1,9 @@
 /** Waiting until a write has reached other daemons or this one, and bounded staleness. */
-import type { Target } from '../../../../src/core/answers.ts'
+import type { AwaitedWrite } from '../../../../src/core/query-results.ts'
 import assert from 'node:assert/strict'
 import type { CoreEffect } from '../../../../src/core/events.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
-import type { LocalResult } from '../../../../src/core/data-types/write/operations.ts'
+import type { LocalResult } from '../../../../src/core/data-types/write/operation-batch.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
 
@@ -33,7 +33,7 @@ class ConfirmationFixture {
   }
 
   /** Writes, and returns what to wait for elsewhere. */
-  write(node: SimNode, mutation: LocalMutation): Target {
+  write(node: SimNode, mutation: LocalMutation): AwaitedWrite {
     const id = this.fleet.write(node, [mutation])
     this.fleet.until(() => this.#written.has(id), 1_000)
     const [{ dot, removed } = assert.fail('written')] = this.#written.get(id) ?? []
@@ -41,7 +41,7 @@ class ConfirmationFixture {
   }
 
   /** The peers that have it, as soon as there are `peers` of them or after `withinMs`. */
-  confirm(node: SimNode, target: Target, peers: number, withinMs = 5_000): string[] {
+  confirm(node: SimNode, target: AwaitedWrite, peers: number, withinMs = 5_000): string[] {
     const id = this.fleet.ask(node, (one) => ({
       type: 'confirm',
       id: one,
@@ -54,7 +54,7 @@ class ConfirmationFixture {
     return answer.type === 'confirmed' ? answer.peers.sort() : []
   }
 
-  await(node: SimNode, target: Target, withinMs = 5_000): number {
+  await(node: SimNode, target: AwaitedWrite, withinMs = 5_000): number {
     const id = this.fleet.ask(node, (one) => ({ type: 'await', id: one, target, withinMs }))
     const answer = this.#answer(id, withinMs)
     return answer.type === 'awaited' ? answer.missing : assert.fail(answer.type)

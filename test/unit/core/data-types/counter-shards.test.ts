@@ -3,13 +3,16 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { fromBinary } from '../../../../src/core/dots/bytes.ts'
 import {
-  coversAllShards,
+  includesAllIncrements,
   mergeShards,
   shardId,
   NO_SHARDS,
 } from '../../../../src/core/data-types/counter/shards.ts'
-import { decodeCounts, encodeCounts } from '../../../../src/core/data-types/counter/shard-codec.ts'
-import type { Shard, Shards } from '../../../../src/core/data-types/counter/shards.ts'
+import {
+  decodeCounterState,
+  encodeCounterState,
+} from '../../../../src/core/data-types/counter/shard-codec.ts'
+import type { CounterShard, CounterShards } from '../../../../src/core/data-types/counter/shards.ts'
 import { Tallies } from '../../../../src/core/wire/messages.ts'
 
 describe('counter shards in an item', () => {
@@ -29,7 +32,7 @@ describe('counter shards in an item', () => {
     it(`round-trip a total of ${sum}`, () => {
       const shard = { actor, start: 1, at: 2, sum, ms: 3 }
       const counts = { plus: new Map([[shardId(shard), shard]]), minus: NO_SHARDS }
-      const read = decodeCounts(encodeCounts(counts, actor), actor)
+      const read = decodeCounterState(encodeCounterState(counts, actor), actor)
       assert.deepEqual(read?.plus.get(shardId(shard)), shard)
     })
   }
@@ -42,7 +45,7 @@ describe('counter shards in an item', () => {
       plus: [{ start: 1, at: 2 ** 40, sum: 10n, ms: 0 }],
       minus: [{ actor: fromBinary(past.actor), start: 0, at: 7, sum: 5n, ms: 9 }],
     })
-    assert.deepEqual([...encodeCounts(counts, actor)], [...expected])
+    assert.deepEqual([...encodeCounterState(counts, actor)], [...expected])
   })
 })
 
@@ -54,13 +57,13 @@ describe('the join of counter shards', () => {
     start: fc.integer({ min: 1, max: 3 }),
     more: fc.integer({ min: 0, max: 6 }),
   })
-  const shard = run.map(({ peer, start, more }): Shard => {
+  const shard = run.map(({ peer, start, more }): CounterShard => {
     const at = start + more
     return { actor: `run ${start}..${peer}`, start, at, sum: BigInt(at * at), ms: 10 * at }
   })
   const past = fc
     .record({ peer: fc.constantFrom(...peers), at: fc.integer({ min: 0, max: 100 }) })
-    .map(({ peer, at }): Shard => ({
+    .map(({ peer, at }): CounterShard => ({
       actor: peer,
       start: 0,
       at,
@@ -73,7 +76,7 @@ describe('the join of counter shards', () => {
       const all = new Map(shardList.map((one) => [shardId(one), one]))
       return mergeShards(all, all)
     })
-  const shown = (one: Shards): string[] =>
+  const shown = (one: CounterShards): string[] =>
     Array.from(one, ([id, { at, sum }]) => `${id} ${at} ${sum}`).sort()
 
   it('is commutative, associative and idempotent', () => {
@@ -93,8 +96,8 @@ describe('the join of counter shards', () => {
     fc.assert(
       fc.property(shards, shards, (a, b) => {
         const both = mergeShards(a, b)
-        assert.ok(coversAllShards(both, a) && coversAllShards(both, b))
-        if (coversAllShards(a, b)) assert.deepEqual(shown(both), shown(a))
+        assert.ok(includesAllIncrements(both, a) && includesAllIncrements(both, b))
+        if (includesAllIncrements(a, b)) assert.deepEqual(shown(both), shown(a))
       }),
       { seed: 2, numRuns: 2_000 },
     )

@@ -3,17 +3,21 @@ import assert from 'node:assert/strict'
 import { encodeSubkey } from '../../../../src/core/data-types/keys/subkeys.ts'
 import {
   mergedValueBytes,
-  decodeItemCounts,
-  entriesOf,
+  counterStateOfItem,
+  visibleElements,
   visibleKeyType,
   mergeSiblings,
   createCommittedView,
 } from '../../../../src/core/data-types/read/reading.ts'
 import { keyTtlOf } from '../../../../src/core/data-types/keys/ttl-subkey.ts'
 import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
-import { shardId, RETENTION_MS, NO_SHARDS } from '../../../../src/core/data-types/counter/shards.ts'
-import type { Shard } from '../../../../src/core/data-types/counter/shards.ts'
-import { KIND_PART } from '../../../../src/core/map/item.ts'
+import {
+  shardId,
+  TOMBSTONE_RETENTION_MS,
+  NO_SHARDS,
+} from '../../../../src/core/data-types/counter/shards.ts'
+import type { CounterShard } from '../../../../src/core/data-types/counter/shards.ts'
+import { KIND_COUNTER } from '../../../../src/core/map/item.ts'
 import {
   addMember,
   increment,
@@ -92,11 +96,11 @@ describe('a counter', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
     const [node] = fleet.nodes as [SimNode]
     // Nothing expires here, and so much time has very many purges.
-    fleet.settings.expiry.purgeInterval = RETENTION_MS
+    fleet.settings.expiry.purgeInterval = TOMBSTONE_RETENTION_MS
     fleet.startAll()
     for (let i = 0; i < 200; i++) {
       // Later than the doubt about the clock after each start.
-      fleet.pass(RETENTION_MS / 20)
+      fleet.pass(TOMBSTONE_RETENTION_MS / 20)
       fleet.command(node, (txn) => increment(txn, KEY, 1n))
       fleet.pass(1_000)
       fleet.crash(node)
@@ -104,7 +108,7 @@ describe('a counter', () => {
     }
     assert.equal(valueOf(fleet, node), '200')
     const items = node.live.replica.siblings(KEY)
-    const shards = items.map((item) => decodeItemCounts(item).plus.size)
+    const shards = items.map((item) => counterStateOfItem(item).plus.size)
     assert.ok(
       items.length === 1 && shards[0]! <= 42,
       `${items.length} items, ${shards.join()} lanes`,
@@ -116,7 +120,7 @@ describe('a counter incremented while the wall clock is not yet trusted', () => 
   /** Alone, it trusts its clock ten minutes after the start. */
   function aloneNode(): { fleet: SimCluster; node: SimNode } {
     const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
-    fleet.settings.expiry.purgeInterval = RETENTION_MS
+    fleet.settings.expiry.purgeInterval = TOMBSTONE_RETENTION_MS
     fleet.startAll()
     return { fleet, node: fleet.nodes[0]! }
   }
@@ -128,7 +132,7 @@ describe('a counter incremented while the wall clock is not yet trusted', () => 
     fleet.pass(20 * MINUTE_MS)
     fleet.command(node, (txn) => increment(txn, KEY, 2n))
     for (let week = 1; week <= 5; week++) {
-      fleet.pass(RETENTION_MS)
+      fleet.pass(TOMBSTONE_RETENTION_MS)
       fleet.crash(node)
       fleet.restart(node)
       fleet.pass(20 * MINUTE_MS)
@@ -142,26 +146,29 @@ describe('a counter incremented while the wall clock is not yet trusted', () => 
     const { fleet, node } = aloneNode()
     for (let i = 0; i < 100; i++) {
       fleet.command(node, (txn) => increment(txn, KEY, 1n))
-      fleet.pass(RETENTION_MS / 5)
+      fleet.pass(TOMBSTONE_RETENTION_MS / 5)
       fleet.crash(node)
       fleet.restart(node)
     }
     assert.equal(valueOf(fleet, node), '100')
-    const shards = node.live.replica.siblings(KEY).map((item) => decodeItemCounts(item).plus.size)
+    const shards = node.live.replica.siblings(KEY).map((item) => counterStateOfItem(item).plus.size)
     assert.ok(shards.length === 1 && shards[0]! <= 12, `${shards.join()} lanes`)
   })
 
   it('rejects increments at 4,096 shards, and stays readable', () => {
     const { fleet, node } = aloneNode()
     const peer = fleet.peerHashOf(node)
-    const run = (i: number): Shard => {
+    const run = (i: number): CounterShard => {
       const actor = `${String(i).padStart(8, '0')}${peer}`
       return { actor, start: 1, at: 1, sum: 1n, ms: Infinity }
     }
     const shards = Array.from({ length: 4_096 }, (_, i) => run(i))
     const plus = new Map(shards.map((shard) => [shardId(shard), shard]))
     fleet.command(node, (txn) => {
-      txn.mutate(KEY, txn.siblings(KEY), { kind: KIND_PART, counts: { plus, minus: NO_SHARDS } })
+      txn.replaceItems(KEY, txn.siblings(KEY), {
+        kind: KIND_COUNTER,
+        counts: { plus, minus: NO_SHARDS },
+      })
     })
     const refused = fleet.command(node, (txn) => {
       assert.throws(() => increment(txn, KEY, 1n), /4096 times/)
@@ -245,7 +252,7 @@ describe('a very large set or hash', () => {
     })
     agree(fleet)
     const view = createCommittedView(b.live.replica)
-    assert.equal([...entriesOf(view, KEY, 'm', fleet.now(b).wall)].length, members.length)
+    assert.equal([...visibleElements(view, KEY, 'm', fleet.now(b).wall)].length, members.length)
     const heads = a.live.actor
     assert.ok(heads !== undefined)
     fleet.write(a, [{ op: 'delete', key: KEY }])
@@ -281,7 +288,9 @@ describe('a very large set or hash', () => {
       }
       fleet.command(node, (txn) => addMember(txn, KEY, node.id))
       fleet.pass(1_000)
-      const shown = [...entriesOf(createCommittedView(replica), KEY, 'm', fleet.now(node).wall)]
+      const shown = [
+        ...visibleElements(createCommittedView(replica), KEY, 'm', fleet.now(node).wall),
+      ]
       assert.ok(shown.length < 4)
       assert.ok(reads < 100, `${reads} reads`)
     }

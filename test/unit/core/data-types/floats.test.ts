@@ -1,6 +1,6 @@
 /** Float counters and scores with a concurrent reset. */
 import assert from 'node:assert/strict'
-import { RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
+import { TOMBSTONE_RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
 import {
   mergedValueBytes,
   readMergedValue,
@@ -85,7 +85,7 @@ describe('sorted set ranks', () => {
       one: (txn) => removeCollectionElement(txn, 'z', 'score', 'm'),
       other: (txn) => incrementScore(txn, 'z', 'm', 1),
     })
-    for (const at of [wall, wall + 2 * RETENTION_MS, wall]) {
+    for (const at of [wall, wall + 2 * TOMBSTONE_RETENTION_MS, wall]) {
       checkRanks(createCommittedView(node.live.replica), 'z', 'score', at)
     }
   })

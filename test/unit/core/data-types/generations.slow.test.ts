@@ -5,15 +5,15 @@
 import assert from 'node:assert/strict'
 import { encodeSubkey } from '../../../../src/core/data-types/keys/subkeys.ts'
 import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
-import { Operations } from '../../../../src/core/data-types/write/operations.ts'
+import { OperationBatch } from '../../../../src/core/data-types/write/operation-batch.ts'
 import {
   mergedValueBytes,
-  entriesOf,
+  visibleElements,
   visibleKeyType,
   readMergedValue,
   createCommittedView,
 } from '../../../../src/core/data-types/read/reading.ts'
-import { readVisibleValues } from '../../../../src/core/data-types/read/shown.ts'
+import { readVisibleValues } from '../../../../src/core/data-types/read/visible-values.ts'
 import {
   addMember,
   increment,
@@ -32,7 +32,12 @@ const KEY = binary('online')
 const MINUTE_MS = 60_000
 
 function membersOf(fleet: SimCluster, node: SimNode): string[] {
-  const entries = entriesOf(createCommittedView(node.live.replica), KEY, 'm', fleet.now(node).wall)
+  const entries = visibleElements(
+    createCommittedView(node.live.replica),
+    KEY,
+    'm',
+    fleet.now(node).wall,
+  )
   return Array.from(entries, ({ field }) => field)
 }
 
@@ -280,7 +285,7 @@ describe('TTLs across a partition:', () => {
     fleet.command(node, (txn) => addMember(txn, KEY, 'old'))
     for (const value of ['x', '1;2;3;4', ';NaN', '9'.repeat(200_000), `;;${'1,'.repeat(2_000)}`]) {
       fleet.command(node, (txn) =>
-        txn.mutate(encodeSubkey(KEY, 't'), txn.siblings(encodeSubkey(KEY, 't')), {
+        txn.replaceItems(encodeSubkey(KEY, 't'), txn.siblings(encodeSubkey(KEY, 't')), {
           value: Buffer.from(value),
         }),
       )
@@ -320,7 +325,7 @@ describe('recreating a key that had a TTL:', () => {
       fleet.command(node, (txn) => setExpiry(txn, KEY, wall + MINUTE_MS, {}))
       fleet.pass(1.1 * MINUTE_MS)
       const put = { op: 'put', key: KEY, value: Buffer.from('x') } as const
-      const write = new Operations([observed ? { ...put, observed } : put])
+      const write = new OperationBatch([observed ? { ...put, observed } : put])
       fleet.command(node, write.toWriteRequest().run)
       fleet.pass(1_000)
       const [{ actor, counter }] = node.live.replica.siblings(KEY) as [Item]
@@ -352,7 +357,10 @@ describe('recreating a key that had a TTL:', () => {
     fleet.command(node, (txn) => setString(txn, KEY, Buffer.from('x'), until, {}))
     fleet.pass(1_000)
     const observed = node.live.replica.siblings(KEY)
-    fleet.command(node, new Operations([{ op: 'delete', key: KEY, observed }]).toWriteRequest().run)
+    fleet.command(
+      node,
+      new OperationBatch([{ op: 'delete', key: KEY, observed }]).toWriteRequest().run,
+    )
     fleet.command(node, (txn) => addMember(txn, KEY, 'new'))
     fleet.pass(2 * MINUTE_MS)
     assert.deepEqual(membersOf(fleet, node), ['new'])

@@ -1,12 +1,16 @@
 /** Concurrent pushes are ordered by time, also after a push from a clock that was ahead (K15). */
 import assert from 'node:assert/strict'
 import { createCommittedView } from '../../../../src/core/data-types/keys/map-view.ts'
-import { getRankIndex } from '../../../../src/core/data-types/read/ordered.ts'
-import { elementAt, pushElements, trimList } from '../../../../src/core/data-types/types/list.ts'
-import { runCommandStep } from '../../../../src/core/data-types/write/attempt.ts'
+import { getRankIndex } from '../../../../src/core/data-types/read/rank-access.ts'
+import {
+  listElementValue,
+  pushElements,
+  trimList,
+} from '../../../../src/core/data-types/types/list.ts'
+import { runCommandStep } from '../../../../src/core/data-types/write/command-step.ts'
 import type { Command } from '../../../../src/core/data-types/write/transaction.ts'
 import { fromBinary, toBinary } from '../../../../src/core/dots/bytes.ts'
-import type { Writer } from '../../../../src/core/dots/writer.ts'
+import type { WriterState } from '../../../../src/core/dots/writer.ts'
 import { Change } from '../../../../src/core/map/change.ts'
 import { decodeItem } from '../../../../src/core/map/item.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
@@ -19,7 +23,7 @@ for (const end of ['left', 'right'] as const) {
     /** One side of a partition. */
     class Side {
       readonly replica = new Replica(hash)
-      readonly #writer: Writer
+      readonly #writer: WriterState
 
       constructor(name: string) {
         this.#writer = { actor: name.padEnd(16, '.'), head: 0 }
@@ -54,7 +58,9 @@ for (const end of ['left', 'right'] as const) {
         const view = createCommittedView(this.replica)
         const ranks = getRankIndex(view, 'feed', 'list', START_WALL_MS)
         const parts = ranks.slice(0, ranks.size)
-        const values = parts.map((part) => toBinary(elementAt(view, 'feed', part, START_WALL_MS)!))
+        const values = parts.map((part) =>
+          toBinary(listElementValue(view, 'feed', part, START_WALL_MS)!),
+        )
         return (end === 'left' ? values.reverse() : values).join(' ')
       }
     }

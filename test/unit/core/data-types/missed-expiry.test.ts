@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 
 import { addMember, setExpiry } from '../../../../src/core/data-types/index.ts'
-import type { WatchPosition } from '../../../../src/core/map/change-log/missed.ts'
+import type { WatchPosition } from '../../../../src/core/map/change-log/missed-changes.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 

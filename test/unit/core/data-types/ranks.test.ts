@@ -7,7 +7,7 @@ import { createCommittedView } from '../../../../src/core/data-types/keys/map-vi
 import type { MapView } from '../../../../src/core/data-types/keys/map-view.ts'
 import { popElement, pushElements, trimList } from '../../../../src/core/data-types/types/list.ts'
 import { incrementScore, setScore } from '../../../../src/core/data-types/types/sorted-set.ts'
-import { runCommandStep } from '../../../../src/core/data-types/write/attempt.ts'
+import { runCommandStep } from '../../../../src/core/data-types/write/command-step.ts'
 import {
   removeCollectionElement,
   removeKey,

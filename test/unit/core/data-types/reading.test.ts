@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
 import { RefusedWrite } from '../../../../src/core/data-types/write/refusals.ts'
 import {
-  entriesInOrder,
-  entriesOf,
+  visibleElementsSorted,
+  visibleElements,
   visibleKeyType,
 } from '../../../../src/core/data-types/read/reading.ts'
 import {
@@ -98,7 +98,7 @@ describe('looking up the type of a key', () => {
       if (random.chance(0.4)) addMember(txn, KEY, member)
       else if (random.chance(0.1)) setExpiry(txn, KEY, txn.wall + 100 * LIFE_MS, {})
       else removeCollectionElement(txn, KEY, 'm', member)
-      const isThere = entriesOf(txn, KEY, 'm', txn.wall).next().done !== true
+      const isThere = visibleElements(txn, KEY, 'm', txn.wall).next().done !== true
       const kind = visibleKeyType(txn, KEY, txn.wall)
       assert.equal(kind, isThere ? 'set' : undefined)
       seen.add(kind)
@@ -116,7 +116,7 @@ describe('looking up the type of a key', () => {
 
 describe('the members of a set with uncommitted changes', () => {
   const membersAfter = (txn: WriteTransaction, after?: string) =>
-    entriesInOrder(txn, KEY, 'm', txn.wall, after)
+    visibleElementsSorted(txn, KEY, 'm', txn.wall, after)
 
   function withSaved<T>(
     members: readonly string[],

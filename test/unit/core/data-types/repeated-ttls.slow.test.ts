@@ -1,7 +1,10 @@
 /** Keys whose TTL is refreshed repeatedly, like sessions and rate limits. */
 import assert from 'node:assert/strict'
 import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
-import { entriesOf, createCommittedView } from '../../../../src/core/data-types/read/reading.ts'
+import {
+  visibleElements,
+  createCommittedView,
+} from '../../../../src/core/data-types/read/reading.ts'
 import {
   addMember,
   increment,
@@ -10,7 +13,7 @@ import {
   setField,
   setString,
 } from '../../../../src/core/data-types/index.ts'
-import { RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
+import { TOMBSTONE_RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 
@@ -25,7 +28,12 @@ function expire(fleet: SimCluster, node: SimNode, key: string, ms: number): void
 }
 
 function membersOf(fleet: SimCluster, node: SimNode): string[] {
-  const entries = entriesOf(createCommittedView(node.live.replica), KEY, 'm', fleet.now(node).wall)
+  const entries = visibleElements(
+    createCommittedView(node.live.replica),
+    KEY,
+    'm',
+    fleet.now(node).wall,
+  )
   return Array.from(entries, ({ field }) => field)
 }
 
@@ -98,11 +106,11 @@ describe('a key whose TTL is refreshed repeatedly', () => {
   it('leaves no record that outlives the tombstone retention period when it is deleted', () => {
     const { fleet, a } = started(1)
     fleet.command(a, (txn) => addMember(txn, KEY, 'anna'))
-    expire(fleet, a, KEY, 10 * RETENTION_MS)
+    expire(fleet, a, KEY, 10 * TOMBSTONE_RETENTION_MS)
     fleet.command(a, (txn) => removeKey(txn, KEY))
     fleet.pass(1_000)
     const expiries = Array.from(a.live.replica.fromKey(''), ({ expiry }) => expiry)
     const { wall } = fleet.now(a)
-    assert.ok(expiries.every((expiry) => expiry > 0 && expiry <= wall + RETENTION_MS))
+    assert.ok(expiries.every((expiry) => expiry > 0 && expiry <= wall + TOMBSTONE_RETENTION_MS))
   })
 })

@@ -2,18 +2,21 @@
 import assert from 'node:assert/strict'
 import { userKeyOf, parseSubkey } from '../../../../src/core/data-types/keys/subkeys.ts'
 import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
-import { beginTransaction } from '../../../../src/core/data-types/write/attempt.ts'
-import type { KeyKind } from '../../../../src/core/data-types/read/reading.ts'
+import { beginTransaction } from '../../../../src/core/data-types/write/command-step.ts'
+import type { KeyType } from '../../../../src/core/data-types/read/reading.ts'
 import {
-  entriesOf,
+  visibleElements,
   isTombstone,
   visibleKeyType,
   readMergedValue,
   createCommittedView,
 } from '../../../../src/core/data-types/read/reading.ts'
-import { readVisibleValues } from '../../../../src/core/data-types/read/shown.ts'
-import { DATABASES } from '../../../../src/core/data-types/keys/databases.ts'
-import { keysFrom, countVisibleElements } from '../../../../src/core/data-types/keys/user-keys.ts'
+import { readVisibleValues } from '../../../../src/core/data-types/read/visible-values.ts'
+import { DATABASES_PREFIX } from '../../../../src/core/data-types/keys/databases.ts'
+import {
+  storedKeysFrom,
+  countVisibleElements,
+} from '../../../../src/core/data-types/keys/user-keys.ts'
 import {
   addMember,
   increment,
@@ -23,7 +26,7 @@ import {
   setField,
   setString,
 } from '../../../../src/core/data-types/index.ts'
-import { RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
+import { TOMBSTONE_RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
 import { Change } from '../../../../src/core/map/change.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import { quickHash } from '../../../harness/quick-hash.ts'
@@ -52,17 +55,20 @@ class UserKeysFixture {
   naive(from: string): string[] {
     const keys = new Set(Array.from(this.replica.fromKey(''), ({ key }) => userKeyOf(key)))
     return [...keys]
-      .filter((key) => key >= from && (from.startsWith(DATABASES) || !key.startsWith(DATABASES)))
+      .filter(
+        (key) =>
+          key >= from && (from.startsWith(DATABASES_PREFIX) || !key.startsWith(DATABASES_PREFIX)),
+      )
       .sort((a, b) => (a < b ? -1 : 1))
   }
 }
 
 /** As who reads all subkeys finds it. */
-function naiveKind(txn: WriteTransaction, key: string): KeyKind | undefined {
+function naiveKind(txn: WriteTransaction, key: string): KeyType | undefined {
   const value = readMergedValue(txn, key, key, NOW)
   if (value !== undefined) return value.number === undefined ? 'string' : 'counter'
-  if ([...entriesOf(txn, key, 'f', NOW)].length > 0) return 'hash'
-  return [...entriesOf(txn, key, 'm', NOW)].length > 0 ? 'set' : undefined
+  if ([...visibleElements(txn, key, 'f', NOW)].length > 0) return 'hash'
+  return [...visibleElements(txn, key, 'm', NOW)].length > 0 ? 'set' : undefined
 }
 
 const KINDS = [
@@ -91,7 +97,7 @@ describe('user keys', () => {
     for (let seed = 1; seed <= 12; seed++) {
       const random = new Seeded(seed)
       const world = new UserKeysFixture()
-      const prefixes = ['', '', '\0\xffx', DATABASES]
+      const prefixes = ['', '', '\0\xffx', DATABASES_PREFIX]
       const some = Array.from({ length: 12 }, () => {
         const prefix = prefixes[Math.floor(random.float() * prefixes.length)]!
         return prefix + someText(random, 1 + Math.floor(random.float() * 3))
@@ -113,16 +119,16 @@ describe('user keys', () => {
       const loaded = new Replica(quickHash)
       loaded.load([...world.replica.fromDot('', 0)])
       for (const replica of [world.replica, loaded]) {
-        for (const from of ['', DATABASES, ...keys, ...keys.map((key) => `${key}\0`)]) {
-          assert.deepEqual([...keysFrom(replica, from)], world.naive(from), `seed ${seed}`)
+        for (const from of ['', DATABASES_PREFIX, ...keys, ...keys.map((key) => `${key}\0`)]) {
+          assert.deepEqual([...storedKeysFrom(replica, from)], world.naive(from), `seed ${seed}`)
         }
         const there = [...replica.fromKey('')].filter((item) => !isTombstone(item))
         const all = new Set(there.map(({ key }) => userKeyOf(key)))
         assert.equal(replica.keys, all.size, `seed ${seed}`)
         for (const key of keys) {
           for (const tag of ['f', 'm'] as const) {
-            for (const wall of [NOW, NOW + 1_499, NOW + 1_500, NOW + RETENTION_MS, NOW]) {
-              const entries = [...entriesOf(createCommittedView(replica), key, tag, wall)]
+            for (const wall of [NOW, NOW + 1_499, NOW + 1_500, NOW + TOMBSTONE_RETENTION_MS, NOW]) {
+              const entries = [...visibleElements(createCommittedView(replica), key, tag, wall)]
               assert.equal(
                 countVisibleElements(replica, key, tag, wall),
                 entries.length,

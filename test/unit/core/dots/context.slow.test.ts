@@ -1,7 +1,7 @@
 /** The memory that the causal context takes after a long life of a large fleet. */
 import assert from 'node:assert/strict'
 import { toBinary } from '../../../../src/core/dots/bytes.ts'
-import { Context } from '../../../../src/core/dots/context.ts'
+import { CausalContext } from '../../../../src/core/dots/context.ts'
 import { liveBytes } from '../../../harness/live-memory.ts'
 
 describe('the causal context', () => {
@@ -9,7 +9,7 @@ describe('the causal context', () => {
     this.timeout(120_000)
     const count = 1_000_000
     // Only the memory matters here. Expensive hashes would take most of the time.
-    const context = new Context((bytes) => bytes.slice(0, 16))
+    const context = new CausalContext((bytes) => bytes.slice(0, 16))
     const before = liveBytes()
     const id = new DataView(new ArrayBuffer(16))
     for (let n = 0; n < count; n++) {

@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto'
 import * as fc from 'fast-check'
 import { toBinary, toHex } from '../../../../src/core/dots/bytes.ts'
 import type { ActorId } from '../../../../src/core/dots/bytes.ts'
-import { bucketOf, BUCKETS, Context } from '../../../../src/core/dots/context.ts'
-import type { ContextView } from '../../../../src/core/dots/context.ts'
+import { bucketOf, BUCKETS, CausalContext } from '../../../../src/core/dots/context.ts'
+import type { CausalContextView } from '../../../../src/core/dots/context.ts'
 import * as intervals from '../../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../../src/core/dots/intervals.ts'
 import { SCALE } from '../../../harness/scale.ts'
@@ -52,7 +52,7 @@ function linesOf(actors: Iterable<readonly [ActorId, Intervals]>): string[] {
 }
 
 /** Compares every answer of a context, or of a snapshot, with the simple one. */
-function check(view: ContextView, oracle: Oracle): void {
+function check(view: CausalContextView, oracle: Oracle): void {
   const expected: [ActorId, Intervals][] = []
   const got: [ActorId, Intervals][] = []
   const wrong: string[] = []
@@ -108,7 +108,7 @@ function hashesOf(oracle: Oracle): { total: Uint8Array; buckets: Uint8Array } {
   return { total: new Uint8Array(total), buckets: new Uint8Array(buckets) }
 }
 
-function checkHashes(context: Context, oracle: Oracle): void {
+function checkHashes(context: CausalContext, oracle: Oracle): void {
   const { total, buckets } = hashesOf(oracle)
   assert.deepEqual(context.hash(), total)
   assert.deepEqual(context.bucketHashes(), buckets)
@@ -142,9 +142,9 @@ describe('the causal context', () => {
   it('behaves like sets of dots, and its snapshots do not change', () => {
     fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 8 }), (steps) => {
-        const context = new Context(hash)
+        const context = new CausalContext(hash)
         const oracle: Oracle = new Map()
-        const snapshots: [ContextView, Oracle][] = []
+        const snapshots: [CausalContextView, Oracle][] = []
         for (const step of steps) {
           for (const actor of actorsOf(step)) {
             context.add(actor, [step.from, step.from + step.length - 1])
@@ -174,12 +174,12 @@ describe('the causal context', () => {
     fc.assert(
       fc.property(anyDots, fc.integer(), fc.nat(7), (dots, seed, every) => {
         const oracle: Oracle = new Map()
-        const inOrder = new Context(hash)
+        const inOrder = new CausalContext(hash)
         for (const [n, counter] of dots) {
           inOrder.add(pool[n]!, [counter, counter])
           addTo(oracle, pool[n]!, counter, counter)
         }
-        const shuffled = new Context(hash)
+        const shuffled = new CausalContext(hash)
         const order = (n: number, counter: number): number =>
           Math.imul(seed ^ (n * 64 + counter), 2_654_435_761)
         const other = dots.toSorted((a, b) => order(...a) - order(...b))
@@ -187,12 +187,12 @@ describe('the causal context', () => {
           shuffled.add(pool[n]!, [counter, counter])
           if (i % (every + 1) === 0) shuffled.hash()
         })
-        const ranges = new Context(hash)
+        const ranges = new CausalContext(hash)
         for (const [actor, members] of oracle) {
           const set = intervalsOf(members)
           for (let i = set.length - 2; i >= 0; i -= 2) ranges.add(actor, [set[i]!, set[i + 1]!])
         }
-        const whole = new Context(hash)
+        const whole = new CausalContext(hash)
         for (const [actor, members] of oracle) {
           const set = intervalsOf(members)
           const part = set.slice(0, 2 * ((seed >>> 0) % (set.length / 2 + 1)))
@@ -207,7 +207,7 @@ describe('the causal context', () => {
   })
 
   it('has the same hashes whether or not its actors are stored in packed form', () => {
-    const packed = new Context(hash)
+    const packed = new CausalContext(hash)
     const oracle: Oracle = new Map()
     for (const actor of pool) {
       packed.add(actor, [1, 3])
@@ -235,7 +235,7 @@ describe('the causal context', () => {
   })
 
   it('changes its hash, and exactly one bucket hash, when one dot differs', () => {
-    const [a, b] = [new Context(hash), new Context(hash)]
+    const [a, b] = [new CausalContext(hash), new CausalContext(hash)]
     for (const actor of pool.slice(0, 3000))
       for (const context of [a, b]) context.add(actor, [1, 3])
     assert.deepEqual(a.hash(), b.hash())
@@ -252,13 +252,13 @@ describe('the causal context', () => {
   })
 
   it('is empty at first', () => {
-    check(new Context(hash), new Map())
-    assert.deepEqual(new Context(hash).hash(), new Uint8Array(16))
-    assert.deepEqual(new Context(hash).bucketHashes(), new Uint8Array(BUCKETS * 8))
+    check(new CausalContext(hash), new Map())
+    assert.deepEqual(new CausalContext(hash).hash(), new Uint8Array(16))
+    assert.deepEqual(new CausalContext(hash).bucketHashes(), new Uint8Array(BUCKETS * 8))
   })
 
   it('handles the largest counters without enumerating dots', () => {
-    const context = new Context(hash)
+    const context = new CausalContext(hash)
     const max = Number.MAX_SAFE_INTEGER
     context.add(pool[0]!, [max, max])
     assert.equal(context.dots, 1)
@@ -273,7 +273,7 @@ describe('the causal context', () => {
   })
 
   it('rejects an invalid range of dots', () => {
-    const context = new Context(hash)
+    const context = new CausalContext(hash)
     const bad: [string, number, number][] = [
       ['short', 1, 1],
       ['', 1, 1],
@@ -290,7 +290,7 @@ describe('the causal context', () => {
   })
 
   it('rebuilds its packed actor table once per 1,025 new actors, and never for one busy writer', () => {
-    const context = new Context(hash)
+    const context = new CausalContext(hash)
     let packings = 0
     let packed = context['packed']
     const add = (actor: ActorId, counter: number): void => {
@@ -302,7 +302,7 @@ describe('the causal context', () => {
     assert.equal(packings, 0)
     for (const actor of pool.slice(1)) add(actor, 1)
     assert.equal(packings, Math.floor(POOL / 1025))
-    assert.equal(packed.size, packings * 1025)
+    assert.equal(packed.actorCount, packings * 1025)
     const before = packings
     for (let counter = 5001; counter <= 10_000; counter++) add(pool[0]!, counter)
     assert.equal(packings, before)

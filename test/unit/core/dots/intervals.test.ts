@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
-import { MutableIntervalSet } from '../../../../src/core/dots/growing-set.ts'
+import { MutableIntervalSet } from '../../../../src/core/dots/mutable-sets.ts'
 import * as intervals from '../../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../../src/core/dots/intervals.ts'
 
@@ -47,7 +47,7 @@ describe('intervals', () => {
         const set = intervalsOf(members)
         for (const n of numbers) assert.equal(intervals.covers(set, n), members.has(n), `${n}`)
         assert.equal(intervals.count(set), members.size)
-        assert.equal(intervals.head(set), Math.max(0, ...members))
+        assert.equal(intervals.maxCounter(set), Math.max(0, ...members))
         const within = [...members].filter((n) => from <= n && n <= to).length
         assert.equal(intervals.countWithin(set, from, to), within)
       }),
@@ -97,7 +97,7 @@ describe('intervals', () => {
           for (let n = from; n <= from + more; n++) members.add(n)
         }
         same(set.findMissing(other), new Set([...membersOf(other)].filter((n) => !members.has(n))))
-        assert.equal(set.head, Math.max(...members))
+        assert.equal(set.max, Math.max(...members))
         same(set.all, members)
         same(set.findMissing(other), new Set([...membersOf(other)].filter((n) => !members.has(n))))
       }),

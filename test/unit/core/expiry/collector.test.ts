@@ -1,7 +1,7 @@
 /** Garbage collection in simulated fleets: what is freed, when, and what it waits for (docs/concepts/expiry.md). */
 import assert from 'node:assert/strict'
-import type { Generation } from '../../../../src/core/expiry/generation-index.ts'
-import { decodeLink } from '../../../../src/core/wire/link.ts'
+import type { KeyGeneration } from '../../../../src/core/expiry/key-generation-index.ts'
+import { decodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { HOUR_MS, ROUNDS_MS, ExpiryFixture } from './world.ts'
 
@@ -44,9 +44,9 @@ describe('garbage collection', () => {
     world.do(b, 'EXPIRE k 1')
     world.fleet.heal()
     world.fleet.pass(ROUNDS_MS)
-    const [{ name }] = [...a.live.replica.generations.all()] as [Generation]
+    const [{ name }] = [...a.live.replica.generations.all()] as [KeyGeneration]
     world.effects.length = 0
-    world.fleet.command(a, (txn) => txn.mutate(name, txn.siblings(name).slice(1)))
+    world.fleet.command(a, (txn) => txn.replaceItems(name, txn.siblings(name).slice(1)))
     world.fleet.pass(200)
     assert.equal(world.shows(b, 'k'), '')
     assert.equal(world.effects.filter(({ type }) => type === 'changed').length, 2)
@@ -300,7 +300,8 @@ describe('garbage collection', () => {
     let asked = 0
     world.fleet.observers.push({
       after: (node, event) => {
-        const message = node === metered && event.type === 'message' && decodeLink(event.bytes)
+        const message =
+          node === metered && event.type === 'message' && decodeLinkMessage(event.bytes)
         if (typeof message === 'object' && message.type === 'roundAsk') asked++
       },
     })

@@ -1,6 +1,6 @@
 /** Tombstones of resets on daemons that are short of memory (K18, K19). */
 import assert from 'node:assert/strict'
-import { isTombstone } from '../../../../src/core/data-types/counter/item-counts.ts'
+import { isTombstone } from '../../../../src/core/data-types/counter/item-state.ts'
 import { ROUNDS_MS, ExpiryFixture } from './world.ts'
 
 describe('tombstones of counter resets', () => {
@@ -39,7 +39,7 @@ describe('tombstones of counter resets', () => {
     world.do(b, 'DEL n')
     world.fleet.heal()
     world.fleet.agree()
-    world.fleet.command(b, (txn) => txn.mutate('n', txn.siblings('n').filter(isTombstone)))
+    world.fleet.command(b, (txn) => txn.replaceItems('n', txn.siblings('n').filter(isTombstone)))
     world.fleet.pass(1_000)
     assert.deepEqual([world.shows(a, 'n'), world.shows(b, 'n')], ['10', '10'])
   })

@@ -3,7 +3,7 @@
  * none without peers.
  */
 import assert from 'node:assert/strict'
-import { Outbox } from '../../../../src/core/gossip/outbox.ts'
+import { GossipOutbox } from '../../../../src/core/gossip/outbox.ts'
 import { makeRegister } from '../../../../src/core/map/item.ts'
 import { decodeGossip } from '../../../../src/core/gossip/codec.ts'
 import type { Delta } from '../../../../src/core/map/delta.ts'
@@ -30,7 +30,7 @@ function counters(payloads: readonly Uint8Array[]): number[] {
 
 describe('outbox', () => {
   it('sends infrequent deltas immediately', () => {
-    const outbox = new Outbox(INLINE_BYTES, LARGE_FLEET)
+    const outbox = new GossipOutbox(INLINE_BYTES, LARGE_FLEET)
     for (let i = 1; i <= 10; i++) {
       outbox.add([delta(i)])
       assert.deepEqual(counters(outbox.flushIfDue(i * 10)), [i])
@@ -40,7 +40,7 @@ describe('outbox', () => {
 
   it('never splits the deltas of one write across payloads', () => {
     const sizes = [1, 1, 100, 250, 1, 30, 200, 300, 1, 90, 250]
-    const outbox = new Outbox(INLINE_BYTES, LARGE_FLEET)
+    const outbox = new GossipOutbox(INLINE_BYTES, LARGE_FLEET)
     const writes: number[][] = []
     let counter = 0
     for (const size of sizes) {
@@ -58,7 +58,7 @@ describe('outbox', () => {
   })
 
   it('batches frequent deltas in order, with a bounded delay', () => {
-    const outbox = new Outbox(INLINE_BYTES, LARGE_FLEET)
+    const outbox = new GossipOutbox(INLINE_BYTES, LARGE_FLEET)
     let mono = 0
     let next = 1
     const payloads: Uint8Array[] = []
@@ -83,7 +83,7 @@ describe('outbox', () => {
 
   /** The longest wait of a delta, and the number of payloads, in a second with a write every 2 ms. */
   function steady(otherMembers: number): { waitMs: number; payloads: number } {
-    const outbox = new Outbox(INLINE_BYTES, () => otherMembers)
+    const outbox = new GossipOutbox(INLINE_BYTES, () => otherMembers)
     const seen = { waitMs: 0, payloads: 0 }
     for (let mono = 2; mono <= 1_000; mono += 2) {
       outbox.add([delta(mono)])
@@ -105,7 +105,7 @@ describe('outbox', () => {
   })
 
   it('flushes early when the batch is large', () => {
-    const outbox = new Outbox(INLINE_BYTES, LARGE_FLEET)
+    const outbox = new GossipOutbox(INLINE_BYTES, LARGE_FLEET)
     outbox.add(Array.from({ length: 50 }, (_, i) => delta(i + 1)))
     assert.equal(counters(outbox.flushIfDue(0)).length, 50)
     outbox.add([delta(51, 10_000)])
@@ -115,7 +115,7 @@ describe('outbox', () => {
   })
 
   it('flushes immediately on request', () => {
-    const outbox = new Outbox(INLINE_BYTES, LARGE_FLEET)
+    const outbox = new GossipOutbox(INLINE_BYTES, LARGE_FLEET)
     outbox.add([delta(1), delta(2)])
     outbox.flush(0)
     outbox.add([delta(3)])

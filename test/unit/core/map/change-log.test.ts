@@ -10,14 +10,14 @@ import { makeRegister } from '../../../../src/core/map/item.ts'
 import {
   encodeReplica,
   encodeBatch,
-  stateIdAfterBatch,
-  currentStateId,
+  mapStateIdAfterBatch,
+  currentMapStateId,
 } from '../../../../src/core/map/records/records.ts'
 import { Loader } from '../../../../src/core/map/records/loader.ts'
-import type { Meta } from '../../../../src/core/map/records/record-layout.ts'
+import type { ReplicaMeta } from '../../../../src/core/map/records/record-layout.ts'
 import type { RawRecord } from '../../../../src/core/map/records/raw-batch.ts'
-import { RenewalIndex } from '../../../../src/core/map/change-log/renewals.ts'
-import type { Renewal } from '../../../../src/core/map/change-log/renewals.ts'
+import { NoOpRewriteIndex } from '../../../../src/core/map/change-log/no-op-rewrite-index.ts'
+import type { NoOpRewrite } from '../../../../src/core/map/change-log/no-op-rewrite-index.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import { hash } from '../../../harness/fleet.ts'
 import { Seeded } from '../../../harness/seeded.ts'
@@ -32,7 +32,7 @@ class Written {
   replica = new Replica(hash)
   readonly disk = new SimDisk()
   #counter = 0
-  #meta: Meta = { completeAsOf: 0, clock: 0, lossAt: 0 }
+  #meta: ReplicaMeta = { completeAsOf: 0, clock: 0, lossAt: 0 }
   readonly #limits: typeof SMALL | undefined
   log!: ChangeLog
 
@@ -53,9 +53,9 @@ class Written {
     this.log = this.replica.changes
     if (this.#limits !== undefined) {
       this.log = new ChangeLog(this.#limits)
-      for (const record of this.entries()) this.log.load(record)
+      for (const record of this.entries()) this.log.loadEntry(record)
     }
-    this.log.begin(currentStateId(this.replica, this.#meta, hash))
+    this.log.startAtState(currentMapStateId(this.replica, this.#meta, hash))
   }
 
   entries(): RawRecord[] {
@@ -72,10 +72,10 @@ class Written {
     this.#meta.clock++
     const batch = encodeBatch(change, this.#meta, hash)
     const { added, removed, mutations, watermarks } = change
-    this.log.write(
+    this.log.addEntryToBatch(
       batch,
       { added, removed, mutations, renewed, watermarks },
-      stateIdAfterBatch(batch),
+      mapStateIdAfterBatch(batch),
     )
     this.disk.write(batch)
     this.disk.sync()
@@ -210,21 +210,21 @@ describe('the change log', () => {
 
   it('reads the replaced dots of each same-value rewrite only once', () => {
     let looks = 0
-    const renewals = Array.from({ length: 500 }, (_, i): Renewal => {
+    const renewals = Array.from({ length: 500 }, (_, i): NoOpRewrite => {
       const old = new Map([[ACTOR, [2 * i + 1, 2 * i + 1]]])
       return {
-        entry: '',
-        fresh: new Map(),
-        get old() {
+        logEntry: '',
+        newDots: new Map(),
+        get oldDots() {
           looks++
           return old
         },
       }
     })
-    const index = new RenewalIndex(renewals)
+    const index = new NoOpRewriteIndex(renewals)
     for (const [i, renewal] of renewals.entries()) {
       const dots = new Map([[ACTOR, [2 * i + 1, 2 * i + 2]]])
-      assert.deepEqual([...index.findTransitiveRewrites(dots, new Set())], [renewal])
+      assert.deepEqual([...index.followRewriteChains(dots, new Set())], [renewal])
     }
     assert.equal(looks, renewals.length)
   })

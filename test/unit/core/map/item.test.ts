@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { toBinary } from '../../../../src/core/dots/bytes.ts'
-import { readHead } from '../../../../src/core/map/envelope-head.ts'
+import { decodeItemHeader } from '../../../../src/core/map/item-header.ts'
 import { decodeItem, makeItem, makeRegister } from '../../../../src/core/map/item.ts'
-import { Slabs } from '../../../../src/core/map/slabs.ts'
+import { SlabAllocator } from '../../../../src/core/map/slabs.ts'
 import { Envelope } from '../../../../src/core/wire/messages.ts'
 
 const hash = (): Uint8Array => new Uint8Array(16)
@@ -13,7 +13,7 @@ describe('an item', () => {
   const fields = { actor: 'a'.repeat(16), counter: 1, key: 'k', value: hash(), expiry: 0 }
 
   it('keeps its data type, field name and encoded bytes at any offset in an allocator slab', () => {
-    const slabs = new Slabs(() => undefined)
+    const slabs = new SlabAllocator(() => undefined)
     for (let i = 0; i < 3_000; i++) {
       const kind = [1, 254, 255, 256, 2 ** 32 - 1][i % 5]!
       const known = makeItem(kind, { ...fields, ms: i, tick: 0 }, hash).envelope
@@ -38,17 +38,17 @@ describe('an item', () => {
       try {
         decoded = Envelope.decode(bytes)
       } catch {
-        return assert.throws(() => readHead(bytes))
+        return assert.throws(() => decodeItemHeader(bytes))
       }
       const { actor, key, field, value, tallies, generation, isFixed, ...numbers } = decoded
-      assert.deepEqual(Object.assign({}, readHead(bytes)), {
+      assert.deepEqual(Object.assign({}, decodeItemHeader(bytes)), {
         ...numbers,
         actor: text(actor) ?? '',
         key: text(key) ?? '',
         generation: text(generation),
         fieldBytes: field?.length ?? 0,
         valueBytes: value?.length ?? 0,
-        hasTallies: tallies !== undefined,
+        hasCounterShards: tallies !== undefined,
         isFixed: isFixed ?? false,
       })
     })

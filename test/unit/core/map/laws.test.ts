@@ -11,7 +11,7 @@ import { decodeGossip, encodeGossip } from '../../../../src/core/gossip/codec.ts
 import { applyDelta } from '../../../../src/core/map/delta.ts'
 import { applyWrite } from '../../../harness/writes.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
-import type { Writer } from '../../../../src/core/dots/writer.ts'
+import type { WriterState } from '../../../../src/core/dots/writer.ts'
 import { hash } from '../../../harness/fleet.ts'
 import { Naive, textOf, textOfReplica } from '../../../harness/naive.ts'
 import { SCALE } from '../../../harness/scale.ts'
@@ -38,7 +38,7 @@ const history = fc.array(step, { maxLength: 80, size: 'max' })
 class Site {
   readonly replica = new Replica(hash)
   readonly naive = new Naive()
-  readonly writer: Writer
+  readonly writer: WriterState
   change = new Change(this.replica)
 
   constructor(name: string) {
@@ -125,8 +125,8 @@ class ReplicaSet {
     const isDead = (dot: Dot): boolean => other.replica.context.covers(dot.actor, dot.counter)
     applyKeyState(site.change, state, {
       isDead,
-      judgeUnprovenRemovals: () => 'heard',
-      catchingUp: false,
+      checkMassDeletionGuard: () => 'heard',
+      isPeerCatchingUp: false,
       hasExpired: () => false,
     })
     site.naive.keyState(state, isDead)
@@ -194,11 +194,11 @@ describe('CRDT laws of the map:', function () {
       const change = new Change(here.replica)
       const applied = applyKeyState(change, state, {
         isDead: () => true,
-        judgeUnprovenRemovals: () => 'heard',
-        catchingUp: false,
+        checkMassDeletionGuard: () => 'heard',
+        isPeerCatchingUp: false,
         hasExpired: () => false,
       })
-      assert.equal(applied.missing.length, held.length - items.length)
+      assert.equal(applied.missingDots.length, held.length - items.length)
       const counters = change.siblings('k').map(({ counter }) => counter)
       assert.deepEqual(counters, [items.length === 0 ? 1 : 2])
     }

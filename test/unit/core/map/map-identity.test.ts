@@ -149,7 +149,7 @@ describe('the map id in a fleet without a network key', function () {
       for (const node of fleet.nodes) fleet.start(node)
       fleet.connect(a, b)
       fleet.pass(fleet.random.int(0, 700))
-      const told = identityOf(a) !== undefined && a.live.links.peers.get(b.id)?.sentIdentity
+      const told = identityOf(a) !== undefined && a.live.links.peers.get(b.id)?.sentMapIdentity
       fleet.crash(b)
       fleet.restart(b)
       fleet.partition(a, b)

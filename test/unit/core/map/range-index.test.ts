@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import * as fc from 'fast-check'
 import { RangeIndex } from '../../../../src/core/map/range-index.ts'
-import type { Lanes } from '../../../../src/core/map/range-index.ts'
+import type { HashWords } from '../../../../src/core/map/range-index.ts'
 
 interface Item {
   readonly key: number
@@ -42,7 +42,7 @@ const at =
   (entry: Item): number =>
     entry.key - key
 
-function sumOf(items: readonly Item[]): Lanes {
+function sumOf(items: readonly Item[]): HashWords {
   const lane = (read: (entry: Item) => number): number =>
     Number(
       BigInt.asIntN(
@@ -116,15 +116,18 @@ function checkAnswers(index: RangeIndex<Item>, keys: ReadonlySet<number>, bounds
     assert.deepEqual([...index.from(at(bound))], rest)
     const above = rest.filter((entry) => entry.key !== bound)
     assert.deepEqual([...index.from(at(bound), { inclusive: false })], above)
-    assert.deepEqual(index.sum(at(bound)), { count: rest.length, lanes: sumOf(rest) })
-    assert.deepEqual(index.sum(undefined, at(bound)), { count: below.length, lanes: sumOf(below) })
+    assert.deepEqual(index.countAndHashRange(at(bound)), { count: rest.length, lanes: sumOf(rest) })
+    assert.deepEqual(index.countAndHashRange(undefined, at(bound)), {
+      count: below.length,
+      lanes: sumOf(below),
+    })
     for (const other of bounds) {
       const between = sorted.filter((entry) => bound <= entry.key && entry.key < other)
       const expected = { count: between.length, lanes: sumOf(between) }
-      assert.deepEqual(index.sum(at(bound), at(other)), expected)
+      assert.deepEqual(index.countAndHashRange(at(bound), at(other)), expected)
     }
   }
-  assert.deepEqual(index.sum(), { count: sorted.length, lanes: sumOf(sorted) })
+  assert.deepEqual(index.countAndHashRange(), { count: sorted.length, lanes: sumOf(sorted) })
 }
 
 /**
@@ -317,13 +320,13 @@ describe('range index', () => {
     assert.ok(index.insert(first))
     assert.ok(!index.insert({ ...first, lane0: first.lane0 + 1 }))
     assert.equal(index.get({ ...first }), first)
-    assert.deepEqual(index.sum(), { count: 1, lanes: sumOf([first]) })
+    assert.deepEqual(index.countAndHashRange(), { count: 1, lanes: sumOf([first]) })
   })
 
   it('subtracts the hash of the stored item on delete, not that of the argument', () => {
     const index = RangeIndex.fromSorted([item(1), item(2)], OPTIONS)
     assert.ok(index.delete({ key: 1, lane0: 9, lane1: 9, lane2: 9, lane3: 9 }))
-    assert.deepEqual(index.sum(), { count: 1, lanes: sumOf([item(2)]) })
+    assert.deepEqual(index.countAndHashRange(), { count: 1, lanes: sumOf([item(2)]) })
   })
 
   it('accepts a search bound that matches several consecutive keys', () => {
@@ -337,7 +340,7 @@ describe('range index', () => {
     assert.equal(index.from(hundred(7)).next().value?.key, 700)
     assert.equal(index.from(hundred(7), { inclusive: false }).next().value?.key, 800)
     assert.equal(index.rank(hundred(7)), 700)
-    assert.equal(index.sum(hundred(7), hundred(9)).count, 200)
+    assert.equal(index.countAndHashRange(hundred(7), hundred(9)).count, 200)
   })
 
   it('counts items that have no hash', () => {
@@ -347,7 +350,10 @@ describe('range index', () => {
     assert.deepEqual([...index], words.toSorted())
     const below = words.filter((word) => word < 'word 5').length
     const bound = (word: string): number => (word < 'word 5' ? -1 : 1)
-    assert.deepEqual(index.sum(undefined, bound), { count: below, lanes: [0, 0, 0, 0] })
+    assert.deepEqual(index.countAndHashRange(undefined, bound), {
+      count: below,
+      lanes: [0, 0, 0, 0],
+    })
     for (const word of words) assert.ok(index.delete(word))
     assert.equal(index.size, 0)
   })

@@ -13,14 +13,14 @@ import {
   encodeReplica,
   encodeBatch,
   encodeBirth,
-  addIdentityChange,
+  addMapIdentityChange,
 } from '../../../../src/core/map/records/records.ts'
 import { Loader } from '../../../../src/core/map/records/loader.ts'
-import { NO_META } from '../../../../src/core/map/records/record-layout.ts'
-import { Rehash } from '../../../../src/core/map/records/rehash.ts'
-import type { Loaded } from '../../../../src/core/map/records/loader.ts'
+import { EMPTY_META } from '../../../../src/core/map/records/record-layout.ts'
+import { StoreRehasher } from '../../../../src/core/map/records/store-rehasher.ts'
+import type { LoadedReplica } from '../../../../src/core/map/records/loader.ts'
 import type { RawRecord } from '../../../../src/core/map/records/raw-batch.ts'
-import { boundAt, Replica } from '../../../../src/core/map/replica.ts'
+import { rangeBoundAtTime, Replica } from '../../../../src/core/map/replica.ts'
 import { hash } from '../../../harness/fleet.ts'
 import { SimDisk } from '../../../harness/sim-disk.ts'
 import { isChangeLogRecord } from '../../../../src/core/map/change-log/change-log.ts'
@@ -39,7 +39,7 @@ type Step = typeof step extends fc.Arbitrary<infer T> ? T : never
 const commits = fc.array(fc.array(step, { maxLength: 4 }), { minLength: 1, maxLength: 12 })
 
 function take(change: Change, { actor, counter, key, op }: Step): void {
-  const held = change.held(actor, counter)
+  const held = change.findItemByDot(actor, counter)
   if (op === 'remove' && held !== undefined) change.remove(held)
   else if (op === 'see' && held === undefined) change.markSeen(actor, counter)
   else if (op === 'add' && !change.covers(actor, counter)) {
@@ -76,7 +76,7 @@ function inSums(disk: SimDisk): RawRecord[] {
   return disk.records().filter((record) => !isChangeLogRecord(record))
 }
 
-function load(records: readonly RawRecord[]): Loaded {
+function load(records: readonly RawRecord[]): LoadedReplica {
   const loader = new Loader(hash)
   loader.add(records)
   return loader.finish()
@@ -87,14 +87,14 @@ function textOf(replica: Replica): string {
   const context = Array.from(replica.context, ([actor, set]) => `${actor} ${set.join()}`)
   const { count, lanes } = replica.sum(undefined, undefined)
   const sizes = [count, lanes.join(), replica.keys, replica.bytes]
-  const orders = [replica.fromKey(''), replica.fromBound(boundAt(0, 0))].flatMap((order) =>
+  const orders = [replica.fromKey(''), replica.fromBound(rangeBoundAtTime(0, 0))].flatMap((order) =>
     Array.from(order, (item) => `${item.key} ${item.counter}`),
   )
   return [...context.sort(), ...items, ...orders, ...sizes].join('\n')
 }
 
 /** Loads without an error, but differs from what was written. */
-function isWrong(loaded: Loaded, replica: Replica, meta: object): boolean {
+function isWrong(loaded: LoadedReplica, replica: Replica, meta: object): boolean {
   if (loaded.damage.length > 0) return false
   const same =
     textOf(loaded.replica) === textOf(replica) &&
@@ -138,19 +138,19 @@ describe('store records', function () {
     assert.equal(named(), ACTORS[0])
     const change = new Change(replica)
     change.forceCommit()
-    const batch = encodeBatch(change, NO_META, hash)
-    addIdentityChange(batch, ACTORS[0], ACTORS[1])
+    const batch = encodeBatch(change, EMPTY_META, hash)
+    addMapIdentityChange(batch, ACTORS[0], ACTORS[1])
     disk.write(batch)
     assert.equal(named(), ACTORS[1])
     const { damage, replica: loaded } = load(disk.records())
     assert.deepEqual([damage, loaded.context.actors], [[], 0])
     disk.restore(new Map())
-    for (const one of encodeReplica(replica, { ...NO_META, identity: ACTORS[2]! }, MAP, hash)) {
+    for (const one of encodeReplica(replica, { ...EMPTY_META, identity: ACTORS[2]! }, MAP, hash)) {
       disk.write(one)
     }
     assert.equal(named(), ACTORS[2])
-    const rehash = new Rehash(hash, hash)
-    const adopted = [rehash.add(disk.records()), rehash.finish(MAP)]
+    const rehash = new StoreRehasher(hash, hash)
+    const adopted = [rehash.rehashRecords(disk.records()), rehash.buildFinalBatch(MAP)]
     disk.restore(new Map())
     for (const one of adopted) disk.write(one)
     assert.equal(named(), undefined)
@@ -163,16 +163,16 @@ describe('store records', function () {
       fc.property(commits, fc.integer({ min: 1, max: 9 }), (steps, slice) => {
         const { disk, replica } = write(steps)
         const change = new Change(replica)
-        change.addHearsay('d'.repeat(16), fromRanges([{ from: 3, to: 5 }]))
+        change.markRemovalsSecondHand('d'.repeat(16), fromRanges([{ from: 3, to: 5 }]))
         const before = { completeAsOf: 77, clock: 5000, lossAt: 66 }
         disk.write(encodeBatch(change, before, hash))
         disk.sync()
         change.apply()
-        const rehash = new Rehash(hash, theirs)
+        const rehash = new StoreRehasher(hash, theirs)
         const other = new SimDisk()
         const all = disk.records()
-        while (all.length > 0) other.write(rehash.add(all.splice(0, slice)))
-        other.write(rehash.finish(theirMap))
+        while (all.length > 0) other.write(rehash.rehashRecords(all.splice(0, slice)))
+        other.write(rehash.buildFinalBatch(theirMap))
         other.sync()
         const loader = new Loader(theirs)
         loader.add(other.records())
@@ -290,7 +290,7 @@ describe('store records', function () {
     const dots = Array.from({ length: 500_000 }, (_, i) => ({ from: 2 * i + 2, to: 2 * i + 2 }))
     replica.context.add(ACTORS[0]!, fromRanges(dots))
     const disk = new SimDisk()
-    for (const batch of encodeReplica(replica, { ...NO_META }, MAP, hash)) disk.write(batch)
+    for (const batch of encodeReplica(replica, { ...EMPTY_META }, MAP, hash)) disk.write(batch)
     disk.sync()
     const { replica: loaded } = load(disk.records())
     assert.equal(loaded.context.dots, 500_000)

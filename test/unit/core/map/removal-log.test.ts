@@ -25,23 +25,26 @@ describe('removal log', () => {
     const log = new RemovalLog()
     const [first, second] = [removal('a', 1, 10), removal('a', 2, 20)]
     log.add(first)
-    assert.equal(log.of(second.removed), undefined)
+    assert.equal(log.findDeleteOfItem(second.removed), undefined)
     log.add(second)
-    assert.deepEqual([log.of(first.removed), log.of(second.removed)], [first, second])
+    assert.deepEqual(
+      [log.findDeleteOfItem(first.removed), log.findDeleteOfItem(second.removed)],
+      [first, second],
+    )
     log.clear()
-    assert.equal(log.of(first.removed), undefined)
+    assert.equal(log.findDeleteOfItem(first.removed), undefined)
   })
 
   it('evicts the oldest entries across all actors, and stays nearly full', () => {
     const log = new RemovalLog()
     log.add(removal('a', 1))
-    assert.ok(log.of(removal('a', 1).removed))
+    assert.ok(log.findDeleteOfItem(removal('a', 1).removed))
     for (let counter = 1; counter <= 100_000; counter++) log.add(removal('b', counter))
     const left = keysIn(log, 'b', 1, 100_000)
     assert.ok(left.length > 60_000 && left.length <= 65_536)
     assert.equal(left[0], `k${100_001 - left.length}`)
     assert.deepEqual(keysIn(log, 'a', 1, 1), [])
-    assert.equal(log.of(removal('a', 1).removed), undefined)
+    assert.equal(log.findDeleteOfItem(removal('a', 1).removed), undefined)
   })
 
   it('stores nothing when no memory is left', () => {

@@ -3,16 +3,16 @@ import fc from 'fast-check'
 import { decodeItem, makeRegister } from '../../../../src/core/map/item.ts'
 import type { Item } from '../../../../src/core/map/item.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
-import { Slabs } from '../../../../src/core/map/slabs.ts'
-import type { Place, Slab } from '../../../../src/core/map/slabs.ts'
+import { SlabAllocator } from '../../../../src/core/map/slabs.ts'
+import type { SlabLocation, Slab } from '../../../../src/core/map/slabs.ts'
 import { hash } from '../../../harness/fleet.ts'
 
 const SLAB_BYTES_MAX = 64 * 1024
 
 /** What is stored in slabs, and the contents that each of them should have. */
 class Tenants {
-  readonly slabs = new Slabs((place) => this.#move(place))
-  readonly all = new Set<{ envelope: Uint8Array; place: Place }>()
+  readonly slabs = new SlabAllocator((place) => this.#move(place))
+  readonly all = new Set<{ envelope: Uint8Array; place: SlabLocation }>()
 
   add(envelope: Uint8Array): void {
     this.all.add({ envelope, place: this.slabs.add(envelope)! })
@@ -32,7 +32,7 @@ class Tenants {
     const used = new Set<Slab>()
     let bytes = 0
     for (const { envelope, place } of this.all) {
-      assert.deepEqual(place.slab.envelopeAt(place.at), envelope)
+      assert.deepEqual(place.slab.encodedItemAt(place.at), envelope)
       used.add(place.slab)
       bytes += envelope.length + 2
     }
@@ -40,7 +40,7 @@ class Tenants {
     assert.ok(room <= 2 * bytes + SLAB_BYTES_MAX, `${room} bytes for ${bytes}`)
   }
 
-  #move({ slab, at }: Place): void {
+  #move({ slab, at }: SlabLocation): void {
     for (const one of this.all) {
       if (one.place.slab !== slab || one.place.at !== at) continue
       one.place = this.slabs.add(one.envelope)!

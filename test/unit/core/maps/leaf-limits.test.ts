@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { fromBinary, toBinary } from '../../../../src/core/dots/bytes.ts'
 import { ActorTable, encodeContext, encodeRanges } from '../../../../src/core/dots/codec.ts'
 import type { Delta } from '../../../../src/core/map/delta.ts'
-import { KIND_RECORD, KIND_REGISTER, makeItem } from '../../../../src/core/map/item.ts'
+import { KIND_EXPIRY_RECORD, KIND_REGISTER, makeItem } from '../../../../src/core/map/item.ts'
 import type { Dot, Item } from '../../../../src/core/map/item.ts'
 import { encodeKeyState } from '../../../../src/core/anti-entropy/key-state.ts'
-import { encodeSingleItemKeys } from '../../../../src/core/anti-entropy/pull/lone-items.ts'
-import { decodeLink } from '../../../../src/core/wire/link.ts'
+import { packSingleValueKeys } from '../../../../src/core/anti-entropy/pull/single-value-keys.ts'
+import { decodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import type { LinkBodies, LinkType } from '../../../../src/core/wire/link.ts'
 import type { DotRange } from '../../../../src/core/dots/codec.ts'
 import { hash } from '../../../harness/fleet.ts'
@@ -33,7 +33,7 @@ function sent<T extends LinkType>(
   type: T,
 ): LinkBodies[T][] {
   return effects.flatMap((effect) => {
-    const message = effect.type === 'send' && effect.peer === to && decodeLink(effect.bytes)
+    const message = effect.type === 'send' && effect.peer === to && decodeLinkMessage(effect.bytes)
     const isWanted = typeof message === 'object' && message.type === type
     return isWanted ? [message.body as LinkBodies[T]] : []
   })
@@ -57,7 +57,7 @@ function offer(
     const keys = items.map((item) =>
       encodeKeyState({ key: item.key, held: [item], items: [item] }, table),
     )
-    const parts = { ranges: encodeRanges(some, table), keys, ...encodeSingleItemKeys([], table) }
+    const parts = { ranges: encodeRanges(some, table), keys, ...packSingleValueKeys([], table) }
     world.say('chunk', { session, ...parts, actors: table.actors })
   }
 }
@@ -123,7 +123,7 @@ describe('a misbehaving leaf (edge replica) with write access (N4)', () => {
   })
 
   for (const [what, kind] of [
-    ['TTL metadata', KIND_RECORD],
+    ['TTL metadata', KIND_EXPIRY_RECORD],
     ['values that list the same superseded dot many times', KIND_REGISTER],
   ] as const) {
     it(`cannot overfill its map with ${what}`, () => {
@@ -136,7 +136,7 @@ describe('a misbehaving leaf (edge replica) with write access (N4)', () => {
         ]
         const gone = Array.from({ length: 250 }, () => small)
         world.gossip([
-          deltaOf(small, itemOf(small, `s${counter}`, new Uint8Array(1), KIND_RECORD)),
+          deltaOf(small, itemOf(small, `s${counter}`, new Uint8Array(1), KIND_EXPIRY_RECORD)),
           deltaOf(large, itemOf(large, `l${counter}`, new Uint8Array(50_000), kind), gone),
         ])
         world.fleet.pass(10)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { emptyMemberFields, makeRecord, shortId } from '../../../../src/core/members/record.ts'
 import type { MemberFields } from '../../../../src/core/members/record.ts'
-import { encodeLink } from '../../../../src/core/wire/link.ts'
+import { encodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import { RedisFleet } from '../../../harness/redis-fleet.ts'
 import { SimCluster, hash } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
@@ -112,7 +112,7 @@ describe('the member list of a named map (N3)', () => {
         hash,
       )
       const updates = [{ record: bytes as Uint8Array<ArrayBuffer>, knownMs: 0, silentMs: 0 }]
-      const message = encodeLink('memberUpdates', { updates, endsSync: false })
+      const message = encodeLinkMessage('memberUpdates', { updates, endsSync: false })
       fleet.dispatch(member, { type: 'message', peer: leaf.id, bytes: message })
       fleet.pass(1_000)
     }

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict'
-import type { Answer, Question } from '../../../../src/core/asking.ts'
+import type { CoreResponse, CoreRequest } from '../../../../src/core/core-requests.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { HOUR_MS, ExpiryFixture } from '../expiry/world.ts'
 
-function ask<Q extends Question>(
+function ask<Q extends CoreRequest>(
   world: ExpiryFixture,
   node: SimNode,
   question: Q,
-): Answer<Q['type']> {
+): CoreResponse<Q['type']> {
   const from = world.effects.length
   const id = world.fleet.ask(node, (n) => ({ ...question, id: n }))
   const answer = (): unknown =>
     world.effects.slice(from).find((one) => 'id' in one && one.id === id)
   assert.ok(world.fleet.until(() => answer() !== undefined, 20_000))
-  return answer() as Answer<Q['type']>
+  return answer() as CoreResponse<Q['type']>
 }
 
 describe('in a named map (two members, two leaves, no gossip),', () => {

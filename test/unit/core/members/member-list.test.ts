@@ -10,7 +10,7 @@ import {
   makeRecord,
   MEMBERS_MAX,
 } from '../../../../src/core/members/record.ts'
-import { decodeLink, encodeLink } from '../../../../src/core/wire/link.ts'
+import { decodeLinkMessage, encodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import { SimCluster, hash } from '../../../harness/fleet.ts'
 import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
 import { listOptions, MemberLists } from '../../../harness/member-lists.ts'
@@ -33,7 +33,7 @@ function begin(options: Partial<FleetOptions> & { nodes: number }, legacy: numbe
   const sent = { records: 0 }
   fleet.observers.push({
     before: (_node, event) => {
-      const message = event.type === 'message' ? decodeLink(event.bytes) : 'unknown'
+      const message = event.type === 'message' ? decodeLinkMessage(event.bytes) : 'unknown'
       if (typeof message === 'string' || message.type !== 'memberUpdates') return
       sent.records += message.body.updates.length
     },
@@ -232,7 +232,7 @@ describe('the member list', () => {
       knownMs: 0,
       silentMs: 0,
     }))
-    const bytes = encodeLink('memberUpdates', { updates, endsSync: false })
+    const bytes = encodeLinkMessage('memberUpdates', { updates, endsSync: false })
     fleet.dispatch(b, { type: 'message', peer: a.id, bytes })
     fleet.pass(1_000)
     assert.deepEqual(lists.of(c).get('later')?.record.bytes, later)

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
 import type { CoreEffect } from '../../../../src/core/events.ts'
-import { MARKS_MAX } from '../../../../src/core/order/watermarks.ts'
+import { WATERMARK_ENTRIES_MAX } from '../../../../src/core/order/watermarks.ts'
 import { ORDER_WAIT_MS } from '../../../../src/core/settings.ts'
 import { OrderOracle } from '../../../harness/checks/order.ts'
 import { SimCluster } from '../../../harness/fleet.ts'
@@ -349,14 +349,14 @@ describe('causal write order', () => {
     const world = new OrderCluster()
     const { a, b } = world
     world.crash(b)
-    for (let run = 0; run < MARKS_MAX + 10; run++) {
+    for (let run = 0; run < WATERMARK_ENTRIES_MAX + 10; run++) {
       world.do(a, put(`k${run}`))
       world.crash(a, a.disk.batches)
       world.restart(a)
     }
     world.replaceDisk(b, undefined)
     world.restart(b)
-    assert.ok(world.until(() => world.keys(b).length === MARKS_MAX + 10, MINUTE_MS))
+    assert.ok(world.until(() => world.keys(b).length === WATERMARK_ENTRIES_MAX + 10, MINUTE_MS))
     world.returnsToOrder(b, 5_000)
     const { notKept } = world.oracle.commits
     world.lose(a, del('k0'))

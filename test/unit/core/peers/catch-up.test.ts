@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 
-import { CatchUp } from '../../../../src/core/peers/catch-up.ts'
-import { Context } from '../../../../src/core/dots/context.ts'
+import { CatchUpTracker } from '../../../../src/core/peers/catch-up.ts'
+import { CausalContext } from '../../../../src/core/dots/context.ts'
 import { Peer } from '../../../../src/core/peers/peer.ts'
 import type { Responder } from '../../../../src/core/anti-entropy/responder.ts'
 import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
@@ -19,25 +19,35 @@ const MINUTE_MS = 60_000
 
 const hash = (bytes: Uint8Array): Uint8Array => createHash('md5').update(bytes).digest()
 
-function start(): { peers: Map<string, Peer>; peer: Peer; catchUp: CatchUp; context: Context } {
+function start(): {
+  peers: Map<string, Peer>
+  peer: Peer
+  catchUp: CatchUpTracker
+  context: CausalContext
+} {
   const peer = new Peer('them', {} as Responder, {
     linkedAt: LINKED_AT,
     nextDigestAt: 0,
-    helloBy: 0,
+    helloDeadlineAt: 0,
   })
   const peers = new Map([['them', peer]])
-  return { peers, peer, catchUp: new CatchUp(peers, undefined), context: new Context(hash) }
+  return {
+    peers,
+    peer,
+    catchUp: new CatchUpTracker(peers, undefined),
+    context: new CausalContext(hash),
+  }
 }
 
 describe('core: the catch-up phase of a replica', () => {
   it('lasts until a peer has listed the missing changes and all of them have arrived', () => {
     const { peer, catchUp, context } = start()
-    assert.equal(catchUp.isInProgress(context, LINKED_AT), true)
-    peer.noteMissing(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
+    assert.equal(catchUp.isCatchingUp(context, LINKED_AT), true)
+    peer.recordMissingDots(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
     context.add(ACTOR, [1, 1])
-    assert.equal(catchUp.isInProgress(context, LINKED_AT), true)
+    assert.equal(catchUp.isCatchingUp(context, LINKED_AT), true)
     context.add(ACTOR, [2, 2])
-    assert.equal(catchUp.isInProgress(context, LINKED_AT), false)
+    assert.equal(catchUp.isCatchingUp(context, LINKED_AT), false)
   })
 
   it('does not end between two pulls of one session', () => {
@@ -69,44 +79,44 @@ describe('core: the catch-up phase of a replica', () => {
 
   it('does not end when the peer disconnects', () => {
     const { peers, peer, catchUp, context } = start()
-    peer.noteMissing(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
+    peer.recordMissingDots(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
     peers.delete(peer.id)
-    catchUp.onPeerLeft(peer, context)
-    assert.equal(catchUp.isInProgress(context, LINKED_AT), true)
+    catchUp.onPeerDisconnected(peer, context)
+    assert.equal(catchUp.isCatchingUp(context, LINKED_AT), true)
     context.add(ACTOR, [1, 2])
-    assert.equal(catchUp.isInProgress(context, LINKED_AT), false)
+    assert.equal(catchUp.isCatchingUp(context, LINKED_AT), false)
   })
 
   it('is assumed to be unfinished at startup if the replica knows of some removals only second-hand (R5, seed 12035920)', () => {
-    const context = new Context(hash)
-    const begun = new CatchUp(new Map(), LINKED_AT)
-    assert.equal(begun.mayLackSupersedingWrites(context, LINKED_AT + MINUTE_MS), true)
-    assert.equal(begun.mayLackSupersedingWrites(context, LINKED_AT + 3 * MINUTE_MS), false)
-    const beganWithout = new CatchUp(new Map(), undefined)
-    assert.equal(beganWithout.mayLackSupersedingWrites(context, LINKED_AT + MINUTE_MS), false)
+    const context = new CausalContext(hash)
+    const begun = new CatchUpTracker(new Map(), LINKED_AT)
+    assert.equal(begun.mayLackReplacementValues(context, LINKED_AT + MINUTE_MS), true)
+    assert.equal(begun.mayLackReplacementValues(context, LINKED_AT + 3 * MINUTE_MS), false)
+    const beganWithout = new CatchUpTracker(new Map(), undefined)
+    assert.equal(beganWithout.mayLackReplacementValues(context, LINKED_AT + MINUTE_MS), false)
   })
 
   it('times out for a missing change and for an unresponsive peer', () => {
     const { peers, peer, catchUp, context } = start()
     const later = LINKED_AT + 3 * MINUTE_MS
-    assert.equal(catchUp.isInProgress(context, later), false)
-    peer.noteMissing(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
-    assert.equal(catchUp.isInProgress(context, later), false)
+    assert.equal(catchUp.isCatchingUp(context, later), false)
+    peer.recordMissingDots(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
+    assert.equal(catchUp.isCatchingUp(context, later), false)
     peers.delete(peer.id)
-    catchUp.onPeerLeft(peer, context)
-    assert.equal(catchUp.isInProgress(context, later), false)
+    catchUp.onPeerDisconnected(peer, context)
+    assert.equal(catchUp.isCatchingUp(context, later), false)
   })
 
   it('is assumed to be unfinished after a restart, but only until a timeout', () => {
-    const { catchUp, context } = { ...start(), catchUp: new CatchUp(new Map(), LINKED_AT) }
-    assert.equal(catchUp.mayLackSupersedingWrites(context, LINKED_AT + MINUTE_MS), true)
-    assert.equal(catchUp.mayLackSupersedingWrites(context, LINKED_AT + 3 * MINUTE_MS), false)
-    const heardNothing = new CatchUp(new Map(), undefined)
-    assert.equal(heardNothing.mayLackSupersedingWrites(context, LINKED_AT), false)
+    const { catchUp, context } = { ...start(), catchUp: new CatchUpTracker(new Map(), LINKED_AT) }
+    assert.equal(catchUp.mayLackReplacementValues(context, LINKED_AT + MINUTE_MS), true)
+    assert.equal(catchUp.mayLackReplacementValues(context, LINKED_AT + 3 * MINUTE_MS), false)
+    const heardNothing = new CatchUpTracker(new Map(), undefined)
+    assert.equal(heardNothing.mayLackReplacementValues(context, LINKED_AT), false)
   })
 
   it('does not happen without peers', () => {
-    const { catchUp, context } = { ...start(), catchUp: new CatchUp(new Map(), LINKED_AT) }
-    assert.equal(catchUp.isInProgress(context, 0), false)
+    const { catchUp, context } = { ...start(), catchUp: new CatchUpTracker(new Map(), LINKED_AT) }
+    assert.equal(catchUp.isCatchingUp(context, 0), false)
   })
 })

@@ -1,6 +1,6 @@
 /** A metered spoke sets the interval of its digest exchanges with its hub. */
 import assert from 'node:assert/strict'
-import { decodeLink } from '../../../../src/core/wire/link.ts'
+import { decodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import { binary, SimCluster, SETTINGS } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { summaryOf } from '../../../harness/fleet-text.ts'
@@ -21,7 +21,7 @@ function comparisonsInAnHour(fleet: SimCluster): number {
   let count = 0
   fleet.observers.push({
     before: (_node, event) => {
-      const message = event.type === 'message' ? decodeLink(event.bytes) : 'unknown'
+      const message = event.type === 'message' ? decodeLinkMessage(event.bytes) : 'unknown'
       if (typeof message !== 'string' && message.type === 'digestAsk') count++
     },
   })

@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 
-import { Context } from '../../../../src/core/dots/context.ts'
-import { PERSISTENT_MS, Peer } from '../../../../src/core/peers/peer.ts'
+import { CausalContext } from '../../../../src/core/dots/context.ts'
+import { PERSISTENT_DIFFERENCE_MS, Peer } from '../../../../src/core/peers/peer.ts'
 import type { Responder } from '../../../../src/core/anti-entropy/responder.ts'
-import type { Comparison, Digest } from '../../../../src/core/anti-entropy/digest.ts'
+import type { DigestComparison, Digest } from '../../../../src/core/anti-entropy/digest.ts'
 
 const INTERVAL_MS = 5_000
 const NOW = { wall: 1_000_000, mono: 0 }
@@ -21,13 +21,13 @@ const digest: Digest = {
   clock: NOW.wall,
   complete: true,
 }
-const equal: Comparison = {
+const equal: DigestComparison = {
   contextsEqual: true,
   behind: 0,
   fingerprintsEqual: true,
   settledEqual: true,
 }
-const underWay: Comparison = {
+const underWay: DigestComparison = {
   contextsEqual: false,
   behind: 0,
   fingerprintsEqual: false,
@@ -38,7 +38,7 @@ const FILL = 100
 const hash = (bytes: Uint8Array): Uint8Array => createHash('md5').update(bytes).digest()
 
 function newPeer(): Peer {
-  return new Peer('them', {} as Responder, { linkedAt: 0, nextDigestAt: 0, helloBy: 0 })
+  return new Peer('them', {} as Responder, { linkedAt: 0, nextDigestAt: 0, helloDeadlineAt: 0 })
 }
 
 describe('core: the anti-entropy state of a peer', () => {
@@ -46,8 +46,8 @@ describe('core: the anti-entropy state of a peer', () => {
     const peer = newPeer()
     const waits = [equal, underWay, underWay, underWay, underWay, underWay, equal, underWay].map(
       (comparison) => {
-        peer.compared(digest, comparison, NOW, FILL)
-        return peer.nextComparisonDelay(INTERVAL_MS)
+        peer.planSessionFromDigest(digest, comparison, NOW, FILL)
+        return peer.nextComparisonDelayMs(INTERVAL_MS)
       },
     )
     assert.deepEqual(waits, [5_000, 1_000, 2_000, 4_000, 5_000, 5_000, 5_000, 1_000])
@@ -55,30 +55,30 @@ describe('core: the anti-entropy state of a peer', () => {
 
   it('schedules the next digest comparison early while the peer reports that it is not fully synced', () => {
     const peer = newPeer()
-    peer.compared({ ...digest, complete: false }, equal, NOW, FILL)
-    assert.equal(peer.nextComparisonDelay(INTERVAL_MS), 1_000)
+    peer.planSessionFromDigest({ ...digest, complete: false }, equal, NOW, FILL)
+    assert.equal(peer.nextComparisonDelayMs(INTERVAL_MS), 1_000)
   })
 
   it('schedules the next digest comparison early while items that are too old to be in flight differ', () => {
     const peer = newPeer()
     for (let i = 0; i < 5; i++) {
-      peer.compared(digest, { ...underWay, settledEqual: false }, NOW, FILL)
-      assert.equal(peer.nextComparisonDelay(INTERVAL_MS), 1_000)
+      peer.planSessionFromDigest(digest, { ...underWay, settledEqual: false }, NOW, FILL)
+      assert.equal(peer.nextComparisonDelayMs(INTERVAL_MS), 1_000)
     }
   })
 
   it('never schedules a comparison later than the usual interval', () => {
     const peer = newPeer()
-    peer.compared(digest, underWay, NOW, FILL)
-    assert.equal(peer.nextComparisonDelay(300), 300)
+    peer.planSessionFromDigest(digest, underWay, NOW, FILL)
+    assert.equal(peer.nextComparisonDelayMs(300), 300)
   })
 
   it('counts the changes of the peer that are missing locally, and counts down as they arrive from any source', () => {
     const peer = newPeer()
-    const context = new Context(hash)
+    const context = new CausalContext(hash)
     const actor = 'a'.repeat(16)
     assert.equal(peer.dotsBehind(context), undefined)
-    peer.noteMissing(new Map([[actor, [3, 7]]]), context, { mono: 0 })
+    peer.recordMissingDots(new Map([[actor, [3, 7]]]), context, { mono: 0 })
     assert.equal(peer.dotsBehind(context), 5)
     context.add(actor, [1, 4])
     assert.equal(peer.dotsBehind(context), 3)
@@ -88,30 +88,30 @@ describe('core: the anti-entropy state of a peer', () => {
 
   it('tracks since when the oldest missing change has been missing', () => {
     const peer = newPeer()
-    const context = new Context(hash)
+    const context = new CausalContext(hash)
     const actor = 'a'.repeat(16)
     const tells = (missing: [number, number], mono: number): void =>
-      peer.noteMissing(new Map([[actor, missing]]), context, { mono })
-    assert.equal(peer.behindSince(context), undefined)
+      peer.recordMissingDots(new Map([[actor, missing]]), context, { mono })
+    assert.equal(peer.dotsMissingSince(context), undefined)
     tells([3, 7], 10)
-    assert.equal(peer.behindSince(context), 10)
+    assert.equal(peer.dotsMissingSince(context), 10)
     context.add(actor, [1, 6])
     tells([7, 20], 20)
-    assert.equal(peer.behindSince(context), 10)
+    assert.equal(peer.dotsMissingSince(context), 10)
     context.add(actor, [7, 7])
-    assert.equal(peer.behindSince(context), 20)
+    assert.equal(peer.dotsMissingSince(context), 20)
     context.add(actor, [8, 20])
-    assert.equal(peer.behindSince(context), undefined)
+    assert.equal(peer.dotsMissingSince(context), undefined)
   })
 
   it('triggers range reconciliation after two digest mismatches in items too old to be in flight, and again only after a delay', () => {
     const peer = newPeer()
     const compare = (mono: number): string => {
       const comparison = { ...underWay, settledEqual: false }
-      return peer.compared(digest, comparison, { ...NOW, mono }, FILL).ranges
+      return peer.planSessionFromDigest(digest, comparison, { ...NOW, mono }, FILL).ranges
     }
     assert.deepEqual([compare(0), compare(0), compare(0)], ['none', 'settled', 'settled'])
-    peer.onRangeStepStart(0)
+    peer.recordReconciliationStart(0)
     assert.equal(compare(0), 'none')
     assert.equal(compare(2_999), 'none')
     assert.equal(compare(3_000), 'settled')
@@ -123,8 +123,8 @@ describe('core: the anti-entropy state of a peer', () => {
     const rangesWhen = (behind: number): string => {
       const comparison = { ...underWay, settledEqual: false, behind }
       mono += 3_000
-      const { ranges } = peer.compared(digest, comparison, { ...NOW, mono }, FILL)
-      if (ranges !== 'none') peer.onRangeStepStart(mono)
+      const { ranges } = peer.planSessionFromDigest(digest, comparison, { ...NOW, mono }, FILL)
+      if (ranges !== 'none') peer.recordReconciliationStart(mono)
       return ranges
     }
     rangesWhen(10 * FILL)
@@ -141,36 +141,38 @@ describe('core: the anti-entropy state of a peer', () => {
 
   it('does not assume that all changes were pulled while the peer has sent only part of its causal context', () => {
     const peer = newPeer()
-    const context = new Context(hash)
+    const context = new CausalContext(hash)
     const actor = 'a'.repeat(16)
     context.add(actor, [1, 7])
-    peer.noteMissing(new Map([[actor, [3, 7]]]), context, { mono: 0, isPart: true })
-    assert.equal(peer.wasFullyPulled(context), false)
-    peer.noteMissing(new Map([[actor, [3, 9]]]), context, { mono: 0 })
-    assert.equal(peer.wasFullyPulled(context), false)
+    peer.recordMissingDots(new Map([[actor, [3, 7]]]), context, { mono: 0, isPart: true })
+    assert.equal(peer.hasEverDeliveredAllDots(context), false)
+    peer.recordMissingDots(new Map([[actor, [3, 9]]]), context, { mono: 0 })
+    assert.equal(peer.hasEverDeliveredAllDots(context), false)
     context.add(actor, [8, 9])
-    assert.equal(peer.wasFullyPulled(context), true)
+    assert.equal(peer.hasEverDeliveredAllDots(context), true)
   })
 
   it('assumes after a digest mismatch that the peer is ahead, until the peer lists the missing changes or a timeout passes', () => {
     const peer = newPeer()
-    const context = new Context(hash)
-    peer.compared(digest, equal, { ...NOW, mono: 0 }, FILL)
-    assert.equal(peer.isAhead(context, 0), false)
-    peer.compared(digest, underWay, { ...NOW, mono: 10 }, FILL)
-    peer.compared(digest, underWay, { ...NOW, mono: 5_000 }, FILL)
-    assert.equal(peer.isAhead(context, 5_000), true)
-    assert.equal(peer.hasMore(context), true)
-    assert.equal(peer.isAhead(context, 10 + PERSISTENT_MS + 1), false)
-    peer.noteMissing(new Map(), context, { mono: 6_000 })
-    assert.equal(peer.isAhead(context, 6_000), false)
-    assert.equal(peer.hasMore(context), false)
+    const context = new CausalContext(hash)
+    peer.planSessionFromDigest(digest, equal, { ...NOW, mono: 0 }, FILL)
+    assert.equal(peer.shouldWaitForMissingDots(context, 0), false)
+    peer.planSessionFromDigest(digest, underWay, { ...NOW, mono: 10 }, FILL)
+    peer.planSessionFromDigest(digest, underWay, { ...NOW, mono: 5_000 }, FILL)
+    assert.equal(peer.shouldWaitForMissingDots(context, 5_000), true)
+    assert.equal(peer.mayHaveUnpulledDots(context), true)
+    assert.equal(peer.shouldWaitForMissingDots(context, 10 + PERSISTENT_DIFFERENCE_MS + 1), false)
+    peer.recordMissingDots(new Map(), context, { mono: 6_000 })
+    assert.equal(peer.shouldWaitForMissingDots(context, 6_000), false)
+    assert.equal(peer.mayHaveUnpulledDots(context), false)
   })
 
   it('has no missing dots once the causal contexts are equal', () => {
     const peer = newPeer()
-    peer.noteMissing(new Map([['a'.repeat(16), [3, 7]]]), new Context(hash), { mono: 0 })
-    peer.compared(digest, equal, NOW, FILL)
-    assert.equal(peer.dotsBehind(new Context(hash)), 0)
+    peer.recordMissingDots(new Map([['a'.repeat(16), [3, 7]]]), new CausalContext(hash), {
+      mono: 0,
+    })
+    peer.planSessionFromDigest(digest, equal, NOW, FILL)
+    assert.equal(peer.dotsBehind(new CausalContext(hash)), 0)
   })
 })

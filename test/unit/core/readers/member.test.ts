@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { Responder } from '../../../../src/core/anti-entropy/responder.ts'
 import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
 import type { CoreEffect, CoreEvent } from '../../../../src/core/events.ts'
-import { decodeLink, encodeLink } from '../../../../src/core/wire/link.ts'
+import { decodeLinkMessage, encodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import type { LinkBodies, LinkType } from '../../../../src/core/wire/link.ts'
 import { MAP } from '../../../harness/sim-shell.ts'
 import { MINUTE_MS, Shops } from './shops.ts'
@@ -44,7 +44,7 @@ class Member {
   }
 
   say<T extends LinkType>(peer: string, type: T, body: LinkBodies[T]): CoreEffect[] {
-    return this.handle({ type: 'message', peer, bytes: encodeLink(type, body) })
+    return this.handle({ type: 'message', peer, bytes: encodeLinkMessage(type, body) })
   }
 
   /** What it sends in so many ticks. */
@@ -55,7 +55,7 @@ class Member {
 
 function sent(effects: readonly CoreEffect[]): string[] {
   return effects.flatMap((effect) => {
-    const message = effect.type === 'send' && decodeLink(effect.bytes)
+    const message = effect.type === 'send' && decodeLinkMessage(effect.bytes)
     return typeof message === 'object' && 'peer' in effect ? `${message.type} ${effect.peer}` : []
   })
 }
@@ -175,7 +175,13 @@ describe('a member with read-only replicas (readers)', () => {
     member.ticks(2_000, 20)
     const touched = new Set<string>()
     const before = Object.getOwnPropertyDescriptors(Responder.prototype)
-    for (const name of ['committed', 'isReadyToSend', 'expiresAt', 'isSilent']) {
+    const spied: (keyof Responder)[] = [
+      'onCommitted',
+      'isReadyToSend',
+      'expiresAt',
+      'hasSessionTimedOut',
+    ]
+    for (const name of spied) {
       const get = (): unknown => touched.add(name) && (() => undefined)
       Object.defineProperty(Responder.prototype, name, { get, configurable: true })
     }

@@ -1,6 +1,6 @@
 /** A simulated fleet of members with readers, and short ways to use it. */
 import assert from 'node:assert/strict'
-import type { Answer, Question } from '../../../../src/core/asking.ts'
+import type { CoreResponse, CoreRequest } from '../../../../src/core/core-requests.ts'
 import type { CoreEffect } from '../../../../src/core/events.ts'
 import { RedisFleet } from '../../../harness/redis-fleet.ts'
 import type { FleetShape } from '../../../harness/redis-fleet.ts'
@@ -59,7 +59,7 @@ export class Shops extends RedisFleet {
     return all.filter((effect): effect is Extract<CoreEffect, { type: T }> => effect.type === type)
   }
 
-  answer<Q extends Question>(node: SimNode, question: Q): Answer<Q['type']> {
+  answer<Q extends CoreRequest>(node: SimNode, question: Q): CoreResponse<Q['type']> {
     const id = this.ask(node, (next) => ({ ...question, id: next }))
     const find = (): CoreEffect | undefined =>
       this.effects.findLast(({ effect }) => 'id' in effect && effect.id === id)?.effect
@@ -67,7 +67,7 @@ export class Shops extends RedisFleet {
       this.until(() => find() !== undefined, 2 * MINUTE_MS),
       'there is an answer',
     )
-    return find() as Answer<Q['type']>
+    return find() as CoreResponse<Q['type']>
   }
 
   /** Returns a function that puts all members back to this moment, as a restore from backups does. */

@@ -27,9 +27,9 @@ describe('core: the wall clock', () => {
     const watch = watchOf()
     watch.recordPeerOffset('a', 0)
     const step = SKEW / 10
-    for (let i = 1; i <= 10; i++) watch.observe(after(i * HOUR, i * step))
+    for (let i = 1; i <= 10; i++) watch.detectJumpOrSuspend(after(i * HOUR, i * step))
     assert.ok(!watch.state(after(11 * HOUR)).doubt)
-    watch.observe(after(11 * HOUR, 11 * step))
+    watch.detectJumpOrSuspend(after(11 * HOUR, 11 * step))
     const { doubt, reason } = watch.state(after(11 * HOUR))
     assert.ok(doubt)
     assert.match(reason ?? '', /moved by 6 s/)
@@ -38,18 +38,19 @@ describe('core: the wall clock', () => {
   it('stays trusted when its drift cancels out', () => {
     const watch = watchOf()
     watch.recordPeerOffset('a', 0)
-    for (let i = 1; i <= 100; i++) watch.observe(after(i * HOUR, i % 2 === 0 ? SKEW : -SKEW))
+    for (let i = 1; i <= 100; i++)
+      watch.detectJumpOrSuspend(after(i * HOUR, i % 2 === 0 ? SKEW : -SKEW))
     assert.ok(!watch.state(after(101 * HOUR)).doubt)
   })
 
   it('is trusted again after a jump only once a peer confirms the new time', () => {
     const watch = watchOf()
     watch.recordPeerOffset('a', 0)
-    watch.observe(after(1, HOUR))
+    watch.detectJumpOrSuspend(after(1, HOUR))
     assert.ok(watch.state(after(1)).doubt)
     watch.recordPeerOffset('a', -HOUR)
     assert.ok(watch.state(after(2)).doubt)
-    watch.observe(after(3, 0))
+    watch.detectJumpOrSuspend(after(3, 0))
     watch.recordPeerOffset('a', 0)
     assert.ok(!watch.state(after(4)).doubt)
   })
@@ -83,7 +84,7 @@ describe('core: the wall clock', () => {
     assert.match(watch.skewWarning(after(HOUR)) ?? '', /1 of 1 peers have another time/)
     watch.recordPeerOffset('a', 0)
     assert.equal(watch.skewWarning(after(HOUR)), undefined)
-    watch.observe(after(HOUR, -HOUR))
+    watch.detectJumpOrSuspend(after(HOUR, -HOUR))
     assert.match(watch.skewWarning(after(HOUR, -HOUR)) ?? '', /moved by -3600 s/)
     const behindStore = watchOf({ configured: false, committedAt: START.wall + HOUR })
     assert.match(behindStore.skewWarning(after(0)) ?? '', /earlier than the latest commit/)
@@ -91,18 +92,18 @@ describe('core: the wall clock', () => {
 
   it('is not reported as wrong after a machine without peers is suspended', () => {
     const alone = watchOf({ configured: false })
-    assert.ok(alone.observe(after(1, 8 * HOUR)))
+    assert.ok(alone.detectJumpOrSuspend(after(1, 8 * HOUR)))
     assert.ok(alone.state(after(1, 8 * HOUR)).doubt)
     assert.equal(alone.skewWarning(after(1, 8 * HOUR)), undefined)
   })
 
   it('distinguishes even a short suspend from slight drift', () => {
     const watch = watchOf()
-    assert.ok(!watch.observe(after(HOUR, 999)))
+    assert.ok(!watch.detectJumpOrSuspend(after(HOUR, 999)))
     assert.ok(watch.hasSlept(after(HOUR, 2_000)))
-    assert.ok(watch.observe(after(HOUR, 2_000)))
+    assert.ok(watch.detectJumpOrSuspend(after(HOUR, 2_000)))
     assert.ok(!watch.hasSlept(after(HOUR, 2_000)))
-    assert.ok(!watch.observe(after(2 * HOUR, 2_000)))
+    assert.ok(!watch.detectJumpOrSuspend(after(2 * HOUR, 2_000)))
   })
 
   it('stays trusted when the peers that agreed have left', () => {

@@ -3,14 +3,14 @@ import assert from 'node:assert/strict'
 import type { Item } from '../../../../src/core/map/item.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import { RemovalGuard } from '../../../../src/core/trust/removal-guard.ts'
-import type { RemovalClaim } from '../../../../src/core/trust/removal-guard.ts'
+import type { ReportedRemoval } from '../../../../src/core/trust/removal-guard.ts'
 import { hash } from '../../../harness/fleet.ts'
 import { item } from '../../../harness/wary-fleet.ts'
 
 const HOUR_MS = 3_600_000
 
-function claim(peer: string, items: readonly Item[], vouches = true): RemovalClaim {
-  return { peer, items, vouched: () => vouches }
+function claim(peer: string, items: readonly Item[], vouches = true): ReportedRemoval {
+  return { peer, items, isFirstHand: () => vouches }
 }
 
 describe('the guard against mass removals (R13)', () => {
@@ -30,7 +30,7 @@ describe('the guard against mass removals (R13)', () => {
         `${i}`,
       )
     }
-    assert.equal(guard.heldBackKeys().length, 10)
+    assert.equal(guard.listQuarantinedKeys().length, 10)
     // For the first ten, the hour has passed.
     assert.equal(guard.evaluateReportedRemoval(claim('p', [items[15]!]), HOUR_MS + 1), 'fits')
   })
@@ -79,7 +79,7 @@ describe('the guard against mass removals (R13)', () => {
     const [one, two] = items as [Item, Item]
     assert.equal(guard.evaluateReportedRemoval(claim('p', [one, two]), 0), 'hold')
     assert.equal(guard.evaluateReportedRemoval(claim('q', [one]), 1), 'confirmed')
-    assert.deepEqual(guard.heldBackKeys()[0]!.items, [two])
+    assert.deepEqual(guard.listQuarantinedKeys()[0]!.items, [two])
   })
 
   it('does not combine reports about different values of a key', () => {
@@ -103,31 +103,31 @@ describe('the guard against mass removals (R13)', () => {
     const sibling = item(9, one.key)
     for (const each of [one, two, sibling, three])
       guard.evaluateReportedRemoval(claim('p', [each]), 0)
-    assert.deepEqual([guard.keys, guard.size], [3, 4])
-    const named = (): (readonly Item[])[] => guard.heldBackKeys(2).map((held) => held.items)
+    assert.deepEqual([guard.quarantinedKeyCount, guard.quarantinedItemCount], [3, 4])
+    const named = (): (readonly Item[])[] => guard.listQuarantinedKeys(2).map((held) => held.items)
     assert.deepEqual(named(), [[one, sibling], [two]])
     guard.onItemsRemoved([one])
     assert.deepEqual(named(), [[sibling], [two]])
     guard.onItemsRemoved([sibling, sibling])
     assert.deepEqual(named(), [[two], [three]])
-    assert.deepEqual([guard.keys, guard.size], [2, 2])
+    assert.deepEqual([guard.quarantinedKeyCount, guard.quarantinedItemCount], [2, 2])
   })
 
   it('returns the held-back removals when an operator approves or refuses them', () => {
     const { guard, items } = guardOf(2, 0)
     for (const one of items) guard.evaluateReportedRemoval(claim('p', [one]), 0)
     assert.deepEqual(
-      guard.approve(5).map(({ key }) => key),
+      guard.approveQuarantinedRemovals(5).map(({ key }) => key),
       ['key1', 'key2'],
     )
-    assert.deepEqual([guard.heldBackKeys(), guard.keys], [[], 0])
+    assert.deepEqual([guard.listQuarantinedKeys(), guard.quarantinedKeyCount], [[], 0])
     assert.equal(
       guard.evaluateReportedRemoval(claim('p', [items[0]!]), 6),
       'confirmed',
       'approved for an hour',
     )
     assert.equal(guard.evaluateReportedRemoval(claim('p', [items[0]!]), 5 + HOUR_MS), 'hold')
-    assert.equal(guard.refuse().length, 1)
+    assert.equal(guard.refuseQuarantinedRemovals().length, 1)
     assert.equal(
       guard.evaluateReportedRemoval(claim('p', [items[0]!]), 6),
       'hold',

@@ -1,7 +1,10 @@
 /** protons-runtime 7.1.2 writes a bigint from 2^31 to 2^32 wrongly. So each 64-bit field is compared with varints made here. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { decodeCounts, encodeCounts } from '../../../../src/core/data-types/counter/shard-codec.ts'
+import {
+  decodeCounterState,
+  encodeCounterState,
+} from '../../../../src/core/data-types/counter/shard-codec.ts'
 import { NO_SHARDS, shardId } from '../../../../src/core/data-types/counter/shards.ts'
 import * as messages from '../../../../src/core/wire/messages.ts'
 
@@ -61,8 +64,8 @@ describe('64-bit fields of messages', () => {
       const at = Math.min(Math.abs(Number(sum)), Number.MAX_SAFE_INTEGER)
       const shard = { actor, start: at, at, sum, ms: at }
       const plus = new Map([[shardId(shard), shard]])
-      const bytes = encodeCounts({ plus, minus: NO_SHARDS }, actor)
-      assert.deepEqual(decodeCounts(bytes, actor)?.plus, plus)
+      const bytes = encodeCounterState({ plus, minus: NO_SHARDS }, actor)
+      assert.deepEqual(decodeCounterState(bytes, actor)?.plus, plus)
     }
   })
 })

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import {
-  ENVELOPE_BYTES_MAX,
+  ENCODED_ITEM_BYTES_MAX,
   decodeItem,
   FIELD_BYTES_MAX,
   KEY_BYTES_MAX,
@@ -13,7 +13,7 @@ import {
   VALUE_BYTES_MAX,
 } from '../../../../src/core/map/item.ts'
 import { decodeGossip, encodeGossip } from '../../../../src/core/gossip/codec.ts'
-import { decodeLink, encodeLink } from '../../../../src/core/wire/link.ts'
+import { decodeLinkMessage, encodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import type { LinkType } from '../../../../src/core/wire/link.ts'
 import { Envelope } from '../../../../src/core/wire/messages.ts'
 import { everyMessageScene, PARTINGS } from '../../../tools/fuzz/samples.ts'
@@ -68,7 +68,7 @@ function capture(bytesMax: number): Map<LinkType, Captured> {
     before: (node, event) => {
       if (event.type !== 'message') return
       const number = count++
-      const message = decodeLink(event.bytes)
+      const message = decodeLinkMessage(event.bytes)
       if (typeof message === 'string') assert.fail(message)
       const size = event.bytes.length
       if (size > bytesMax || size <= (captured.get(message.type)?.bytes.length ?? 0)) return
@@ -162,17 +162,17 @@ describe('the wire format', function () {
 
   it('round-trips every message byte for byte', () => {
     for (const { bytes } of captured.values()) {
-      const message = decodeLink(bytes)
+      const message = decodeLinkMessage(bytes)
       if (typeof message === 'string') assert.fail(message)
-      assert.deepEqual(encodeLink(message.type, message.body), bytes)
+      assert.deepEqual(encodeLinkMessage(message.type, message.body), bytes)
     }
   })
 
   it('decodes an unknown message type as unknown, and never throws on arbitrary bytes', () => {
-    assert.equal(decodeLink(Uint8Array.of(100, 1, 2, 3)), 'unknown')
+    assert.equal(decodeLinkMessage(Uint8Array.of(100, 1, 2, 3)), 'unknown')
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
-        decodeLink(bytes)
+        decodeLinkMessage(bytes)
         decodeGossip(bytes, hash)
         decodeItem(bytes, hash)
       }),
@@ -278,7 +278,7 @@ describe('the wire format', function () {
       { tick: 65_536 },
     ]
     for (const change of beyond) assert.ok(!taken(change), JSON.stringify(Object.keys(change)))
-    assert.equal(decodeItem(new Uint8Array(ENVELOPE_BYTES_MAX + 1), hash), undefined)
+    assert.equal(decodeItem(new Uint8Array(ENCODED_ITEM_BYTES_MAX + 1), hash), undefined)
   })
 
   it('forwards unknown fields in exactly the bytes that arrived', () => {

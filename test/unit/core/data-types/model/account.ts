@@ -3,15 +3,15 @@ import { Big } from 'big.js'
 import type { Delta } from '../../../../../src/core/map/delta.ts'
 import { userKeyOf } from '../../../../../src/core/data-types/keys/subkeys.ts'
 import {
-  decodeItemCounts,
+  counterStateOfItem,
   isVisible,
   mergeSiblings,
   createCommittedView,
 } from '../../../../../src/core/data-types/read/reading.ts'
 import { isKeyTtlExpired, keyTtlOf } from '../../../../../src/core/data-types/keys/ttl-subkey.ts'
-import { mergeCounts } from '../../../../../src/core/data-types/counter/shards.ts'
+import { mergeCounterStates } from '../../../../../src/core/data-types/counter/shards.ts'
 import { peerHashOfActor } from '../../../../../src/core/dots/dot.ts'
-import type { Shards } from '../../../../../src/core/data-types/counter/shards.ts'
+import type { CounterShards } from '../../../../../src/core/data-types/counter/shards.ts'
 import { dotToMapKey } from '../../../../../src/core/map/item.ts'
 import type { Item } from '../../../../../src/core/map/item.ts'
 import { CheckFailure } from '../../../../harness/checks/check-failure.ts'
@@ -62,7 +62,7 @@ export class Account {
   counted(site: Site, place: Place, by: string): void {
     const { actor, head: counter } = site.writer
     const end = endOf(site, place)
-    const part = decodeItemCounts(site.replica.held(actor, counter)!)
+    const part = counterStateOfItem(site.replica.held(actor, counter)!)
     const lane = [...part.plus.values()].find((each) => each.actor === actor && each.at === counter)
     if (lane === undefined) throw new CheckFailure('count', 'an increment is in no lane')
     const { ms } = lane
@@ -115,7 +115,9 @@ export class Account {
       if (one.place.key !== key || !one.isUnaware) continue
       const items = view.siblings(nameOf(one.place))
       const isSeen =
-        'by' in one ? isIn(one, mergeCounts(items.map(decodeItemCounts)).plus) : sees(site, one)
+        'by' in one
+          ? isIn(one, mergeCounterStates(items.map(counterStateOfItem)).plus)
+          : sees(site, one)
       if (isSeen) Object.assign(one, { until, isUnaware: false })
     }
   }
@@ -124,7 +126,7 @@ export class Account {
   renewed(deltas: readonly Delta[]): void {
     for (const { dot, item, supersedes } of deltas) {
       if (item === undefined) continue
-      for (const { actor, start, at, ms } of decodeItemCounts(item).plus.values()) {
+      for (const { actor, start, at, ms } of counterStateOfItem(item).plus.values()) {
         for (const one of this.#increments) {
           const isInLane = one.actor === actor && start <= one.counter && one.counter <= at
           if (isInLane && nameOf(one.place) === item.key) one.ms = ms
@@ -145,7 +147,7 @@ export class Account {
       if (isKeyTtlExpired(view, key, site.wall) && keyTtlOf(view, key)!.item.expiry > site.wall)
         continue
       const gone = items.filter(({ key }) => key === name)
-      const counts = mergeCounts(gone.map(decodeItemCounts))
+      const counts = mergeCounterStates(gone.map(counterStateOfItem))
       for (const one of this.#increments) {
         if (nameOf(one.place) === name && isIn(one, counts.plus)) this.#reset.add(one)
       }
@@ -160,7 +162,7 @@ export class Account {
     const view = createCommittedView(site.replica)
     if (isKeyTtlExpired(view, place.key, site.wall)) return []
     const items = view.siblings(nameOf(place)).filter((item) => isVisible(item, site.wall))
-    const { plus } = mergeCounts(items.map(decodeItemCounts))
+    const { plus } = mergeCounterStates(items.map(counterStateOfItem))
     return this.#increments.filter((one) => one.place === place && isIn(one, plus))
   }
 
@@ -225,7 +227,7 @@ function endOf(site: Site, { key }: Place): Pick<Mortal, 'until' | 'isUnaware'> 
 }
 
 /** Whether a shard list includes an increment: in its lane, or in the past that includes the lane. */
-function isIn({ actor, counter, ms }: Increment, tally: Shards): boolean {
+function isIn({ actor, counter, ms }: Increment, tally: CounterShards): boolean {
   for (const lane of tally.values()) {
     if (lane.actor === actor && lane.start <= counter && counter <= lane.at) return true
     if (lane.actor === peerHashOfActor(actor) && ms < lane.at) return true

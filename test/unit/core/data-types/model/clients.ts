@@ -1,5 +1,5 @@
 /** Clients that count, add, remove, reset and expire, at any daemon. */
-import { Operations } from '../../../../../src/core/data-types/write/operations.ts'
+import { OperationBatch } from '../../../../../src/core/data-types/write/operation-batch.ts'
 import { RefusedWrite } from '../../../../../src/core/data-types/write/refusals.ts'
 import {
   addMember,
@@ -125,7 +125,8 @@ export class Clients {
       ? { op: 'put' as const, ...target, value }
       : { op: 'delete' as const, ...target }
     if (
-      unlessRefused(() => site.write(new Operations([mutation]).toWriteRequest().run)) !== undefined
+      unlessRefused(() => site.write(new OperationBatch([mutation]).toWriteRequest().run)) !==
+      undefined
     ) {
       this.#say(site, `${mutation.op} ${value.toString()} with a token`)
     }

@@ -73,8 +73,8 @@ function take(
   const state = { key, held, items: held, removed: [], logged: [], hearsay: [], itemsRefused: 0 }
   applyKeyState(change, state, {
     isDead,
-    judgeUnprovenRemovals: () => 'heard',
-    catchingUp: false,
+    checkMassDeletionGuard: () => 'heard',
+    isPeerCatchingUp: false,
     hasExpired: () => false,
   })
 }

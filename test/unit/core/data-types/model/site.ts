@@ -2,7 +2,7 @@
 import type { Intervals } from '../../../../../src/core/dots/intervals.ts'
 import type { Delta } from '../../../../../src/core/map/delta.ts'
 import type { WriteTransaction } from '../../../../../src/core/data-types/write/transaction.ts'
-import { beginTransaction } from '../../../../../src/core/data-types/write/attempt.ts'
+import { beginTransaction } from '../../../../../src/core/data-types/write/command-step.ts'
 import { userKeyOf } from '../../../../../src/core/data-types/keys/subkeys.ts'
 import {
   readMergedValue,
@@ -10,24 +10,24 @@ import {
 } from '../../../../../src/core/data-types/read/reading.ts'
 import { mergeScores } from '../../../../../src/core/data-types/read/scores.ts'
 import { isKeyTtlExpired, keyTtlOf } from '../../../../../src/core/data-types/keys/ttl-subkey.ts'
-import { RETENTION_MS } from '../../../../../src/core/data-types/counter/shards.ts'
+import { TOMBSTONE_RETENTION_MS } from '../../../../../src/core/data-types/counter/shards.ts'
 import { compactInternalKey } from '../../../../../src/core/data-types/compaction/compaction.ts'
 import {
-  deleteOldestTombstonesCommand,
-  restoreTombstonesCommand,
-} from '../../../../../src/core/data-types/counter/forgetting.ts'
-import { deleteLeftoverSubkeys } from '../../../../../src/core/data-types/format1/expiry-writes.ts'
+  makeEvictTombstonesCommand,
+  makeRestoreTombstonesCommand,
+} from '../../../../../src/core/data-types/counter/tombstone-commands.ts'
+import { deleteItemsOutlivingTtl } from '../../../../../src/core/data-types/format1/expiry-writes.ts'
 import { Change } from '../../../../../src/core/map/change.ts'
 import { compareDots, decodeItem, dotToMapKey } from '../../../../../src/core/map/item.ts'
 import type { Format, Item } from '../../../../../src/core/map/item.ts'
 import { Replica } from '../../../../../src/core/map/replica.ts'
-import type { Writer } from '../../../../../src/core/dots/writer.ts'
+import type { WriterState } from '../../../../../src/core/dots/writer.ts'
 import { quickHash } from '../../../../harness/quick-hash.ts'
 import { nameOf, SCORE } from './places.ts'
 import type { Place } from './places.ts'
 
 /** A thousandth of the time for which a reset is remembered: one step of the world. */
-export const UNIT = RETENTION_MS / 1000
+export const UNIT = TOMBSTONE_RETENTION_MS / 1000
 export const GRACE = 40 * UNIT
 const LIMITS = { valueBytes: 100, siblings: 64 }
 
@@ -51,7 +51,7 @@ interface Image {
 
 export class Site {
   replica = new Replica(quickHash)
-  writer: Writer
+  writer: WriterState
   /** What is certainly on its disk. */
   synced: Image
   readonly images: Image[] = []
@@ -70,7 +70,7 @@ export class Site {
   }
 
   /** A new run: a new actor (R7). */
-  #begin(): Writer {
+  #begin(): WriterState {
     const run = String(this.#world.nextRun()).padStart(8, '0')
     return { actor: `${run}${this.peer}`, head: 0 }
   }
@@ -139,14 +139,14 @@ export class Site {
   change(run: (change: Change) => void): void {
     const change = new Change(this.replica, this.wall)
     run(change)
-    const kept = restoreTombstonesCommand(change)
+    const kept = makeRestoreTombstonesCommand(change)
     if (kept === undefined) change.apply()
     else this.write(kept, true, change)
   }
 
   /** As when its memory is short. */
   forgetResets(): void {
-    this.write(deleteOldestTombstonesCommand(Infinity, 'own'))
+    this.write(makeEvictTombstonesCommand(Infinity, 'own'))
   }
 
   /** Also what the other one has removed: a dot may be covered here before its removal is applied. */
@@ -170,11 +170,11 @@ export class Site {
       const life = keyTtlOf(view, key)
       if (life === undefined || !isKeyTtlExpired(view, key, now) || life.item.expiry + GRACE >= now)
         continue
-      this.write((txn) => deleteLeftoverSubkeys(txn, key))
+      this.write((txn) => deleteItemsOutlivingTtl(txn, key))
     }
     this.change((change) => {
       for (const item of this.replica.fromDot('', 0)) {
-        if (item.expiry !== 0 && item.expiry + GRACE < now) change.drop(item)
+        if (item.expiry !== 0 && item.expiry + GRACE < now) change.removeAndCacheItem(item)
       }
     })
   }

@@ -1,13 +1,16 @@
 /** Daemons that are partitioned, restarted and put back to older disks, while clients write and time passes. */
 import type { Delta } from '../../../../../src/core/map/delta.ts'
-import { entriesOf, createCommittedView } from '../../../../../src/core/data-types/read/reading.ts'
+import {
+  visibleElements,
+  createCommittedView,
+} from '../../../../../src/core/data-types/read/reading.ts'
 import {
   addMember,
   increment,
   removeCollectionElement,
   setExpiry,
 } from '../../../../../src/core/data-types/index.ts'
-import { RETENTION_MS } from '../../../../../src/core/data-types/counter/shards.ts'
+import { TOMBSTONE_RETENTION_MS } from '../../../../../src/core/data-types/counter/shards.ts'
 import { setScore } from '../../../../../src/core/data-types/types/sorted-set.ts'
 import type { Format, Item } from '../../../../../src/core/map/item.ts'
 import { applyDelta } from '../../../../../src/core/map/delta.ts'
@@ -93,12 +96,17 @@ export class ModelCluster implements Surroundings {
       this.#heal()
       this.#check(`epoch ${epoch}`)
       // Daemons compact, the tombstones of resets expire, and earlier runs ended long ago.
-      for (const pause of [0, RETENTION_MS / 2 + UNIT, RETENTION_MS / 2 + GRACE]) this.#rest(pause)
+      for (const pause of [
+        0,
+        TOMBSTONE_RETENTION_MS / 2 + UNIT,
+        TOMBSTONE_RETENTION_MS / 2 + GRACE,
+      ])
+        this.#rest(pause)
       this.#check(`epoch ${epoch}, when traces are gone`)
     }
     // A clock that was weeks ahead has made tombstones that last that much longer.
     for (let round = 0; round < 12; round++) {
-      this.#rest(RETENTION_MS / 2 + GRACE)
+      this.#rest(TOMBSTONE_RETENTION_MS / 2 + GRACE)
       this.#check('at last')
     }
     const site = this.#sites[0]!
@@ -127,7 +135,7 @@ export class ModelCluster implements Surroundings {
   #checkRanks(): void {
     if (this.format === 1) return
     const { replica, wall } = this.#random.pick(this.#sites)
-    const jump = this.#hasBadClocks ? this.#random.pick([0, 0, 3 * RETENTION_MS]) : 0
+    const jump = this.#hasBadClocks ? this.#random.pick([0, 0, 3 * TOMBSTONE_RETENTION_MS]) : 0
     checkRanks(createCommittedView(replica), SCORE.key, 'score', wall + jump)
   }
 
@@ -212,7 +220,7 @@ export class ModelCluster implements Surroundings {
 
   #mustHold(key: string, members: readonly string[]): void {
     for (const site of this.#sites) {
-      const entries = entriesOf(createCommittedView(site.replica), key, 'm', site.wall)
+      const entries = visibleElements(createCommittedView(site.replica), key, 'm', site.wall)
       const has = Array.from(entries, ({ field }) => field)
       if (members.every((member) => has.includes(member))) continue
       throw new CheckFailure('lost', `of the members of ${key} there is only ${has.join(' and ')}`)
@@ -253,7 +261,7 @@ export class ModelCluster implements Surroundings {
   /** A power loss. If another disk has everything that this one has, also an older image of it, or a copy of another one's. */
   #restart(site: Site): void {
     const random = this.#random
-    if (this.#hasBadClocks) site.skew = random.pick([0, 0, 0, -3, 3]) * RETENTION_MS
+    if (this.#hasBadClocks) site.skew = random.pick([0, 0, 0, -3, 3]) * TOMBSTONE_RETENTION_MS
     this.#pulls = this.#pulls.filter(({ a, b }) => a !== site && b !== site)
     site.load(site.synced)
     this.#say(site, 'restarts')
@@ -262,7 +270,7 @@ export class ModelCluster implements Surroundings {
     const witness = this.#sites.find((other) => other !== site && other.hasAllOf(site))
     if (witness === undefined || random.chance(0.3)) return
     witness.save()
-    const images = site.images.filter(({ at }) => this.now - at < RETENTION_MS / 2)
+    const images = site.images.filter(({ at }) => this.now - at < TOMBSTONE_RETENTION_MS / 2)
     if (images.length > 0 && random.chance(0.7)) {
       site.load(random.pick(images))
       return this.#say(site, 'begins from an older image')

@@ -1,0 +1,319 @@
+/**
+ * The pull phase of a session, at the initiator: the peer sends every item that is missing here,
+ * and reports the missing dots that have no item any more.
+ *
+ * The chunks of a small pull are buffered, and committed together with its removals
+ * (O4 atomic-pull). If buffering takes too long or too much memory, each chunk is committed on
+ * arrival, as in a large pull. The pulled writes may then be visible out of order until the pull
+ * ends (O8 bounded-wait).
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import type { ActorId } from '../../dots/bytes.ts'
+import { decodeActors, decodeRanges, groupRangesByActor, dotToRange } from '../../dots/codec.ts'
+import type { DotRange } from '../../dots/codec.ts'
+import * as intervals from '../../dots/intervals.ts'
+import type { Intervals } from '../../dots/intervals.ts'
+import type { Change } from '../../map/change.ts'
+import type { LinkMessage } from '../../wire/link.ts'
+import type { Chunk, PullBuckets, PullOpen } from '../../wire/messages.ts'
+import type { SessionChannel } from '../session-channel.ts'
+import { decodeKeyState } from '../key-state.ts'
+import type { KeyState } from '../key-state.ts'
+import { unpackSingleValueKeys } from './single-value-keys.ts'
+import type { PeerView } from '../peer-view.ts'
+import { PullInitiator } from './pull-initiator.ts'
+import type { SessionProgress } from '../session-progress.ts'
+import { PeerWatermarks } from './peer-watermarks.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../../work.ts'
+import { ATOMIC } from '../sizes.ts'
+import { isSlow } from './outgoing-transfer.ts'
+import type { PullOptions } from './pull-initiator.ts'
+
+interface ReceivedChunk {
+  states: readonly KeyState[]
+  ranges: readonly DotRange[]
+  bytes: number
+}
+
+export class PullPhase {
+  /** How far the responder has applied each actor's writes in order; absent if it did not say. */
+  peerWatermarks: PeerWatermarks | undefined
+  /**
+   * Whether all dots of the responder's context snapshot have arrived. Set only in a pull that
+   * preserves write order.
+   */
+  hasAllPeerDots = false
+  /**
+   * Whether range reconciliation must first find the items that the pulled writes superseded,
+   * before those writes count as applied in order (O9 order-recovery).
+   */
+  needsRangeReconciliation = false
+  /** Monotonic time of the first request. */
+  readonly startedAt: number
+  /** Whether this pull requests some of the same dots as a slower pull from another peer. */
+  duplicatesSlowerPull = false
+  #receivedBytes = 0
+  readonly #channel: SessionChannel
+  readonly #peerView: PeerView
+  readonly #progress: SessionProgress
+  readonly #options: PullOptions
+  readonly #onDone: () => void
+  #pull: PullInitiator | undefined
+  /** The buckets of actors already pulled. Each is pulled only once, so that the session ends. */
+  readonly #pulledBuckets = new Set<number>()
+  /** The responder's dots that this replica lacked, over all pulls of this phase. */
+  readonly missingDots = new Map<ActorId, Intervals>()
+  /**
+   * The number of mutations that arrived only as a dot, with no item and no record of what they
+   * removed. Each may have been a delete, so each raises the mass-deletion limit by one
+   * (R13 removal-guard).
+   */
+  #unknownEffectCount = 0
+  /**
+   * The chunks that wait to be committed together. `bytes` is their memory use; the times are
+   * monotonic.
+   */
+  #buffered:
+    { chunks: ReceivedChunk[]; bytes: number; since: number; progressAt: number } | undefined
+
+  constructor(
+    channel: SessionChannel,
+    peerView: PeerView,
+    progress: SessionProgress,
+    options: PullOptions,
+    onDone: () => void,
+  ) {
+    this.#channel = channel
+    this.#peerView = peerView
+    this.#progress = progress
+    this.#options = options
+    this.startedAt = channel.host.mono()
+    this.#onDone = onDone
+  }
+
+  get isInProgress(): boolean {
+    return this.#pull !== undefined
+  }
+
+  /** Whether this replica still lacks any dot of the context that the peer sent for this pull. */
+  get isAnyDotStillMissing(): boolean {
+    const { context } = this.#channel.host.replica
+    return [...this.missingDots].some(
+      ([actor, missing]) => intervals.subtract(missing, context.get(actor)).length > 0,
+    )
+  }
+
+  isSlow(mono: number): boolean {
+    return isSlow(this.#receivedBytes, mono - this.startedAt)
+  }
+
+  start(): void {
+    const { id, host } = this.#channel
+    const { context, memory, bytes } = host.replica
+    memory.retrySkippedItems(bytes)
+    this.#pull = new PullInitiator(id, this.#options, host.replica, host.sizes)
+    this.#channel.sendRequest('pullRequest', this.#pull.buildFirstRequest(context))
+  }
+
+  handleMessage(message: LinkMessage, bytes: number): void {
+    const pull = this.#pull
+    if (pull === undefined) return
+    this.#receivedBytes += bytes
+    if (message.type === 'pullOpen') this.#onResponderContext(pull, message.body)
+    else if (message.type === 'pullBuckets' && !pull.hasResponderContext)
+      this.#onDifferingActorBuckets(pull, message.body)
+    else if (message.type === 'chunk' && pull.hasResponderContext)
+      this.#onChunk(pull, message.body, bytes)
+    else if (message.type === 'pullEnd' && pull.hasResponderContext)
+      this.#onPullEnd(pull, message.body.complete)
+  }
+
+  #onDifferingActorBuckets(pull: PullInitiator, wire: PullBuckets): void {
+    const request = pull.buildBucketRequest(wire, this.#pulledBuckets)
+    if (request === 'malformed') return this.#channel.abortAsMalformed('buckets')
+    if (request !== 'none') return this.#channel.sendRequest('pullRequest', request)
+    this.#pull = undefined
+    this.#onDone()
+  }
+
+  #onResponderContext(pull: PullInitiator, wire: PullOpen): void {
+    const { host } = this.#channel
+    const peerContext = pull.readResponderContext(wire)
+    if (peerContext === 'malformed') return this.#channel.abortAsMalformed('opening')
+    for (const [actor, theirs] of peerContext) {
+      this.#peerView.recordSeenCounters(actor, theirs)
+      const lacking = intervals.subtract(theirs, host.replica.context.get(actor))
+      if (lacking.length > 0) this.missingDots.set(actor, lacking)
+    }
+    host.onMissingDotsKnown(new Map(this.missingDots), !pull.hasMoreBuckets)
+    if (this.#options.isPaused) {
+      if (!host.mayResumePull())
+        return this.#channel.postpone('another pull brings the same changes')
+      this.#channel.send('credit', { session: this.#channel.id, bytes: 0 })
+    }
+    if (wire.order === undefined) return
+    this.peerWatermarks = PeerWatermarks.decode(pull, this.#peerView, wire.order)
+    if (this.peerWatermarks === undefined) return this.#channel.abortAsMalformed('opening')
+    const actorsAhead = [
+      ...this.missingDots.keys(),
+      ...this.peerWatermarks.appliedCountersAheadOf(host.replica).keys(),
+    ]
+    host.onPeerWatermarks(this.peerWatermarks.isVerified, actorsAhead)
+    if (!this.peerWatermarks.isAtomic || host.bufferingBudgetMs < 0) return
+    this.#buffered = { chunks: [], bytes: 0, since: host.mono(), progressAt: host.mono() }
+  }
+
+  /**
+   * Records that data is still arriving. Commits the buffered chunks if buffering has exceeded its
+   * time or memory limit.
+   */
+  onDataReceived(): void {
+    const { host } = this.#channel
+    const [pull, buffered] = [this.#pull, this.#buffered]
+    if (pull === undefined || buffered === undefined) return
+    buffered.progressAt = host.mono()
+    const isWithinLimits =
+      buffered.progressAt - buffered.since <= host.bufferingBudgetMs && !host.staging.isFull
+    if (isWithinLimits || buffered.chunks.length === 0) return
+    for (const chunk of this.#takeBufferedChunks()) {
+      this.#channel.commit(chunk.bytes, (change) => this.#applyChunk(change, pull, chunk))
+    }
+  }
+
+  /** Frees the uncommitted chunks of an ended session. Returns how many ms they were buffered. */
+  discardBufferedChunks(): number {
+    const { progressAt = 0, since = 0 } = this.#buffered ?? {}
+    this.#takeBufferedChunks()
+    return progressAt - since
+  }
+
+  #takeBufferedChunks(): ReceivedChunk[] {
+    const { chunks = [], bytes = 0 } = this.#buffered ?? {}
+    this.#channel.host.staging.bytes -= bytes
+    this.#buffered = undefined
+    return chunks
+  }
+
+  #onChunk(pull: PullInitiator, wire: Chunk, bytes: number): void {
+    const { id, host } = this.#channel
+    const actors = decodeActors(wire.actors)
+    const ranges = actors && decodeRanges(wire.ranges, actors)
+    if (actors === undefined || ranges === undefined) return this.#channel.abortAsMalformed('chunk')
+    if (!ranges.every((range) => pull.isRangeInResponderContext(range)))
+      return this.#channel.abortAsMalformed('chunk')
+    const states = unpackSingleValueKeys(wire, actors, host.hash)
+    if (states === undefined) return this.#channel.abortAsMalformed('chunk')
+    for (const key of wire.keys) {
+      const state = decodeKeyState(key, actors, host.hash)
+      if (state === undefined) return this.#channel.abortAsMalformed('chunk')
+      states.push(state)
+    }
+    this.peerWatermarks?.recordWatermarkUpdate(wire.exposure)
+    this.onDataReceived()
+    const chunk = { states, ranges, bytes }
+    const credit = (): void => this.#channel.send('credit', { session: id, bytes })
+    if (this.#buffered === undefined) {
+      return this.#channel.commit(bytes, (change) => this.#applyChunk(change, pull, chunk), credit)
+    }
+    const memory = bytes + states.length * MUTATION_OVERHEAD_BYTES
+    this.#buffered.chunks.push(chunk)
+    this.#buffered.bytes += memory
+    host.staging.bytes += memory
+    credit()
+  }
+
+  #applyChunk(change: Change, pull: PullInitiator, { states, ranges }: ReceivedChunk): void {
+    if (this.peerWatermarks === undefined) change.watermarks.markWriteOrderUnknown()
+    else this.peerWatermarks.markPeerWritesVisible(change)
+    this.#progress.receivedChanges = true
+    const checks = this.#progress.guardAgainstBogusCounters(change, {
+      isDead: (dot) => pull.responderCovers(dot),
+      checkMassDeletionGuard: () => 'ask',
+      isPeerCatchingUp: false,
+      hasExpired: (item) => this.#peerView.hasExpired(item),
+    })
+    const undelivered = states.flatMap((state) =>
+      this.#progress.mergePeerKeyState(change, state, checks),
+    )
+    const missing = groupRangesByActor(undelivered.map(dotToRange))
+    const logged = states.flatMap((state) => state.logged)
+    // The dots for which the peer has shown the delete that removed them.
+    const removed = groupRangesByActor(logged.map(({ removed }) => dotToRange(removed)))
+    let unknownEffectCount = 0
+    for (const range of ranges) {
+      const { actor } = range
+      if (!this.#peerView.isMaxCounterPlausible(change, actor)) continue
+      const reported = intervals.subtract(
+        [range.from, range.to],
+        missing.get(actor) ?? intervals.EMPTY,
+      )
+      for (const { from, to } of intervals.rangesOf(reported)) {
+        const dead = change.findUnseenDots(actor, from, to)
+        const secondHand = intervals.subtract(dead, removed.get(actor) ?? intervals.EMPTY)
+        // Count every new dot that came without an item, even if the peer has shown the delete that
+        // removed the item. It is still unknown what that write itself had overwritten.
+        unknownEffectCount += intervals.count(dead)
+        change.markRemovalsSecondHand(actor, secondHand)
+        change.markSeen(actor, from, to)
+      }
+    }
+    // Subtract the deletes whose effect is known: the chunk lists the dot that each removed, and
+    // the responder's context is known to cover that dot.
+    unknownEffectCount -= logged.filter((one) => pull.responderCovers(one.removed)).length
+    if (unknownEffectCount <= 0) return
+    this.#unknownEffectCount += unknownEffectCount
+    this.#channel.host.adjustMassDeletionLimit(unknownEffectCount)
+  }
+
+  /**
+   * Commits the buffered chunks, the removal of superseded items, and the new watermarks
+   * atomically.
+   */
+  #commitPullResult(
+    pull: PullInitiator,
+    peerWatermarks: PeerWatermarks,
+    chunks: readonly ReceivedChunk[],
+  ): void {
+    const { items: itemsMax } = this.#channel.host.sizes.atomic ?? ATOMIC
+    let hasMore = false
+    const run = (change: Change): void => {
+      const items = chunks.flatMap(({ states }) => states.flatMap((state) => state.items))
+      change.withBatchMemoryCheck(
+        items,
+        () => peerWatermarks.findSupersededItems(change, itemsMax),
+        () => chunks.forEach((chunk) => this.#applyChunk(change, pull, chunk)),
+      )
+      this.hasAllPeerDots = pull.isResponderContextCoveredBy(change)
+      if (!this.hasAllPeerDots) return
+      const { removed, next } = peerWatermarks.finishOrderedPull(change, itemsMax)
+      this.#progress.recordSupersededItems(removed)
+      this.needsRangeReconciliation = next === 'proof'
+      hasMore = next === 'commit'
+      // The effects of all pulled mutations are now known, because the peer has listed every dot
+      // that they superseded. So lower the mass-deletion limit again by the amount that this pull
+      // raised it.
+      if (next === undefined && peerWatermarks.areAllWritesInOrder)
+        this.#channel.host.adjustMassDeletionLimit(-this.#unknownEffectCount)
+    }
+    const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes, 0)
+    this.#channel.commit(
+      bytes,
+      run,
+      () => hasMore && this.#commitPullResult(pull, peerWatermarks, []),
+    )
+  }
+
+  #onPullEnd(pull: PullInitiator, isPeerFullySynced: boolean): void {
+    if (this.peerWatermarks !== undefined)
+      this.#commitPullResult(pull, this.peerWatermarks, this.#takeBufferedChunks())
+    this.#channel.whenCommitted(() => {
+      this.#pull = undefined
+      this.#peerView.recordFinishedPull(pull)
+      if (pull.hasMoreBuckets) return this.start()
+      this.#channel.host.divergenceListener?.recordDotsAhead(this.#peerView.dotsPeerLacks())
+      this.#channel.host.onPullCommitted(isPeerFullySynced)
+      this.#onDone()
+    })
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * Tracks the items that the responder removes while it serves an anti-entropy session.
+ *
+ * These removals are not reported until the next pull, because the session might not deliver the
+ * writes that replaced the items. Such a write may be newer than the pull's snapshot, or come from
+ * an actor that was already compared. The initiator would then apply and propagate a removal
+ * without its replacement (R5 atomic-replacement).
+ *
+ * The tracker also records which actors have had new writes applied. Later messages of the session
+ * may show effects of those writes, so they carry these actors' watermarks (O6 exact-watermarks).
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import type { ActorId } from '../../dots/bytes.ts'
+import { MutableDotSet } from '../../dots/mutable-sets.ts'
+import type { Intervals } from '../../dots/intervals.ts'
+import type { Dot } from '../../map/item.ts'
+import { encodeWatermarks } from '../../order/watermarks.ts'
+import type { WriteOrderWatermarks } from '../../order/watermarks.ts'
+import type { Exposure } from '../../wire/messages.ts'
+
+export class SessionRemovalTracker {
+  readonly session: number
+  /** Whether the session's pull preserves write order, so that its messages carry watermarks. */
+  readonly isOrdered: boolean
+  readonly #removedDots = new MutableDotSet()
+  readonly #advancedActors = new Set<ActorId>()
+
+  constructor(session: number, isOrdered = false) {
+    this.session = session
+    this.isOrdered = isOrdered
+  }
+
+  /** Records the items that a commit removed, and the actors whose watermarks it changed. */
+  recordCommit(removedDots: Iterable<Dot>, advancedActors: Iterable<ActorId> = []): void {
+    for (const { actor, counter } of removedDots)
+      this.#removedDots.addRange(actor, counter, counter)
+    if (this.isOrdered) for (const actor of advancedActors) this.#advancedActors.add(actor)
+  }
+
+  wasRemoved({ actor, counter }: Dot): boolean {
+    return this.#removedDots.covers(actor, counter)
+  }
+
+  /**
+   * Returns the write-order watermarks of the actors that have advanced since the last call. The
+   * session's next message carries them.
+   */
+  takeWatermarkUpdate(watermarks: WriteOrderWatermarks): { exposure?: Exposure } {
+    if (!this.isOrdered) return {}
+    const marks = new Map(
+      Array.from(this.#advancedActors, (actor) => [actor, watermarks.forActor(actor)]),
+    )
+    this.#advancedActors.clear()
+    return { exposure: { marks: encodeWatermarks(marks) } }
+  }
+
+  /** The dots `from`..`to` that were not removed. */
+  dotsNotRemoved(actor: ActorId, from: number, to: number): Intervals {
+    return this.#removedDots.countersNotInSet(actor, [from, to])
+  }
+}

@@ -1,0 +1,147 @@
+/**
+ * The key reconciliation phase of a session: requests the peer's version of each key that may
+ * differ (`key-reconciliation.ts`), and merges the responses.
+ *
+ * Rules: docs/internals/order.md#the-rules
+ */
+import { decodeActors } from '../../dots/codec.ts'
+import type { Change } from '../../map/change.ts'
+import { dotToMapKey } from '../../map/item.ts'
+import type { Dot } from '../../map/item.ts'
+import type { LinkMessage } from '../../wire/link.ts'
+import type { Resolved } from '../../wire/messages.ts'
+import type { SessionChannel } from '../session-channel.ts'
+import { decodeKeyState } from '../key-state.ts'
+import type { KeyState } from '../key-state.ts'
+import type { PeerView } from '../peer-view.ts'
+import { encodeKeyStateRequest } from './key-reconciliation.ts'
+import type { SessionProgress } from '../session-progress.ts'
+import type { PeerWatermarks } from '../pull/peer-watermarks.ts'
+import type { PullPhase } from '../pull/pull-phase.ts'
+
+export class KeyReconciliationPhase {
+  readonly #channel: SessionChannel
+  readonly #peerView: PeerView
+  readonly #progress: SessionProgress
+  readonly #onDone: () => void
+  #pull: PullPhase | undefined
+  #requested: { keys: string[]; dots: Dot[] } = { keys: [], dots: [] }
+
+  constructor(
+    channel: SessionChannel,
+    peerView: PeerView,
+    progress: SessionProgress,
+    onDone: () => void,
+  ) {
+    this.#channel = channel
+    this.#peerView = peerView
+    this.#progress = progress
+    this.#onDone = onDone
+  }
+
+  /**
+   * Queries the peer about the next batch of keys that may differ, or ends the phase if none is
+   * left. `pull` is the session's latest pull.
+   */
+  requestNextBatch(pull: PullPhase | undefined): void {
+    this.#pull = pull
+    const { keys, dots } = this.#progress.candidates
+    if (keys.size + dots.length === 0) return this.#onDone()
+    const { id, host } = this.#channel
+    const count = host.sizes.candidates
+    this.#requested = { keys: [...keys].slice(0, count), dots: dots.slice(0, count) }
+    const { keys: named, dots: unknown } = this.#requested
+    const asOfPull = this.#pull?.hasAllPeerDots === true
+    this.#channel.sendRequest(
+      'resolve',
+      encodeKeyStateRequest(host.replica, id, named, unknown, asOfPull),
+    )
+  }
+
+  handleMessage(message: LinkMessage): void {
+    if (message.type === 'resolved') this.#onKeyStateResponse(message.body)
+  }
+
+  #onKeyStateResponse(wire: Resolved): void {
+    const requested = this.#requested
+    if (requested.keys.length + requested.dots.length === 0) return
+    const actors = decodeActors(wire.actors)
+    if (actors === undefined || wire.answered === 0)
+      return this.#channel.abortAsMalformed('resolved')
+    const states: KeyState[] = []
+    for (const key of wire.keys) {
+      const state = decodeKeyState(key, actors, this.#channel.host.hash)
+      if (state === undefined) return this.#channel.abortAsMalformed('resolved')
+      states.push(state)
+    }
+    this.#requested = { keys: [], dots: [] }
+    const { candidates } = this.#progress
+    for (const key of requested.keys.slice(0, wire.answered)) candidates.keys.delete(key)
+    const dotsAnswered = Math.max(0, wire.answered - requested.keys.length)
+    candidates.dots.splice(0, Math.min(dotsAnswered, requested.dots.length))
+    const pull = this.#pull
+    const peerWatermarks =
+      pull?.peerWatermarks?.recordWatermarkUpdate(wire.exposure) === true
+        ? pull.peerWatermarks
+        : undefined
+    const accepted =
+      pull?.hasAllPeerDots === true && peerWatermarks
+        ? states.flatMap((one) => this.#excludeWritesAfterPull(one, peerWatermarks))
+        : states
+    this.#channel.commit(0, (change) => {
+      const before = this.#progress.changedItemCount
+      this.#mergeKeyStates(change, accepted, wire.catchingUp)
+      if (this.#progress.changedItemCount === before) return
+      if (peerWatermarks === undefined) change.watermarks.markWriteOrderUnknown()
+      else peerWatermarks.markPeerWritesVisible(change)
+    })
+    this.#channel.whenCommitted(() => this.requestNextBatch(pull))
+  }
+
+  /**
+   * Drops from the peer's version of a key the items that the peer received after this session's
+   * pull. Such an item may be only a part of a multi-key write, or depend on writes that are
+   * missing here (O7 search-as-of-pull).
+   */
+  #excludeWritesAfterPull(state: KeyState, peerWatermarks: PeerWatermarks): KeyState[] {
+    const predatesPull = (dot: Dot): boolean => this.#peerView.hasSeen(dot) === true
+    // A peer that applied writes out of order may have removed an item before the pull, but
+    // received its replacement only afterwards. Skip such a key, so that the removal is not applied
+    // without the replacement (R5 atomic-replacement).
+    const isDoubtful =
+      !(peerWatermarks.isVerified && peerWatermarks.areAllWritesInOrder) &&
+      state.removed.some(predatesPull)
+    if (isDoubtful && !state.held.every(predatesPull)) {
+      this.#progress.hasUnresolvedDifference = true
+      return []
+    }
+    return [
+      { ...state, held: state.held.filter(predatesPull), items: state.items.filter(predatesPull) },
+    ]
+  }
+
+  #mergeKeyStates(change: Change, states: readonly KeyState[], isPeerCatchingUp: boolean): void {
+    const { keys } = this.#progress.candidates
+    const unresolved = new Set(keys)
+    for (const state of states) {
+      const removed = new Set(state.removed.map(dotToMapKey))
+      if (state.hearsay.some((dot) => !removed.has(dotToMapKey(dot))))
+        this.#progress.hasUnresolvedDifference = true
+      const checks = this.#progress.guardAgainstBogusCounters(change, {
+        isDead: (dot) =>
+          removed.has(dotToMapKey(dot)) && this.#peerView.wasDotInFetchedContext(dot),
+        checkMassDeletionGuard: (items, isFirstHand) =>
+          this.#peerView.checkMassDeletionGuard(items, isFirstHand),
+        isPeerCatchingUp,
+        hasExpired: (item) => this.#peerView.hasExpired(item),
+      })
+      this.#progress.mergePeerKeyState(change, state, checks)
+    }
+    // Leave unresolved keys to the next session: a retry now would get the same response.
+    for (const key of keys) {
+      if (unresolved.has(key)) continue
+      keys.delete(key)
+      this.#progress.hasUnresolvedDifference = true
+    }
+  }
+}

@@ -1,0 +1,253 @@
+/**
+ * Key reconciliation: the request and the response by which the initiator repairs keys that may
+ * differ. On the wire they are `resolve` and `resolved`.
+ *
+ * The initiator lists its dots for each key. The responder returns the items that the initiator
+ * lacks, and says which of the listed dots are removed. It reports a dot as removed only if its
+ * context has the dot and it stores no such item, both read at the same moment
+ * (R4 seen-before-removed). It also counts the listed dots that it has yet to pull.
+ *
+ * A clone of a running process, or one restored from a snapshot, can issue a dot twice. Of two
+ * different items with the same dot, the one with the greater hash wins everywhere
+ * (R14 dot-conflict):
+ * - If the responder's item wins, the responder sends it, even if it has a different key.
+ * - If the initiator's item wins, the responder fetches it in its own next session.
+ * - This holds even if the responder has recently removed its item (`recently-removed-cache.ts`): it stores the
+ *   winner when the initiator's item arrives. Otherwise a third replica could repeat the removal
+ *   before each of the initiator's sessions, forever.
+ *
+ * A responder that is catching up, or has just restarted, may know that a dot was removed, yet lack
+ * the superseding value. Reporting that removal could empty the key at the initiator
+ * (R5 atomic-replacement). Two rules prevent this:
+ * - If such a responder stores no value for the key, it withholds second-hand removals: those that
+ *   it only inferred from another peer's context.
+ * - If it stores a value and reports `catchingUp`, the initiator does not empty the key.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import { toBinary, fromBinary } from '../../dots/bytes.ts'
+import { intervalsOfActor } from '../../dots/context.ts'
+import type { DotsByActor } from '../../dots/context.ts'
+import { covers } from '../../dots/intervals.ts'
+import { removedItemWinsDotConflict } from '../../map/recently-removed-cache.ts'
+import {
+  dotToMapKey,
+  HASH_PREFIX_BYTES,
+  hashPrefix,
+  INTERNAL_KEY_BYTES_MAX,
+} from '../../map/item.ts'
+import type { ActorId } from '../../dots/bytes.ts'
+import type { Dot, Item } from '../../map/item.ts'
+import type { Replica } from '../../map/replica.ts'
+import { ActorTable, decodeActors, decodeDots } from '../../dots/codec.ts'
+import type { KeyState as WireKeyState, Resolve, Resolved } from '../../wire/messages.ts'
+import { encodeKeyState, estimateKeyStateBytes } from '../key-state.ts'
+import type { KeyStateFields, LoggedRemoval } from '../key-state.ts'
+
+/** The maximum number of keys and dots in a request. A larger request is rejected. */
+const CANDIDATES_MAX = 1024
+
+/**
+ * Builds a request for the peer's version of `keys`, and of the keys that `unknownDots` belong to.
+ * With `asOfPull`, the peer must not report removals that it made after this session's pull.
+ */
+export function encodeKeyStateRequest(
+  replica: Replica,
+  session: number,
+  keys: readonly string[],
+  unknownDots: readonly Dot[],
+  asOfPull: boolean,
+): Resolve {
+  const table = new ActorTable()
+  const candidates = keys.map((key) => {
+    const own = replica.siblings(key)
+    const hashes = fromBinary(own.map(hashPrefix).join(''))
+    return { key: fromBinary(key), dots: table.encodeDots(own), hashes }
+  })
+  return {
+    session,
+    unknown: table.encodeDots(unknownDots),
+    keys: candidates,
+    actors: table.actors,
+    asOfPull,
+  }
+}
+
+export interface KeyStateResponseOptions {
+  /**
+   * Whether an item was removed after this session's pull, so that the response must not report the
+   * removal (O7 search-as-of-pull). Always false unless the request sets `asOfPull`.
+   */
+  wasRemovedAfterPull(dot: Dot): boolean
+  /** Dots whose items the initiator has skipped for lack of memory (R19 skip-when-full). */
+  skippedDots: DotsByActor
+  /** Whether this replica is, or may be, still receiving changes from a peer. */
+  isCatchingUp: boolean
+  /**
+   * Whether to omit second-hand removals (inferred from another peer's context) from the response,
+   * for keys that have no value on this replica.
+   */
+  mustHideSecondHandRemovals: boolean
+  /**
+   * Whether the initiator is a read-only leaf. Nobody pulls from such a leaf, so its items are not
+   * checked for dot conflicts with items that were removed here (L5 reader-is-no-peer).
+   */
+  isReader?: boolean
+  /** Soft size limit of the response: it ends with the key that exceeds the limit. */
+  bytesMax: number
+}
+
+/**
+ * Builds the response with this replica's version of each requested key. Returns undefined if the
+ * request is malformed.
+ */
+export function buildKeyStateResponse(
+  replica: Replica,
+  wire: Resolve,
+  options: KeyStateResponseOptions,
+): Resolved | undefined {
+  const actors = decodeActors(wire.actors)
+  const unknownDots = actors && decodeDots(wire.unknown, actors)
+  if (actors === undefined || unknownDots === undefined) return undefined
+  if (wire.keys.length + unknownDots.length > CANDIDATES_MAX) return undefined
+  const response = new KeyStateResponseBuilder(replica, options)
+  for (const { key, dots, hashes } of wire.keys) {
+    const theirs = decodeDotsWithHashes(dots, hashes, actors)
+    if (theirs === undefined) return undefined
+    // An invalid key is skipped, and the other keys of the request are still answered
+    // (R16 fault-containment).
+    if (response.isFull) break
+    if (key.length === 0 || key.length > INTERNAL_KEY_BYTES_MAX) response.skipInvalidKey()
+    else response.addKey(toBinary(key), theirs)
+  }
+  for (const dot of unknownDots) {
+    if (!response.isFull) response.addKeyByDot(dot)
+  }
+  return response.build(wire.session)
+}
+
+interface HashedDot extends Dot {
+  hash: string
+}
+
+function decodeDotsWithHashes(
+  wireDots: Uint8Array,
+  hashes: Uint8Array,
+  actors: readonly ActorId[],
+): HashedDot[] | undefined {
+  const dots = decodeDots(wireDots, actors)
+  if (dots === undefined || hashes.length !== dots.length * HASH_PREFIX_BYTES) return undefined
+  return dots.map((dot, index) => {
+    const at = index * HASH_PREFIX_BYTES
+    return { ...dot, hash: toBinary(hashes.subarray(at, at + HASH_PREFIX_BYTES)) }
+  })
+}
+
+class KeyStateResponseBuilder {
+  readonly #replica: Replica
+  readonly #options: KeyStateResponseOptions
+  readonly #table = new ActorTable()
+  readonly #keys: WireKeyState[] = []
+  #bytes = 0
+  #answeredCount = 0
+  #unseenDotCount = 0
+
+  constructor(replica: Replica, options: KeyStateResponseOptions) {
+    this.#replica = replica
+    this.#options = options
+  }
+
+  get isFull(): boolean {
+    return this.#bytes >= this.#options.bytesMax
+  }
+
+  skipInvalidKey(): void {
+    this.#answeredCount++
+  }
+
+  addKey(key: string, theirs: readonly HashedDot[]): void {
+    this.#answeredCount++
+    const held = this.#replica.siblings(key)
+    const removed: Dot[] = []
+    const logged: LoggedRemoval[] = []
+    const hearsay: Dot[] = []
+    for (const dot of theirs) {
+      const own = this.#replica.held(dot.actor, dot.counter)
+      if (own !== undefined) {
+        if (hashPrefix(own) > dot.hash) this.#addItem(own)
+        continue
+      }
+      if (this.#options.wasRemovedAfterPull(dot)) continue
+      const other =
+        this.#options.isReader === true
+          ? undefined
+          : this.#replica.dropped.findConflictingItem(dot, dot.hash)
+      if (other !== undefined && removedItemWinsDotConflict(other, dot.hash)) {
+        this.#addItem(other)
+        continue
+      }
+      if (other !== undefined || !this.#replica.context.covers(dot.actor, dot.counter)) {
+        this.#unseenDotCount++
+        continue
+      }
+      const mutation = this.#replica.removals.findDeleteOfItem(dot)
+      if (mutation !== undefined) {
+        removed.push(dot)
+        logged.push({ mutation, removed: dot })
+        continue
+      }
+      const isSecondHand = this.#replica.hearsay.has(dot.actor, dot.counter)
+      if (isSecondHand) hearsay.push(dot)
+      if (isSecondHand && held.length === 0 && this.#options.mustHideSecondHandRemovals) continue
+      removed.push(dot)
+    }
+    const known = new Set(theirs.map(dotToMapKey))
+    const items = this.#takeItemsThatFit(held.filter((item) => !known.has(dotToMapKey(item))))
+    this.#appendKeyState({ key, held, items, removed, logged, hearsay })
+  }
+
+  addKeyByDot(dot: Dot): void {
+    this.#answeredCount++
+    const item = this.#replica.held(dot.actor, dot.counter)
+    if (item !== undefined) this.#addItem(item)
+  }
+
+  build(session: number): Resolved {
+    return {
+      session,
+      keys: this.#keys,
+      actors: this.#table.actors,
+      wanted: this.#unseenDotCount,
+      answered: this.#answeredCount,
+      catchingUp: this.#options.isCatchingUp,
+    }
+  }
+
+  #addItem(item: Item): void {
+    const held = this.#replica.siblings(item.key)
+    const others = held.filter((one) => one !== item)
+    this.#appendKeyState({ key: item.key, held, items: this.#takeItemsThatFit([item, ...others]) })
+  }
+
+  #appendKeyState(fields: KeyStateFields): void {
+    this.#bytes += estimateKeyStateBytes(fields)
+    this.#keys.push(encodeKeyState(fields, this.#table))
+  }
+
+  /**
+   * The items that fit into a response; the first always does. A key whose items do not all fit is
+   * only partly resolved in this session.
+   */
+  #takeItemsThatFit(items: readonly Item[]): Item[] {
+    let bytes = 0
+    const { skippedDots } = this.#options
+    const wanted = items.filter(
+      ({ actor, counter }) => !covers(intervalsOfActor(skippedDots, actor), counter),
+    )
+    return wanted.filter((item, index) => {
+      if (index > 0 && bytes + item.envelopeBytes > this.#options.bytesMax) return false
+      bytes += item.envelopeBytes
+      return true
+    })
+  }
+}

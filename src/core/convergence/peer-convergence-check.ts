@@ -1,0 +1,318 @@
+/**
+ * The convergence check between one daemon and its linked peers.
+ *
+ * Under continuous writes no two digests are ever equal, so the check refers to the time T of the
+ * request. Success means: every mutation that one of these daemons acknowledged before T has
+ * reached all of them (each has its item or a later one), and none of them has an item that one of
+ * them had removed before T.
+ *
+ * 1. *Gather phase.* This replica catches up with each peer, in an anti-entropy session that began
+ *    after T (`anti-entropy/session.ts`). It then has every change that any of them had at T,
+ *    including removals. A synced commit makes that durable.
+ * 2. *Spread phase.* Only then is each peer asked (`convergeAsk`) to catch up with this replica, in
+ *    a session that begins after that request. The peer confirms once it has all changes on disk,
+ *    or responds with the reason for the failure.
+ *
+ * The check succeeds if all peers confirm, no link was lost or opened meanwhile, and no store has
+ * an unrepaired loss. Any doubt fails it: the caller soon retries a false negative, but acts on a
+ * false positive. A peer of an older version ignores the request, which counts as a failure.
+ *
+ * Limits: concurrent requests from operators and from each peer, and the timeout of each.
+ */
+import type { ConvergenceResult, PeerConvergence, SyncStatus, SyncState } from '../query-results.ts'
+import type { CoreEffect } from '../events.ts'
+import type { Peer } from '../peers/peer.ts'
+import type { CatchUpChecks } from '../peers/catch-up-checks.ts'
+import type { Replica } from '../map/replica.ts'
+import type { Now } from '../now.ts'
+import type { LinkBodies, LinkType } from '../wire/link.ts'
+import { syncBarrier } from '../work.ts'
+import type { CommitWork } from '../work.ts'
+
+/**
+ * The maximum number of concurrent convergence checks. A check is cheap, because concurrent checks
+ * use the same anti-entropy sessions.
+ */
+export const CHECKS_MAX = 64
+/** The maximum number of pending catch-up checks per peer. Further requests get `busy`. */
+const CATCH_UP_CHECKS_MAX = 64
+/** The maximum timeout of a check. */
+export const TIMEOUT_MS_MAX = 60_000
+/**
+ * The fraction of a check's timeout in which this replica must catch up with its peers. If that
+ * times out, the peers are still queried, to learn which of them are behind.
+ */
+const GATHER_FRACTION = 0.5
+/**
+ * The fraction of a check's remaining time that a peer gets to catch up with this replica. The rest
+ * is a margin in which the peer's response can arrive.
+ */
+export const PEER_TIMEOUT_FRACTION = 0.8
+
+const WIRE_SYNC_STATES: ReadonlySet<string> = new Set<SyncState>([
+  'has-all',
+  'behind',
+  'held-removals',
+  'unsettled',
+  'late',
+  'link-lost',
+  'loss',
+  'store-failed',
+  'busy',
+  'diverged',
+])
+
+export interface ConvergenceHost {
+  replica: Replica
+  peers: ReadonlyMap<string, Peer>
+  proofs: CatchUpChecks
+  now(): Now
+  /** Whether the store has lost records, and is still recovering them from peers. */
+  hasLoss(): boolean
+  /**
+   * On a read-only replica, `has-all` if it is identical to its upstream, or else the reason why
+   * not. That is stricter than having all of the upstream's changes (L8 reader-divergence).
+   * Undefined on writable replicas.
+   */
+  readOnlySyncState(): SyncState | undefined
+  emit(effect: CoreEffect): void
+  submit(work: CommitWork): void
+  send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
+}
+
+/** The results of one check for one peer. Each is undefined while it is pending. */
+interface PeerProgress {
+  peer: Peer
+  /** Whether this replica has all changes of the peer. */
+  here: SyncStatus | undefined
+  /** Whether the peer has all changes of this replica. */
+  there: SyncStatus | undefined
+}
+
+interface RunningCheck {
+  id: number
+  asOf: number
+  startedAt: number
+  /** Monotonic time by which this replica must have caught up with its peers. */
+  gatherDeadlineAt: number
+  /** Monotonic time when the whole check times out. */
+  deadlineAt: number
+  peers: PeerProgress[]
+  isInSpreadPhase: boolean
+  hasStoreFailed: boolean
+}
+
+export class PeerConvergenceCheck {
+  readonly #host: ConvergenceHost
+  readonly #checks = new Map<number, RunningCheck>()
+
+  constructor(host: ConvergenceHost) {
+    this.#host = host
+  }
+
+  // Checks that this daemon starts.
+
+  startCheck(id: number, withinMs: number): void {
+    const { mono, wall } = this.#host.now()
+    const within = Math.min(Math.max(withinMs, 0), TIMEOUT_MS_MAX)
+    const check: RunningCheck = {
+      id,
+      asOf: wall,
+      startedAt: mono,
+      gatherDeadlineAt: mono + within * GATHER_FRACTION,
+      deadlineAt: mono + within,
+      peers: [],
+      isInSpreadPhase: false,
+      hasStoreFailed: false,
+    }
+    if (this.#checks.size >= CHECKS_MAX) return this.#emitResult(check, 'busy')
+    this.#checks.set(id, check)
+    for (const peer of this.#host.peers.values()) {
+      const progress: PeerProgress = { peer, here: undefined, there: undefined }
+      check.peers.push(progress)
+      this.#host.proofs.requestCheck(peer, check.gatherDeadlineAt, (outcome) => {
+        progress.here = this.#syncStatusRelativeTo(peer, outcome)
+        if (outcome === 'link-lost') progress.there = { standing: 'link-lost' }
+        this.#queryPeersOrFinish(check)
+      })
+    }
+    this.#queryPeersOrFinish(check)
+  }
+
+  #queryPeersOrFinish(check: RunningCheck): void {
+    if (!this.#checks.has(check.id) || check.peers.some((progress) => progress.here === undefined))
+      return
+    if (check.isInSpreadPhase) return this.#finishIfAllResponded(check)
+    check.isInSpreadPhase = true
+    this.#afterSyncedCommit((committed) => {
+      check.hasStoreFailed = !committed
+      for (const [index, progress] of check.peers.entries())
+        this.#askPeerToCatchUp(check, index, progress)
+      this.#finishIfAllResponded(check)
+    })
+  }
+
+  /**
+   * Asks a peer to catch up with this replica. The request is sent even if this replica has failed
+   * to catch up itself, so that the result names the peers that are behind.
+   */
+  #askPeerToCatchUp(check: RunningCheck, index: number, progress: PeerProgress): void {
+    if (progress.there !== undefined || this.#host.peers.get(progress.peer.id) !== progress.peer)
+      return
+    if (progress.peer.hello === undefined) return
+    const standing = this.#host.readOnlySyncState()
+    if (standing !== undefined) {
+      // An upstream never pulls from a read-only replica, so do not ask it to catch up.
+      progress.there = { standing }
+      return
+    }
+    const left = Math.max(check.deadlineAt - this.#host.now().mono, 0)
+    const withinMs = Math.ceil(left * PEER_TIMEOUT_FRACTION)
+    this.#host.send(progress.peer, 'convergeAsk', { id: wireRequestId(check.id, index), withinMs })
+  }
+
+  onResponse(peer: Peer, wire: LinkBodies['convergeAnswer']): void {
+    for (const check of this.#checks.values()) {
+      for (const [index, progress] of check.peers.entries()) {
+        if (
+          progress.peer !== peer ||
+          wireRequestId(check.id, index) !== wire.id ||
+          !check.isInSpreadPhase
+        )
+          continue
+        progress.there ??= decodeSyncStatus(wire)
+        return this.#finishIfAllResponded(check)
+      }
+    }
+  }
+
+  #finishIfAllResponded(check: RunningCheck): void {
+    if (check.peers.every((progress) => progress.there !== undefined)) this.#finishCheck(check)
+  }
+
+  #finishCheck(check: RunningCheck): void {
+    if (this.#checks.delete(check.id)) this.#emitResult(check)
+  }
+
+  #emitResult(check: RunningCheck, refusal?: 'busy'): void {
+    const { mono } = this.#host.now()
+    const peers = check.peers.map((progress) => this.#buildPeerResult(progress))
+    const reason = refusal ?? this.#failureReason(check)
+    const all = peers.every(
+      ({ here, there }) => here.standing === 'has-all' && there.standing === 'has-all',
+    )
+    const result: ConvergenceResult = {
+      converged: all && reason === undefined,
+      asOf: check.asOf,
+      durationMs: Math.round(mono - check.startedAt),
+      peers,
+      ...(reason === undefined ? {} : { reason }),
+    }
+    this.#host.emit({ type: 'convergence', id: check.id, result })
+  }
+
+  #failureReason(check: RunningCheck): ConvergenceResult['reason'] {
+    if (check.hasStoreFailed) return 'store-failed'
+    if (this.#host.hasLoss()) return 'loss'
+    const { peers } = this.#host
+    const linkedThen = new Set(check.peers.map((progress) => progress.peer))
+    return [...peers.values()].every((peer) => linkedThen.has(peer))
+      ? undefined
+      : 'linked-meanwhile'
+  }
+
+  #buildPeerResult({ peer, here, there }: PeerProgress): PeerConvergence {
+    const lost = this.#host.peers.get(peer.id) !== peer
+    const name = peer.hello?.name
+    const unasked: SyncStatus = { standing: here === undefined ? 'not-asked' : 'no-answer' }
+    return {
+      peer: peer.id,
+      ...(name === undefined ? {} : { name }),
+      here: lost ? { standing: 'link-lost' } : (here ?? this.#syncStatusRelativeTo(peer, 'late')),
+      there: lost ? { standing: 'link-lost' } : (there ?? unasked),
+    }
+  }
+
+  // Checks that peers start.
+
+  onRequest(peer: Peer, { id, withinMs }: LinkBodies['convergeAsk']): void {
+    if (peer.queuedChecks.length >= CATCH_UP_CHECKS_MAX)
+      return this.#sendSyncStatus(peer, id, 'busy')
+    const deadlineAt = this.#host.now().mono + Math.min(withinMs, TIMEOUT_MS_MAX)
+    this.#host.proofs.requestCheck(peer, deadlineAt, (outcome) => {
+      if (outcome !== 'has-all') return this.#sendSyncStatus(peer, id, outcome)
+      this.#afterSyncedCommit((committed) =>
+        this.#sendSyncStatus(peer, id, committed ? outcome : 'store-failed'),
+      )
+    })
+  }
+
+  #sendSyncStatus(peer: Peer, id: number, syncState: SyncState): void {
+    if (this.#host.peers.get(peer.id) !== peer) return
+    const {
+      standing: why,
+      missingMs = 0,
+      ...rest
+    } = this.#syncStatusRelativeTo(peer, this.#syncStateToReport(syncState))
+    const proven = why === 'has-all'
+    this.#host.send(peer, 'convergeAnswer', { id, proven, why, missingMs, ...rest })
+  }
+
+  /** Overrides the state reported to a peer if this replica has diverged or lost records. */
+  #syncStateToReport(catchUpState: SyncState): SyncState {
+    const readOnlyState = this.#host.readOnlySyncState()
+    if (readOnlyState === 'diverged') return readOnlyState
+    if (catchUpState !== 'has-all') return catchUpState
+    return this.#host.hasLoss() ? 'loss' : (readOnlyState ?? catchUpState)
+  }
+
+  onTick(): void {
+    const { mono } = this.#host.now()
+    for (const check of this.#checks.values())
+      if (check.deadlineAt <= mono) this.#finishCheck(check)
+  }
+
+  nextWakeupAt(): number {
+    let deadline = Infinity
+    for (const check of this.#checks.values()) deadline = Math.min(deadline, check.deadlineAt)
+    return deadline
+  }
+
+  #syncStatusRelativeTo(peer: Peer, standing: SyncState): SyncStatus {
+    if (standing === 'has-all') return { standing, lacking: 0 }
+    const { mono } = this.#host.now()
+    const { context } = this.#host.replica
+    const lacking = peer.dotsBehind(context)
+    const since = peer.dotsMissingSince(context)
+    const silent = standing === 'late' && peer.unansweredSince !== undefined
+    const behind = standing === 'late' && (lacking ?? 0) > 0
+    return {
+      standing: silent ? 'no-answer' : behind ? 'behind' : standing,
+      ...(lacking === undefined ? {} : { lacking }),
+      ...(since === undefined ? {} : { missingMs: Math.round(mono - since) }),
+    }
+  }
+
+  /** Calls `done` when the replica's current state is durable. */
+  #afterSyncedCommit(done: (committed: boolean) => void): void {
+    this.#host.submit(syncBarrier(done))
+  }
+}
+
+/** A 32-bit request id for the wire, distinct for each peer of a check. */
+function wireRequestId(checkId: number, index: number): number {
+  return (checkId * 65_537 + index) >>> 0
+}
+
+export function decodeSyncStatus(wire: LinkBodies['convergeAnswer']): SyncStatus {
+  const standing = wire.proven ? 'has-all' : wire.why
+  const known = WIRE_SYNC_STATES.has(standing) && (wire.proven || standing !== 'has-all')
+  const reported = wire.lacking
+  const lacking = wire.proven ? 0 : Number.isSafeInteger(reported) ? reported : undefined
+  const missingMs = Number.isSafeInteger(wire.missingMs) ? wire.missingMs : 0
+  return {
+    standing: known ? (standing as SyncState) : 'other',
+    ...(lacking === undefined ? {} : { lacking }),
+    ...(lacking === undefined || lacking === 0 ? {} : { missingMs }),
+  }
+}

@@ -1,0 +1,299 @@
+/**
+ * Schedules background compaction (`compaction.ts`). Two kinds of scan look for items to rewrite:
+ *
+ * - The periodic scan visits all items that have an expiry, about once an hour and soon after
+ *   startup. It finds the tombstones of counter resets, whose effect must be made permanent before
+ *   they expire.
+ * - A key scan visits the elements of one key, soon after another daemon has changed the key's TTL.
+ *   Those elements may still have the old expiry, which can be seconds away.
+ *
+ * Periodic scans are jittered, so that daemons do not all make the same writes at once.
+ *
+ * Rules: docs/internals/data-types.md#the-rules
+ */
+import { isSubkey, userKeyOf, parseSubkey, sumOverTypes } from '../keys/subkeys.ts'
+import type { Command } from '../write/transaction.ts'
+import { keyTtlOf } from '../keys/ttl-subkey.ts'
+import { visibleKeyType, createCommittedView } from '../read/reading.ts'
+import { peerHashOfActor } from '../../dots/dot.ts'
+import { compactInternalKey } from './compaction.ts'
+import { internalKeysAfter } from '../keys/subkey-items.ts'
+import {
+  shouldCleanUpExpiredKeyTtl,
+  removeOrphanTtl,
+  cleanUpExpiredKeyTtl,
+} from '../format1/index.ts'
+import type { Change } from '../../map/change.ts'
+import type { Item } from '../../map/item.ts'
+import { rangeBoundAtTime, itemToBound } from '../../map/replica.ts'
+import type { RangeBound, Replica } from '../../map/replica.ts'
+import type { Now } from '../../now.ts'
+import type { Random } from '../../settings.ts'
+
+const SCAN_INTERVAL_MS = 60 * 60_000
+/** Items per scan step, and the pause between steps. */
+const SCAN_ITEMS = 2_000
+const SCAN_PAUSE_MS = 20
+const SCAN_DELAY_MS = 2_000
+const TIMESTAMP_RETRY_MS = 60_000
+/**
+ * Limits on the queue of counters whose increments have no timestamp yet, because the local clock
+ * is not trusted. Further counters are not queued, which merely delays their compaction.
+ */
+const TIMESTAMP_QUEUE_KEYS_MAX = 65_536
+const TIMESTAMP_QUEUE_BYTES_MAX = 2 * 1024 * 1024
+
+interface CompactionSchedulerHost {
+  replica: Replica
+  random: Random
+  /** The actor id suffix that identifies this daemon. */
+  peer: string
+  submit(command: Command<unknown>): void
+}
+
+/** The cursor of a scan over one key's elements, which looks for items to compact. */
+interface KeyScan {
+  key: string
+  /** The last internal key visited; the scan resumes after it. */
+  lastVisited: string | undefined
+  /** Monotonic time of the next step. */
+  dueAt: number
+}
+
+export class CompactionScheduler {
+  readonly #host: CompactionSchedulerHost
+  /**
+   * Monotonic time of the periodic scan's next step; undefined while the map has only plain
+   * strings.
+   */
+  #periodicScanAt: number | undefined
+  /** The cursor of the periodic scan in progress. */
+  #periodicScanCursor: RangeBound | undefined
+  /**
+   * A FIFO queue of keys whose TTL a peer changed or that became empty, with the monotonic time at
+   * which to scan each.
+   */
+  readonly #keyScanQueue = new Map<string, number>()
+  #currentKeyScan: KeyScan | undefined
+  readonly #keysBeingCleanedUp = new Set<string>()
+  /** Counters that this daemon incremented before its clock was trusted; undefined once it is. */
+  #countersToTimestamp: Set<string> | undefined = new Set()
+  #countersToTimestampBytes = 0
+  #nextTimestampingAt: number
+
+  constructor(host: CompactionSchedulerHost, { mono }: Now) {
+    this.#host = host
+    this.#nextTimestampingAt = mono
+    // A key's TTL may have been extended just before the restart. Scan soon, so that its elements
+    // get the new expiry before the old one passes.
+    if (host.replica.hasKinds) this.#periodicScanAt = mono + this.#addJitter(SCAN_DELAY_MS)
+  }
+
+  nextWakeupAt(): number {
+    const [keyScanAt = Infinity] = this.#keyScanQueue.values()
+    const timestampingAt =
+      this.#countersToTimestamp === undefined || this.#countersToTimestamp.size === 0
+        ? Infinity
+        : this.#nextTimestampingAt
+    return Math.min(
+      this.#periodicScanAt ?? Infinity,
+      this.#currentKeyScan?.dueAt ?? keyScanAt,
+      timestampingAt,
+    )
+  }
+
+  onCommitted(change: Change, { mono }: Now): void {
+    if (!change.subkeys.hasNonStringItems) return
+    this.#periodicScanAt ??= mono + this.#addJitter(SCAN_INTERVAL_MS)
+    for (const { key: name } of change.removed) {
+      if (isSubkey(name)) this.#enqueueScanIfKeyIsEmpty(userKeyOf(name), mono)
+    }
+    for (const item of change.added) {
+      const name = item.key
+      if (this.#isWrittenByThisDaemon(item)) {
+        if (item.hasCounts) this.#queueCounterForTimestamp(name)
+        continue
+      }
+      const subkey = isSubkey(name) ? parseSubkey(name) : undefined
+      if (subkey?.tag === 't') this.#enqueueKeyScan(subkey.key, mono)
+    }
+  }
+
+  /**
+   * Queues a scan of a key's elements. An already queued key keeps its due time, so that it does
+   * not delay the keys behind it.
+   */
+  #enqueueKeyScan(key: string, mono: number): void {
+    if (!this.#keyScanQueue.has(key)) this.#keyScanQueue.set(key, mono + SCAN_DELAY_MS)
+  }
+
+  /**
+   * Queues a scan of a key that has no elements left but still has a TTL, so that the TTL can be
+   * removed. Only data format 1 stores a TTL in this way, as a subkey beside the elements.
+   */
+  #enqueueScanIfKeyIsEmpty(key: string, mono: number): void {
+    const counts = this.#host.replica.subkeyCounts.of(key)
+    if (counts !== undefined && counts.t > 0 && sumOverTypes(counts) === 0)
+      this.#enqueueKeyScan(key, mono)
+  }
+
+  afterEvents(now: Now): void {
+    // Fast path: this method runs on every event.
+    if (now.mono < this.nextWakeupAt()) return
+    const fromKeyScans = this.#findQueuedKeysToCompact(now)
+    if (fromKeyScans.length > 0) this.#host.submit(makeCompactCommand(fromKeyScans))
+    this.#timestampQueuedCounters(now)
+    if (this.#periodicScanAt === undefined || now.mono < this.#periodicScanAt) return
+    const fromPeriodicScan = this.#findExpiringKeysToCompact(now)
+    if (fromPeriodicScan.length > 0) this.#host.submit(makeCompactCommand(fromPeriodicScan))
+    this.#periodicScanAt =
+      now.mono +
+      (this.#periodicScanCursor === undefined ? this.#addJitter(SCAN_INTERVAL_MS) : SCAN_PAUSE_MS)
+  }
+
+  /**
+   * Visits the next batch of elements of the queued keys, and returns the internal keys that may
+   * need compaction. Also schedules the removal of a TTL subkey that an empty key has left behind.
+   */
+  #findQueuedKeysToCompact({ mono, wall }: Now): string[] {
+    const internalKeys: string[] = []
+    const view = createCommittedView(this.#host.replica)
+    let left = SCAN_ITEMS
+    for (;;) {
+      const scan = (this.#currentKeyScan ??= this.#dequeueKeyScan(mono))
+      if (scan === undefined || scan.dueAt > mono) return internalKeys
+      for (const internalKey of internalKeysAfter(view, scan.key, scan.lastVisited)) {
+        if (left-- === 0) {
+          scan.dueAt = mono + SCAN_PAUSE_MS
+          return internalKeys
+        }
+        const items = view.siblings(internalKey)
+        if (items.some((item) => item.hasCounts || this.#isWrittenByThisDaemon(item)))
+          internalKeys.push(internalKey)
+        scan.lastVisited = internalKey
+      }
+      this.#currentKeyScan = undefined
+      const { key } = scan
+      if (this.#isEmptyKeyWithLeftoverTtl(key, wall))
+        this.#host.submit((txn) => removeOrphanTtl(txn, key))
+    }
+  }
+
+  /**
+   * Whether concurrent removals have emptied the key, and left a TTL subkey that has no deadline.
+   */
+  #isEmptyKeyWithLeftoverTtl(key: string, wall: number): boolean {
+    const view = createCommittedView(this.#host.replica)
+    return keyTtlOf(view, key)?.until === 0 && visibleKeyType(view, key, wall) === undefined
+  }
+
+  #dequeueKeyScan(mono: number): KeyScan | undefined {
+    for (const [key, dueAt] of this.#keyScanQueue) {
+      if (dueAt > mono) break
+      this.#keyScanQueue.delete(key)
+      return { key, lastVisited: undefined, dueAt }
+    }
+    return undefined
+  }
+
+  #queueCounterForTimestamp(internalKey: string): void {
+    const queue = this.#countersToTimestamp
+    if (queue === undefined || queue.has(internalKey)) return
+    if (
+      queue.size >= TIMESTAMP_QUEUE_KEYS_MAX ||
+      this.#countersToTimestampBytes >= TIMESTAMP_QUEUE_BYTES_MAX
+    )
+      return
+    queue.add(internalKey)
+    this.#countersToTimestampBytes += internalKey.length
+  }
+
+  /**
+   * Increments get no timestamp while the local clock may be wrong. Once the clock is trusted, this
+   * adds the missing timestamps, without which compaction cannot tell that increments are old
+   * (K6 delayed-compaction).
+   */
+  #timestampQueuedCounters({ mono }: Now): void {
+    if (
+      this.#countersToTimestamp === undefined ||
+      this.#countersToTimestamp.size === 0 ||
+      mono < this.#nextTimestampingAt
+    )
+      return
+    this.#nextTimestampingAt = mono + this.#addJitter(TIMESTAMP_RETRY_MS)
+    let compact: Command<void> | undefined
+    this.#host.submit((txn) => {
+      if (compact === undefined && (txn.clockInDoubt || this.#countersToTimestamp === undefined))
+        return
+      compact ??= makeCompactCommand([...(this.#countersToTimestamp ?? [])])
+      this.#countersToTimestamp = undefined
+      compact(txn)
+    })
+  }
+
+  #isWrittenByThisDaemon({ actor }: Item): boolean {
+    return peerHashOfActor(actor) === this.#host.peer
+  }
+
+  /**
+   * Visits the next batch of items in expiry order, and returns the internal keys that may need
+   * compaction.
+   */
+  #findExpiringKeysToCompact({ wall }: Now): string[] {
+    const internalKeys = new Set<string>()
+    let left = SCAN_ITEMS
+    for (const item of this.#host.replica.fromBound(
+      this.#periodicScanCursor ?? rangeBoundAtTime(1, Math.floor(wall)),
+    )) {
+      if (left-- === 0) {
+        this.#periodicScanCursor = itemToBound(item)
+        return [...internalKeys]
+      }
+      if (item.hasCounts || this.#expiresBeforeKey(item)) internalKeys.add(item.key)
+    }
+    this.#periodicScanCursor = undefined
+    return [...internalKeys]
+  }
+
+  /** Whether this daemon wrote the item, and the item would expire before its key does. */
+  #expiresBeforeKey(item: Item): boolean {
+    if (!this.#isWrittenByThisDaemon(item) || parseSubkey(item.key)?.tag === 't') return false
+    const keyTtl = keyTtlOf(createCommittedView(this.#host.replica), userKeyOf(item.key))
+    return keyTtl !== undefined && (keyTtl.until === 0 || item.expiry < keyTtl.until)
+  }
+
+  /**
+   * Whether purging an expired item would make old values of its key visible again. That can happen
+   * in data format 1, where a key's TTL is an item of its own. If so, schedules a write that
+   * replaces the TTL item or deletes those values.
+   */
+  shouldDeferPurge(item: Item, { wall }: Now): boolean {
+    const subkey = isSubkey(item.key) ? parseSubkey(item.key) : undefined
+    if (subkey?.tag !== 't') return false
+    const { key } = subkey
+    if (!shouldCleanUpExpiredKeyTtl(createCommittedView(this.#host.replica), key, item, wall))
+      return false
+    if (!this.#keysBeingCleanedUp.has(key)) {
+      this.#keysBeingCleanedUp.add(key)
+      this.#host.submit((txn) => {
+        cleanUpExpiredKeyTtl(txn, key, item)
+        this.#keysBeingCleanedUp.delete(key)
+      })
+    }
+    return true
+  }
+
+  #addJitter(ms: number): number {
+    return ms * (0.5 + this.#host.random.float())
+  }
+}
+
+function makeCompactCommand(internalKeys: readonly string[]): Command<void> {
+  let at = 0
+  return (txn) => {
+    for (; at < internalKeys.length; at++) {
+      txn.step.yieldIfFull()
+      compactInternalKey(txn, internalKeys[at]!)
+    }
+  }
+}

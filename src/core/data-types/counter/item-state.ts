@@ -1,0 +1,30 @@
+/** Decodes the counter state of one item. The replica also uses this to count its keys. */
+import { KIND_COUNTER } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
+import { hasLiveIncrements, EMPTY_COUNTER_STATE, mergeCounterStates } from './shards.ts'
+import { decodeCounterState } from './shard-codec.ts'
+import type { CounterState } from './shards.ts'
+
+/** A one-entry cache: decoding is slow, and a write reads the same item many times in a row. */
+let lastDecoded: { item: Item; counts: CounterState } | undefined
+
+export function counterStateOfItem(item: Item): CounterState {
+  if (!item.hasCounts) return EMPTY_COUNTER_STATE
+  if (lastDecoded?.item !== item) {
+    const { tallies } = item.content()
+    lastDecoded = {
+      item,
+      counts: (tallies && decodeCounterState(tallies, item.actor)) ?? EMPTY_COUNTER_STATE,
+    }
+  }
+  return lastDecoded.counts
+}
+
+/** Whether an item is a tombstone: a counter item in which every increment has been reset. */
+export function isTombstone(item: Item): boolean {
+  return item.kind === KIND_COUNTER && item.isTombstone(isFullyReset)
+}
+
+function isFullyReset(item: Item): boolean {
+  return !hasLiveIncrements(mergeCounterStates([counterStateOfItem(item)]))
+}

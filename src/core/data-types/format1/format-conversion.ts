@@ -1,0 +1,178 @@
+/**
+ * Converts stored values between data format 1 (the legacy format) and data format 2.
+ *
+ * Rules: docs/internals/expiry.md#the-rules
+ */
+import { NEVER } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
+import { isKeyTooLongForDataFormat1 } from '../../map/key-length.ts'
+import type { Replica } from '../../map/replica.ts'
+import { encodeSubkey, isExpiryRecordSubkey, userKeyOf, parseSubkey } from '../keys/subkeys.ts'
+import { BY_TAG, isPartTag } from '../../../api/data-types.ts'
+import { internalKeysAfter } from '../keys/subkey-items.ts'
+import type { Command, WriteTransaction } from '../write/transaction.ts'
+import { keyGenerationsWithElements } from '../../expiry/item-expiry.ts'
+import { keyGenerationIdOf } from '../../expiry/key-generation.ts'
+import type { KeyGeneration } from '../../expiry/key-generation-index.ts'
+import { isVisible } from '../read/reading.ts'
+import { rewriteWithNewDot } from '../write/item-rewrite.ts'
+import { counterStateOfItem, isTombstone } from '../counter/item-state.ts'
+import { removeKeyTtl, readKeyGenerations, writeKeyTtl } from './expiry-writes.ts'
+import { isHiddenByKeyTtl, keyTtlOf, keyTtlState } from '../keys/ttl-subkey.ts'
+import type { TtlRewriteProgress } from '../write/progress.ts'
+
+/**
+ * Converts the values of a key whose TTL was set in data format 1 to data format 2. The first
+ * EXPIRE or PERSIST of such a key must do this, because data format 2 cannot extend the old kind of
+ * TTL (E14 generation-zero).
+ */
+export function upgradeTtlToDataFormat2(
+  txn: WriteTransaction,
+  key: string,
+  deadline: number,
+  progress: TtlRewriteProgress,
+): void {
+  const wall = (progress.convertsAt ??= txn.wall)
+  const ttlState = keyTtlState(txn, key, wall)
+  const hasDeadline = (keyTtlOf(txn, key)?.until ?? 0) !== 0
+  const shouldConvert = (item: Item): boolean =>
+    item.generation === undefined &&
+    !item.isFixed &&
+    (hasDeadline || item.expiry !== 0) &&
+    isVisible(item, wall) &&
+    !isHiddenByKeyTtl(ttlState, item) &&
+    !isTombstone(item)
+  if (ttlState.isExpired) return
+  const hasSubkeys = keyGenerationsWithElements(txn, key).some(
+    ({ counts }) => (hasDeadline ? counts.format1Count : counts.format1WithTtlCount) > 0,
+  )
+  for (const name of hasSubkeys
+    ? internalKeysAfter(txn, key, progress.converted, shouldConvert)
+    : [key]) {
+    txn.step.yieldIfFull()
+    for (const item of txn.siblings(name).filter(shouldConvert)) {
+      rewriteWithNewDot(txn, name, item, {
+        expiry: 0,
+        lifetime: { generation: keyGenerationIdOf(item), deadline },
+      })
+    }
+    progress.converted = name
+  }
+  removeKeyTtl(txn, key)
+}
+
+/**
+ * Returns a command that downgrades the whole map to data format 1 (E13 format-switch), and deletes
+ * expired data. No peer has seen the data in format 2, so the rewrites cannot conflict with a
+ * peer's writes. Clients must not write meanwhile.
+ *
+ * If data format 1 cannot represent some key, the command changes nothing and calls `onBlockingKey`
+ * with that key.
+ */
+export function makeFormatDowngradeCommand(onBlockingKey: (key: string) => void): Command<void> {
+  let generations: KeyGeneration[] | undefined
+  let tombstones: Item[] | undefined
+  let at = 0
+  let cursor: string | undefined
+  return (txn) => {
+    const blockingKey =
+      generations === undefined ? findKeyBlockingDowngrade(txn.committed, txn.wall) : undefined
+    if (blockingKey !== undefined) return onBlockingKey(blockingKey)
+    generations ??= [...txn.committed.generations.all()]
+    // Delete the counter reset tombstones whose keys exceed the older format's length limit. This
+    // is safe, because no peer has seen the increments that were reset.
+    tombstones ??= findTombstonesOverKeyLimit(txn.committed)
+    for (; tombstones.length > 0; tombstones.pop()) {
+      txn.step.yieldIfFull()
+      const item = tombstones.at(-1)!
+      if (txn.siblings(item.key).includes(item)) txn.replaceItems(item.key, [item])
+    }
+    for (; at < generations.length; at++) {
+      const generation = generations[at]!
+      const { key, deadline, name: records } = generation
+      const isExpired = deadline <= txn.wall
+      const isWanted = (item: Item): boolean =>
+        generation.hasItem(item) && (item.generation !== undefined || deadline !== NEVER)
+      txn.step.yieldIfFull()
+      const isString = generation.subkeys === undefined && !txn.siblings(key).some(isCounterItem)
+      if (
+        cursor === undefined &&
+        !isString &&
+        !isExpired &&
+        deadline !== NEVER &&
+        generation.valueCount > 0
+      ) {
+        writeKeyTtl(
+          txn,
+          key,
+          { until: deadline, live: [], ended: readKeyGenerations(txn, key).ended },
+          deadline,
+        )
+      }
+      for (const name of internalKeysAfter(txn, key, cursor, isWanted)) {
+        if (cursor !== undefined) txn.step.yieldIfFull()
+        for (const item of txn.siblings(name).filter(isWanted)) {
+          if (isExpired) txn.replaceItems(name, [item])
+          else downgradeItemFormat(txn, item, deadline)
+        }
+        cursor = name
+      }
+      txn.replaceItems(records, txn.siblings(records))
+      cursor = undefined
+    }
+  }
+}
+
+function findTombstonesOverKeyLimit(replica: Replica): Item[] {
+  const found: Item[] = []
+  for (const item of replica.fromKey(''))
+    if (isKeyTooLongForDataFormat1(item.key) && isTombstone(item)) found.push(item)
+  return found
+}
+
+/**
+ * Whether storing the item in data format 1 would exceed that format's key length limit. A counter
+ * with a TTL must also leave room for the longer internal key that stores the TTL.
+ */
+function isKeyTooLongToDowngrade(replica: Replica, item: Item): boolean {
+  if (isExpiryRecordSubkey(item.key) || isTombstone(item)) return false
+  if (isKeyTooLongForDataFormat1(item.key)) return true
+  if (!item.hasCounts || !isKeyTooLongForDataFormat1(encodeSubkey(userKeyOf(item.key), 't')))
+    return false
+  return (replica.generations.of(item)?.deadline ?? NEVER) !== NEVER
+}
+
+/** Finds an unexpired key that data format 1 cannot represent. */
+function findKeyBlockingDowngrade(replica: Replica, wall: number): string | undefined {
+  for (const item of replica.fromKey('')) {
+    const isNewType = item.generation !== undefined && isTypeTooNewToDowngrade(item)
+    if (!isNewType && !isKeyTooLongToDowngrade(replica, item)) continue
+    if ((replica.generations.of(item)?.deadline ?? NEVER) > wall) return userKeyOf(item.key)
+  }
+  return undefined
+}
+
+function isTypeTooNewToDowngrade(item: Item): boolean {
+  const tag = parseSubkey(item.key)?.tag
+  if (isPartTag(tag) && BY_TAG[tag].format > 1) return true
+  return (
+    item.hasCounts &&
+    [...counterStateOfItem(item).plus.values()].some(({ decimal }) => decimal !== undefined)
+  )
+}
+
+function isCounterItem({ hasCounts }: Item): boolean {
+  return hasCounts
+}
+
+function downgradeItemFormat(txn: WriteTransaction, item: Item, deadline: number): void {
+  const expiry = item.expiry || (deadline === NEVER ? 0 : deadline)
+  const { kind, key: name } = item
+  txn.replaceItems(name, [item], {
+    kind,
+    value: item.value(),
+    expiry,
+    counts: counterStateOfItem(item),
+    stampAfter: item,
+  })
+}

@@ -1,0 +1,66 @@
+/**
+ * Converts the number of stored items in a key range into the number of keys, in O(log n).
+ *
+ * Invariant: after a commit, only keys that do not count as exactly one item have entries here:
+ * collections, keys with several siblings, and tombstones. So a plain string costs nothing.
+ */
+import { compareBinaryStrings } from '../../dots/bytes.ts'
+import { KIND_COUNTER, KIND_REGISTER } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
+import { RangeIndex } from '../../map/range-index.ts'
+
+/** A stored item that must not be counted as a key: an additional sibling, or a tombstone. */
+interface ExtraItem {
+  key: string
+  /** The position among the extra items of the key, from 1. */
+  ordinal: number
+}
+
+function compareExtraItems(a: ExtraItem, b: ExtraItem): number {
+  return compareBinaryStrings(a.key, b.key) || a.ordinal - b.ordinal
+}
+
+export class KeyRangeCountIndex {
+  /** Keys that have only subkeys, such as hashes and sets. An item count misses these keys. */
+  readonly #collectionKeys = new RangeIndex<string>({ compare: compareBinaryStrings })
+  /** The items that an item count overcounts: all siblings but one, and those of deleted keys. */
+  readonly #extraItems = new RangeIndex<ExtraItem>({ compare: compareExtraItems })
+  readonly #keysWithUnknownKinds = new Set<string>()
+
+  /**
+   * Whether any key has a value of an unknown kind, written by a newer release. Listings show such
+   * a key, but its expiry time is unknown.
+   */
+  get hasUnknownItemKinds(): boolean {
+    return this.#keysWithUnknownKinds.size > 0
+  }
+
+  /**
+   * Re-indexes a key after a commit. `stringItems` are its string and counter items, including
+   * tombstones. `isStoredKey` is whether the key counts towards `Replica.keys`.
+   */
+  update(key: string, stringItems: readonly Item[], isStoredKey: boolean): void {
+    if (isStoredKey && stringItems.length === 0) this.#collectionKeys.insert(key)
+    else this.#collectionKeys.delete(key)
+    const extraCount = Math.max(0, stringItems.length - (isStoredKey ? 1 : 0))
+    let ordinal = extraCount
+    while (ordinal > 0 && this.#extraItems.insert({ key, ordinal })) ordinal--
+    ordinal = extraCount + 1
+    while (this.#extraItems.delete({ key, ordinal })) ordinal++
+    if (stringItems.some(isUnknownItemKind)) this.#keysWithUnknownKinds.add(key)
+    else if (this.hasUnknownItemKinds) this.#keysWithUnknownKinds.delete(key)
+  }
+
+  /**
+   * The number of stored keys before `bound`, minus the number of their string and counter items.
+   * Adding this to a count of such items gives a count of keys.
+   */
+  keysMinusItemsBefore(bound: string): number {
+    const collections = this.#collectionKeys.rank((key) => (key < bound ? -1 : 1))
+    return collections - this.#extraItems.rank(({ key }) => (key < bound ? -1 : 1))
+  }
+}
+
+function isUnknownItemKind({ kind, hasCounts }: Item): boolean {
+  return kind !== KIND_REGISTER && !(kind === KIND_COUNTER && hasCounts)
+}

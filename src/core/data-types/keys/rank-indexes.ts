@@ -1,0 +1,140 @@
+/**
+ * In-memory rank indexes of large sorted sets and lists. They are never stored, and
+ * `read/rank-access.ts` keeps them up to date.
+ */
+import type { Item } from '../../map/item.ts'
+import { RangeIndex } from '../../map/range-index.ts'
+import { isOrderedPartTag } from '../../../api/data-types.ts'
+import type { PartTag } from '../../../api/data-types.ts'
+import { parseSubkey, prefixOfParsedSubkey } from './subkeys.ts'
+
+/** The approximate memory of one element in an index. */
+export const RANKED_ELEMENT_BYTES = 130
+
+/** A visible element. All elements of a list have the score 0, so they sort by `field`. */
+export interface RankedElement {
+  readonly field: string
+  readonly score: number
+}
+
+export function compareByScoreThenField(a: RankedElement, b: RankedElement): number {
+  if (a.score !== b.score) return a.score < b.score ? -1 : 1
+  return a.field === b.field ? 0 : a.field < b.field ? -1 : 1
+}
+
+/**
+ * The visible elements of one key, ordered by (score, field), with ranks from 0. Valid until the
+ * next read or write of the key.
+ */
+export interface ReadonlyRankIndex {
+  readonly size: number
+  at(rank: number): RankedElement | undefined
+  get(field: string): RankedElement | undefined
+  rankOf(field: string): number | undefined
+  /** The number of elements before the first one for which `isBefore` is false. */
+  countWhile(isBefore: (element: RankedElement) => boolean): number
+  /** The elements with ranks in the half-open range [`start`, `end`). */
+  slice(start: number, end: number): RankedElement[]
+}
+
+export class RankIndex implements ReadonlyRankIndex {
+  /** The internal keys of the elements that have changed since they were indexed. */
+  readonly staleSubkeys = new Set<string>()
+  /** Whether each key generation (one lifetime of the key) was unexpired at the last update. */
+  unexpiredByGeneration: ReadonlyMap<string, boolean> = new Map()
+  /**
+   * The uncommitted writes that this index reflects. Each `log` lists modified elements in write
+   * order (`MapView.logs`), and its first `length` entries have been applied.
+   */
+  appliedLogs: { log: readonly string[]; length: number }[] = []
+  readonly #tree = new RangeIndex<RankedElement>({ compare: compareByScoreThenField })
+  readonly #byField = new Map<string, RankedElement>()
+  /** The wall-clock interval in which the indexed scores are valid. */
+  #validFrom = -Infinity
+  #validUntil = Infinity
+
+  get size(): number {
+    return this.#tree.size
+  }
+
+  at(rank: number): RankedElement | undefined {
+    return this.#tree.at(rank)
+  }
+
+  get(field: string): RankedElement | undefined {
+    return this.#byField.get(field)
+  }
+
+  rankOf(field: string): number | undefined {
+    const element = this.#byField.get(field)
+    return element && this.#tree.rank((one) => compareByScoreThenField(one, element))
+  }
+
+  countWhile(isBefore: (element: RankedElement) => boolean): number {
+    return this.#tree.rank((element) => (isBefore(element) ? -1 : 1))
+  }
+
+  slice(start: number, end: number): RankedElement[] {
+    const first = this.#tree.at(start)
+    if (first === undefined) return []
+    const cursor = this.#tree.from((element) => compareByScoreThenField(element, first))
+    const elements: RankedElement[] = []
+    for (let left = Math.min(end, this.size) - start; left > 0; left--)
+      elements.push(cursor.nextItem()!)
+    return elements
+  }
+
+  isValidAt(wallMs: number): boolean {
+    return this.#validFrom <= wallMs && wallMs < this.#validUntil
+  }
+
+  /**
+   * Records that a score changes at `scoreChangesAt` without a write. The index is then valid only
+   * on the side of that time on which the current time `wallMs` lies.
+   */
+  narrowValidInterval(scoreChangesAt: number, wallMs: number): void {
+    if (scoreChangesAt > wallMs) this.#validUntil = Math.min(this.#validUntil, scoreChangesAt)
+    else this.#validFrom = Math.max(this.#validFrom, scoreChangesAt)
+  }
+
+  /** Sets the score of an element, or removes the element if `score` is undefined. */
+  setScore(field: string, score: number | undefined): void {
+    const old = this.#byField.get(field)
+    if (old?.score === score) return
+    if (old !== undefined) this.#tree.delete(old)
+    this.#byField.delete(field)
+    if (score === undefined) return
+    const element = { field, score }
+    this.#byField.set(field, element)
+    this.#tree.insert(element)
+  }
+}
+
+export class RankIndexes {
+  /** The rank index of each large collection, by the subkey prefix of its elements. */
+  readonly byPrefix = new Map<string, RankIndex>()
+  /** The collections whose rank index must be updated or dropped after the next commit. */
+  readonly dirtyCollections = new Map<string, { key: string; tag: PartTag }>()
+  #itemCount = 0
+
+  /**
+   * The estimated memory of the indexes. Small keys have no index but are counted as if they had
+   * one, so that every daemon computes the same size for a map.
+   */
+  get bytes(): number {
+    return this.#itemCount * RANKED_ELEMENT_BYTES
+  }
+
+  /**
+   * Records an added (1) or removed (-1) item of a sorted set or list: updates the memory estimate,
+   * and marks the element as stale in its rank index.
+   */
+  recordItemChange({ key: name }: Item, delta: 1 | -1): void {
+    const subkey = parseSubkey(name)
+    if (subkey === undefined || !isOrderedPartTag(subkey.tag)) return
+    const prefix = prefixOfParsedSubkey(name, subkey)
+    this.#itemCount += delta
+    this.dirtyCollections.set(prefix, { key: subkey.key, tag: subkey.tag })
+    this.byPrefix.get(prefix)?.staleSubkeys.add(name)
+  }
+}

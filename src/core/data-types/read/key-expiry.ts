@@ -1,0 +1,118 @@
+/** Computes when each key stops being visible, for `keys/key-counts.ts`. */
+import { KIND_COUNTER, KIND_REGISTER, NEVER } from '../../map/item.ts'
+import type { Item } from '../../map/item.ts'
+import { LOAD_STEP_ITEMS } from '../../map/memory-limiter.ts'
+import type { MemoryCheck } from '../../map/memory-limiter.ts'
+import type { Replica } from '../../map/replica.ts'
+import { findSubkeys, createCommittedView } from '../keys/map-view.ts'
+import type { MapView } from '../keys/map-view.ts'
+import { PART_TAGS } from '../../../api/data-types.ts'
+import { updateRankIndexes } from './rank-access.ts'
+import { keyExpiryTime, isTombstone, visibleKeyType } from './reading.ts'
+import { concurrentTtlDeadlines } from '../keys/ttl-subkey.ts'
+
+/**
+ * Updates the indexes that cannot be maintained item by item: the rank indexes of sorted sets and
+ * lists, and the expiry times and range counts of dirty keys. Called after each commit, and after
+ * loading.
+ */
+export function updateKeyIndexes(
+  replica: Replica,
+  wallMs: number,
+  checkMemory?: MemoryCheck,
+): void {
+  updateRankIndexes(replica, wallMs, checkMemory)
+  const { keyCounts } = replica
+  if (keyCounts.dirtyKeys.size === 0) return
+  let count = 0
+  for (const key of keyCounts.dirtyKeys) {
+    const stringItems = replica.findSiblings(key)
+    keyCounts.setKeyExpiry(key, computeKeyExpiry(replica, key, stringItems, wallMs), stringItems)
+    const hasString = stringItems.length > 0 && !replica.hasOnlyTombstones(key)
+    keyCounts.rangeCounts.update(
+      key,
+      stringItems,
+      hasString || replica.subkeyCounts.of(key) !== undefined,
+    )
+    if (++count % LOAD_STEP_ITEMS === 0) checkMemory?.()
+  }
+  keyCounts.dirtyKeys.clear()
+}
+
+function computeKeyExpiry(
+  replica: Replica,
+  key: string,
+  stringItems: readonly Item[],
+  wallMs: number,
+): number {
+  if (replica.subkeyCounts.of(key) === undefined) {
+    const [only, other] = stringItems
+    if (only === undefined || replica.hasOnlyTombstones(key)) return NEVER
+    // Nearly every key with a TTL is a single string, or a counter with a single item.
+    const isString = only.kind === KIND_REGISTER && !only.hasCounts
+    const isCounter =
+      only.kind === KIND_COUNTER && only.generation !== undefined && only.expiry === 0
+    if (other === undefined && (isString || isCounter)) {
+      return only.expiry || (replica.generations.of(only)?.deadline ?? NEVER)
+    }
+  }
+  const view = createCommittedView(replica)
+  const until = visibleUntil(view, key, wallMs)
+  if (until > wallMs) return until
+  // The key has already expired. Find out when, because it is visible again if the clock is set
+  // back to before that time.
+  const expiredAt = visibleUntil(view, key, 0)
+  return expiredAt <= wallMs ? expiredAt : 0
+}
+
+/**
+ * Returns the time at which a key expires, or `from` if it is already invisible then. It loops,
+ * because a concurrent value may become visible when the winning value expires.
+ */
+function visibleUntil(view: MapView, key: string, from: number): number {
+  let moment = from
+  while (visibleKeyType(view, key, moment) !== undefined) {
+    const ttl = keyExpiryTime(view, key, moment) || maxItemExpiry(view, key)
+    const expiry = Math.min(ttl, nextConcurrentExpiry(view, key, moment))
+    if (expiry <= moment || expiry === NEVER) return NEVER
+    moment = expiry
+  }
+  return moment
+}
+
+/**
+ * The first time after `afterMs` at which one of a key's concurrent TTLs or string values expires.
+ * In data format 1 the key can disappear at any of these times, not only at the last. Returns
+ * `NEVER` in data format 2.
+ */
+function nextConcurrentExpiry(view: MapView, key: string, afterMs: number): number {
+  if (view.format > 1) return NEVER
+  const values = view.siblings(key).filter((item) => !isTombstone(item))
+  const expiries = [...concurrentTtlDeadlines(view, key), ...values.map(({ expiry }) => expiry)]
+  return Math.min(NEVER, ...expiries.filter((at) => at > afterMs))
+}
+
+/**
+ * The latest expiry time among a key's string and element items; `NEVER` in data format 2. In data
+ * format 1 these items can expire although the key has no TTL: the TTL may not have arrived yet, or
+ * may have been removed under a wrong clock.
+ */
+function maxItemExpiry(view: MapView, key: string): number {
+  if (view.format > 1) return NEVER
+  if (
+    view.committed.generations
+      .withSubkeys(key)
+      .some(({ subkeys }) => subkeys!.format1Count > subkeys!.format1WithTtlCount)
+  )
+    return NEVER
+  const subkeys = PART_TAGS.flatMap((tag) => [
+    ...findSubkeys(view, { key, tag, after: undefined }, () => true),
+  ])
+  let maxExpiry = 0
+  for (const name of [key, ...subkeys]) {
+    for (const item of view.siblings(name)) {
+      if (!isTombstone(item)) maxExpiry = Math.max(maxExpiry, item.expiry || NEVER)
+    }
+  }
+  return maxExpiry
+}

@@ -1,0 +1,166 @@
+/**
+ * Access to sorted sets and lists by rank, in O(log n), also inside a write transaction.
+ *
+ * A key has one index (`keys/rank-indexes.ts`). It reflects the view that used it last, including
+ * that view's uncommitted changes. Switching to another view re-reads only the elements that either
+ * view has changed.
+ *
+ * Rules: docs/internals/data-types.md#the-rules
+ */
+import { keyGenerationsWithElements, createUnexpiredFilter } from '../../expiry/item-expiry.ts'
+import type { Item } from '../../map/item.ts'
+import type { MemoryCheck } from '../../map/memory-limiter.ts'
+import type { Replica } from '../../map/replica.ts'
+import { subkeyPrefix } from '../keys/subkeys.ts'
+import { findSubkeys, createCommittedView } from '../keys/map-view.ts'
+import type { MapView } from '../keys/map-view.ts'
+import { RankIndex, RANKED_ELEMENT_BYTES } from '../keys/rank-indexes.ts'
+import type { ReadonlyRankIndex } from '../keys/rank-indexes.ts'
+import { BY_TAG } from '../../../api/data-types.ts'
+import type { PartTag } from '../../../api/data-types.ts'
+import { mergeSiblings } from './reading.ts'
+import { mergeScores } from './scores.ts'
+
+/**
+ * A collection with at most this many items is sorted at each read. Keeping a rank index for it
+ * would take more memory than its items do.
+ */
+const UNINDEXED_ITEMS_MAX = 8
+
+/**
+ * Returns the up-to-date rank index of a key's sorted set or list, as `tag` selects. It does not
+ * check whether a concurrently written value of another type hides that collection.
+ */
+export function getRankIndex(
+  view: MapView,
+  key: string,
+  tag: PartTag,
+  wallMs: number,
+): ReadonlyRankIndex {
+  const { orders } = view.committed
+  const prefix = subkeyPrefix(key, tag)
+  const logs = view.logs(key, tag)
+  const unexpiredByGeneration = new Map(
+    keyGenerationsWithElements(view, key).map((one) => [one.id, one.deadline > wallMs]),
+  )
+  const isUnexpired = createUnexpiredFilter(view, key, wallMs)
+  const indexElement = (target: RankIndex, name: string): void => {
+    const items = view.siblings(name).filter(isUnexpired)
+    target.setScore(name.slice(prefix.length), elementScoreOf(items, tag, wallMs))
+    for (const moment of scoreChangeTimes(items, tag)) target.narrowValidInterval(moment, wallMs)
+  }
+  let index = orders.byPrefix.get(prefix)
+  if (
+    index === undefined ||
+    hasExpiredStateChanged(index.unexpiredByGeneration, unexpiredByGeneration) ||
+    !index.isValidAt(wallMs)
+  ) {
+    index = new RankIndex()
+    if ([...unexpiredByGeneration.values()].includes(true)) {
+      for (const name of findSubkeys(view, { key, tag }, isUnexpired)) indexElement(index, name)
+    }
+    const items = logs.reduce(
+      (sum, { length }) => sum + length,
+      view.committed.ranksWith(prefix).count,
+    )
+    if (items > UNINDEXED_ITEMS_MAX) orders.byPrefix.set(prefix, index)
+    else orders.byPrefix.delete(prefix)
+    // The size above includes uncommitted writes, which may yet be rejected. So after the commit,
+    // check again whether the collection is large enough to keep its index.
+    if (logs.length > 0) orders.dirtyCollections.set(prefix, { key, tag })
+  } else {
+    markStaleElements(index, logs)
+    for (const name of index.staleSubkeys) indexElement(index, name)
+    index.staleSubkeys.clear()
+  }
+  index.unexpiredByGeneration = unexpiredByGeneration
+  index.appliedLogs = logs.map((log) => ({ log, length: log.length }))
+  return index
+}
+
+/** An element's score, which is 0 in a list. Undefined if the element has no visible value. */
+function elementScoreOf(items: readonly Item[], tag: PartTag, wallMs: number): number | undefined {
+  const merged = mergeSiblings(items, wallMs)
+  return merged && (BY_TAG[tag].order === 'score' ? mergeScores(merged) : 0)
+}
+
+/**
+ * The times at which a member's score changes without any write. A counter reset leaves a tombstone
+ * that cancels earlier increments. Compaction normally copies the reset into the items of those
+ * increments (K3 repeat-resets). If the tombstone expires first, the increments count again
+ * (K14 rank-index).
+ */
+function scoreChangeTimes(items: readonly Item[], tag: PartTag): number[] {
+  if (items.length < 2) return []
+  return items
+    .map(({ expiry }) => expiry)
+    .filter(
+      (at) => at !== 0 && elementScoreOf(items, tag, at - 1) !== elementScoreOf(items, tag, at),
+    )
+}
+
+/**
+ * Whether any key generation (one lifetime of a key) has expired since `before`, or is unexpired
+ * again, for example after a TTL extension.
+ */
+function hasExpiredStateChanged(
+  before: ReadonlyMap<string, boolean>,
+  now: ReadonlyMap<string, boolean>,
+): boolean {
+  for (const [id, isAlive] of now) if (before.get(id) === !isAlive) return true
+  return false
+}
+
+/**
+ * Marks the elements that the rank index must re-read for a view whose uncommitted writes are
+ * listed in `logs`. These are the elements in applied logs that the view lacks, and those in log
+ * entries that the index has not applied yet.
+ */
+function markStaleElements(
+  { staleSubkeys, appliedLogs }: RankIndex,
+  logs: readonly (readonly string[])[],
+): void {
+  for (const { log, length } of appliedLogs) {
+    if (!logs.includes(log)) for (let at = 0; at < length; at++) staleSubkeys.add(log[at]!)
+  }
+  for (const log of logs) {
+    const appliedCount = appliedLogs.find((one) => one.log === log)?.length ?? 0
+    for (let at = appliedCount; at < log.length; at++) staleSubkeys.add(log[at]!)
+  }
+}
+
+/**
+ * Updates the rank indexes of changed collections after a commit and after loading, so that no read
+ * has to build an index, and no index is kept for a deleted key.
+ */
+export function updateRankIndexes(
+  replica: Replica,
+  wallMs: number,
+  checkMemory?: MemoryCheck,
+): void {
+  const { byPrefix, dirtyCollections } = replica.orders
+  if (dirtyCollections.size === 0) return
+  for (const [prefix, { key, tag }] of dirtyCollections) {
+    const { count } = replica.ranksWith(prefix)
+    if (count <= UNINDEXED_ITEMS_MAX) byPrefix.delete(prefix)
+    else {
+      checkMemory?.(count * RANKED_ELEMENT_BYTES)
+      getRankIndex(createCommittedView(replica), key, tag, wallMs)
+    }
+  }
+  dirtyCollections.clear()
+}
+
+/**
+ * Converts a Redis range (`stop` is inclusive, negative ranks count from the end) to the half-open
+ * range that `slice` takes.
+ */
+export function normalizeRankRange(
+  size: number,
+  start: number,
+  stop: number,
+): [start: number, end: number] {
+  const first = Math.min(Math.max(start < 0 ? size + start : start, 0), size)
+  const end = Math.min((stop < 0 ? size + stop : stop) + 1, size)
+  return [first, Math.max(first, end)]
+}

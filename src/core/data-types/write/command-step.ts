@@ -1,0 +1,45 @@
+/** Runs one step (one commit's share) of a write command, in a transaction of its own. */
+import type { Delta } from '../../map/delta.ts'
+import type { Dot } from '../../map/item.ts'
+import type { WriteRejection } from '../../map/write-rejection.ts'
+import { RefusedWrite } from './refusals.ts'
+import { runStep, UNFINISHED } from './commit-work-limit.ts'
+import { WriteTransaction } from './transaction.ts'
+import type { Command, TransactionHost } from './transaction.ts'
+import { FORMAT_2 } from './format2.ts'
+import { FORMAT_1 } from '../format1/index.ts'
+
+/** The result of one step: refused, done, or to be continued in the next commit. */
+export type CommandStepResult<T> =
+  | { refusal: WriteRejection }
+  | ({ isDone: true; value: T } & StepChanges)
+  | ({ isDone: false } & StepChanges)
+
+interface StepChanges {
+  deltas: readonly Delta[]
+  removed: Dot[]
+}
+
+export function beginTransaction(host: TransactionHost): WriteTransaction {
+  return new WriteTransaction(host, host.change.format === 1 ? FORMAT_1 : FORMAT_2)
+}
+
+/**
+ * Runs a command until it ends or yields, and adds its mutations to the commit. A rejected command
+ * adds nothing.
+ */
+export function runCommandStep<T>(
+  host: TransactionHost,
+  command: Command<T | typeof UNFINISHED>,
+): CommandStepResult<T> {
+  const txn = beginTransaction(host)
+  try {
+    const value = runStep(command, txn)
+    const { deltas, removed } = txn.apply()
+    if (value === UNFINISHED) return { isDone: false, deltas, removed }
+    return { isDone: true, value, deltas, removed }
+  } catch (error) {
+    if (error instanceof RefusedWrite) return { refusal: error.refusal }
+    throw error
+  }
+}

@@ -1,0 +1,154 @@
+/**
+ * Limits the work of one command in one commit, so that a large command does not block the daemon.
+ *
+ * A potentially large command calls `yieldIfFull` wherever it may be interrupted. If it yields, its
+ * mutations so far are committed, and it is called again in the next commit. Each such call is a
+ * *step*. An atomic write never yields: it is rejected if it is too large.
+ *
+ * A client's command yields only where an atomic write would be rejected. So a command that is
+ * atomic inside MULTI is also atomic outside it.
+ */
+import type { Change } from '../../map/change.ts'
+import type { WriteLimits } from '../../map/write-rejection.ts'
+import { parseSubkey } from '../keys/subkeys.ts'
+import type { WriteMemoryBudget } from './memory-budget.ts'
+import type { Mutation } from './transaction-view.ts'
+import { RefusedWrite } from './refusals.ts'
+
+/** A command that may be split yields after this many mutations, or bytes of new items. */
+export const STEP_MUTATIONS_MAX = 1_000
+const STEP_BYTES_MAX = 4 * 1024 * 1024
+/**
+ * The work limit for each commit of a very large command: about 8 ms. The core has no clock, so
+ * work is counted in units of one element removal. During V8's heap marking the same work takes
+ * several times as long. A lower limit would waste CPU time: a commit and its message cost as much
+ * as 200 removals.
+ */
+const SHORT_STEP_WORK = 750
+const ATOMIC_MUTATIONS_MAX = 10_000
+/** How many elements a large command reads at a time. */
+export const ELEMENTS_PER_PAGE = 256
+
+/** The result of a command that continues in the next commit. */
+export const UNFINISHED = Symbol('unfinished')
+
+/**
+ * Thrown to interrupt a command until the next commit. `runStep` catches it, so the functions in
+ * between need not handle the interruption.
+ */
+export class Yield extends Error {}
+
+/** Runs a command until it ends or yields. */
+export function runStep<Txn, T>(command: (txn: Txn) => T, txn: Txn): T | typeof UNFINISHED {
+  try {
+    return command(txn)
+  } catch (error) {
+    if (error instanceof Yield) return UNFINISHED
+    throw error
+  }
+}
+
+export class CommitWorkLimit {
+  /** Whether the write must fit in one commit. If it is too large for that, it is refused. */
+  readonly isAtomic: boolean
+  /** A command with at most this many mutations runs in one commit, if memory allows. */
+  readonly singleCommitMutationsMax: number
+  readonly #change: Change
+  readonly #mutations: readonly Mutation[]
+  readonly #budget: WriteMemoryBudget
+  #exemptMutationCount = 0
+  #work = 0
+  #useShortSteps = false
+  #maySplit = false
+
+  constructor(
+    change: Change,
+    mutations: readonly Mutation[],
+    budget: WriteMemoryBudget,
+    { isWhole, limits }: { isWhole: boolean; limits: WriteLimits },
+  ) {
+    this.#change = change
+    this.#mutations = mutations
+    this.#budget = budget
+    this.isAtomic = isWhole
+    this.singleCommitMutationsMax = limits.wholeMutations ?? ATOMIC_MUTATIONS_MAX
+  }
+
+  /** Whether the command should yield. `nextBytes` is the size of the next value to write. */
+  isFull(nextBytes = 0): boolean {
+    if (this.isAtomic) return false
+    if (this.#useShortSteps && this.#work >= SHORT_STEP_WORK) return true
+    const { length } = this.#mutations
+    if (length < STEP_MUTATIONS_MAX && this.#budget.itemBytes < STEP_BYTES_MAX) return false
+    if (this.#maySplit || length > this.singleCommitMutationsMax + this.#exemptMutationCount)
+      return true
+    return !this.#budget.hasHeadroom(nextBytes)
+  }
+
+  /** Interrupts the command until the next commit, if it has done its share of work in this one. */
+  yieldIfFull(): void {
+    if (this.isFull()) throw new Yield()
+  }
+
+  /**
+   * Yields after a long scan. Forces a commit, even an empty one, so that other clients get their
+   * turn.
+   */
+  yieldNow(): void {
+    if (this.isAtomic) return
+    this.#change.forceCommit()
+    throw new Yield()
+  }
+
+  /**
+   * Allows the command to be split over several commits even if it would fit in one. Clients must
+   * not see a partial result. So use this only for internal work, or if the caller rolls the
+   * interrupted work back.
+   */
+  allowSplit(): void {
+    this.#maySplit = true
+  }
+
+  /**
+   * Declares a lower bound on the command's total mutations. Returns whether that is too many for
+   * one commit. If so, each commit is kept short, to limit the latency of other clients.
+   */
+  splitIfTooLarge(minMutationCount: number): boolean {
+    if (minMutationCount <= this.singleCommitMutationsMax) return false
+    this.#useShortSteps = this.#maySplit = true
+    return true
+  }
+
+  /** Raises the limit of an atomic write by one mutation. */
+  allowExtraMutation(): void {
+    this.#exemptMutationCount++
+  }
+
+  /**
+   * Accounts for a mutation that was just added, and rejects an atomic write that now has too many.
+   * The weights are measured CPU costs, relative to removing one element.
+   */
+  recordMutation({ name, item, gone }: Mutation): void {
+    if (
+      this.isAtomic &&
+      this.#mutations.length > ATOMIC_MUTATIONS_MAX + this.#exemptMutationCount
+    ) {
+      const message = `a transaction, script or batch changes at most ${ATOMIC_MUTATIONS_MAX} strings, fields, members and elements: split it, or send a large delete or trim on its own`
+      throw new RefusedWrite('WRITE_TOO_LARGE', message)
+    }
+    if (item !== undefined) this.#work += item.hasCounts ? 5 : 3
+    // Deleting a string with a TTL costs more, because its key generation is removed with it.
+    else this.#work += gone[0]!.generation !== undefined && parseSubkey(name) === undefined ? 3 : 1
+  }
+}
+
+/** Takes up to `count` values from an iterator without closing it. */
+export function take<T>(from: Iterator<T>, count: number): T[] {
+  const taken: T[] = []
+  while (taken.length < count) {
+    const next = from.next()
+    if (next.done === true) break
+    taken.push(next.value)
+  }
+  return taken
+}

@@ -1,0 +1,127 @@
+/**
+ * RENAME and COPY: moves or copies the contents of one key to another, over several commits if
+ * necessary.
+ *
+ * Each element is read just before it is copied, and a move removes it in the same commit
+ * (K17 write-before-remove). So a write to the source between commits is never lost: it either
+ * stays there or moves with the rest.
+ *
+ * Rules: docs/internals/data-types.md#the-rules
+ */
+import { subkeyPrefix } from '../keys/subkeys.ts'
+import { estimateElementCount } from '../keys/user-keys.ts'
+import {
+  mergedValueBytes,
+  visibleElementsSorted,
+  keyExpiryTime,
+  hasFixedTtl,
+  visibleKeyType,
+  readMergedValue,
+} from '../read/reading.ts'
+import { COLLECTIONS, isCollection } from '../../../api/data-types.ts'
+import type { Collection, PartTag } from '../../../api/data-types.ts'
+import { COLLECTION_MODULES } from '../types/registry.ts'
+import { setString } from '../types/string.ts'
+import { removeCollectionElement, removeKey, setExpiry } from './key-writes.ts'
+import {
+  exemptRenameFromMemoryLimit,
+  requireMemoryForCopyOrRename,
+  withRelaxedMemoryLimit,
+} from './memory-admission.ts'
+import { ELEMENTS_PER_PAGE, take, Yield } from './commit-work-limit.ts'
+import type { Command, WriteTransaction } from './transaction.ts'
+import {
+  isRenameUnfinished,
+  markRenameUnfinished,
+  removeUnfinishedRenameMarkers,
+} from './rename-marker.ts'
+
+interface CopyOrRename {
+  from: string
+  to: string
+  /** True for RENAME, which removes the source key; false for COPY. */
+  isMove: boolean
+}
+
+export function makeCopyOrRenameCommand(request: CopyOrRename): Command<void> {
+  const { from, to, isMove } = request
+  let mustClear: boolean | undefined
+  let mutationCount = 0
+  let copyElements: Command<void> | undefined
+  return withRelaxedMemoryLimit((txn) => {
+    if (mustClear === undefined) {
+      mustClear = !(isMove && isRenameUnfinished(txn, from, to))
+      requireMemoryForCopyOrRename(txn, request, mustClear)
+      mutationCount = estimateElementCount(txn, from, txn.wall) * (isMove ? 2 : 1)
+      if (mustClear) mutationCount += estimateElementCount(txn, to)
+    }
+    txn.step.splitIfTooLarge(mutationCount)
+    if (mustClear) removeKey(txn, to)
+    mustClear = false
+    if (copyElements === undefined) {
+      const kind = visibleKeyType(txn, from, txn.wall)
+      if (!isCollection(kind)) return copyOrRenameString(txn, request)
+      copyElements = makeCopyOrMoveElementsCommand(txn, request, kind)
+    }
+    copyElements(txn)
+    if (isMove) removeUnfinishedRenameMarkers(txn, from)
+  })
+}
+
+function copyOrRenameString(txn: WriteTransaction, { from, to, isMove }: CopyOrRename): void {
+  const string = readMergedValue(txn, from, from, txn.wall)
+  if (string === undefined) return
+  const expiry = keyExpiryTime(txn, from, txn.wall)
+  const until = hasFixedTtl(txn, from, txn.wall) ? { fixed: expiry } : expiry
+  setString(txn, to, mergedValueBytes(string), until, {})
+  if (isMove) removeKey(txn, from)
+}
+
+function makeCopyOrMoveElementsCommand(
+  start: WriteTransaction,
+  { from, to, isMove }: CopyOrRename,
+  kind: Collection,
+): Command<void> {
+  const { tag } = COLLECTIONS[kind]
+  const until = keyExpiryTime(start, from, start.wall)
+  // Determine the last element up front, so that the command terminates however fast other clients
+  // add to the key.
+  const last = greatestElementName(start, from, tag)
+  const progress = {}
+  let needsTtl = until !== 0
+  let after: string | undefined
+  return (txn) => {
+    // Double the page size, because each page scans all of the transaction's changes.
+    for (let size = ELEMENTS_PER_PAGE; ; size *= 2) {
+      const page = take(visibleElementsSorted(txn, from, tag, txn.wall, after), size)
+      for (const { field, value } of page) {
+        if (field > last) return
+        if (txn.step.isFull(value.register?.envelopeBytes)) {
+          if (isMove) markRenameUnfinished(txn, from, to)
+          throw new Yield()
+        }
+        const firstMutationIndex = txn.mutations.length
+        COLLECTION_MODULES[kind].copyElement(txn, to, field, value)
+        // Set the TTL once: later elements inherit it from the key.
+        if (needsTtl) setExpiry(txn, to, until, progress)
+        needsTtl = false
+        if (isMove) {
+          removeCollectionElement(txn, from, tag, field)
+          exemptRenameFromMemoryLimit(txn, firstMutationIndex)
+        }
+        after = field
+      }
+      if (page.length < size) return
+    }
+  }
+}
+
+/** The name of the key's last element in byte order, whether it is visible or not. */
+function greatestElementName(txn: WriteTransaction, key: string, tag: PartTag): string {
+  const { committed } = txn
+  const prefix = subkeyPrefix(key, tag)
+  const { first, count } = committed.ranksWith(prefix)
+  let last = count > 0 ? committed.nameAtRank(first + count - 1)! : prefix
+  for (const names of txn.changed(key, tag)) for (const name of names) if (name > last) last = name
+  return last.slice(prefix.length)
+}

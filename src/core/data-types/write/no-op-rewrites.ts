@@ -1,0 +1,63 @@
+/**
+ * Detects no-op rewrites: values that compaction or a TTL change rewrote under a new dot, without a
+ * visible change. Watchers are not notified of them. A rewritten item keeps its contents and the
+ * wall-clock part of its timestamp.
+ */
+import { toBinary } from '../../dots/bytes.ts'
+import type { Item } from '../../map/item.ts'
+import { isNonStringItem, isExpiryRecordSubkey } from '../keys/subkeys.ts'
+import { keyGenerationIdOf } from '../../expiry/key-generation.ts'
+import { counterFloatPart } from '../counter/shards.ts'
+import { hasVisibleValue, mergeSiblings } from '../read/reading.ts'
+import type { MergedValue } from '../read/reading.ts'
+
+/** The subset of `Change` that this module needs. */
+interface ChangeView {
+  readonly subkeys: { readonly hasNonStringItems: boolean }
+  readonly wall: number
+  readonly replica: Pick<ChangeView, 'siblings'>
+  readonly added: ReadonlySet<Item>
+  readonly removed: ReadonlySet<Item>
+  siblings(key: string): readonly Item[]
+}
+
+export function findKeysRewrittenWithSameValue(change: ChangeView): ReadonlySet<string> {
+  const rewritten = new Set<string>()
+  if (!change.subkeys.hasNonStringItems || change.removed.size === 0) return rewritten
+  const replaced = new Set<string>()
+  for (const item of change.removed)
+    if (isNonStringItem(item) && !isExpiryRecordSubkey(item.key)) replaced.add(item.key)
+  for (const { key } of change.added) {
+    if (!replaced.delete(key)) continue
+    const [before, after] = [change.replica.siblings(key), change.siblings(key)]
+    if (hasVisibleValue(before, change.wall) !== hasVisibleValue(after, change.wall)) continue
+    const isSameValue = areMergedValuesEqual(
+      mergeSiblings(before, change.wall),
+      mergeSiblings(after, change.wall),
+    )
+    if (isSameValue && isSingleKeyGeneration([...before, ...after])) rewritten.add(key)
+  }
+  return rewritten
+}
+
+/**
+ * Whether all items belong to the same key generation (one lifetime of a key). Generations expire
+ * separately, so comparing values across generations could mistake an expired value for a visible
+ * one.
+ */
+function isSingleKeyGeneration(items: readonly Item[]): boolean {
+  const withGeneration = items.filter(({ generation }) => generation !== undefined)
+  return new Set(withGeneration.map(keyGenerationIdOf)).size <= 1
+}
+
+function areMergedValuesEqual(a: MergedValue | undefined, b: MergedValue | undefined): boolean {
+  if (a === undefined || b === undefined) return a === b
+  if (a.number !== b.number || a.registers.length !== b.registers.length) return false
+  // `number` misses increments of a sorted set score, so compare the float increments too.
+  if (counterFloatPart(a.counts) !== counterFloatPart(b.counts)) return false
+  return a.registers.every((one, index) => hasSameTimestampAndValue(one, b.registers[index]!))
+}
+
+function hasSameTimestampAndValue(a: Item, b: Item): boolean {
+  return a.ms === b.ms && toBinary(a.value()) === toBinary(b.value())
+}

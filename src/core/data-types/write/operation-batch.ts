@@ -1,0 +1,187 @@
+/**
+ * Runs the writes of the HTTP API and the library as one command: a put, a delete, a data type
+ * operation, or a batch of these.
+ */
+import type { KindMutation } from '../../../api/data-types.ts'
+import { copyDot } from '../../dots/dot.ts'
+import { KEY_BYTES_MAX } from '../../map/item.ts'
+import type { Dot } from '../../map/item.ts'
+import { lengthWithoutDbPrefix, isKeyTooLongForDataFormat1 } from '../../map/key-length.ts'
+import { checkValueLimit } from '../../map/write-rejection.ts'
+import type { WriteRejection, WriteLimits } from '../../map/write-rejection.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../../work.ts'
+import { parseSubkey } from '../keys/subkeys.ts'
+import { applyTypedWrite } from '../types/registry.ts'
+import type { TypedWriteResult } from '../types/module.ts'
+import { putOrDelete } from './put-delete.ts'
+import type { LocalMutation } from './put-delete.ts'
+import type { MutationDots, WriteRequest, WriteTransaction } from './transaction.ts'
+import { RefusedWrite } from './refusals.ts'
+import type { Mutation } from './transaction-view.ts'
+import type { WriteProgress } from './progress.ts'
+
+export type LocalOperation = LocalMutation | { op: 'typed'; key: string; write: KindMutation }
+
+export interface LocalResult extends MutationDots {
+  /**
+   * The dot that identifies this write. For a put, it is the dot of the new value; otherwise, that
+   * of the write's last mutation. Absent if a removal found nothing.
+   */
+  dot: Dot | undefined
+  superseded: number
+  /**
+   * More dots for the version token that the client gets back. After a put or a delete, these are
+   * the dots of all siblings that the key now has. After any other write, they are the dots of all
+   * its mutations but the last.
+   */
+  held: Dot[]
+  /** The response of a data type operation. */
+  outcome: TypedWriteResult | undefined
+}
+
+interface FinishedOperation {
+  progress: WriteProgress
+  held: Dot[] | undefined
+  outcome: TypedWriteResult | undefined
+  /** The dots of this operation's mutations. Set only if the batch has several operations. */
+  mutated: MutationDots | undefined
+}
+
+/**
+ * One or more operations that run as a single write command. Several operations are atomic: if one
+ * is rejected, all are. A single operation may span several commits.
+ */
+export class OperationBatch {
+  readonly #operations: readonly LocalOperation[]
+  readonly #finished: FinishedOperation[] = []
+  #progress: WriteProgress = {}
+
+  constructor(operations: readonly LocalOperation[]) {
+    this.#operations = operations
+  }
+
+  /** The request for the queue of local writes. */
+  toWriteRequest(stream?: object): WriteRequest<void> {
+    const operations = this.#operations
+    let bytes = (operations.length - 1) * MUTATION_OVERHEAD_BYTES
+    for (const operation of operations) bytes += operationBytes(operation)
+    const keys = (): string[] => operations.map(({ key }) => key)
+    return {
+      run: (txn) => this.run(txn),
+      bytes,
+      isWhole: this.#hasMultipleOperations,
+      stream,
+      keys,
+    }
+  }
+
+  get #hasMultipleOperations(): boolean {
+    return this.#operations.length > 1
+  }
+
+  /**
+   * Runs the checks that do not read the map, so that invalid input fails without waiting for a
+   * commit.
+   */
+  validate(limits: WriteLimits): WriteRejection | undefined {
+    for (let at = 0; at < this.#operations.length; at++) {
+      const refusal = validateOperation(this.#operations[at]!, limits)
+      if (refusal !== undefined) return this.#withBatchPosition(refusal, at)
+    }
+    return undefined
+  }
+
+  run(txn: WriteTransaction): void {
+    txn.checkWritable()
+    try {
+      while (this.#finished.length < this.#operations.length) this.#runNext(txn)
+    } catch (error) {
+      if (!(error instanceof RefusedWrite)) throw error
+      const { code, message } = this.#withBatchPosition(error.refusal, this.#finished.length)
+      throw new RefusedWrite(code, message)
+    }
+  }
+
+  #runNext(txn: WriteTransaction): void {
+    const operation = this.#operations[this.#finished.length]!
+    const progress = this.#progress
+    const firstMutationIndex = txn.mutations.length
+    let held: Dot[] | undefined
+    let outcome: TypedWriteResult | undefined
+    if (operation.op === 'typed')
+      outcome = applyTypedWrite(txn, operation.key, operation.write, progress)
+    else {
+      // Puts and deletes are exempt from the mutation limit: the request size already bounds their
+      // work.
+      txn.step.allowExtraMutation()
+      putOrDelete(txn, operation, progress)
+      held = txn.siblings(operation.key).map(copyDot)
+    }
+    this.#finished.push({
+      progress,
+      held,
+      outcome,
+      mutated: this.#hasMultipleOperations
+        ? collectDots(txn.mutations.slice(firstMutationIndex))
+        : undefined,
+    })
+    this.#progress = {}
+  }
+
+  /** The result of each operation. `commandDots` covers all commits of the command. */
+  results(commandDots: MutationDots): LocalResult[] {
+    return this.#finished.map(({ progress, held, outcome, mutated = commandDots }) => {
+      const { dots, removed } = mutated
+      const isNothing = (outcome ?? progress).foundNothing === true
+      const dot = isNothing ? undefined : (progress.written ?? dots.at(-1))
+      const superseded = isNothing ? 0 : removed.length
+      held ??= isNothing ? [] : dots.slice(0, -1)
+      return { dot, superseded, held, dots, removed, outcome }
+    })
+  }
+
+  #withBatchPosition(refusal: WriteRejection, index: number): WriteRejection {
+    if (!this.#hasMultipleOperations) return refusal
+    return {
+      ...refusal,
+      message: `write ${index + 1} of ${this.#operations.length}: ${refusal.message}`,
+    }
+  }
+}
+
+function collectDots(mutations: readonly Mutation[]): MutationDots {
+  return {
+    dots: mutations.map(({ dot }) => copyDot(dot)),
+    removed: mutations.flatMap(({ gone }) => gone.map(copyDot)),
+  }
+}
+
+function operationBytes(operation: LocalOperation): number {
+  if (operation.op !== 'typed') return operation.key.length + (operation.value?.length ?? 0)
+  let bytes = 0
+  for (const value of Object.values(operation.write)) {
+    if (value instanceof Uint8Array) bytes += value.length
+  }
+  return bytes
+}
+
+function validateOperation(
+  operation: LocalOperation,
+  limits: WriteLimits,
+): WriteRejection | undefined {
+  const { key } = operation
+  if (key.length === 0)
+    return { code: 'EMPTY_KEY', message: 'the key is empty: give at least one byte' }
+  if (isKeyTooLongForDataFormat1(key) && lengthWithoutDbPrefix(key) > KEY_BYTES_MAX) {
+    const message = `the key has ${lengthWithoutDbPrefix(key)} bytes, at most ${KEY_BYTES_MAX} are possible`
+    return { code: 'KEY_TOO_LARGE', message }
+  }
+  if (parseSubkey(key) !== undefined) {
+    const message =
+      'keys with the prefix 00 ff are reserved for fields and members: use another key'
+    return { code: 'RESERVED_KEY', message }
+  }
+  return operation.op === 'typed'
+    ? undefined
+    : checkValueLimit(operation.value?.length ?? 0, limits)
+}

@@ -1,0 +1,191 @@
+/**
+ * A write transaction's view of the map, in three layers: its own mutations, the pending commit,
+ * and the committed replica.
+ *
+ * The view never modifies the lower two layers, so a rejected write leaves no trace.
+ */
+import { ElementCountChanges } from '../../expiry/key-generation.ts'
+import type { ElementCountChange } from '../../expiry/key-generation.ts'
+import type { Change } from '../../map/change.ts'
+import type { OrderGuarantee } from '../../order/watermarks.ts'
+import { compareWinnerFirst } from '../../map/item.ts'
+import type { Dot, Format, Item } from '../../map/item.ts'
+import type { Replica } from '../../map/replica.ts'
+import { ChangedSubkeys, subkeyPrefix, isSubkey, isExpiryRecordSubkey } from '../keys/subkeys.ts'
+import type { SubkeyTag } from '../keys/subkeys.ts'
+import type { EmptyCollectionCache, MapView } from '../keys/map-view.ts'
+import { PART_TAGS } from '../../../api/data-types.ts'
+
+/**
+ * One write, identified by one dot. It removes the items `gone` from the internal key `name`, and
+ * adds `item`. A delete has no `item`.
+ */
+export interface Mutation {
+  name: string
+  dot: Dot
+  item: Item | undefined
+  gone: readonly Item[]
+  isIncrement: boolean
+}
+
+const NONE: readonly Item[] = []
+
+export class TransactionView implements MapView {
+  readonly format: Format
+  readonly empty: EmptyCollectionCache = {}
+  readonly #change: Change
+  readonly #mutations: Mutation[] = []
+  /** The current siblings under each internal key that this transaction has changed. */
+  readonly #changedSiblings = new Map<string, readonly Item[]>()
+  readonly #changedSubkeys = new ChangedSubkeys()
+  readonly #countChanges = new ElementCountChanges()
+  /**
+   * A one-entry cache: a write reads the same internal key several times in a row, and index
+   * lookups are slow.
+   */
+  #lastLookup: { name: string; items: readonly Item[] } | undefined
+  #hasNonStringTypes = false
+
+  constructor(change: Change) {
+    this.#change = change
+    this.format = change.format
+  }
+
+  /** Whether this view shows the writes of other daemons atomically and in order. */
+  get writeOrderStatus(): OrderGuarantee {
+    return this.#change.watermarks.orderGuarantee
+  }
+
+  /** The mutations so far, in the order of their dots. */
+  get mutations(): readonly Mutation[] {
+    return this.#mutations
+  }
+
+  get committed(): Replica {
+    return this.#change.replica
+  }
+
+  /** Whether the map may contain anything other than plain strings. */
+  get hasKinds(): boolean {
+    return this.#hasNonStringTypes || this.#change.subkeys.hasNonStringItems
+  }
+
+  siblings(name: string): readonly Item[] {
+    const changed = this.#changedSiblings.get(name)
+    if (changed !== undefined) return changed
+    // Fast path: every write checks its key for a TTL or collection elements, and a map with only
+    // plain strings has no such internal keys.
+    if (isSubkey(name) && !this.#change.subkeys.hasNonStringItems) return NONE
+    if (this.#lastLookup?.name !== name) {
+      this.#lastLookup = { name, items: this.#change.siblings(name) }
+    }
+    return this.#lastLookup.items
+  }
+
+  /** The item of a dot, as it was before this transaction. */
+  findItemByDot({ actor, counter }: Dot): Item | undefined {
+    return this.#change.findItemByDot(actor, counter)
+  }
+
+  /** An alias of `subkeys`, kept for library users: releases up to 0.4.0 had this name. */
+  cells(key: string, tag: SubkeyTag, after?: string): Generator<string> {
+    return this.subkeys(key, tag, after)
+  }
+
+  *subkeys(key: string, tag: SubkeyTag, after = ''): Generator<string> {
+    const change = this.#change
+    // The pending commit also lists elements that an earlier write in it has deleted. If this
+    // transaction has recreated such an element, the second loop must not yield it again.
+    const yielded = new Set<string>()
+    if (change.subkeys.hasNonStringItems) {
+      for (const name of change.subkeys.listSubkeys(key, tag, after)) {
+        if (this.#changedSiblings.has(name)) yielded.add(name)
+        yield name
+      }
+    }
+    if (this.#changedSiblings.size === 0) return
+    for (const name of this.#changedSubkeys.withPrefix(subkeyPrefix(key, tag))) {
+      if (name > after && !yielded.has(name) && change.siblings(name).length === 0) yield name
+    }
+  }
+
+  /** The internal keys of the key's elements of type `tag` that may have uncommitted changes. */
+  changed(key: string, tag: SubkeyTag): readonly ReadonlySet<string>[] {
+    // Do not merge the two sets: this runs for every added element, and a commit can add very many.
+    return [
+      this.#change.subkeys.changedSubkeys(key, tag),
+      this.#changedSubkeys.withPrefix(subkeyPrefix(key, tag)),
+    ]
+  }
+
+  /** The same internal keys as `changed` returns, as append-only logs in write order. */
+  logs(key: string, tag: SubkeyTag): readonly (readonly string[])[] {
+    const prefix = subkeyPrefix(key, tag)
+    return [
+      this.#change.subkeys.changeLogFor(prefix),
+      this.#changedSubkeys.changeLogFor(prefix),
+    ].filter((log) => log !== undefined)
+  }
+
+  /** The uncommitted changes to the key's element counts, by key generation id. */
+  countChanges(key: string): readonly (ReadonlyMap<string, ElementCountChange> | undefined)[] {
+    return [this.#change.subkeys.elementCountChanges.forKey(key), this.#countChanges.forKey(key)]
+  }
+
+  /** Iterates all internal keys that may have uncommitted changes. */
+  *namesChanged(): Generator<string> {
+    const { added, removed } = this.#change
+    for (const { key } of added) yield key
+    for (const { key } of removed) if (!isExpiryRecordSubkey(key)) yield key
+    yield* this.#changedSiblings.keys()
+  }
+
+  /** Appends a mutation. Call `setSiblings` after the last mutation of an internal key. */
+  protected append(mutation: Mutation): void {
+    this.#mutations.push(mutation)
+    const { item, gone } = mutation
+    for (const one of gone) this.#countChanges.recordItemChange(one, -1)
+    if (item === undefined) return
+    this.#countChanges.recordItemChange(item, 1)
+    if (item.hasCounts) this.#hasNonStringTypes = true
+  }
+
+  protected setSiblings(internalKey: string, items: readonly Item[]): void {
+    this.#changedSiblings.set(
+      internalKey,
+      items.length > 1 ? items.toSorted(compareWinnerFirst) : items,
+    )
+    if (!isSubkey(internalKey)) return
+    this.#hasNonStringTypes = true
+    this.#changedSubkeys.add(internalKey)
+    this.#invalidateEmptyCollectionCache(internalKey)
+  }
+
+  /**
+   * Undoes all but the first `keptCount` mutations. Each undo is appended to the logs of changed
+   * keys, so that the rank indexes, which replay those logs, stay consistent.
+   */
+  protected truncateMutations(keptCount: number): void {
+    for (const { name, item, gone } of this.#mutations.splice(keptCount).reverse()) {
+      if (item !== undefined) this.#countChanges.recordItemChange(item, -1)
+      for (const one of gone) this.#countChanges.recordItemChange(one, 1)
+      const others = this.siblings(name).filter((one) => one !== item && !gone.includes(one))
+      this.setSiblings(name, others.concat(gone))
+    }
+  }
+
+  /**
+   * Invalidates the cache of empty collections: a change to an element or to the key's TTL can make
+   * a collection visible.
+   */
+  #invalidateEmptyCollectionCache(subkey: string): void {
+    const { empty } = this
+    for (const tag of PART_TAGS) {
+      const prefix = empty[tag]
+      if (prefix === undefined) continue
+      const keyPrefix = prefix.slice(0, -tag.length)
+      const isTtl = subkey === `${keyPrefix}t` || subkey.startsWith(`${keyPrefix}e`)
+      if (isTtl || subkey.startsWith(prefix)) empty[tag] = undefined
+    }
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * A set of positive integers optimized for many small inserts. Inserting into one immutable
+ * interval list would copy the whole list, so inserts go to a small buffer that is merged into the
+ * main list when it is full.
+ */
+import type { ActorId } from './bytes.ts'
+import * as intervals from './intervals.ts'
+import type { Intervals } from './intervals.ts'
+
+/**
+ * Capacity of the insert buffer, in interval endpoints. Each insert copies the buffer, which at
+ * this size costs less than the rest of processing a dot.
+ */
+const INSERT_BUFFER_MAX = 1024
+
+export class MutableIntervalSet {
+  #merged = intervals.EMPTY
+  #insertBuffer = intervals.EMPTY
+
+  /** Adds the inclusive range `from`..`to`. An empty range is ignored. */
+  addRange(from: number, to: number): void {
+    this.#insertBuffer = intervals.addRange(this.#insertBuffer, from, to)
+    if (this.#insertBuffer.length > INSERT_BUFFER_MAX) this.#mergeInsertBuffer()
+  }
+
+  covers(n: number): boolean {
+    return intervals.covers(this.#insertBuffer, n) || intervals.covers(this.#merged, n)
+  }
+
+  /** Greatest member; 0 if the set is empty. */
+  get max(): number {
+    return Math.max(intervals.maxCounter(this.#insertBuffer), intervals.maxCounter(this.#merged))
+  }
+
+  get all(): Intervals {
+    this.#mergeInsertBuffer()
+    return this.#merged
+  }
+
+  /** The members of `set` that this set lacks. */
+  findMissing(set: Intervals): Intervals {
+    return intervals.subtract(intervals.subtract(set, this.#merged), this.#insertBuffer)
+  }
+
+  #mergeInsertBuffer(): void {
+    this.#merged = intervals.union(this.#merged, this.#insertBuffer)
+    this.#insertBuffer = intervals.EMPTY
+  }
+}
+
+/** A set of dots, with a `MutableIntervalSet` for each actor. */
+export class MutableDotSet implements Iterable<[ActorId, Intervals]> {
+  readonly #sets = new Map<ActorId, MutableIntervalSet>()
+
+  get actorCount(): number {
+    return this.#sets.size
+  }
+
+  actors(): Iterable<ActorId> {
+    return this.#sets.keys()
+  }
+
+  addRange(actor: ActorId, from: number, to: number): void {
+    let set = this.#sets.get(actor)
+    if (set === undefined) this.#sets.set(actor, (set = new MutableIntervalSet()))
+    set.addRange(from, to)
+  }
+
+  covers(actor: ActorId, counter: number): boolean {
+    return this.#sets.get(actor)?.covers(counter) === true
+  }
+
+  /** An actor's highest counter in this set; 0 if the set has no dot of the actor. */
+  maxCounter(actor: ActorId): number {
+    return this.#sets.get(actor)?.max ?? 0
+  }
+
+  /** The given counters of an actor that this set lacks. */
+  countersNotInSet(actor: ActorId, counters: Intervals): Intervals {
+    return this.#sets.get(actor)?.findMissing(counters) ?? counters
+  }
+
+  *[Symbol.iterator](): Generator<[ActorId, Intervals], undefined> {
+    for (const [actor, { all }] of this.#sets) yield [actor, all]
+  }
+}

@@ -1,0 +1,69 @@
+/**
+ * Counts, per writer, the remote values that had already expired on arrival. No client ever sees
+ * them, so nothing else reveals that a device loses data to a slow clock or a long outage.
+ */
+import { isTombstone } from '../data-types/counter/item-state.ts'
+import { isExpiryRecord } from '../data-types/hooks/item-rules.ts'
+import type { Change } from '../map/change.ts'
+import { NEVER } from '../map/item.ts'
+
+/**
+ * The limit of tracked writers; the least recent is evicted. The metric `itemsArrivedExpired` still
+ * counts all arrivals.
+ */
+const TRACKED_WRITERS_MAX = 64
+
+export interface ExpiredOnArrivalCount {
+  /**
+   * The writer's peer hash as a binary string. It is the suffix of each of the writer's actor ids.
+   */
+  peerHash: string
+  count: number
+  /** The wall-clock time of the latest arrival. */
+  at: number
+}
+
+export class ExpiredOnArrivalStats {
+  readonly #ownPeerHash: string
+  readonly #incrementMetric: (name: string, by: number) => void
+  readonly #wasComplete: () => boolean
+  readonly #byWriter = new Map<string, ExpiredOnArrivalCount>()
+
+  constructor(
+    peerHash: string,
+    incrementMetric: (name: string, by: number) => void,
+    wasComplete: () => boolean,
+  ) {
+    this.#wasComplete = wasComplete
+    this.#ownPeerHash = peerHash
+    this.#incrementMetric = incrementMetric
+  }
+
+  /**
+   * Counts a change's expired items. Call it after `Change.apply`, which indexes their deadlines.
+   */
+  onCommitted({ added, replica, wall }: Change): void {
+    // Count nothing during the initial sync, which also copies items that expired at the peer.
+    if (!this.#wasComplete()) return
+    for (const item of added) {
+      const deadline = item.expiry || (replica.generations.of(item)?.deadline ?? NEVER)
+      if (deadline > wall || item.actor.endsWith(this.#ownPeerHash)) continue
+      if (!isExpiryRecord(item) && !isTombstone(item)) this.#countExpiredItem(item.actor, wall)
+    }
+  }
+
+  /** The count for each writer, starting with the writer whose expired item arrived last. */
+  listByWriter(): ExpiredOnArrivalCount[] {
+    return Array.from(this.#byWriter.values(), (one) => ({ ...one })).reverse()
+  }
+
+  #countExpiredItem(actor: string, at: number): void {
+    const peerHash = actor.slice(-this.#ownPeerHash.length)
+    const count = (this.#byWriter.get(peerHash)?.count ?? 0) + 1
+    this.#byWriter.delete(peerHash)
+    this.#byWriter.set(peerHash, { peerHash, count, at })
+    if (this.#byWriter.size > TRACKED_WRITERS_MAX)
+      this.#byWriter.delete(this.listByWriter().at(-1)!.peerHash)
+    this.#incrementMetric('itemsArrivedExpired', 1)
+  }
+}

@@ -1,0 +1,151 @@
+/**
+ * Decides which expired keys a GC round may delete (E6 confirm-before-collect, E7 collection-fence,
+ * E8 quorum-and-hold).
+ *
+ * Rules: docs/internals/expiry.md#the-rules
+ */
+import { toBinary } from '../../dots/bytes.ts'
+import type { Replica } from '../../map/replica.ts'
+import { EXPIRY_HOLD_MS } from '../../settings.ts'
+import type { CoreSettings } from '../../settings.ts'
+import type { Participant } from '../../wire/messages.ts'
+import type { KeyGeneration } from '../key-generation-index.ts'
+import { keyGenerationIdToDot } from '../key-generation.ts'
+import { isExpiryConfirmed } from './confirmations.ts'
+import type { ExpiryConfirmation } from './confirmations.ts'
+
+/**
+ * A fraction of the map's capacity. If garbage grows by this much, a GC round starts early. If this
+ * much garbage waits for absent members, the wait (`expiry.hold`) is cut short.
+ */
+export const GARBAGE_HIGH_FRACTION = 0.1
+/** The fraction of its capacity that a full daemon tries to free. */
+export const FRACTION_TO_FREE = 0.05
+
+/**
+ * How long the record written by EXPIRE or PERSIST is kept if its key has no values here, while
+ * this replica is missing items. The values may still exist on peers.
+ */
+const ORPHAN_RETRY_MS = 10 * 60_000
+
+export interface GcCandidate {
+  generation: KeyGeneration
+  /**
+   * When the key generation (one lifetime of a key) became garbage, in wall-clock milliseconds.
+   * That is its deadline or, if it has no values left, the time of its latest EXPIRE or PERSIST.
+   */
+  garbageSince: number
+}
+
+export interface GcRoundAttendance {
+  /** The participants of this GC round, without those whose clocks are far behind. */
+  present: readonly Participant[]
+  /**
+   * Each member's latest confirmation of which keys have expired, from this or an earlier GC round.
+   */
+  confirmations: readonly ExpiryConfirmation[]
+  /**
+   * The number of members in the fleet, present or not, including this daemon. Infinity if unknown
+   * members may exist, as after a restore from a backup.
+   */
+  memberCount: number
+}
+
+/**
+ * Yields the key generations (lifetimes of keys) that are garbage: those that have expired, and
+ * those of which only an expiry record (written by EXPIRE or PERSIST) is left.
+ *
+ * If the replica is missing items, the values for such a record may still exist on peers, which
+ * would rewrite the record at once (E9 keep-last-record). In that case the record is kept for
+ * `ORPHAN_RETRY_MS`, or until its deadline passes.
+ */
+export function* findGarbage(replica: Replica, wall: number): Generator<GcCandidate> {
+  const lacksItems = replica.memory.isSkippingItems || replica.context.gapCount > 0
+  for (const generation of replica.generations.iterateGarbage(wall)) {
+    const { name, valueCount: values, deadline } = generation
+    const garbageSince = values > 0 ? deadline : replica.findSiblings(name)[0]!.ms
+    const hasExpired = garbageSince <= deadline && deadline <= wall
+    if (!lacksItems || hasExpired || garbageSince + ORPHAN_RETRY_MS <= wall)
+      yield { generation, garbageSince }
+  }
+}
+
+/**
+ * Drops participants whose clocks are far behind the median, because they would delay collection by
+ * as much.
+ */
+export function dropParticipantsWithSlowClocks(
+  participants: readonly Participant[],
+  skewMs: number,
+): Participant[] {
+  const distinct = [...new Map(participants.map((one) => [one.peer, one])).values()]
+  const clocks = distinct.map(({ clock }) => clock).sort((a, b) => a - b)
+  const median = clocks[(clocks.length - 1) >> 1] ?? 0
+  return distinct.filter(({ clock }) => clock >= median - skewMs)
+}
+
+/**
+ * Returns each participating actor's highest counter at the time when the participants became an
+ * isolated group, with no link to any other daemon. No absent member can have seen a later dot
+ * (E7 collection-fence). Undefined unless the participants are exactly one such group, still
+ * isolated.
+ */
+export function maxCountersBeforeIsolation(
+  present: readonly Participant[],
+): Map<string, number> | undefined {
+  const rounds = new Set(present.map(({ fence }) => toBinary(fence)))
+  if (rounds.size !== 1 || present.some(({ fenceSize }) => fenceSize !== present.length))
+    return undefined
+  return new Map(present.map(({ actor, head }) => [toBinary(actor), head]))
+}
+
+/**
+ * Selects the expired key generations to delete. `safe`: no member can have extended the TTL.
+ * `forced`: only a quorum has confirmed the expiry, so an absent member may have extended the TTL.
+ */
+export function selectKeyGenerationsToDelete(
+  candidates: readonly GcCandidate[],
+  { present, confirmations, memberCount }: GcRoundAttendance,
+  { skew, grace, hold = EXPIRY_HOLD_MS }: CoreSettings['expiry'],
+): { safe: KeyGeneration[]; forced: KeyGeneration[] } {
+  const earliestClock = Math.min(...present.map(({ clock }) => clock))
+  const maxCounters = maxCountersBeforeIsolation(present)
+  const safe: KeyGeneration[] = []
+  const confirmedByQuorum: GcCandidate[] = []
+  let waitingBytes = 0
+  for (const candidate of candidates) {
+    const { generation, garbageSince } = candidate
+    if (generation.valueCount > 0 && garbageSince > earliestClock) continue
+    let [votes, sameListVotes] = [0, 0]
+    for (const confirmation of confirmations) {
+      if (!isExpiryConfirmed(confirmation, generation)) continue
+      votes++
+      if (confirmation.hasSameMemberList) sameListVotes++
+    }
+    if (sameListVotes === memberCount || isCreatedInIsolation(generation, maxCounters))
+      safe.push(generation)
+    else {
+      waitingBytes += generation.bytes
+      if (votes > 1 && 2 * votes > memberCount) confirmedByQuorum.push(candidate)
+    }
+  }
+  const capacity = Math.min(...present.map((one) => one.capacity))
+  const isFull = present.some((one) => one.isFull) && totalBytes(safe) < FRACTION_TO_FREE * capacity
+  const isHeavy = waitingBytes > GARBAGE_HIGH_FRACTION * capacity
+  const waitMs = isFull ? 0 : isHeavy ? Math.min(hold, skew + grace) : hold
+  const due = confirmedByQuorum.filter(({ garbageSince }) => garbageSince + waitMs <= earliestClock)
+  return { safe, forced: due.map(({ generation }) => generation) }
+}
+
+function isCreatedInIsolation(
+  { id }: KeyGeneration,
+  maxCounters: Map<string, number> | undefined,
+): boolean {
+  if (maxCounters === undefined) return false
+  const { actor, counter } = keyGenerationIdToDot(id)
+  return counter > (maxCounters.get(actor) ?? Infinity)
+}
+
+function totalBytes(generations: readonly KeyGeneration[]): number {
+  return generations.reduce((sum, { bytes }) => sum + bytes, 0)
+}

@@ -1,0 +1,76 @@
+/**
+ * Garbage collection is *forced* when it deletes expired keys without asking every member, which
+ * can lose a TTL extension. This high-water mark is the latest write timestamp of any value that
+ * may have been deleted in this way. Daemons use it to detect such losses
+ * (E17 lost-extension-alarm).
+ *
+ * The mark merges by maximum. It is sent whenever it rises and after each hello, so on every link
+ * it precedes the removals that it explains.
+ *
+ * Rules: docs/internals/expiry.md#the-rules
+ */
+import type { GcHistory } from '../../map/records/record-layout.ts'
+import type { Replica } from '../../map/replica.ts'
+import type { Peer } from '../../peers/peer.ts'
+import type { KeyGeneration } from '../key-generation-index.ts'
+import type { GcRoundHost } from './round.ts'
+
+interface ForcedGcMarkHost extends Pick<GcRoundHost, 'peers' | 'send'> {
+  replica: Replica
+  /** Requests a commit, which persists the mark. */
+  persistMark(): void
+}
+
+export class ForcedGcHighWaterMark {
+  readonly #host: ForcedGcMarkHost
+  readonly #history: GcHistory
+
+  constructor(host: ForcedGcMarkHost, history: GcHistory) {
+    this.#host = host
+    this.#history = history
+  }
+
+  /**
+   * Values written up to this wall-clock time may have been garbage collected without every
+   * member's consent. 0 if that has never happened.
+   */
+  get timestampMs(): number {
+    return this.#history.forcedAt
+  }
+
+  /**
+   * Records that values written up to `ms` may be deleted without every member's consent. The mark
+   * always rises by at least 1, because a peer that runs release 0.3.0 checks for lost TTL
+   * extensions only when it receives a higher mark.
+   */
+  raiseTo(ms: number): void {
+    this.raiseAndBroadcast(
+      Math.min(Math.max(this.timestampMs + 1, Math.floor(ms)), Number.MAX_SAFE_INTEGER),
+    )
+  }
+
+  /**
+   * Raises the high-water mark to the latest write timestamp of these expired key generations. Call
+   * it before they are deleted without every member's consent.
+   */
+  raiseToCover(generations: readonly KeyGeneration[]): void {
+    let latest = -1
+    const index = this.#host.replica.generations
+    for (const one of generations)
+      if (one.valueCount > 0) latest = Math.max(latest, index.lastWrittenAt(one))
+    if (latest >= 0) this.raiseTo(latest)
+  }
+
+  raiseAndBroadcast(timestampMs: number, from?: Peer): void {
+    if (timestampMs <= this.timestampMs) return
+    this.#history.forcedAt = timestampMs
+    this.#host.persistMark()
+    for (const peer of this.#host.peers.values()) if (peer !== from) this.sendTo(peer)
+  }
+
+  sendTo(peer: Peer): void {
+    if (this.timestampMs === 0 || peer.hello === undefined || peer.formatMax === 1) return
+    // Always send `quorumNumber`: without it, release 0.3.0 does not forward the high-water mark.
+    this.#host.send(peer, 'roundHistory', { quorumNumber: 1, forcedAt: this.timestampMs })
+  }
+}

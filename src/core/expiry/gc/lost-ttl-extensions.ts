@@ -1,0 +1,76 @@
+/**
+ * Detects lost TTL extensions. If garbage is collected without some member's confirmation, a key
+ * whose TTL that member has extended is deleted anyway. A daemon that knows the extension counts
+ * and logs such keys (E17 lost-extension-alarm).
+ *
+ * Anti-entropy does not say why a value was removed, so a key that a client deleted elsewhere can
+ * be a false positive.
+ *
+ * Rules: docs/internals/expiry.md#the-rules
+ */
+import { fromBinary } from '../../dots/bytes.ts'
+import type { CoreEffect } from '../../events.ts'
+import { isExpiryRecordSubkey } from '../../data-types/keys/subkeys.ts'
+import { isSupersededBy } from '../../data-types/hooks/item-rules.ts'
+import type { Change } from '../../map/change.ts'
+import { isTombstone } from '../../data-types/counter/item-state.ts'
+
+/** The maximum number of keys that one log line lists. */
+const LOGGED_KEYS_MAX = 20
+/**
+ * How many already logged keys are remembered, so that a key whose removal spans several commits is
+ * logged only once.
+ */
+const REMEMBERED_MAX = 1_024
+
+export interface LostTtlExtensionHost {
+  emit(effect: CoreEffect): void
+  count(name: string, by: number): void
+}
+
+export class LostTtlExtensionDetector {
+  readonly #host: LostTtlExtensionHost
+  readonly #alreadyLogged = new Set<string>()
+
+  constructor(host: LostTtlExtensionHost) {
+    this.#host = host
+  }
+
+  /**
+   * Logs the keys that `change` removes, apparently as garbage, although EXPIRE or PERSIST has kept
+   * them alive on this replica. Call it before the change is applied.
+   */
+  logRemovalsOfLiveKeys(change: Change, forcedGcUpToMs: number): void {
+    if (!change.subkeys.hasNonStringItems) return
+    const keys = new Set<string>()
+    for (const item of change.removed) {
+      const remover = change.removalCauses.get(item)
+      const isSuspect = remover === undefined ? item.ms <= forcedGcUpToMs : remover === 'collector'
+      if (!isSuspect || isExpiryRecordSubkey(item.key)) continue
+      const generation = change.replica.generations.of(item)
+      if (generation === undefined || generation.records === 0) continue
+      if (generation.deadline <= change.wall || this.#alreadyLogged.has(generation.name)) continue
+      // A removal is no loss if a later write has replaced the item. A counter tombstone that was
+      // already stored beside the item is concurrent with it, so it is no such replacement.
+      const successors = change
+        .siblings(item.key)
+        .filter((one) => !isTombstone(one) || change.added.has(one))
+      if (isSupersededBy(item, successors)) continue
+      if (this.#alreadyLogged.size >= REMEMBERED_MAX) this.#alreadyLogged.clear()
+      this.#alreadyLogged.add(generation.name)
+      keys.add(generation.key)
+    }
+    if (keys.size === 0) return
+    this.#host.count('extensionsLost', keys.size)
+    const named = [...keys]
+      .slice(0, LOGGED_KEYS_MAX)
+      .map((key) => new TextDecoder().decode(fromBinary(key)))
+    this.#host.emit({
+      type: 'log',
+      level: 'error',
+      message:
+        'keys whose TTL was extended are gone: a daemon that did not know of that deleted them as expired, or clients deleted them while this one was away',
+      fields: { code: 'EXTENSION_LOST', count: keys.size, keys: named },
+    })
+  }
+}

@@ -1,0 +1,95 @@
+/**
+ * Limits the memory of the tombstones of counter resets, by deleting them before their seven days
+ * of retention are over (K18 tombstone-limit).
+ *
+ * Rules: docs/internals/data-types.md#the-rules
+ */
+import { makeEvictTombstonesCommand } from '../../data-types/counter/tombstone-commands.ts'
+import type { Command } from '../../data-types/write/transaction.ts'
+import type { CoreEffect } from '../../events.ts'
+import type { Replica } from '../../map/replica.ts'
+import type { Now } from '../../now.ts'
+
+/**
+ * When counter tombstones take more than this fraction of the map's capacity, a daemon evicts those
+ * that cancel its own increments. It frees `BATCH_FRACTION` more than the excess, so that evictions
+ * come in batches.
+ */
+const TOMBSTONE_FRACTION_MAX = 0.1
+const BATCH_FRACTION = 0.01
+/** The minimum interval between warnings that tombstones were evicted. */
+const LOG_EVERY_MS = 60 * 60_000
+
+export interface TombstoneEvictorHost {
+  replica: Replica
+  now(): Now
+  emit(effect: CoreEffect): void
+  count(name: string, by: number): void
+  isComplete(): boolean
+  /** `done` receives undefined if the command was rejected. */
+  submitCommand(command: Command<number>, done: (count: number | undefined) => void): void
+}
+
+export class TombstoneEvictor {
+  readonly #host: TombstoneEvictorHost
+  #isEvicting = false
+  /**
+   * The size of the tombstones that the last eviction left. The next eviction waits until they have
+   * grown.
+   */
+  #bytesAfterLastEviction = 0
+  #loggedAt = { own: -Infinity, all: -Infinity }
+
+  constructor(host: TombstoneEvictorHost) {
+    this.#host = host
+  }
+
+  /** If tombstones take too much memory, evicts those that cancel this daemon's own increments. */
+  afterEvents(): void {
+    const { tombstones, memory } = this.#host.replica
+    const [limit, step] = [
+      TOMBSTONE_FRACTION_MAX * memory.capacity,
+      BATCH_FRACTION * memory.capacity,
+    ]
+    this.#bytesAfterLastEviction = Math.min(this.#bytesAfterLastEviction, tombstones.bytes)
+    if (
+      this.#isEvicting ||
+      tombstones.bytes <= Math.max(limit, this.#bytesAfterLastEviction + Math.max(0, step))
+    )
+      return
+    this.#isEvicting = true
+    this.evictTombstones(tombstones.bytes - limit + step, 'own', () => {
+      this.#isEvicting = false
+      this.#bytesAfterLastEviction = tombstones.bytes
+    })
+  }
+
+  /** Deletes about `bytes` of tombstones. `done` receives the number deleted. */
+  evictTombstones(bytes: number, whose: 'own' | 'all', done: (count: number) => void): void {
+    const { replica } = this.#host
+    // Keep tombstones during the initial sync: increments that they cancel may still arrive, and
+    // would then count again. The exception is a daemon at its memory limit, which could not finish
+    // the sync otherwise. Peers that store those increments then write the tombstone again
+    // (K19 keep-needed-tombstone).
+    const mayEvict = this.#host.isComplete() || replica.memory.isSkippingItems
+    if (replica.format === 1 || replica.tombstones.items === 0 || !mayEvict) return done(0)
+    this.#host.submitCommand(makeEvictTombstonesCommand(bytes, whose), (count = 0) => {
+      if (count > 0) this.#countAndLogEviction(count, whose)
+      done(count)
+    })
+  }
+
+  #countAndLogEviction(count: number, whose: 'own' | 'all'): void {
+    const { mono } = this.#host.now()
+    this.#host.count('resetsForgotten', count)
+    if (mono < this.#loggedAt[whose] + LOG_EVERY_MS) return
+    this.#loggedAt[whose] = mono
+    const risk = whose === 'own' ? 'an earlier backup' : 'an earlier backup or an absent member'
+    this.#host.emit({
+      type: 'log',
+      level: 'warn',
+      message: `tombstones of deleted counters were deleted early, to leave memory for keys: ${risk} can bring their totals back`,
+      fields: { code: 'RESETS_FORGOTTEN', count, whose },
+    })
+  }
+}

@@ -1,0 +1,158 @@
+/**
+ * The write commands of garbage collection.
+ *
+ * Rules: docs/internals/expiry.md#the-rules
+ */
+import { internalKeysAfter } from '../../data-types/keys/subkey-items.ts'
+import { isExpiryRecordSubkey, parseSubkey } from '../../data-types/keys/subkeys.ts'
+import { makeRestoreTombstonesCommand } from '../../data-types/counter/tombstone-commands.ts'
+import type { Command, WriteTransaction } from '../../data-types/write/transaction.ts'
+import { writeExpiryRecord } from '../../data-types/write/format2.ts'
+import { expiresWithKeyGeneration, keyGenerationIdOf, latestDeadline } from '../key-generation.ts'
+import type { KeyGeneration } from '../key-generation-index.ts'
+import type { Change } from '../../map/change.ts'
+import type { Item } from '../../map/item.ts'
+
+/**
+ * Returns a command that deletes expired key generations (lifetimes of keys), and counts the
+ * deleted items. It deletes a generation's values first. The expiry records, written by EXPIRE and
+ * PERSIST, follow one GC round later: they must hide the values until those are gone everywhere.
+ *
+ * `indexVersion` is the version of the key generation index when the round began. A generation that
+ * has changed since then is left for the next round.
+ */
+export function makeDeleteKeyGenerationsCommand(
+  generations: readonly KeyGeneration[],
+  indexVersion: number,
+): Command<number> {
+  let at = 0
+  let count = 0
+  /** Where to resume if the deletion of one large collection spans several commits. */
+  let resumePoint: { last: string; deadline: number } | undefined
+  return (txn) => {
+    txn.isCollecting = true
+    for (; at < generations.length; at++, resumePoint = undefined) {
+      const generation = generations[at]!
+      const { key, name, deadline } = generation
+      txn.step.yieldIfFull()
+      const isUnchanged =
+        resumePoint === undefined
+          ? generation.changedInVersion <= indexVersion
+          : deadline <= resumePoint.deadline
+      if (!isUnchanged || txn.changed(key, 'e').some((names) => names.has(name))) continue
+      if (generation.valueCount === 0 && resumePoint === undefined) {
+        count += deleteEachItem(txn, name, txn.siblings(name))
+        continue
+      }
+      const isWanted = (item: Item): boolean => generation.hasItem(item)
+      const names =
+        generation.subkeys === undefined
+          ? [key]
+          : internalKeysAfter(txn, key, resumePoint?.last, isWanted)
+      for (const internalKey of names) {
+        if (resumePoint !== undefined) txn.step.yieldIfFull()
+        count += deleteEachItem(txn, internalKey, txn.siblings(internalKey).filter(isWanted))
+        resumePoint = { last: internalKey, deadline }
+      }
+    }
+    return count
+  }
+}
+
+/** Returns a command that deletes those of the items that are still stored, and counts them. */
+export function makeDeleteItemsCommand(items: readonly Item[]): Command<number> {
+  let at = 0
+  let count = 0
+  return (txn) => {
+    for (; at < items.length; at++) {
+      txn.step.yieldIfFull()
+      const item = items[at]!
+      if (txn.siblings(item.key).includes(item)) count += deleteEachItem(txn, item.key, [item])
+    }
+    return count
+  }
+}
+
+/**
+ * Deletes each item in a separate mutation, so that each removal takes one dot. A returning member
+ * that finds far more removals than missed dots suspects data loss, and quarantines the removals
+ * (E10 dot-per-collected-item).
+ */
+function deleteEachItem(
+  txn: WriteTransaction,
+  internalKey: string,
+  items: readonly Item[],
+): number {
+  for (const item of items) txn.replaceItems(internalKey, [item])
+  return items.length
+}
+
+/**
+ * A peer's change may remove expiry records (written by EXPIRE and PERSIST) or counter tombstones
+ * that are still needed. Returns a command that writes them again, or undefined if there are none
+ * (E9 keep-last-record, K19 keep-needed-tombstone).
+ */
+export function makeRestoreNeededItemsCommand(change: Change): Command<void> | undefined {
+  if (!change.subkeys.hasNonStringItems) return undefined
+  const commands = [
+    makeRestoreExpiryRecordsCommand(change),
+    makeRestoreTombstonesCommand(change),
+  ].filter((one) => one !== undefined)
+  if (commands.length === 0) return undefined
+  return (txn) => {
+    for (const command of commands) command(txn)
+  }
+}
+
+/**
+ * Anti-entropy can remove a key's last expiry record (written by EXPIRE or PERSIST) before the
+ * key's values. The values would then reappear with their original TTL, so the returned command
+ * rewrites the record in the same commit (E9 keep-last-record). Undefined if the change removes no
+ * such record.
+ */
+function makeRestoreExpiryRecordsCommand(change: Change): Command<void> | undefined {
+  const lost = new Map<string, Item[]>()
+  for (const item of findExpiryRecordsRemovedTooEarly(change)) {
+    lost.set(item.key, [...(lost.get(item.key) ?? []), item])
+  }
+  if (lost.size === 0) return undefined
+  return (txn) => {
+    for (const [name, records] of lost) {
+      const { key, field: generation } = parseSubkey(name)!
+      writeExpiryRecord(txn, key, { generation, deadline: latestDeadline(records) })
+    }
+  }
+}
+
+/**
+ * Yields the expiry records (written by EXPIRE and PERSIST) that `change` removes too early: the
+ * values that they apply to are still stored, and have no other record left.
+ */
+export function* findExpiryRecordsRemovedTooEarly(change: Change): Generator<Item> {
+  for (const item of change.removed) {
+    const { key: name } = item
+    if (!isExpiryRecordSubkey(name) || change.siblings(name).length > 0) continue
+    const { key, field } = parseSubkey(name)!
+    if (keyGenerationHasValues(change, key, field)) yield item
+  }
+}
+
+function keyGenerationHasValues(change: Change, key: string, id: string): boolean {
+  if (
+    change
+      .siblings(key)
+      .some((item) => expiresWithKeyGeneration(item) && keyGenerationIdOf(item) === id)
+  )
+    return true
+  const all = [
+    change.replica.generations.get(key, id)?.subkeys,
+    change.subkeys.elementCountChanges.forKey(key)?.get(id),
+  ]
+  return (
+    all.reduce(
+      (sum, counts) =>
+        sum + (counts ? counts.format2Count + counts.format1Count - counts.format1WithTtlCount : 0),
+      0,
+    ) > 0
+  )
+}

@@ -1,0 +1,121 @@
+/**
+ * Gossip in both directions: local deltas go to the outbox, and received ones to the commit queue.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import type { CoreEffect } from '../events.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../work.ts'
+import type { Dot } from '../map/item.ts'
+import type { HoldBackQueue } from '../order/hold-back.ts'
+import type { Now } from '../now.ts'
+import type { CoreSettings } from '../settings.ts'
+import type { CommitWork } from '../work.ts'
+import type { Delta } from '../map/delta.ts'
+import { GossipOutbox } from './outbox.ts'
+import { RecentDots } from './recent-dots.ts'
+
+export interface BroadcasterHost {
+  settings: CoreSettings
+  now(): Now
+  /**
+   * Whether gossip may be sent now. Sending needs a linked peer that may receive gossip, and a
+   * final choice of data format.
+   */
+  mayPublish(): boolean
+  /**
+   * The limit that the map's configured size puts on buffered gossip, in bytes. Infinity for the
+   * default map, which has no configured size.
+   */
+  mapBufferBytesMax(): number
+  otherMemberCount(): number
+  holdBack: HoldBackQueue
+  submit(work: CommitWork): void
+  emit(effect: CoreEffect): void
+  count(name: string, by: number): void
+}
+
+export class GossipBroadcaster {
+  /** Dots that pulls omit, because gossip is probably still delivering them. */
+  readonly recentDots: RecentDots
+  readonly #host: BroadcasterHost
+  readonly #outbox: GossipOutbox
+  /** Bytes of received deltas that wait for a commit. */
+  #inboxBytes = 0
+
+  constructor(host: BroadcasterHost) {
+    this.#host = host
+    this.#outbox = new GossipOutbox(host.settings.gossip.inlineBytes, () => host.otherMemberCount())
+    this.recentDots = new RecentDots(host.settings.repair.pullDelay)
+  }
+
+  nextWakeupAt(): number {
+    return this.#outbox.nextWakeupAt()
+  }
+
+  onTick(): void {
+    this.publishIfDue()
+  }
+
+  /** Queues the deltas of a committed local write. A peer that connects later gets them by pull. */
+  add(deltas: readonly Delta[]): void {
+    if (!this.#host.mayPublish()) return
+    this.recentDots.add(dotsCoveredByDeltas(deltas), this.#host.now().mono)
+    this.#outbox.add(deltas)
+  }
+
+  /**
+   * Publishes the queued deltas if their batching delay has passed, or they fill half a payload.
+   */
+  publishIfDue(): void {
+    for (const bytes of this.#outbox.flushIfDue(this.#host.now().mono)) {
+      this.#host.emit({ type: 'publish', bytes })
+    }
+  }
+
+  /** Empties the outbox, and returns its payloads. */
+  takeUnsentPayloads(): Uint8Array[] {
+    return this.#outbox.flush(this.#host.now().mono)
+  }
+
+  /**
+   * Queues received deltas for the next commit. If the queue would exceed `limits.inboxBytes`, the
+   * deltas are dropped, and anti-entropy fetches them later.
+   */
+  receive(author: string, deltas: readonly Delta[], payloadBytes: number): void {
+    const bytes = payloadBytes + deltas.length * MUTATION_OVERHEAD_BYTES
+    const inboxBytesMax = Math.min(
+      this.#host.settings.limits.inboxBytes,
+      this.#host.mapBufferBytesMax(),
+    )
+    if (this.#inboxBytes > 0 && this.#inboxBytes + bytes > inboxBytesMax) {
+      this.#host.count('gossipDropped', deltas.length)
+      return
+    }
+    this.#inboxBytes += bytes
+    this.#host.submit({
+      bytes,
+      needsSync: false,
+      run: (change) => this.#host.holdBack.receiveDeltas(change, author, deltas),
+      done: (committed) => {
+        this.#inboxBytes -= bytes
+        if (!committed) return
+        this.#host.count('deltasReceived', deltas.length)
+        const inline = deltas.filter((delta) => delta.announcedBytes === 0)
+        this.recentDots.add(dotsCoveredByDeltas(inline), this.#host.now().mono)
+      },
+    })
+  }
+}
+
+/**
+ * Each delta's dot, and the dots that the delta supersedes. A pull that leaves a recent write to
+ * gossip must omit both kinds. Otherwise a replica would see a removal before its replacement
+ * (R5 atomic-replacement).
+ */
+function dotsCoveredByDeltas(deltas: readonly Delta[]): Dot[] {
+  // List the deltas' dots before the superseded dots: the former are consecutive, and so form one
+  // interval.
+  const dots = deltas.map(({ dot }) => dot)
+  for (const { supersedes } of deltas) for (const superseded of supersedes) dots.push(superseded)
+  return dots
+}

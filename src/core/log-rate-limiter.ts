@@ -1,0 +1,42 @@
+/**
+ * Rate-limits a map's log lines and its entries in the conflicts file, because an untrusted leaf
+ * daemon can trigger both at will (N4 map-isolation). The counters still count every occurrence.
+ *
+ * Rules: docs/internals/maps.md#writers
+ */
+import type { CoreEffect } from './events.ts'
+import { estimateItemBytes } from './map/item.ts'
+import type { MemoryLimiter } from './map/memory-limiter.ts'
+
+const PERIOD_MS = 10 * 60_000
+/** Log lines per period for each message, so that one message cannot crowd out another. */
+const LINES_MAX = 10
+
+export class LogRateLimiter {
+  readonly #memory: MemoryLimiter
+  readonly #lineCounts = new Map<string, number>()
+  #conflictBytes = 0
+  /** Monotonic time when the current rate-limit period ends. */
+  #periodEndsAt = -Infinity
+
+  constructor(memory: MemoryLimiter) {
+    this.#memory = memory
+  }
+
+  shouldEmit(effect: CoreEffect, mono: number): boolean {
+    if (effect.type !== 'log' && effect.type !== 'twin') return true
+    if (mono >= this.#periodEndsAt) {
+      this.#periodEndsAt = mono + PERIOD_MS
+      this.#lineCounts.clear()
+      this.#conflictBytes = 0
+    }
+    if (effect.type === 'twin') {
+      if (this.#conflictBytes > this.#memory.bufferBytesMax) return false
+      this.#conflictBytes += estimateItemBytes(effect.kept) + estimateItemBytes(effect.lost)
+      return true
+    }
+    const lines = this.#lineCounts.get(effect.message) ?? 0
+    this.#lineCounts.set(effect.message, lines + 1)
+    return lines < LINES_MAX
+  }
+}

@@ -1,0 +1,57 @@
+/** Finds the changes that a watcher missed while it was disconnected or too slow. */
+import { advanceExpiryCursor } from '../expiry-purger.ts'
+import { rangeBoundAtTime, compareBounds } from '../replica.ts'
+import type { RangeBound, Replica } from '../replica.ts'
+
+/** Changed keys per page of a watcher's catch-up. Collecting a page takes a few milliseconds. */
+const KEYS_PER_PAGE = 1024
+
+/**
+ * A watcher's resume cursor. The watcher has seen all commits up to the map state with the id
+ * `state`, and all expiries before `expiredBefore`.
+ */
+export interface WatchPosition {
+  state: string
+  expiredBefore: RangeBound
+}
+
+/**
+ * Finds the keys whose TTL ended in a time range. The returned `until` is where the scan stopped.
+ */
+interface KeyDeadlines {
+  keysExpiredBetween(from: number, until: number): { keys: ReadonlySet<string>; until: number }
+}
+
+export interface MissedKeysPage {
+  /** One page of changed keys. A key may have changed back since. */
+  keys: Set<string>
+  /** The position of the watcher after these keys. */
+  position: WatchPosition
+  /** Whether this is the last page, so that the watcher has caught up. */
+  isAll: boolean
+}
+
+/**
+ * Returns the next page of keys that changed or expired since a watcher's `position`. Undefined if
+ * the change log does not reach back to that position.
+ */
+export function findMissedKeys(
+  replica: Replica,
+  keyDeadlines: KeyDeadlines,
+  position: WatchPosition,
+  now: WatchPosition,
+): MissedKeysPage | undefined {
+  const changed = replica.changes.since(position.state, replica, KEYS_PER_PAGE)
+  if (changed === undefined) return undefined
+  const { keys, state } = changed
+  if (state !== now.state || keys.size >= KEYS_PER_PAGE) {
+    return { keys, position: { ...position, state }, isAll: false }
+  }
+  const latest = now.expiredBefore.ms - 1
+  const ended = keyDeadlines.keysExpiredBetween(position.expiredBefore.ms - 1, latest)
+  const until = ended.until === latest ? now.expiredBefore : rangeBoundAtTime(1, ended.until + 1)
+  const expired = advanceExpiryCursor(replica, position.expiredBefore, until)
+  for (const key of [...ended.keys, ...expired.keys]) keys.add(key)
+  const isAll = compareBounds(expired.before, now.expiredBefore) === 0
+  return { keys, position: { state, expiredBefore: expired.before }, isAll }
+}

@@ -1,0 +1,91 @@
+/**
+ * A no-op rewrite stores items again under new dots, without a visible change
+ * (`data-types/write/no-op-rewrites.ts`). This index finds such rewrites by the dots that they replaced.
+ * One `EXPIRE` per user session makes thousands of them, so a resuming watcher must not scan them
+ * all for each change.
+ */
+import type { ActorId } from '../../dots/bytes.ts'
+import { rangesOf } from '../../dots/intervals.ts'
+import type { Intervals, Range } from '../../dots/intervals.ts'
+
+export type DotsByActor = ReadonlyMap<ActorId, Intervals>
+
+/** The old and new dots of the items that one commit rewrote without a visible change. */
+export interface NoOpRewrite {
+  logEntry: string
+  oldDots: DotsByActor
+  newDots: DotsByActor
+}
+
+interface ReplacedRange extends Range {
+  rewrite: NoOpRewrite
+  /**
+   * The maximum `to` of this and all earlier ranges. Ranges can overlap, though rarely: a replaced
+   * item can reappear and be replaced again.
+   */
+  runningMaxTo: number
+}
+
+export class NoOpRewriteIndex {
+  /** For each actor, the counter ranges that rewrites replaced, sorted by first counter. */
+  readonly #replacedByActor = new Map<ActorId, ReplacedRange[]>()
+
+  constructor(rewrites: readonly NoOpRewrite[]) {
+    for (const rewrite of rewrites) {
+      for (const [actor, old] of rewrite.oldDots) {
+        let replaced = this.#replacedByActor.get(actor)
+        if (replaced === undefined) this.#replacedByActor.set(actor, (replaced = []))
+        for (const { from, to } of rangesOf(old))
+          replaced.push({ from, to, rewrite, runningMaxTo: to })
+      }
+    }
+    for (const replaced of this.#replacedByActor.values()) {
+      replaced.sort((a, b) => a.from - b.from)
+      let runningMaxTo = 0
+      for (const range of replaced)
+        range.runningMaxTo = runningMaxTo = Math.max(runningMaxTo, range.to)
+    }
+  }
+
+  /**
+   * Yields the rewrites that replaced any of these dots, then the rewrites of their new dots, and
+   * so on. Skips the rewrites in `visited`, and adds each yielded rewrite to that set.
+   */
+  *followRewriteChains(dots: DotsByActor, visited: Set<NoOpRewrite>): Generator<NoOpRewrite> {
+    const queue = [dots]
+    for (const queuedDots of queue) {
+      for (const rewrite of this.#findRewritesOfDots(queuedDots)) {
+        if (visited.has(rewrite)) continue
+        visited.add(rewrite)
+        queue.push(rewrite.newDots)
+        yield rewrite
+      }
+    }
+  }
+
+  *#findRewritesOfDots(dots: DotsByActor): Generator<NoOpRewrite> {
+    for (const [actor, intervals] of dots) {
+      const replaced = this.#replacedByActor.get(actor)
+      if (replaced === undefined) continue
+      for (const { from, to } of rangesOf(intervals)) {
+        for (let at = upperBound(replaced, to) - 1; at >= 0; at--) {
+          const range = replaced[at]!
+          if (range.runningMaxTo < from) break
+          if (range.to >= from) yield range.rewrite
+        }
+      }
+    }
+  }
+}
+
+/** How many of the ranges begin at `counter` or below. */
+function upperBound(ranges: readonly Range[], counter: number): number {
+  let low = 0
+  let high = ranges.length
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (ranges[middle]!.from <= counter) low = middle + 1
+    else high = middle
+  }
+  return low
+}

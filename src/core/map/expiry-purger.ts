@@ -1,0 +1,219 @@
+/**
+ * Purges expired items. An item is hidden as soon as it expires. It is purged only after its expiry
+ * plus the allowed clock skew plus a grace period (a minute for a fixed TTL), and never while the
+ * clock is in doubt (R12 deferred-purge). A purge is not replicated and has no dot, because every
+ * replica applies the same rule. Digests exclude expired items, so replicas that purge at different
+ * times still compare equal.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import { rangeBoundAtTime, itemToBound, compareBounds } from './replica.ts'
+import type { RangeBound, Replica } from './replica.ts'
+import type { Item } from './item.ts'
+import type { Now } from '../now.ts'
+import type { CoreSettings } from '../settings.ts'
+import type { CommitWork } from '../work.ts'
+
+/** Maximum items per purge pass. A pass blocks the event loop for a few milliseconds. */
+const ITEMS_PER_PASS = 250
+/**
+ * Pause after a pass that reached `ITEMS_PER_PASS`, in milliseconds. This allows more than 20,000
+ * purges a second, which keeps up with the maximum write rate, so expired items do not pile up.
+ */
+const PAUSE_MS = 5
+/** In the replica's index by expiry time, the position just before the earliest item. */
+const EXPIRY_INDEX_START = rangeBoundAtTime(1, 0)
+/**
+ * The grace period before purging an item whose TTL can never be extended (E18 fixed-ttl). Digests
+ * leave out expired items only by whole minutes, so an expired item must stay for a minute.
+ */
+const FIXED_TTL_GRACE_MS = 60_000
+/** Maximum number of expired keys that one call of `advanceExpiryCursor` collects for watchers. */
+const EXPIRIES_PER_CALL = 10_000
+
+interface ExpiryPurgerHost {
+  mono(): number
+  clockInDoubt(): boolean
+  /** The purge interval while the map has free memory. */
+  relaxedIntervalMs(): number
+  submit(work: CommitWork): void
+  /**
+   * Whether an expired item must not be purged yet. In data format 1, a key's TTL is a separate
+   * item that hides the key's data once expired. That item must stay until the data is deleted, or
+   * the data would reappear (`data-types/compaction/compaction-scheduler.ts`).
+   */
+  mustKeepItem(item: Item): boolean
+  onKeysChanged(keys: Set<string>): void
+  /**
+   * Whether purges must be logged so that they can be revoked, because no peer has confirmed the
+   * local clock (E19 tentative-removal).
+   */
+  arePurgesTentative(): boolean
+  /** The wall-clock time against which expiries are compared. */
+  wallTimeForPurging(now: Now): number
+}
+
+export class ExpiryPurger {
+  readonly #host: ExpiryPurgerHost
+  readonly #replica: Replica
+  readonly #settings: CoreSettings['expiry']
+  /** A position in expiry order. Watchers have been notified of exactly the expiries before it. */
+  #notifiedBefore: RangeBound
+  #nextPurgeAt: number
+  /**
+   * Where the next purge pass resumes its scan of expired items. The cursor also moves past items
+   * that cannot be purged yet, so the scan terminates. They are retried after the purge interval.
+   */
+  #purgeCursor = EXPIRY_INDEX_START
+  /** Monotonic time of the latest purge. */
+  #purgedAt = -Infinity
+
+  constructor(
+    replica: Replica,
+    settings: CoreSettings['expiry'],
+    now: Now,
+    host: ExpiryPurgerHost,
+  ) {
+    this.#host = host
+    this.#replica = replica
+    this.#settings = settings
+    this.#notifiedBefore = indexPositionAfterExpired(now.wall)
+    this.#nextPurgeAt = now.mono + settings.purgeInterval
+  }
+
+  /** Monotonic time when the next item expires or the next purge is due. */
+  nextWakeupAt(now: Now): number {
+    if (this.#hasClockGoneBack(now)) return now.mono
+    // An idle named map needs no timer: there may be a thousand of them.
+    if (!this.#replica.expires)
+      return this.#replica.memory.hasHardLimits ? Infinity : this.#nextPurgeAt
+    const [next] = this.#replica.fromBound(this.#notifiedBefore)
+    const expiresIn = next === undefined ? Infinity : Math.max(next.expiry - now.wall, 0)
+    return Math.min(now.mono + expiresIn, this.#nextPurgeAt)
+  }
+
+  /** The position in expiry order up to which watchers have been notified of expiries. */
+  get expiryCursor(): RangeBound {
+    return this.#notifiedBefore
+  }
+
+  /** Watchers have been notified of all expiries up to this time, in wall-clock milliseconds. */
+  get expiriesNotifiedUntil(): number {
+    return this.#notifiedBefore.ms - 1
+  }
+
+  afterEvents(now: Now): void {
+    const host = this.#host
+    const until = indexPositionAfterExpired(now.wall)
+    // Skip the scan within the same millisecond: this method runs on every event.
+    if (!this.#replica.expires) this.#notifiedBefore = until
+    else if (compareBounds(this.#notifiedBefore, until) !== 0) {
+      const { keys, before } = advanceExpiryCursor(this.#replica, this.#notifiedBefore, until)
+      this.#notifiedBefore = before
+      if (keys.size > 0) host.onKeysChanged(keys)
+    }
+    if (now.mono < this.#nextPurgeAt) return
+    this.#nextPurgeAt = now.mono + this.#settings.purgeInterval
+    if (host.clockInDoubt()) return
+    if (this.#mayDeferPurge(now.mono)) return
+    this.#purgedAt = now.mono
+    const wall = host.wallTimeForPurging(now)
+    const purgeable = this.#listExpiredBefore(
+      wall - this.#retentionAfterExpiryMs(this.#replica.hasFixed),
+    )
+    this.#purgeCursor = EXPIRY_INDEX_START
+    const last = purgeable.at(-1)
+    if (last === undefined) return
+    const next = { ...itemToBound(last), counter: last.counter + 1 }
+    const isDue = ({ expiry, isFixed }: Item): boolean =>
+      expiry + this.#retentionAfterExpiryMs(isFixed) < wall
+    const due = purgeable.filter((item) => isDue(item) && !host.mustKeepItem(item))
+    const isTentative = host.arePurgesTentative()
+    host.submit({
+      bytes: 0,
+      needsSync: true,
+      run: (change) => {
+        const stillStored = due.filter(
+          (item) => change.findItemByDot(item.actor, item.counter) === item,
+        )
+        for (const item of stillStored) change.purgeExpiredItem(item)
+        if (isTentative) change.tentative.logPurgedDots(stillStored, last.expiry)
+      },
+      done: (committed) => {
+        if (!committed || purgeable.length < ITEMS_PER_PASS) return
+        this.#nextPurgeAt = host.mono() + PAUSE_MS
+        this.#purgeCursor = next
+      },
+    })
+  }
+
+  /**
+   * Whether the purge can be postponed. A daemon may serve a thousand maps to leaf devices. To save
+   * commits, such a map is purged less often while it is under half full (N5 leaf-pacing).
+   */
+  #mayDeferPurge(mono: number): boolean {
+    const { bytes, memory } = this.#replica
+    const intervalMs = this.#host.relaxedIntervalMs()
+    if (intervalMs <= this.#settings.purgeInterval || this.#purgeCursor !== EXPIRY_INDEX_START)
+      return false
+    return mono < this.#purgedAt + intervalMs && bytes < memory.capacity / 2
+  }
+
+  /** How long an item is retained after its expiry. */
+  #retentionAfterExpiryMs(hasFixedTtl: boolean): number {
+    const { skew, grace } = this.#settings
+    return skew + (hasFixedTtl ? Math.min(grace, FIXED_TTL_GRACE_MS) : grace)
+  }
+
+  /**
+   * Whether the clock was set back to before the time up to which watchers were told of expiries.
+   */
+  #hasClockGoneBack(now: Now): boolean {
+    return compareBounds(this.#notifiedBefore, indexPositionAfterExpired(now.wall)) > 0
+  }
+
+  #listExpiredBefore(wall: number): Item[] {
+    const due: Item[] = []
+    for (const item of this.#replica.fromBound(this.#purgeCursor)) {
+      if (item.expiry >= wall || due.length >= ITEMS_PER_PASS) break
+      due.push(item)
+    }
+    return due
+  }
+}
+
+/**
+ * Moves the watchers' expiry cursor from `notified` towards `until`, by a limited number of keys.
+ * Returns the keys with an item that expired in between, and the new cursor. If the clock was set
+ * back, the cursor moves backwards, latest expiry first, and the keys are those whose items are
+ * visible again.
+ */
+export function advanceExpiryCursor(
+  replica: Replica,
+  notified: RangeBound,
+  until: RangeBound,
+): { keys: Set<string>; before: RangeBound } {
+  const keys = new Set<string>()
+  if (compareBounds(notified, until) > 0) {
+    const end = replica.rank(notified)
+    const first = replica.rank(until)
+    const from = Math.max(first, end - EXPIRIES_PER_CALL)
+    for (let rank = from; rank < end; rank++) keys.add(replica.atRank(rank)!.key)
+    return { keys, before: from > first ? itemToBound(replica.atRank(from)!) : until }
+  }
+  for (const item of replica.fromBound(notified)) {
+    if (item.expiry > until.ms) break
+    const bound = itemToBound(item)
+    if (compareBounds(bound, until) >= 0) break
+    keys.add(item.key)
+    // Resume at the next item, not the next millisecond: any number of items can share an expiry.
+    if (keys.size >= EXPIRIES_PER_CALL)
+      return { keys, before: { ...bound, counter: item.counter + 1 } }
+  }
+  return { keys, before: until }
+}
+
+/** In the index by expiry time, the position just after all items that have expired at `wall`. */
+function indexPositionAfterExpired(wall: number): RangeBound {
+  return rangeBoundAtTime(1, Math.floor(wall) + 1)
+}

@@ -1,0 +1,278 @@
+/**
+ * The memory limits of a map, which keep the process from running out of memory.
+ *
+ * The core cannot measure memory. The daemon's I/O layer measures live memory and sets the size to
+ * which the map may grow. Between measurements the core accounts by item sizes, so admission is a
+ * local decision, and deterministic in tests.
+ *
+ * There are two limits. Above the lower one, local writes that grow the map are rejected. Deletes
+ * still work, and so do overwrites that are no larger. Writes from peers were already acknowledged
+ * elsewhere, so they are accepted up to the higher limit.
+ *
+ * Above the higher limit, a peer's item that grows the map is skipped, and its dot is not added to
+ * the causal context. So the items that it supersedes stay (R5 atomic-replacement), nothing looks
+ * removed, and anti-entropy fetches the item when there is room (R19 skip-when-full). Removals are
+ * always accepted.
+ *
+ * A leaf (an untrusted daemon with access to only some named maps) can make any item look exempt
+ * from these limits, or like an overwrite. So a named map also has hard limits: above twice the
+ * higher limit it accepts no item at all, and its buffers are bounded in proportion to its size
+ * (N4 map-isolation).
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import { isExemptFromMemoryLimit } from '../data-types/hooks/item-rules.ts'
+import { estimateItemBytes } from './item.ts'
+import type { Item } from './item.ts'
+import type { WriteRejection } from './write-rejection.ts'
+import { RequestMemoryBudget } from './request-memory.ts'
+import { SkippedItems } from './skipped-items.ts'
+
+/** The sizes in bytes to which local writes, and writes from peers, may grow a map. */
+export interface MapSizeLimits {
+  writes: number
+  peers: number
+}
+
+/**
+ * A callback that runs periodically while a map is loaded from disk, with the bytes that the loader
+ * will allocate next. Throws if the map does not fit in memory.
+ */
+export type MemoryCheck = (bytesToCome?: number) => void
+/** How many items or keys are loaded from disk between two memory checks. */
+export const LOAD_STEP_ITEMS = 1024
+const OLD_VALUE_BYTES = { least: 2 ** 20, most: 2 ** 26 }
+
+/** A pending change. `bytes` is the size of the map after it. */
+interface PendingChangeSize {
+  readonly bytes: number
+}
+
+/**
+ * Minimum interval between pulls that would resend items skipped for lack of memory, in
+ * milliseconds.
+ */
+const PULL_RETRY_MS = 5 * 60_000
+/**
+ * The size limit of each in-memory log (such as the change log), as a fraction of the map's
+ * capacity.
+ */
+const LOG_SHARE = 1 / 16
+const LISTED_MEMBERS_MAX = 5
+/**
+ * Items that were skipped for lack of memory are fetched again once the map's size limit has grown
+ * by this factor. The limit follows measurements of free memory, whose noise is smaller.
+ */
+const RETRY_GROWTH_FACTOR = 1.25
+/**
+ * The floor for buffer limits that scale with a map's capacity, so that ordinary messages fit
+ * however small the map is.
+ */
+const BUFFER_BYTES_MIN = 1024 * 1024
+/**
+ * The maximum number of siblings of a key in a map that untrusted daemons may write: one for each
+ * possible member of the cluster. Updating a key costs time for each sibling.
+ */
+const SIBLINGS_HARD_MAX = 4096
+
+export class MemoryLimiter {
+  readonly requests = new RequestMemoryBudget()
+  #limits: MapSizeLimits = { writes: Infinity, peers: Infinity }
+  readonly skipped = new SkippedItems()
+  /** Monotonic time of the latest pull that was allowed to resend skipped items. */
+  #pulledAt = -Infinity
+  /** The size limit for writes from peers at the time when an item was last skipped. */
+  #limitAtLastSkip = Infinity
+  /**
+   * Whether the map's size, its buffers and the siblings of a key have limits from which nothing is
+   * exempt. True for every map but `default`, because untrusted daemons may write those maps.
+   */
+  hasHardLimits = false
+  /** The number of local writes rejected for lack of memory since startup. */
+  writesRefused = 0
+  /** The number of peers' items skipped for lack of memory since startup. */
+  itemsLeftOut = 0
+  /** The bytes that the latest rejected write would have added to the map. */
+  lastRejectedWriteBytes = 0
+  /** Names of the absent members that block garbage collection of expired keys. */
+  membersBlockingGc = (): string[] => []
+
+  set(limits: MapSizeLimits): void {
+    this.#limits = limits
+    if (limits.peers > RETRY_GROWTH_FACTOR * this.#limitAtLastSkip)
+      this.skipped.allowRefetch(Infinity)
+  }
+
+  /**
+   * The size limit of each in-memory log, such as the change log and the removal log. These logs
+   * grow as keys are deleted, so without a limit deletes could consume the memory that they free.
+   */
+  get logBytesMax(): number {
+    return LOG_SHARE * this.#limits.writes
+  }
+
+  /**
+   * The memory limit for old values that watches retain. Snapshot reads have a separate limit of
+   * the same size.
+   */
+  get oldValueBytesMax(): number {
+    return Math.min(Math.max(this.logBytesMax, OLD_VALUE_BYTES.least), OLD_VALUE_BYTES.most)
+  }
+
+  /**
+   * In a map that untrusted daemons may write, the size limit of each of these: the causal context,
+   * the queue of received messages, and the changes that cannot be applied yet. Otherwise Infinity.
+   */
+  get bufferBytesMax(): number {
+    return this.hasHardLimits ? Math.max(this.#limits.writes, BUFFER_BYTES_MIN) : Infinity
+  }
+
+  /** The bytes that local writes may still add to a map of size `mapBytes`. */
+  freeBytesForLocalWrites(mapBytes: number): number {
+    return Math.max(0, this.#limits.writes - mapBytes)
+  }
+
+  /** The map's size limit for local writes, in bytes. */
+  get capacity(): number {
+    return this.#limits.writes
+  }
+
+  /** The map's size limit for writes from peers, in bytes. */
+  get capacityForPeers(): number {
+    return this.#limits.peers
+  }
+
+  /** Whether items from peers are currently being skipped for lack of memory. */
+  get isSkippingItems(): boolean {
+    return !this.skipped.isEmpty
+  }
+
+  /**
+   * Whether items from peers are being skipped for lack of memory, and it is certain that no TTL
+   * change (an item written by EXPIRE or PERSIST) was skipped.
+   */
+  get isSkippingOnlyNonTtlItems(): boolean {
+    return this.isSkippingItems && !this.skipped.mayIncludeTtlChanges
+  }
+
+  /**
+   * Returns `MEMORY_FULL` if a local write does not fit. `exactGrowthBytes` must look up every key
+   * of the write, so it is called only if the upper estimate, `growthBytesMax`, does not fit.
+   */
+  checkLocalWrite(
+    change: PendingChangeSize,
+    growthBytesMax: number,
+    exactGrowthBytes: () => number,
+  ): WriteRejection | undefined {
+    if (change.bytes + growthBytesMax <= this.#limits.writes) return undefined
+    const bytes = exactGrowthBytes()
+    if (bytes <= 0 || change.bytes + bytes <= this.#limits.writes) return undefined
+    this.writesRefused++
+    this.lastRejectedWriteBytes = bytes
+    const cause = this.hasHardLimits
+      ? 'this map is nearly full, and this write would make it larger: delete keys, or give it more room'
+      : 'the memory of this daemon is nearly full, and this write would make the map larger: delete keys, or restart the daemon with more memory'
+    const message = `${cause} ("hearsay doctor" says how). Reads, deletes and other writes still work`
+    const absent = this.membersBlockingGc().slice(0, LISTED_MEMBERS_MAX).join(', ')
+    if (absent === '') return { code: 'MEMORY_FULL', message }
+    const advice = `Expired keys cannot be freed without ${absent}: bring them back, run "hearsay remove NAME" (for a leaf with --revoke), or set expiry.evict to all`
+    return { code: 'MEMORY_FULL', message: `${message}. ${advice}` }
+  }
+
+  /**
+   * Returns whether a peer's item fits the memory limit. If not, records the item as skipped.
+   * `superseded` returns the local items that the new item is known to supersede. `maybeSuperseded`
+   * returns those that it might supersede, which only a later pull can tell.
+   */
+  admitOrSkipItem(
+    change: PendingChangeSize,
+    item: Item,
+    superseded: () => readonly Item[],
+    maybeSuperseded = superseded,
+  ): boolean {
+    if (
+      this.#fits(change, estimateItemBytes(item), superseded) ||
+      isExemptFromMemoryLimit(item, superseded)
+    )
+      return true
+    const growth = netGrowthBytes(estimateItemBytes(item), maybeSuperseded)
+    const needsRoom = growth > 0 && !isExemptFromMemoryLimit(item, maybeSuperseded)
+    this.#skipItemForLackOfMemory(item, needsRoom ? growth : -Infinity, false)
+    return false
+  }
+
+  /**
+   * Whether a peer's item would exceed twice the map's size limit, or the sibling limit. If so,
+   * records the item as skipped. This check also applies to items that are exempt from the normal
+   * memory limit. `siblingCount` is the number of items that the key already has.
+   */
+  exceedsHardLimit(change: PendingChangeSize, item: Item, siblingCount: number): boolean {
+    const ceiling = 2 * Math.max(this.#limits.peers, BUFFER_BYTES_MIN)
+    if (change.bytes + estimateItemBytes(item) <= ceiling && siblingCount < SIBLINGS_HARD_MAX)
+      return false
+    this.#skipItemForLackOfMemory(
+      item,
+      this.#limits.peers - change.bytes + estimateItemBytes(item),
+      true,
+    )
+    return true
+  }
+
+  #skipItemForLackOfMemory(item: Item, roomNeeded: number, isOverHardLimit: boolean): void {
+    this.itemsLeftOut++
+    this.skipped.add(
+      item,
+      { bytes: estimateItemBytes(item), freeBytesNeeded: roomNeeded, isOverHardLimit },
+      this.capacity,
+    )
+    this.#limitAtLastSkip = this.#limits.peers
+  }
+
+  /** Whether all of these items fit the memory limit together. Records nothing as skipped. */
+  fitsAll(
+    change: PendingChangeSize,
+    items: readonly Item[],
+    superseded: () => readonly Item[],
+  ): boolean {
+    const size = items.reduce((bytes, item) => bytes + estimateItemBytes(item), 0)
+    return this.#fits(change, size, superseded)
+  }
+
+  #fits(change: PendingChangeSize, addedBytes: number, superseded: () => readonly Item[]): boolean {
+    const { peers } = this.#limits
+    if (change.bytes + addedBytes <= peers) return true
+    const growth = netGrowthBytes(addedBytes, superseded)
+    return growth <= 0 || change.bytes + growth <= peers
+  }
+
+  /**
+   * Whether a map of this size has room for at least one item that was skipped for lack of memory.
+   */
+  hasRoomForSkippedItem(mapBytes: number): boolean {
+    return this.isSkippingItems && this.skipped.freeBytesNeeded <= this.#limits.peers - mapBytes
+  }
+
+  /**
+   * Lets the next pull fetch the items that were skipped for lack of memory, as many as now fit.
+   */
+  retrySkippedItems(mapBytes: number): void {
+    this.skipped.allowRefetch(this.#limits.peers - mapBytes)
+  }
+
+  /**
+   * Whether a pull from a peer may start now. While the map is full, a pull is rate-limited if it
+   * would bring the same items that did not fit before. `peerOmitsSkipped` says whether the peer
+   * can leave out those items on request.
+   */
+  mayPull(mapBytes: number, mono: number, peerOmitsSkipped: boolean): boolean {
+    if (!this.isSkippingItems || (peerOmitsSkipped && !this.skipped.hasOverflowed)) return true
+    const hasRoom = mapBytes < this.#limits.writes && this.hasRoomForSkippedItem(mapBytes)
+    if (!hasRoom && mono < this.#pulledAt + PULL_RETRY_MS) return false
+    this.#pulledAt = mono
+    return true
+  }
+}
+
+function netGrowthBytes(addedBytes: number, superseded: () => readonly Item[]): number {
+  return superseded().reduce((bytes, item) => bytes - estimateItemBytes(item), addedBytes)
+}

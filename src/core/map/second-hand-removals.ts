@@ -1,0 +1,98 @@
+/**
+ * Second-hand removals: the dots whose removal this replica knows only from a peer's report. It saw
+ * neither their items nor the mutations that removed them. So when another replica doubts such a
+ * removal and asks for confirmation, this replica cannot confirm it independently: its own
+ * knowledge may come from the very peer that is in doubt (R13 removal-guard).
+ *
+ * Every replica has very many such dots, since they include everything removed before it joined. So
+ * the set is approximate, with false positives but no false negatives. Each actor has a bounded
+ * number of intervals, and the smallest gaps are merged first. Beyond `ACTORS_MAX`, the oldest
+ * actors move to a bitmap indexed by an id prefix, and all their dots count as second-hand. A false
+ * positive only discards a valid confirmation.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import { evictOldest } from '../evict-oldest.ts'
+import type { ActorId } from '../dots/bytes.ts'
+import * as intervals from '../dots/intervals.ts'
+import type { Intervals } from '../dots/intervals.ts'
+
+/**
+ * Maximum counter intervals per actor. Each update rewrites all of an actor's intervals on disk, so
+ * this limits that write to about 600 bytes.
+ */
+const INTERVALS_MAX = 64
+/** Maximum number of actors whose counter intervals are kept in memory. They take about 5 MiB. */
+const ACTORS_MAX = 4096
+/**
+ * Size of the bitmap that remembers the actors beyond `ACTORS_MAX`, like a Bloom filter. It is
+ * indexed by the first 20 bits of an actor id, which are random.
+ */
+const BITMAP_BITS = 2 ** 20
+const ALL_COUNTERS: Intervals = [1, Number.MAX_SAFE_INTEGER]
+
+export class SecondHandRemovals implements Iterable<[ActorId, Intervals]> {
+  readonly #byActor = new Map<ActorId, Intervals>()
+  #evictedActorBitmap: Uint32Array | undefined
+
+  get hasEntries(): boolean {
+    return this.#byActor.size > 0
+  }
+
+  has(actor: ActorId, counter: number): boolean {
+    return intervals.covers(this.countersOfActor(actor), counter)
+  }
+
+  countersOfActor(actor: ActorId): Intervals {
+    const set = this.#byActor.get(actor)
+    if (set !== undefined) return set
+    const bit = bitmapIndexOfActor(actor)
+    const wasEvicted =
+      this.#evictedActorBitmap !== undefined &&
+      (this.#evictedActorBitmap[bit >>> 5]! & (1 << (bit & 31))) !== 0
+    return wasEvicted ? ALL_COUNTERS : intervals.EMPTY
+  }
+
+  /** Returns the counters that an actor would have with `dots` added, without changing the set. */
+  countersAfterAdding(actor: ActorId, dots: Intervals): Intervals {
+    return mergeClosestIntervals(intervals.union(this.countersOfActor(actor), dots))
+  }
+
+  add(actor: ActorId, dots: Intervals): void {
+    const set = this.countersAfterAdding(actor, dots)
+    this.#byActor.delete(actor)
+    this.#byActor.set(actor, set)
+    const oldest = evictOldest(this.#byActor, ACTORS_MAX)
+    if (oldest === undefined) return
+    const bit = bitmapIndexOfActor(oldest)
+    this.#evictedActorBitmap ??= new Uint32Array(BITMAP_BITS / 32)
+    this.#evictedActorBitmap[bit >>> 5]! |= 1 << (bit & 31)
+  }
+
+  /** Yields each actor with its counter intervals. Omits the actors that are only in the bitmap. */
+  [Symbol.iterator](): Iterator<[ActorId, Intervals]> {
+    return this.#byActor[Symbol.iterator]()
+  }
+}
+
+function bitmapIndexOfActor(actor: ActorId): number {
+  const [a, b, c] = [0, 1, 2].map((at) => actor.charCodeAt(at)) as [number, number, number]
+  return (a << 12) | (b << 4) | (c >>> 4)
+}
+
+/** Merges the closest intervals until at most `INTERVALS_MAX` remain. */
+function mergeClosestIntervals(set: Intervals): Intervals {
+  const excess = set.length / 2 - INTERVALS_MAX
+  if (excess <= 0) return set
+  const gaps: number[] = []
+  for (let i = 2; i < set.length; i += 2) gaps.push(set[i]! - set[i - 1]!)
+  const widths = gaps.toSorted((a, b) => a - b)
+  // At least `excess` gaps are no wider than this.
+  const gapMax = widths[excess - 1]!
+  const joined: number[] = [set[0]!]
+  for (const [index, gap] of gaps.entries()) {
+    if (gap > gapMax) joined.push(set[2 * index + 1]!, set[2 * index + 2]!)
+  }
+  joined.push(set.at(-1)!)
+  return joined
+}

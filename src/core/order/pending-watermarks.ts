@@ -1,0 +1,272 @@
+/**
+ * The write-order watermarks (`watermarks.ts`) as the commit being built will leave them. Each
+ * actor has two: its writes are fully applied up to the counter `applied`, and may be visible up to
+ * the counter `exposed`.
+ *
+ * A dot that enters the causal context raises `exposed` implicitly. Only an explicit call, such as
+ * `recordAppliedWrite`, raises `applied`. If code adds dots and omits that call, their actors count
+ * as out of order. So the omission cannot silently break the ordering guarantee
+ * (O6 exact-watermarks).
+ *
+ * Rules: docs/internals/order.md#the-rules
+ */
+import type { ActorId } from '../dots/bytes.ts'
+import { groupRangesByActor, dotToRange } from '../dots/codec.ts'
+import type { DotRange } from '../dots/codec.ts'
+import type { Dot } from '../dots/dot.ts'
+import * as intervals from '../dots/intervals.ts'
+import type { Intervals } from '../dots/intervals.ts'
+import { encodeLogEntry } from './superseded-log.ts'
+import { isActorInOrder, lastDotOf, WATERMARK_ENTRIES_MAX, NO_WATERMARKS } from './watermarks.ts'
+import type {
+  ActorWatermarks,
+  WatermarksByActor,
+  WatermarkState,
+  OrderGuarantee,
+  WriteOrderWatermarks,
+  WriteSpan,
+} from './watermarks.ts'
+
+/** The members of `Change` that `PendingWatermarks` uses. */
+interface Commit {
+  readonly contextUpdates: ReadonlyMap<ActorId, Intervals>
+  seenActors(): Iterable<ActorId>
+  maxSeenCounter(actor: ActorId): number
+  forceCommit(): void
+}
+
+interface Mutation {
+  dot: Dot
+  supersedes: readonly Dot[]
+}
+
+export class PendingWatermarks {
+  readonly #before: WriteOrderWatermarks
+  readonly #commit: Commit
+  /**
+   * The per-actor watermarks that this commit has set. Read them through `forActor`, which also
+   * accounts for dots that the commit has added to the causal context since.
+   */
+  readonly #changedWatermarks = new Map<ActorId, ActorWatermarks>()
+  /**
+   * The mutations that this commit has applied in order. They are logged with the dots that they
+   * removed (`#supersededDots`), so that a later pull can name those removals (O5 superseded-log).
+   */
+  readonly #appliedMutations = new Map<ActorId, Intervals>()
+  readonly #supersededDots: DotRange[] = []
+  #isWriteOrderKnown: boolean
+  #lastLocalActor: ActorId | undefined
+  /**
+   * Whether this commit has changed an actor's watermarks in a way that must be stored, because a
+   * restart could not derive it from the causal context.
+   */
+  #mustPersist = false
+  #stateAfterCommit: WatermarkState | undefined
+
+  constructor(before: WriteOrderWatermarks, commit: Commit) {
+    this.#before = before
+    this.#commit = commit
+    this.#isWriteOrderKnown = before.state.isVerified
+    this.#lastLocalActor = before.state.lastRun
+  }
+
+  get isWriteOrderKnown(): boolean {
+    return this.#isWriteOrderKnown
+  }
+
+  /** Whether the replica guarantees write order, including this commit's changes so far. */
+  get orderGuarantee(): OrderGuarantee {
+    if (this.#before.isOrderingOff) return 'off'
+    const actors = [
+      ...this.#before.outOfOrderActors,
+      ...this.#changedWatermarks.keys(),
+      ...this.#commit.seenActors(),
+    ]
+    const isKept =
+      this.#isWriteOrderKnown && actors.every((actor) => isActorInOrder(this.forActor(actor)))
+    return isKept ? 'kept' : 'catching-up'
+  }
+
+  /** This daemon's last dot, including this commit's changes so far. */
+  get lastDot(): Dot | undefined {
+    return lastDotOf(this.#lastLocalActor, (actor) => this.#commit.maxSeenCounter(actor))
+  }
+
+  /** An actor's watermarks, including this commit's changes so far. */
+  forActor(actor: ActorId): ActorWatermarks {
+    const maxCounter = this.#commit.maxSeenCounter(actor)
+    if (!this.#isWriteOrderKnown) return { applied: maxCounter, exposed: maxCounter }
+    const { applied, exposed } = this.#changedWatermarks.get(actor) ?? this.#before.forActor(actor)
+    return { applied, exposed: Math.max(exposed, maxCounter) }
+  }
+
+  /**
+   * Whether a write that depends on this dot may be applied now. Normally the dot must be applied
+   * first. If the dot's actor is already out of order here, waiting would preserve no guarantee.
+   */
+  mayApplyWriteAfter({ actor, counter }: Dot): boolean {
+    const mark = this.forActor(actor)
+    return !this.#isWriteOrderKnown || counter <= mark.applied || !isActorInOrder(mark)
+  }
+
+  /**
+   * Records a local write as applied in order. Its removals enter the log of superseded dots even
+   * while the order of other writes is unknown, because a writer knows all that its own write
+   * removed.
+   */
+  recordLocalWrite(span: WriteSpan, deltas: readonly Mutation[]): void {
+    this.#lastLocalActor = deltas[0]!.dot.actor
+    this.recordAppliedWrite(span, deltas)
+  }
+
+  /**
+   * Records that an actor's next write is fully applied, in order. Adds the dots that the write
+   * removed to the log of superseded dots.
+   */
+  recordAppliedWrite({ first, last }: WriteSpan, deltas: readonly Mutation[]): void {
+    const { actor } = deltas[0]!.dot
+    for (const { supersedes } of deltas) {
+      for (const gone of supersedes) this.#supersededDots.push(dotToRange(gone))
+    }
+    this.#addRangeToLogEntry(actor, first, last)
+    this.markAppliedUpTo(actor, last)
+  }
+
+  /**
+   * Records that a pull has applied each actor's mutations up to its counter in `applied`.
+   * `superseded` must include every dot that those mutations removed.
+   */
+  recordAppliedPull(
+    applied: ReadonlyMap<ActorId, number>,
+    superseded: Iterable<[ActorId, Intervals]>,
+  ): void {
+    for (const [actor, dots] of superseded) {
+      for (const range of intervals.rangesOf(dots)) this.#supersededDots.push({ actor, ...range })
+    }
+    for (const [actor, counter] of applied) {
+      this.#addRangeToLogEntry(actor, this.forActor(actor).applied + 1, counter)
+      this.markAppliedUpTo(actor, counter)
+    }
+  }
+
+  /**
+   * Records that an actor's writes are applied in order up to the counter `applied`. The caller
+   * should also log what those writes removed. Otherwise this replica cannot name those removals to
+   * a peer that pulls the writes.
+   */
+  markAppliedUpTo(actor: ActorId, applied: number): void {
+    const mark = this.forActor(actor)
+    if (!this.#isWriteOrderKnown || applied <= mark.applied) return
+    this.#changedWatermarks.set(actor, { applied, exposed: mark.exposed })
+    this.#mustPersist ||= this.#before.state.marks.has(actor)
+    this.#commit.forceCommit()
+  }
+
+  /**
+   * Records that the actor's mutations up to this dot may be visible, even if earlier ones are
+   * missing.
+   */
+  markVisibleUpTo({ actor, counter }: Dot): void {
+    const mark = this.forActor(actor)
+    if (!this.#isWriteOrderKnown || counter <= mark.exposed) return
+    this.#changedWatermarks.set(actor, { applied: mark.applied, exposed: counter })
+    this.#mustPersist = true
+    this.#commit.forceCommit()
+  }
+
+  /**
+   * Records that this replica no longer knows which writes it has applied in order. For example, it
+   * has merged deltas that do not say where their writes begin and end.
+   */
+  markWriteOrderUnknown(): void {
+    if (this.#isWriteOrderKnown) this.#commit.forceCommit()
+    this.#isWriteOrderKnown = false
+  }
+
+  /**
+   * Records that this replica again knows how far each actor's writes are applied in order.
+   * `watermarks` must include every actor whose writes are not applied in order up to its highest
+   * counter. It must also include every remote actor that gains dots in this commit.
+   */
+  markWriteOrderKnown(watermarks: WatermarksByActor): void {
+    this.#isWriteOrderKnown = true
+    for (const actor of [...this.#before.state.marks.keys(), ...this.#appliedMutations.keys()]) {
+      const maxCounter = this.#commit.maxSeenCounter(actor)
+      this.#changedWatermarks.set(actor, { applied: maxCounter, exposed: maxCounter })
+    }
+    for (const [actor, mark] of watermarks) this.#changedWatermarks.set(actor, mark)
+    this.#mustPersist = true
+    this.#commit.forceCommit()
+  }
+
+  #addRangeToLogEntry(actor: ActorId, from: number, to: number): void {
+    const before = this.#appliedMutations.get(actor)
+    this.#appliedMutations.set(actor, [before?.[1] === from - 1 ? before[0]! : from, to])
+  }
+
+  // The following methods and getters are valid only once the commit's changes are final.
+
+  /** The actors of which this commit may make further mutations visible. */
+  *changedActors(): Generator<ActorId> {
+    yield* this.#commit.contextUpdates.keys()
+    yield* this.#changedWatermarks.keys()
+  }
+
+  get supersededLogEntry(): Uint8Array {
+    return encodeLogEntry(this.#appliedMutations, groupRangesByActor(this.#supersededDots))
+  }
+
+  /** The watermarks of all actors after the commit. */
+  get stateAfterCommit(): WatermarkState {
+    if (this.#stateAfterCommit !== undefined) return this.#stateAfterCommit
+    const marks = this.#isWriteOrderKnown ? this.#watermarksAfterCommit() : undefined
+    const isVerified = marks !== undefined
+    const isDamaged = this.#before.state.isDamaged && !isVerified
+    return (this.#stateAfterCommit = {
+      marks: marks ?? NO_WATERMARKS,
+      isVerified,
+      isDamaged,
+      lastRun: this.#lastLocalActor,
+    })
+  }
+
+  /** Whether this commit must rewrite the stored record of the watermarks. */
+  get shouldPersist(): boolean {
+    const [before, after] = [this.#before.state, this.stateAfterCommit]
+    if (this.#mustPersist || !this.#before.isPersisted) return true
+    const isSame = after.isVerified === before.isVerified && after.lastRun === before.lastRun
+    return !isSame || after.marks.size !== before.marks.size
+  }
+
+  /**
+   * The per-actor watermarks to store after the commit. An actor needs no entry if both of its
+   * watermarks equal its highest counter. Undefined if more than `WATERMARK_ENTRIES_MAX` entries
+   * remain.
+   */
+  #watermarksAfterCommit(): WatermarksByActor | undefined {
+    let marks: Map<ActorId, ActorWatermarks> | undefined
+    for (const actor of this.changedActors()) {
+      const mark = this.forActor(actor)
+      const maxCounter = this.#commit.maxSeenCounter(actor)
+      const isPlain = mark.applied === maxCounter && mark.exposed === maxCounter
+      if (isPlain && !this.#before.state.marks.has(actor)) continue
+      marks ??= new Map(this.#before.state.marks)
+      if (isPlain) marks.delete(actor)
+      else marks.set(actor, mark)
+    }
+    if (marks === undefined) return this.#before.state.marks
+    // If there are too many entries, evict those of actors that count as in order because this
+    // replica has given up on their lost writes. At worst, `ORDER_BROKEN` is logged again for those
+    // writes.
+    for (const [actor, mark] of marks) {
+      if (marks.size > WATERMARK_ENTRIES_MAX && isActorInOrder(mark)) marks.delete(actor)
+    }
+    return marks.size > WATERMARK_ENTRIES_MAX ? undefined : marks
+  }
+
+  /** Makes these watermarks the replica's current ones. Call it only after the commit is stored. */
+  applyToReplica(): void {
+    this.#before.setState(this.stateAfterCommit)
+    this.#before.isPersisted = true
+  }
+}

@@ -1,0 +1,251 @@
+/**
+ * Decides whether this replica enforces the order of writes, and when it gives up on lost writes.
+ * Reports both in the status and the log.
+ *
+ * Rules: docs/internals/order.md#the-rules
+ */
+import { toBinary, toHex } from '../dots/bytes.ts'
+import type { ActorId } from '../dots/bytes.ts'
+import { peerHashOfActor } from '../dots/dot.ts'
+import type { CoreEffect } from '../events.ts'
+import type { Change } from '../map/change.ts'
+import type { Replica } from '../map/replica.ts'
+import type { Now } from '../now.ts'
+import { PERSISTENT_DIFFERENCE_MS } from '../peers/peer.ts'
+import type { Peer } from '../peers/peer.ts'
+import type { MapPolicy } from '../policy.ts'
+import type { EngineOptions } from '../settings.ts'
+import type { CommitWork } from '../work.ts'
+import { guessWatermarks } from './watermarks.ts'
+import type { OrderGuarantee } from './watermarks.ts'
+
+export interface NamedMember {
+  peer: string
+  /** Empty while unknown. */
+  name: string
+}
+
+export interface WriteOrderStatus {
+  state: OrderGuarantee
+  /**
+   * The members that keep this replica from guaranteeing write order. In state `off`, they run a
+   * release without write ordering. In state `catching-up`, some of their writes are visible here
+   * before earlier ones.
+   */
+  members: NamedMember[]
+  /**
+   * True if only the daemons in `members` are affected, and all others' writes are still in order.
+   */
+  isPartial: boolean
+  /** For how long write order has not been guaranteed; 0 while it is guaranteed. */
+  forMs: number
+}
+
+export interface WriteOrderMonitorHost {
+  options: EngineOptions
+  policy: MapPolicy
+  replica: Replica
+  peers: ReadonlyMap<string, Peer>
+  /** Whether this daemon is the only member, so that no peer can confirm its write order. */
+  isAlone(): boolean
+  now(): Now
+  submit(work: CommitWork): void
+  emit(effect: CoreEffect): void
+  count(name: string, by: number): void
+}
+
+export class WriteOrderMonitor {
+  readonly #host: WriteOrderMonitorHost
+  #membersWithoutOrdering: NamedMember[] = []
+  /**
+   * The revision of the member list when `#membersWithoutOrdering` was computed; -1 if a link has
+   * opened or closed since.
+   */
+  #memberListRevision = -1
+  /**
+   * For each actor whose writes are visible out of order: the monotonic time when that began, or
+   * when a peer last had more of that actor's writes than this replica.
+   */
+  readonly #noProgressSince = new Map<ActorId, number>()
+  /** Monotonic time since which write order has not been guaranteed; undefined while it is. */
+  #orderLostAt: number | undefined
+  #isCommitting = false
+
+  constructor(host: WriteOrderMonitorHost) {
+    this.#host = host
+  }
+
+  onPeerHello(): void {
+    this.#memberListRevision = -1
+  }
+
+  onLinkDown(): void {
+    this.#memberListRevision = -1
+  }
+
+  /**
+   * Records a peer's report of how far it has applied each actor's writes in order. `actorsAhead`:
+   * the actors for which the peer is further than this replica.
+   *
+   * The report is dated at the start of its session, before the progress that it shows. So
+   * `#abandonLostWrites` cannot take it as evidence that those actors' writes are lost.
+   */
+  recordPeerOrderReport(peer: Peer, isVerified: boolean, actorsAhead: Iterable<ActorId>): void {
+    const { mono } = this.#host.now()
+    peer.watermarks = { askedAt: peer.session?.startedAt ?? -Infinity, isVerified }
+    for (const actor of actorsAhead)
+      if (this.#noProgressSince.has(actor)) this.#noProgressSince.set(actor, mono)
+  }
+
+  /**
+   * Whether this replica may guarantee write order again once it has all changes of this peer. The
+   * peer must be fully synced, and normally must know its own write-order watermarks. If no linked
+   * peer knows them, this peer's writes are presumed to be in order. Without that exception, no
+   * cluster could start ordering writes after an upgrade.
+   */
+  mayVerifyWatermarks(peer: Peer): boolean {
+    if (this.#host.replica.watermarks.isOrderingOff || !peer.complete) return false
+    if (peer.watermarks?.isVerified === true) return true
+    if (this.#host.policy.followsUpstream) return false
+    return [...this.#host.peers.values()].every(
+      ({ watermarks }) => watermarks?.isVerified === false,
+    )
+  }
+
+  logIfWriteOrderUnverified(peer?: Peer): void {
+    if (peer?.watermarks?.isVerified === true) return
+    const message = 'no peer can vouch for the order of earlier writes. Order is kept from now on'
+    this.#host.emit({ type: 'log', level: 'info', message, fields: { code: 'ORDER_PRESUMED' } })
+  }
+
+  /** Updates whether write order is guaranteed, and submits a commit if that must be persisted. */
+  afterEvents(): void {
+    const { watermarks } = this.#host.replica
+    this.#checkMembersSupportOrdering()
+    if (watermarks.isOrderGuaranteed && this.#orderLostAt === undefined) return
+    this.#updateOutOfOrderTimers()
+    if (this.#isCommitting) return
+    const { isVerified } = watermarks.state
+    if (watermarks.isOrderingOff) {
+      if (isVerified)
+        this.#submitWatermarkChange((change) => change.watermarks.markWriteOrderUnknown())
+    } else if (isVerified) this.#abandonLostWrites()
+    else if (this.#host.peers.size === 0 && this.#host.isAlone()) {
+      this.#submitWatermarkChange((change) =>
+        change.watermarks.markWriteOrderKnown(guessWatermarks(change.replica.context)),
+      )
+      this.logIfWriteOrderUnverified()
+    }
+  }
+
+  #checkMembersSupportOrdering(): void {
+    const { options, peers, replica } = this.#host
+    const revision = options.members?.revision ?? 0
+    if (revision === this.#memberListRevision) return
+    this.#memberListRevision = revision
+    const older = new Map<string, string>()
+    for (const { isReachable, record } of options.members?.entries() ?? []) {
+      if (isReachable && !record.isOrdered) older.set(record.peer, record.name)
+    }
+    // A peer's hello is more recent than its member record.
+    for (const { id, hello, preservesWriteOrder: isOrdered } of peers.values()) {
+      if (isOrdered) older.delete(id)
+      else if (hello !== undefined) older.set(id, hello.name)
+    }
+    this.#membersWithoutOrdering = Array.from(older, ([peer, name]) => ({ peer, name }))
+    replica.watermarks.isOrderingOff = older.size > 0
+  }
+
+  #updateOutOfOrderTimers(): void {
+    const { isOrderGuaranteed, isOrderingOff, outOfOrderActors } = this.#host.replica.watermarks
+    const { mono } = this.#host.now()
+    if (!isOrderGuaranteed && !isOrderingOff && this.#orderLostAt === undefined)
+      this.#host.count('orderLost', 1)
+    this.#orderLostAt = isOrderGuaranteed ? undefined : (this.#orderLostAt ?? mono)
+    for (const actor of outOfOrderActors)
+      if (!this.#noProgressSince.has(actor)) this.#noProgressSince.set(actor, mono)
+    if (this.#noProgressSince.size === outOfOrderActors.length) return
+    const still = new Set(outOfOrderActors)
+    for (const actor of this.#noProgressSince.keys())
+      if (!still.has(actor)) this.#noProgressSince.delete(actor)
+  }
+
+  /**
+   * Stops waiting for an actor's missing writes once they count as lost (O9 order-recovery). A
+   * timeout alone proves nothing, because a pull can take hours. Two more conditions must hold:
+   * - Every linked peer has reported that it lacks the writes, after the last sign of progress.
+   * - The daemon that made the writes is linked, or has left the fleet.
+   */
+  #abandonLostWrites(): void {
+    if (this.#host.policy.followsUpstream) return
+    const { mono } = this.#host.now()
+    for (const [actor, since] of this.#noProgressSince) {
+      if (mono - since < PERSISTENT_DIFFERENCE_MS) continue
+      const peers = [...this.#host.peers.values()]
+      if (peers.length === 0 && !this.#host.isAlone()) return
+      if (peers.some(({ watermarks }) => (watermarks?.askedAt ?? -Infinity) <= since)) continue
+      if (this.#mayWriterReconnect(actor)) this.#noProgressSince.set(actor, mono)
+      else return this.#skipMissingWrites(actor)
+    }
+  }
+
+  #mayWriterReconnect(actor: ActorId): boolean {
+    const expected = this.#host.options.members?.expected() ?? []
+    return expected.some(
+      ({ record: { peer } }) =>
+        !this.#host.peers.has(peer) && this.#peerHashOf(peer) === peerHashOfActor(actor),
+    )
+  }
+
+  #skipMissingWrites(actor: ActorId): void {
+    const { applied, exposed } = this.#host.replica.watermarks.forActor(actor)
+    this.#submitWatermarkChange((change) => change.watermarks.markAppliedUpTo(actor, exposed))
+    this.#host.count('orderWrittenOff', 1)
+    const message =
+      'some writes were lost with the only disk that had them, and later writes of the same daemon are shown without them. This daemon no longer waits for them'
+    const fields = { code: 'ORDER_BROKEN', actor: toHex(actor), from: applied + 1, to: exposed }
+    this.#host.emit({ type: 'log', level: 'error', message, fields })
+  }
+
+  /**
+   * Submits a change of the watermarks. Until it is stored, `afterEvents` would request the same
+   * change again, so `#isCommitting` blocks further ones. After a failed commit the flag stays set,
+   * because the engine is about to be replaced.
+   */
+  #submitWatermarkChange(run: (change: Change) => void): void {
+    this.#isCommitting = true
+    const done = (committed: boolean): void => void (this.#isCommitting = !committed)
+    this.#host.submit({ bytes: 0, needsSync: true, run, done })
+  }
+
+  #peerHashOf(peer: string): string | undefined {
+    const hash = this.#host.options.peerHashOf?.(peer)
+    return hash && toBinary(hash)
+  }
+
+  status({ mono }: Now): WriteOrderStatus {
+    const { verdict: state, outOfOrderActors } = this.#host.replica.watermarks
+    const forMs = Math.round(mono - (this.#orderLostAt ?? mono))
+    if (state === 'off')
+      return { state, members: [...this.#membersWithoutOrdering], isPartial: false, forMs }
+    const writers = new Set<string | undefined>(outOfOrderActors.map(peerHashOfActor))
+    const known = writers.size === 0 ? [] : [...this.#peerNamesById()]
+    const members = known
+      .filter(([peer]) => writers.has(this.#peerHashOf(peer)))
+      .map(([peer, name]) => ({ peer, name }))
+    return {
+      state,
+      members,
+      isPartial: members.length > 0 && members.length === writers.size,
+      forMs,
+    }
+  }
+
+  #peerNamesById(): Map<string, string> {
+    const known = new Map<string, string>()
+    for (const { record } of this.#host.options.members?.entries() ?? [])
+      known.set(record.peer, record.name)
+    for (const { id, hello } of this.#host.peers.values()) known.set(id, hello?.name ?? '')
+    return known
+  }
+}

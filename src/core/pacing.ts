@@ -1,0 +1,36 @@
+/**
+ * The intervals of a map's periodic work. A cluster member may serve a thousand maps, each to one
+ * leaf daemon. So maps that have leaves use longer intervals (N5 leaf-pacing).
+ *
+ * Rules: docs/internals/maps.md#writers
+ */
+import type { EngineOptions } from './settings.ts'
+
+type PacingOptions = Pick<EngineOptions, 'settings' | 'members'>
+
+/**
+ * In a map that leaf daemons write, a configured interval is multiplied by `factor`, but not beyond
+ * `msMax`. An interval that is configured above `msMax` stays as it is.
+ */
+const COMPARISON_SLOWDOWN = { factor: 12, msMax: 60_000 }
+const GC_SLOWDOWN = { factor: 20, msMax: 10 * 60_000 }
+
+/** The interval between digest comparisons with the same peer. */
+export function comparisonIntervalMs(options: PacingOptions): number {
+  return lengthenIfMapHasLeaves(options, options.settings.repair.interval, COMPARISON_SLOWDOWN)
+}
+
+/** The interval between periodic rounds of garbage collection. */
+export function gcIntervalMs(options: PacingOptions): number {
+  return lengthenIfMapHasLeaves(options, options.settings.expiry.purgeInterval, GC_SLOWDOWN)
+}
+
+function lengthenIfMapHasLeaves(
+  { members }: PacingOptions,
+  intervalMs: number,
+  { factor, msMax }: typeof COMPARISON_SLOWDOWN,
+): number {
+  return members?.hasLeaves === true
+    ? Math.max(intervalMs, Math.min(factor * intervalMs, msMax))
+    : intervalMs
+}

@@ -1,0 +1,58 @@
+/**
+ * Detects two processes with the same peer id (from a copied data directory) by the nonce that each
+ * generates at startup.
+ *
+ * A restarted daemon has a new nonce, and never reuses an old one. So if an old nonce reappears
+ * after a newer one, both processes ran concurrently, and one of them must exit. Every peer must
+ * choose the same process, whichever it meets first. So must the transport, which compares the same
+ * nonces. Otherwise both processes would exit. The process with the greater nonce exits. A nonce
+ * begins with the start time (`net/admission/start-nonce.ts`), so that is the younger process.
+ */
+import { evictOldest } from '../evict-oldest.ts'
+import { toBinary } from '../dots/bytes.ts'
+
+/**
+ * Limits on the remembered peers, and nonces per peer. The oldest are evicted first. Real fleets
+ * are far smaller.
+ */
+const PEERS_MAX = 4096
+const NONCES_MAX = 16
+
+interface NonceHistory {
+  /** The peer's nonces, in the order in which they were first seen. */
+  seen: string[]
+  refused: Set<string>
+}
+
+export class DuplicateProcessDetector {
+  readonly #byPeer = new Map<string, NonceHistory>()
+
+  /**
+   * Records the startup nonce from a peer's hello. Returns false if the sender is a duplicate
+   * process that must exit.
+   * @param nonceHasStartTime false for version 0.1.0, whose nonces are purely random. Of two such
+   * processes, the second to connect here counts as the duplicate.
+   */
+  tryAdmitProcess(peerId: string, nonceBytes: Uint8Array, nonceHasStartTime: boolean): boolean {
+    const nonce = toBinary(nonceBytes)
+    const history = this.#getOrCreate(peerId)
+    const index = history.seen.indexOf(nonce)
+    if (index === -1) {
+      history.seen.push(nonce)
+      if (history.seen.length > NONCES_MAX) history.refused.delete(history.seen.shift()!)
+    } else {
+      for (const other of history.seen.slice(index + 1)) {
+        history.refused.add(nonceHasStartTime && other < nonce ? nonce : other)
+      }
+    }
+    return !history.refused.has(nonce)
+  }
+
+  #getOrCreate(peerId: string): NonceHistory {
+    const history = this.#byPeer.get(peerId) ?? { seen: [], refused: new Set() }
+    this.#byPeer.delete(peerId)
+    this.#byPeer.set(peerId, history)
+    evictOldest(this.#byPeer, PEERS_MAX)
+    return history
+  }
+}

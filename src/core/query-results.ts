@@ -1,0 +1,163 @@
+/**
+ * The result types of client queries.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import type { Dot } from './map/item.ts'
+
+/**
+ * The result of a catch-up check, which verifies by anti-entropy that this replica has all changes
+ * of a peer.
+ */
+export type CatchUpOutcome =
+  /** This replica has all of the peer's changes. */
+  | 'has-all'
+  /** Some of the peer's dots are still missing. */
+  | 'behind'
+  /**
+   * The mass-deletion guard is holding back removals that the peer has reported
+   * (R13 removal-guard).
+   */
+  | 'held-removals'
+  /** The replicas differ in a way that one anti-entropy session could not repair. */
+  | 'unsettled'
+  | 'late'
+  | 'link-lost'
+
+/**
+ * Whether one replica has all changes of another (`has-all`), and if not, why. It extends the
+ * results of a catch-up check with the failures that only a convergence check reports.
+ */
+export type SyncState =
+  | CatchUpOutcome
+  /** The peer has not responded yet. */
+  | 'no-answer'
+  | 'not-asked'
+  /**
+   * The replica's store lost records, and has not recovered all of them yet (R8 loss-detection).
+   */
+  | 'loss'
+  | 'store-failed'
+  | 'busy'
+  /**
+   * A read-only replica has diverged from its upstream, and needs a resync (L8 reader-divergence).
+   */
+  | 'diverged'
+  /** An unknown reason, sent by a newer release. */
+  | 'other'
+
+/** Whether one replica has all changes of another, and how far it is behind. */
+export interface SyncStatus {
+  standing: SyncState
+  /** How many changes of the other replica are missing; absent while unknown. */
+  lacking?: number
+  /** How long the oldest missing change has been missing, by the lagging replica's clock. */
+  missingMs?: number
+}
+
+export interface PeerConvergence {
+  peer: string
+  name?: string
+  /** Whether this replica has all changes of the peer. */
+  here: SyncStatus
+  /** Whether the peer has all changes of this replica. */
+  there: SyncStatus
+}
+
+export interface ConvergenceResult {
+  /**
+   * Whether every change that this daemon or one of `peers` acknowledged before `asOf` has reached
+   * all these daemons. Each has the written value or a later one, and none still has a removed
+   * value.
+   */
+  converged: boolean
+  /** This daemon's wall-clock time when the check began. */
+  asOf: number
+  durationMs: number
+  peers: PeerConvergence[]
+  /** A cause of `converged: false` that is not specific to one of `peers`. */
+  reason?: 'linked-meanwhile' | 'loss' | 'store-failed' | 'busy'
+}
+
+/** A daemon that has made a fleet-wide convergence check fail. */
+export interface Laggard {
+  peer: string
+  /** Empty while unknown. */
+  name: string
+  why: SyncState | 'linked-meanwhile'
+  lacking?: number
+  missingMs?: number
+}
+
+export interface FleetConvergenceResult {
+  converged: boolean
+  asOf: number
+  durationMs: number
+  /** The number of daemons that the result covers, including this one. */
+  count: number
+  /**
+   * The peer ids of the covered daemons. The list is truncated to fit one response, so it may be
+   * shorter than `count`.
+   */
+  members: string[]
+  laggards: Laggard[]
+}
+
+/** Whether a read-only leaf has all changes of its upstream, the member that it replicates from. */
+export interface ReaderSyncState extends SyncStatus {
+  peer: string
+  /** Empty while unknown. */
+  name: string
+}
+
+export interface ReaderConvergence {
+  /**
+   * Whether every read-only leaf that was linked when the check began has all changes that this
+   * daemon had at that time.
+   */
+  converged: boolean
+  readers: ReaderSyncState[]
+}
+
+export interface ResyncResult {
+  /**
+   * Only `resynced` has changed the replica. `no-member`: no upstream responded in time.
+   * `member-incomplete`: the upstream is not fully synced itself. `not-saved`: a disk write failed.
+   */
+  outcome: 'resynced' | 'not-needed' | 'no-member' | 'member-incomplete' | 'not-saved' | 'busy'
+  itemsDropped: number
+  itemsReceived: number
+  /** False if the pull is still running when the result is returned. */
+  isComplete: boolean
+  /** The file to which the daemon saved the items that the resync dropped. */
+  file?: string
+}
+
+/** A write whose replication a client waits for. */
+export interface AwaitedWrite {
+  dots: readonly Dot[]
+  /** The dots of the items that the write removed. */
+  gone: readonly Dot[]
+}
+
+export interface PeerFreshness {
+  peer: string
+  /**
+   * Staleness bound: this replica has all changes that the peer had this long before the request.
+   * Absent until anti-entropy has confirmed a bound with this peer.
+   */
+  ageMs?: number
+}
+
+export interface DrainResult {
+  /**
+   * - `stored`: a running peer has all changes.
+   * - `exchanged`: all peers are stopping too, and have all changes.
+   * - `no-peer`, `timeout`: no peer has confirmed the changes.
+   */
+  outcome: 'stored' | 'exchanged' | 'no-peer' | 'timeout'
+  /** The peers that have all changes; after a timeout, the peers that were still awaited. */
+  peers: string[]
+  /** An upper bound on the number of changes that only this replica has. */
+  unconfirmed: number
+}

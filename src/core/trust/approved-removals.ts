@@ -1,0 +1,43 @@
+/**
+ * Applies the mass removals that `RemovalGuard` quarantined, once an operator has approved them
+ * (R13 removal-guard).
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import type { QuarantinedKey } from './removal-guard.ts'
+import type { CommitWork } from '../work.ts'
+
+/** Maximum number of keys whose approved removals go into one commit. */
+const KEYS_PER_COMMIT = 256
+
+/**
+ * Removes the quarantined items; their dots stay in the causal context. Submits one batch at a
+ * time: a single commit would delay all other work, and queueing every batch could take as much
+ * memory as the map.
+ */
+export function applyApprovedRemovals(
+  keys: readonly QuarantinedKey[],
+  submit: (work: CommitWork) => void,
+): void {
+  if (keys.length === 0) return
+  submit({
+    ...buildRemovalCommit(keys.slice(0, KEYS_PER_COMMIT)),
+    done: (committed) => {
+      if (committed) applyApprovedRemovals(keys.slice(KEYS_PER_COMMIT), submit)
+    },
+  })
+}
+
+function buildRemovalCommit(keys: readonly QuarantinedKey[]): Omit<CommitWork, 'done'> {
+  return {
+    bytes: 0,
+    needsSync: true,
+    run: (change) => {
+      for (const { items } of keys) {
+        for (const item of items) {
+          if (change.findItemByDot(item.actor, item.counter) === item) change.remove(item)
+        }
+      }
+    },
+  }
+}

@@ -1,0 +1,234 @@
+/**
+ * The checks on reports that come from a single peer: mass removals (R13 removal-guard), dots far
+ * beyond their actor's highest known counter (R15 far-range), and two contents for one dot
+ * (R14 dot-conflict). Every case is counted and logged.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import { toHex } from '../dots/bytes.ts'
+import type { CoreEffect } from '../events.ts'
+import { DotRangeGuard } from './dot-range-guard.ts'
+import type { Change } from '../map/change.ts'
+import type { Dot, Item } from '../map/item.ts'
+import { RemovalGuard } from './removal-guard.ts'
+import type { ReportedRemoval, QuarantinedKey } from './removal-guard.ts'
+import type { Replica } from '../map/replica.ts'
+import type { Now } from '../now.ts'
+import type { CoreSettings } from '../settings.ts'
+import type { DotRange } from '../dots/codec.ts'
+
+/** Rate-limits the log, so that a lasting problem is not reported at every comparison. */
+const LOG_INTERVAL_MS = 10 * 60_000
+
+export interface PeerReportGuardHost {
+  replica: Replica
+  settings: CoreSettings
+  now(): Now
+  hasFinishedInitialSync(): boolean
+  emit(effect: CoreEffect): void
+  count(name: string, by: number): void
+}
+
+export interface UnconfirmedReportCounts {
+  /**
+   * The number of keys whose removal is quarantined until a second peer or an operator confirms.
+   */
+  removals: number
+  /** The number of actors with an implausibly high dot range that is not accepted yet. */
+  actors: number
+}
+
+/** The checks that an anti-entropy session applies to its peer's reports. */
+export interface PeerReportChecks {
+  judgeUnprovenRemovals(
+    items: readonly Item[],
+    isFirstHand: (item: Item) => boolean,
+  ): 'hold' | 'heard' | 'confirmed'
+  /**
+   * Checks a range of dots that the peer reports as removed. Returns the range, or undefined if it
+   * ends implausibly far beyond `localMaxCounter` and must be ignored for now (R15 far-range).
+   */
+  filterImplausibleRange(range: DotRange, localMaxCounter: number): DotRange | undefined
+  /** Reports a dot conflict: of two items with the same dot, `kept` stays and `lost` is dropped. */
+  reportDotConflict(kept: Item, lost: Item): void
+  /**
+   * Raises the hourly limit on unconfirmed removals by `mutationCount`. Called for mutations whose
+   * dots the peer sent without their contents, since each may have been a real delete.
+   */
+  adjustMassDeletionLimit(mutationCount: number): void
+  /**
+   * The keys to query this peer about, to confirm quarantined removals that other peers reported. A
+   * peer is queried about each removal only once (R13 removal-guard).
+   */
+  takeKeysNeedingConfirmation(): Iterable<string>
+  /** The number of items whose removal is quarantined, from all peers. */
+  quarantinedItemCount(): number
+}
+
+export class PeerReportGuard {
+  readonly #host: PeerReportGuardHost
+  readonly #removalGuard: RemovalGuard
+  readonly #rangeGuard = new DotRangeGuard()
+  readonly #loggedAtByCode = new Map<string, number>()
+  #isLimitRaisedByInitialSync = false
+
+  constructor(host: PeerReportGuardHost) {
+    this.#host = host
+    this.#removalGuard = new RemovalGuard(host.replica, host.settings.repair, host.now().mono)
+  }
+
+  countUnconfirmedReports(): UnconfirmedReportCounts {
+    return {
+      removals: this.#removalGuard.quarantinedKeyCount,
+      actors: this.#rangeGuard.countSuspectActors(this.#host.replica.context),
+    }
+  }
+
+  /** Up to `limit` keys whose removal is quarantined, oldest first. */
+  listQuarantinedKeys(limit: number): QuarantinedKey[] {
+    return this.#removalGuard.listQuarantinedKeys(limit)
+  }
+
+  onCommitted({ removed }: Change): void {
+    this.#removalGuard.onItemsRemoved(removed)
+    if (
+      !this.#isLimitRaisedByInitialSync ||
+      this.#host.replica.watermarks.outOfOrderActors.length > 0
+    )
+      return
+    this.#isLimitRaisedByInitialSync = false
+    this.#removalGuard.resetRemovalLimit()
+  }
+
+  /** Called when a peer stores the same items as this replica. */
+  onPeerInSync(peer: string): void {
+    this.#removalGuard.discardRemovalsReportedBy(peer)
+  }
+
+  /** Records a trustworthy dot: one that arrived with its contents, or from its own writer. */
+  recordTrustedDot({ actor, counter }: Dot): void {
+    this.#rangeGuard.raiseKnownMaxCounter(actor, counter)
+  }
+
+  createReportChecksForPeer(peer: string): PeerReportChecks {
+    return {
+      judgeUnprovenRemovals: (items, isFirstHand) =>
+        this.#judgeReportedRemoval({ peer, items, isFirstHand }),
+      filterImplausibleRange: (range, localMaxCounter) =>
+        this.#filterImplausibleRange(peer, range, localMaxCounter),
+      reportDotConflict: (kept, lost) => this.#reportDotConflict(peer, kept, lost),
+      adjustMassDeletionLimit: (mutationCount) => this.adjustMassDeletionLimit(mutationCount),
+      takeKeysNeedingConfirmation: () => this.#removalGuard.takeKeysNeedingConfirmation(peer),
+      quarantinedItemCount: () => this.#removalGuard.quarantinedItemCount,
+    }
+  }
+
+  #judgeReportedRemoval(report: ReportedRemoval): 'hold' | 'heard' | 'confirmed' {
+    const { peer } = report
+    const verdict = this.#removalGuard.evaluateReportedRemoval(report, this.#host.now().mono)
+    if (verdict === 'confirmed') return 'confirmed'
+    if (verdict === 'fits') {
+      this.#incrementCounter('removalsUnproven', 1)
+      return 'heard'
+    }
+    if (verdict === 'overdue') {
+      this.#incrementCounter('removalsOverdue', 1)
+      this.#logRateLimited('error', 'REMOVALS_APPLIED', { peer }, [
+        'large deletions were held back for repair.removalHold, and are applied now:',
+        'nobody refused them, and no second peer confirmed them independently',
+      ])
+      return 'heard'
+    }
+    this.#incrementCounter('removalsHeldBack', 1)
+    this.#logRateLimited('error', 'REMOVALS_HELD', { peer }, [
+      'a peer says that very many keys were deleted, but nothing proves it. They are kept until a second peer confirms it',
+      'independently, or until you decide: "hearsay removals"',
+    ])
+    return 'hold'
+  }
+
+  /**
+   * Raises the hourly limit on unconfirmed removals, because this replica missed the contents of
+   * `mutationCount` mutations that may have been deletes. An initial sync misses the fleet's whole
+   * history, which would disable the guard. So `onCommitted` resets the limit after that sync.
+   */
+  adjustMassDeletionLimit(mutationCount: number): void {
+    if (!this.#host.hasFinishedInitialSync()) {
+      if (!this.#host.replica.watermarks.state.isVerified) return
+      this.#isLimitRaisedByInitialSync = true
+    }
+    this.#removalGuard.adjustMassDeletionLimit(mutationCount, this.#host.now().mono)
+  }
+
+  #filterImplausibleRange(
+    peer: string,
+    range: DotRange,
+    localMaxCounter: number,
+  ): DotRange | undefined {
+    const verdict = this.#rangeGuard.evaluateRange(
+      range,
+      localMaxCounter,
+      peer,
+      this.#host.now().mono,
+    )
+    const actor = toHex(range.actor)
+    if (verdict.overdue) {
+      this.#incrementCounter('rangesOverdue', 1)
+      this.#logRateLimited('error', 'RANGE_BELIEVED', { peer, actor, to: range.to }, [
+        'a peer reports far more changes of a writer than all others. No second peer confirmed it in time, and it is',
+        'accepted now. If it is false, new changes of this writer are ignored here: then restart the daemon of the writer',
+      ])
+    } else if (verdict.range !== range) {
+      this.#incrementCounter('rangesDoubted', 1)
+      this.#logRateLimited('warn', 'RANGE_DOUBTED', { peer, actor, to: range.to }, [
+        'a peer reports far more changes of a writer than all others. They are ignored until a second peer reports them, too',
+      ])
+    }
+    return verdict.range
+  }
+
+  #reportDotConflict(peer: string, kept: Item, lost: Item): void {
+    this.#incrementCounter('dotConflicts', 1)
+    const dot = `${toHex(kept.actor)}:${kept.counter}`
+    this.#host.emit({ type: 'twin', peer, kept, lost })
+    this.#logRateLimited('error', 'DOT_CONFLICT', { peer, dot }, [
+      'a change has two different contents: a running daemon was cloned, or restored from a memory snapshot. One content is',
+      'kept everywhere; the other one is in conflicts.jsonl',
+    ])
+  }
+
+  /** Handles an operator's approval of a quarantined mass removal. Returns the items to remove. */
+  approveQuarantinedRemovals(): QuarantinedKey[] {
+    return this.#removalGuard.approveQuarantinedRemovals(this.#host.now().mono)
+  }
+
+  /**
+   * Handles an operator's refusal of a quarantined mass removal. Returns the items to rewrite under
+   * new dots, which restores them on the peers that have removed the old dots.
+   */
+  refuseQuarantinedRemovals(): QuarantinedKey[] {
+    return this.#removalGuard.refuseQuarantinedRemovals()
+  }
+
+  #incrementCounter(name: string, by: number): void {
+    this.#host.count(name, by)
+  }
+
+  #logRateLimited(
+    level: 'warn' | 'error',
+    code: string,
+    fields: Record<string, unknown>,
+    messageParts: string[],
+  ): void {
+    const { mono } = this.#host.now()
+    const last = this.#loggedAtByCode.get(code)
+    if (last !== undefined && mono - last < LOG_INTERVAL_MS) return
+    this.#loggedAtByCode.set(code, mono)
+    this.#host.emit({
+      type: 'log',
+      level,
+      message: messageParts.join(' '),
+      fields: { code, ...fields },
+    })
+  }
+}

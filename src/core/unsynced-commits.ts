@@ -1,0 +1,89 @@
+/**
+ * Tracks commits that are visible to reads but not yet fsynced (R18 sync-before-send). They contain
+ * only gossip, which is durable at its writer. The next synced commit makes them durable. Such a
+ * commit is requested when they exceed an age or size limit, or when an outgoing message waits for
+ * them.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import type { Change } from './map/change.ts'
+import { estimateItemBytes } from './map/item.ts'
+import type { Now } from './now.ts'
+import { MUTATION_OVERHEAD_BYTES } from './work.ts'
+import type { CommitWork } from './work.ts'
+
+const UNSYNCED_MS_MAX = 200
+const UNSYNCED_BYTES_MAX = 1024 * 1024
+
+export class UnsyncedCommits {
+  readonly #submit: (work: CommitWork) => void
+  #hasUnsyncedCommits = false
+  #bytes = 0
+  /** Monotonic time when a sync is due. Infinity if none is needed, or one is already pending. */
+  #fsyncDueAt = Infinity
+  /** Whether the commit in progress is synced. */
+  #isSyncing = false
+
+  constructor(submit: (work: CommitWork) => void) {
+    this.#submit = submit
+  }
+
+  /** Whether memory is ahead of the disk. */
+  get hasUnsyncedCommits(): boolean {
+    return this.#hasUnsyncedCommits
+  }
+
+  nextWakeupAt(): number {
+    return this.#fsyncDueAt
+  }
+
+  onTick({ mono }: Now): void {
+    if (mono >= this.#fsyncDueAt) this.requestFsync()
+  }
+
+  /**
+   * Returns whether a commit must be fsynced. A synced commit makes all earlier ones durable, so it
+   * is written even if its own change is empty.
+   */
+  beginCommit(change: Change, needsSync: boolean, mono: number): boolean {
+    const bytes = needsSync ? Infinity : this.#bytes + estimateChangeBytes(change)
+    // Always fsync a change of the data format, because peers rely on it once it is announced.
+    const sync = bytes > UNSYNCED_BYTES_MAX || change.format !== change.replica.format
+    if (sync && this.#hasUnsyncedCommits) change.forceCommit()
+    if (change.isEmpty) return sync
+    this.#isSyncing = sync
+    if (sync) this.#fsyncDueAt = Infinity
+    else {
+      if (!this.#hasUnsyncedCommits) this.#fsyncDueAt = mono + UNSYNCED_MS_MAX
+      this.#hasUnsyncedCommits = true
+      this.#bytes = bytes
+    }
+    return sync
+  }
+
+  /** Called when the store has acknowledged the commit in progress. */
+  onCommitted(): void {
+    if (this.#isSyncing) this.reset()
+  }
+
+  /** Resets the state: the commits are durable, or the store has failed and no sync will follow. */
+  reset(): void {
+    this.#hasUnsyncedCommits = false
+    this.#bytes = 0
+    this.#fsyncDueAt = Infinity
+    this.#isSyncing = false
+  }
+
+  /** Requests a synced commit, unless none is needed or one is already pending. */
+  requestFsync(): void {
+    if (this.#fsyncDueAt === Infinity) return
+    this.#fsyncDueAt = Infinity
+    this.#submit({ bytes: 0, needsSync: true, run: () => undefined, done: () => undefined })
+  }
+}
+
+function estimateChangeBytes({ added, removed }: Change): number {
+  let bytes = removed.size * MUTATION_OVERHEAD_BYTES
+  for (const item of added) bytes += estimateItemBytes(item)
+  return bytes
+}

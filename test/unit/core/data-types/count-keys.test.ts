@@ -1,0 +1,130 @@
+/** The count of a range from the indexes is the length of its listing. */
+import assert from 'node:assert/strict'
+import {
+  addMember,
+  updateKeyIndexes,
+  countKeysFromIndexes,
+  increment,
+  storedKeysIn,
+  databasePrefix,
+  RefusedWrite,
+  removeKey,
+  removeCollectionElement,
+  setExpiry,
+  setField,
+  setString,
+  readVisibleValues,
+} from '../../../../src/core/data-types/index.ts'
+import type { UserKeyRange, WriteTransaction } from '../../../../src/core/data-types/index.ts'
+import { beginTransaction } from '../../../../src/core/data-types/write/command-step.ts'
+import { Change } from '../../../../src/core/map/change.ts'
+import type { Format } from '../../../../src/core/map/item.ts'
+import { Replica } from '../../../../src/core/map/replica.ts'
+import { quickHash } from '../../../harness/quick-hash.ts'
+import { Seeded } from '../../../harness/seeded.ts'
+
+const NOW = 1_800_000_000_000
+const VALUE = Buffer.from('1')
+const ALL = { prefix: '', from: '', before: '\u0100' }
+const NAMES = ['\0', '\0a', '\x01', 'a', 'a\0', 'ab', 'b', '\xff']
+const KEYS = [...NAMES, ...NAMES.slice(2, 6).map((name) => databasePrefix(3) + name)]
+
+type Write = (txn: WriteTransaction, key: string) => unknown
+
+const WRITES: Write[] = [
+  (txn, key) => setString(txn, key, VALUE, 0, {}),
+  (txn, key) => setString(txn, key, VALUE, NOW + 1_000, {}),
+  (txn, key) => setString(txn, key, VALUE, { fixed: NOW + 2_000 }, {}),
+  // A sibling, also beside a collection.
+  (txn, key) => txn.rules.putString(txn, key, VALUE, 0, []),
+  (txn, key) => increment(txn, key, 1n),
+  (txn, key) => setField(txn, key, 'f', VALUE),
+  (txn, key) => increment(txn, key, 1n, 'g'),
+  (txn, key) => addMember(txn, key, 'm'),
+  (txn, key) => removeCollectionElement(txn, key, 'f', 'g'),
+  (txn, key) => removeKey(txn, key),
+  (txn, key) => setExpiry(txn, key, NOW + 1_000, {}),
+]
+
+class KeyCountFixture {
+  readonly replica = new Replica(quickHash)
+  readonly #writers = ['a', 'b', 'c'].map((name) => ({ actor: name.repeat(16), head: 0 }))
+
+  constructor(format: Format) {
+    this.replica.format = format
+  }
+
+  write(write: Write, key: string): void {
+    const change = new Change(this.replica)
+    const writer = this.#writers.shift()!
+    this.#writers.push(writer)
+    const clock = { wall: NOW, clockInDoubt: false, latestWall: NOW }
+    const limits = { valueBytes: 1_000, siblings: 64 }
+    const host = { change, writer, ...clock, hash: quickHash, limits, isWhole: false }
+    const txn = beginTransaction(host)
+    try {
+      write(txn, key)
+    } catch (error) {
+      if (error instanceof RefusedWrite) return
+      throw error
+    }
+    txn.apply()
+    change.apply()
+    updateKeyIndexes(this.replica, NOW)
+  }
+
+  reloaded(): Replica {
+    const loaded = new Replica(quickHash)
+    loaded.load([...this.replica.fromDot('', 0)])
+    updateKeyIndexes(loaded, NOW)
+    return loaded
+  }
+}
+
+function listed(replica: Replica, range: UserKeyRange, wall: number): number {
+  const keys = [...storedKeysIn(replica, range, false)]
+  return keys.filter((key) => readVisibleValues(replica, key, wall).length > 0).length
+}
+
+describe('the key count of a range', () => {
+  for (const format of [1, 2] as const) {
+    it(`equals the number of listed keys in data format ${format}, at any time and after a reload`, () => {
+      for (let seed = 1; seed <= 5; seed++) {
+        const random = new Seeded(seed)
+        const pick = <T>(all: readonly T[]): T => all[Math.floor(random.float() * all.length)]!
+        const world = new KeyCountFixture(format)
+        for (let step = 0; step < 80; step++) {
+          world.write(pick(WRITES), pick(KEYS))
+          const replica = step % 8 === 0 ? world.reloaded() : world.replica
+          const prefix = pick(['', databasePrefix(3)])
+          const [from, before] = [prefix + pick(NAMES), prefix + pick(NAMES)]
+          const wall = NOW + pick([0, 999, 1_000, 2_000])
+          for (const part of [{ prefix }, { prefix: from }, { prefix, from, before }, { before }]) {
+            const range = { ...ALL, ...part }
+            const where = `seed ${seed}, step ${step}, ${JSON.stringify(part)}`
+            assert.equal(
+              countKeysFromIndexes(replica, range, wall),
+              listed(replica, range, wall),
+              where,
+            )
+          }
+        }
+      }
+    })
+  }
+
+  it('is unknown while a value has a data type from a later release', () => {
+    const world = new KeyCountFixture(1)
+    world.write((txn, key) => txn.replaceItems(key, [], { kind: 7 }), 'next')
+    assert.equal(countKeysFromIndexes(world.replica, ALL, NOW), undefined)
+    world.write((txn, key) => txn.replaceItems(key, txn.siblings(key)), 'next')
+    assert.equal(countKeysFromIndexes(world.replica, ALL, NOW), 0)
+  })
+
+  it('is unknown if a key in the range starts with the internal prefix of collection elements', () => {
+    const world = new KeyCountFixture(1)
+    for (const key of ['\0\xffx', 'a']) world.write(WRITES[0]!, key)
+    assert.equal(countKeysFromIndexes(world.replica, ALL, NOW), undefined)
+    assert.equal(countKeysFromIndexes(world.replica, { ...ALL, from: '\x01' }, NOW), 1)
+  })
+})

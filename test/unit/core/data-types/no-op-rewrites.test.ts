@@ -1,0 +1,108 @@
+/**
+ * Internal rewrites, by compaction or for a TTL change, do not reach watchers as changes of fields.
+ */
+import assert from 'node:assert/strict'
+import { userKeyOf } from '../../../../src/core/data-types/keys/subkeys.ts'
+import {
+  addMember,
+  increment,
+  removeKey,
+  setExpiry,
+} from '../../../../src/core/data-types/index.ts'
+import type { WatchPosition } from '../../../../src/core/map/change-log/missed-changes.ts'
+import { binary, SimCluster } from '../../../harness/fleet.ts'
+import { stateOf } from '../../../harness/fleet-text.ts'
+import type { SimNode } from '../../../harness/fleet.ts'
+
+const KEY = binary('key')
+const HOUR_MS = 3_600_000
+
+function twoNodes(): { fleet: SimCluster; a: SimNode; b: SimNode; told: Map<SimNode, string[]> } {
+  const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
+  const [a, b] = fleet.nodes as [SimNode, SimNode]
+  const told = new Map<SimNode, string[]>(fleet.nodes.map((node) => [node, []]))
+  fleet.observers.push({
+    after: (node, _event, effects) => {
+      for (const effect of effects) {
+        if (effect.type !== 'changed') continue
+        // A watcher gets each key of a user once for all its subkeys.
+        told.get(node)!.push(...new Set(Array.from(effect.keys, userKeyOf)))
+      }
+    },
+  })
+  fleet.startAll()
+  fleet.pass(1_000)
+  return { fleet, a, b, told }
+}
+
+function agree(fleet: SimCluster): void {
+  fleet.pass(50)
+  assert.ok(fleet.until(() => new Set(fleet.nodes.map(stateOf)).size === 1, HOUR_MS))
+}
+
+/** All keys that a watcher missed which knew only this. */
+function missed(node: SimNode, since: WatchPosition): string[] {
+  const keys = new Set<string>()
+  for (let position = since; ;) {
+    const step = node.live.missedSince(position)
+    assert.ok(step !== undefined, 'the log knows the state')
+    for (const name of step.keys) keys.add(userKeyOf(name))
+    if (step.isAll) return [...keys]
+    position = step.position
+  }
+}
+
+describe('watch notifications', () => {
+  it('are not sent for a counter compaction, except to watchers that have not seen the value yet', () => {
+    const { fleet, a, b, told } = twoNodes()
+    const first = b.live.watchPosition
+    fleet.command(b, (txn) => increment(txn, KEY, 3n))
+    agree(fleet)
+    fleet.partition(a, b)
+    fleet.command(b, (txn) => increment(txn, KEY, 1n))
+    fleet.command(a, (txn) => removeKey(txn, KEY))
+    fleet.heal()
+    agree(fleet)
+    for (const keys of told.values()) keys.length = 0
+    const [before, known] = [b.live.replica.siblings(KEY), b.live.watchPosition]
+    fleet.pass(3 * HOUR_MS)
+    agree(fleet)
+    assert.notDeepEqual(b.live.replica.siblings(KEY), before, 'its part repeats the reset')
+    for (const keys of told.values()) assert.deepEqual(keys, [])
+    assert.deepEqual(missed(b, known), [])
+    assert.deepEqual(missed(b, first), [KEY])
+  })
+
+  it('report a TTL change of a large key once on every daemon', () => {
+    const { fleet, a, told } = twoNodes()
+    fleet.command(
+      a,
+      (txn) => {
+        for (let i = 0; i < 2_500; i++) addMember(txn, KEY, String(i))
+      },
+      true,
+    )
+    agree(fleet)
+    const known = fleet.nodes.map((node) => node.live.watchPosition)
+    for (const until of [fleet.now(a).wall + HOUR_MS, 0]) {
+      for (const keys of told.values()) keys.length = 0
+      const progress = {}
+      fleet.command(a, (txn) => setExpiry(txn, KEY, until, progress))
+      agree(fleet)
+      for (const keys of told.values()) assert.deepEqual(keys, [KEY])
+    }
+    for (const [index, node] of fleet.nodes.entries()) {
+      assert.deepEqual(missed(node, known[index]!), [KEY])
+    }
+  })
+
+  it('omit the purge of an expired key', () => {
+    const { fleet, a, told } = twoNodes()
+    const expiry = fleet.now(a).wall + 1_000
+    fleet.write(a, [{ op: 'put', key: KEY, value: new Uint8Array(1), expiry }])
+    agree(fleet)
+    fleet.pass(HOUR_MS)
+    assert.equal(a.live.replica.size, 0)
+    for (const keys of told.values()) assert.deepEqual(keys, [KEY, KEY], 'its put and its end')
+  })
+})

@@ -1,0 +1,42 @@
+/** Two processes with one peer id: every daemon that sees both rejects the same one. */
+import assert from 'node:assert/strict'
+import fc from 'fast-check'
+import { DuplicateProcessDetector } from '../../../../src/core/peers/duplicate-process-detector.ts'
+
+/** As created by a start at `time`. Later ones are greater. */
+const nonceAt = (time: number): Uint8Array => new Uint8Array([0, 0, 0, 0, 0, time, 7, 7])
+
+describe('duplicate peer id detection', () => {
+  it('admits a restarted daemon, even if its clock was set back', () => {
+    const nonces = new DuplicateProcessDetector()
+    for (const time of [5, 6, 2, 9]) {
+      assert.ok(nonces.tryAdmitProcess('a', nonceAt(time), true))
+      assert.ok(nonces.tryAdmitProcess('a', nonceAt(time), true), 'and says hello again')
+    }
+  })
+
+  it('rejects the newer of two live processes, whichever sends its hello first', () => {
+    const meetings = fc.array(fc.constantFrom(1, 2), { minLength: 1, maxLength: 12 })
+    fc.assert(
+      fc.property(meetings, (times) => {
+        const nonces = new DuplicateProcessDetector()
+        const refused = times.filter((time) => !nonces.tryAdmitProcess('a', nonceAt(time), true))
+        assert.ok(!refused.includes(1), 'the first one stays')
+        // Both were seen alive, one after the other. The later one is refused from its next greeting on.
+        const other = times.findIndex((time) => time !== times[0])
+        const back = times.indexOf(times[0]!, other)
+        const later = times.filter(
+          (time, i) => time === 2 && other !== -1 && back !== -1 && i >= back,
+        )
+        assert.equal(refused.length, later.length)
+      }),
+      { seed: 1 },
+    )
+  })
+
+  it('rejects the process that connected second if the nonces carry no start time (release 0.1.0)', () => {
+    const nonces = new DuplicateProcessDetector()
+    const hello = (time: number): boolean => nonces.tryAdmitProcess('a', nonceAt(time), false)
+    assert.deepEqual([hello(2), hello(1), hello(2), hello(1)], [true, true, true, false])
+  })
+})
