@@ -25,7 +25,7 @@ describe('storage format upgrades:', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('a member pinned to format 1 blocks the upgrade, and cannot join an upgraded fleet until unpinned', async () => {
+  it('a member pinned to data format 1 blocks the upgrade, and cannot join an upgraded fleet until unpinned', async () => {
     const a = await fleet().start({ name: 'a' })
     const expiresAt = Date.now() + 3_600_000
     await a.client.put(bytes('early'), bytes('a'), { expiresAt })
@@ -67,7 +67,7 @@ describe('storage format upgrades:', function () {
     assert.deepEqual([removed?.dot, deleted.dot, deleted.superseded], [undefined, undefined, 0])
   })
 
-  it('TTLs survive a restore, and expired keys are purged only after an offline member is forgotten', async () => {
+  it('in data format 2, a TTL survives backup and restore, and purging an expired key waits until an offline member is removed', async () => {
     const settings = { expiry: { purgeInterval: '200ms' } }
     const [a, b] = (await fleet().startMany(2, settings)) as [TestDaemon, TestDaemon]
     await switched(a, b)

@@ -87,7 +87,7 @@ describe('commands without a daemon', function () {
       })
     }
 
-    it('include every CLI command but help, network-key, completion, restore, batch and register', async () => {
+    it('are all tested here, except help, network-key, completion, restore, batch and register', async () => {
       // A batch is read first; `test/e2e/data/data-types.test.ts` tries it.
       const needNone = ['help', 'network-key', 'completion', 'restore', 'batch', 'register']
       const tried = new Set([...needing.map(([name]) => name), ...needNone])

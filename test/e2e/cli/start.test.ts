@@ -32,7 +32,7 @@ describe('CLI startup', () => {
     ['--data get status --help', false],
     ['gte a', false],
   ] as const) {
-    it(`prints the same with and without the fast path for key commands, given "${line}"`, async () => {
+    it(`gives the same output for "hearsay ${line}" whether or not all subcommands are loaded`, async () => {
       const args = line.split(' ')
       assert.equal(buildKeyCommandProgram(args) !== undefined, isShort)
       assert.deepEqual(await shownBy(() => run(args)), await shownBy(() => runProgram(args)))

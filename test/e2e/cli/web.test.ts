@@ -197,7 +197,7 @@ describe('hearsay web', function () {
       await open('#map/')
     })
 
-    it('shows the fleet as converged only since the last chart sample with replication lag', async () => {
+    it('shows the time when replication lag was last measured as the "converged since" time', async () => {
       const now = Date.now()
       const samples = [7, 0].map((lackedElsewhere, i) => {
         const at = now - 20_000 + i * 10_000

@@ -69,7 +69,7 @@ describe('a daemon that shuts down', function () {
     assert.equal((await hearsay(b, 'get', 'k', '--max-staleness', '0')).code, 0)
   })
 
-  it('on `leave` makes that command exit with 5 if no peer has received the last writes', async () => {
+  it('before any peer has its last writes causes `hearsay leave` to exit with code 5', async () => {
     const [a, b] = await two()
     await a.kill()
     await b.client.put(bytes('k'), bytes('v'))

@@ -79,7 +79,7 @@ describe('hearsayd run by a user who does not own its files', function () {
   })
 })
 
-describe('run as root in the data directory of another user,', function () {
+describe("when root runs hearsay in another user's data directory,", function () {
   this.timeout(120_000)
   let home: Home
 
@@ -99,7 +99,7 @@ describe('run as root in the data directory of another user,', function () {
       (name) => lstatSync(home.path(`d/${name}`)).uid !== NOBODY,
     )
 
-  it('hearsayd and restore leave only files owned by that user, also after a crash', async () => {
+  it('all files still belong to that user after a daemon crash or a restore', async () => {
     const daemon = await RunningDaemon.start(home)
     await home.ok('put', 'greeting', 'hello')
     await home.ok('backup', home.path('backup'))

@@ -13,7 +13,7 @@ import { fill, smallDisk } from '../../harness/small-disk.ts'
 /** The service manager's time limit. The daemon sends a sign three times in this time. */
 const WATCHDOG_MS = 1_500
 
-describe('under a service manager', function () {
+describe('systemd integration:', function () {
   this.timeout(120_000)
   const fleet = useFleet()
   let dir: string

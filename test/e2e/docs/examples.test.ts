@@ -119,7 +119,7 @@ describe('the documented examples', function () {
     }
   })
 
-  it('are listed if an unknown example name is given', async () => {
+  it('are listed by "npm run example" if it is given an unknown name', async () => {
     const { code, out } = await run('bank')
     assert.equal(code, 2)
     assert.match(out, /There is no example bank\.[^]*registry +Service discovery/)

@@ -130,11 +130,11 @@ class Site {
   }
 }
 
-describe('documented recipes with leaf daemons:', function () {
+describe('documented example deployments with leaf nodes:', function () {
   this.timeout(240_000)
   const fleet = useFleet()
 
-  it('a product catalogue replicates across a partition, a hub kill and a leaf removal', async function () {
+  it('a product catalogue keeps replicating through a partition, an upstream node crash and the removal of a leaf node', async function () {
     const site = await Site.found(this, fleet(), 'default')
     const [berlin, oslo] = site.hubs
     const [a, b, c] = site.leaves
@@ -193,7 +193,7 @@ describe('documented recipes with leaf daemons:', function () {
     assert.deepEqual(await pricesAt(c), { ...merged, 4: 14 })
   })
 
-  it('sensor readings replicate across a partition, a hub kill and a leaf removal', async function () {
+  it('sensor readings keep replicating through a partition, an upstream node crash and the removal of a leaf node', async function () {
     const site = await Site.found(this, fleet(), 'own')
     const [berlin, oslo] = site.hubs
     const [a, b, c] = site.leaves

@@ -55,7 +55,7 @@ describe('a power loss during the first start', function () {
   }
 
   for (const role of ['lone daemon', 'member', 'leaf']) {
-    it(`of a ${role} logs no store error at the next start, whereas deleting the store logs STORE_MISSING`, async function () {
+    it(`of a ${role} is not mistaken for a damaged or deleted store at the next start`, async function () {
       needsStrace(this)
       const join = role === 'lone daemon' ? undefined : await ticketFor(role)
       const settings = join === undefined ? {} : { join }

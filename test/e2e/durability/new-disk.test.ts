@@ -9,7 +9,7 @@ import type { TestDaemon } from '../../harness/daemons.ts'
 
 const KEYS = 8
 
-describe('a daemon with the setting `first`', function () {
+describe('a daemon configured as the first node of its cluster', function () {
   this.timeout(60_000)
   const fleet = useFleet()
 

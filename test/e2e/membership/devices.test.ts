@@ -94,7 +94,7 @@ describe('leaf devices:', function () {
     await until('the right clock', () => problems().length === 0)
   })
 
-  it('a leaf fails over from a member with a full disk to a healthy member', async function () {
+  it('a leaf node fails over to a healthy upstream node when the disk of its current upstream node is full', async function () {
     const disk = smallDisk(processes())
     if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
     const { connections } = defaultConfig('')

@@ -152,7 +152,7 @@ describe('member tracking', function () {
 
   for (const withId of [false, true]) {
     const form = withId ? 'with' : 'without'
-    it(`reports a network key mismatch at an address ${form} a peer id, and does not suggest --first`, async () => {
+    it(`reports a network key mismatch instead of suggesting a new cluster (bootstrap address ${form} a peer id)`, async () => {
       const [ours, theirs] = [fleet().networkKey('ours'), fleet().networkKey('theirs')]
       const a = await fleet().start({ settings: { networkKey: ours.file } })
       const address = withId ? a.bootstrap : a.address

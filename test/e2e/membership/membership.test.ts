@@ -13,7 +13,7 @@ import { Ledger } from '../../harness/ledger.ts'
 /** Between two writes. The daemons that start need the CPU. */
 const PAUSE_MS = 50
 
-describe('membership', function () {
+describe('cluster admission:', function () {
   this.timeout(300_000)
   const fleet = useFleet()
 
@@ -53,7 +53,7 @@ describe('membership', function () {
   }
 
   for (const how of ['reload', 'restart'] as const) {
-    it(`rotates the network key under load without a rejected connection (by ${how})`, async () => {
+    it(`rotating the network key under load with a rolling ${how} causes no rejected connection`, async () => {
       const [key, daemons] = await startWithKey(3)
       const [old] = await labelsOf(daemons[0]!)
       const ledger = new Ledger()
@@ -89,7 +89,7 @@ describe('membership', function () {
     })
   }
 
-  it('reports which network key each daemon uses, and lists disconnected daemons as not checked', async () => {
+  it('"network-key status" reports which key each daemon uses, and lists disconnected daemons as not checked', async () => {
     const [, [a, b, c]] = (await startWithKey(3)) as [string, [TestDaemon, TestDaemon, TestDaemon]]
     const home = new InProcessHome()
     try {
@@ -108,7 +108,7 @@ describe('membership', function () {
     }
   })
 
-  it('keeps the current network key if the reloaded key file is malformed, empty or from another fleet', async () => {
+  it('a daemon keeps the current network key if the reloaded key file is malformed, empty or from another fleet', async () => {
     const [key, [a, b]] = (await startWithKey(2)) as [string, [TestDaemon, TestDaemon]]
     const before = await labelsOf(a)
     for (const text of [formatNetworkKey(newNetworkKey()), 'nonsense: true\n', '']) {
@@ -123,7 +123,7 @@ describe('membership', function () {
     await linked([a, b])
   })
 
-  it('closes connections that use a retired network key, and rejects peers until they have the new key', async () => {
+  it('a daemon closes connections that use a retired network key, and rejects peers until they have the new key', async () => {
     const [key, [a, b]] = (await startWithKey(2)) as [string, [TestDaemon, TestDaemon]]
     for (let step = 1; step <= 3; step++) await rotateKeyFile(key)
     copyFileSync(key, keyOf(a))
@@ -140,7 +140,7 @@ describe('membership', function () {
     await linked([a, b])
   })
 
-  it('disconnects a peer that is removed from the allow list, and rejects it across restarts until it is re-added', async () => {
+  it('a peer that is removed from the allow list is disconnected, and rejected across restarts until it is re-added', async () => {
     const [, daemons] = await startWithKey(3)
     const [a, b, out] = daemons as [TestDaemon, TestDaemon, TestDaemon]
     // It would disconnect the others because of one name, so it is refused. With the names of all connected peers it is
@@ -193,7 +193,7 @@ describe('membership', function () {
     await ledger.check(a.client, a.name)
   })
 
-  it('ignores relayed gossip from a peer outside the allow list, but gets the same writes by anti-entropy with the relay', async () => {
+  it('a daemon ignores relayed gossip from a peer outside its allow list, but gets the same writes by anti-entropy with the relay', async () => {
     const [, [a, middle, far]] = (await startWithKey(3)) as [
       string,
       [TestDaemon, TestDaemon, TestDaemon],
@@ -211,7 +211,7 @@ describe('membership', function () {
     assert.equal(await a.peer(far), undefined)
   })
 
-  it('applies the configured allow list, and fails to start with a corrupt list file (damage seed 70034)', async () => {
+  it('a daemon enforces the configured allow list, and refuses to start if the allow list file is corrupt', async () => {
     const [, [a, b]] = (await startWithKey(2)) as [string, [TestDaemon, TestDaemon]]
     await a.restart({ allow: [] })
     assert.deepEqual(await a.client.peers(), [])
@@ -234,7 +234,7 @@ describe('membership', function () {
     }
   })
 
-  it('lets a store created without a network key join a cluster only with --adopt, and never a second cluster', async () => {
+  it('a standalone daemon needs --adopt to bring its data into a cluster, and cannot then move to another cluster', async () => {
     const [key, [a, b]] = (await startWithKey(2)) as [string, [TestDaemon, TestDaemon]]
     await a.client.put(bytes('shared'), bytes('of the fleet'))
     await converged([a, b])

@@ -98,7 +98,7 @@ describe('a peer of the fleet that sends garbage', function () {
     return [a, b]
   }
 
-  it('does no harm with invalid frames, oversized frames or endless messages, which count as protocol violations', async () => {
+  it('cannot disrupt the daemon with invalid or oversized frames, and is counted as violating the protocol', async () => {
     const [a, b] = await honest()
     const raw = await rawPeer()
     const rssBefore = (await a.client.status()).memory.rssBytes

@@ -18,7 +18,7 @@ import { typingAt } from '../../harness/typing.ts'
 const until = (what: string, holds: () => boolean | Promise<boolean>) =>
   untilDefined(what, async () => (await holds()) || undefined)
 
-describe('health reporting for leaves and named maps', () => {
+describe('health reporting', () => {
   const fleet = new MapFleet()
   afterEach(() => fleet.end())
   const socketOf = (name: string): string => defaultConfig(fleet.path(name)).socket.path
@@ -30,7 +30,7 @@ describe('health reporting for leaves and named maps', () => {
     return out
   }
 
-  it('lists a read-only leaf as a leaf, not as a peer, and queries it for `converged --leaves`', async () => {
+  it('lists a read-only leaf node separately from peers, and includes it in `hearsay converged --leaves`', async () => {
     const hub = await fleet.found()
     const fields = Object.keys(await hub.status())
     assert.ok(!['map', 'maps', 'leaf', 'leaves'].some((field) => fields.includes(field)))
@@ -66,7 +66,7 @@ describe('health reporting for leaves and named maps', () => {
     await shows('shop', 'doctor', 1, /!! +roster .*was removed/)
   })
 
-  it('reports a leaf that lacks the default map as healthy, even while it is offline', async () => {
+  it('treats a leaf node that replicates only its own map as healthy, even while that node is offline', async () => {
     const hub = await fleet.found()
     const port = await freePort()
     const metrics = { listen: `/ip4/127.0.0.1/tcp/${port}` }
@@ -108,7 +108,7 @@ describe('health reporting for leaves and named maps', () => {
     await shows('pump', 'leave', 5, /of the map pump may be/)
   })
 
-  it('reports a map at its size limit, and serves each map to the web UI', async () => {
+  it('works per map: "hearsay doctor" names a full map, and the web UI gets the status of each map', async () => {
     const hub = await fleet.found()
     await fleet.admin.createMap({ name: 'small', bytesMax: 1024 * 1024 })
     const small = hub.map('small')
@@ -172,7 +172,7 @@ describe('health reporting for leaves and named maps', () => {
     )
   })
 
-  it('reports a diverged read-only leaf, and a member that is too old to serve leaves', () => {
+  it('flags a read-only replica that has diverged, and a cluster member whose version does not support leaf nodes', () => {
     const divergence = { since: 0, changesAhead: 2, itemsMissing: 1 }
     const reader: Status = {
       ...plain,

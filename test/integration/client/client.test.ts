@@ -61,7 +61,7 @@ describeEachMap('Node client', (world) => {
     await assert.rejects(map.put('lease', 'v', { ttl: 5 } as object), /did you mean "ttlMs"/)
   })
 
-  describe('without type checking', () => {
+  describe('called from untyped JavaScript', () => {
     type Loose = Record<keyof Client, (...args: unknown[]) => Promise<unknown>>
     const loose = () => map as unknown as Loose
     const wrong: [what: string, method: keyof Client, ...args: unknown[]][] = [
@@ -87,14 +87,14 @@ describeEachMap('Node client', (world) => {
       })
     }
 
-    it("rejects a path in place of connect's options, and unsupported arguments of list and lrange", async () => {
+    it("rejects arguments of the wrong shape for connect(), list() and lrange()", async () => {
       await assert.rejects(connect(world.socketPath as never), TypeError)
       await assert.rejects(collect(map.list('', 10 as never)), TypeError)
       await assert.rejects(collect(map.list('', { where: { a: 1 } } as object)), TypeError)
       await assert.rejects(loose().lrange('loose', { count: 1 }), { code: 'BAD_REQUEST' })
     })
 
-    it('accepts numeric strings, and works as a callback of array methods', async () => {
+    it('accepts a TTL given as a string, and ignores the extra arguments that Array.map passes to get()', async () => {
       await loose().put('digits', 'v', { ttlMs: '600000' }, undefined)
       assert.notEqual(world.map.get(utf8('digits'))?.siblings[0]?.expiresAt, undefined)
       assert.deepEqual(await Promise.all(['none', 'digits'].map(loose().get, map)), [

@@ -6,8 +6,8 @@ import { REQUESTS_MAX } from '../../../src/control/format/limits.ts'
 import { describeOneMap } from '../../harness/each-map.ts'
 import { until } from '../../harness/waits.ts'
 
-describeOneMap('a lease', (served) => {
-  it("is acquired even if concurrent lease calls exceed the daemon's request limit", async () => {
+describeOneMap('lease() of the Node client', (served) => {
+  it("acquires leases on more keys at once than the daemon's limit of concurrent requests", async () => {
     const map = await connect({ socket: served.socketPath, retryTimeoutMs: 0 })
     const keys = Array.from({ length: 2 * REQUESTS_MAX }, (_, i) => `many/${i}`)
     const all = await Promise.all(keys.map((key) => map.lease(key, 'v', { ttlMs: 600_000 })))

@@ -4,4 +4,4 @@ import { transportContract } from './transport.ts'
 import { namedMapWorld } from './named-map-world.ts'
 
 transportContract('libp2p', libp2pWorld)
-transportContract('channel of a named map', namedMapWorld, { hasChannels: true })
+transportContract('per-map channel multiplexed over a shared connection', namedMapWorld, { hasChannels: true })

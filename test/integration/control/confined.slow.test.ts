@@ -57,7 +57,7 @@ for (const [mine, other] of [
   ['public', 'default'],
   ['default', 'zebra-main'],
 ] as const) {
-  describe(`a client confined to ${mine === 'default' ? 'the default' : 'a named'} map`, function () {
+  describe(`a client restricted to ${mine === 'default' ? 'the default' : 'a named'} map`, function () {
     this.timeout(120_000)
     const fleet = new MapFleet()
     const clients: WireClient[] = []
@@ -133,7 +133,7 @@ for (const [mine, other] of [
     })
 
     for (const by of ['socket', 'token'] as const) {
-      it(`by its ${by} sees no data of other maps on any route`, async () => {
+      it(`sees no data of other maps on any HTTP route (restriction set per ${by})`, async () => {
         const { paths } = JSON.parse(await get(by, '/v1/openapi.json')) as {
           paths: Record<string, object>
         }
@@ -155,7 +155,7 @@ for (const [mine, other] of [
         assert.ok(served.includes('/v1/export') && served.includes('/v1/members'))
       })
 
-      it(`by its ${by} gets every status field except "maps"`, async () => {
+      it(`gets every status field except "maps" (restriction set per ${by})`, async () => {
         const whole = Object.keys(await fleet.hub.map(mine).status())
         const status = Status.parse(JSON.parse(await get(by, '/v1/status')))
         assert.deepEqual(Object.keys(status).sort(), whole.sort())
@@ -169,7 +169,7 @@ for (const [mine, other] of [
         assert.doesNotMatch(await get('main', `/v1/maps/${mine}/status`), /zebra-lock/)
       })
 
-      it(`by its ${by} gets the statistics of that map`, async () => {
+      it(`gets the statistics of that map (restriction set per ${by})`, async () => {
         const { keys } = await fleet.hub.map(mine).status()
         const [metrics] = await Promise.all([get(by, '/v1/metrics'), get('main', '/v1/metrics')])
         assert.match(metrics, new RegExp(`^hearsay_keys ${keys}$`, 'm'))
@@ -182,7 +182,7 @@ for (const [mine, other] of [
       })
     }
 
-    it('gets the replication lag of the members in its own map', async () => {
+    it('sees the replication lag of cluster members for that map only', async () => {
       const client = new ControlClient({ socketPath: fleet.path('http.sock') })
       await eventually('no member to be behind', async () => {
         await fleet.hub.map(mine).repair()
@@ -220,11 +220,11 @@ for (const [mine, other] of [
   })
 }
 
-describe('a client confined to the default map, on a leaf daemon that does not hold that map,', () => {
+describe('a client restricted to a map that its leaf node does not replicate', () => {
   const fleet = new MapFleet()
   after(() => fleet.end())
 
-  it("sees the leaf's connection to its hub, but nothing of the map that the leaf writes", async () => {
+  it("sees the node's upstream connection, but nothing about the node's other map", async () => {
     await fleet.found()
     const socketPath = fleet.path('default.sock')
     const leaf = await fleet.join(

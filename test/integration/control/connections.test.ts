@@ -109,7 +109,7 @@ function serverSuite(served: ServedMap): void {
     for (const caller of [put, stream]) assert.deepEqual(caller.state, ['200', 'open'])
   })
 
-  it('counts a chunked request body at the maximum value size against its memory limit until the response is sent', async () => {
+  it('reserves memory for a maximum-size value for each chunked request, and answers 503 while too little is left', async () => {
     const begin = (request: string, bytes: number): Promise<Caller> =>
       call(`${head(request, `content-length: ${bytes}`)}v`)
     const status = async (request: string, bytes: number): Promise<string | undefined> =>

@@ -74,7 +74,7 @@ describe('selecting a map', () => {
     })
   }
 
-  it('for a Redis socket serves clients only while that map exists on the daemon', async () => {
+  it('for a Redis socket makes commands on that socket fail unless the map exists', async () => {
     const say = (command: string) => new WireClient(fleet.path('jobs.sock')).say(command)
     assert.match(await say('SET job 1'), /^-ERR NO_SUCH_MAP: there is no map "jobs"/)
     const { problems } = (await fleet.hub.status()).maps!

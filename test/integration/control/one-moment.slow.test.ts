@@ -35,7 +35,7 @@ async function copyUnderWrites(writer: Client, reader: Client): Promise<void> {
 describeEachMap('a consistent snapshot', oneMoment, { hasPeer: true })
 
 function oneMoment(served: ServedMap): void {
-  it('results from applying each batch of a watch, while a peer writes continuously', async () => {
+  it('is what a watching client holds after each batch of events, even while a peer keeps writing', async () => {
     const { socket } = await served.peer.daemon.status()
     await copyUnderWrites(
       await connect({ socket: socket!, map: served.map.name }),
@@ -65,7 +65,7 @@ function oneMoment(served: ServedMap): void {
   })
 }
 
-describe('a consistent snapshot of a named map with a read-only leaf', () => {
+describe('a consistent snapshot of a named map', () => {
   const fleet = new MapFleet()
   const clientOf = (name: string) =>
     connect({ socket: fleet.path(name, 'hearsay.sock'), map: 'site', waitForReady: true })
@@ -78,12 +78,12 @@ describe('a consistent snapshot of a named map with a read-only leaf', () => {
   })
   after(() => fleet.end())
 
-  it('results from applying each batch of a watch on the leaf, while the hub writes continuously', async () => {
+  it('is what a client watching a read-only leaf node holds after each batch of events, despite upstream writes', async () => {
     const [hub, shop] = [await clientOf('hub'), await clientOf('shop')]
     await copyUnderWrites(hub, shop)
   })
 
-  it('is marked by a checkpoint event with the map name if a watch selects maps by glob pattern', async () => {
+  it('is announced in a multi-map watch by a checkpoint event that names the map', async () => {
     for await (const event of await fleet
       .client('hub', 's*')
       .watch(utf8('none'), { checkpoints: true })) {
@@ -92,7 +92,7 @@ describe('a consistent snapshot of a named map with a read-only leaf', () => {
     }
   })
 
-  it('can be read through a handle (read view), but not in another map or after the handle is closed', async () => {
+  it('can be read on a read-only leaf node through a handle that is valid for that map only, until closed', async () => {
     const view = await fleet.client('shop', 'site').openView()
     const { token } = await fleet.client('hub', 'site').put(utf8('k'), utf8('v'))
     assert.ok((await fleet.client('shop', 'site').get(utf8('k'), { after: token })).found)

@@ -15,7 +15,7 @@ import { EmbeddedCluster } from '../../../harness/embedded.ts'
 import { useReplacements } from '../../../harness/replacements.ts'
 import { typingAt } from '../../../harness/typing.ts'
 
-describe('templates and actions triggered by key changes:', function () {
+describe('CLI templates and on-change commands:', function () {
   this.timeout(60_000)
   const daemons = new EmbeddedCluster()
   const replace = useReplacements()
@@ -75,7 +75,7 @@ describe('templates and actions triggered by key changes:', function () {
   const condition = (value: string, test = 'x'): string =>
     `{% assign x = ${value} %}{% if ${test} %}yes{% else %}no{% endif %}`
 
-  it('a template treats values as numbers and booleans, which still print and compare as text', async () => {
+  it('a template can use stored values as numbers or booleans without losing their original text', async () => {
     const nine = '{% assign nine = "n/nine" | get %}'
     for (const [source, expected] of [
       [nine + condition('"n/ten" | get', 'x > nine and x == 10 and x == "10" and 11 > x'), 'yes'],
@@ -202,7 +202,7 @@ describe('templates and actions triggered by key changes:', function () {
     )
   })
 
-  it('the read cache serves a key from an earlier listing, without another request', async () => {
+  it('a key that a template has already listed is read without another request', async () => {
     const view = new View(client)
     await view.list(bytes('s/'))
     replace(client, 'getAll', () => Promise.reject(new Error('asked the daemon')))
@@ -211,7 +211,7 @@ describe('templates and actions triggered by key changes:', function () {
     await assert.rejects(view.get(bytes('s')), /asked the daemon/)
   })
 
-  it('the read cache is invalidated by a changed value, but not by a TTL renewal', async () => {
+  it('the keys that a template has read become stale when a value changes, but not when a TTL is renewed', async () => {
     const view = new View(client)
     await put('v/a', '1')
     await view.list(bytes('v/'))
@@ -227,7 +227,7 @@ describe('templates and actions triggered by key changes:', function () {
     assert.equal(view.isOutdatedBy({ key: bytes('v/a') }), true)
   })
 
-  it('a read waits for a restarted daemon to catch up, but not for a partition to heal', async () => {
+  it('rendering waits for a restarted daemon to sync with its peers, but only until a timeout', async () => {
     replace(process.stderr, 'write', () => true)
     let asked = 0
     let completeAt = 3
@@ -243,7 +243,7 @@ describe('templates and actions triggered by key changes:', function () {
     assert.equal(await askedBeforeReading(0), 4)
   })
 
-  it('a template reads a consistent snapshot while a pointer key is changed and the key that it named is deleted', async () => {
+  it('a template reads all keys from one snapshot, despite concurrent writes and deletes', async () => {
     await Promise.all([put('site/v1', 'one'), put('site/current', 'site/v1')])
     const page = await new CompleteReader(client, 0).read(async (view) => {
       const pointer = await view.get(bytes('site/current'))
@@ -279,7 +279,7 @@ describe('templates and actions triggered by key changes:', function () {
   const ENOUGH = new Error('enough')
   const timing = { debounceMs: 20, timeoutMs: Infinity }
 
-  it('a write during a read of many keys triggers another read', async () => {
+  it('the watched keys are read again if one changes while they are being read', async () => {
     const keys = Array.from({ length: 40 }, (_, i) => `many/${i + 10}`)
     let readings = 0
     const reacting = runOnChanges(client, timing, {

@@ -4,7 +4,7 @@ import { utf8 } from '../../../harness/control.ts'
 import { promptAtDaemon } from '../../../harness/prompt.ts'
 import { describeEachMap } from '../../../harness/each-map.ts'
 
-describeEachMap('hearsay del of an open-ended key range', (served) => {
+describeEachMap('hearsay del of a key range', (served) => {
   const { type, daemon } = promptAtDaemon(served)
   beforeEach(() => Promise.all(['a', 'b', 'c'].map((key) => daemon().put(utf8(key), utf8('1')))))
 
@@ -21,7 +21,7 @@ describeEachMap('hearsay del of an open-ended key range', (served) => {
     left: string,
   ][] = [
     [
-      'rejects --dry as the value of --from',
+      'does not take the mistyped flag --dry for the start key after --from',
       '--from --dry',
       null,
       /--from needs a value/,
@@ -29,27 +29,27 @@ describeEachMap('hearsay del of an open-ended key range', (served) => {
       'abc',
     ],
     [
-      'rejects --dryrun as the value of --from',
+      'does not take the mistyped flag --dryrun for the start key after --from',
       '--from --dryrun',
       null,
       /--from needs a value/,
       2,
       'abc',
     ],
-    ['deletes after "y" at the prompt', '--from b', 'y\n', asks, 0, 'a'],
+    ['deletes an open-ended range if the user confirms with "y"', '--from b', 'y\n', asks, 0, 'a'],
     ['deletes nothing after "no" at the prompt', '--from b', 'no\n', asks, 1, 'abc'],
     ['deletes nothing after an empty answer at the prompt', '--from b', '\n', asks, 1, 'abc'],
     ['deletes nothing after EOF at the prompt', '--from b', '', asks, 1, 'abc'],
     [
-      'deletes with --before after "YES" at the prompt',
+      'deletes all keys below the --before bound if the user confirms with "YES"',
       '--before b',
       'YES\n',
       /from the start of the map.* Delete 1 key\?/,
       0,
       'bc',
     ],
-    ['warns and deletes with --from if stdin is no terminal', '--from b', null, warns, 0, 'a'],
-    ['warns and deletes with --before if stdin is no terminal', '--before b', null, warns, 0, 'bc'],
+    ['warns instead of prompting if only --from is given and stdin is not a terminal', '--from b', null, warns, 0, 'a'],
+    ['warns instead of prompting if only --before is given and stdin is not a terminal', '--before b', null, warns, 0, 'bc'],
     ['warns instead of prompting with --json', '--from b --json', '', warns, 0, 'a'],
     ['does not prompt with --force', '--from b --force', '', silent, 0, 'a'],
     ['neither prompts nor deletes with --dry-run', '--from b --dry-run', '', silent, 0, 'abc'],

@@ -24,7 +24,7 @@ const member = (name: string): Operation => ({ op: 'sadd', key, member: utf8(nam
 
 const PARTS = Array.from({ length: 140 }, (_, i) => `part${100 + i}`.padEnd(1000, 'x'))
 
-describeEachMap('reading one key', (served) => {
+describeEachMap('CLI reads', (served) => {
   const { daemon, replace, type, shows, showsPeople, json } = promptAtDaemon(served)
 
   async function holds(writes: Operation[]) {
@@ -32,7 +32,7 @@ describeEachMap('reading one key', (served) => {
     return daemon().get(key)!
   }
 
-  describe('get', () => {
+  describe('with "hearsay get"', () => {
     const escaped = said(
       'the value is not plain text, so it is shown escaped; a file or pipe gets its bytes',
     )
@@ -43,21 +43,21 @@ describeEachMap('reading one key', (served) => {
       ['\x1b[2J', "$'\\x1b[2J'\n", escaped],
     ]
     for (const [value, out, err] of values) {
-      it(`prints ${JSON.stringify(value)} raw to a pipe, and formatted on a terminal`, async () => {
+      it(`print the value ${JSON.stringify(value)} unchanged to a pipe, and in readable form on a terminal`, async () => {
         await holds(strings(value))
         await shows('get k', { out: value })
         await showsPeople('get k', { out, err })
       })
     }
 
-    it('prints bytes in the encoding in which the key was given', async () => {
+    it('print bytes in the encoding in which the key was given', async () => {
       await holds(strings(Uint8Array.of(0xff)))
       await shows('get --hex 6b', { out: 'ff\n' })
       await shows('get --base64 aw==', { out: '/w==\n' })
       await showsPeople('get k', { out: "$'\\xff'\n", err: escaped })
     })
 
-    it('prints the latest concurrent value, and mentions its siblings', async () => {
+    it('print the latest concurrent value, and mention its siblings', async () => {
       await holds(strings('old', 'new'))
       await shows('get k', {
         out: 'new',
@@ -65,7 +65,7 @@ describeEachMap('reading one key', (served) => {
       })
     })
 
-    it('suggests "list" only if the missing key looks like a prefix', async () => {
+    it('suggest "hearsay list" only if a missing key looks like a prefix', async () => {
       const missing = (hint: string) => ({
         code: 3,
         err: said(`the key is not in the map${hint} (NOT_FOUND)`),
@@ -76,7 +76,7 @@ describeEachMap('reading one key', (served) => {
       await shows('get user*', missing('; "hearsay list user" prints the keys with this prefix'))
     })
 
-    it('prints the values and the sync state of the replica as JSON', async () => {
+    it('print the values and the sync state of the replica as JSON', async () => {
       const { token, siblings } = await holds(strings('old', 'new'))
       assert.deepEqual(await json('get k'), {
         key: 'k',
@@ -86,7 +86,7 @@ describeEachMap('reading one key', (served) => {
       })
     })
 
-    it('prints JSON for a missing key, too', () =>
+    it('print JSON for a missing key, too', () =>
       shows('get k --json', {
         code: 3,
         out: lines('{"key":"k","siblings":[],"completeness":{"state":"complete"}}'),
@@ -94,7 +94,7 @@ describeEachMap('reading one key', (served) => {
       }))
   })
 
-  it('get --all prints each value with its writer and dot, and the version token', async () => {
+  it('with "hearsay get --all" print each value with its writer and dot, and the version token', async () => {
     const { siblings, token } = await holds(strings('old', 'new'))
     const blocks = ['new', 'old'].map((value, at) => {
       const { dot, time } = siblings[at]!
@@ -113,7 +113,7 @@ describeEachMap('reading one key', (served) => {
     )
   })
 
-  it('hget says that a field has concurrent values', async () => {
+  it('with "hearsay hget" report that a field has concurrent values', async () => {
     await holds(cities('Oslo', 'Bern'))
     await shows('hget k city', {
       out: 'Bern',
@@ -121,7 +121,7 @@ describeEachMap('reading one key', (served) => {
     })
   })
 
-  it('ttl prints when the key expires', async () => {
+  it('with "hearsay ttl" print when the key expires', async () => {
     const expiresAt = Date.now() + 10.5 * HOUR_MS
     await daemon().put(key, utf8('v'), { expiresAt })
     assert.match((await type('ttl k')).out, /^10h \d+m\n$/)
@@ -129,7 +129,7 @@ describeEachMap('reading one key', (served) => {
   })
 
   for (const line of ['get k', 'get k --all', 'hgetall k', 'smembers k']) {
-    it(`"${line}" prints a large key in full to a slow pipe reader`, async () => {
+    it(`with "hearsay ${line}" print a large key in full to a slow pipe reader`, async () => {
       const field = (name: string): Operation => ({
         op: 'hset',
         key,
@@ -141,7 +141,7 @@ describeEachMap('reading one key', (served) => {
     })
   }
 
-  describe('while the daemon is syncing', () => {
+  describe('during the initial sync', () => {
     beforeEach(() => replace(daemon(), 'completeness', () => ({ state: 'syncing' })))
 
     const reads: [line: string, held: Operation[], out: RegExp][] = [
@@ -152,7 +152,7 @@ describeEachMap('reading one key', (served) => {
       ['smembers k', [member('anna')], /^anna\n$/],
     ]
     for (const [line, held, expected] of reads) {
-      it(`"${line}" warns that the data may be incomplete`, async () => {
+      it(`warn that the output of "hearsay ${line}" may be incomplete`, async () => {
         await holds(held)
         const { out, ...rest } = await type(line)
         assert.match(out, expected)
@@ -160,13 +160,13 @@ describeEachMap('reading one key', (served) => {
       })
     }
 
-    it('sismember warns of missing data only if the member is not found', async () => {
+    it('warn of incomplete data only if "hearsay sismember" does not find the set member', async () => {
       await holds([member('ben')])
       await shows('sismember k anna', { code: 3, out: 'no\n', err: said(SYNCING) })
       await shows('sismember k ben', { out: 'yes\n' })
     })
 
-    it('type and ttl warn that a missing key may still arrive', async () => {
+    it('warn that a key may still arrive if "hearsay type" or "hearsay ttl" does not find it', async () => {
       const missing = { code: 3, err: said(SYNCING, 'the key is not there (NOT_FOUND)') }
       await shows('type k', missing)
       await shows('ttl k', missing)
@@ -174,7 +174,7 @@ describeEachMap('reading one key', (served) => {
   })
 })
 
-describeOneMap('formatting of a key', (served) => {
+describeOneMap('CLI output:', (served) => {
   const { daemon, replace, type, shows, showsPeople, json } = promptAtStubs(served)
   const holds = (...siblings: SiblingView[]) =>
     replace(daemon(), 'get', () => entry('k', ...siblings))
@@ -191,7 +191,7 @@ describeOneMap('formatting of a key', (served) => {
     )
   }
 
-  describe('get --all', () => {
+  describe('"hearsay get --all"', () => {
     const TOKEN = lines('token    TOKEN')
 
     it('prints each value with its time, writer, dot and expiry', async () => {
@@ -245,7 +245,7 @@ describeOneMap('formatting of a key', (served) => {
     })
   })
 
-  it('ttl prints the remaining time', async () => {
+  it('"hearsay ttl" prints the time until the key expires', async () => {
     holds(sibling('v', { expiresAt: NOW + 90_000 }))
     await shows('ttl k', { out: '1m 30s\n' })
     assert.deepEqual(await json('ttl k'), { ttlMs: 90_000, expiresAt: NOW + 90_000 })

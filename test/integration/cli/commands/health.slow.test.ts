@@ -43,13 +43,13 @@ function problemsOf({ daemon, map }: ServedMap): string[] {
   return all.map(({ kind }) => kind)
 }
 
-describeEachMap('health checks of a healthy map', sound, { settings: withProbes, hasPeer: true })
+describeEachMap('health checks', sound, { settings: withProbes, hasPeer: true })
 
 function sound(served: ServedMap): void {
   const { type, shows, json, replace } = promptAtDaemon(served)
   beforeEach(() => served.client.put(key, value, { wait: 1, timeoutMs: 30_000 }))
 
-  it('status, doctor, ready and the probes report no problem', async () => {
+  it('report no problem for a healthy map in "status", "doctor", "ready" and the HTTP probes', async () => {
     assert.deepEqual(await failedChecks(served), {})
     assert.match(printed(await type('status')), /All is well/)
     const { keys, completeness } = await json<Status>('status')
@@ -59,7 +59,7 @@ function sound(served: ServedMap): void {
     assert.deepEqual(problemsOf(served), [])
   })
 
-  it('converged, repair, verify and removals succeed', async () => {
+  it('pass for a healthy map in the CLI commands "converged", "repair", "verify" and "removals"', async () => {
     assert.match(printed(await type('converged --timeout 30s')), /^yes/)
     await until('a repair', async () =>
       /^\S+: equal, nothing to do/.test((await type('repair')).out),
@@ -68,14 +68,14 @@ function sound(served: ServedMap): void {
     assert.deepEqual(await json('removals'), { held: 0, keys: [] })
   })
 
-  it('ready and /readyz fail while the map is syncing, but /healthz passes', async () => {
+  it('report a syncing map as not ready ("hearsay ready", /readyz), but as healthy (/healthz)', async () => {
     replace(served.map, 'completeness', () => ({ state: 'syncing' }))
     const { code, err } = await type('ready')
     assert.match(`${code} ${err}`, /^1 .*\(NOT_READY\)/)
     assert.deepEqual(await probes(), { ...ALL_PASS, readyz: 503 })
   })
 
-  it('doctor names a key that is close to the sibling limit', async () => {
+  it('name a key with too many concurrent values in "hearsay doctor"', async () => {
     const { siblingsMax } = await served.map.status()
     for (let count = 1; count < siblingsMax; count++) await served.map.put(key, value, blind(key))
     const { siblings = '', ...others } = await failedChecks(served)
@@ -84,7 +84,7 @@ function sound(served: ServedMap): void {
   })
 }
 
-describeEachMap('health checks of an unhealthy map', ailing, {
+describeEachMap('health checks under storage faults', ailing, {
   settings: withProbes,
   bytesMax: MiB,
   isIsolated: true,
@@ -93,7 +93,7 @@ describeEachMap('health checks of an unhealthy map', ailing, {
 function ailing(served: ServedMap): void {
   const { type, replace } = prompt(() => served.socketPath)
 
-  it('a map at its size limit fails doctor, passes the health probes, and accepts deletes', async () => {
+  it('report a full map in "hearsay doctor", while the HTTP probes pass and deletes still work', async () => {
     const { client, map } = served
     if (map.name === 'default') {
       // The memory of the process bounds `default`, and a test must not fill that.
@@ -119,7 +119,7 @@ function ailing(served: ServedMap): void {
     await client.put(key, large)
   })
 
-  it('a failing store fails doctor and /healthz until it works again', async () => {
+  it('report a failing store in "hearsay doctor" and /healthz until the store recovers', async () => {
     const { client, map, fleet } = served
     await client.put(key, value)
     renameSync(map.path, fleet.path('elsewhere'))

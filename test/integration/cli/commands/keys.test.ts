@@ -111,12 +111,12 @@ const SESSIONS: Record<string, Step[]> = {
   ],
 }
 
-describeEachMap('key commands', (served) => {
+describeEachMap('CLI commands for keys', (served) => {
   const { daemon, replace, type: hearsay } = promptAtDaemon(served)
   const onTerminal = (line: string) => hearsay(line, { terminals: ['out', 'err'] })
 
   for (const [what, steps] of Object.entries(SESSIONS)) {
-    it(`give the expected output and exit codes for ${what}`, async () => {
+    it(`print the right results, messages and exit codes for ${what}`, async () => {
       for (const { line, out = '', err = '', code = 0, told } of steps) {
         const shown = await hearsay(line)
         assert.equal(steady(shown.out), out, `${line}: ${shown.err}`)
@@ -140,7 +140,7 @@ describeEachMap('key commands', (served) => {
     assert.match((await onTerminal('get k')).err, /the value is empty/)
   })
 
-  it('warn that the replica may be incomplete', async () => {
+  it('print a warning if the replica is not fully synced', async () => {
     await hearsay('put k v')
     for (const line of ['get k', 'list', 'del nobody']) {
       replace(daemon(), 'completeness', () => ({ state: 'complete-as-of', asOf: 0 }))

@@ -30,7 +30,7 @@ describeOneMap('membership commands:', (served) => {
   const { daemon, replace, type, shows, showsPeople, json } = promptAtStubs(served)
   beforeEach(() => replace(daemon().membership, 'members', () => MEMBERS))
 
-  describe('allow', () => {
+  describe('"hearsay allow"', () => {
     const view: AllowView = {
       inForce: true,
       peers: [
@@ -80,7 +80,7 @@ describeOneMap('membership commands:', (served) => {
     }
   })
 
-  describe('forget', () => {
+  describe('removing a peer', () => {
     const stillDialled = said(
       `${ADDRESS} is in the setting bootstrap, so hearsayd continues to connect to it. If the daemon will not return, remove the address there and restart hearsayd`,
     )
@@ -91,14 +91,14 @@ describeOneMap('membership commands:', (served) => {
       return peers
     }
 
-    it('forgets one daemon, and says if it is still a bootstrap address', async () => {
+    it('with "hearsay forget" warns if the peer is still configured as a bootstrap address', async () => {
       const peers = forgotten()
       await shows('forget ben', { out: 'forgot ben\n', err: stillDialled })
       assert.deepEqual(await json('forget anna'), { peer: ANNA })
       assert.deepEqual(peers, [BEN, ANNA])
     })
 
-    it('forgets only daemons that have been away for at least the given time', async () => {
+    it('with "hearsay forget --away" affects only peers that have been offline for at least the given time', async () => {
       const peers = forgotten()
       await shows('forget --away 4h', { err: said('no daemon has been away for 4h') })
       await shows('forget --away 2h', {
@@ -109,7 +109,7 @@ describeOneMap('membership commands:', (served) => {
       assert.deepEqual(await json('forget --away 3h'), [{ peer: idOf('c'), name: 'carla' }])
     })
 
-    it('applies to every member of the cluster when it is called as "remove"', async () => {
+    it('with "hearsay remove" requests the removal on all cluster members, not only locally', async () => {
       const calls: unknown[] = []
       replace(daemon().membership, 'forget', (...args) => void calls.push(args))
       await shows('remove anna', { out: 'forgot anna\n' })

@@ -11,7 +11,7 @@ import { collect, utf8 } from '../../../harness/control.ts'
 import { lines, promptAtDaemon, said } from '../../../harness/prompt.ts'
 import { describeEachMap } from '../../../harness/each-map.ts'
 
-describeEachMap('queries', (served) => {
+describeEachMap('key queries', (served) => {
   const { shows, type, file } = promptAtDaemon(served)
   let map: Client
   beforeEach(async () => {
@@ -83,7 +83,7 @@ describeEachMap('queries', (served) => {
     assert.deepEqual(await map.zrange('z', { from: 2, before: 3 }), [{ member: 'ben', score: 2 }])
   })
 
-  it('work in templates, which are invalidated even by a change to a key outside the current result', async () => {
+  it('return results in templates, and become stale when any key under the queried prefix changes', async () => {
     for (const [source, expected, changed] of [
       ['"log/" | list: reverse: true, limit: 2 | map: "value" | join', '3 2', 'log/1'],
       ['"" | list: delimiter: "/" | where: "folder" | map: "name" | join', 'log/ p/', 'a'],

@@ -45,7 +45,7 @@ describeEachMap('the paging cursor of a sorted set', (served) => {
       const path = `/v1/keys/feed?stop=9&reverse=${reverse}&cursor=${encodeURIComponent(cursorOf(last))}`
       return parseLines((await rawRequest(served.socketPath, 'GET', path)).body.toString())
     },
-    async 'the recipe for Redis clients'(last, reverse) {
+    async 'ZRANGE in a Redis client'(last, reverse) {
       const read = async (...range: string[]): Promise<Scored[]> => {
         const flags = ['BYSCORE', ...(reverse ? ['REV'] : []), 'WITHSCORES', ...range.slice(2)]
         const { items = [] } = await redis.ask('ZRANGE', 'feed', ...range.slice(0, 2), ...flags)
@@ -64,7 +64,7 @@ describeEachMap('the paging cursor of a sorted set', (served) => {
     },
   }
 
-  it('is needed because paging by score alone skips entries with equal scores', async () => {
+  it('cannot be replaced by a score bound, which skips entries with equal scores', async () => {
     let seen = 0
     for (let before = Infinity; ;) {
       const page = await map.zrange('feed', { stop: 9, reverse: true, before })

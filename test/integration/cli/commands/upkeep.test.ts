@@ -106,7 +106,7 @@ describeOneMap('maintenance commands:', (served) => {
     }
   })
 
-  describe('removals', () => {
+  describe('"hearsay removals"', () => {
     const about = { peer: 'A', since: NOW - HOUR_MS, siblings: 1 }
     const holdsBack = (held: number) =>
       replace(daemon(), 'removals', () => ({
@@ -137,7 +137,7 @@ describeOneMap('maintenance commands:', (served) => {
       assert.deepEqual(await json('removals'), { held: 1, keys: [{ keyBase64: 'aw==', ...about }] })
     })
 
-    it('reports how many keys are deleted by approving the pending deletions, or rewritten by refusing them', async () => {
+    it('prints the number of affected keys when pending deletions are approved or refused', async () => {
       replace(daemon(), 'decideRemovals', (decision) => (decision === 'approve' ? 2 : 3))
       await shows('removals approve', { out: '2 keys being deleted\n' })
       await shows('removals refuse', {

@@ -10,7 +10,7 @@ import { lines, promptAtDaemon, said, SYNCING } from '../../../harness/prompt.ts
 import { describeEachMap } from '../../../harness/each-map.ts'
 import { HOUR_MS } from '../../../harness/status-fixture.ts'
 
-describeEachMap('write commands', (served) => {
+describeEachMap('CLI writes', (served) => {
   const { daemon, file, replace, type, shows, showsPeople, json } = promptAtDaemon(served)
   const tells = (line: string, ...messages: string[]) =>
     showsPeople(line, { err: said(...messages) })
@@ -22,8 +22,8 @@ describeEachMap('write commands', (served) => {
       .sort()
   const piped = (...chunks: string[]) => ({ input: chunks.map(utf8) })
 
-  describe('put', () => {
-    it('reports on a terminal what it wrote, and which peers acknowledged it', async () => {
+  describe('with "hearsay put"', () => {
+    it('report on a terminal what was written, and how many peers acknowledged it', async () => {
       await tells('put k hello', 'wrote k, 5 bytes')
       replace(daemon().waits, 'confirm', async () => ['a', 'b'])
       await tells(
@@ -32,21 +32,21 @@ describeEachMap('write commands', (served) => {
       )
     })
 
-    it('reads the value "-" from stdin, and strips a trailing newline only from encoded input', async () => {
+    it('read stdin if the value is "-", and strip a trailing newline from hex input but not from text', async () => {
       await shows('put k -', {}, piped(' é', 'b\n'))
       assert.deepEqual(valuesOf('k'), [' éb\n'])
       await shows('put --hex 6b -', {}, piped('6869\n'))
       assert.deepEqual(valuesOf('k'), ['hi'])
     })
 
-    it('says that it is waiting for input if stdin is a terminal', () =>
+    it('prompt for the value if stdin is a terminal', () =>
       shows(
         'put k -',
         { err: said('type the value, and end it with Ctrl-D') },
         { ...piped('v'), terminals: ['in'] },
       ))
 
-    it('rejects input that exceeds the value size limit in every encoding', () =>
+    it('reject input that is too large for a value in any encoding', () =>
       shows(
         'put k -',
         {
@@ -58,7 +58,7 @@ describeEachMap('write commands', (served) => {
         { input: [Buffer.alloc(2 * VALUE_BYTES_MAX), Buffer.alloc(3)] },
       ))
 
-    it("warns that curl's @FILE syntax is stored as text, if such a file exists", async () => {
+    it("warn that curl's @FILE syntax is stored as text, if such a file exists", async () => {
       await tells(
         'put k @/dev/null',
         'the value is the text @/dev/null; to write the content of the file, type - < /dev/null',
@@ -69,8 +69,8 @@ describeEachMap('write commands', (served) => {
     })
   })
 
-  describe('--version-token', () => {
-    it('makes put and del keep a sibling that the token does not cover', async () => {
+  describe('with --version-token', () => {
+    it('overwrite or delete only the values that the token covers', async () => {
       const first = await put('k', 'first')
       const second = await put('k', 'second')
       await shows(`put k third --version-token ${first.token}`)
@@ -79,7 +79,7 @@ describeEachMap('write commands', (served) => {
       assert.deepEqual(valuesOf('k'), ['third'])
     })
 
-    it('reports an invalid token with an error that names the flag', async () => {
+    it('reject an invalid token with an error that names the flag', async () => {
       assert.match(
         (await type('del k --version-token Aa')).err,
         /^hearsay: --version-token: .*\(BAD_TOKEN\)\n$/,
@@ -93,17 +93,17 @@ describeEachMap('write commands', (served) => {
     })
   })
 
-  describe('del', () => {
+  describe('with "hearsay del"', () => {
     const keys = (length: number) => Array.from({ length }, (_, i) => `k${i}`)
 
-    it('prints the key name after deleting one key, and the count after deleting several', async () => {
+    it('print the key name after deleting one key, and the count after deleting several', async () => {
       await Promise.all(['one', ...keys(17)].map((key) => put(key)))
       await tells('del one', 'deleted one')
       await tells(`del ${keys(17).join(' ')}`, 'deleted 17 keys')
       await shows('list')
     })
 
-    it('deletes the keys that exist, and lists up to ten missing ones', async () => {
+    it('delete the keys that exist, and list up to ten missing ones', async () => {
       const ten = `nothing to delete: ${keys(10).join(', ')}`
       await showsPeople(['del', ...keys(10)], { code: 3, err: said(`${ten} (NOT_FOUND)`) })
       await put('k12')
@@ -114,11 +114,11 @@ describeEachMap('write commands', (served) => {
     })
   })
 
-  describe('batch', () => {
+  describe('with "hearsay batch"', () => {
     const PUT = '{"op":"put","key":"k","value":"v"}\n'
     const INCR = '{"op":"incr","key":"n","by":5}\n'
 
-    it('applies the writes in a file', async () => {
+    it('apply the operations in a file', async () => {
       writeFileSync(file('writes'), PUT + INCR)
       await tells(`batch ${file('writes')}`, 'done: 2 writes')
       const all = await json<Written[]>(`batch ${file('writes')}`)
@@ -128,14 +128,14 @@ describeEachMap('write commands', (served) => {
       )
     })
 
-    it('reads "-" from standard input, and says so if that is a terminal', async () => {
+    it('read stdin if the file is "-", and prompt if stdin is a terminal', async () => {
       await shows('batch -', {}, piped(PUT, INCR))
       const err = said('type the writes, one per line, and end with Ctrl-D')
       await shows('batch -', { err }, { ...piped(INCR), terminals: ['in'] })
       await shows('list --values', { out: lines('k\tv', 'n\t10') })
     })
 
-    it('reports the invalid input, and writes none of it', async () => {
+    it('report invalid input, and write none of it', async () => {
       assert.match(
         (await type('batch -', piped(PUT, '{}'))).err,
         /^hearsay: standard input: line 2: .*\(BAD_REQUEST\)\n$/,
@@ -147,7 +147,7 @@ describeEachMap('write commands', (served) => {
       await shows('list')
     })
 
-    it('rejects input that is too long', () =>
+    it('reject input that is too long', () =>
       shows(
         'batch -',
         { code: 1, err: said(`a batch has at most ${LINE_BYTES_MAX} bytes (WRITE_TOO_LARGE)`) },
@@ -155,25 +155,25 @@ describeEachMap('write commands', (served) => {
       ))
   })
 
-  it('hset and hdel count the fields that they changed', async () => {
+  it('with "hset" and "hdel" count the fields that they changed', async () => {
     await tells('hset h a 1 b 2', 'wrote 2 fields of h, 2 new')
     await tells('hset h b 3 c 4', 'wrote 2 fields of h, 1 new')
     await tells('hdel h a nothing', 'deleted 1 field of h')
     await shows('hgetall h', { out: lines('b\t3', 'c\t4') })
   })
 
-  it('sadd and srem count the members that they changed', async () => {
+  it('with "sadd" and "srem" count the set members that they changed', async () => {
     await shows('sadd s a')
     await tells('sadd s a b c', 'added 2 of 3 to s; the others were there')
     await tells('srem s a nobody', 'removed 1 member from s')
     await shows('smembers s', { out: lines('b', 'c') })
   })
 
-  it('sadd reports only the added count if all members are new', () =>
+  it('with "sadd" report only the added count if all set members are new', () =>
     tells('sadd s a b', 'added 2 of 2 to s'))
 
   for (const line of ['put k v --ttl 1h', 'expire k 1h']) {
-    it(`"${line}" sets the expiry to one hour from now`, async () => {
+    it(`with "${line}" set the expiry to one hour from now`, async () => {
       await put('k')
       const before = Date.now()
       await shows(line)
@@ -192,7 +192,7 @@ describeEachMap('write commands', (served) => {
   for (const [first, line] of changes) {
     // A new TTL replaces no value.
     const expected = /^(expire|persist) /.test(line) ? 0 : 1
-    it(`"${line} --json" prints only the daemon's response`, async () => {
+    it(`with "${line} --json" print only the daemon's response`, async () => {
       await shows(first)
       const all = [await json<Written | Written[]>(line)].flat()
       assert.deepEqual(
@@ -203,7 +203,7 @@ describeEachMap('write commands', (served) => {
   }
 
   for (const line of ['put k v', 'del k', 'incr n']) {
-    it(`"${line} --wait" exits with 5 if no other daemon acknowledges it`, async () => {
+    it(`with "${line} --wait" exit with code 5 if no other daemon acknowledges the write`, async () => {
       await put('k')
       replace(daemon().waits, 'confirm', async () => [])
       const { err, ...rest } = await type(`${line} --wait 2 --timeout 3s`)
@@ -220,7 +220,7 @@ describeEachMap('write commands', (served) => {
     })
   })
 
-  describe('with a clock that may be wrong', () => {
+  describe('on a daemon with suspected clock skew', () => {
     const clockDoubt = 'peers are 1h ahead'
     const warning = { err: said(`warning: ${clockDoubtMessage(clockDoubt)}`) }
 
@@ -230,12 +230,12 @@ describeEachMap('write commands', (served) => {
       replace(daemon(), 'write', async (all) => all.map(() => written))
     })
 
-    it('put and expire warn of clock skew', async () => {
+    it('print a warning when "put" or "expire" sets a TTL', async () => {
       await shows('put k v --ttl 1h', warning)
       await shows('expire k 1h', warning)
     })
 
-    it('batch warns of clock skew only once', async () => {
+    it('print only one warning for a whole batch', async () => {
       const line = `{"op":"expire","key":"k","expiresAt":${Date.now() + HOUR_MS}}\n`
       await shows('batch -', warning, piped(line, line))
     })

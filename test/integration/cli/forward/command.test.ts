@@ -114,8 +114,8 @@ describe('hearsay forward', function () {
     assert.equal(left().length, 2)
   })
 
-  describe('to a command', () => {
-    it('pipes the lines to the command, and deletes the keys after it exits with 0', async () => {
+  describe('to a subprocess', () => {
+    it('pipes the values as NDJSON, and deletes their keys after the subprocess exits with 0', async () => {
       const file = daemons.path('lines')
       const lines = (await forward('out/', '--dry-run')).out
       const shown = await forward('out/', '--once', '--json', '--', 'sh', '-c', 'cat > "$0"', file)
@@ -127,7 +127,7 @@ describe('hearsay forward', function () {
       assert.deepEqual([readFileSync(file, 'utf8'), left()], [lines, []])
     })
 
-    it('deletes no key if the command fails, hangs or does not exist', async () => {
+    it('deletes no key if the subprocess fails, hangs or does not exist', async () => {
       for (const [words, message] of [
         [['--once', '--', 'false'], /false exited with code 1/],
         [['--once', '--command-timeout', '50ms', '--', 'sleep', '60'], /was ended after 50ms/],
@@ -139,7 +139,7 @@ describe('hearsay forward', function () {
       }
     })
 
-    it('deletes every key except the key whose value the command rejects', async () => {
+    it('deletes the keys of delivered values, but keeps a key whose value the subprocess rejects', async () => {
       const { code, err } = await forward('out/', '--once', '--', 'sh', '-c', '! grep -q Base64')
       assert.deepEqual([code, left()], [1, ['out/2']])
       assert.match(err, /out\/2 in the map default was rejected/)

@@ -16,7 +16,7 @@ const numbered = (name: string, length: number): string[] =>
   Array.from({ length }, (_, i) => `${name} ${i}`)
 const NEVER_MS = 3_600_000
 
-describe('the forwarder', function () {
+describe('forwarding outbox keys to an external sink', function () {
   this.timeout(2 * WAIT_MS)
   const fleet = new MapFleet()
   let stops: (() => Promise<void>)[] = []
@@ -85,7 +85,7 @@ describe('the forwarder', function () {
       throw new TargetError('unknown', 'it is bad')
   }
 
-  it('delivers the prefix in batches of at most 1,000, and deletes nothing else', async () => {
+  it('sends batches of at most 1,000 values, and deletes no key outside the outbox prefix', async () => {
     await write('default', numbered('line', 2500))
     await fleet.hub.put(bytes('outer'), bytes('kept'))
     assert.equal(await make('default', { once: true }).run(), true)
@@ -126,7 +126,7 @@ describe('the forwarder', function () {
     assert.deepEqual([storedTexts(), left('default')], [['bad', 'good'], []])
   })
 
-  it('gives a value the same deduplication id on a leaf and on a hub, and deletes it on both', async () => {
+  it('gives a value the same deduplication id on two replicas, and deletes the delivered key', async () => {
     const pump = await fleet.join({ name: 'pump', leaf: true, ownMap: true })
     await pump.map('own').put(bytes('out/a'), bytes('21.5'))
     await sees(fleet.hub, 'pump', 'out/a', '21.5')
@@ -138,7 +138,7 @@ describe('the forwarder', function () {
     await sees(pump, 'pump', 'out/a', undefined)
   })
 
-  it('exits on a leaf that has no permission to delete keys', async () => {
+  it('fails on a read-only leaf node, which cannot delete delivered keys', async () => {
     await write('default', ['line'])
     const shop = await fleet.join({ name: 'shop', leaf: true })
     await fleet.admin.grant({ pattern: 'shop', map: 'default', access: 'read' })
@@ -161,7 +161,7 @@ describe('the forwarder', function () {
     assert.match(said[1]!, /out\/set in the map default stays: its type is set/)
   })
 
-  it('loses no value and splits no batch while the target is down, and reports the backlog', async () => {
+  it('loses no value and splits no batch while the sink is down, and reports the backlog', async () => {
     await write('pump-1', numbered('early', 10))
     onBatch = () => {
       throw new TargetError('unknown', 'it is down')
@@ -183,7 +183,7 @@ describe('the forwarder', function () {
     assert.equal(said.length, 2)
   })
 
-  it('does not delete a value that the target rejects, but logs it once and retries it', async () => {
+  it('does not delete a value that the sink rejects, but logs it once and retries it', async () => {
     await write('pump-1', [...numbered('a', 50), 'bad', ...numbered('b', 50)])
     await write('pump-2', numbered('c', 50))
     onBatch = rejectBad
@@ -202,7 +202,7 @@ describe('the forwarder', function () {
     assert.deepEqual([left('pump-1'), forwarder.progress.rejected], [[], 0])
   })
 
-  it('stops counting a rejected value as backlog once its key is deleted', async () => {
+  it('stops counting a value that the sink rejected as backlog once its key is deleted', async () => {
     await fleet.hub.put(bytes('out/a'), bytes('bad'))
     onBatch = rejectBad
     const forwarder = start('default')
@@ -212,7 +212,7 @@ describe('the forwarder', function () {
     assert.equal(forwarder.progress.rejected, 0)
   })
 
-  it('limits retries if the target rejects all values of one map, and sends other maps in separate batches', async () => {
+  it('limits retries if the sink rejects all values of one map, and sends other maps in separate batches', async () => {
     await write('pump-1', numbered('bad', 1000))
     await write('pump-2', numbered('early', 10))
     onBatch = rejectBad
@@ -241,7 +241,7 @@ describe('the forwarder', function () {
     assert.ok(batches[0]!.includes('quiet'))
   })
 
-  it('waits until a map matches its pattern, and resumes after a daemon restart', async () => {
+  it('waits until a map matches the configured name pattern, and resumes after a daemon restart', async () => {
     start('pump-*')
     await until('the error', () => said.some((line) => line.endsWith('(NO_SUCH_MAP)')))
     await write('pump-1', ['before'])
@@ -268,7 +268,7 @@ describe('the forwarder', function () {
   })
 })
 
-describe('the key scan of the forwarder', () => {
+describe('the outbox scan of "hearsay forward"', () => {
   it('does not read ahead until the next batch is requested', async () => {
     let read = 0
     const events = Readable.from(numbered('out/', 5000).map((key) => ({ key: bytes(key) })))

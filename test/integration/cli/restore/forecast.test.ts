@@ -52,7 +52,7 @@ and 3 values of the map are not in the backup: they stay
     [20, /key-20\n$/],
     [21, /key-20\n {2}and 1 more; --json lists all\n$/],
   ] as const) {
-    it(`lists at most 20 deleted keys (${length} deleted)`, async () => {
+    it(`lists at most 20 keys if ${length} were deleted since the backup`, async () => {
       const keys = Array.from({ length }, (_, i) => `key-${i + 1}`)
       assert.match(
         await compare(
@@ -64,7 +64,7 @@ and 3 values of the map are not in the backup: they stay
     })
   }
 
-  it('counts each concurrent value separately, but lists a deleted hash only once', async () => {
+  it('lists a key deleted since the backup once per concurrent value, but a deleted hash only once', async () => {
     const backup = ['a', 'a', 'b', 'b', encodeSubkey('h', 'f', 'x'), encodeSubkey('h', 'f', 'y')]
     assert.deepEqual(
       JSON.parse(await compare(backup, ['a', null, null, null, null, null], ' --json')),

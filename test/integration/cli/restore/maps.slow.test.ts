@@ -20,7 +20,7 @@ import type { Shown } from '../../../harness/typing.ts'
 
 const MiB = 2 ** 20
 
-describe('backups with named maps', () => {
+describe('backup and restore of several maps:', () => {
   const fleet = new MapFleet()
   afterEach(() => fleet.end())
 
@@ -58,7 +58,7 @@ describe('backups with named maps', () => {
     return hub
   }
 
-  it('restore all maps, which "fleet init" then registers with their size limits', async () => {
+  it('maps restored into a new cluster are served with their original size limits after "hearsay fleet init"', async () => {
     await backedUpHub()
     assert.equal(JSON.parse(read('all', 'manifest.json')).format, 3)
     await ok('hub', '--map default backup ~/plain')
@@ -84,7 +84,7 @@ describe('backups with named maps', () => {
     await assert.rejects(fleet.restart('new', { networkKey: networkKey() }), { code: 'BAD_ROSTER' })
   })
 
-  it('restore each map into the map of the same name, unless --from names another source map', async () => {
+  it('each map is restored into the map of the same name, unless --from names another source map', async () => {
     const hub = await backedUpHub()
     for (const map of hub.maps.names()) await hub.map(map).delete(utf8('k'))
     const found = JSON.parse(await ok('hub', '--json restore ~/all --dry-run'))
@@ -119,7 +119,7 @@ describe('backups with named maps', () => {
     assert.equal(textOf(again, 'later'), 'stays')
   })
 
-  it('are not created if a map cannot be opened, and restore nothing if one map is damaged', async () => {
+  it('one unreadable map fails the whole backup or restore, and leaves no partial output', async () => {
     await backedUpHub()
     await fleet.stop()
     const [id] = readdirSync(fleet.path('hub', 'maps'))
@@ -137,7 +137,7 @@ describe('backups with named maps', () => {
   })
 
   for (const kept of [['admin.key', 'roster.json'], ['admin.key']]) {
-    it(`let a new hub replace a lost one and take over its leaves, given ${kept.join(' and ')}`, async () => {
+    it(`a restored node takes over the leaf nodes of a lost upstream node, given a copy of its ${kept.join(' and ')}`, async () => {
       const old = await fleet.found()
       const pump = await fleet.join({ name: 'pump', leaf: true, ownMap: true })
       const shop = await fleet.join({ name: 'shop', leaf: true })

@@ -70,7 +70,7 @@ describeEachMap('hearsay restore --revive', (served) => {
     assert.deepEqual(map(), { a: 'new', b: '2' })
   })
 
-  it('shows its progress on a terminal', async () => {
+  it('shows progress on a terminal while it writes keys from the backup', async () => {
     await backUp('a', 'b')
     assert.match(
       (await hearsay(REVIVE, { terminal: true })).err,
@@ -181,12 +181,12 @@ describe('hearsay restore --revive of a key written concurrently as a string and
   })
 })
 
-describe('a daemon with an incomplete replica', () => {
+describe('a daemon that is not fully synced', () => {
   const [daemons, key] = [new EmbeddedCluster(), utf8('visits')]
   const at = (name: string) => typingAt(daemons.path(name, 'hearsay.sock'))
   afterEach(() => daemons.end())
 
-  it('accepts restore --revive only if it has already seen every write in the backup', async () => {
+  it('refuses to rewrite deleted keys from a backup (restore --revive) that contains writes it has never seen', async () => {
     const a = await daemons.start('a', { drainTimeout: 0 })
     await a.put(utf8('deleted'), utf8('v'))
     printed(await at('a')(`backup ${daemons.path('older')} --json`))
