@@ -37,7 +37,7 @@ export class CompleteReader {
     this.#mayHaveRestarted = true
   }
 
-  /** `task` may run several times, so it must only read. `begin` precedes the moment it reads. */
+  /** `task` may run several times, so it must only read. `onReadStart` runs before each snapshot is taken. */
   async read<T>(task: (view: View) => Promise<T>, begin?: () => void): Promise<T> {
     const deadline = performance.now() + this.#timeoutMs
     for (;;) {

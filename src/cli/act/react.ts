@@ -63,7 +63,7 @@ export async function runOnChanges<T>(
   }
 }
 
-/** Watches what the latest view has read. */
+/** Watches the keys that the latest view has read. */
 class ChangeTracker {
   readonly #client: ControlClient
   readonly #lost: () => void
@@ -86,7 +86,7 @@ class ChangeTracker {
     return this.#changedAt !== undefined
   }
 
-  /** Begins a reading. From now on, no change of what it reads is missed. */
+  /** Called before each read. From then on, no change of a key that is read is missed. */
   beginRead(): void {
     this.#eventsDuringRead = new Map()
     this.#changedAt = undefined

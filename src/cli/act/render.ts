@@ -133,7 +133,7 @@ async function writeIfChanged(
   return true
 }
 
-/** Throws BAD_TEMPLATE. */
+/** Runs the user's `--check` command on the new file. Throws BAD_TEMPLATE if the command fails. */
 async function runCheck(
   check: string,
   newFile: string,

@@ -64,7 +64,7 @@ export function createStrictLiquid(warn: Warn): Liquid {
   return liquid
 }
 
-/** A counter or a flag as its stored text, for filters that work on characters. */
+/** A `Decimal` or a `TextBoolean` as its stored text, for filters that work on characters. */
 function storedText(value: unknown): unknown {
   return value instanceof ComparableValue ? String(value) : value
 }
@@ -223,7 +223,7 @@ function guardTags(liquid: Liquid, warn: Warn): void {
       }
     },
   )
-  // It unwraps its value once, and would then find the counter 9 unequal to "9".
+  // `case` unwraps its value once, and would then find the counter 9 unequal to "9".
   liquid.registerTag(
     'case',
     class extends CaseTag {
@@ -235,7 +235,7 @@ function guardTags(liquid: Liquid, warn: Warn): void {
       }
     },
   )
-  // It would print a flag as its boolean, before `outputEscape` sees it.
+  // `echo` would print a `TextBoolean` as true or false, before `outputEscape` sees it.
   liquid.registerTag(
     'echo',
     class extends EchoTag {

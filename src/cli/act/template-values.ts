@@ -121,8 +121,8 @@ export class Flag extends ComparableValue {
 }
 
 /**
- * Makes a `Flag` of a value that was read with a boolean default. Other text stays text, because `get: false` may also stand
- * for "a path, or none".
+ * Makes a `TextBoolean` of a value that was read with a boolean default. Other text stays text,
+ * because `get: false` may also stand for "a path, or none".
  */
 export function coerceByDefaultType(value: unknown, fallback: unknown): unknown {
   if (typeof fallback !== 'boolean') return value

@@ -1,4 +1,4 @@
-/** One reading of parts of the map. It remembers what was read, so it can tell a change from the renewal of a TTL. */
+/** Reads keys and remembers their values, so that it can tell a change from a TTL renewal. */
 import type {
   ControlClient,
   FolderOptions,
@@ -191,7 +191,7 @@ export function throwIfSyncing({ state }: Completeness): void {
   if (state === 'syncing') throw new HearsayError('NOT_HERE_YET', 'the daemon is still syncing')
 }
 
-/** The event of a collection does not have its contents. */
+/** A collection always counts as changed, because its watch event does not have its elements. */
 function mayDiffer(read: Item | undefined, now: SiblingView | undefined): boolean {
   if (read === undefined || now === undefined) return read !== now
   if (read.kind !== now.kind || isCollection(now.kind)) return true

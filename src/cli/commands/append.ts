@@ -184,6 +184,7 @@ class AppendRun {
     await printLine(JSON.stringify({ stored, skipped: this.#skipped, dropped, last }))
   }
 
+  /** True at most once per interval for each kind of notice. The caller must then print it. */
   #tryAcquireNoticeSlot(notice: string): boolean {
     const now = performance.now()
     if (now - (this.#saidAt.get(notice) ?? -Infinity) < NOTICE_INTERVAL_MS) return false

@@ -17,7 +17,7 @@ import type { Target, Value } from './target.ts'
 
 const BACKOFF_MS = { first: 250, most: 15_000 }
 const RETRY_MS = 5000
-/** The time for quarantined parts between two batches, which bounds what they cost other maps. */
+/** The time for quarantined values between two batches, which bounds what they cost other maps. */
 const QUARANTINE_SLICE_MS = 250
 
 export interface ForwarderOptions {
@@ -45,7 +45,7 @@ export class Forwarder {
   readonly #quarantine: Quarantine
   readonly #daemonBackoff: Backoff
   readonly #targetBackoff: Backoff
-  /** Maps whose deletes have failed in this pass. More of their values would only be duplicates. */
+  /** Maps whose deletes have failed in this scan. More of their values would only be duplicates. */
   readonly #pausedMaps = new Set<string>()
   /** The last reported error of each map, until a delete succeeds there. */
   readonly #deleteErrors = new Map<string, string>()
@@ -101,7 +101,7 @@ export class Forwarder {
     }
   }
 
-  /** Returns when the next pass is due. A pass always reaches the last key, so that none starves. */
+  /** Returns when the next scan is due. A scan always reaches the last key, so that none starves. */
   async #drain(pass: Pass): Promise<void> {
     const quarantine = this.#quarantine
     let isCaughtUp = false

@@ -118,7 +118,7 @@ export class Pass {
   /** When the buffer becomes a batch although it is not full. */
   #dueAt = Infinity
   #isCaughtUp = false
-  /** From the return of a batch until the next `take`. */
+  /** From the return of a batch until the next call of `nextBatch`. */
   #isInFlight = false
   #wasFull = false
   #failure: { error: unknown } | undefined

@@ -2,22 +2,22 @@
  * Isolates the values that a target rejects, by bisection: first among maps, then within a map.
  *
  * Nothing here is the only copy. A value that is dropped is **deferred**: it stays in its map, and
- * the next pass offers it again. Times are milliseconds of a monotonic clock.
+ * the next scan of the outbox offers it again. Times are milliseconds of a monotonic clock.
  */
 import { groupByMap } from './outbox.ts'
 import { sizeInBytes } from './target.ts'
 import type { Value } from './target.ts'
 
-/** Rejections in a row after which a lane is bisected no further in this pass. One bad value of a batch takes 11. */
+/** Rejections in a row after which a queue is bisected no further in this scan. One bad value of a batch takes 11. */
 const REJECTIONS_MAX = 32
 /** After a rejection, the values of a map are kept out of shared batches for this long. */
 const SUSPECT_MS = 60_000
 const RETRY_MS_MAX = 300_000
-/** Of all queued parts. Suspect maps and retries get half, so that a shared batch finds room. */
+/** Limits for all queues together. Suspect maps and retries get half, so that a shared batch finds room. */
 const QUEUED = { values: 20_000, bytes: 32 * 2 ** 20 }
 /** Rejected values that are remembered. Further ones are deferred. */
 const REMEMBERED_MAX = 100_000
-/** The lane of parts with several maps. Map names are not empty, and have no spaces. */
+/** The queue of batches with several maps. Map names are not empty, and have no spaces. */
 const SHARED = ''
 const retryLane = (map: string): string => `${map} retry`
 
@@ -31,15 +31,15 @@ export interface Part {
 interface Rejected {
   retryAt: number
   backoffMs: number
-  /** The last pass that had it. */
+  /** The number of the last scan that found the value. */
   pass: number
 }
 
 export class Quarantine {
-  /** When the next pass is needed; Infinity if nothing is deferred or rejected. */
+  /** When the next scan is needed; Infinity if nothing is deferred or rejected. */
   nextPassAt = Infinity
   readonly #retryMs: number
-  /** Lanes take turns. Each is a stack, so the bisection reaches single values within its limit. */
+  /** The queues take turns. Each is a stack, so the bisection reaches single values within its limit. */
   readonly #lanes = new Map<string, Part[]>()
   readonly #queuedIds = new Set<string>()
   #queuedBytes = 0
@@ -48,7 +48,7 @@ export class Quarantine {
   readonly #rejected = new Map<string, Rejected>()
   #pass = 0
 
-  /** @param retryMs the first backoff of a rejected value, and the least time between two passes */
+  /** @param retryMs the first backoff of a rejected value, and the least time between two scans */
   constructor(retryMs: number) {
     this.#retryMs = retryMs
   }
@@ -67,7 +67,7 @@ export class Quarantine {
     this.#rejectionsByLane.clear()
   }
 
-  /** Forgets the rejected values that this pass did not find, because somebody has deleted them. */
+  /** Forgets the rejected values that this scan did not find, because somebody has deleted them. */
   onCaughtUp(): void {
     for (const [id, { pass }] of this.#rejected) if (pass < this.#pass) this.#rejected.delete(id)
   }
@@ -92,7 +92,7 @@ export class Quarantine {
     return shared
   }
 
-  /** Asks for another pass, not before `at`. */
+  /** Requests another scan, not before `earliestAt`. */
   scheduleNextPass(now: number, at = now): void {
     this.nextPassAt = Math.min(this.nextPassAt, Math.max(at, now + this.#retryMs))
   }
@@ -116,7 +116,7 @@ export class Quarantine {
     if (part.isRetry) for (const { id } of part.values) this.#rejected.delete(id)
   }
 
-  /** Returns the value if it was rejected alone, and for the first time. */
+  /** Queues both halves. Returns the value of a one-value batch at its first rejection. */
   onRejected(part: Part, now: number): Value | undefined {
     const { values, isRetry } = part
     const lane = laneOf(part)

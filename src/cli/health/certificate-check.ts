@@ -8,7 +8,7 @@ const RENEWAL_DUE_MS = 7 * DAY_MS
 
 const PROTOCOLS = { http: 'HTTP', redis: 'Redis', websocket: 'WebSocket' }
 
-/** `section` is that of the settings. Without a certificate, there is nothing to report. */
+/** `listenerName` is also the section of the settings. Without a certificate, nothing is reported. */
 export function expiryCheck(
   section: keyof typeof PROTOCOLS,
   expiresAt = Infinity,

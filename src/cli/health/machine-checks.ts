@@ -100,7 +100,7 @@ const settings: Check = {
   fine: () => 'the environment overrides nothing in the settings file',
 }
 
-/** Fits the advice of all checks to the way that the daemon was started, and checks that too. */
+/** Rewords the advice of all checks if systemd runs the daemon, and adds the `settings` check. */
 export function adaptChecksToLaunch(
   checks: readonly Check[],
   { launch }: Status,
