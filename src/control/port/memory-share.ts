@@ -2,7 +2,7 @@
 import { RequestMemoryBudget, SMALL_REQUEST_BYTES } from '../../core/map/request-memory.ts'
 import type { MemoryFootprint } from '../../core/map/request-memory.ts'
 
-/** `whole` gives a new `RequestMemoryBudget` after a failed commit. The share is then new, too. */
+/** `daemonBudget` gives a new `RequestMemoryBudget` after a failed commit. The share is then new, too. */
 export function halfMemoryShare(whole: () => RequestMemoryBudget): () => RequestMemoryBudget {
   let half: Half | undefined
   return () => (half = half?.whole === whole() ? half : new Half(whole()))

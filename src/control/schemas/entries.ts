@@ -30,7 +30,7 @@ function bytesFieldSchemas(name: BytesName) {
   }
 }
 
-/** An object that has each of `names` in exactly one of the two forms. */
+/** An object that has each of `binaryFieldNames` either as text or as base64, never both. */
 function objectSchemaWithBytes(names: BytesName[], fields: z.ZodRawShape = {}): z.ZodType {
   const shape = Object.assign({}, ...names.map(bytesFieldSchemas), fields) as z.ZodRawShape
   const allOf = names.map((name) => ({

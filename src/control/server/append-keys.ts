@@ -41,7 +41,7 @@ export function parseSuffixStamp(suffix: string): Stamp | undefined {
 }
 
 /**
- * The least stamp for a new key. Keys of other daemons count only while the local clock is unset:
+ * The least timestamp for a new key. Keys of other daemons count only while the local clock is unset:
  * otherwise one fast clock would move the keys of every writer into the future.
  */
 export function nextStamp(map: DaemonMap, prefix: Uint8Array, self: string, now: number): Stamp {

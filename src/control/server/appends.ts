@@ -36,7 +36,7 @@ const byDaemon = new WeakMap<Daemon, Appends>()
 
 export class Appends {
   readonly #daemon: Daemon
-  /** By map and prefix: the stamp after those of uncommitted batches, which no scan shows yet. */
+  /** By map and prefix: the timestamp after those of uncommitted batches, which no scan shows yet. */
   readonly #reserved = new Map<string, Stamp>()
   /** A retry must wait for the receipt of an attempt that is still in progress. */
   readonly #byProducer = new Queues()
@@ -72,7 +72,7 @@ export class Appends {
     })
   }
 
-  /** `previous` is the producer's last key, which a consumer may have deleted. */
+  /** `lastKeyTimestamp` is that of the producer's last key, which a consumer may have deleted. */
   async #store(batch: Batch, stale: EntryView[], previous: Stamp = -1n): Promise<Appended> {
     const { map, mapName, prefix, values } = batch
     checkSizes(batch)
@@ -96,7 +96,7 @@ export class Appends {
   }
 }
 
-/** Runs the tasks of one name one after the other. */
+/** Runs the tasks of one queue key one after the other. */
 class Queues {
   readonly #last = new Map<string, Promise<unknown>>()
 

@@ -23,7 +23,7 @@ function absentWriters(known: readonly Other[], absent: readonly string[]) {
 
 /**
  * @param known the other members
- * @param expected whether peers are configured or remembered
+ * @param expectsPeers whether peers are configured or remembered
  */
 export function toConvergedView(
   result: ConvergenceResult,
@@ -71,8 +71,8 @@ export function toConvergedFleetView(
 }
 
 /**
- * @param ofPeers it covers the connected writers
- * @param others the connected readers, and the leaves of other members
+ * @param peerReport covers the connected writers
+ * @param otherLeaves the connected readers, and the leaves of other members
  */
 export function toConvergedLeavesView(
   ofPeers: Converged,
@@ -82,7 +82,7 @@ export function toConvergedLeavesView(
 ): ConvergedLeaves {
   const writers = new Map(ofPeers.peers.map(({ peer, there }) => [peer, there]))
   const rest = new Map<string, LeafStanding>()
-  // A leaf that has just moved may be named twice. One proof is enough.
+  // A leaf that has just moved may be named twice. One confirmation is enough.
   for (const one of others) if (rest.get(one.peer)?.standing !== 'has-all') rest.set(one.peer, one)
   const standingOf = (peer: string) => (writers.get(peer) ?? rest.get(peer))?.standing
   const absent = listed.filter(({ peer }) => standingOf(peer) === undefined)

@@ -1,6 +1,7 @@
 /**
- * How old the data here may be, compared to members that are no neighbours. An echo over the whole fleet
- * (`core/convergence/fleet-convergence-check.ts`) proves it for the moment when the echo began. Readers share echoes, and one runs at a time.
+ * Bounds how stale the local data is, compared to members that are not directly connected. A
+ * fleet-wide convergence check (`core/convergence/fleet-convergence-check.ts`) holds for the moment
+ * when it began. Reads share checks, and only one check runs at a time.
  */
 import type { FleetConvergenceResult } from '../../core/query-results.ts'
 import type { Now } from '../../core/now.ts'
@@ -22,8 +23,8 @@ export class FleetFreshness {
   }
 
   /**
-   * An echo that began at most `staleMs` before `asked`; an earlier one only if `suffices`. Undefined if the echoes of other
-   * readers take all the time.
+   * A check that began at `requestedAt` or later, or one at most `staleMs` older whose result
+   * `suffices`. Undefined if the time runs out while the check of another read is running.
    */
   async getRecentFleetCheck(
     asked: Now,
@@ -51,7 +52,7 @@ export class FleetFreshness {
   }
 }
 
-/** The age of an echo. It uses both clocks, because the monotonic one stops while the machine sleeps. */
+/** Uses both clocks, because the monotonic one stops while the machine sleeps. */
 export function ageOf({ began }: FleetEcho, asked: Now): number {
   if (began.mono >= asked.mono) return 0
   return Math.max(asked.mono - began.mono, Math.abs(asked.wall - began.wall))

@@ -63,12 +63,14 @@ export class Waits {
     if (target.dots.length > 1 || target.gone.length > DOTS_MAX) this.#changes.set(written, target)
   }
 
+  /** Waits until every connected peer has all earlier writes, or until the timeout. */
   async converged({ timeoutMs }: WaitOptions): Promise<Converged> {
     const asked = { type: 'converged', withinMs: timeoutMs } as const
     const { result } = await this.#host.driver().submitQuery(asked)
     return toConvergedView(result, this.#otherOrSilentMembers(), this.#host.expectsPeers())
   }
 
+  /** Like `converged`, but for all daemons that can be reached, also through others. */
   async convergedFleet({ timeoutMs }: WaitOptions): Promise<ConvergedFleet> {
     if (this.#host.role === 'reader')
       throw new HearsayError('NOT_A_MEMBER', `${READER_SEES}: ask a member about the fleet`)
@@ -77,6 +79,7 @@ export class Waits {
     return toConvergedFleetView(result, this.#otherOrSilentMembers(), this.#host.expectsPeers())
   }
 
+  /** Like `converged`, and then also waits for each leaf that holds the map. */
   async convergedLeaves(options: LeavesWaitOptions): Promise<ConvergedLeaves> {
     if ((this.#host.role ?? 'member') !== 'member')
       throw new HearsayError('NOT_A_MEMBER', 'a leaf sees no other leaves: ask a member')
@@ -213,7 +216,7 @@ export class Waits {
   }
 }
 
-/** The members whose writes an echo does not prove to be here, each with the reason. */
+/** The members whose writes a convergence check does not prove to be here, each with the reason. */
 function unprovenMembers(
   members: readonly PeerId[],
   result: FleetConvergenceResult,
@@ -233,7 +236,7 @@ function dotsOfWrite(key: Uint8Array, { actor, counter }: DotView, token: string
   return { dots: [{ actor: toBinary(Buffer.from(actor, 'hex')), counter }], gone }
 }
 
-/** Splits a target, so that no part has more dots than one request to the core takes. */
+/** Splits an awaited write, so that no part has more dots than one request to the core takes. */
 function splitTarget({ dots, gone }: AwaitedWrite): AwaitedWrite[] {
   const parts: AwaitedWrite[] = []
   const step = AWAITED_DOTS_MAX / 2
