@@ -38,13 +38,13 @@ const CASES: Record<string, Record<string, unknown>> = {
   "let x; if (x === undefined) return 'no ' + x": { sound: 'no undefined' },
 }
 
-describe('injected faults', () => {
+describe('the fault injector for mutation testing', () => {
   for (const [body, results] of Object.entries(CASES)) {
-    it(`give the expected results when enabled one at a time in the code "${body}"`, async () =>
+    it(`derives exactly ${Object.keys(results).length - 1} switchable mutant(s) from the code "${body}", and preserves the original behaviour`, async () =>
       assert.deepEqual(await resultsOf(body), results))
   }
 
-  it('keep their ids when lines are added, and equal lines have different ids', () => {
+  it('gives each mutant a unique id that stays the same when source lines are added', () => {
     const idsOf = (source: string) => plant('f.ts', source, SWITCH).faults.map(({ id }) => id)
     const before = idsOf('() => { a(); a() }')
     assert.deepEqual(idsOf('() => { b()\n a(); a() }').slice(1), before)

@@ -20,21 +20,21 @@ function verdictIf(secondFails: (order: Order) => boolean): Promise<Verdict> {
   return tryFault({ run, stop: () => undefined }, survey, FAULT, [survey.reaching(FAULT)])
 }
 
-describe('a test run against an injected fault', () => {
+describe('mutation testing of one injected fault', () => {
   it('reports the test that fails only when the fault is injected', async () => {
     assert.equal((await verdictIf(({ fault }) => fault === 'f')).noticedBy, 'a.test.ts: wrong')
   })
 
-  it('does not count a test that fails without the fault, too', async () => {
+  it('does not count the fault as detected by a test that also fails without it', async () => {
     assert.deepEqual(await verdictIf(() => true), { passed: [] })
   })
 
-  it('also runs the preceding tests if a test cannot run in isolation', async () => {
+  it('reruns a test together with the earlier tests of its file if it fails in isolation', async () => {
     const verdict = await verdictIf(({ titles }) => titles![0] !== 'first')
     assert.deepEqual(verdict, { passed: ['v:0', 'v:1'] })
   })
 
-  it('selects the tests that fit the time budget, and counts shared hooks once', () => {
+  it('selects the tests that fit the time budget, counting each file's setup time once', () => {
     assert.deepEqual(batchesOf(FAULT, [SECOND, FIRST], 115), [[FIRST, SECOND]])
     assert.deepEqual(batchesOf(FAULT, [FIRST, SECOND], 109), [[SECOND]])
   })

@@ -1,12 +1,12 @@
 /** Decoders with every bit of a valid input flipped. */
 import { fuzzTargets } from './targets.ts'
 
-describe('the fuzzed decoder', function () {
+describe('under fuzzing, the decoder', function () {
   // Bounds what hangs; a slow machine must not fail.
   this.timeout(120_000)
 
   for (const target of fuzzTargets()) {
-    it(`"${target.name}" rejects or tolerates every single-bit flip`, () => {
+    it(`for the message or input type "${target.name}" does not crash on any single-bit flip of a valid sample`, () => {
       for (const sample of target.samples) {
         const input = Uint8Array.from(sample)
         for (let bit = 0; bit < input.length * 8; bit++) {

@@ -8,12 +8,12 @@ import { SCALE } from '../../harness/scale.ts'
 /** `npm run campaign -- fuzz` does more. */
 const RUNS = 600 * SCALE
 
-describe('the fuzzed decoder', function () {
+describe('under fuzzing, the decoder', function () {
   // Bounds what hangs; a slow machine must not fail.
   this.timeout(120_000 * SCALE)
 
   for (const target of fuzzTargets()) {
-    it(`"${target.name}" accepts valid input, and handles mutated input safely`, () => {
+    it(`for the message or input type "${target.name}" accepts valid samples, and does not crash on mutated ones`, () => {
       for (const sample of target.samples) assert.ok(target.run(sample), 'a sample is refused')
       const corpus = corpusOf(target)
       for (const input of corpus) target.run(input)

@@ -75,7 +75,7 @@ describe('CLI arguments:', () => {
     refuses(() => parse('61'), '--t: expected a duration of at most 1m, found 61')
   })
 
-  it('a write waits for at most 4096 peers', () => {
+  it('--wait, the number of peers that must acknowledge a write, is at most 4096', () => {
     assert.deepEqual(parseConfirmOptions({ wait: '4096', timeout: '2s' }), {
       wait: 4096,
       timeoutMs: 2000,

@@ -21,7 +21,7 @@ describe('the output of "hearsay converged"', () => {
       ['  b: missing there: 2 changes, the first one missing for 3s'],
     ],
     [
-      'has deletions that await approval on this daemon',
+      'has sent deletions that this daemon holds back until an operator approves them',
       { standing: 'held-removals', lacking: 1 },
       { standing: 'not-asked' },
       ['  b: missing here: removals are held back, see "hearsay removals"; 1 change'],

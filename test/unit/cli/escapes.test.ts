@@ -75,7 +75,7 @@ describe('bytes shown as text', () => {
     }
   })
 
-  it('are parsed literally unless they are in the canonical quoted form', () => {
+  it('are not unquoted on input if the shell-style quoting is malformed or not canonical', () => {
     for (const text of ["$'abc'", "$'a\\x41'", "$'a\\q'", "$'a\\x0A'", "$'a'b'", "$'", "$''"]) {
       assert.equal(Buffer.from(parseKey(text, 'text', 'KEY')).toString(), text)
     }

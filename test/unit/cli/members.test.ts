@@ -9,7 +9,7 @@ const id = (name: string): string => `12D3KooW${'A'.repeat(36)}${name.padStart(8
 const X = id('x')
 const Y = id('y')
 
-describe('members in the CLI', () => {
+describe('cluster members in the CLI', () => {
   const members: Member[] = [
     {
       peer: X,
@@ -49,7 +49,7 @@ describe('members in the CLI', () => {
     )
   })
 
-  it('are yellow while they are missing, and are not counted once they are replaced', () => {
+  it('are printed in yellow if missing, and left out of the total if another daemon has replaced them', () => {
     const all: Member[] = [
       { peer: id('a'), name: 'a', state: 'refused', cause: 'network-key', addresses: [] },
       { peer: id('b'), name: 'b', state: 'refused', cause: 'refused', addresses: [] },
@@ -70,7 +70,7 @@ describe('members in the CLI', () => {
     assert.equal(formatMemberTable(all.slice(3), NOW, tagged).at(-1), '1 daemon, none is missing')
   })
 
-  it('show their replication lag as a duration, measured for the local daemon against the most advanced member', () => {
+  it('are listed with their replication lag; the local daemon's lag is relative to the member furthest ahead', () => {
     const linked = { state: 'linked' as const, addresses: [] }
     const all: Member[] = [
       { name: 'a', state: 'self', addresses: [], behind: 0 },

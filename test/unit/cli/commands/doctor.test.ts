@@ -38,7 +38,7 @@ describe('hearsay doctor', () => {
     )
   })
 
-  it('does not report healthy while partitioned from unreachable members, but exits with 0', async () => {
+  it('says that members are missing if the only other member has gone silent, but exits with 0', async () => {
     const silent = [{ peer: 'b', name: 'hub', addresses: [], state: 'away' as const }]
     assert.match(
       printed(await doctor({ peers: [], members: { known: 1, missing: 0, named: [], silent } })),
@@ -66,7 +66,7 @@ describe('hearsay doctor', () => {
     assert.match((await withSiblings({ a: 1, b: 9 })).out, /values: b \(9\)\. /)
   })
 
-  it('skips the key scan if the map has too few siblings to reach the limit', async () => {
+  it('does not list keys if the totals show that no key can be near the limit of concurrent values', async () => {
     printed(await withSiblings({ a: 1, b: 8 }))
     assert.deepEqual(daemon.asked, ['GET /v1/status'])
   })

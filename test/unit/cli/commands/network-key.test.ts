@@ -49,7 +49,7 @@ describe('hearsay network-key', () => {
     assert.match((await newKey(file, '644')).err, /other users can read the file .* chmod 600/)
   })
 
-  it('changes the mode only of a regular file, and warns on a terminal that the key is not saved', async () => {
+  it('warns that the new key is not saved, and changes no file permissions, if stdout is a terminal', async () => {
     const { mode, err } = await newKey(daemon.dir, '755', new PretendedProcess('terminal'))
     assert.equal(mode, '755')
     assert.match(err, /^hearsay: this key is not saved anywhere/)
@@ -106,7 +106,7 @@ describe('hearsay network-key', () => {
     assert.equal(code, 0)
   })
 
-  it('reload prints the secrets, and counts the connections that it closed', async () => {
+  it('reload prints the labels of the secrets in use, and how many connections were closed', async () => {
     const reload = (...hungUp: string[]) => {
       daemon.answers['/v1/network-key/reload'] = { ...same, hungUp }
       return daemon.type('network-key reload')

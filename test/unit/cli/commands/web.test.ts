@@ -51,7 +51,7 @@ describe('hearsay web', () => {
   })
 
   for (const [platform, program] of Object.entries({ linux: 'xdg-open', darwin: 'open' })) {
-    it(`--open runs "${program}" on ${platform} with a link other than the printed one, and reports a failure`, async () => {
+    it(`--open passes a separate, one-time link to "${program}" on ${platform}, and warns if that program is missing`, async () => {
       replace(process, 'platform', platform)
       const { out, err } = await web('--open')
       const link = opened[0]?.link ?? ''
@@ -70,7 +70,7 @@ describe('hearsay web', () => {
     })
   }
 
-  it('accepts the highest port, but serves no page without a daemon', async () => {
+  it('exits with 4 and does not listen if no daemon runs, given the highest valid port', async () => {
     daemon.close()
     const { code, out } = await web('--port', '65535')
     assert.deepEqual({ code, out, listens: server.listening }, { code: 4, out: '', listens: false })

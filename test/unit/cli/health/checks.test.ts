@@ -47,13 +47,13 @@ describe('the health check', () => {
     [
       'agreement',
       30_000,
-      'ms without writes during a digest mismatch',
+      'ms after the last write if a peer's digest still differs',
       (quietMs) => ({ ...withPeer({ differsMs: 5 * MINUTE_MS }), quietMs }),
     ],
     [
       'clock',
       15 * MINUTE_MS,
-      'ms with an untrusted clock',
+      'ms of uptime if the system clock is still untrusted',
       (upMs) => ({ clock: { doubt: true }, upMs }),
     ],
     [
@@ -72,7 +72,7 @@ describe('the health check', () => {
     ],
   ]
   for (const [check, limit, what, at] of limits) {
-    it(`"${check}" starts to warn at ${limit} ${what}`, () => {
+    it(`named "${check}" starts to warn at ${limit} ${what}`, () => {
       assert.deepEqual(
         { below: reporting(at(limit - 1)), at: reporting(at(limit)) },
         { below: [], at: [check] },
@@ -80,12 +80,12 @@ describe('the health check', () => {
     })
   }
 
-  it('"agreement" does not warn while replication lag explains the digest mismatch', () => {
+  it('named "agreement" does not warn while replication lag explains the digest mismatch', () => {
     assert.deepEqual(reporting(withPeer({ differsMs: 5 * MINUTE_MS, dotsBehind: 1 })), [])
   })
 })
 
-describe('the passing health check', () => {
+describe('a health check that passes', () => {
   const alone = { peers: [], members: { known: 1, missing: 0, named: [] } }
   const check = { at: NOW, durationMs: 1, records: 1, bytes: 1, damage: [], rewritten: false }
   const cases: [check: string, Changes, text: string][] = [
@@ -114,11 +114,11 @@ describe('the passing health check', () => {
   const fine = (name: string, of: Status) => CHECKS.find((one) => one.name === name)?.fine(of)
 
   for (const [name, changes, text] of cases) {
-    it(`"${name}" prints "${text}"`, () =>
+    it(`prints "${text}" next to its label "${name}"`, () =>
       assert.equal(fine(name, { ...status, ...changes }), text))
   }
 
-  it('"members" counts the connected peers if the daemon is too old to list members', () => {
+  it('counts the connected peers as the members if the daemon's version is too old to list members', () => {
     const { members: _, ...old } = status
     assert.equal(
       fine('members', { ...old, peers: [peer, differingPeer] }),
@@ -143,7 +143,7 @@ describe('the health checks print an explanation for', () => {
       /This ends when a complete peer confirms the data again\.$/,
     ],
     [
-      'possibly stale data with no peer connected, without suggesting --first',
+      'possibly stale data on a daemon without peers, ending with the advice to connect to one',
       { completeness: { state: 'complete-as-of', asOf: NOW }, peers: [] },
       /"hearsay connect ADDRESS"\.$/,
     ],
@@ -174,12 +174,12 @@ describe('the health checks print an explanation for', () => {
       /^! c and this daemon do not accept each other: no reason given\.$/,
     ],
     [
-      'a key mismatch, naming up to five daemons',
+      'a network key mismatch, naming up to five daemons',
       several('a b c d e', memberWithWrongKey),
       /^! a, b, c, d, e hold another network key/,
     ],
     [
-      'a key mismatch, counting the daemons beyond five',
+      'a network key mismatch on seven daemons, naming five and adding "and 2 more"',
       several('a b c d e f g', memberWithWrongKey),
       /^! a, b, c, d, e and 2 more hold /,
     ],

@@ -11,7 +11,7 @@ import { peer, status } from '../../../harness/status-fixture.ts'
 const reach = (address: string, ...peers: PeerStatus[]) =>
   probeBootstrapAddresses({ ...status, bootstrap: [address], peers })
 
-describe("doctor's probe of a bootstrap address", () => {
+describe("hearsay doctor, probing a bootstrap address,", () => {
   const replace = useReplacements()
 
   /** The next attempt to connect ends with this event, and sends nothing to the network. */
@@ -68,13 +68,13 @@ describe("doctor's probe of a bootstrap address", () => {
   const from = (host: string) => ({ direction: 'inbound', address: `${host}/tcp/50123` }) as const
   // A connected peer would count the attempt as unauthenticated.
   const cases: ['tries' | 'skips', when: string, address: string, Partial<PeerStatus>][] = [
-    ['skips', 'has its id', `${here}/p2p/${peer.peer}`, {}],
-    ['skips', 'was dialled there', here, { address: here }],
-    ['skips', 'has dialled from that machine', peer.address, from('/ip4/10.0.0.8')],
-    ['tries', 'has dialled from 127.0.0.1', here, from('/ip4/127.0.0.1')],
-    ['tries', 'has dialled from ::1', '/ip6/::1/tcp/9', from('/ip6/::1')],
-    ['tries', 'is on another machine', '/ip4/10.0.0.9/tcp/4001', {}],
-    ['tries', 'was dialled at another port', '/ip4/10.0.0.8/tcp/4002', {}],
+    ['skips', 'has the peer id that the address contains', `${here}/p2p/${peer.peer}`, {}],
+    ['skips', 'was reached at that same address', here, { address: here }],
+    ['skips', "came in from the address's host", peer.address, from('/ip4/10.0.0.8')],
+    ['tries', 'came in from 127.0.0.1, which several local daemons may share', here, from('/ip4/127.0.0.1')],
+    ['tries', 'came in from ::1, which several local daemons may share', '/ip6/::1/tcp/9', from('/ip6/::1')],
+    ['tries', 'has the same port on a different host', '/ip4/10.0.0.9/tcp/4001', {}],
+    ['tries', 'was reached at a different port of the same host', '/ip4/10.0.0.8/tcp/4002', {}],
   ]
   for (const [does, when, address, linked] of cases) {
     it(`${does} the address if a connected peer ${when}`, async () => {

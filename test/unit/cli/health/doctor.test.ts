@@ -142,7 +142,7 @@ describe('hearsay doctor', () => {
     )
   })
 
-  it('reports divergence that lag cannot explain: soon when idle, later under writes', () => {
+  it('reports a digest mismatch without replication lag within minutes if idle, but only after an hour during writes', () => {
     const differs = (minutes: number) => [
       {
         ...peer,

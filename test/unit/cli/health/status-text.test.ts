@@ -182,7 +182,7 @@ All is well: complete, and the connected peer agrees.
       assert.match(verdict({ members, cluster }), /^! This daemon has no network key, and edge-9/)
     })
 
-    it('no missing daemons, if the daemon is version 0.1.0 and does not report them', () => {
+    it('"All is well" for a daemon of version 0.1.0, which sends no member list', () => {
       const { members: _, ...old } = status
       assert.match(
         formatStatus(old, NOW, (_format, text) => text),
@@ -301,7 +301,7 @@ All is well: complete, and the connected peer agrees.
     [{ addresses: [] }, 'address  none'],
   ]
   for (const [changes, line] of facts) {
-    it(`prints the row "${line.slice(0, 9).trim()}" with the value "${line.slice(9)}"`, () => {
+    it(`prints "${line.slice(9)}" next to the label "${line.slice(0, 9).trim()}"`, () => {
       assert.ok(plain(changes).includes(`\n  ${line}\n`), plain(changes))
     })
   }

@@ -47,9 +47,9 @@ describe('systemd notifications', () => {
   const cases: [what: string, NodeJS.ProcessEnv, everyMs: number, message: string][] = [
     ['a watchdog', WATCHED, 1_000, ALIVE],
     ['a watchdog and an empty WATCHDOG_PID', { ...WATCHED, WATCHDOG_PID: '' }, 1_000, ALIVE],
-    ['a watchdog of this process', { ...WATCHED, WATCHDOG_PID: `${process.pid}` }, 1_000, ALIVE],
+    ['a watchdog whose WATCHDOG_PID is this process', { ...WATCHED, WATCHDOG_PID: `${process.pid}` }, 1_000, ALIVE],
     [
-      'a watchdog of another process',
+      'a watchdog whose WATCHDOG_PID is another process',
       { ...WATCHED, WATCHDOG_PID: `${process.pid + 1}` },
       60_000,
       'well',
@@ -99,7 +99,7 @@ describe('systemd notifications', () => {
     'closes its input': () => shell.stdin.emit('error', new Error('EPIPE')),
   }
   for (const [what, lose] of Object.entries(losses)) {
-    it(`neither queue up nor block the daemon if the helper shell hangs and then ${what}`, async () => {
+    it(`neither queue up nor block the daemon if the child process that sends them hangs and then ${what}`, async () => {
       const manager = await ready()
       shell.exitCode = undefined
       assert.deepEqual(await heardIn(5_000), [ALIVE])

@@ -65,7 +65,7 @@ In another terminal:
     )
   })
 
-  it('needs no --socket with the default settings', () => {
+  it('omits --socket from its example commands if the socket has the default path', () => {
     const config = defaultConfig()
     pretendFiles(replace, { [config.socket.path]: true })
     const text = welcomeText(config, local, [])

@@ -15,7 +15,7 @@ const entries = (...numbers: number[]): string[] => numbers.map((n) => entryOf('
 /** After the writes 1 to `n` of the daemon `a`. */
 const at = (n: number): View => ({ places: { data: entries(...windowAt(n)) } })
 
-describe('history checkers:', () => {
+describe('the consistency check of a recorded cluster history', () => {
   let history: History
   let time: number
   beforeEach(() => {
@@ -58,7 +58,7 @@ describe('history checkers:', () => {
     assert.match(violations()[0]!, message)
   }
 
-  it('a checker fails if it had nothing to check', () => {
+  it('does not pass a guarantee for which the history has nothing to check', () => {
     assert.deepEqual(check(history).filter(hasPassed), [])
     read('b', at(1))
     assert.deepEqual(check(history).filter(hasPassed), [])
@@ -71,19 +71,19 @@ describe('history checkers:', () => {
     )
   })
 
-  it('availability: an error is allowed only during an outage of the daemon that returned it', () => {
+  it('flags an error response, unless the daemon that returned it had an outage', () => {
     outage('a', 'kill', 2)
     add('error', { daemon: 'a', map, message: 'closed' })
     finds('availability', /b .*closed/, () => add('error', { daemon: 'b', map, message: 'closed' }))
   })
 
-  it('availability: an isolated daemon accepts writes', () => {
+  it('flags a daemon that rejects a write while partitioned', () => {
     add('isolation', { daemons: ['a'] }, 2)
     write(1)
     finds('availability', /rejects a write/, () => write(2, false))
   })
 
-  it('durability: a kill may lose only an unacknowledged write', () => {
+  it('flags an acknowledged write that is lost in a crash, but not an unacknowledged one', () => {
     write(1)
     write(2, false)
     outage('a', 'kill')
@@ -94,29 +94,29 @@ describe('history checkers:', () => {
   const DISORDERS: Record<string, View> = {
     'a partly applied write': { places: { data: entries(1), pointer: entries(1, 2) } },
     'a gap in the sequence of writes': { places: { data: entries(1, 3) } },
-    'a transaction whose delete is missing': {
+    'a transaction applied without its delete': {
       places: { data: entries(1, ...windowAt(WINDOW + 1)) },
     },
     'list elements in the wrong order': { places: { list: entries(2, 1) } },
-    'a transaction whose increment is missing': { ...at(WINDOW), counter: 0 },
+    'a transaction applied without its counter increment': { ...at(WINDOW), counter: 0 },
   }
   for (const [name, view] of Object.entries(DISORDERS)) {
-    it(`order: flags ${name}, unless the replica reports catching-up`, () => {
+    it(`flags a read that shows ${name}, unless the replica says it is still catching up`, () => {
       read('b', view, { order: 'catching-up' })
       finds('order', /b \(default\) (shows|counts)/, () => read('b', view))
     })
   }
 
-  it('order: flags a replica that reports ordered delivery as off although all daemons run the same release', () => {
+  it('flags a replica that stops guaranteeing write order although all daemons run the same release', () => {
     finds('order', /says off/, () => read('b', at(1), { order: 'off' }))
   })
 
   for (const [name, message, wrong] of [
     ['a lost write', /ends at write 0/, () => final(at(0))],
     ['a write that nobody sent', /ends at write 3/, () => final(at(3))],
-    ['different exports', /differs/, () => final(at(1), { exportHash: 'other' })],
+    ['replicas whose exported data differs', /differs/, () => final(at(1), { exportHash: 'other' })],
   ] as const) {
-    it(`convergence: finds ${name}`, () => {
+    it(`flags ${name} at the end of the run`, () => {
       write(1)
       write(2, false)
       final(at(1))
@@ -125,13 +125,13 @@ describe('history checkers:', () => {
     })
   }
 
-  it('merging: finds a lost sibling', () => {
+  it('flags a replica that has lost one of two concurrent values of a key', () => {
     add('race', { map, key: 'k', expected: 'a b' })
     final(at(0), { races: { k: 'a b' } })
     finds('merging', /has "b" in k/, () => final(at(0), { races: { k: 'b' } }))
   })
 
-  it('deletes: a crash may undo a delete, but a clean restart may not', () => {
+  it('flags a deleted value that reappears after a clean restart, but not after a crash', () => {
     read('b', at(WINDOW + 2))
     outage('b', 'kill')
     read('b', at(WINDOW + 1))
@@ -139,13 +139,13 @@ describe('history checkers:', () => {
     finds('deletes', /deleted a:1 /, () => read('b', at(WINDOW)))
   })
 
-  it('deletes: finds keys that are left at the end', () => {
+  it('flags deleted keys that still exist at the end of the run', () => {
     for (const prefix of ['old', 'new']) add('bulk', { map, prefix, keys: 5 })
     final(at(0), { bulk: { old: 0, new: 5 } })
     finds('deletes', /2 deleted keys/, () => final(at(0), { bulk: { old: 2, new: 5 } }))
   })
 
-  it('confirmations: an acknowledged write must be on enough peers, even after a kill', () => {
+  it('flags a write that is on fewer peers than acknowledged it, even after a peer has crashed', () => {
     confirm(2, 1, 'b', 'c')
     read('c', at(0))
     read('b', at(2))
@@ -153,7 +153,7 @@ describe('history checkers:', () => {
     finds('confirmations', /b lacks it/, () => read('b', at(1)))
   })
 
-  it('confirmations: an acknowledgement covers earlier writes, unless a later write deletes them', () => {
+  it('flags a peer that acknowledged a write but lacks an earlier value that was never deleted', () => {
     write(WINDOW + 1)
     confirm(3, 2, 'b', 'c')
     read('b', { places: { data: entries(2, 3) } }, { order: 'catching-up' })
@@ -163,7 +163,7 @@ describe('history checkers:', () => {
   })
 
   for (const bound of [{ after: { writer: 'a', n: 2 } }, { isFresh: true }]) {
-    it(`confirmations: flags a stale response to a read that required ${'after' in bound ? 'a given write' : 'fresh data'}`, () => {
+    it(`flags a stale response to a read that asked for ${'after' in bound ? 'read-your-writes consistency' : 'fresh data'}`, () => {
       write(2)
       read('b', at(1))
       read('b', at(2), bound)
@@ -171,7 +171,7 @@ describe('history checkers:', () => {
     })
   }
 
-  it('converged: applies only to the daemons checked, and to writes made before the request', () => {
+  it('flags a daemon that was reported as converged but lacks a write from before that request', () => {
     write(1)
     add('converged', { daemon: 'a', map, scope: 'peers', covers: ['a', 'b', 'c'] }, 1)
     write(2)
@@ -180,14 +180,14 @@ describe('history checkers:', () => {
     finds('converged', /but c lacks a:1/, () => read('c', at(0)))
   })
 
-  it('completeness: after its initial sync a daemon must have every write that a peer had', () => {
+  it('flags a new daemon that claims to be fully synced but lacks a write from before it joined', () => {
     write(2)
     outage('b', 'join')
     read('b', at(1), { completeness: { state: 'syncing' } })
     finds('completeness', /says complete, but lacks a:2/, () => read('b', at(1), COMPLETE))
   })
 
-  it('completeness: a restarted daemon that lacks writes may report "complete-as-of" (possibly stale), but not "complete"', () => {
+  it('flags a restarted daemon that lacks writes and claims to be up to date, but not one that admits staleness', () => {
     write(1)
     outage('b', 'join')
     write(2)
@@ -197,27 +197,27 @@ describe('history checkers:', () => {
     finds('completeness', /lacks a:2/, () => read('b', at(1), COMPLETE))
   })
 
-  it('completeness: a daemon that has synced stays ready', () => {
+  it('flags a fully synced daemon that goes back to its initial sync', () => {
     read('b', at(0), COMPLETE)
     finds('completeness', /second time/, () =>
       read('b', at(0), { completeness: { state: 'syncing' } }),
     )
   })
 
-  it('completeness: a read-only leaf must not report "complete" (up to date) while its hub is partitioned', () => {
+  it('flags a read-only leaf node that claims to be up to date while its upstream member is partitioned', () => {
     add('isolation', { daemons: ['b', 'reader'] }, 3)
     read('b', at(0), COMPLETE)
     read('b', at(0), { completeness: { state: 'complete-as-of', asOf: 0 } })
     finds('completeness', /reader .*cut off/, () => read('reader', at(0), COMPLETE))
   })
 
-  it('watches: a checkpoint never exposes part of a write', () => {
+  it('flags a watch stream that marks a consistent point in the middle of an atomic write', () => {
     const checkpoint = (view: View) => add('checkpoint', { daemon: 'b', map, view, puts: [] })
     checkpoint(at(2))
     finds('watches', /its data has \[1\]/, () => checkpoint(DISORDERS['a partly applied write']!))
   })
 
-  it("watches: each writer's events must be in order while the replica reports ordered delivery", () => {
+  it("flags a watch that reorders one writer's events while the replica claims to preserve write order", () => {
     const round = (n: number, puts: string[], streak: string): void => {
       write(n)
       add('checkpoint', { daemon: 'b', map, view: at(0), puts })
@@ -229,13 +229,13 @@ describe('history checkers:', () => {
     finds('watches', /a:11 after a:12/, () => round(11, ['a:12', 'c:2', 'a:11'], 'second'))
   })
 
-  it('watches: the state built from a watch must finally equal the replica', () => {
+  it('flags a watcher whose final state differs from the replica's', () => {
     final(at(2))
     finds('watches', /its watcher has a:1 $/, () => final(at(2), { watched: at(1) }))
   })
 
   for (const line of ['{"level":40,"code":"REMOVALS_HELD"}', '{"level":50,"code":"ANY"}']) {
-    it(`alarms: flags the log line ${line}`, () => {
+    it(`flags a daemon that logs an error or a data-loss warning, such as ${line}`, () => {
       const log = (text: string) =>
         add('alarms', { daemon: 'a', source: 'log', alarms: alarmsInLog(text) })
       log('{"level":40,"code":"NOT_DRAINED"}\n')
