@@ -60,7 +60,7 @@ export class ServedMaps {
     }
   }
 
-  /** As `find`, but it creates no state: most maps of a hub never have a Redis client. */
+  /** As `tryGetServerState`, but it creates no state: most maps of a hub never have a Redis client. */
   peek(name: string): ServerState | undefined {
     try {
       return this.#served.get(this.#mapOf(name).driver)?.state

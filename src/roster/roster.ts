@@ -201,7 +201,7 @@ export class Roster {
     return [...this.#records.values()].filter(({ hash }) => !covered.has(hash))
   }
 
-  /** @param equal digests of a peer's buckets: their receipts are left out if they are the same here */
+  /** @param peerBucketDigests the receipts of a bucket are left out if its digest is the same here */
   receiptsSince(revision: number, equal: readonly string[] = []): Signed[] {
     const same = new Set(
       this.digests()

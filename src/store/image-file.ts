@@ -1,5 +1,6 @@
 /**
- * The file `image` of a data directory: blocks of bytes, each after its length and its CRC-32 (4 bytes each, big-endian).
+ * The snapshot file (`image`) of a data directory: blocks of bytes, each after its length and its
+ * CRC-32 (4 bytes each, big-endian).
  *
  * It is a cache (`core/map/records/snapshot-file.ts`), so it is never synced. Its reader must notice blocks that are missing at the end.
  */

@@ -4,13 +4,13 @@
  * | key                     | value                                      |
  * |-------------------------|--------------------------------------------|
  * | 0x01, the record's key  | the record's value, CRC-32 of both (4)     |
- * | 0x00, commit number (8) | CRC-32 of the key (4): a link of the chain |
+ * | 0x00, commit number (8) | CRC-32 of the key (4): the commit marker   |
  *
  * Three things are added to LevelDB, because it checks less than its name suggests. Its binding does not check the
  * checksums of table blocks, and it silently skips a damaged block of its log and reads on after it. So the **tables** are
  * checked before LevelDB opens them (`table-check.ts`). Every record has its own **checksum** over key and value. And
- * every commit writes a new link and removes the previous one: the **chain**. If no commit is missing in the middle, there
- * is exactly one link; otherwise there are more. An incomplete last commit, which was never acknowledged, also leaves one.
+ * every commit writes a new **commit marker** and removes the previous one. If no commit is missing in the middle, there
+ * is exactly one marker; otherwise there are more. An incomplete last commit, which was never acknowledged, also leaves one.
  * Commits that are lost from the *end* cannot be noticed from inside: the store is then in the state before them, and
  * intact. Peers have what was sent to them.
  */
@@ -26,7 +26,7 @@ export const CRC_BYTES = 4
 /** The CRC-32 of any bytes followed by their own CRC-32, least significant byte first. */
 export const CRC_RESIDUE = 0x2144df1c
 
-/** The links of the chain are before all records, so the first two keys show whether there is exactly one. */
+/** Commit markers sort before all records, so the first two keys show whether there is exactly one. */
 export function readFirstTwoKeys(level: Level): Promise<Uint8Array[]> {
   return level.keys({ limit: 2, fillCache: false }).all()
 }

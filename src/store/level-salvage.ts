@@ -27,7 +27,7 @@ import { fileURLToPath } from 'node:url'
 
 /**
  * LevelDB does not sync its first manifest, so a power loss while it creates a store leaves one
- * that it rejects as corrupt. That store had no commit: `beginCommitChain` ends with a table and a later
+ * that it rejects as corrupt. That store had no commit: `initialiseEmptyStore` ends with a table and a later
  * manifest. Without CURRENT and logs, LevelDB creates it again.
  */
 export async function discardUnfinishedStore(directory: string): Promise<void> {
@@ -102,8 +102,8 @@ async function beginCommitChain(level: Level): Promise<Opened> {
     sync: true,
   })
   await level.close()
-  // Opening moves the first link from the log into a table. There no damage to the log can remove it together with later
-  // links.
+  // Opening moves the first commit marker from the log into a table. There no damage to the log can
+  // remove it together with later markers.
   await level.open()
   return { level, head: 0, damage: [] }
 }

@@ -50,7 +50,7 @@ export function markFirstStart(at: string): Promise<void> {
   return writeFileAtomic(path.join(at, FIRST_START_FILE), '', 0o600)
 }
 
-/** Opens the store of a directory. `takeShare`: see `StoreBudget.createShare`. */
+/** Opens the store of a directory. `takeShare`: see `StoreResourceBudget.allocateToStore`. */
 export async function openStoreIn(at: string, takeShare?: () => StoreShare): Promise<Store> {
   await finishStoreReplacement(at)
   return openLevelStore(path.join(at, STORE_DIRECTORY), takeShare?.())

@@ -63,7 +63,7 @@ interface Probes {
   beforeCopy: Uint8Array
 }
 
-/** `tick` is the index of an imported function that takes one i32, and returns nothing. It is called with 0. */
+/** The interrupt function is an import that takes one i32, and returns nothing. It is called with 0. */
 export function injectMetering(wasm: Uint8Array, tick: number): Uint8Array {
   const reader = new Reader(wasm)
   const parts = [reader.readBytes(HEADER_BYTES)]
@@ -88,7 +88,7 @@ export function injectMetering(wasm: Uint8Array, tick: number): Uint8Array {
   return Buffer.concat(parts)
 }
 
-/** `left` and `length` are the indexes of two new globals: the iterations until the next tick, and a temporary. */
+/** Uses two new globals: the fuel (iterations until the next interrupt call), and a temporary. */
 function buildMeteringProbes(left: number, length: number, tick: number): Probes {
   const get = (index: number): number[] => [GLOBAL_GET, ...encodeLeb128(index)]
   const set = (index: number): number[] => [GLOBAL_SET, ...encodeLeb128(index)]

@@ -193,7 +193,7 @@ describe('the overlay network', () => {
     })
   }
 
-  it('stays connected by its ring links alone', () => {
+  it('stays connected if each peer keeps only the links to its neighbours on the hash ring', () => {
     const model = new Model(60, 3)
     model.rounds(12)
     for (const name of model.names) {
@@ -222,7 +222,7 @@ describe('the overlay network', () => {
     }
   })
 
-  it('uses a shuffle that can produce every permutation', () => {
+  it('picks random peers with a list shuffle that can produce every permutation', () => {
     const random = seeded(1)
     const orders = Array.from({ length: 100 }, () => shuffled([1, 2, 3], random).join())
     assert.deepEqual(

@@ -19,8 +19,8 @@ describe('a daemon', () => {
       undefined,
       FREE,
     ],
-    ['reuses its last port if it is configured with port 0', 0, 7_400, 7_400],
-    ['listens on any free port if its last port is in use', 0, TAKEN, FREE],
+    ['reuses the port of its previous run if it is configured with port 0', 0, 7_400, 7_400],
+    ['listens on any free port if the port of its previous run is in use', 0, TAKEN, FREE],
     ['listens on a configured port, and does not remember it', 4_001, 7_400, 4_001],
   ]
   for (const [title, asked, last, got] of cases) {

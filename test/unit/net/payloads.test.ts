@@ -88,8 +88,8 @@ describe('a gossip message', () => {
     ['map', 'gossip', 'publish'],
     ['map/posts', 'pubsub', 'publishPubsub'],
   ] as const) {
-    describe(`(topic "${topic}")`, () => {
-      it('is counted, and is forwarded only if its handler says so', () => {
+    describe(`on the ${topic === 'map' ? 'replication' : 'Pub/Sub'} topic`, () => {
+      it('is counted in the transport statistics, and is forwarded only if its handler returns "forward"', () => {
         const results: unknown[] = []
         for (verdict of ['forward', 'ignore', 'reject'] as const)
           results.push(arrive(topic, AUTHOR, BETWEEN))
@@ -135,14 +135,14 @@ describe('a gossip message', () => {
     assert.deepEqual(taken, [])
   })
 
-  it('is never exchanged by floodsub, whose streams the watchdog does not monitor', () => {
+  it('never travels by the floodsub protocol, which the libp2p node does not register', () => {
     assert.deepEqual(
       node.getProtocols().filter((protocol) => protocol.includes('floodsub')),
       [],
     )
   })
 
-  it('that needs forwarding disables the fast path that bypasses gossipsub, and enables IDONTWANT', () => {
+  it('that needs forwarding makes the receiver stop bypassing gossipsub for that author, and start sending IDONTWANT', () => {
     const steps = [
       ['ignore', BETWEEN, [], Infinity],
       ['ignore', AUTHOR, [AUTHOR], Infinity],
@@ -184,7 +184,7 @@ describe('a gossip message', () => {
       assert.equal(take(numbered(1)), false)
     })
 
-    it('is passed to gossipsub if it is a Pub/Sub message, or has an unusual peer id or sequence number', () => {
+    it('does not bypass gossipsub if it has the Pub/Sub topic, a hashed peer id, or a malformed sequence number', () => {
       const changes = [
         { topic: 'map/posts' },
         { from: Uint8Array.of(0x12, 0x20) },

@@ -123,7 +123,7 @@ describe('an outgoing peer-exchange message', () => {
   })
 })
 
-describe('an incoming peer-exchange message', () => {
+describe('the peer-exchange protocol', () => {
   const [SELF, A, B, X, Y, EXCLUDED] = [
     peerId(0),
     peerId(1),
@@ -180,7 +180,7 @@ describe('an incoming peer-exchange message', () => {
     return { lost, lostElsewhere }
   }
 
-  it('adds dialable, allowed peers to the address book, and raises an event only for new peers', async () => {
+  it('adds the dialable, allowed peers of a received message to the address book, and raises an event only for new peers', async () => {
     const peers = [
       entry(SELF),
       entry('no peer id'),
@@ -196,7 +196,7 @@ describe('an incoming peer-exchange message', () => {
     assert.deepEqual(events, [{ learned: [X] }])
   })
 
-  it('is kept for as long as its sender is linked', async () => {
+  it('keeps a received message only while its sender is connected', async () => {
     const known = (peer: string): unknown[] => [
       exchange.linkCountOf(peer),
       exchange.secretLabelsOf(peer),
@@ -210,7 +210,7 @@ describe('an incoming peer-exchange message', () => {
     ])
   })
 
-  it('has its details of a peer merged with those from other senders, under the newest timestamp', async () => {
+  it('merges what several senders report about one peer, and keeps the time of the newest report', async () => {
     await hear(A, {})
     await hear(B, { peers: [entry(X, { release: '1.0.0' }), entry(SELF), entry('no peer id')] })
     await time.pass(1_000)
@@ -221,7 +221,7 @@ describe('an incoming peer-exchange message', () => {
     )
   })
 
-  it('that lists a peer as lost is relayed one hop, unless that peer is known to be up', async () => {
+  it('relays only first-hand reports that a peer is unreachable, and only if that peer is not known to be up', async () => {
     await hear(A, { lost: [X, B], lostElsewhere: [Y] })
     assert.deepEqual(exchange.legacy.livenessReports().lost, new Set([X, B, Y]))
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [X] })
@@ -229,7 +229,7 @@ describe('an incoming peer-exchange message', () => {
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [] })
   })
 
-  it('that lists a peer as connected overrides an earlier local loss of that peer, but not a later loss', async () => {
+  it('reports a disconnected peer as unreachable until a newer message says that the peer is up', async () => {
     await hear(B, { peers: [entry(X)] })
     await time.pass(1)
     exchange.linkDown(X, true)
@@ -238,7 +238,7 @@ describe('an incoming peer-exchange message', () => {
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [] })
   })
 
-  it('that announces a departure is processed, even if the link ends before it is read', async () => {
+  it('processes the departure notice of a peer that has already disconnected', async () => {
     book.markSeen(X, [FAR])
     exchange.linkDown(X, true)
     await hear(X, { leaving: true })
@@ -248,7 +248,7 @@ describe('an incoming peer-exchange message', () => {
     )
   })
 
-  it('that announces a member list makes this daemon send only changes to its sender', async () => {
+  it('sends only changed peer entries to a daemon that supports member lists, and all entries to an older release', async () => {
     const reported: string[][] = []
     const stream = Object.assign(new EventTarget(), {
       writeStatus: 'writable',
@@ -282,7 +282,7 @@ describe('an incoming peer-exchange message', () => {
       assert.deepEqual(await sendTo(B), [[A, X].sort()], 'an older release')
   })
 
-  it('times out after ten seconds', async () => {
+  it('stops waiting for an incoming message after ten seconds', async () => {
     const hearing = follow(exchange.receive((await line.peerOpens()).near, A))
     await time.pass(10_000)
     assert.equal(await hearing(), 'peer exchange timed out')
@@ -293,7 +293,7 @@ describe('an incoming peer-exchange message', () => {
     close: () => Promise.reject(new Error('broken')),
   }
   for (const [step, fail] of Object.entries(broken)) {
-    it(`is abandoned by its sender with a stream reset if the stream fails to ${step}`, async () => {
+    it(`resets the stream of an outgoing message if ${step}() fails`, async () => {
       const { near, far } = await line.peerOpens()
       Object.assign(near, { [step]: fail })
       line.newStream = () => Promise.resolve(near)

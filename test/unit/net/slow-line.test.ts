@@ -12,7 +12,7 @@ import { useTimeAndChance } from './time-and-chance.ts'
 const PING_AFTER_MS = 15_000
 const KBIT = 1000 / 8
 
-describe('a link on a slow network', () => {
+describe('a peer link on a simulated network', () => {
   const time = useTimeAndChance()
 
   async function linked(
@@ -53,7 +53,7 @@ describe('a link on a slow network', () => {
     return { line, near, far, back, when }
   }
 
-  it('drops per-map gossip instead of queueing it for minutes', async () => {
+  it('drops per-map gossip at 64 kbit/s instead of queueing it for minutes', async () => {
     const line = new MemoryConnection()
     const ends = await line.peerOpens()
     line.throttle(64 * KBIT, 20)
@@ -105,7 +105,7 @@ describe('a link on a slow network', () => {
     })
   }
 
-  it('saturates a fast network with high latency', async () => {
+  it('transfers 4 MB within 6 seconds at high bandwidth and high latency', async () => {
     const { near, when } = await linked(80_000 * KBIT, { delayMs: 100 })
     near.send('bulk', new Uint8Array(4_000_000))
     await time.pass(6_000)
@@ -151,7 +151,7 @@ describe('a link on a slow network', () => {
     ['a malformed acknowledgement', new Uint8ArrayList(Uint8Array.of(2, 4, 0x80))],
     ['a piece of 1 bytes', new Uint8ArrayList(Uint8Array.of(2, 1, 0))],
   ] as const) {
-    it(`ends with the reason "the peer sent ${what}"`, async () => {
+    it(`closes on an invalid frame, with the reason "the peer sent ${what}"`, async () => {
       const { back, when } = await linked(64 * KBIT)
       back.far.send(frame)
       await time.pass(1_000)

@@ -27,7 +27,7 @@ async function repliesTo(client: WireClient, line: string): Promise<string[]> {
   return replies
 }
 
-describe('administration commands, compared with redis-server', function () {
+describe('Redis administration commands', function () {
   this.timeout(60_000)
   const world = new RedisWorld()
   let sockets: string[] = []
@@ -44,7 +44,7 @@ describe('administration commands, compared with redis-server', function () {
     assert.deepEqual(ours, theirs)
   }
 
-  it('give the same replies and messages', () =>
+  it('give the same replies and Pub/Sub messages as in redis-server', () =>
     compare(async (where) => {
       const [client, listener] = [world.client(where), world.client(where)]
       await listener.all(commandsOf('PSUBSCRIBE *; SSUBSCRIBE room'))
@@ -56,7 +56,7 @@ describe('administration commands, compared with redis-server', function () {
       return told
     }))
 
-  it('list and kill the same clients', () =>
+  it('CLIENT LIST and CLIENT KILL select the same clients as in redis-server', () =>
     compare(async (where) => {
       const [caller, other, subscriber] = [0, 1, 2].map(() => world.client(where))
       await subscriber!.all(commandsOf('CLIENT SETNAME listener; SSUBSCRIBE a'))
@@ -72,7 +72,7 @@ describe('administration commands, compared with redis-server', function () {
       return told
     }))
 
-  it('record the same arguments in the slow log', () =>
+  it('show the same SLOWLOG entries as in redis-server', () =>
     compare(async (where) => {
       const client = world.client(where)
       await client.say('CLIENT SETNAME shop')

@@ -64,7 +64,7 @@ describe('Redis: large keys', () => {
     assert.deepEqual(new Set([...left, ...taken]), new Set([...MEMBERS, ...late]))
   })
 
-  it('contain only the moved member if SMOVE targets them right after they expire', async () => {
+  it('do not get their old members back when SMOVE recreates them right after expiry', async () => {
     const { client } = await filled()
     await client.all([
       ['SADD', 'from', 'a', 'b'],

@@ -41,7 +41,7 @@ describe('keyspace events', () => {
       INCR n; PEXPIRE n 1000  :1; :1     incrby n, expire n
       1100 ms later           (nothing)  expired n
       20000 ms later          (nothing)`,
-    'report nothing further for a deleted counter': `
+    'report the DEL of a counter once, with no second event a day later': `
       INCR n                :1  incrby n
       DEL n                 :1  del n
       90000000 ms later     (nothing)`,
@@ -60,7 +60,7 @@ describe('keyspace events', () => {
       HSET h f 1; HSETNX h g 1; DEL h  :1; :1; :1           hset h, hset h, del h
       SADD s m; SREM s m               :1; :1               sadd s, srem s, del s
       MULTI; INCR n; EXEC              +OK; +QUEUED; *[:1]  incrby n`,
-    'report a remote change to a key that was just written locally several times': `
+    'report a remote INCR that follows several local INCRs of the same key': `
       INCR n; INCR n  :1; :2  incrby n, incrby n
       remote: INCR n  :3      incrby n`,
   })

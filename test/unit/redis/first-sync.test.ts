@@ -18,7 +18,7 @@ const CONDITIONAL = [
   "EVAL return(redis.call('setnx','k','v')) 0",
 ]
 
-describe('Redis: a conditional (NX) write', () => {
+describe('Redis: the warning that a conditional (NX) write may miss unsynced keys', () => {
   const world = new RedisWorld()
   afterEach(() => world.end())
 
@@ -32,14 +32,14 @@ describe('Redis: a conditional (NX) write', () => {
   }
 
   for (const line of CONDITIONAL) {
-    it(`logs one warning during the initial sync for "${line}"`, async () => {
+    it(`is logged once during the initial sync for "${line}"`, async () => {
       const log = await logOf(`${line}; DEL k l; SET old v; ${line}`)
       log.take('warn', WARNING)
       assert.equal(log.has(WARNING), false)
     })
   }
 
-  it('has a test case for each command that ends in NX', () => {
+  it('is tested for every command whose name ends in NX', () => {
     for (const name of Object.keys(COMMANDS).filter((one) => one.endsWith('nx')))
       assert.ok(
         CONDITIONAL.some((line) => line.startsWith(name.toUpperCase())),
@@ -47,7 +47,7 @@ describe('Redis: a conditional (NX) write', () => {
       )
   })
 
-  it('logs no warning after the initial sync, and an unconditional write never logs one', async () => {
+  it('is not logged after the initial sync, or for other writes', async () => {
     assert.equal((await logOf('SETNX k v', false)).has(WARNING), false)
     const others = 'SET nx nx; SET old w XX; ZADD z 1 nx; COPY old k REPLACE; EXPIRE k 9'
     assert.equal((await logOf(others)).has(WARNING), false)

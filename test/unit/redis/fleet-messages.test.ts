@@ -98,7 +98,7 @@ describe('Pub/Sub messages between daemons', () => {
     assert.ok(bytes < 20_000_000, `${bytes} bytes were sent at once`)
   })
 
-  it('are not counted as received by a daemon whose subscriber announcement has timed out', () => {
+  it('do not count remote subscribers as receivers if these were last announced a minute ago', () => {
     const messages = new FleetMessages({ ...nobody, send: () => undefined })
     const audience = {
       channels: [{ name: Buffer.from('news'), count: 2 }],

@@ -83,7 +83,7 @@ describe('the Redis connection handler', () => {
       await receive(client, 200)
     })
 
-    it('stops reading when both buffers are full, and loses nothing if the client reads in time', async () => {
+    it('stops reading when the reply and command buffers are full, and loses nothing if the client reads in time', async () => {
       const serverState = smallServer()
       const client = redis.client(serverState)
       const read = client.socket.block()
@@ -98,7 +98,7 @@ describe('the Redis connection handler', () => {
       )
     })
 
-    it('disconnects the client 5 seconds after both buffers are full, and logs why', async () => {
+    it('disconnects the client 5 seconds after the reply and command buffers fill up, and logs why', async () => {
       const serverState = smallServer()
       const client = redis.client(serverState)
       await client.say('CLIENT SETNAME importer')

@@ -53,7 +53,7 @@ describe('a large Pub/Sub message', () => {
     assert.equal(clock.countTimers(), 0)
   })
 
-  it('looks like empty payloads to an older daemon, which still gets the messages around it', () => {
+  it('is ignored by an older daemon without fragment support, which still gets the messages before and after', () => {
     const posts = payloadsOf('a', randomText(70_000), 'b').map((bytes) => Post.decode(bytes))
     const texts = posts.map(({ said }) => said.map(({ text }) => Buffer.from(text)).join())
     assert.deepEqual(texts, ['a', '', '', 'b'])

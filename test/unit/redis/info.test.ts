@@ -44,7 +44,7 @@ describe('INFO', () => {
   const redis = MemoryRedis.forEachTest()
   const info = async (client: MemoryClient, line = 'INFO') => fieldsOf(await client.say(line))
 
-  it('inside MULTI reports the write-ordering status (hearsay_order) at execution time, not at commit time', async () => {
+  it('inside MULTI reports the hearsay_order field as it was when EXEC ran, even if it changes before the disk write finishes', async () => {
     const client = redis.client()
     const { watermarks } = redis.driver.map
     await client.say('SET a 0')
@@ -57,7 +57,7 @@ describe('INFO', () => {
     assert.notEqual((await info(client))['hearsay_order'], 'off')
   })
 
-  it('reports a write-ordering status (hearsay_order) that reflects earlier writes of the same group commit', () => {
+  it('takes its hearsay_order field (whether writes are applied in order) from state that includes uncommitted changes', () => {
     const change = new Change(redis.driver.map)
     const actor = 'a'.repeat(16)
     change.markSeen(actor, 2)

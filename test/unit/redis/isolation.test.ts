@@ -12,7 +12,7 @@ function names(prefix: string, count = COUNT): string {
   return Array.from({ length: count }, (_, at) => `${prefix}${at}`).join(' ')
 }
 
-describe('a multi-commit Redis command', () => {
+describe('a Redis command that writes thousands of elements', () => {
   const redis = MemoryRedis.forEachTest()
 
   /** Each is sent by a client of its own, while the first commit is still in progress. */
@@ -60,14 +60,14 @@ describe('a multi-commit Redis command', () => {
     ],
   ]
   for (const [lines, replies, check, state] of CASES) {
-    it(`is isolated from other clients: "${lines[0]}" finishes before "${lines.slice(1).join('" and "')}"`, async () => {
+    it(`("${lines[0]}") finishes before the concurrent "${lines.slice(1).join('" and "')}" of ${lines.length > 2 ? 'other clients' : 'another client'} can run`, async () => {
       await redis.client().say(`SADD x ${names('x')}; SADD w ${names('w')}`)
       assert.deepEqual(await end(await begin(...lines)), replies)
       assert.equal(await redis.client().say(check), state)
     })
   }
 
-  it('finishes before a put through another API', async () => {
+  it('finishes before a concurrent non-Redis put to the same key can run', async () => {
     await redis.client().say(`SADD x ${names('x')}`)
     const renaming = await begin('RENAME x y')
     const put = writeTo(redis.driver, [{ op: 'put', key: 'y', value: Buffer.from('1') }])
@@ -106,7 +106,7 @@ describe('a multi-commit Redis command', () => {
     ['RPUSH x old', `RPUSH x ${names('e')}`],
     ['ZADD x 0 old', `ZADD x ${names('1 m')}`],
   ] as const) {
-    it(`is not used for a large ${add.split(' ')[0]}, so that the key cannot expire midway`, async () => {
+    it(`does not recreate a key that expires while the command runs (${add.split(' ')[0]})`, async () => {
       const client = redis.client()
       await client.say(`${add}; PEXPIRE x 100`)
       redis.holdDisk()
@@ -122,7 +122,7 @@ describe('a multi-commit Redis command', () => {
 describe('a multi-commit expire operation (data format 1)', () => {
   const redis = MemoryRedis.forEachTest(1)
 
-  it('is reported as a write, even if the key expires before the last commit', async () => {
+  it('returns the id (dot) of its write to the caller, even if the key expires before the last commit', async () => {
     await redis.client().say(`SADD x ${names('x')}`)
     const write = { op: 'expire', key: Buffer.from('x'), expiresAt: Date.now() - 1 } as const
     const operations = new OperationBatch([{ op: 'typed', key: 'x', write }])

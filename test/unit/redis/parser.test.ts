@@ -93,7 +93,7 @@ describe('the parser of Redis commands', () => {
     assert.equal(budget.taken, 0)
   })
 
-  it('counts the overhead of many small arguments', () => {
+  it('counts per-argument overhead towards the size limit of a command', () => {
     const [words = []] = parse(encodeCommand(Array.from({ length: 100 }, () => 'x')))
     assert.equal(words.at(-1), '(1)')
     assert.ok(words.length < 100)

@@ -76,7 +76,7 @@ for (const [format, cases] of [
   [1, [...OF_BOTH_FORMATS, ...OF_FORMAT_1]],
   [2, [...OF_BOTH_FORMATS, ...OF_FORMAT_2]],
 ] as const) {
-  describe(`a crash midway through a multi-commit Redis command (data format ${format})`, () => {
+  describe(`a multi-commit Redis command (data format ${format})`, () => {
     const redis = MemoryRedis.forEachTest(format)
 
     function partsOf(keys: readonly string[]): Parts {
@@ -139,7 +139,7 @@ for (const [format, cases] of [
     }
 
     for (const [fill, command] of cases) {
-      const title = `loses no data that the complete command keeps: "${command}" after "${fill.replaceAll(/( \d* ?m\d*( \d+(?= m|;|$))?)+/g, ' …')}"`
+      const title = `causes no unintended data loss if it crashes between commits: "${command}" (setup: "${fill.replaceAll(/( \d* ?m\d*( \d+(?= m|;|$))?)+/g, ' …')}")`
       if (!command.includes('STORE')) {
         it(title, async () => {
           await redis.client().say(fill)
@@ -151,7 +151,7 @@ for (const [format, cases] of [
         await redis.client().say(fill)
         await checkStore(command, () => undefined)
       })
-      it(`${title} (low memory)`, async () => {
+      it(`${title} with little free memory`, async () => {
         await redis.client().say(fill)
         const { map } = redis.driver
         await checkStore(command, () =>
@@ -160,7 +160,7 @@ for (const [format, cases] of [
       })
     }
 
-    it('(baseline without a crash): SUNIONSTORE onto its own source key clears the TTL', async () => {
+    it('clears the TTL when SUNIONSTORE overwrites its own source key', async () => {
       const client = redis.client()
       await client.say(`${set('a')}; EXPIRE a 100; SUNIONSTORE a a`)
       redis.clock.setSystemTime(Date.now() + 1_000_000)
@@ -202,13 +202,13 @@ describe('Redis: a large RENAME that is repeated after a crash', () => {
     })
   }
 
-  it('replaces the destination if the source was recreated', async () => {
+  it('discards the already moved elements if a client has recreated the source key meanwhile', async () => {
     await say(set('a'))
     await crashInRename('SCARD')
     assert.equal(await say('DEL a; SADD a x; RENAME a b; SMEMBERS b'), ':1; :1; +OK; *["x"]')
   })
 
-  it('replaces the destination if the destination was recreated', async () => {
+  it('overwrites a destination key that a client has recreated meanwhile', async () => {
     await say(set('a'))
     await crashInRename('SCARD')
     assert.equal(await say('DEL b; SADD b x; RENAME a b; SISMEMBER b x'), ':1; :1; +OK; :0')

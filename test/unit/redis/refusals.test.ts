@@ -12,7 +12,7 @@ describe('a rejected Redis command', () => {
     ['an unknown command', 'geoadd private 1 1 x', /command GEOADD: hearsay does not have it/],
     ['an unknown subcommand', 'CLIENT tracking private', /command CLIENT TRACKING: hearsay does/],
     ['an unknown command in a transaction', 'MULTI; PFADD private 1; EXEC', /command PFADD: /],
-    ['a name with control characters', 'private\u001b[2J', /command \(unreadable\): /],
+    ['a command name with control characters', 'private\u001b[2J', /command \(unreadable\): /],
     ['FLUSHDB without redis.allowFlush', 'FLUSHDB', /command FLUSHDB: .*redis\.allowFlush$/],
     ['an overlong key', `SET ${LONG_KEY} private; GET a`, /command SET: .* has 2000 bytes/],
     [

@@ -91,7 +91,7 @@ describe('WAIT for the writes of a Redis client', () => {
     ])
   })
 
-  it('does not recheck a peer that has acknowledged, after a command that writes nothing', async () => {
+  it('reuses the acknowledgements of the previous WAIT if the client has written nothing since', async () => {
     const { core, driver } = peerThatHasAllFrom(1)
     const saved = new ReplicaAcks()
     const wait = () => outcomeOf(saved.waitFor(driver, 1, 100, () => false))

@@ -37,7 +37,7 @@ describe('Redis replies', () => {
       '-ERR a  b\r\n',
     ],
     [
-      'a sequence of replies that is pinned to RESP3, identically',
+      'replies with a forced protocol version identically',
       multiReply(3, [null, 1]),
       '_\r\n:1\r\n',
       '_\r\n:1\r\n',
@@ -78,7 +78,7 @@ describe('Redis replies', () => {
     }
   })
 
-  it('stay intact across the boundary of the shared buffer', () => {
+  it('stay intact when they span two pooled output buffers', () => {
     // Each reply has 11 bytes, so the memory ends inside one.
     const values = Array.from({ length: 12_000 }, () => Buffer.from('hello'))
     assert.ok(

@@ -64,23 +64,23 @@ describe('a Lua script', function () {
 
   for (const [what, script] of [
     ['loops for ever', 'while true do end'],
-    ['loops around pcall', 'while true do pcall(function() while true do end end) end'],
-    ['loops over commands', "while true do redis.pcall('get', 'k') end"],
+    ['loops for ever around pcall', 'while true do pcall(function() while true do end end) end'],
+    ['calls Redis commands in an endless loop', "while true do redis.pcall('get', 'k') end"],
     [
-      'copies a large string',
+      'copies a large string in an endless loop',
       "local s = ('x'):rep(1e3):rep(5e3) while true do s:sub(2) collectgarbage() end",
     ],
     [
-      'hashes a large string',
+      'hashes a large string in an endless loop',
       "local s = ('x'):rep(1e3):rep(5e3) while true do redis.sha1hex(s) end",
     ],
     [
-      'loops in a coroutine',
+      'loops for ever in a coroutine',
       'coroutine.resume(coroutine.create(function() repeat until false end))',
     ],
-    ['backtracks in a pattern', "return ('a'):rep(99):find(('a*'):rep(30) .. 'b')"],
+    ['backtracks excessively in a pattern match', "return ('a'):rep(99):find(('a*'):rep(30) .. 'b')"],
   ] as const) {
-    it(`writes nothing if it ${what}`, async () => {
+    it(`times out and writes nothing if it ${what}`, async () => {
       const [client, listener] = [redis.client(), await listening()]
       await client.say('SCRIPT LOAD return')
       redis.serverState.scripts.budgetMs = 200

@@ -86,7 +86,7 @@ describe('the Redis server', () => {
     assert.deepEqual(said, ['-OOM', '-OOM', ':1', '+OK', ':2'])
   })
 
-  it('emits each event once when some pipelined writes are rejected', async () => {
+  it('emits one keyspace event per successful write when another write of the pipeline is rejected', async () => {
     const { socket } = await world.start()
     const [client, listener] = [world.client(socket), world.client(socket)]
     await listener.say('CONFIG SET notify-keyspace-events KA')

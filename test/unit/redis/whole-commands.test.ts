@@ -63,7 +63,7 @@ describe('a Redis command on a large collection', () => {
     assert.equal(redis.commits - before, 2)
   })
 
-  it('runs in a single commit even if an earlier multi-commit DEL left a counter tombstone in the hash', async () => {
+  it('runs in a single commit on a recreated hash that still has the tombstone of a deleted HINCRBY field', async () => {
     const client = redis.client()
     await client.say(`HINCRBY big n 1; HSET big ${words(10_100, (at) => `f${at} v`)}`)
     await client.say('DEL big')

@@ -34,7 +34,7 @@ describe('writes of a Redis client', () => {
     'can delete a large set inside MULTI': `
       SADD s ${MEMBERS}           :${COUNT}
       MULTI; INCR n; DEL s; EXEC  +OK; +QUEUED; +QUEUED; *[:1 :1]`,
-    'succeed as EXPIRE NX or PERSIST on a large set, because the condition is checked only once': `
+    'can set and clear the TTL of a large set with EXPIRE NX and PERSIST': `
       SADD s ${MEMBERS}       :${COUNT}
       EXPIRE s 100 NX; TTL s  :1; :100
       PERSIST s; TTL s        :1; :-1`,
@@ -140,7 +140,7 @@ describe('writes of a Redis client', () => {
     )
   })
 
-  describe('(multi-commit commands)', () => {
+  describe('that need several commits', () => {
     /** The monitor of the driver would put the real bounds back. */
     async function filled(room: number) {
       const client = redis.client()
@@ -204,7 +204,7 @@ describe('writes of a Redis client', () => {
       assert.equal(await client.say('SINTERSTORE s s t; SCARD s'), `:${COUNT}; :${COUNT}`)
     })
 
-    it('rename the whole key when memory is full', async () => {
+    it('can RENAME a large list even when memory is full', async () => {
       const client = await filled(-0.1)
       assert.equal(await client.say('RENAME feed past'), '+OK')
       assert.equal(await client.say('LLEN feed; LLEN past'), ':0; :2500')
@@ -228,11 +228,11 @@ describe('writes of a Redis client', () => {
     )
   })
 
-  describe('(when a commit fails)', () => {
+  describe('around a failed commit', () => {
     const received = async (client: MemoryClient): Promise<string> =>
       (await client.received()).map((one) => one.replace(/^-MISCONF .*/, '-MISCONF')).join('; ')
 
-    it('are invisible to pipelined reads, which return the durable data', async () => {
+    it('are invisible to pipelined reads if they failed, so the reads return the durable data', async () => {
       const client = redis.client()
       await client.say('SET a old')
       redis.holdDisk()
@@ -249,7 +249,7 @@ describe('writes of a Redis client', () => {
       ['', /^\+OK; -ERR full; "1"$/],
       ['SET a 3', /^\+OK; -ERR full; ("1"|-ERR full); \+OK$/],
     ] as const) {
-      it(`are visible to a pipelined read if they succeed and precede it, but never if they follow it (${later === '' ? 'no write follows' : 'another write follows'})`, async () => {
+      it(`are ${later === '' ? 'visible to a later pipelined read if they succeeded' : 'never visible to an earlier read of the same pipeline'}`, async () => {
         const { driver } = redis
         const client = redis.client()
         redis.holdDisk()
@@ -269,7 +269,7 @@ describe('writes of a Redis client', () => {
       ['the next commit of their pipeline', ''],
       ['an intervening commit of another client', `SET other ${'v'.repeat(5e6)}`],
     ] as const) {
-      it(`that are already committed keep their success replies if ${when} fails`, async () => {
+      it(`keep their success replies if they were durable before ${when} failed`, async () => {
         const client = redis.client()
         await client.say(`SADD s ${MEMBERS}`)
         redis.holdDisk()

@@ -36,12 +36,12 @@ const unsigned = (statement: object): Signed => ({
   signature: 's'.repeat(86),
 })
 
-describe('the roster (leaves, grants and maps)', function () {
+describe('the signed membership roster', function () {
   this.timeout(60_000)
   let first: Machine
   beforeEach(async () => (first = await Machine.found()))
 
-  it('L1: a leaf is not listed as a member, and joins through leaf-specific record types', async () => {
+  it('records a joining leaf node with dedicated record types, and not as a full member (L1)', async () => {
     const shop = await first.add('shop', LEAF)
     assert.equal(first.roster.membershipOf(shop.peer), 'leaf')
     assert.deepEqual([first.names(), shop.names()], [['first'], ['first']])
@@ -49,7 +49,7 @@ describe('the roster (leaves, grants and maps)', function () {
     assert.deepEqual(types, ['member', 'inviteLeaf', 'leaf'])
   })
 
-  it('L1: a peer that concurrently joins as a member and as a leaf is a leaf', async () => {
+  it('treats a peer as a leaf node if it concurrently joins as a full member and as a leaf node (L1)', async () => {
     const second = await first.add('second')
     const both = await first.add('both')
     await both.confirm()
@@ -63,7 +63,7 @@ describe('the roster (leaves, grants and maps)', function () {
     }
   })
 
-  it('L1: a leaf receives roster acknowledgements but sends none, and a removal is confirmed without leaves', async () => {
+  it('needs no acknowledgement from leaf nodes to confirm the removal of a peer (L1)', async () => {
     await first.confirm()
     const [shop, other] = [await first.add('shop', LEAF), await first.add('other', LEAF)]
     assert.notEqual(shop.roster.receiptOf(first.peer), undefined)
@@ -83,7 +83,7 @@ describe('the roster (leaves, grants and maps)', function () {
     )
   })
 
-  it('L2: a listed peer cannot switch between member and leaf', async () => {
+  it('does not let a listed peer switch between full member and leaf node (L2)', async () => {
     const [shop, hub] = [await first.add('shop', LEAF), await first.add('hub')]
     const [forMembers, forLeaves] = [
       await first.ticket('m', { uses: 2 }),
@@ -95,7 +95,7 @@ describe('the roster (leaves, grants and maps)', function () {
     await assert.rejects(first.ticket('hub', LEAF), /hub is a member/)
   })
 
-  it('matches access grants by leaf name or prefix, also for later leaves, and reports what access remains after a revocation', async () => {
+  it('grants map access to current and future leaf nodes by name or prefix, and reports the access left after a revocation', async () => {
     const [one, other] = [await first.add('shop-1', LEAF), await first.add('kiosk', LEAF)]
     await create(first, 'orders')
     const exact = { pattern: 'shop-1', map: 'orders', access: 'write' } as const
@@ -113,7 +113,7 @@ describe('the roster (leaves, grants and maps)', function () {
     assert.deepEqual([accessOf(first, one), first.roster.maps.writersOf('orders')], [{}, []])
   })
 
-  it('lets no leaf write the default map, even with a signed grant', async () => {
+  it('lets no leaf node write the default map, even with a signed access grant', async () => {
     const shop = await first.add('shop', LEAF)
     const request = { pattern: '*', map: 'default', access: 'write' } as const
     assert.throws(() => planGrant(first.roster, request), /only members write/)
@@ -122,7 +122,7 @@ describe('the roster (leaves, grants and maps)', function () {
     assert.deepEqual(accessOf(first, shop), {})
   })
 
-  it('revokes only the grants that the signing admin has seen, not concurrent ones', async () => {
+  it('revokes only the access grants that the signing admin has seen, not concurrent ones', async () => {
     const [shop, second] = [await first.add('shop', LEAF), await first.add('second')]
     const request = { pattern: 'shop', map: 'default', access: 'read' } as const
     await second.ticket('apart')
@@ -134,7 +134,7 @@ describe('the roster (leaves, grants and maps)', function () {
     assert.deepEqual(accessOf(first, shop), {})
   })
 
-  it('N1: the name of a dropped map is never reused', async () => {
+  it('never allows the name of a dropped map to be reused (N1)', async () => {
     const second = await first.add('second')
     const pump = await first.add('pump', OWN)
     await append(first, planDropMap(first.roster, 'pump'))
@@ -146,7 +146,7 @@ describe('the roster (leaves, grants and maps)', function () {
     assert.throws(() => planResyncMap(first.roster, 'pump'), { code: 'NO_SUCH_MAP' })
   })
 
-  it('N1: a leaf that joins under the name of a removed leaf inherits its map, instead of getting a new map', async () => {
+  it('gives the map of a removed leaf node to a replacement that joins under the same name (N1)', async () => {
     const old = await first.add('pump', OWN)
     await create(first, 'pump', 2 ** 22)
     await first.remove(old)
@@ -155,14 +155,14 @@ describe('the roster (leaves, grants and maps)', function () {
     assert.deepEqual([first.created, first.roster.maps.sizes.get('pump')], [['pump'], 2 ** 22])
   })
 
-  it('rejects a joining leaf whose name, with its peer id suffix, is that of an existing map', async () => {
+  it('rejects a joining leaf node whose generated name collides with the name of an existing map', async () => {
     const device = await first.outsider()
     await create(first, `pump-${device.peer.slice(-6)}`)
     const ticket = await first.ticket('pump', { ...OWN, uses: 9 })
     await assert.rejects(first.redeem(ticket, device), /is taken/)
   })
 
-  it('F9: a leaf sends its roster records to a new member that it has never heard of', async () => {
+  it('is synced from a leaf node to a new member that the leaf node does not know yet (F9)', async () => {
     const pump = await first.add('pump', OWN)
     const hub = await first.outsider()
     await append(hub, [{ type: 'member', peer: hub.peer, name: 'hub' }])
@@ -170,7 +170,7 @@ describe('the roster (leaves, grants and maps)', function () {
     assert.deepEqual([accessOf(hub, pump), pump.admits(hub)], [{ pump: 'write' }, true])
   })
 
-  it('accepts only admin-signed records from a leaf, and only a few messages per exchange', async () => {
+  it('accepts from a leaf node only admin-signed records, and only a few messages per sync', async () => {
     const shop = await first.add('shop', LEAF)
     const digests = ['d'.repeat(43), 'd'.repeat(43)]
     let rounds = 0
@@ -185,7 +185,7 @@ describe('the roster (leaves, grants and maps)', function () {
     await assert.rejects(sending([await sign(shop.identity, 'record', own)]), /wrong signature/)
   })
 
-  it('notifies leaves of a join only if the new leaf may write a shared map', async () => {
+  it('announces a new leaf node to other leaf nodes only if the newcomer may write a shared map', async () => {
     await create(first, 'orders')
     await grant(first, { pattern: 'till*', map: 'orders', access: 'write' })
     const before = first.roster.revisionForLeaves
@@ -195,7 +195,7 @@ describe('the roster (leaves, grants and maps)', function () {
     assert.notEqual(first.roster.revisionForLeaves, before)
   })
 
-  it('reaches the same state whatever the order of its records, and after they are reissued for a new admin key', () => {
+  it('reaches the same state for any order of its records, and when rebuilt for a new admin key', () => {
     const stateOf = (roster: Roster) => ({
       ...mapsViewOf(roster),
       leaves: new Set(roster.maps.leaves().map((leaf) => ({ ...leaf, joined: false }))),
@@ -229,7 +229,7 @@ describe('the roster (leaves, grants and maps)', function () {
     }
   })
 
-  it('holds 2,000 per-leaf maps with three members, and then refuses tickets for another map or member', async () => {
+  it('allows 2,000 named maps in a three-member fleet, and then refuses invitations that would add a map or a member', async () => {
     const pumps = Array.from({ length: 1_999 }, (_, at) => {
       const [peer, name] = [String(at).padEnd(52, 'p'), `pump-${at}`]
       return unsigned({ type: 'leaf', peer, name, ticket: '0'.repeat(16), ownMapBytes: 2 ** 20 })
@@ -243,7 +243,7 @@ describe('the roster (leaves, grants and maps)', function () {
     await first.ticket('shop', LEAF)
   })
 
-  it('L3: a join ticket that specifies member or leaf has the prefix hearsay2-, and is invalid with hearsay1-', () => {
+  it('uses the prefix hearsay2- for join tickets that specify a role, and rejects them with the prefix hearsay1- (L3)', () => {
     const hexes = { id: '01'.repeat(8), secret: '02'.repeat(32), cluster: '03'.repeat(16) }
     const rest = { admin: '04'.repeat(8), peer: first.peer, addresses: ['/ip4/127.0.0.1/tcp/1'] }
     for (const role of ['member', 'leaf'] as const) {

@@ -14,12 +14,12 @@ import { Machine, meet, MemoryChannel } from './machines.ts'
 const recordsIn = (messages: Buffer[] = []) => messages.flatMap((one) => decodeMessage(one).records)
 const allOf = ({ roster }: Machine) => roster.recordsMissingFrom([]).map(({ signed }) => signed)
 
-describe('the roster (the signed membership list)', function () {
+describe('the signed membership roster', function () {
   this.timeout(60_000)
   let first: Machine
   beforeEach(async () => (first = await Machine.found()))
 
-  it('F1: the removal of a member wins over its concurrent re-join through another machine with the admin key', async () => {
+  it('keeps a member removed even if another admin concurrently readmits that member (F1)', async () => {
     const [second, x] = [await first.add('second'), await first.add('x')]
     await meet(first, second)
     await first.remove(x)
@@ -29,21 +29,21 @@ describe('the roster (the signed membership list)', function () {
     for (const one of [first, second]) assert.deepEqual(one.names(), ['first', 'second', 'y'])
   })
 
-  it('F2: a member cannot invite', async () => {
+  it('rejects a new member whose record is signed by an ordinary member instead of the admin key (F2)', async () => {
     const [x, next] = [await first.add('x'), await first.outsider()]
     await x.roster.append(x.identity, { type: 'member', peer: next.peer, name: 'next' })
     await assert.rejects(meet(first, x), /a record with a wrong signature/)
     assert.deepEqual(first.names(), ['first', 'x'])
   })
 
-  it('F3: a peer id that is not listed is not admitted, even if it has a copy of the roster', async () => {
+  it('does not admit an unlisted peer, even if that peer has a copy of the roster (F3)', async () => {
     const next = await first.outsider()
     for (const signed of allOf(first)) await next.roster.mergeRecord(signed)
     await meet(first, next)
     assert.equal(first.admits(next), false)
   })
 
-  it('F4: a returning member exchanges records with a member that joined meanwhile', async () => {
+  it('syncs between a member that was offline and a member that joined meanwhile (F4)', async () => {
     const away = await first.add('away')
     const newer = await first.add('newer')
     await away.add('other')
@@ -53,7 +53,7 @@ describe('the roster (the signed membership list)', function () {
       assert.deepEqual(one.names(), ['away', 'first', 'newer', 'other'])
   })
 
-  it('F4: neither an outsider nor a removed member gets records or acknowledgements', async () => {
+  it('is not disclosed to an outsider or to a removed member (F4)', async () => {
     const x = await first.add('x')
     await first.remove(x)
     await first.confirm()
@@ -68,7 +68,7 @@ describe('the roster (the signed membership list)', function () {
     }
   })
 
-  it('F4: a peer that never ends an exchange is cut off', async () => {
+  it('aborts a sync with a peer that never stops sending (F4)', async () => {
     const message = {
       admin: first.roster.label,
       digests: ['d'.repeat(43), 'd'.repeat(43)],
@@ -86,7 +86,7 @@ describe('the roster (the signed membership list)', function () {
     )
   })
 
-  it('F4: a fuzzed message adds only records that the admin key has signed', async () => {
+  it('accepts only admin-signed records from fuzzed sync messages (F4)', async () => {
     const away = await first.add('away')
     const newer = await first.add('newer')
     const [, sent = []] = await meet(await first.outsider(), newer)
@@ -108,7 +108,7 @@ describe('the roster (the signed membership list)', function () {
     assert.ok(allOf(away).every(({ body }) => bodies.has(body)))
   })
 
-  it('F5: a record is rejected if the removal record that precedes it is withheld', async () => {
+  it('rejects a record whose predecessor is missing, so that a peer cannot hide a removal (F5)', async () => {
     const [away, x] = [await first.add('away'), await first.add('x')]
     await meet(first, away)
     await first.remove(x)
@@ -117,7 +117,7 @@ describe('the roster (the signed membership list)', function () {
     assert.deepEqual(redeemableTickets(away.roster, 0), [])
   })
 
-  it('F6: a single-use join ticket can be redeemed again only by the same peer id', async () => {
+  it('lets only the same peer id redeem a single-use join ticket again (F6)', async () => {
     const ticket = await first.ticket('x')
     const x = await first.redeem(ticket, await first.outsider())
     await first.redeem(ticket, x)
@@ -125,13 +125,13 @@ describe('the roster (the signed membership list)', function () {
     assert.deepEqual(first.names(), ['first', 'x'])
   })
 
-  it('F6: a ticket expires', async () => {
+  it('rejects an expired join ticket (F6)', async () => {
     const ticket = await first.ticket('x', { ttlMs: 1_000, uses: 2 })
     await first.redeem(ticket, await first.outsider(), 999)
     await assert.rejects(first.redeem(ticket, await first.outsider(), 1_000), /expired at 1970/)
   })
 
-  it('F6: a joining daemon gets a suffix if its name is already taken', async () => {
+  it('appends a peer id suffix to the name of a joining daemon if that name is taken (F6)', async () => {
     const tickets = [
       await first.ticket('x'),
       await first.ticket('x'),
@@ -146,7 +146,7 @@ describe('the roster (the signed membership list)', function () {
     await assert.rejects(first.add('x'), /is for the member x/)
   })
 
-  it('F6: a removed machine cannot use its ticket again, under any peer id', async () => {
+  it('does not let a removed machine reuse its join ticket, under any peer id (F6)', async () => {
     const ticket = await first.ticket('pump', { uses: 5 })
     const x = await first.redeem(ticket, await first.outsider())
     await first.remove(x)
@@ -154,7 +154,7 @@ describe('the roster (the signed membership list)', function () {
     await assert.rejects(first.redeem(ticket, await first.outsider()), /revoked/)
   })
 
-  it('F6: removing a member revokes its join ticket, even if a concurrent removal asks to keep the ticket', async () => {
+  it('revokes the join ticket of a removed member, even if another admin concurrently removes that member with --keep-tickets (F6)', async () => {
     const ticket = await first.ticket('pump', { uses: 5 })
     const x = await first.redeem(ticket, await first.outsider())
     const second = await first.add('second')
@@ -166,7 +166,7 @@ describe('the roster (the signed membership list)', function () {
     for (const { roster } of [first, second]) assert.deepEqual(redeemableTickets(roster, 0), [])
   })
 
-  it('F6: only one member may accept a given join ticket, even after two members concurrently take over that role', async () => {
+  it('makes exactly one member responsible for a join ticket, even if two members claim the ticket concurrently (F6)', async () => {
     const ticket = await first.ticket('pump', { uses: 5 })
     const [b, c] = [await first.add('b'), await first.add('c')]
     const redeemers = ({ roster }: Machine) =>
@@ -184,7 +184,7 @@ describe('the roster (the signed membership list)', function () {
     assert.deepEqual(redeemers(b), [first])
   })
 
-  it('F9: two members that do not know each other admit each other', async () => {
+  it("lets two members that are missing from each other's copy connect by showing their signed membership records (F9)", async () => {
     const first = await Machine.found()
     const second = await first.add('second')
     const [a, b] = [await first.add('a'), await second.add('b')]
@@ -192,7 +192,7 @@ describe('the roster (the signed membership list)', function () {
     assert.deepEqual([a.admits(b), b.admits(a)], [true, true])
   })
 
-  it('F9: a peer is not admitted with the signed membership record of another peer, or after its own removal', async () => {
+  it('does not admit a peer that shows the membership record of another peer, or that was removed (F9)', async () => {
     const first = await Machine.found()
     const second = await first.add('second')
     const [x, b] = [await first.add('x'), await second.add('b')]
@@ -241,7 +241,7 @@ describe('the roster (the signed membership list)', function () {
     assert.deepEqual(missing(), [])
   })
 
-  it('syncs a new acknowledgement without resending all the others', async () => {
+  it('syncs one new acknowledgement of member removals without resending those of all other members', async () => {
     const members: Machine[] = []
     for (let i = 0; i < 30; i++) members.push(await first.add(`m${i}`))
     for (const one of members) {
@@ -267,7 +267,7 @@ describe('the roster (the signed membership list)', function () {
     assert.equal((await meet(first, x)).flat().length, 2)
   })
 
-  it('parses a ticket, also line-wrapped, and detects any changed character', () => {
+  it('parses a join ticket, also line-wrapped, and detects any changed character', () => {
     const addresses = [
       '/ip4/10.0.0.1/tcp/4001',
       '/ip6/2001:db8::1/tcp/1',

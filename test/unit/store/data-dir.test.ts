@@ -14,7 +14,7 @@ import { useWatchedDisk } from '../../harness/watched-disk.ts'
 
 const CHILD = fileURLToPath(new URL('./store-child.js', import.meta.url))
 
-describe('data directory', () => {
+describe('a data directory', () => {
   const disk = useWatchedDisk()
   let parent: string
   let directory: string
@@ -35,7 +35,7 @@ describe('data directory', () => {
     return data.identity.publicKey.toString()
   }
 
-  it('invalidates watch cursors (a new epoch) only after a run that exposed commits and never fsynced them', async () => {
+  it('invalidates watch cursors at restart only if the previous run may have shown watchers writes that were never fsynced', async () => {
     const run = async (showsEarly: boolean, storesAll: boolean): Promise<string> => {
       const data = await openDataDirectory(directory)
       if (showsEarly) await until('the file is empty', () => data.epoch.endsAtCrash())
@@ -70,7 +70,7 @@ describe('data directory', () => {
     await again.close()
   })
 
-  it('gives each directory its own identity', async () => {
+  it('gets a different peer identity than another data directory', async () => {
     const first = await visit()
     directory = path.join(parent, 'other')
     assert.notEqual(await visit(), first)
@@ -231,7 +231,7 @@ describe('data directory', () => {
     assert.ok(!(await readdir(directory)).includes('owner.json'))
   })
 
-  it('reports the lock even if the owner file is missing or stale', async () => {
+  it('reports that it is locked even if the PID file (owner.json) is missing or stale', async () => {
     const data = await openDataDirectory(directory)
     const owner = path.join(directory, 'owner.json')
     await rm(owner)
@@ -355,7 +355,7 @@ describe('data directory', () => {
     })
   }
 
-  it('rewrites only the owner file when it is reopened', async () => {
+  it('rewrites only the PID file (owner.json) when it is reopened', async () => {
     await visit()
     disk.steps(/./)
     await visit()
@@ -364,7 +364,7 @@ describe('data directory', () => {
     ])
   })
 
-  it('that is closed can no longer touch the store, or release the lock of the next owner', async () => {
+  it('refuses to reopen or replace its store after close, and a second close does not release a newer lock', async () => {
     const closed = await openDataDirectory(directory)
     await closed.close()
     const next = await openDataDirectory(directory)

@@ -141,7 +141,7 @@ describe("a hand-built manifest (per LevelDB's doc/log_format.md)", () => {
       record(FIRST, []),
       record(LAST, added(5)),
     ],
-    'space that was never written': [filler(100), Buffer.alloc(100), five],
+    'zero-filled padding at the end of a block': [filler(100), Buffer.alloc(100), five],
   }
   for (const [what, parts] of Object.entries(withTableFive)) {
     it(`is parsed correctly with ${what}`, () =>

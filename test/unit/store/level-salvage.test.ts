@@ -190,7 +190,7 @@ describe('a damaged LevelDB store', () => {
     await again.close()
   })
 
-  it('does not report a partial table whose number LevelDB reuses in log recovery', async () => {
+  it('reports no damage for a half-written table file that log recovery will overwrite', async () => {
     await committedAndClosed(['a', '1'])
     const copy = path.join(parent, 'copy')
     await cp(directory, copy, { recursive: true })
@@ -203,7 +203,7 @@ describe('a damaged LevelDB store', () => {
     await again.close()
   })
 
-  it('does not report a complete table of a compaction that was interrupted by close', async () => {
+  it('reports no damage for table files left over from an interrupted compaction', async () => {
     await committedAndClosed(['a', '1'])
     const copy = path.join(parent, 'copy')
     await cp(directory, copy, { recursive: true })
@@ -304,7 +304,7 @@ describe('a damaged LevelDB store', () => {
     await store.close()
   })
 
-  it('does not look like a new store if all its records are lost', async () => {
+  it('reports damage instead of opening as a new, empty store if all its records are lost', async () => {
     await mkdir(directory)
     await writeFile(path.join(directory, '000003.log'), '')
     const store = await openLevelStore(directory)

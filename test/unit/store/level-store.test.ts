@@ -41,7 +41,7 @@ describe('an open LevelDB store', () => {
     truncateSync(disk.at('store/ballast'), bytes - (await store.sizeBytes()))
   }
 
-  it('skips the directory fsync of a commit only if the directory mtime is unchanged and was not recent at the last fsync', async () => {
+  it('fsyncs its directory on commit if the directory mtime has changed, or was too recent to rule out a change', async () => {
     const clock = FakeTimers.install({ toFake: ['Date'] })
     try {
       for (const [changedAt, now, syncs] of [

@@ -22,11 +22,11 @@ describe('the lock holder of a data directory', () => {
 
   const stale = {
     'a process that has ended': { ...FAR, host: hostname() },
-    'the process 0': { ...FAR, pid: 0 },
-    'a fractional pid': { ...FAR, pid: 1.5 },
+    'the invalid pid 0': { ...FAR, pid: 0 },
+    'a non-integer pid': { ...FAR, pid: 1.5 },
   }
   for (const [what, owner] of Object.entries(stale)) {
-    it(`is looked up again after a pause if the owner file names ${what}`, async () => {
+    it(`is identified by rereading the PID file after a pause, if the first read finds ${what}`, async () => {
       const readAt: number[] = []
       for (const found of [owner, { ...FAR, pid: 7 }]) {
         disk.before(/^readFile/, () => {
@@ -39,7 +39,7 @@ describe('the lock holder of a data directory', () => {
     })
   }
 
-  it('can remove its owner file twice without an error', async () => {
+  it('can remove its PID file twice without an error', async () => {
     write(FAR)
     await removeLockOwner(disk.at('owner'))
     await removeLockOwner(disk.at('owner'))

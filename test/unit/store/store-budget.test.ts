@@ -19,7 +19,7 @@ import { turns } from '../../harness/turns.ts'
 const KiB = 1024
 const MiB = 1024 * KiB
 
-describe('the shared resource budget of the per-map LevelDB stores', () => {
+describe('the resource budget that LevelDB stores share', () => {
   let directory = ''
   const stores: Store[] = []
   beforeEach(() => void (directory = mkdtempSync(path.join(tmpdir(), 'hearsay-budget-'))))
@@ -119,7 +119,7 @@ describe('the shared resource budget of the per-map LevelDB stores', () => {
     await Promise.all([queued, ...others])
   })
 
-  it('counts waiting in the I/O queue as a disk stall only while the queue makes no progress', async () => {
+  it('restarts the disk-stall timer of a queued commit whenever the I/O queue advances', async () => {
     const store = await open(
       'named',
       new StoreBudget(Infinity).createShare(() => MiB),

@@ -116,7 +116,7 @@ describe('the LevelDB store', () => {
     assert.equal(logs, 2, 'no kill came when there were two logs')
   })
 
-  describe('(a large store, reopened to free memory)', () => {
+  describe('that is closed and reopened to release memory', () => {
     beforeEach(async () => {
       const store = await openLevelStore(directory)
       for (let i = 0; i < 10; i++) {
@@ -146,7 +146,7 @@ describe('the LevelDB store', () => {
       await again.close()
     })
 
-    it('fails with DATA_DIR_LOCKED if another process has changed it meanwhile', async () => {
+    it('detects that another process has written to its files, and fails with DATA_DIR_LOCKED', async () => {
       const copy = path.join(parent, 'copy')
       await cp(directory, copy, { recursive: true })
       const store = await openLevelStore(copy)
