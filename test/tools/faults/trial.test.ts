@@ -34,7 +34,7 @@ describe('mutation testing of one injected fault', () => {
     assert.deepEqual(verdict, { passed: ['v:0', 'v:1'] })
   })
 
-  it('selects the tests that fit the time budget, counting each file's setup time once', () => {
+  it("selects the tests that fit the time budget, counting each file's setup time once", () => {
     assert.deepEqual(batchesOf(FAULT, [SECOND, FIRST], 115), [[FIRST, SECOND]])
     assert.deepEqual(batchesOf(FAULT, [FIRST, SECOND], 109), [[SECOND]])
   })

@@ -131,7 +131,7 @@ describe('a command', () => {
       assert.deepEqual(rest, { code: 4, out: '' })
     })
 
-    it('also names the system-wide daemon's socket path in its error if --socket was not given', async () => {
+    it("also names the system-wide daemon's socket path in its error if --socket was not given", async () => {
       replace(process, 'getuid', () => 1000)
       replace(process, 'env', { XDG_RUNTIME_DIR: file(''), XDG_STATE_HOME: file('') })
       writeFileSync(file('hearsay.sock'), '')

@@ -70,7 +70,7 @@ describe('cluster members in the CLI', () => {
     assert.equal(formatMemberTable(all.slice(3), NOW, tagged).at(-1), '1 daemon, none is missing')
   })
 
-  it('are listed with their replication lag; the local daemon's lag is relative to the member furthest ahead', () => {
+  it("are listed with their replication lag; the local daemon's lag is relative to the member furthest ahead", () => {
     const linked = { state: 'linked' as const, addresses: [] }
     const all: Member[] = [
       { name: 'a', state: 'self', addresses: [], behind: 0 },

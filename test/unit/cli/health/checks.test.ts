@@ -47,7 +47,7 @@ describe('the health check', () => {
     [
       'agreement',
       30_000,
-      'ms after the last write if a peer's digest still differs',
+      "ms after the last write if a peer's digest still differs",
       (quietMs) => ({ ...withPeer({ differsMs: 5 * MINUTE_MS }), quietMs }),
     ],
     [
@@ -118,7 +118,7 @@ describe('a health check that passes', () => {
       assert.equal(fine(name, { ...status, ...changes }), text))
   }
 
-  it('counts the connected peers as the members if the daemon's version is too old to list members', () => {
+  it("counts the connected peers as the members if the daemon's version is too old to list members", () => {
     const { members: _, ...old } = status
     assert.equal(
       fine('members', { ...old, peers: [peer, differingPeer] }),

@@ -11,7 +11,7 @@ import { peer, status } from '../../../harness/status-fixture.ts'
 const reach = (address: string, ...peers: PeerStatus[]) =>
   probeBootstrapAddresses({ ...status, bootstrap: [address], peers })
 
-describe("hearsay doctor, probing a bootstrap address,", () => {
+describe('hearsay doctor, probing a bootstrap address,', () => {
   const replace = useReplacements()
 
   /** The next attempt to connect ends with this event, and sends nothing to the network. */

@@ -229,7 +229,7 @@ describe('the consistency check of a recorded cluster history', () => {
     finds('watches', /a:11 after a:12/, () => round(11, ['a:12', 'c:2', 'a:11'], 'second'))
   })
 
-  it('flags a watcher whose final state differs from the replica's', () => {
+  it("flags a watcher whose final state differs from the replica's", () => {
     final(at(2))
     finds('watches', /its watcher has a:1 $/, () => final(at(2), { watched: at(1) }))
   })
