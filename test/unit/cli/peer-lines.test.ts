@@ -13,7 +13,7 @@ describe('the table of peers', () => {
 
   const cases: [what: string, PeerStatus, cells: string][] = [
     ['is in sync', peer, '<green agrees> | 3s ago | same | to it, 1h'],
-    ['is new', newPeer, '<yellow not compared> | not yet | ? | to it, 1h'],
+    ['has not exchanged digests yet', newPeer, '<yellow not compared> | not yet | ? | to it, 1h'],
     [
       'differs by an unknown amount',
       { ...newPeer, lastDigest: differingPeer.lastDigest! },
@@ -41,17 +41,17 @@ describe('the table of peers', () => {
     ],
   ]
   for (const [what, one, cells] of cases) {
-    it(`shows a peer that ${what}`, () => {
+    it(`shows the state, clock offset and connection of a peer that ${what}`, () => {
       const row = linesOf(one)[1]?.replaceAll(/ {2,}/g, ' | ')
       assert.equal(row, `edge-8 | ${cells} | /ip4/10.0.0.8/tcp/4001`)
     })
   }
 })
 
-describe('the displayed state of a peer', () => {
+describe('the state column in the table of peers', () => {
   const cases: [Partial<PeerStatus>, words: string, when: string][] = [
     [{}, 'agrees', 'the digests match'],
-    [{ complete: false }, 'agrees, syncing itself', 'the peer is in its initial sync'],
+    [{ complete: false }, 'agrees, syncing itself', 'the digests match but the peer is still in its own initial sync'],
     [{ repairing: true }, 'repairing', 'anti-entropy is running'],
     [
       { repairing: true, dotsBehind: 1 },
@@ -70,7 +70,7 @@ describe('the displayed state of a peer', () => {
     ],
   ]
   for (const [changes, words, when] of cases) {
-    it(`is "${words}" if ${when}`, () =>
+    it(`is the text "${words}" if ${when}`, () =>
       assert.equal(describePeerState({ ...peer, ...changes }), words))
   }
 

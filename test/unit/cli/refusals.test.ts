@@ -39,7 +39,7 @@ describe('hearsay rejects', () => {
     })
   }
 
-  it('a socket path below a regular file, as a missing socket', async () => {
+  it('a socket path whose parent is not a directory, with the error "there is no socket"', async () => {
     const args = ['--socket', '/dev/null/none.sock', 'id']
     await assert.rejects(program().parseAsync(args, { from: 'user' }), {
       code: 'NO_DAEMON',

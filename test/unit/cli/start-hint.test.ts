@@ -132,7 +132,7 @@ describe('the hint when no daemon answers', () => {
     assert.doesNotMatch(hint(systemSocket(at())), /systemctl/)
   })
 
-  it('suggests the data directory that contains the socket if the configured data directory is empty', () => {
+  it("suggests the socket's directory for --data if the configured data directory has no data", () => {
     const data = makeMap('a')
     const socket = path.join(data, 'hearsay.sock')
     writeFileSync(socket, '')

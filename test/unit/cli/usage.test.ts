@@ -43,7 +43,7 @@ describe('a usage error', () => {
     ['expiry', '"hearsay help expiry" explains expiry'],
   ]
   for (const [line, hint] of cases) {
-    it(`in "hearsay ${line}" gets ${hint ? `the hint '${hint}'` : 'no hint'}`, async () => {
+    it(`for the invalid command "hearsay ${line}" ${hint ? `includes the hint '${hint}'` : 'suggests no correction'}`, async () => {
       const { code, out, err } = await type(line)
       const hints = err.slice(0, err.indexOf('\nusage: ')).split('\n').slice(1)
       assert.deepEqual({ code, out, hints }, { code: 2, out: '', hints: hint ? [`(${hint})`] : [] })

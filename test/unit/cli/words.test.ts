@@ -32,7 +32,7 @@ describe('human-readable formatting:', () => {
 describe('the suggestion for a misspelt name', () => {
   const cases: [what: string, typed: string, known: string[], meant?: string][] = [
     ['ignores capitals, underscores and hyphens', 'T_T-L', ['ttl'], 'ttl'],
-    ['may differ in a third of its letters', 'listxx', ['listen'], 'listen'],
+    ['is offered if at most a third of the letters are wrong', 'listxx', ['listen'], 'listen'],
     ['is omitted if more than a third of the letters differ', 'lisxxx', ['listen']],
     ['is the most similar known name', 'hgetal', ['hget', 'hgetall', 'getall'], 'hgetall'],
     ['is the first of equally similar names', 'xet', ['get', 'set'], 'get'],

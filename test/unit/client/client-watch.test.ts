@@ -43,7 +43,7 @@ describe('Node client: watch', () => {
     }
     assert.deepEqual(seen, ['there was there', 'changed is a change', 'later is a change'])
   })
-  it('rechecks only the known keys that are missing from a full relisting', async () => {
+  it('looks up only the keys that have disappeared when the daemon resends all keys', async () => {
     const sibling = { value: utf8('v'), kind: 'register' }
     const there = (key: string) => ({ key: utf8(key), entry: { siblings: [sibling] } })
     const notice = (name: string) => ({ notice: name })
@@ -74,7 +74,7 @@ describe('Node client: watch', () => {
     assert.deepEqual(asked, ['b'])
   })
 
-  it('delays a checkpoint after a full relisting until the keys missing from it have been rechecked', async () => {
+  it('reports deleted keys before the next checkpoint when the daemon resends all keys', async () => {
     const there = (key: string) => ({ key: utf8(key), entry: view.entry(key, view.sibling('v')) })
     const checkpoint = { notice: 'checkpoint', order: 'kept' }
     const anew = [{ notice: 'anew' }, { notice: 'caught-up' }, checkpoint]
@@ -151,16 +151,16 @@ describe('Node client: iterating a watch', () => {
     ],
     ['yields no deletes when the daemon restarts', 'a=1 caught-up waiting caught-up', 'a=1'],
     [
-      'yields deletes for the keys that a full relisting lacks',
+      'yields a delete for each key that has disappeared when the daemon resends all keys',
       'a=1 b=1 caught-up anew b=2 caught-up',
       'a=1 b=1 b=2 -a',
     ],
-    ['yields no deletes if a full relisting is interrupted', 'a=1 caught-up anew waiting', 'a=1'],
+    ['yields no deletes if the daemon is interrupted while resending all keys', 'a=1 caught-up anew waiting', 'a=1'],
   ] as const) {
     it(title, async () => assert.equal(await watching().send(`anew ${sent}`), seen))
   }
 
-  it('omits the initial keys with changesOnly, but reports the keys of a later full relisting', async () => {
+  it('with changesOnly omits the initial keys, but reports the keys that the daemon resends later', async () => {
     const { send } = watching({ changesOnly: true })
     assert.equal(await send('anew a=1 b=1 caught-up anew a=2 caught-up'), 'a=2 -b')
   })

@@ -69,7 +69,7 @@ describe('the config profile', () => {
         }
       })
 
-      it('has no setting that this test does not check', () => {
+      it('yields as many settings in a line-by-line scan as with a YAML parser', () => {
         const leaves = (tree: unknown): number =>
           isSection(tree) ? Object.values(tree).reduce((n: number, one) => n + leaves(one), 0) : 1
         assert.equal(leaves(parse(readFileSync(file, 'utf8'))), settings.length)

@@ -5,7 +5,7 @@ import { pollUntilConverged } from '../../../src/api/ask-until.ts'
 import { NOW } from '../../harness/status-fixture.ts'
 import { useStoppedTime } from '../../harness/stopped-time.ts'
 
-describe('polling until converged', () => {
+describe('a client that waits for the fleet to converge', () => {
   const time = useStoppedTime()
 
   /** Gives the answers one after the other, and notes how long each question may take. */

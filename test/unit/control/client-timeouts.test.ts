@@ -41,7 +41,7 @@ describe('the control API client', () => {
   const opened = (message: unknown): void => void ({ socket } = message as { socket: Socket })
 
   for (const [name, call, before, within] of CALLS) {
-    it(`has an idle timeout of ${before} s for ${name}${within === FOR_EVER ? ', and none once the response has begun' : ''}`, async () => {
+    it(`times out ${name} after ${before} s without data from the daemon${within === FOR_EVER ? ', but only until the response begins' : ''}`, async () => {
       subscribe('net.client.socket', opened)
       const broken = assert.rejects(call(daemon.client), { code: 'DAEMON_FAILED' })
       const { response } = await daemon

@@ -87,7 +87,7 @@ describe('a reconnecting watch', () => {
     await assert.rejects(readUntil('-', await follow(noRetry, { patienceMs: 0 })), ended)
   })
 
-  it('throws at once an error that a restart cannot explain', async () => {
+  it('throws without retrying if the first connection fails, or on an error other than a disconnect', async () => {
     await assert.rejects(follow(daemons(gone).watch, {}), gone)
     const broken = new HearsayError('BAD_TOKEN', 'no')
     await assert.rejects(readUntil('-', await follow(daemons([broken]).watch, {})), broken)

@@ -26,7 +26,7 @@ describe('control API: headers', () => {
     }
   })
 
-  it('never parse an unknown value as a state', () => {
+  it('yield no replica state if the completeness header is missing or malformed', () => {
     for (const text of [undefined, 'partial', 'complete-as-of=soon']) {
       assert.equal(parseCompletenessHeader(text), undefined, text)
     }

@@ -158,7 +158,7 @@ describe('the JSON import', () => {
     assert.deepEqual([...own, { Key: '' }, {}].filter(isImportable), own)
   })
 
-  it('restores only the string of a key that has both a string and set members', () => {
+  it('treats a key as a plain string if the line has both a string value and set members', () => {
     assert.equal(
       buildRestoreOperations(key, {
         kind: 'register',

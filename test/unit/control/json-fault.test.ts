@@ -38,7 +38,7 @@ const refusal = (reason: string) => ({ code: 'BAD_REQUEST', message: `not JSON: 
 
 describe('control API: the JSON syntax error locator', () => {
   for (const [text, reason] of REASONS) {
-    it(`reports "${reason}" for the input ${JSON.stringify(text)}`, () => {
+    it(`explains why ${JSON.stringify(text)} is invalid: ${reason}`, () => {
       assert.throws(() => parseJson(text), refusal(reason))
     })
   }

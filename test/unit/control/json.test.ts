@@ -301,7 +301,7 @@ describe('control API: the line splitter', () => {
     }
   })
 
-  it('yields a line over the string limit as bytes, up to a second limit', () => {
+  it('yields short lines as text and longer lines as raw bytes, and rejects lines over the maximum length', () => {
     const lines = new LineSplitter(2, 4).push(Buffer.from('abc\nab\nabcd\nabcde\n'))
     assert.deepEqual(lines, [
       { number: 1, text: '', bytes: Buffer.from('abc') },

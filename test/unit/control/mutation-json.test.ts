@@ -45,7 +45,7 @@ describe('control API: the lines of a batch', () => {
     )
   })
 
-  it('omit the "beside" option of an hset when it has its default, false', () => {
+  it('omit the hset option "beside" (keep existing values as siblings) when it is false', () => {
     const line = formatMutationJson({ op: 'hset', key, field: key, value: key, beside: false })
     assert.equal(line, '{"op":"hset","key":"k","field":"k","value":"k"}')
   })
@@ -61,7 +61,7 @@ describe('control API: an expiry time', () => {
     assert.throws(() => checkExpiry(earliest - 1, 'end'), /in the year 2019/)
   })
 
-  it('is rejected if too small, with a corrected value only if it looks like seconds', () => {
+  it('in 1970 is rejected, and the error suggests milliseconds only if the value looks like seconds', () => {
     assert.throws(() => checkExpiry(earliest / 1000, 'end'), {
       message: `end is 1577836800, ${unit}; if it is in seconds, write 1577836800000 (2020-01-01T00:00:00.000Z)`,
     })

@@ -115,7 +115,7 @@ describe('control API: a remote client', function () {
       assert.equal(answers.length, 1)
     })
 
-    it('reads only one block ahead, and closes its source when the caller stops', async () => {
+    it('reads only a few mutations ahead, and closes the input iterator when the caller stops', async () => {
       let taken = 0
       const closed = new EventEmitter()
       function* mutations(): Generator<Operation> {
@@ -131,7 +131,7 @@ describe('control API: a remote client', function () {
       assert.ok(taken < 4, `it took ${taken} mutations`)
     })
 
-    it('throws the error of its source', async () => {
+    it('rethrows an error from the input stream of mutations', async () => {
       const error = new RangeError('the file ends in the middle')
       const mutations = new PassThrough({ objectMode: true })
       const failed = assert.rejects(collect(client.write(mutations)), error)

@@ -91,7 +91,7 @@ class Session {
 /** Its answers take more than two chunks. */
 const NONSENSE = 'nonsense\n'.repeat(2000)
 
-describe('control API: a write session', () => {
+describe('control API: the handler of a streaming write request', () => {
   const time = useStoppedTime()
 
   it('responds in request order, and ends after the last commit', async () => {
@@ -143,7 +143,7 @@ describe('control API: a write session', () => {
     ['lines', WRITE_LINES_IN_FLIGHT_MAX, 0],
     ['bytes', 2, WRITE_BYTES_IN_FLIGHT_MAX / 2],
   ] as const) {
-    it(`stops reading while too many ${what} wait for the disk`, async () => {
+    it(`stops reading the body while too many ${what} await their commit`, async () => {
       const session = new Session()
       const state = () => ({ begun: session.begun.length, paused: session.request.isPaused() })
       await session.send(`${DELETE.padEnd(bytes)}\n`.repeat(count) + LINE)
@@ -153,7 +153,7 @@ describe('control API: a write session', () => {
     })
   }
 
-  it('keeps reading while it can buffer the unread responses, and frees the buffer once they are read', async () => {
+  it('buffers responses while the client is not reading, and frees the buffer afterwards', async () => {
     const session = new Session()
     session.response.cork()
     for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)
@@ -173,10 +173,10 @@ describe('control API: a write session', () => {
   }
 
   for (const [what, parts] of [
-    ['the input budget', () => ({ input: new InputBudget(0) })],
-    ['free memory', () => ({ backlogMemory: withoutMemory() })],
+    ['the shared buffer limit', () => ({ input: new InputBudget(0) })],
+    ['the available memory', () => ({ backlogMemory: withoutMemory() })],
   ] as const) {
-    it(`applies backpressure to a stream whose unread responses exceed ${what}`, async () => {
+    it(`applies backpressure when the responses buffered for a slow client exceed ${what}`, async () => {
       const session = new Session(parts())
       session.response.cork()
       for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)
@@ -188,7 +188,7 @@ describe('control API: a write session', () => {
     })
   }
 
-  it('defers the responses to a request with a Content-Length until its body has been read or has stalled', async () => {
+  it('responds to a fixed-length body only once the upload has finished or stalled', async () => {
     const sessions = [new Session({ isBounded: true }), new Session({ isBounded: true })]
     for (const session of sessions) {
       await session.send(LINE)
@@ -204,7 +204,7 @@ describe('control API: a write session', () => {
     assert.deepEqual(sessions[1]!.answers, ['1'])
   })
 
-  it('rejects the remaining lines of a request with a Content-Length when unread responses cause a deadlock', async () => {
+  it('avoids deadlock by rejecting the rest of a fixed-length body if the client reads no responses', async () => {
     const session = new Session({ isBounded: true, input: new InputBudget(0) })
     session.response.cork()
     for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)

@@ -29,7 +29,7 @@ describe('an engine in a simulated fleet', () => {
     }
   })
 
-  it('reports its replica as synced only up to a past time after a minute without events', () => {
+  it('reports its replica as possibly stale ("complete-as-of") after a minute without events', () => {
     const fleet = busyRun({ seed: 1, nodes: 2 })
     const [node] = fleet.nodes
     const engine = node!.live
@@ -78,7 +78,7 @@ describe('an engine in a simulated fleet', () => {
     assert.ok(states.has('syncing 0') && states.has('complete 10'), [...states].join())
   }
 
-  it('does not claim a complete replica after losing its disk, although configured as the first daemon', () => {
+  it('does not report itself fully synced too early after disk loss, even if configured to bootstrap the fleet', () => {
     const [fleet, first] = withNewDisk({ first: true, searches: true })
     fleet.pass(60_000)
     assert.equal(first.live.completeness(fleet.now(first)).state, 'syncing')
@@ -88,12 +88,12 @@ describe('an engine in a simulated fleet', () => {
     pullsBeforeItIsReady(fleet, first)
   })
 
-  it('does not claim a complete replica after losing its disk, although it has no configured peers', () => {
+  it('does not report itself fully synced too early after disk loss, even without configured peers', () => {
     const [fleet, first] = withNewDisk({ first: false, hasPeers: false })
     pullsBeforeItIsReady(fleet, first)
   })
 
-  it('finishes its initial sync as the first daemon, although its peers have keys and are still syncing', () => {
+  it('can bootstrap the fleet although a peer that is still syncing already has keys', () => {
     const fleet = new SimCluster({
       seed: 1,
       nodes: 2,

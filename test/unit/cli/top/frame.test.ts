@@ -124,7 +124,7 @@ describe('a frame of "hearsay top"', () => {
     ])
   })
 
-  it('rounds rates of ten a second or more, and shows none if no time has passed', () => {
+  it('shows rates of 10/s or more without decimals, and a dash if no time has passed between samples', () => {
     const counters = { writes: 99, deltasReceived: 100, commits: 12_346 }
     const after = (ms: number) => draw(sample({ counters }, NOW + ms), sample())[3]
     assert.equal(after(10_000), 'writes  9.9/s here; 10/s changes by gossip; 1,235/s commits')
@@ -175,7 +175,7 @@ describe('a frame of "hearsay top"', () => {
 
   const receipt = { ...emptyRepairResult(), peer: peer.peer, keysChanged: 2, messageBytes: 2048 }
   const rows: [what: string, PeerStatus, row: string][] = [
-    ['is new', { ...newPeer, gossip: false }, '<yellow edge-8|new|?|-|never|?|none|->'],
+    ['has not exchanged digests yet', { ...newPeer, gossip: false }, '<yellow edge-8|new|?|-|never|?|none|->'],
     [
       'is only comparing digests (state "agrees", not "repairing")',
       { ...peer, repairing: true },
@@ -203,7 +203,7 @@ describe('a frame of "hearsay top"', () => {
     ],
   ]
   for (const [what, one, row] of rows) {
-    it(`shows a peer that ${what}`, () => {
+    it(`shows the table row of a peer that ${what}`, () => {
       const options = { columns: 80, rows: 24, style: tagged, footer: '' }
       const lines = renderFrame(sample({ peers: [one] }), undefined, options)
       assert.equal(lines.at(-2)?.replaceAll(/ {2,}/g, '|'), row)

@@ -69,13 +69,13 @@ describe('the screen of "hearsay top"', () => {
       assert.deepEqual(events, ['redraw'])
     }))
 
-  it('quits on q and Ctrl-C, and forwards other keys', () =>
+  it('quits on q and Ctrl-C, and forwards other keystrokes', () =>
     shown(() => {
       own.stdin.type('aq\x03')
       assert.deepEqual(events, ['a', 'quit', 'quit'])
     }))
 
-  it('reads no keys from a pipe', async () => {
+  it('ignores keystrokes if standard input is not a terminal', async () => {
     own.stdin.isTTY = false
     await shown(() => own.stdin.type('q'))
     assert.deepEqual(events, [])

@@ -83,7 +83,7 @@ describe('the server of the web UI', () => {
     assert.equal(await ask('GET /access'), '200 {"readOnly":true}')
   })
 
-  it('serves the page for its link, and sets no cookie', async () => {
+  it('serves the HTML page at the URL that "hearsay web" prints, and sets no cookie', async () => {
     const message = await open(`GET /${link.search}`, {
       authorization: undefined,
       origin: undefined,

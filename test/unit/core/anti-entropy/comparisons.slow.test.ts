@@ -37,7 +37,7 @@ function settledFleet(): SimCluster {
 describe('digest comparisons', function () {
   this.timeout(60_000)
 
-  it('involve about four of eleven peers per interval', () => {
+  it('are limited to about four per daemon and repair interval in an idle fleet of twelve', () => {
     const fleet = settledFleet()
     const counts = countMessages(fleet)
     fleet.pass(INTERVALS * SETTINGS.repair.interval)
@@ -46,7 +46,7 @@ describe('digest comparisons', function () {
     assert.ok(exchanges >= EXCHANGES_MAX / 4, `${exchanges} exchanges`)
   })
 
-  it('are at most twice as frequent under continuous writes, if gossip works', () => {
+  it('stay within twice the limit for an idle fleet while gossip delivers continuous writes', () => {
     const fleet = settledFleet()
     for (let i = 0; i < 500; i++) {
       put(fleet, fleet.random.pick(fleet.nodes), `before ${i}`)

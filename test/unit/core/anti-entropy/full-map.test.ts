@@ -63,8 +63,8 @@ const SHAPES = {
 }
 
 for (const [role, newWorld] of Object.entries(SHAPES)) {
-  describe(`a replica (role: ${role}) at its memory limit`, () => {
-    it('exchanges only digests while idle, and its peer still counts as fully synced', () => {
+  describe(`a ${role === 'member' ? role : `leaf node (${role === 'reader' ? 'read-only' : 'read-write'})`} at its memory limit`, () => {
+    it('exchanges only digests while idle, and does not stop its peer from reporting itself fully synced', () => {
       const world = overfill(newWorld())
       world.fleet.pass(10 * MINUTE_MS)
       assertIdle(world, newWorld())
@@ -72,7 +72,7 @@ for (const [role, newWorld] of Object.entries(SHAPES)) {
       assert.deepEqual(states, ['complete', 'complete-as-of'])
     })
 
-    it('receives deletes and overwrites, and about as many values as fit in the freed memory', () => {
+    it('applies deletes and overwrites, then fetches only enough values to fill the freed memory', () => {
       const world = overfill(newWorld())
       const [, small] = world.nodes
       const { bytes } = traffic(world, () => doApart(world, 'DEL k0', 'SET k1 short'))
@@ -81,7 +81,7 @@ for (const [role, newWorld] of Object.entries(SHAPES)) {
       assert.ok(bytes < 6 * VALUE_BYTES, `${bytes} bytes`)
     })
 
-    it('converges once the values that did not fit are deleted', () => {
+    it('converges once its peer deletes the values that did not fit', () => {
       const world = overfill(newWorld())
       doApart(world, ...Array.from({ length: 30 }, (_, n) => `DEL k${10 + n}`))
       world.fleet.agree()
@@ -116,7 +116,7 @@ describe('a map at its memory limit', () => {
     assertIdle(world, SHAPES.writer())
   })
 
-  it('is not sent the values that did not fit again when other keys are written', () => {
+  it('does not download the skipped values again each time another key is written', () => {
     const world = overfill(new ExpiryFixture(2))
     const [large, small] = world.nodes
     world.do(large, `SET k0 ${VALUE}${VALUE}`)
@@ -139,7 +139,7 @@ describe('a map at its memory limit', () => {
     assert.equal(world.shows(small, 'k0')[0], 'w')
   })
 
-  it('applies a delete that is no longer in any removal log', () => {
+  it('applies a missed delete even after the peer has lost its log of recent deletes', () => {
     const world = overfill(new ExpiryFixture(2))
     const [large, small] = world.nodes
     world.fleet.split([small])
@@ -149,7 +149,7 @@ describe('a map at its memory limit', () => {
     assert.deepEqual([world.shows(small, 'k0'), world.held()], ['', [39, 10]])
   })
 
-  it('goes back to exchanging only digests, although a 0.4.0 peer resends the values that did not fit', () => {
+  it('exchanges only digests while idle, even with a peer of release 0.4.0, which resends skipped values', () => {
     const world = new ExpiryFixture(2)
     world.fleet.observers.push({
       before: (_node, event) => {

@@ -145,7 +145,7 @@ describe('core: pull responses', () => {
     }
   })
 
-  it('terminate when one dot is both a put and a delete, and the two keys exceed one chunk (R14, seed 4014725)', () => {
+  it('do not loop forever when a put and a delete of different keys share one dot (R14, seed 4014725)', () => {
     const replica = new Replica(hash)
     replica.context.add(OTHER, [1, 2])
     replica.context.add(WRITER, [1, 1])

@@ -23,7 +23,7 @@ function itemOf(counter: number): Item {
   )
 }
 
-describe('range reconciliation, when the initiator has far more items in a range', () => {
+describe('when the initiator has far more items than its peer, range reconciliation', () => {
   const items = Array.from({ length: COUNT }, (_, i) => itemOf(i + 1))
   const replica = new Replica(quickHash)
   before(() => {
@@ -50,7 +50,7 @@ describe('range reconciliation, when the initiator has far more items in a range
     return { ...found, looked }
   }
 
-  it('compares a bounded part of the range per session', () => {
+  it('compares a bounded number of items per session', () => {
     for (const answer of [
       [listOf([])],
       [listOf([], 0, 20_000), listOf([], 20_000)],
@@ -62,7 +62,7 @@ describe('range reconciliation, when the initiator has far more items in a range
     }
   })
 
-  it('eventually covers the whole range, even if only every nth session is with that peer', () => {
+  it('eventually compares every item, even if sessions with other peers come in between', () => {
     for (const every of [1, 7, 24]) {
       const keys = new Set<string>()
       for (let turn = 1; turn <= 60; turn++) {
@@ -72,7 +72,7 @@ describe('range reconciliation, when the initiator has far more items in a range
     }
   })
 
-  it('compares the whole range if it is within the limit', () => {
+  it('compares a whole range at once if its item count is within the per-session limit', () => {
     const { looked, partial } = compared([listOf([], 0, 1_000 + SIZES.compared)], 1)
     assert.deepEqual({ looked, partial }, { looked: SIZES.compared - 1, partial: false })
   })

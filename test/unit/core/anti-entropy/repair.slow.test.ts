@@ -131,7 +131,7 @@ describe('repair', function () {
     }
   })
 
-  it('does not report a write as removed if it is overwritten mid-pull and the pull omits the new value', () => {
+  it('never makes a key appear deleted when the key is overwritten during a pull', () => {
     const repair = { ...SETTINGS.repair, windowBytes: 1, pullDelay: 0 }
     const fleet = new SimCluster({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
     const [a, b] = fleet.nodes
@@ -409,8 +409,8 @@ function withFlippedBit(item: Item): Item {
   return new Item(decodeItemHeader(item.envelope), bytes, hashBytes)
 }
 
-describe('a pull that skips recent writes because gossip will deliver them', () => {
-  it('also skips the older writes that the recent ones overwrite (R5; seeds 345013 and 350593)', () => {
+describe('a pull that leaves recent writes to gossip', () => {
+  it('never makes a recently overwritten key appear deleted (R5; seeds 345013 and 350593)', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 2, faults: { gossipLoss: 1 } })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()

@@ -29,8 +29,8 @@ function flipped(bytes: Uint8Array): Uint8Array {
   return copy
 }
 
-describe('core: the encoding of single-value items in a repair chunk', () => {
-  it('round-trips the items with their keys and dots', () => {
+describe('core: an anti-entropy message with one value per key', () => {
+  it('round-trips its keys, values and dots through encoding and decoding', () => {
     const { wire, actors } = sent()
     const states = unpackSingleValueKeys(wire, actors, hash)!
     assert.deepEqual(
@@ -47,7 +47,7 @@ describe('core: the encoding of single-value items in a repair chunk', () => {
     ['with a flipped bit', flipped],
   ]
   for (const [what, corrupt] of spoilings) {
-    it(`skips an item ${what}, and keeps the other items (R14, R16)`, () => {
+    it(`loses only the corrupt value if it contains one ${what} (R14, R16)`, () => {
       const { wire, actors } = sent()
       const envelopes = splitEncodedItems(wire)!
       envelopes[1] = corrupt(envelopes[1]!)

@@ -81,7 +81,7 @@ describe('anti-entropy over a slow link', () => {
     assert.ok(hub.live.replica.keys < BACKLOG.keys, 'the upload was over too soon')
   })
 
-  it("uploads a device's backlog about once, although two hubs need it", () => {
+  it("uploads an edge device's backlog to two servers with less than 20% duplicate traffic", () => {
     const world = new SlowLinkCluster()
     world.fill(world.device)
     world.linkToBoth(world.device)
@@ -89,7 +89,7 @@ describe('anti-entropy over a slow link', () => {
     assert.ok(world.slowBytes < 1.2 * BACKLOG_BYTES, `${world.slowBytes} bytes`)
   })
 
-  it('uploads a large value from a device with metered traffic only once, although two hubs need it', () => {
+  it('uploads a large value only once over a metered connection, although two servers need the value', () => {
     const world = new SlowLinkCluster({ engine: ({ index }) => ({ metered: index === 2 }) })
     world.linkToBoth(world.device)
     world.pass(10_000)
@@ -99,7 +99,7 @@ describe('anti-entropy over a slow link', () => {
     assert.ok(world.slowBytes < 410_000, `${world.slowBytes} bytes`)
   })
 
-  it('downloads a backlog to a device only once, although two hubs offer it', () => {
+  it('downloads a backlog to an edge device only once, although two servers offer the data', () => {
     const world = new SlowLinkCluster()
     world.fill(world.hub)
     world.linkToBoth(world.device)

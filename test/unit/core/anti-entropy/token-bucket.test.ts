@@ -11,7 +11,7 @@ function newBudget(): TokenBucket {
   return new TokenBucket(repair, 0)
 }
 
-describe('core: the token bucket of repair', () => {
+describe('core: the token bucket that rate-limits anti-entropy', () => {
   it('allows a burst of at most one second of tokens', () => {
     const budget = newBudget()
     assert.ok(budget.hasTokens(60_000))
@@ -29,7 +29,7 @@ describe('core: the token bucket of repair', () => {
     assert.ok(budget.hasTokens(at))
   })
 
-  it('caps the wait at a third of the session timeout, however negative the balance (R16, seed 608606)', () => {
+  it('delays sending by at most a third of the session timeout, even after a huge burst (R16, seed 608606)', () => {
     const budget = newBudget()
     budget.spend(1_000_000)
     budget.spend(1_000_000)

@@ -233,7 +233,7 @@ describe('the convergence check', function () {
     }
   })
 
-  it('fails while a peer still rejects an implausibly large range of dots', () => {
+  it('fails while a peer distrusts a change whose sequence number is implausibly high', () => {
     const { fleet, check } = started({ nodes: 2 })
     const [a, b] = fleet.nodes
     const actor = 'x'.repeat(16)

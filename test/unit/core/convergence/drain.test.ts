@@ -145,7 +145,7 @@ describe('a drain (handing writes to a peer before shutdown)', () => {
     assert.deepEqual(world.keysOnDisk(core), ['k'])
   })
 
-  it('stops waiting for a peer that has no other link when that link is suspected dead, or at the timeout', () => {
+  it('gives up on an unresponsive peer within a second only if the failure detector suspects that peer', () => {
     for (const isSuspect of [true, false]) {
       const world = new DrainCluster({ nodes: 3, topology: chain })
       const [a, hub, b] = world.nodes as [SimNode, SimNode, SimNode]

@@ -103,7 +103,7 @@ describe('waiting for a write to replicate', () => {
     ['star', (a: SimNode, b: SimNode) => a.index === 2 || b.index === 2],
     ['ring', (a: SimNode, b: SimNode) => [1, 5].includes(Math.abs(a.index - b.index))],
   ] as const) {
-    it(`counts each daemon of a ${shape} once, at any distance, without gossip`, () => {
+    it(`gets exactly one confirmation from every other daemon in a ${shape} topology, even if all gossip is lost`, () => {
       const world = new ConfirmationFixture({ nodes: 6, topology, faults: { gossipLoss: 1 } })
       const [a, ...others] = world.fleet.nodes
       const target = world.write(a!, put('x'))
@@ -172,7 +172,7 @@ describe('waiting for a write to replicate', () => {
     assert.equal(c!.live.replica.siblings(binary('x')).length, 0)
   })
 
-  it('to the local daemon ends when the write arrives, or times out with the number of missing changes', () => {
+  it('from a peer succeeds on arrival, or returns the number of missing changes at the timeout', () => {
     const world = new ConfirmationFixture({ faults: { gossipLoss: 1 } })
     const { fleet } = world
     const [a, b, c] = fleet.nodes
@@ -185,7 +185,7 @@ describe('waiting for a write to replicate', () => {
     assert.equal(world.await(c!, world.write(a!, put('y')), 2_000), 1)
   })
 
-  it('returns no confirmations for a request with too many dots', () => {
+  it('gets no confirmations if one request asks about too many changes (2,000)', () => {
     const world = new ConfirmationFixture()
     const [a] = world.fleet.nodes
     const [dot] = world.write(a!, put('x')).dots

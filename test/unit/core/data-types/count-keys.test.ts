@@ -113,7 +113,7 @@ describe('the key count of a range', () => {
     })
   }
 
-  it('is unknown while a value has a data type from a later release', () => {
+  it('is not available from the indexes while a value has a data type from a later release', () => {
     const world = new KeyCountFixture(1)
     world.write((txn, key) => txn.replaceItems(key, [], { kind: 7 }), 'next')
     assert.equal(countKeysFromIndexes(world.replica, ALL, NOW), undefined)
@@ -121,7 +121,7 @@ describe('the key count of a range', () => {
     assert.equal(countKeysFromIndexes(world.replica, ALL, NOW), 0)
   })
 
-  it('is unknown if a key in the range starts with the internal prefix of collection elements', () => {
+  it('is not available from the indexes if a key in the range starts with the reserved bytes 00 FF', () => {
     const world = new KeyCountFixture(1)
     for (const key of ['\0\xffx', 'a']) world.write(WRITES[0]!, key)
     assert.equal(countKeysFromIndexes(world.replica, ALL, NOW), undefined)

@@ -92,7 +92,7 @@ describe('a counter', () => {
     assert.equal(valueOf(fleet, a), '8')
   })
 
-  it('stays small over 200 restarts of its daemon in ten tombstone retention periods', () => {
+  it('keeps a bounded stored size over 200 daemon restarts spread across ten weeks', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
     const [node] = fleet.nodes as [SimNode]
     // Nothing expires here, and so much time has very many purges.
@@ -116,7 +116,7 @@ describe('a counter', () => {
   })
 })
 
-describe('a counter incremented while the wall clock is not yet trusted', () => {
+describe('a counter incremented right after startup, before the daemon trusts its clock,', () => {
   /** Alone, it trusts its clock ten minutes after the start. */
   function aloneNode(): { fleet: SimCluster; node: SimNode } {
     const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
@@ -125,7 +125,7 @@ describe('a counter incremented while the wall clock is not yet trusted', () => 
     return { fleet, node: fleet.nodes[0]! }
   }
 
-  it('is exact weeks later, also after a reset and further increments', () => {
+  it('stays exact through a reset and five weeks of restarts and increments', () => {
     const { fleet, node } = aloneNode()
     fleet.command(node, (txn) => increment(txn, KEY, 5n))
     fleet.write(node, [{ op: 'put', key: KEY, value: Buffer.from('100') }])
@@ -142,7 +142,7 @@ describe('a counter incremented while the wall clock is not yet trusted', () => 
     }
   })
 
-  it('stays small if every increment comes right after a restart', () => {
+  it('keeps a bounded stored size over 100 restarts', () => {
     const { fleet, node } = aloneNode()
     for (let i = 0; i < 100; i++) {
       fleet.command(node, (txn) => increment(txn, KEY, 1n))
@@ -155,7 +155,7 @@ describe('a counter incremented while the wall clock is not yet trusted', () => 
     assert.ok(shards.length === 1 && shards[0]! <= 12, `${shards.join()} lanes`)
   })
 
-  it('rejects increments at 4,096 shards, and stays readable', () => {
+  it('rejects increments once it holds 4,096 per-restart subtotals, but stays readable', () => {
     const { fleet, node } = aloneNode()
     const peer = fleet.peerHashOf(node)
     const run = (i: number): CounterShard => {
@@ -203,7 +203,7 @@ describe('a key with a TTL', () => {
     }
   })
 
-  it('notifies watchers once when the TTL ends, although its stored elements expire later', () => {
+  it('notifies watchers exactly once, when the TTL ends, and not again when its data is purged', () => {
     const { fleet, a } = twoNodes()
     fleet.command(a, (txn) => addMember(txn, KEY, 'x'))
     const until = fleet.now(a).wall + 10 * MINUTE_MS
@@ -260,7 +260,7 @@ describe('a very large set or hash', () => {
     assert.equal(b.live.replica.size, 0)
   })
 
-  it('that has expired does not slow down a new set under the same key', () => {
+  it('does not slow down a new set under the same key after expiring', () => {
     const { fleet, a, b } = twoNodes()
     const members = Array.from({ length: 3_500 }, (_, i) => String(i))
     const add = (txn: WriteTransaction): void => {
@@ -344,7 +344,7 @@ describe('a very large set or hash', () => {
     }
   })
 
-  it('keeps the second value when it is overwritten with a string twice', () => {
+  it('ends up as the later string when two puts overwrite it in quick succession', () => {
     const { fleet, a, b } = twoNodes()
     const fill = (txn: WriteTransaction): void => {
       for (let i = 0; i < 2_500; i++) setField(txn, KEY, String(i), Buffer.from('v'))
@@ -360,7 +360,7 @@ describe('a very large set or hash', () => {
     for (const node of [a, b]) assert.equal(valueOf(fleet, node), 'y')
   })
 
-  it('lists a member once that was removed and re-added in one commit', () => {
+  it('lists no duplicate after a member is removed and re-added in one commit', () => {
     const { fleet, a } = twoNodes()
     fleet.command(a, (txn) => addMember(txn, KEY, 'm'))
     agree(fleet)

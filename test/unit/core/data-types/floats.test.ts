@@ -64,7 +64,7 @@ describe('a SET of a decimal concurrent with an integer increment', () => {
   })
 })
 
-describe('a reset of a large float', () => {
+describe('deleting a float counter with a huge value', () => {
   it('preserves a small concurrent increment exactly', () => {
     const value = valueAfter({
       before: (txn) => incrementFloat(txn, 'k', '1e21'),
@@ -76,7 +76,7 @@ describe('a reset of a large float', () => {
 })
 
 describe('sorted set ranks', () => {
-  it("stay correct when the clock jumps past the expiry of a score's tombstone, and back", () => {
+  it('stay correct when the clock jumps forward, so that a tombstone expires, and then jumps back', () => {
     const [node, wall] = after({
       before: (txn) => {
         for (let score = 0; score < 10; score++) setScore(txn, 'z', String(score), score)

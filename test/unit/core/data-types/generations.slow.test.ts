@@ -70,10 +70,10 @@ function cutAfter(ends: readonly number[]): {
 
 describe('TTLs across a partition:', () => {
   for (const [what, ends] of [
-    ['was extended', [2]],
-    ['was shortened and then extended', [60, 2]],
+    ['extended the TTL', [2]],
+    ['extended a previously shortened TTL', [60, 2]],
   ] as const) {
-    it(`a set that expired and was recreated on one side keeps its old and new members if its TTL ${what} on the other`, () => {
+    it(`old and new set members merge if node A ${what} while node B recreated the expired set`, () => {
       const { fleet, a, b, wall } = cutAfter(ends)
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 2.5 * MINUTE_MS, {}))
       fleet.pass(2.1 * MINUTE_MS)
@@ -118,10 +118,10 @@ describe('TTLs across a partition:', () => {
   }
 
   for (const [when, minutes] of [
-    ['right after the old deadline', 2.1],
-    ['minutes after the old deadline', 4],
+    ['seconds', 2.1],
+    ['minutes', 4],
   ] as const) {
-    it(`a set member added without a TTL ${when} never expires, despite a concurrent TTL extension`, () => {
+    it(`a member added ${when} after its set expired never expires, although another node extended the set's TTL`, () => {
       const { fleet, a, b, wall } = cutAfter([2])
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
       fleet.pass(minutes * MINUTE_MS)
@@ -151,11 +151,11 @@ describe('TTLs across a partition:', () => {
   })
 
   for (const [when, minutes] of [
-    ['before the deadline', 1],
-    ['after the deadline', 2.1],
+    ['a live set', 1],
+    ['an expired set', 2.1],
   ] as const) {
     for (const ttl of [0, 60]) {
-      it(`a string outlives a concurrent TTL extension of the set that it overwrote ${when}${ttl === 0 ? '' : ', if the string has a longer TTL'}`, () => {
+      it(`a string with ${ttl === 0 ? 'no' : 'a long'} TTL that replaces ${when} does not inherit the set's concurrently extended TTL`, () => {
         const { fleet, a, b, wall } = cutAfter([2])
         fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
         fleet.pass(minutes * MINUTE_MS)
@@ -227,7 +227,7 @@ describe('TTLs across a partition:', () => {
     for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), [a.id, b.id])
   })
 
-  it('a counter keeps the increments from before and after its expiry on one side if the other extended its shortened TTL', () => {
+  it('a counter keeps all increments if it expires on node A while node B extends its TTL', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -254,10 +254,10 @@ describe('TTLs across a partition:', () => {
   })
 
   for (const [when, minutes] of [
-    ['just let it expire again', 3],
-    ['purged it after a second expiry', 30],
+    ['expired', 3],
+    ['been purged', 30],
   ] as const) {
-    it(`a set whose TTL one side extended keeps its members, although the other side recreated it and ${when}`, () => {
+    it(`extending a set's TTL preserves its members, even if a set recreated on the other side has since ${when}`, () => {
       const { fleet, a, b, wall } = cutAfter([120, 2])
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 60 * MINUTE_MS, {}))
       fleet.pass(2.1 * MINUTE_MS)
@@ -318,7 +318,7 @@ describe('recreating a key that had a TTL:', () => {
   })
 
   for (const observed of [undefined, []]) {
-    it(`a put returns the dot of its string when it overwrites an expired hash${observed ? ' with a version token' : ''}`, () => {
+    it(`a put${observed ? ' with a version token' : ''} over an expired hash returns the dot (write id) of the new value`, () => {
       const { fleet, node } = oneNode()
       fleet.command(node, (txn) => setField(txn, KEY, 'city', Buffer.from('Bern')))
       const { wall } = fleet.now(node)
@@ -337,7 +337,7 @@ describe('recreating a key that had a TTL:', () => {
     })
   }
 
-  it('a key recreated after its expiry has the timestamp of the new write', () => {
+  it('the modification time of a recreated set is the time of recreation', () => {
     const { fleet, node } = oneNode()
     fleet.command(node, (txn) => addMember(txn, KEY, 'a'))
     const until = fleet.now(node).wall + MINUTE_MS
@@ -367,8 +367,8 @@ describe('recreating a key that had a TTL:', () => {
   })
 })
 
-describe('a large set whose TTL another daemon extends', () => {
-  it('has the expiry of its members rechecked in bounded batches', () => {
+describe('when a peer extends the TTL of a large set,', () => {
+  it("the daemon rechecks the members' expiry times in bounded batches", () => {
     const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()

@@ -85,7 +85,7 @@ for (const end of ['left', 'right'] as const) {
       assert.equal(busy.feed, `future ${BY_TIME}`)
     })
 
-    it('are ordered by time after the element with a future timestamp was trimmed', () => {
+    it('are ordered by time after trimming an element that was pushed with a fast clock', () => {
       busy.push(YEAR_MS, 'future')
       busy.push(0, 'next')
       const rank = end === 'left' ? 0 : -1
@@ -100,7 +100,7 @@ for (const end of ['left', 'right'] as const) {
       assert.equal(busy.feed, `${YEAR_MS} 0 3600000 1000 ${-YEAR_MS} 60000 ${BY_TIME}`)
     })
 
-    it('are ordered by time once the clocks have passed the future timestamp', () => {
+    it('are ordered by time after real time catches up with an earlier future-dated push', () => {
       busy.push(60_000, 'future')
       busy.push(0, 'next')
       part(61_000)

@@ -65,15 +65,15 @@ function readsOf(txn: WriteTransaction, run: () => void): number {
   return reads
 }
 
-describe('looking up the type of a key', () => {
+describe("the check of a key's data type", () => {
   const members = Array.from({ length: 900 }, (_, at) => `member ${at}`)
 
   for (const [what, had] of [
-    ['is new', () => undefined],
-    ['was a set when it expired', addMembers(['a', 'z'])],
-    ['was a hash when it expired', addFields(members)],
+    ['under a new key', () => undefined],
+    ['that replaced an expired set', addMembers(['a', 'z'])],
+    ['that replaced an expired hash', addFields(members)],
   ] as const) {
-    it(`takes a bounded number of reads for each removal of a set member, if the key ${what}`, () => {
+    it(`costs a bounded number of reads per SREM on a set ${what}`, () => {
       const { fleet, node } = expired(had)
       fleet.command(node, addMembers(members))
       fleet.pass(1_000)
@@ -88,7 +88,7 @@ describe('looking up the type of a key', () => {
     })
   }
 
-  it('is correct after each add and remove, also after rejected commands', () => {
+  it('stays correct as set members are added and removed, even when commands are rolled back', () => {
     const { fleet, node } = expired(addMembers(['b', 'earlier', 'n']))
     const random = new Seeded(1)
     const seen = new Set<string | undefined>()
@@ -114,7 +114,7 @@ describe('looking up the type of a key', () => {
   })
 })
 
-describe('the members of a set with uncommitted changes', () => {
+describe('within a transaction that has modified a set, the members', () => {
   const membersAfter = (txn: WriteTransaction, after?: string) =>
     visibleElementsSorted(txn, KEY, 'm', txn.wall, after)
 
@@ -141,7 +141,7 @@ describe('the members of a set with uncommitted changes', () => {
     assert.deepEqual(found, ['abcdfg', 'dfg', ''])
   })
 
-  it('are read lazily', () => {
+  it('are iterated lazily, without reading the whole set', () => {
     const saved = Array.from({ length: 1_000 }, (_, n) => `m${n}`)
     const reads = withSaved(saved, (txn) => {
       addMember(txn, KEY, 'new')

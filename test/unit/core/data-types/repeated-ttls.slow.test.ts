@@ -82,7 +82,7 @@ describe('a key whose TTL is refreshed repeatedly', () => {
     })
   }
 
-  it('does not starve the TTL extension of other keys, at one refresh per second', () => {
+  it('does not keep a TTL extension of another key from taking effect after a partition', () => {
     const { fleet, a, b } = started(2)
     const count = (seconds: number): void => {
       for (let second = 0; second < seconds; second++) {
@@ -103,7 +103,7 @@ describe('a key whose TTL is refreshed repeatedly', () => {
     for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), ['new', 'old'])
   })
 
-  it('leaves no record that outlives the tombstone retention period when it is deleted', () => {
+  it('leaves no data behind for longer than the tombstone retention period after a delete', () => {
     const { fleet, a } = started(1)
     fleet.command(a, (txn) => addMember(txn, KEY, 'anna'))
     expire(fleet, a, KEY, 10 * TOMBSTONE_RETENTION_MS)

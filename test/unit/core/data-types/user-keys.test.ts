@@ -92,8 +92,8 @@ function someText(random: Seeded, length: number): string {
   )
 }
 
-describe('user keys', () => {
-  it('are listed in order from any cursor, without duplicates, and counted, for arbitrary bytes', () => {
+describe('reading the keys of a replica', () => {
+  it('yields the same listing and counts as a full scan, for random binary keys and any cursor', () => {
     for (let seed = 1; seed <= 12; seed++) {
       const random = new Seeded(seed)
       const world = new UserKeysFixture()
@@ -141,7 +141,7 @@ describe('user keys', () => {
     }
   })
 
-  it('report their size without reading each member, also with a TTL or counter fields', () => {
+  it('gets the size of a set or hash without visiting each element, even with a TTL or counter fields', () => {
     const world = new UserKeysFixture()
     for (let i = 0; i < 100; i++) {
       world.do((txn) => addMember(txn, 's', String(i)))
@@ -160,7 +160,7 @@ describe('user keys', () => {
     assert.ok(reads < 10, `${reads} subkeys were read`)
   })
 
-  it('report their type without reading deleted counter fields', () => {
+  it('gets the data type of a hash without visiting the tombstones of its deleted fields', () => {
     const world = new UserKeysFixture()
     for (let i = 0; i < 100; i++) {
       for (const key of ['gone', 'there']) {
@@ -190,7 +190,7 @@ describe('user keys', () => {
     assert.ok(reads < 100, `${reads} subkeys were read`)
   })
 
-  it('are shown with their type, and their value or size', () => {
+  it('returns the data type of each key, with the value of a counter or the size of a collection', () => {
     const one = new UserKeysFixture()
     const shown = (key: string, wall = NOW) =>
       readVisibleValues(one.replica, key, wall).map(({ kind, value, size }) => {

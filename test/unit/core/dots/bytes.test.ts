@@ -6,7 +6,7 @@ describe('binary strings', () => {
   // Around the sizes that have their own code path: that of an actor, and the longest that is converted in one step.
   const lengths = [0, 1, 15, 16, 17, 1024, 8191, 8192, 8193, 20_000]
 
-  it('keep every byte, whatever the length', () => {
+  it('round-trip to and from byte arrays of any length', () => {
     for (const length of lengths) {
       const bytes = Uint8Array.from({ length }, (_, i) => (i * 7 + length) & 255)
       const text = toBinary(bytes)

@@ -206,7 +206,7 @@ describe('the causal context', () => {
     )
   })
 
-  it('has the same hashes whether or not its actors are stored in packed form', () => {
+  it('computes the same hashes whether its entries are in compact or expanded storage', () => {
     const packed = new CausalContext(hash)
     const oracle: Oracle = new Map()
     for (const actor of pool) {
@@ -289,7 +289,7 @@ describe('the causal context', () => {
     check(context, new Map())
   })
 
-  it('rebuilds its packed actor table once per 1,025 new actors, and never for one busy writer', () => {
+  it('compacts its storage once per 1,025 new writers, and never for repeated writes of one writer', () => {
     const context = new CausalContext(hash)
     let packings = 0
     let packed = context['packed']

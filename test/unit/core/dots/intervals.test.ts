@@ -133,7 +133,7 @@ describe('intervals', () => {
     )
   })
 
-  it('list the gaps below the maximum', () => {
+  it('list the numbers that are missing between 1 and their largest number', () => {
     fc.assert(
       fc.property(anyMembers, (members) => {
         const head = Math.max(0, ...members)

@@ -35,7 +35,7 @@ describe('garbage collection', () => {
     assert.deepEqual(told, ['s', 's'])
   })
 
-  it('notifies watchers when a key expires because the longer of its two concurrent TTLs is removed', () => {
+  it('notifies watchers when removing a TTL leaves a key with only a concurrent TTL that has already ended', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(a, 'SET k v')
@@ -111,7 +111,7 @@ describe('garbage collection', () => {
     assert.equal(world.shows(laptop, 'session'), 'v')
   })
 
-  it('does not run on an isolated daemon if one member has left and another has only timed out', () => {
+  it('keeps expired keys on a partitioned daemon if any other member merely timed out instead of leaving the fleet', () => {
     const world = new ExpiryFixture(3)
     const [a, b, laptop] = world.nodes
     world.do(a, 'SET session v EX 100')
@@ -151,7 +151,7 @@ describe('garbage collection', () => {
     assert.deepEqual(logged, [{ code: 'EXTENSION_LOST', count: 1, keys: ['lost'] }])
   })
 
-  it('reports a lost TTL extension if it frees a counter whose value and TTL an offline member has increased', () => {
+  it("of a counter discards an offline member's TTL extension, and that member reports the loss", () => {
     const world = new ExpiryFixture(3)
     const [a, , away] = world.nodes
     world.do(a, 'INCRBY n 10', 'EXPIRE n 100')
@@ -174,7 +174,7 @@ describe('garbage collection', () => {
   })
 
   for (const line of ['GETDEL k', 'EXPIRE k 0']) {
-    it(`has not freed an expired key yet: "${line}" deletes the key for good, despite a concurrent TTL extension`, () => {
+    it(`does not let a concurrent TTL extension revive an expired key after "${line}"`, () => {
       const world = new ExpiryFixture(2)
       const [a, b] = world.nodes
       world.do(a, 'SET k old EX 15')
@@ -213,7 +213,7 @@ describe('garbage collection', () => {
     assert.deepEqual(world.held(), [0, 0])
   })
 
-  it('cannot free any memory: a write is rejected, but a delete is accepted', () => {
+  it('blocked by an offline member makes a full daemon reject writes but still accept deletes', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(b, `SET old ${'v'.repeat(10_000)} EX 10`)
@@ -235,7 +235,7 @@ describe('garbage collection', () => {
     ['own', 0],
     ['all', 1],
   ] as const) {
-    it(`evicts only as many expired keys as a write needs, and logs the eviction, with expiry.evict: ${evict}`, () => {
+    it(`evicts just enough expired keys for a write, and logs it, when allowed to evict ${evict === 'own' ? 'locally created keys' : 'keys of any daemon'}`, () => {
       const world = new ExpiryFixture(2, { expiry: { evict } })
       const [a, b] = world.nodes
       const value = 'v'.repeat(10_000)
@@ -270,7 +270,7 @@ describe('garbage collection', () => {
     )
   })
 
-  it('lets a peer at its memory limit apply the delete of a counter, and counts the bytes of the tombstone', () => {
+  it('accounts for the tombstone of a deleted counter, which a peer stores even at its memory limit', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(a, 'INCR n')
@@ -293,7 +293,7 @@ describe('garbage collection', () => {
     assert.deepEqual(world.waitsFor(hub), [second.id])
   })
 
-  it('does not poll a member with metered traffic each time another member reconnects', () => {
+  it('rate-limits its requests to a member on a metered connection while another member keeps reconnecting', () => {
     const options = ({ index }: SimNode): { metered: boolean } => ({ metered: index === 1 })
     const world = new ExpiryFixture(4, { isStar: true, options })
     const [hub, metered, visitor, dead] = world.nodes
@@ -322,7 +322,7 @@ describe('garbage collection', () => {
     ['has left', 0],
     ['was restored from a backup', 1],
   ] as const) {
-    it(`${alarms === 0 ? 'does not log' : 'logs'} EXTENSION_LOST for a key deleted after a TTL extension, if another member ${event}`, () => {
+    it(`${alarms === 0 ? 'does not report' : 'reports'} a client's delete as a possibly lost TTL extension if a member ${event}`, () => {
       let restoredAt: number | undefined
       const world = new ExpiryFixture(3, { options: () => ({ restoredAt }) })
       const [a, away, third] = world.nodes
