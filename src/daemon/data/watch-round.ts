@@ -1,8 +1,8 @@
 /**
- * A round of a watch: the keys that were pending at one moment, with their values of that moment.
- * A value that was read later could name data that the round does not have.
+ * A batch of watch events: the keys that were pending at one moment, with their values of that
+ * moment. A value that was read later could name data that the batch does not have.
  *
- * The rounds of a map share a memory limit. A value beyond it is read when its turn comes.
+ * The batches of a map share a memory limit. A value beyond it is read when its turn comes.
  */
 import type { EntryView } from '../../api/daemon.ts'
 import type { WatchPosition } from '../../core/map/change-log/missed-changes.ts'
@@ -29,7 +29,7 @@ interface Slot {
   held?: { entry: EntryView | undefined; bytes: number }
 }
 
-/** The memory of all rounds of a map. */
+/** The memory of all batches of a map. */
 export interface RoundMemory {
   bytes: number
   bytesMax(): number

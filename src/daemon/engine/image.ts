@@ -1,7 +1,8 @@
 /**
- * A clean stop leaves an image of a large map (`core/map/records/snapshot-file.ts`), and the next start loads the items from there.
- * The image is a cache: unless it has exactly the items of the store's last commit, the store is read as usual. If it has them, it
- * also stands in for the items of a damaged store.
+ * A clean stop leaves a snapshot file of a large map (`core/map/records/snapshot-file.ts`; the log
+ * calls it an image), and the next start loads the items from there. The snapshot is a cache:
+ * unless it has exactly the items of the store's last commit, the store is read as usual. If it has
+ * them, it also stands in for the items of a damaged store.
  */
 import type { Hash } from '../../core/map/item.ts'
 import { encodeSnapshotBlocks } from '../../core/map/records/snapshot-file.ts'
@@ -14,7 +15,7 @@ import { readImage, writeImage } from '../../store/image-file.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import type { LoadGuard } from '../memory/load-guard.ts'
 
-/** With fewer items, an image saves less than a tenth of a second. */
+/** With fewer items, a snapshot saves less than a tenth of a second. */
 export const IMAGE_ITEMS_MIN = 20_000
 
 /** The keys of all records except the items. */
@@ -40,7 +41,7 @@ export async function writeShutdownImage(
   }
 }
 
-/** A loader that has all items; undefined if there is no image that can be used. */
+/** A loader that has all items; undefined if there is no usable snapshot. */
 export async function loadWithImage(
   data: StoreDirectory,
   hash: Hash,

@@ -27,7 +27,7 @@ export class Arrivals {
     })
   }
 
-  /** A peer that has only `dots` changes lacks one that has been here for at least this long. */
+  /** A peer that has only `peerChangeCount` changes lacks one that has been here at least this long. */
   lagMs(dots: number, mono: number): number {
     return mono - (this.#samples.find((sample) => sample.dots > dots)?.mono ?? mono)
   }

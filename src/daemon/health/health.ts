@@ -38,12 +38,12 @@ export class Health {
     return peers.map((peer) => ({ ...peer, ...this.#peers.peerTimes(peer, mono) }))
   }
 
-  /** The times of a peer, by the last sample of `samplePeerTimes`. */
+  /** For how long a peer has been linked, behind or different, by the last `samplePeerStatuses`. */
   peerTimes(peer: string): PeerTimes {
     return this.#peers.peerTimes({ peer }, performance.now())
   }
 
-  /** Time since the map last changed, by the samples of `samplePeerTimes`. */
+  /** Time since the map last changed, by the samples of `samplePeerStatuses`. */
   get msSinceMapChanged(): number {
     return this.#peers.msSinceMapChanged(performance.now())
   }

@@ -13,19 +13,19 @@ import type { HostedMap } from '../maps/hosted-map.ts'
 import type { HostedMaps } from '../maps/hosted-maps.ts'
 import { readSystemClocks } from '../now.ts'
 
-/** To see how long a state lasts, the maps are surveyed this often without a request, too. */
+/** To see how long a state lasts, the maps are checked this often without a request, too. */
 const EVERY_MS = 10_000
-/** A survey is cached this long per map, so polling takes the same share of the CPU at any size. */
+/** A check is cached this long per map, so polling takes the same share of the CPU at any size. */
 const REUSE_MS_PER_MAP = 5
 /** A store on a full disk opens again, and fails at the next commit. So a failure counts this long. */
 const FAILURE_LINGERS_MS = 60_000
-/** With this lag a member sends its leaves away. With the survey's period that is within a minute. */
+/** With this lag a member sends its leaves away. With the check interval that is within a minute. */
 const FAR_BEHIND_MS = 30_000
 const NAMED_MAX = 5
 const LEAF_MAPS_MAX = 100
 const FILES_PER_MAP = 5
 
-/** What a survey has found in one map. */
+/** What a check has found in one map. */
 interface MapFindings {
   /** For each problem: true, or its reason. */
   problems: Map<MapProblemKind, string | true>
@@ -53,7 +53,7 @@ export class MapSurvey {
     this.#surveyMaps(EVERY_MS)
   }
 
-  /** @param leaves how many leaves may connect; undefined on a leaf */
+  /** @param leafConnectionsMax how many leaves may connect; undefined on a leaf */
   status(leaves: number | undefined): MapsStatus {
     const problems = this.problems()
     const { held } = this.#latest
@@ -72,7 +72,7 @@ export class MapSurvey {
   }
 
   /**
-   * Why a leaf that holds these maps should prefer another member, by the latest survey
+   * Why a leaf that holds these maps should prefer another member, by the latest check
    * (L4 single-uplink).
    */
   reasonToAvoidThisMember(names: Iterable<string>): Impairment | undefined {

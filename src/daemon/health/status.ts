@@ -107,7 +107,7 @@ export function dataLossStatus(
 }
 
 /**
- * The connected peers, without the times that `health.ts` adds. A reader is no peer
+ * The connected peers, without the durations that `HealthMonitor` adds. A reader is no peer
  * (L5 reader-is-no-peer).
  */
 export function peerStatuses(driver: CoreDriver, transport: Transport): PeerStatus[] {

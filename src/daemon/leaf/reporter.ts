@@ -16,7 +16,7 @@ export interface ReporterHost {
   problems(): readonly MapProblem[]
   /** Undefined if the disk does not tell. */
   freeBytes(): Promise<number | undefined>
-  /** Sends `report()`. False if that must be tried again. */
+  /** Sends `buildReport()`. False if that must be tried again. */
   send(): boolean
 }
 

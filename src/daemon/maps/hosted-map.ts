@@ -438,7 +438,10 @@ export class HostedMap implements DaemonMap {
     return this.#checker.stop()
   }
 
-  /** Ends the watches, commits the work in progress, and closes the transport and the store. `imageBy`: the deadline of an image, if one is wanted. */
+  /**
+   * Ends the watches, commits the work in progress, and closes the transport and the store. With a
+   * `snapshotDeadline` (monotonic), it also writes a shutdown snapshot.
+   */
   async close(imageBy?: number): Promise<void> {
     await this.stopStoreChecks()
     this.#watchers.close()

@@ -197,7 +197,7 @@ export class HostedMaps {
     this.#retryLater()
   }
 
-  /** Takes the maps out of `missing` one by one. Those that a request waits for come first. */
+  /** Takes the maps out of `mapsToOpen` one by one. Those that a request waits for come first. */
   *#takeAwaitedMapsFirst<T>(missing: Map<string, T>): Generator<[string, T]> {
     while (missing.size > 0) {
       const [first] = missing.keys()
