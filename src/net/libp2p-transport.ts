@@ -15,7 +15,7 @@
  * | `libp2p/`            | the settings of libp2p, and its patches                |
  * | `websocket/`         | connections through proxies and web servers            |
  * | `assemble.ts`        | how these parts are connected                          |
- * | `link-changes.ts`    | what they do when a link changes                       |
+ * | `link-event-handler.ts` | what they do when a link changes                    |
  * | `upkeep.ts`          | periodic maintenance                                   |
  *
  * A link is up some milliseconds after its connection. Gossip works 50 to 150 ms later; what is published before that does

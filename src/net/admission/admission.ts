@@ -99,7 +99,7 @@ function hmac(secret: AdmissionSecret, purpose: string): Buffer {
   return createHmac('sha256', secret).update(purpose).digest()
 }
 
-/** The public name of a secret: 16 hexadecimal digits that reveal nothing about it. */
+/** The public id of a secret, its *label*: 16 hexadecimal digits that reveal nothing about it. */
 export function secretLabelOf(secret: AdmissionSecret): string {
   return hmac(secret, 'hearsay/1 admission label').subarray(0, LABEL_BYTES).toString('hex')
 }

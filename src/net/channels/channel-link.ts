@@ -117,7 +117,7 @@ export class ChannelLink {
     }
   }
 
-  /** Offers or accepts the channel of a map, if the host wants it now. May call `up`. */
+  /** Offers or accepts the channel of a map, if the host wants it now. May call `onChannelUp`. */
   openChannelIfWanted(map: string): void {
     const role = this.#host.wantedRole(this, map)
     if (role === undefined || !this.isUp) return

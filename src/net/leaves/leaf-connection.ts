@@ -1,4 +1,4 @@
-/** The connection of one leaf, at its member. It carries no channel until the member adopts it. */
+/** The connection of one leaf, at its member. It carries no channel until the member starts serving the leaf. */
 import type { MessageStream } from '@libp2p/interface'
 import { ChannelLink } from '../channels/channel-link.ts'
 import type { Channels } from '../channels/channels.ts'
@@ -32,7 +32,7 @@ export class LeafConnection implements LeafLink {
   readonly #stream: MessageStream
   #roster: RosterSession | undefined
   #reports: ReportSession | undefined
-  /** The report that has arrived before the adoption. */
+  /** The report that has arrived before `startServingLeaf`. */
   #earlyReport: Uint8Array | undefined
   #impairment: Impairment | undefined
   #wake: () => void = () => undefined

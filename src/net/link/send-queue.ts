@@ -127,7 +127,7 @@ export class SendQueue {
   }
 }
 
-/** The messages of one lane. */
+/** The messages of one lane, in one queue per flow. The flows take turns. */
 class Flows {
   /** The flow whose turn it is comes first. None is empty. */
   readonly #flows = new Map<number, Fifo>()

@@ -67,7 +67,7 @@ describe('a store created without a network key (cluster secret)', () => {
     }
   }
 
-  it('is adopted automatically by a fleet with a key if the store is empty, and is then bound to that key', async () => {
+  it('is converted automatically for the first cluster that opens it if it is empty, and then rejects other clusters', async () => {
     const before = await run(local)
     assert.equal(before.meta.identity?.length, 16)
     assert.equal((await run(local)).meta.identity, before.meta.identity)
@@ -78,7 +78,7 @@ describe('a store created without a network key (cluster secret)', () => {
     await assert.rejects(run(deriveCluster(newNetworkKey())), { code: 'STORE_OF_OTHER_CLUSTER' })
   })
 
-  it('keeps the causal context of its deletes when it is adopted', async () => {
+  it('keeps the causal context of its deletes when it is converted for a cluster', async () => {
     const key = binary('key')
     const put: LocalMutation = { op: 'put', key, value: new Uint8Array(1) }
     const before = await run(local, [put, { op: 'delete', key }])
@@ -96,7 +96,7 @@ describe('a store created without a network key (cluster secret)', () => {
     }
   }
 
-  it('is adopted with its values on request, only once, and the old store is kept', async () => {
+  it('is converted for a cluster on request, with its values, only once, and the original is kept', async () => {
     const value = Buffer.from('value')
     const before = await run(local, [{ op: 'put', key: binary('key'), value }])
     const log = new CollectedLog()
@@ -117,7 +117,7 @@ describe('a store created without a network key (cluster secret)', () => {
     assert.equal((await run(local)).replica.size, 1)
   })
 
-  it('is not adopted if it is damaged, and stays unchanged', async () => {
+  it('cannot be converted for a cluster if it is damaged, and stays unchanged', async () => {
     await run(local, [{ op: 'put', key: binary('key'), value: new Uint8Array(200) }])
     const data = await openDataDirectory(directory)
     for await (const records of data.store.load(assert.fail)) {
@@ -132,7 +132,7 @@ describe('a store created without a network key (cluster secret)', () => {
     assert.ok((await run(local)).meta.lossAt > 0, 'the damage is gone')
   })
 
-  it('is not adopted without --adopt if it is not empty', async () => {
+  it('needs the --adopt flag to join a cluster if it holds data', async () => {
     await run(local, [{ op: 'put', key: binary('key'), value: new Uint8Array(1) }])
     await assert.rejects(run(keyed), { code: 'STORE_OF_OTHER_CLUSTER', message: /--adopt/ })
     assert.equal((await run(local)).replica.size, 1)

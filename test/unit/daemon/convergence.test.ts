@@ -12,7 +12,7 @@ const known = (peer: string, linked: boolean): KnownPeer => ({
 })
 const HAS_ALL = { standing: 'has-all', missing: 0 } as const
 
-describe('the convergence response', () => {
+describe('the response to a convergence check of connected peers', () => {
   const peer = {
     peer: 'b',
     here: HAS_ALL,
@@ -36,7 +36,7 @@ describe('the convergence response', () => {
     })
   })
 
-  it('is "not converged" for an isolated daemon, unless no other daemon is known or expected', () => {
+  it('is "converged" for a standalone daemon, but "not converged" for one that is cut off from its cluster', () => {
     const { converged, reason } = toConvergedView(alone, [], false)
     assert.deepEqual([converged, reason], [true, undefined])
     const views = [
@@ -47,7 +47,7 @@ describe('the convergence response', () => {
   })
 })
 
-describe('the fleet-wide convergence response', () => {
+describe('the response to a cluster-wide convergence check', () => {
   const alone: FleetConvergenceResult = {
     converged: true,
     asOf: 5.5,
@@ -70,12 +70,12 @@ describe('the fleet-wide convergence response', () => {
     })
   })
 
-  it('lists no unreached daemons if the list of reached ones is truncated', () => {
+  it('does not report a daemon as unreached merely because a truncated list of responders omits it', () => {
     const found = { ...alone, count: 3, members: ['a', 'b'] }
     assert.deepEqual(toConvergedFleetView(found, fleet, true).unreached, [])
   })
 
-  it('is "not converged" for an isolated daemon, unless no other daemon is known or expected', () => {
+  it('is "converged" for a standalone daemon, but "not converged" for one that is cut off from its cluster', () => {
     const { converged, reason } = toConvergedFleetView(alone, [], false)
     assert.deepEqual([converged, reason], [true, undefined])
     const views = [toConvergedFleetView(alone, [], true), toConvergedFleetView(alone, fleet, false)]

@@ -11,7 +11,7 @@ import { binary } from '../../harness/fleet.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
 import { writeTo } from '../../harness/writes.ts'
 
-describe('the engine driver', () => {
+describe('the I/O driver of the replication engine', () => {
   const log = new CollectedLog()
   const drivers = new Drivers(log.logger)
 
@@ -113,7 +113,7 @@ describe('the engine driver', () => {
     }
   })
 
-  it('notifies the engine of client reads, with throttling', async () => {
+  it("throttles the events that tell the engine's scheduler that clients are reading", async () => {
     const driver = await start(() => undefined)
     const told: string[] = []
     const handle = driver.handle.bind(driver)

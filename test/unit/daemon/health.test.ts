@@ -188,7 +188,7 @@ describe('the peer monitor', () => {
     ['receiver', behind(5)],
     ['sender', { ...compared(0, 1, 5), unansweredMs: 22_000 }],
   ] as const) {
-    it(`counts consecutive stalled connections, at the ${end}`, () => {
+    it(`counts how many successive connections to a peer made no replication progress, when this daemon is the ${end}`, () => {
       const watch = new PeerMonitor()
       const stalls = (connectedAt: number, one: PeerStatus) => {
         for (const mono of [0, 22_000])

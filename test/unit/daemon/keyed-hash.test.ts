@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { deriveCluster } from '../../../src/daemon/engine/cluster.ts'
 
-describe("a cluster's hash of items", () => {
+describe('the keyed hash function of a cluster', () => {
   const key = new Uint8Array(32).map((_, i) => 7 * i)
   const { hash } = deriveCluster({ clusterId: new Uint8Array(16), fingerprintKey: key })
 
@@ -10,7 +10,7 @@ describe("a cluster's hash of items", () => {
   const expected = (bytes: Uint8Array): Buffer =>
     createHash('sha256').update(key).update(bytes).digest().subarray(0, 16)
 
-  it('is SHA-256 of key and bytes, truncated to 128 bits, for every size', () => {
+  it('is SHA-256 of the secret key followed by the input, truncated to 128 bits, for inputs of any size', () => {
     for (const size of [0, 1, 15, 300, 16 * 1024 - 1, 16 * 1024, 16 * 1024 + 1, 1024 * 1024]) {
       const bytes = new Uint8Array(size).map((_, i) => i * i)
       assert.deepEqual(Buffer.from(hash(bytes)), expected(bytes), `${size} bytes`)

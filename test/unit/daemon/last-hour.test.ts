@@ -26,7 +26,7 @@ const calm: Facts = {
   totals: { changes: 0, repaired: 0 },
 }
 
-describe('the sampler of the last hour', () => {
+describe('the one-hour history of replication health', () => {
   let watch: HourSampler
   let seconds: number
   beforeEach(() => {
@@ -88,7 +88,7 @@ describe('the sampler of the last hour', () => {
     assert.deepEqual([watch.view().settled, watch.view().since], [true, START + 10_000])
   })
 
-  it('reports the fleet as out of sync while the map is incomplete or a peer has not been compared', () => {
+  it('reports the fleet as out of sync during the initial sync, or before digests were compared with a peer', () => {
     const { lastDigest: _none, ...unknown } = peer
     for (const facts of [{ completeness: { state: 'syncing' } as const }, { peers: [unknown] }]) {
       pass(1, () => facts)

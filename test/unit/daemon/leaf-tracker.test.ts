@@ -14,7 +14,7 @@ import { turns } from '../../harness/turns.ts'
 const PUMP = { peer: 'p', name: 'pump' }
 const MINUTE_MS = 60_000
 
-describe('the tracker of leaves (edge replicas)', () => {
+describe('the tracker of leaf nodes (edge replicas)', () => {
   const time = useStoppedTime()
   let directory: string
   let log: CollectedLog
@@ -123,7 +123,7 @@ describe('the tracker of leaves (edge replicas)', () => {
   })
 
   for (const order of ['original', 'copy']) {
-    it(`disconnects a copy of a leaf (same identity) that connects to another member, if the ${order} connected first`, async () => {
+    it(`disconnects the newer of two processes that connect to different members with one identity (the ${order === 'original' ? 'older' : 'newer'} one connects first)`, async () => {
       const start = {
         original: () => connect(a, 'original', MINUTE_MS),
         copy: () => connect(b, 'copy', 0),
@@ -140,7 +140,7 @@ describe('the tracker of leaves (edge replicas)', () => {
     })
   }
 
-  it('remembers a duplicate of a leaf even if the duplicate dials a member that does not know of it yet', async () => {
+  it('keeps its record of a cloned leaf node even if the clone then connects to an uninformed member', async () => {
     connect(a, 'original', MINUTE_MS)
     await pass(3)
     a.onDuplicateLeaf('p', 'copy')
@@ -153,7 +153,7 @@ describe('the tracker of leaves (edge replicas)', () => {
     assert.equal(messages, before)
   })
 
-  it('does not mistake a restarted leaf for a clone while its dead connection lingers elsewhere', async () => {
+  it('does not report a duplicate identity when a restarted leaf node still has a dead connection to another member', async () => {
     const crashed = connect(a, 'earlier', MINUTE_MS)
     await pass(3)
     crashed.isAlive = false

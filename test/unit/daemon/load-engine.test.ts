@@ -35,7 +35,7 @@ describe('loading the map from its store', () => {
     loadEngine(data, options, log.logger)
   const cutPower = ({ disk }: MemoryData): void => disk.crash(disk.durable)
 
-  it('binds a new store to its fleet, also if the power fails right after', async () => {
+  it('durably records the cluster in a new store, so that another cluster cannot open it', async () => {
     const data = new MemoryData()
     await load(data, keyed)
     cutPower(data)
@@ -85,7 +85,7 @@ describe('loading the map from its store', () => {
     assert.deepEqual([replica.keys, meta.lossAt, meta.identity], [2, NOW, identity])
   })
 
-  it('does not touch a damaged store that may be of another fleet', async () => {
+  it('fails without attempting a repair if damage makes it impossible to tell which cluster owns the store', async () => {
     const data = await dataWith(['a'], keyed)
     data.lose(MAP_ID_RECORD)
     await assert.rejects(load(data), {
@@ -95,7 +95,7 @@ describe('loading the map from its store', () => {
     assert.deepEqual(data.kept, [])
   })
 
-  it('binds an empty store created without a network key to the fleet, also if the power fails right after', async () => {
+  it('durably assigns the empty store of a standalone daemon to the cluster that the daemon joins', async () => {
     const data = new MemoryData()
     await load(data, local)
     await load(data, keyed)
@@ -104,7 +104,7 @@ describe('loading the map from its store', () => {
     await assert.rejects(load(data, local), { code: 'STORE_OF_OTHER_CLUSTER' })
   })
 
-  it('does not bind a store created without a network key to the fleet if it is empty only through data loss', async () => {
+  it('refuses to assign a standalone store to a cluster automatically if only data loss has made the store empty', async () => {
     const data = await dataWith(['a'], local)
     data.lose(ITEM_RECORD)
     await assert.rejects(load(data, keyed), { code: 'STORE_OF_OTHER_CLUSTER', message: /--adopt/ })

@@ -19,29 +19,29 @@ const leaves = { listed: 1, connected: 1, connectedMax: 9, olderMembers: [] }
 const readers = { connected: 1, diverged: [{ peer: 'p', name: 'shop' }] }
 const divergence = { since: NOW, changesAhead: 1, itemsMissing: 1 }
 
-const CASES: [MapProblemKind, Partial<Status>][] = [
-  ['store-failing', store({ failing: 'no space' })],
-  ['store-damaged', store({ loss: { at: NOW, madeUp: false } })],
-  ['dot-conflict', { counters: { dotConflicts: 1 } }],
-  ['rolled-back', store({ rolledBack: { at: NOW, dots: 1 } })],
-  ['removals-held', { doubts: { removalsHeld: 1, actorsDoubted: 0 } }],
-  ['diverged', { leaf: {}, map: { name: 'm', role: 'reader', divergence } }],
-  ['readers-diverged', { leaves, map: { name: 'm', role: 'member', readers } }],
-  ['full', { memory: { ...well.memory, nearlyFull: true } }],
-  ['stuck', withPeer({ stuckMs: HOUR_MS })],
-  ['changes-lost', { context: { ...well.context, dotsLost: 1 } }],
-  ['writers-doubted', { doubts: { removalsHeld: 0, actorsDoubted: 1 } }],
-  ['differs', withPeer({ differsMs: HOUR_MS })],
-  ['incomplete', { completeness: { state: 'syncing' } }],
-  ['behind', withPeer({ dotsBehind: 1, behindMs: LASTING_MS })],
-  ['clock-in-doubt', { clock: { doubt: true } }],
-  ['extensions-lost', { counters: { extensionsLost: 1 } }],
-  ['arrived-expired', { expiredOnArrival: [{ writer: 'p', isLeaf: true, count: 1, at: NOW }] }],
-  ['overloaded', { counters: { writesRefused: 1 } }],
-  ['out-of-order', { counters: { orderWrittenOff: 1 } }],
+const CASES: [kind: MapProblemKind, description: string, changes: Partial<Status>][] = [
+  ['store-failing', 'a failing store', store({ failing: 'no space' })],
+  ['store-damaged', 'a damaged store', store({ loss: { at: NOW, madeUp: false } })],
+  ['dot-conflict', 'two different writes with the same dot', { counters: { dotConflicts: 1 } }],
+  ['rolled-back', 'a store that was rolled back', store({ rolledBack: { at: NOW, dots: 1 } })],
+  ['removals-held', 'a quarantined mass removal', { doubts: { removalsHeld: 1, actorsDoubted: 0 } }],
+  ['diverged', 'that this read-only replica has diverged from its upstream', { leaf: {}, map: { name: 'm', role: 'reader', divergence } }],
+  ['readers-diverged', 'diverged read-only replicas downstream', { leaves, map: { name: 'm', role: 'member', readers } }],
+  ['full', 'nearly full memory', { memory: { ...well.memory, nearlyFull: true } }],
+  ['stuck', 'replication that makes no progress', withPeer({ stuckMs: HOUR_MS })],
+  ['changes-lost', 'missing changes that no connected peer has', { context: { ...well.context, dotsLost: 1 } }],
+  ['writers-doubted', 'implausible writes that only one peer claims to have seen', { doubts: { removalsHeld: 0, actorsDoubted: 1 } }],
+  ['differs', 'a lasting digest mismatch with a peer', withPeer({ differsMs: HOUR_MS })],
+  ['incomplete', 'an unfinished initial sync', { completeness: { state: 'syncing' } }],
+  ['behind', 'lasting replication lag', withPeer({ dotsBehind: 1, behindMs: LASTING_MS })],
+  ['clock-in-doubt', 'an untrusted clock', { clock: { doubt: true } }],
+  ['extensions-lost', 'TTL extensions that came too late to save their keys', { counters: { extensionsLost: 1 } }],
+  ['arrived-expired', 'values that had expired before they arrived', { expiredOnArrival: [{ writer: 'p', isLeaf: true, count: 1, at: NOW }] }],
+  ['overloaded', 'writes rejected because of overload', { counters: { writesRefused: 1 } }],
+  ['out-of-order', 'writes applied out of causal order', { counters: { orderWrittenOff: 1 } }],
 ]
 
-describe('the health of a map', () => {
+describe('the health monitoring of a replica', () => {
   const time = useStoppedTime()
 
   function surveyOf(changes: Partial<Status>, reopenedAt = -Infinity): MapSurvey {
@@ -58,8 +58,8 @@ describe('the health of a map', () => {
     )
   })
 
-  for (const [kind, changes] of CASES) {
-    it(`shows the problem "${kind}" in the doctor command and in the daemon's health checks`, () => {
+  for (const [kind, description, changes] of CASES) {
+    it(`reports ${description}, both in the doctor command and in the daemon's health checks`, () => {
       const own = diagnose({ ...well, ...changes }, { reach: [], crowded: [] }, NOW)
       assert.ok(own.some(({ level, check }) => level !== 'ok' && check !== 'version'))
       const survey = surveyOf(changes)
@@ -72,7 +72,7 @@ describe('the health of a map', () => {
     })
   }
 
-  it('tells leaves (edge replicas) to fail over while the local replica lags far behind a member, but not behind a leaf', () => {
+  it('tells downstream leaf nodes to fail over while the replica lags far behind another cluster member, and ignores lag behind leaf nodes', () => {
     const impairmentOf = (changes: Partial<PeerStatus>) => {
       const survey = surveyOf(withPeer({ behindMs: 30_000, ...changes }))
       survey.poll()
@@ -82,7 +82,7 @@ describe('the health of a map', () => {
     assert.deepEqual(impairmentOf({ role: 'writer' }), [undefined, undefined])
   })
 
-  it('tells leaves to fail over for a minute after the store was reopened, so that they do not flap', () => {
+  it('tells downstream leaf nodes to prefer another upstream for a minute after a store failure, to prevent flapping', () => {
     const survey = surveyOf({}, performance.now())
     const after = (ms: number) => {
       time.tick(ms)

@@ -139,7 +139,7 @@ describe('a member of a fleet', () => {
     assert.equal(look([x()], { failures: [failure(49)] })[0]?.reason, undefined)
   })
 
-  it('on an old release, possibly reachable through another old member, is "away" only after a failed or lost connection', () => {
+  it('that runs an old release and may be reachable indirectly is shown as "away" only after a connection fails or is lost', () => {
     const old = x({}, { isProxy: true })
     const both = [old, entry(Y, { name: 'y', isProxy: true }, REACHABLE)]
     assert.equal(stateOfX([old]), 'away')
@@ -161,7 +161,7 @@ describe('a member of a fleet', () => {
     }
   })
 
-  it('is not listed if it is off the allow list or was forgotten, nor after it has left until it returns', () => {
+  it('is omitted from the member list while it is disallowed, forgotten by an operator, or has left the cluster', () => {
     assert.equal(stateOfX([x()], { allows: () => false }), undefined)
     assert.equal(stateOfX([x({}, { isGone: true })], { book: new Map([inBook(X)]) }), undefined)
     assert.equal(stateOfX([x({ isForgotten: true })]), undefined)
@@ -192,20 +192,20 @@ describe('a member of a fleet', () => {
     assert.equal(stateOfX([x({}, { isGone: true, replacedBy: Y })]), 'replaced')
   })
 
-  it('is "replaced" only by a daemon with its address if several daemons have its name', () => {
+  it('that shares its name with several daemons is shown as "replaced" only if one of them took over its address', () => {
     const entries = [x(), successor(Y), successor(Z, { firstSeen: 0 })]
     const at = (address: string) => ({ book: new Map([inBook(X), inBook(Y, address)]) })
     assert.equal(stateOfX(entries, at('/ip4/10.0.0.3/tcp/4001')), 'away')
     assert.equal(stateOfX(entries, at(ADDRESS)), 'replaced')
   })
 
-  it('is not "replaced" by a newer daemon if a third daemon once used the same name concurrently', () => {
+  it('is not shown as "replaced" by a new daemon of the same name if that name was not unique before', () => {
     const third = (lastSeen: number) => entry(Z, { name: 'x', isGone: true }, { lastSeen })
     assert.equal(stateOfX([x({ firstSeen: 10 }), successor(Y), third(11)]), 'away')
     assert.equal(stateOfX([x({ firstSeen: 10 }), successor(Y), third(9)]), 'replaced')
   })
 
-  it('is flagged as too old for counters if it reports a name but no version', () => {
+  it('is flagged as too old to support counters if it does not report its software version', () => {
     const all = look([x(REACHABLE), entry(Y, { name: 'y', release: '0.2.0' }, REACHABLE)])
     assert.deepEqual(
       summariseMembers(all, true).tooOld?.map(({ name }) => name),

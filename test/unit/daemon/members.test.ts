@@ -188,7 +188,7 @@ describe('the persisted member list', () => {
     await members.stop()
   })
 
-  describe('after a long outage', () => {
+  describe('after a month without contact', () => {
     const roster = {
       listedMembers: () => ['me', 'b'].map((peer) => ({ peer, name: peer })),
       isListedMember: (peer: string) => ['me', 'b'].includes(peer),
@@ -211,12 +211,12 @@ describe('the persisted member list', () => {
     }
 
     const kinds: [string, Partial<MembersOptions>, string[]][] = [
-      ['without a roster', {}, ['me self']],
-      ['with a roster', { roster, keepsRoster: true }, ['b away', 'me self']],
-      ['with a roster and forgetAfter', { roster }, ['me self']],
+      ['no signed roster', {}, ['me self']],
+      ['signed roster', { roster, keepsRoster: true }, ['b away', 'me self']],
+      ['signed roster, member expiry on', { roster }, ['me self']],
     ]
     for (const [kind, more, shown] of kinds) {
-      it(`remembers that it has a fleet, but does not wait for a timed-out member until that member reconnects (${kind})`, async () => {
+      it(`stops waiting for an absent member, but remembers that the member may hold data (${kind})`, async () => {
         const members = await cutOff(more)
         assert.deepEqual(look(members), shown)
         assert.deepEqual([members.mayOthersHaveData(), members.isLastMember()], [true, false])
@@ -228,7 +228,7 @@ describe('the persisted member list', () => {
       })
 
       for (const inFleet of [false, true]) {
-        it(`lists only this daemon after "forget${inFleet ? ' --fleet' : ''}", also across a restart (${kind})`, async () => {
+        it(`permanently drops a member that an operator forgets ${inFleet ? 'cluster-wide' : 'locally'} (${kind})`, async () => {
           const members = await cutOff(more)
           look(members)
           members.forget('b', inFleet)
@@ -250,7 +250,7 @@ describe('the persisted member list', () => {
       await members.stop()
     })
 
-    it('marks this daemon as the last member if the only other one is removed right after startup', async () => {
+    it('shows that this daemon is alone once the only other member is removed from the cluster', async () => {
       const members = await cutOff({})
       world.removed = 'b'
       look(members)

@@ -77,12 +77,12 @@ describe('the memory monitor', () => {
 
   // `fatal`: the memory in use at which V8 aborts, or the kernel kills the process.
   // `least`: the share of that which writes may use. A machine this small keeps half in reserve.
-  for (const { boundBy, limit, machine, fatal, least } of [
-    { boundBy: 'heap', limit: 9_000, machine: 1_000_000, fatal: 8_500, least: 0.7 },
-    { boundBy: 'limits.memory', limit: 3_500, machine: 1_000_000, fatal: 4_000, least: 0.7 },
-    { boundBy: 'machine', limit: undefined, machine: 4_200, fatal: 4_200, least: 0.45 },
+  for (const { resource, boundBy, limit, machine, fatal, least } of [
+    { resource: 'V8 heap', boundBy: 'heap', limit: 9_000, machine: 1_000_000, fatal: 8_500, least: 0.7 },
+    { resource: 'configured memory (limits.memory)', boundBy: 'limits.memory', limit: 3_500, machine: 1_000_000, fatal: 4_000, least: 0.7 },
+    { resource: 'physical memory', boundBy: 'machine', limit: undefined, machine: 4_200, fatal: 4_200, least: 0.45 },
   ]) {
-    it(`rejects local writes, then replicated ones, before memory runs out, and reports the limit as "${boundBy}"`, () => {
+    it(`rejects local writes first, then replicated ones, before it runs out of ${resource}`, () => {
       memory.machine = machine
       start(limit)
       const used = (): number => memory.live + memory.external()
@@ -99,7 +99,7 @@ describe('the memory monitor', () => {
     })
   }
 
-  it('caps a named map at its configured size, and rejects its writes before those of the default map (N4)', () => {
+  it('caps an additional keyspace (named map) at its configured size, and keeps memory in reserve for the default keyspace (N4)', () => {
     start()
     let size = 1_000
     const named = { bytes: 0, memory: new MemoryLimiter() }
@@ -168,7 +168,7 @@ describe('the memory monitor', () => {
     assert.equal(watch.room().mapBytesMax, before - 3_500, 'it has stayed')
   })
 
-  it('leaves a small machine room for the memory that the default limit does not count', () => {
+  it('defaults to a limit of 75% of physical memory, and to a smaller share on small machines', () => {
     const limitOn = (machineMiB: number): number => {
       memory.machine = machineMiB * MIB
       return memoryLimit(undefined, memory) / MIB
@@ -266,8 +266,8 @@ describe('the memory monitor', () => {
   })
 })
 
-describe('the memory guard while a store is loaded', () => {
-  it('does not mistake garbage for a full heap, and does not collect for each record', () => {
+describe('the out-of-memory check during the loading of a store', () => {
+  it('does not mistake garbage for a full heap, and does not force a GC for each record', () => {
     const memory = new Memory()
     const guard = new LoadGuard('/data', memory)
     for (let record = 0; record < 6_900; record++) {
@@ -279,7 +279,7 @@ describe('the memory guard while a store is loaded', () => {
     assert.ok(memory.collections < 20, `${memory.collections} collections`)
   })
 
-  it('counts young-generation objects, and the memory that the next step needs', () => {
+  it('counts young-generation objects, and the bytes that the caller is about to allocate', () => {
     const memory = Object.assign(new Memory(), { limit: 100, live: 50 })
     const guard = new LoadGuard('/data', memory)
     guard.check(20)

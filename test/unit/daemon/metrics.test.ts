@@ -49,8 +49,8 @@ function countedNames(): string[] {
   return [...text.matchAll(/count\(\s*'([A-Za-z.]+)'/g)].map(([, name]) => name!)
 }
 
-describe('metrics', () => {
-  it('exports exactly the listed metrics, and the version', async () => {
+describe('the Prometheus exporter', () => {
+  it('exports exactly the documented metrics, and the version', async () => {
     const text = await new Metrics().render(status)
     assert.deepEqual(
       [...families(text).keys()].sort(),
@@ -59,7 +59,7 @@ describe('metrics', () => {
     assert.match(text, /^hearsay_build_info\{version="1\.2\.3"\} 1$/m)
   })
 
-  it('lists every counter of the transport and of the core', () => {
+  it('documents every counter of the transport and of the core', () => {
     const described = documentedCounterPaths()
     const transport = Object.keys(zeroCounters()).filter(
       (name) => !described.has(`transport.${name}`),
@@ -82,7 +82,7 @@ describe('metrics', () => {
     assert.equal(new Set(LISTED.map(({ name }) => name)).size, LISTED.length)
   })
 
-  it('exports the values of a status and of its peers', async () => {
+  it('exports the gauges and counters of the daemon, and the replication lag per peer', async () => {
     const metrics = new Metrics()
     const behind = { ...peer, dotsBehind: 7, behindMs: 1_500, stuckMs: 500 }
     const text = await metrics.render({
@@ -131,7 +131,7 @@ describe('metrics', () => {
     )
   })
 
-  it('exports current values on each scrape: no departed peers, no accumulated counters', async () => {
+  it('omits disconnected peers from the next scrape, and does not add a counter to its previously scraped value', async () => {
     const metrics = new Metrics()
     await metrics.render({ ...status, counters: { writes: 2 } })
     const text = await metrics.render({ ...status, peers: [], counters: { writes: 3 } })
@@ -139,7 +139,7 @@ describe('metrics', () => {
     assert.match(text, /^hearsay_writes_total 3$/m)
   })
 
-  it('exports the same values on a second scrape, and drops a missing daemon that is back', async () => {
+  it('repeats unchanged values on a second scrape, and stops reporting a member as missing once it has returned', async () => {
     const metrics = new Metrics()
     const counted = { ...status, counters: { 'sessions.failed': 3, unlisted: 5, watchers: 2 } }
     const away: Member = { peer: 'b', state: 'away', addresses: [], lastSeen: 0 }
@@ -152,7 +152,7 @@ describe('metrics', () => {
     ])
   })
 
-  it('exports timestamps in Unix seconds, and "nearly full" as 1', async () => {
+  it('exports timestamps in Unix seconds, and the boolean "memory nearly full" as 1', async () => {
     const check = { at: 9_000, durationMs: 1, records: 1, bytes: 1, damage: [], rewritten: false }
     const text = await new Metrics().render({
       ...status,
@@ -167,7 +167,7 @@ describe('metrics', () => {
     ])
   })
 
-  it('also exports a counter that is not in the list', async () => {
+  it('exports an undocumented counter under a name derived from its internal name', async () => {
     const text = await new Metrics().render({ ...status, counters: { 'new.thingsDone': 5 } })
     assert.match(text, /^hearsay_new_things_done_total 5$/m)
   })

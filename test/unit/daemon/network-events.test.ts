@@ -14,7 +14,7 @@ const item = makeRegister({ ...at, key: binary('k'), value: Buffer.from('v') }, 
 const [GOSSIP] = encodeGossip([{ dot: at, item, supersedes: [], announcedBytes: 0 }], 1024, 4096)
 const NO_GOSSIP = Uint8Array.of(255)
 
-describe('network events', () => {
+describe("the daemon's network event handlers", () => {
   let events: CoreEvent[]
   let told: string[]
 
@@ -51,7 +51,7 @@ describe('network events', () => {
     ) as Required<TransportHandlers>
   }
 
-  it('reach the engine: connections, messages, and gossip with its author', () => {
+  it('pass connection changes, messages, and gossip with its author to the replication engine', () => {
     const { linkUp, message, gossip, linkDown } = handlers()
     const bytes = Uint8Array.of(1)
     linkUp('b', linkedPeer.address)
@@ -82,7 +82,7 @@ describe('network events', () => {
     }
   })
 
-  it('ignore gossip from a peer before its handshake, and if gossip is off', () => {
+  it('ignore gossip if the sender has not completed its handshake, or if gossip is disabled', () => {
     const on = handlers()
     const off = handlers(false)
     const verdicts = [
@@ -95,7 +95,7 @@ describe('network events', () => {
     assert.deepEqual([events, told], [[], []])
   })
 
-  it('stop the later of two processes with the same identity', () => {
+  it('shut the daemon down if an older process has the same peer id', () => {
     const { duplicateIdentity } = handlers()
     duplicateIdentity('/memory/twin', false)
     assert.deepEqual(told, [])

@@ -14,11 +14,11 @@ const SETTINGS = [
 
 const TURNED = 7
 
-describe('the transport', () => {
+describe('the transport configuration', () => {
   const config = defaultConfig('/tmp')
 
   for (const [section, name, tuned] of SETTINGS) {
-    it(`receives the setting ${section}.${name}`, () => {
+    it(`takes its option ${tuned} from the user setting ${section}.${name}`, () => {
       const turned = { ...config, [section]: { ...config[section], [name]: TURNED } }
       assert.notEqual(networkTuning(config)[tuned], TURNED)
       assert.equal(networkTuning(turned)[tuned], TURNED)

@@ -11,13 +11,13 @@ import { until } from '../../harness/control.ts'
 
 const MiB = 1024 * 1024
 
-describe('the memory of the process', () => {
+describe('the reader of process memory statistics', () => {
   afterEach(() => {
     mock.reset()
     syncBuiltinESMExports()
   })
 
-  it('counts only the old generation as in use', () => {
+  it("counts only V8's old generation as used heap", () => {
     const used = {
       old_space: 1,
       new_space: 20,
@@ -39,11 +39,11 @@ describe('the memory of the process', () => {
   })
 
   for (const [title, allowed, expected] of [
-    ['its container', MiB, MiB],
-    ['the machine without a container', 0, totalmem()],
-    ['the machine in a container without a limit', 2 ** 64, totalmem()],
+    ["the container's memory limit if there is one", MiB, MiB],
+    ['physical memory outside a container', 0, totalmem()],
+    ['physical memory in a container that has no memory limit', 2 ** 64, totalmem()],
   ] as const) {
-    it(`is limited by ${title}`, () => {
+    it(`takes as its upper bound ${title}`, () => {
       mock.method(process, 'constrainedMemory', () => allowed)
       mock.method(fs, 'readFileSync', () => '')
       syncBuiltinESMExports()
@@ -51,7 +51,7 @@ describe('the memory of the process', () => {
     })
   }
 
-  it('is limited by a parent of its cgroup', () => {
+  it('takes as its upper bound the memory limit of a parent cgroup', () => {
     const files: Record<string, string> = {
       '/proc/self/cgroup': '0::/pod/container\n',
       '/sys/fs/cgroup/pod/memory.max': `${MiB}\n`,
@@ -61,7 +61,7 @@ describe('the memory of the process', () => {
     assert.equal(processMemory.machineMemory(), MiB)
   })
 
-  it('is monitored through GC events, both minor ones and a forced major one', async () => {
+  it('notifies its listener of minor GCs and of a forced major GC', async () => {
     const seen: Collection[] = []
     const end = processMemory.onCollections((collections) => seen.push(...collections))
     try {
@@ -76,7 +76,7 @@ describe('the memory of the process', () => {
     }
   })
 
-  it('is monitored without reporting a forced minor GC', async () => {
+  it('does not notify its listener of a minor GC that the daemon itself forced', async () => {
     processMemory.collect('young')
     const seen: Collection[] = []
     const end = processMemory.onCollections((collections) => seen.push(...collections))

@@ -41,7 +41,7 @@ function viewsOf({ driver }: MemoryRedis): ReadViews {
 }
 
 for (const format of [1, 2] as const) {
-  describe(`a read view in format ${format}`, () => {
+  describe(`a read view (snapshot for reads) in data format ${format}`, () => {
     const redis = MemoryRedis.forEachTest(format)
 
     it('stays a consistent snapshot under random commands and expiry, and does not affect other reads', async () => {
@@ -70,11 +70,11 @@ for (const format of [1, 2] as const) {
   })
 }
 
-describe('the limits of read views', () => {
+describe('a read view (snapshot for reads)', () => {
   const redis = MemoryRedis.forEachTest()
   const ENDED = { code: 'VIEW_ENDED' }
 
-  it('reject a view beyond the maximum count, until abandoned views time out', async () => {
+  it('cannot be opened while too many are open, until abandoned ones time out', async () => {
     const views = viewsOf(redis)
     const { id } = views.open()
     assert.throws(() => Array.from({ length: 1_000 }, () => views.open()), { code: 'OVERLOADED' })
@@ -84,7 +84,7 @@ describe('the limits of read views', () => {
     assert.equal(redis.driver.map.beforeChange, undefined)
   })
 
-  it('abort a view that retains too much memory, but not because of one hot key', async () => {
+  it('is aborted when it retains too much old data, but survives repeated writes to one key', async () => {
     const [client, views] = [redis.client(), viewsOf(redis)]
     Object.defineProperty(redis.driver.map.memory, 'oldValueBytesMax', { value: 5_000 })
     await client.say(`HSET large f ${'x'.repeat(5_000)}; SADD small old`)

@@ -91,14 +91,14 @@ describe('reopening the store after a failed commit', () => {
 
     for (const [what, harm, damage] of [
       [
-        'its map record',
+        'its header record',
         (data: MemoryData) => data.lose(MAP_ID_RECORD),
         /the record of the map is missing/,
       ],
       ['an item', (data: MemoryData) => data.lose(ITEM_RECORD), /1 items are intact/],
-      ['everything', (data: MemoryData) => data.disk.restore(new Map()), new RegExp(OUTDATED)],
+      ['all its records', (data: MemoryData) => data.disk.restore(new Map()), new RegExp(OUTDATED)],
     ] as const) {
-      it(`rewrites a store that has lost ${what}, if the failed commit ${reachesDisk ? 'has' : 'has not'} reached the disk`, async () => {
+      it(`rebuilds the store from memory if it has lost ${what} (the commit ${reachesDisk ? 'reached' : 'never reached'} the disk)`, async () => {
         assert.deepEqual((await failOnce(reachesDisk, harm)).kept, ['store.damaged'])
         assert.match(String(log.take('error', /nothing is lost/)['damage']), damage)
       })

@@ -25,8 +25,8 @@ function answer(requests: Requests, id: number, value: unknown): void {
   requests.settleWrite({ type: 'commanded', id, outcome })
 }
 
-describe('requests to the core', () => {
-  it('each get their own response, in any order of responses', async () => {
+describe('pending requests to the replication engine', () => {
+  it('each get their own response, even if responses arrive out of order', async () => {
     const random = new Seeded(1)
     const { requests, asked } = world()
     const values: Promise<unknown>[] = []
@@ -90,7 +90,7 @@ describe('requests to the core', () => {
     )
   })
 
-  it("rethrow a command's control-flow exceptions (Yield, RefusedWrite) to the core", () => {
+  it("do not catch the exceptions with which a command yields or rejects a write", () => {
     for (const signal of [new Yield(), new RefusedWrite('WRONG_KIND', 'refused')]) {
       const { requests, asked } = world()
       void requests.submitCommand(() => {

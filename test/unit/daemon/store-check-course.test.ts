@@ -57,7 +57,7 @@ describe('the store checker', () => {
     assert.ok(hasWorked)
   })
 
-  it('checks the store soon after a startup that did not read it, and only once if scrubbing is off', async () => {
+  it('runs one check soon after a startup that skipped reading the store, even if periodic scrubbing is off', async () => {
     data.lose(ITEM_RECORD)
     const checker = start({ isUnchecked: true })
     await time.pass(15_000)
@@ -66,7 +66,7 @@ describe('the store checker', () => {
     assert.equal(time.timers(), 0)
   })
 
-  it('treats an empty store as damaged, and counts the check and the rewrite', async () => {
+  it('treats an empty store as damaged, rewrites it, and updates its metrics', async () => {
     data = new MemoryData()
     const checker = start()
     const { damage, rewritten } = await checker.verify()
@@ -88,7 +88,7 @@ describe('the store checker', () => {
     assert.deepEqual({ records, damage }, { records: 0, damage: ['a short table'] })
   })
 
-  it('reports on the new store if the damaged one was replaced meanwhile', async () => {
+  it('reports no damage if the damaged store was replaced by an intact one during the check', async () => {
     data.lose(ITEM_RECORD)
     const rewrite = async (): Promise<boolean> => {
       data = await dataWith(['a'])
@@ -98,15 +98,16 @@ describe('the store checker', () => {
     assert.deepEqual([damage, rewritten, log.text()], [[], false, ''])
   })
 
-  for (const [error, message] of [
+  for (const [what, error, message] of [
     [
+      'an I/O error',
       Object.assign(new Error('EIO'), { code: 'EIO' }),
       'the store cannot be read: EIO. Check the disk',
     ],
-    [new HearsayError('STORE_FAILED', 'it is closed'), 'it is closed'],
-    [new TypeError('a mistake'), 'a mistake'],
+    ['a closed store', new HearsayError('STORE_FAILED', 'it is closed'), 'it is closed'],
+    ['an unexpected exception', new TypeError('a mistake'), 'a mistake'],
   ] as const) {
-    it(`retries a failing read for a second, then fails with the message "${message}"`, async () => {
+    it(`retries for a second when a read fails because of ${what}, then reports the error`, async () => {
       data.store.inspect = () => assert.fail(error)
       const answer = start()
         .verify()
@@ -120,7 +121,7 @@ describe('the store checker', () => {
   }
 
   for (const step of ['inspect', 'load'] as const) {
-    it(`aborts its "${step}" step on shutdown, and releases the store before it stops`, async () => {
+    it(`stops ${step === 'inspect' ? 'checking files' : 'loading records'} on shutdown, and releases the store first`, async () => {
       const checker = start()
       const events: string[] = []
       async function* read<T>(piece: T): AsyncGenerator<T> {
@@ -173,7 +174,7 @@ describe('the store checker', () => {
 
   for (const [title, sizeBytes, mibMs] of [
     ['at 4 MiB a second', MiB, 250],
-    ['faster if it would need more than half of the interval', 18_000 * MiB, 100],
+    ['faster than its usual rate if a scrub would otherwise take over half of the time between scrubs', 18_000 * MiB, 100],
   ] as const) {
     it(`scrubs ${title}`, async () => {
       let loadedAt = 0

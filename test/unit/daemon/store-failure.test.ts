@@ -187,7 +187,7 @@ describe('after a failed commit', function () {
     }
   })
 
-  it('a write that is queued during the reopening is executed by the new engine', async () => {
+  it('a write that arrives while the store is being reopened is executed afterwards', async () => {
     const { driver, data } = await daemon('a', liveNetwork().transport('a'))
     const before = driver.view
     const write = new Promise<unknown>((resolve) => {

@@ -63,14 +63,14 @@ describe('the store writer', () => {
     assert.deepEqual([data.disk.records(), data.disk.durable], [[put(2, 3), put(3, 2)], 1])
   })
 
-  it('fsyncs every batch if the next start could not detect a crash', async () => {
+  it('defers no batch in memory if a crash would go undetected at the next startup', async () => {
     data.epoch.endsAtCrash = () => false
     writer.commit(BATCH, false, 1)
     await turns()
     assert.deepEqual(events, ['given', 'committed'])
   })
 
-  it('replaces the store between two commits, one replacement at a time', async () => {
+  it('runs exclusive tasks, such as rebuilding the store, one at a time and between commits', async () => {
     const replace = async (): Promise<void> => {
       events.push('begun')
       await new Promise((resolve) => setImmediate(resolve))

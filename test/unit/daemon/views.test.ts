@@ -65,7 +65,7 @@ describe('the read API of the map', () => {
     assert.deepEqual([kinds.field(HASH, utf8('x')), kinds.has(SET, utf8('x'))], [undefined, false])
   })
 
-  it('shows the writer of a value by peer id for the last 4,096 peers, and by a hash for older ones', () => {
+  it("shows the peer id of a value's writer, or its hash once the id is evicted from a 4,096-entry cache", () => {
     const views = new Views()
     const writer = () => views.get(driver.map, 'k', NOW)?.siblings[0]?.writer
     views.registerPeerId('a')

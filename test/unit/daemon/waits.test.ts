@@ -109,7 +109,7 @@ describe('a read with bounded staleness', () => {
   })
 })
 
-describe('a read with bounded staleness behind a hub', () => {
+describe('a read with bounded staleness, when some members are reachable only indirectly,', () => {
   const time = useStoppedTime()
   const options = { staleMs: 1_000, timeoutMs: 50 }
 
@@ -127,7 +127,7 @@ describe('a read with bounded staleness behind a hub', () => {
     return { waits, echoes: () => asked.filter(({ type }) => type === 'fleetConverged').length }
   }
 
-  it('shares one fleet query among all readers, and repeats it when the result is stale', async () => {
+  it('shares one cluster-wide convergence check with other reads until the result is too old', async () => {
     const { waits, echoes } = behindHub({})
     await Promise.all([waits.freshen(options), waits.freshen(options)])
     time.tick(1_000)
@@ -136,7 +136,7 @@ describe('a read with bounded staleness behind a hub', () => {
     assert.deepEqual([await waits.freshen(options), echoes()], [{ ageMs: 0 }, 2])
   })
 
-  it('queries the fleet again after the machine was suspended', async () => {
+  it('repeats the cluster-wide convergence check after the machine was suspended', async () => {
     const { waits, echoes } = behindHub({})
     await waits.freshen(options)
     time.tick(1)
@@ -145,7 +145,7 @@ describe('a read with bounded staleness behind a hub', () => {
     assert.equal(echoes(), 2)
   })
 
-  it('names a member that the query did not reach, or that did not respond', async () => {
+  it('fails with an error that names any unreachable or unresponsive member', async () => {
     const unreached = behindHub({ count: 2, members: ['me', 'hub'] })
     await assert.rejects(unreached.waits.freshen(options), /ms: far is not connected$/)
     const silent = behindHub({ converged: false, laggards: [{ peer: 'far', why: 'no-answer' }] })
@@ -221,7 +221,7 @@ describe('a write that waits for replication', () => {
     assert.deepEqual(await waits.confirm(KEY, written, { ...options, peers: 2 }), ['b'])
   })
 
-  it('waits for the removal of all values that it overwrote, even more than its version token can encode', async () => {
+  it('waits until a peer has removed every overwritten value, even if there are hundreds', async () => {
     const { waits, asked } = world(() => ({ peers: ['b'] }))
     const gone = Array.from({ length: 257 }, (_, i) => dot(i + 1))
     const written: Written = {

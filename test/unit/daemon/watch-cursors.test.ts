@@ -203,14 +203,14 @@ describe('watches with cursors', () => {
   })
 })
 
-describe('a cursor', () => {
+describe('the resume cursor of a watch', () => {
   const at = (ms: number) => ({ state: 'abcdefgh', expiredBefore: rangeBoundAtTime(1, ms) })
 
-  it('encodes a state of the map, and the time up to which expiries were delivered', () => {
+  it('encodes a position in the change log, and the time up to which key expirations were reported', () => {
     assert.deepEqual(decodeCursor(encodeCursor(at(500), EPOCH), at(501), EPOCH), at(500))
   })
 
-  it('is decoded with its timestamp plus one millisecond if the clock has not passed that timestamp', () => {
+  it('is moved one millisecond past its timestamp on decoding if the clock has stalled or gone backwards', () => {
     for (const now of [500, 100])
       assert.deepEqual(decodeCursor(encodeCursor(at(500), EPOCH), at(now), EPOCH), at(501))
   })

@@ -74,7 +74,7 @@ const cursorOf = (state: number): string =>
     'base64url',
   )
 
-describe('watchers', () => {
+describe('watch streams', () => {
   it('never send a cursor that is ahead of an undelivered change', async () => {
     const map = new Numbered(10)
     const next = map.watch('')
@@ -91,7 +91,7 @@ describe('watchers', () => {
     return texts.join(', ')
   }
 
-  it('send a twice-written key once, in the order of its last write, also when replaying the log', async () => {
+  it('send a twice-written key once, in the order of its last write, also when replaying the change log', async () => {
     const map = new Numbered(10)
     map.logStep = 1
     const live = map.watch('')
@@ -110,7 +110,7 @@ describe('watchers', () => {
       'b, kept, no a, no b, kept',
     ],
     [
-      'omit the end-of-snapshot marker if they have sent a value newer than the snapshot',
+      'do not mark a batch of changes as a consistent snapshot if it includes a later write',
       0,
       'no b, no a, no b, kept',
     ],
@@ -126,7 +126,7 @@ describe('watchers', () => {
     })
   }
 
-  it('report in each end-of-snapshot marker whether causal order is currently guaranteed', async () => {
+  it('tell the client in each checkpoint whether the replica is currently applying writes in causal order', async () => {
     const map = new Numbered(10)
     map.order = 'catching-up'
     const next = map.watch('', undefined, true)
@@ -137,7 +137,7 @@ describe('watchers', () => {
     assert.equal(await later, 'kept 0')
   })
 
-  it('send a progress cursor after every 1,024 changes to unwatched keys, only to readers that use cursors', async () => {
+  it('send a progress cursor after every 1,024 changes to unwatched keys, only to clients that asked for cursors', async () => {
     const map = new Numbered(10)
     const plain = map.watch('nothing')()
     const next = map.watch('mine', 'now')
@@ -154,7 +154,7 @@ describe('watchers', () => {
     assert.equal(await soon(plain), 'waits')
   })
 
-  it('buffer keys up to the limit, each with the cursor from before its first change', async () => {
+  it('buffer a repeatedly changed key only once, and send cursors from which a client can resume without missing it', async () => {
     const map = new Numbered(2)
     const next = map.watch('')
     map.deleted.add('b')
@@ -162,7 +162,7 @@ describe('watchers', () => {
     assert.deepEqual([await next(), await next()], ['a 1', 'no b 3'])
   })
 
-  it('wake their readers when one commit changes more keys than the limit', async () => {
+  it('do not leave a waiting client hanging when a single commit overflows their buffer', async () => {
     const map = new Numbered(2)
     const next = map.watch('', 'now')
     await next()
@@ -172,7 +172,7 @@ describe('watchers', () => {
     assert.equal(await soon(follows), 'a 0')
   })
 
-  it('read the log in steps, and yield to the event loop in between', async () => {
+  it('read the change log in steps, and yield to the event loop in between', async () => {
     const map = new Numbered(10)
     map.logStep = 1
     for (const key of ['a/old', 'a/1', 'b', 'a/2']) map.commit(key)
@@ -194,7 +194,7 @@ describe('watchers', () => {
     assert.deepEqual([await next(), await next(), await next()], ['anew -', 'b -', 'caught-up 1'])
   })
 
-  it('send keys of other Redis databases only to readers that ask for them', async () => {
+  it('send keys of other Redis databases only to clients that ask for them', async () => {
     const map = new Numbered(10)
     const [all, database] = [map.watch(''), map.watch(DATABASES_PREFIX)]
     map.commit(`${DATABASES_PREFIX}1k`, 'k')
@@ -204,7 +204,7 @@ describe('watchers', () => {
     )
   })
 
-  it('let a slow reader catch up from the log if it uses cursors, and else fail it with WATCH_OVERFLOW', async () => {
+  it('let a slow client with a cursor catch up from the change log, and fail one without a cursor with WATCH_OVERFLOW', async () => {
     const map = new Numbered(2)
     const follows = map.watch('', 'now')
     const other = map.watch('')
@@ -218,7 +218,7 @@ describe('watchers', () => {
     await assert.rejects(other(), { code: 'WATCH_OVERFLOW' })
   })
 
-  it('send the whole map and concurrent changes if the cursor is older than the log', async () => {
+  it("send the whole map and concurrent changes if the client's cursor is older than the change log", async () => {
     const map = new Numbered(10)
     map.commit('a/1', 'a/2', 'b')
     map.commit('a/3')
@@ -230,7 +230,7 @@ describe('watchers', () => {
     assert.deepEqual(rest, ['a/2 -', 'a/3 -', 'a/1 3', 'caught-up 3'])
   })
 
-  it('send each key of a large map once, and none of another prefix', async () => {
+  it('send each key under the watched prefix exactly once, and no other key, when resending a large map', async () => {
     const map = new Numbered(10)
     const keys = Array.from({ length: 1_000 }, (_, i) => `a/${1_000 + i}`)
     map.commit('a', ...keys, 'b')
@@ -288,7 +288,7 @@ describe('watchers', () => {
     assert.equal(watchers.count, 0)
   })
 
-  it('reject a watch beyond the limit with OVERLOADED', () => {
+  it('are refused with OVERLOADED once the maximum number is open', () => {
     const map = new Numbered(2)
     map.watch('')
     map.watch('')

@@ -7,8 +7,8 @@ const ours = (run: string): string => run.repeat(8) + '\x07'.repeat(8)
 const theirs = 'a'.repeat(8) + '\x08'.repeat(8)
 const NOW = 1_000
 
-describe('a store that was rolled back', () => {
-  it('is detected once, when a peer has writes from earlier runs of this daemon', () => {
+describe('the rollback detector', () => {
+  it('reports a rolled-back store once, when a peer has writes from earlier runs of this daemon that the store lacks', () => {
     const watch = new RollbackDetector(OWN)
     const lacked = new Map([
       [ours('a'), [3, 5]],
@@ -21,7 +21,7 @@ describe('a store that was rolled back', () => {
     assert.deepEqual(watch.detectedRollback, { at: NOW, dots: 4 })
   })
 
-  it('is not inferred from writes of other daemons or of the current run', () => {
+  it('reports no rollback if the store lacks only writes of other daemons or of the current run', () => {
     const watch = new RollbackDetector(OWN)
     assert.equal(watch.detect(new Map([[theirs, [1, 9]]]), undefined, NOW), false)
     assert.equal(watch.detect(new Map([[ours('c'), [1, 2]]]), ours('c'), NOW), false)

@@ -43,7 +43,7 @@ describe('the guard against implausible dot ranges (R15)', () => {
     assert.equal(far.evaluateRange(range(1, 2 ** 40), 0, 'q', 3).range, undefined, 'that is more')
   })
 
-  it('accepts an implausible range after a timeout, and flags it as overdue', () => {
+  it('accepts a suspicious range once the wait for a second peer to confirm it has timed out', () => {
     const far = new DotRangeGuard()
     far.evaluateRange(range(1, 2 ** 30), 0, 'p', 0)
     assert.equal(
@@ -57,10 +57,10 @@ describe('the guard against implausible dot ranges (R15)', () => {
   })
 })
 
-describe('a causal context with a flipped bit (R15)', function () {
+describe("a corrupt, far too high counter for one writer in a peer's causal context (R15)", function () {
   this.timeout(120_000)
 
-  it('does not hide the next writes of its actor', () => {
+  it('does not keep healthy replicas from accepting later writes of that writer', () => {
     const fleet = fleetOf(3)
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()

@@ -7,7 +7,7 @@ import { agree, fleetOf, putKeys } from '../../../harness/wary-fleet.ts'
 
 const KEYS = 10
 
-describe('the guard against mass removals (R13), when a replica misses an overwrite but gets the later delete,', () => {
+describe('the guard against mass removals (R13)', () => {
   let fleet: SimCluster
   let writer: SimNode
   let reader: SimNode
@@ -37,7 +37,7 @@ describe('the guard against mass removals (R13), when a replica misses an overwr
     assert.equal(reader.live.replica.keys, KEYS, 'keys that outlast the loss of the writer')
   }
 
-  it('allows the removal of the old value if the delete arrives by gossip (seed 12046813)', () => {
+  it('does not block gossiped deletes of keys whose last overwrite the replica missed (seed 12046813)', () => {
     fleet.faults.gossipLoss = 1
     putKeys(fleet, writer, KEYS)
     fleet.faults.gossipLoss = 0
@@ -45,7 +45,7 @@ describe('the guard against mass removals (R13), when a replica misses an overwr
     believesThatHalfOnly()
   })
 
-  it('allows the removal of the old value if the delete arrives by a pull', () => {
+  it('does not block deletes that arrive by anti-entropy for keys whose last overwrite the replica missed', () => {
     fleet.partition(writer, reader)
     putKeys(fleet, writer, KEYS)
     deleteHalf()
@@ -53,7 +53,7 @@ describe('the guard against mass removals (R13), when a replica misses an overwr
     believesThatHalfOnly()
   })
 
-  it('allows no extra removals once the overwrite arrives late', () => {
+  it('still protects the remaining keys after overwrites arrive later than the deletes that followed them', () => {
     fleet.faults.gossipDelay = [700, 700]
     putKeys(fleet, writer, KEYS)
     fleet.faults.gossipDelay = [1, 1]

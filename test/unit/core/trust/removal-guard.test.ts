@@ -63,7 +63,7 @@ describe('the guard against mass removals (R13)', () => {
     assert.equal(guard.evaluateReportedRemoval(claim('q', [one]), 2), 'confirmed')
   })
 
-  it('does not count a second-hand report as a confirmation', () => {
+  it('does not let a peer confirm a removal that it only learned of from other peers', () => {
     const { guard, items } = guardOf(1, 0)
     const [one] = items as [Item]
     assert.equal(guard.evaluateReportedRemoval(claim('p', [one]), 0), 'hold')
@@ -74,7 +74,7 @@ describe('the guard against mass removals (R13)', () => {
     assert.equal(guard.evaluateReportedRemoval(claim('r', [one]), 5), 'confirmed')
   })
 
-  it('accepts only the removals that both peers report', () => {
+  it('accepts only those removals of a quarantined batch that a second peer also reports', () => {
     const { guard, items } = guardOf(2, 0)
     const [one, two] = items as [Item, Item]
     assert.equal(guard.evaluateReportedRemoval(claim('p', [one, two]), 0), 'hold')
@@ -82,14 +82,14 @@ describe('the guard against mass removals (R13)', () => {
     assert.deepEqual(guard.listQuarantinedKeys()[0]!.items, [two])
   })
 
-  it('does not combine reports about different values of a key', () => {
+  it('does not treat a removal as confirmed if two peers removed different values of the same key', () => {
     const { guard, items } = guardOf(1, 0)
     const [one] = items as [Item]
     assert.equal(guard.evaluateReportedRemoval(claim('p', [one]), 0), 'hold')
     assert.equal(guard.evaluateReportedRemoval(claim('q', [item(9, one.key)]), 1), 'hold')
   })
 
-  it('releases a held removal after the hold timeout', () => {
+  it('lets a quarantined removal through after the quarantine timeout', () => {
     const { guard, items } = guardOf(1, 0)
     const [one] = items as [Item]
     assert.equal(guard.evaluateReportedRemoval(claim('p', [one]), 0), 'hold')
@@ -97,7 +97,7 @@ describe('the guard against mass removals (R13)', () => {
     assert.equal(guard.evaluateReportedRemoval(claim('p', [one]), 6 * HOUR_MS), 'overdue')
   })
 
-  it('lists the held keys, the oldest first, each with its held items', () => {
+  it('lists the keys whose removal is quarantined, oldest first, each with the affected values', () => {
     const { guard, items } = guardOf(3, 0)
     const [one, two, three] = items as [Item, Item, Item]
     const sibling = item(9, one.key)
@@ -113,7 +113,7 @@ describe('the guard against mass removals (R13)', () => {
     assert.deepEqual([guard.quarantinedKeyCount, guard.quarantinedItemCount], [2, 2])
   })
 
-  it('returns the held-back removals when an operator approves or refuses them', () => {
+  it('empties its quarantine when an operator approves the removals, and honours the approval for an hour unless revoked', () => {
     const { guard, items } = guardOf(2, 0)
     for (const one of items) guard.evaluateReportedRemoval(claim('p', [one]), 0)
     assert.deepEqual(

@@ -17,10 +17,10 @@ function holdMost(fleet: SimCluster, holder: SimNode, loser: SimNode): void {
   assert.equal(holder.live.doubts().removals, 594)
 }
 
-describe('a replica that silently lost its items (R13)', function () {
+describe('silent data loss on one replica (R13)', function () {
   this.timeout(120_000)
 
-  it('does not wipe its peers, because they hold back the apparent deletes', () => {
+  it('does not spread to its peers, because they quarantine what looks like a mass delete', () => {
     const fleet = fleetOf(3)
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()
@@ -34,7 +34,7 @@ describe('a replica that silently lost its items (R13)', function () {
     assert.ok((a.live.counters()['removalsHeldBack'] ?? 0) > 0)
   })
 
-  it('does not wipe a peer through a third daemon either', () => {
+  it('does not spread to a healthy replica by way of a new daemon that synced from the damaged one', () => {
     const fleet = fleetOf(3)
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()
@@ -55,7 +55,7 @@ describe('a replica that silently lost its items (R13)', function () {
     assert.equal(a.live.doubts().removals, 20)
   })
 
-  it('removes neither sibling of a key with two values', () => {
+  it('does not spread to a peer if only one of two concurrent values of each key was lost', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -72,7 +72,7 @@ describe('a replica that silently lost its items (R13)', function () {
     assert.equal(a.live.doubts().removals, 20)
   })
 
-  it('is not confused with a peer that has merely overwritten every key', () => {
+  it('is not suspected when a peer has merely overwritten every key', () => {
     const fleet = fleetOf(2)
     fleet.settings.order = { wait: 0 }
     const [a, b] = fleet.nodes as [SimNode, SimNode]
@@ -103,7 +103,7 @@ describe('a replica that silently lost its items (R13)', function () {
     assert.equal(b.live.counters()['removalsHeldBack'], undefined)
   })
 
-  it('has its apparent deletes applied by a peer over several commits once an operator approves them', () => {
+  it('is applied on a peer in several commits, not one, once an operator approves the mass delete', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     const sizes: number[] = []
@@ -120,7 +120,7 @@ describe('a replica that silently lost its items (R13)', function () {
     assert.equal(a.live.doubts().removals, 0)
   })
 
-  it('gets the items back when an operator rejects the apparent deletes', () => {
+  it('is repaired from a peer when an operator rejects the quarantined mass delete', () => {
     const fleet = fleetOf(3)
     const [a, , c] = fleet.nodes as [SimNode, SimNode, SimNode]
     holdMost(fleet, a, c)
@@ -132,7 +132,7 @@ describe('a replica that silently lost its items (R13)', function () {
     }
   })
 
-  it('does not get back a key that a client really deleted, when an operator rejects the apparent deletes', () => {
+  it('is repaired without resurrecting a key that a client deleted in the meantime', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -149,7 +149,7 @@ describe('a replica that silently lost its items (R13)', function () {
     )
   })
 
-  it('empties its peer once an operator approves the apparent deletes', () => {
+  it('spreads to a peer once an operator approves the quarantined mass delete', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -163,10 +163,10 @@ describe('a replica that silently lost its items (R13)', function () {
   })
 })
 
-describe('real deletes that a replica has missed', function () {
+describe('the guard against mass removals', function () {
   this.timeout(120_000)
 
-  it('are never held back while they are in the removal log of a peer', () => {
+  it('does not block client deletes that a replica missed, if a peer still has them in its log', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -203,14 +203,14 @@ describe('real deletes that a replica has missed', function () {
     return { fleet, c }
   }
 
-  it('are applied even without a removal log, up to the number of changes that the replica missed', () => {
+  it('lets a replica catch up on client deletes after downtime, even if no peer has a log of them', () => {
     const { fleet, c } = awayWhileDeleted(50)
     assert.ok(agree(fleet), stateOf(c))
     assert.equal(c.live.replica.keys, 0)
     assert.equal(c.live.counters()['removalsHeldBack'], undefined)
   })
 
-  it('do not allow a peer that lost its items to delete additional keys', () => {
+  it("still protects the remaining keys from a peer's data loss after a replica has caught up on missed deletes", () => {
     const { fleet, c } = awayWhileDeleted(50, 30)
     assert.ok(agree(fleet))
     loseItems(fleet.nodes[0]!)
@@ -219,7 +219,7 @@ describe('real deletes that a replica has missed', function () {
     assert.equal(c.live.doubts().removals, 20)
   })
 
-  it('exclude changes from before the replica joined, so those do not loosen the guard against mass removals', () => {
+  it("protects a newly joined replica from a peer's data loss, even if many writes preceded the join", () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.start(a)
@@ -233,10 +233,10 @@ describe('real deletes that a replica has missed', function () {
   })
 })
 
-describe('removals that are held back (R13)', function () {
+describe('mass removals that a replica has quarantined as possible data loss (R13)', function () {
   this.timeout(120_000)
 
-  it('are applied once a second peer confirms them, even if they span several reconciliation sessions', () => {
+  it('are applied once a second peer confirms them, even across several anti-entropy sessions', () => {
     const fleet = fleetOf(3, 0, { ...SIZES, compared: 1 })
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()

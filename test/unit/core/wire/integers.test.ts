@@ -38,7 +38,7 @@ function varint(value: bigint): number[] {
   return value < 128n ? [Number(value)] : [Number(value & 127n) | 128, ...varint(value >> 7n)]
 }
 
-describe('64-bit fields of messages', () => {
+describe('64-bit protobuf fields', () => {
   it('are all covered by this test', () => {
     assert.equal(FIELDS.length, PROTO.replaceAll(/\/\/.*/g, '').match(/(?:int|fixed)64 /g)!.length)
   })
@@ -46,7 +46,7 @@ describe('64-bit fields of messages', () => {
   for (const { message, type, name, tag, isNumber } of FIELDS) {
     // The counters write this one by hand.
     if (message === 'Shard' && name === 'sum') continue
-    it(`round-trip every boundary value in ${message}.${name}`, () => {
+    it(`round-trip the values around every power of two (message ${message}, field ${name})`, () => {
       assert.equal(type, 'uint64')
       const codec = (messages as unknown as Record<string, Codec>)[message]!
       for (const big of boundaries(isNumber ? 53 : 64)) {
@@ -58,7 +58,7 @@ describe('64-bit fields of messages', () => {
     })
   }
 
-  it('round-trip every boundary value in a counter shard', () => {
+  it('round-trip the values around every power of two (counter shard)', () => {
     const actor = 'a'.repeat(16)
     for (const sum of boundaries(63).flatMap((big) => [big, -big - 1n])) {
       const at = Math.min(Math.abs(Number(sum)), Number.MAX_SAFE_INTEGER)

@@ -181,7 +181,7 @@ describe('the wire format', function () {
   })
 
   for (const type of TYPES) {
-    it(`rejects or tolerates a corrupt "${type}" message without damage to a replica`, () => {
+    it(`lets no corrupt peer message damage a replica (message type "${type}")`, () => {
       const { bytes, replay } = withPartings(captured).get(type)!
       // Several damaged messages for one fleet: most close its connection, and the next must not throw either.
       let { fleet, to, from } = replay()
