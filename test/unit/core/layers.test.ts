@@ -22,7 +22,7 @@ describe('layering of the core:', () => {
     assert.deepEqual(matchesIn(isReplication, OF_DATA_TYPES), [])
   })
 
-  it('format 1 is imported only through its index, and its TTL codec by ttl-subkey.ts', () => {
+  it('code for the legacy data format is imported only through format1/index.ts, except by ttl-subkey.ts', () => {
     const internals = /format1\/(?!index\.ts)[\w-]+\.ts(?=')/g
     assert.deepEqual(
       matchesIn(() => true, internals),

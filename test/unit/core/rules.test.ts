@@ -90,7 +90,7 @@ describe('protocol rule', function () {
     })
   })
 
-  describe('R14: a daemon retires its actor id on seeing a dot of that id that it never issued,', () => {
+  describe('R14: a daemon stops using its actor id when a dot that it never issued under that id appears', () => {
     it('in a gossiped item', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 1 })
       const [node] = fleet.nodes
@@ -104,7 +104,7 @@ describe('protocol rule', function () {
       assert.equal(node!.live.actor, undefined)
     })
 
-    it('among the superseded dots of a gossiped delta', () => {
+    it('as overwritten in a gossiped delta', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 1 })
       const dots = dotsWritten(fleet)
       const [node] = fleet.nodes
@@ -171,7 +171,7 @@ describe('protocol rule', function () {
     const expiry = START_WALL_MS + 60_000
     const purgedAfter = 60_000 + skew + grace
 
-    it('accepts an already expired item, and purges it after the skew and grace period', () => {
+    it('accepts an already expired item, and purges it after the allowed clock skew plus a grace period', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
       const [node] = fleet.nodes
       fleet.startAll()
@@ -196,7 +196,7 @@ describe('protocol rule', function () {
       assert.ok(node!.live.replica.context.covers('x'.repeat(16), 1))
     })
 
-    it('purges an item only after the skew and grace period', () => {
+    it('purges an expired item only after the allowed clock skew plus a grace period has passed', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 3, format: 1 })
       fleet.startAll()
       fleet.write(fleet.nodes[0]!, put(1, { expiry }))
@@ -261,7 +261,7 @@ describe('protocol rule', function () {
       })
     }
 
-    it('keeps purging after the peers that confirmed its clock have left, but not after restarting without peers (seeds 346022, 348686, 501442, 502459)', () => {
+    it('still purges items after all peers disconnect, but not after a restart with no peer to verify the clock (seeds 346022, 348686, 501442, 502459)', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
       fleet.startAll()
       const [node, leaves] = fleet.nodes

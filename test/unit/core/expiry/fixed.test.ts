@@ -28,7 +28,7 @@ describe('a key with a fixed (unchangeable) TTL', () => {
   for (const isOld of [false, true]) {
     const format = isOld ? 1 : 2
 
-    it(`is purged locally after the clock skew limit plus a minute, even while a member is offline, in format ${format}`, () => {
+    it(`is purged soon after it expires, without waiting for an offline member (data format ${format})`, () => {
       const world = worldOf(3, { isOld })
       const [a, b, away] = world.nodes
       world.do(a, 'SET f v EX 10', 'INCR n', 'DEL n')
@@ -50,7 +50,7 @@ describe('a key with a fixed (unchangeable) TTL', () => {
       }
     })
 
-    it(`rejects commands that would change or keep the TTL, on any daemon, in format ${format}`, () => {
+    it(`rejects commands that would change or keep the TTL, on any daemon (data format ${format})`, () => {
       const world = worldOf(2, { isOld })
       const [a, b] = world.nodes
       world.do(a, 'SET f 1 EX 100', 'RENAME f moved')
@@ -83,7 +83,7 @@ describe('a key with a fixed (unchangeable) TTL', () => {
     assert.deepEqual([world.shows(a, 'f1'), world.shows(a, 'f2')], ['', ''])
   })
 
-  it('is not purged while the clock is untrusted; at the memory limit, a daemon then evicts only expired keys that it wrote itself', () => {
+  it('is freed after expiry on an isolated daemon only if memory is full and that daemon wrote the key', () => {
     const world = worldOf(2)
     const [a, device] = world.nodes
     const value = 'v'.repeat(10_000)

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { isTombstone } from '../../../../src/core/data-types/counter/item-state.ts'
 import { ROUNDS_MS, ExpiryFixture } from './world.ts'
 
-describe('tombstones of counter resets', () => {
-  it('stay near a tenth of the memory limit, also for counters with several writers', () => {
+describe('tombstones of deleted counters', () => {
+  it('use at most about 10% of the memory limit, even if each counter has several writers', () => {
     const world = new ExpiryFixture(3)
     const [a, b, away] = world.nodes
     for (const node of world.fleet.nodes) world.limit(node, 100_000)
@@ -30,7 +30,7 @@ describe('tombstones of counter resets', () => {
     assert.equal(world.shows(a, 'n0'), '100')
   })
 
-  it('are written again if they are removed while the increments that they cancel are still stored', () => {
+  it('are recreated if dropped too early, so that deleted increments do not reappear', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(a, 'INCR n')
@@ -44,7 +44,7 @@ describe('tombstones of counter resets', () => {
     assert.deepEqual([world.shows(a, 'n'), world.shows(b, 'n')], ['10', '10'])
   })
 
-  it('do not exhaust the memory of a hub that replicates them from a peer with more memory', () => {
+  it('do not exhaust the memory of a daemon that replicates them from a peer with more memory', () => {
     const world = new ExpiryFixture(2)
     const [hub, peer] = world.nodes
     world.limit(hub, 20_000)
@@ -61,7 +61,7 @@ describe('tombstones of counter resets', () => {
   })
 
   for (const live of ['SET live 1', 'SET live 1 EX 100000']) {
-    it(`do not block the initial sync of a hub with little memory (map also has "${live}")`, () => {
+    it(`do not block the initial sync of a daemon with little memory, in a map ${live.includes('EX') ? 'with' : 'without'} expiring keys`, () => {
       const world = new ExpiryFixture(3)
       const { fleet } = world
       const [peer, other, hub] = world.nodes

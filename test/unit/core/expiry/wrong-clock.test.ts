@@ -67,11 +67,11 @@ for (const [role, isLeaf] of [
   ['member', false],
 ] as const) {
   for (const [kind, prefix] of [
-    ['fixed', 'f'],
-    ['renewable', 'r'],
+    ['immutable', 'f'],
+    ['ordinary', 'r'],
   ] as const) {
-    describe(`premature eviction of keys (${kind} TTL) by an offline ${role} whose clock is a year ahead`, () => {
-      it('is undone after a restart with the correct time, except for keys that clients deleted', () => {
+    describe(`after a clock jump makes an offline ${role} node evict keys with ${kind} TTLs,`, () => {
+      it('restarting with the correct time restores all keys that no client deleted', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         const [first, ...old] = write(world, device, prefix, 30)
@@ -85,7 +85,7 @@ for (const [role, isLeaf] of [
         assert.equal(world.logged('EXPIRY_REVOKED').length, 1)
       })
 
-      it('does not spread to the hub on reconnection, although the clock is still wrong', () => {
+      it('reconnecting with the wrong time does not delete the keys on a peer', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         const keys = [...write(world, device, prefix, 30), ...fillAhead(world, device, prefix)]
@@ -96,7 +96,7 @@ for (const [role, isLeaf] of [
         assertHealed(world, keys)
       })
 
-      it('causes no data loss or reordering on the hub while the evicting daemon has no memory to refetch the keys', () => {
+      it('a peer keeps all keys in write order while the node is out of memory', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         const keys = write(world, device, prefix, 30)
@@ -115,7 +115,7 @@ for (const [role, isLeaf] of [
         )
       })
 
-      it('does not spread through a member that never had the keys', () => {
+      it('the keys survive a sync with a member that never had them', () => {
         const world = worldOf(3, isLeaf)
         const [hub, other, device] = world.nodes
         world.fleet.split([other])
@@ -129,7 +129,7 @@ for (const [role, isLeaf] of [
         assertHealed(world, keys)
       })
 
-      it('leaves no gap in the causal context for keys that no peer had received', () => {
+      it('evicted keys that were never replicated leave no gap in the causal context', () => {
         const world = worldOf(2, isLeaf)
         const [, device] = world.nodes
         world.fleet.split([device])
@@ -140,7 +140,7 @@ for (const [role, isLeaf] of [
         assert.equal(world.logged('EXPIRY_REVOKED').length, 1)
       })
 
-      it('is not undone if the clock turns out to be right', () => {
+      it('the keys stay evicted if a peer confirms the new time', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         write(world, device, prefix, 30)
@@ -153,8 +153,8 @@ for (const [role, isLeaf] of [
   }
 }
 
-describe('the only member of a map, with a clock that is a year ahead', () => {
-  it('recovers prematurely purged keys from its leaf (edge replica), and does not purge them again', () => {
+describe('in a fleet of one member and one leaf node, a member whose clock is a year ahead', () => {
+  it('gets wrongly expired keys back from the leaf, and keeps them', () => {
     const world = worldOf(2, true)
     const [hub, leaf] = world.nodes
     const keys = write(world, leaf, 'f', 10)
@@ -171,7 +171,7 @@ describe('the only member of a map, with a clock that is a year ahead', () => {
     assertHealed(world, keys)
   })
 
-  it('evicts nothing while the clock of its leaf disagrees', () => {
+  it('evicts no keys while the two clocks disagree', () => {
     const world = worldOf(2, true)
     const [hub, leaf] = world.nodes
     const keys = write(world, hub, 'r', 10)

@@ -28,7 +28,7 @@ function counters(payloads: readonly Uint8Array[]): number[] {
   })
 }
 
-describe('outbox', () => {
+describe('the queue of outgoing gossip', () => {
   it('sends infrequent deltas immediately', () => {
     const outbox = new GossipOutbox(INLINE_BYTES, LARGE_FLEET)
     for (let i = 1; i <= 10; i++) {
@@ -95,11 +95,11 @@ describe('outbox', () => {
     return seen
   }
 
-  it('does not batch in a small fleet', () => {
+  it('sends each delta immediately in a small fleet, even at 500 writes per second', () => {
     assert.deepEqual(steady(4), { waitMs: 0, payloads: 500 })
   })
 
-  it('sends fewer payloads in a large fleet', () => {
+  it('batches 500 writes per second into about 50 payloads in a large fleet', () => {
     const { waitMs, payloads } = steady(24)
     assert.ok(payloads <= 55 && waitMs <= 25, `${payloads} payloads, ${waitMs} ms`)
   })
@@ -114,7 +114,7 @@ describe('outbox', () => {
     assert.deepEqual(counters(outbox.flushIfDue(1)), [51, 52, 53])
   })
 
-  it('flushes immediately on request', () => {
+  it('sends queued deltas on flush(), without waiting for the batching delay', () => {
     const outbox = new GossipOutbox(INLINE_BYTES, LARGE_FLEET)
     outbox.add([delta(1), delta(2)])
     outbox.flush(0)

@@ -49,7 +49,7 @@ describe('gossip that is applied but not yet fsynced', () => {
     assert.ok(fleet.until(() => isSynced(receiver), 50))
   })
 
-  it('is included in digests when the disk is full', () => {
+  it('does not block a digest exchange when a full disk prevents the fsync', () => {
     receiver.disk.full = true
     const outcomes: string[] = []
     fleet.observers.push({

@@ -65,7 +65,7 @@ class Written {
     return records.filter((one) => decodeWatermarksRecord(one) === undefined)
   }
 
-  commit(run: (change: Change) => void, renewed = new Set<string>()): void {
+  commit(run: (change: Change) => void, noOpRewrittenKeys = new Set<string>()): void {
     const change = new Change(this.replica)
     change.forceCommit()
     run(change)
@@ -74,7 +74,7 @@ class Written {
     const { added, removed, mutations, watermarks } = change
     this.log.addEntryToBatch(
       batch,
-      { added, removed, mutations, renewed, watermarks },
+      { added, removed, mutations, noOpRewrittenKeys, watermarks },
       mapStateIdAfterBatch(batch),
     )
     this.disk.write(batch)
@@ -92,7 +92,7 @@ class Written {
     this.#write(keys, new Set(keys))
   }
 
-  #write(keys: readonly string[], renewed?: Set<string>): void {
+  #write(keys: readonly string[], noOpRewrittenKeys?: Set<string>): void {
     this.commit((change) => {
       for (const key of keys) {
         for (const item of change.siblings(key)) change.remove(item)
@@ -100,7 +100,7 @@ class Written {
         const value = new Uint8Array(0)
         change.add(makeRegister({ ...dot, key, value, ms: 1, tick: 0, expiry: 0 }, hash))
       }
-    }, renewed)
+    }, noOpRewrittenKeys)
   }
 
   delete(...keys: string[]): void {
@@ -165,7 +165,7 @@ class Account {
 }
 
 describe('the change log', () => {
-  it('matches a naive model in random histories of puts, deletes and same-value rewrites', () => {
+  it('matches a naive model in random histories of puts, deletes and rewrites that change no value', () => {
     for (let seed = 1; seed <= 20; seed++) {
       const random = new Seeded(seed)
       const below = (end: number): number => Math.floor(random.float() * end)
@@ -187,7 +187,7 @@ describe('the change log', () => {
     }
   })
 
-  it('looks up each same-value rewrite only once, however many changes precede it', () => {
+  it('lists changed keys with a linear number of lookups when keys are repeatedly rewritten with unchanged values', () => {
     const map = new Written()
     const begun = map.state
     const rounds = 200
@@ -208,7 +208,7 @@ describe('the change log', () => {
     assert.ok(lookups <= 2 * rounds, `${lookups} lookups`)
   })
 
-  it('reads the replaced dots of each same-value rewrite only once', () => {
+  it('indexes rewrites that change no value, so that 500 lookups read each rewrite only once', () => {
     let looks = 0
     const renewals = Array.from({ length: 500 }, (_, i): NoOpRewrite => {
       const old = new Map([[ACTOR, [2 * i + 1, 2 * i + 1]]])

@@ -66,7 +66,7 @@ class Expired {
 }
 
 describe('a purge of expired items', () => {
-  it('is not held up by one item that must be retained', () => {
+  it('is not blocked by one item that may not be purged yet', () => {
     const map = new Expired()
     map.pass(SETTINGS.purgeInterval + 1_000, (counter) => counter === 100)
     assert.equal(map.replica.size, 1)
@@ -74,13 +74,13 @@ describe('a purge of expired items', () => {
     assert.equal(map.replica.size, 0)
   })
 
-  it('still removes the items that follow 600 items that must be retained', () => {
+  it('skips 600 items that may not be purged yet, and removes the rest', () => {
     const map = new Expired()
     map.pass(SETTINGS.purgeInterval + 1_000, (counter) => counter <= 600)
     assert.equal(map.replica.size, 600)
   })
 
-  it('scans retained items only once per interval', () => {
+  it('rechecks items that may not be purged yet only once per purge interval', () => {
     const map = new Expired()
     map.pass(SETTINGS.purgeInterval + 1_000, () => true)
     const { passes } = map

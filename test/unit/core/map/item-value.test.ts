@@ -34,14 +34,14 @@ function found(envelope: Uint8Array): number[] | undefined {
   return value && [...value]
 }
 
-describe('findValue', () => {
-  it('finds the value in any encoded item (envelope) that a daemon writes', () => {
+describe('the fast path that extracts the value from an encoded item', () => {
+  it('finds the value in any item that a daemon writes', () => {
     const isFound = (one: Uint8Array): void =>
       assert.deepEqual(found(one), [...Envelope.decode(one).value!])
     fc.assert(fc.property(envelopes, isFound), { ...RUNS, numRuns: 300 })
   })
 
-  it('returns the same value as the protobuf decoder, or nothing, for any bytes that the decoder accepts', () => {
+  it('either agrees with the full protobuf decoder or returns nothing, for fuzzed input', () => {
     const byte = fc.constantFrom(0, 0, 1, 2, 0x80, 0x81, 0xff, 0x10, 0x12, 0x18, 0x48, 0x4a, 0x70)
     const noise = fc.array(byte, { maxLength: 7 })
     fc.assert(

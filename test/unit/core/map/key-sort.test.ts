@@ -10,8 +10,8 @@ function check(keys: string[]): void {
   assert.deepEqual(sortedByKey(items), expected)
 }
 
-describe('the sort by key', () => {
-  it('sorts duplicates, prefixes, and the bytes 0x00 and 0xff', () => {
+describe('the radix sort of items by key', () => {
+  it('matches the built-in stable sort for keys with duplicates, shared prefixes, and the bytes 0x00 and 0xff', () => {
     const prefixes = ['', 'a', 'user:', 'user:session:', '\0\xff'.repeat(100)]
     for (let seed = 0; seed < 100; seed++) {
       const random = new Seeded(seed)

@@ -56,11 +56,11 @@ function assertOne(fleet: SimCluster, nodes: readonly SimNode[] = fleet.nodes): 
   }
 }
 
-describe('the map id in a fleet without a network key', function () {
+describe('the id that identifies a dataset in a fleet without a shared secret', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 
-  it('keeps two unrelated maps from merging, and both sides report the mismatch', () => {
+  it('keeps two unrelated datasets from merging, and both sides report the mismatch', () => {
     const fleet = keyless(4, { founders: [0, 2] })
     const [shop, shop2, game, game2] = fleet.nodes as [SimNode, SimNode, SimNode, SimNode]
     for (const node of fleet.nodes) fleet.start(node)
@@ -106,7 +106,7 @@ describe('the map id in a fleet without a network key', function () {
     }
   })
 
-  it('converges when two groups connect, and the id from a daemon without configured peers wins', () => {
+  it('is unified when new groups connect, preferring the id of a standalone daemon', () => {
     const fleet = keyless(5, { founders: [4] })
     const [a, b, c, d, first] = fleet.nodes as [SimNode, SimNode, SimNode, SimNode, SimNode]
     for (const node of [a, b, c, d]) fleet.start(node)
@@ -128,7 +128,7 @@ describe('the map id in a fleet without a network key', function () {
     assert.equal(identityOf(a), settled)
   })
 
-  it('no longer changes after ten minutes', () => {
+  it('becomes final after ten minutes, so groups that meet later do not merge', () => {
     const fleet = keyless(4)
     const [a, b, c, d] = fleet.nodes as [SimNode, SimNode, SimNode, SimNode]
     for (const node of fleet.nodes) fleet.start(node)
@@ -142,7 +142,7 @@ describe('the map id in a fleet without a network key', function () {
     assert.ok(fleet.history.some((line) => line.includes('OTHER_MAP')))
   })
 
-  it('is durable before it is announced, so it survives a crash at any moment', () => {
+  it('is persisted before peers learn it, and survives a crash', () => {
     for (let seed = 1; seed <= 20 * SCALE; seed++) {
       const fleet = keyless(3, { seed, faults: { commitTime: [0, 300] } })
       const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
@@ -162,7 +162,7 @@ describe('the map id in a fleet without a network key', function () {
     }
   })
 
-  it('is not required of 0.1.0 daemons', () => {
+  it('is optional, so daemons of release 0.1.0 still replicate', () => {
     const fleet = keyless(3, { founders: [0], old: 1 })
     const [founder, old, newcomer] = fleet.nodes as [SimNode, SimNode, SimNode]
     for (const node of fleet.nodes) fleet.start(node)
@@ -174,7 +174,7 @@ describe('the map id in a fleet without a network key', function () {
     assert.equal(identityOf(newcomer), undefined)
   })
 
-  it('is taken over from the peer on a manual connect, but only if the local map is empty', () => {
+  it('is adopted from a manually connected peer only by an empty daemon', () => {
     const fleet = keyless(3, { founders: [0, 1, 2] })
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     for (const node of fleet.nodes) fleet.start(node)

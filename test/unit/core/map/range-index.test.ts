@@ -343,7 +343,7 @@ describe('range index', () => {
     assert.equal(index.countAndHashRange(hundred(7), hundred(9)).count, 200)
   })
 
-  it('counts items that have no hash', () => {
+  it('sorts and counts plain strings when range hashing is turned off', () => {
     const index = new RangeIndex<string>({ compare: (a, b) => (a < b ? -1 : a === b ? 0 : 1) })
     const words = Array.from({ length: 2000 }, (_, i) => `word ${(i * 7919) % 2000}`)
     for (const word of words) assert.ok(index.insert(word))

@@ -103,7 +103,7 @@ function isWrong(loaded: LoadedReplica, replica: Replica, meta: object): boolean
   return !same
 }
 
-describe('store records', function () {
+describe('the on-disk records of a replica', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 
@@ -156,7 +156,7 @@ describe('store records', function () {
     assert.equal(named(), undefined)
   })
 
-  it('keep their contents when rehashed for another cluster, and the replica is no longer marked complete', () => {
+  it('keep their data, but lose the fully-synced flag, when converted to the hash function of another cluster', () => {
     const theirs: Hash = (content) => hash(Buffer.concat([Uint8Array.of(7), content]))
     const theirMap = new Uint8Array(16).fill(8)
     fc.assert(
@@ -189,7 +189,7 @@ describe('store records', function () {
     )
   })
 
-  it('load as an unused store if there are none', () => {
+  it('load as an empty, undamaged replica from an empty store', () => {
     const loaded = load([])
     assert.deepEqual(loaded.damage, [])
     assert.equal(loaded.map, undefined)
@@ -226,7 +226,7 @@ describe('store records', function () {
     )
   })
 
-  it('never load wrong data when a deleted or stale record reappears', () => {
+  it('never load as wrong data when the disk resurrects a deleted or overwritten record', () => {
     fc.assert(
       fc.property(commits, fc.nat(), (steps, at) => {
         const before: RawRecord[] = []
@@ -285,7 +285,7 @@ describe('store records', function () {
     )
   })
 
-  it('load an actor with half a million gaps before the test times out', () => {
+  it('load in reasonable time when the causal context has half a million gaps', () => {
     const replica = new Replica(hash)
     const dots = Array.from({ length: 500_000 }, (_, i) => ({ from: 2 * i + 2, to: 2 * i + 2 }))
     replica.context.add(ACTORS[0]!, fromRanges(dots))

@@ -6,8 +6,8 @@ import { Seeded } from '../../../harness/seeded.ts'
 
 const A = 'a'.repeat(16)
 
-describe('the set of dots known only second-hand (R13)', () => {
-  it('stays bounded, with no false negatives and few false positives', () => {
+describe('the approximate set of dots that peers reported as removed', () => {
+  it('stays bounded, with no false negatives and few false positives (R13)', () => {
     const hearsay = new SecondHandRemovals()
     const random = new Seeded(1)
     const actors = Array.from({ length: 5_000 }, () => toBinary(random.bytes(16)))
@@ -24,7 +24,7 @@ describe('the set of dots known only second-hand (R13)', () => {
     assert.ok(wrong < 10, `${wrong} of a thousand actors that were never named`)
   })
 
-  it('merges the smallest gaps first when it is full', () => {
+  it('merges the two closest ranges when it reaches its size limit (R13)', () => {
     const hearsay = new SecondHandRemovals()
     for (let i = 1; i <= 64; i++) hearsay.add(A, [100 * i, 100 * i])
     assert.equal(hearsay.has(A, 101), false)

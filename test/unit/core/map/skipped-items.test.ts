@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { SkippedItems } from '../../../../src/core/map/skipped-items.ts'
 
-describe('the record of replicated items that were skipped for lack of memory', () => {
-  it('stays bounded for any number of actors, and still knows how much free memory the smallest item needs', () => {
+describe('the tracker of replicated items that were skipped for lack of memory', () => {
+  it('stays bounded with 20,000 writers, and remembers the size of the smallest item', () => {
     const skipped = new SkippedItems()
     for (let n = 20_000; n > 0; n--) {
       const dot = { actor: String(n).padStart(16), counter: 1 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { SimCluster } from '../../../harness/fleet.ts'
 
-describe('the keys that a pull changes', () => {
+describe('keys changed by one anti-entropy pull', () => {
   /** `-key` is a delete. The keys `old` and `pointer` exist before. */
   for (const [writes, expected] of [
     ['data pointer', 'data pointer'],
@@ -13,7 +13,11 @@ describe('the keys that a pull changes', () => {
     ['pointer -pointer -old', 'pointer old'],
     ['c restart b restart a pointer', 'c b a pointer'],
   ] as const) {
-    it(`reach watchers in write order for the sequence "${writes}"${writes.includes('-') ? ' (-key is a delete)' : ''}`, () => {
+    const steps = writes.split(' ').map((key) => {
+      if (key === 'restart') return 'restart the writer'
+      return key.startsWith('-') ? `delete "${key.slice(1)}"` : `put "${key}"`
+    })
+    it(`reach watchers in the order of the original writes: ${steps.join(', ')}`, () => {
       const fleet = new SimCluster({ seed: 1, nodes: 2, trace: false })
       const [a, b] = [fleet.nodes[0]!, fleet.nodes[1]!]
       const play = (line: string): void => {

@@ -62,8 +62,8 @@ function offer(
   }
 }
 
-describe('a leaf (edge replica) that has written its map up to the size limit while offline', () => {
-  it('uploads the whole map without exceeding the limits for leaves (N4), and can still delete', () => {
+describe('a leaf node that filled its map while offline', () => {
+  it('uploads all of the data without being disconnected for abuse, and can still delete keys (N4)', () => {
     const world = new WritingLeafFixture()
     const { fleet, member, leaf } = world
     fleet.move(leaf, undefined)
@@ -85,7 +85,7 @@ describe('a leaf (edge replica) that has written its map up to the size limit wh
   })
 })
 
-describe('a misbehaving leaf (edge replica) with write access (N4)', () => {
+describe('a misbehaving leaf node with write access (N4)', () => {
   it('cannot make the daemon of a member exit', () => {
     const world = new WritingLeafFixture()
     world.say('refused', { code: 'DUPLICATE_IDENTITY', message: 'x'.repeat(100_000), retryMs: 0 })
@@ -124,7 +124,7 @@ describe('a misbehaving leaf (edge replica) with write access (N4)', () => {
 
   for (const [what, kind] of [
     ['TTL metadata', KIND_EXPIRY_RECORD],
-    ['values that list the same superseded dot many times', KIND_REGISTER],
+    ['writes that claim to free memory by replacing the same item many times', KIND_REGISTER],
   ] as const) {
     it(`cannot overfill its map with ${what}`, () => {
       const world = new WritingLeafFixture()
@@ -146,7 +146,7 @@ describe('a misbehaving leaf (edge replica) with write access (N4)', () => {
     })
   }
 
-  it('cannot overfill its map or the conflicts file by reusing dots for different writes', () => {
+  it('cannot overfill its map or flood the conflict log by sending different values under the same dot', () => {
     const world = new WritingLeafFixture()
     const dots = Array.from({ length: 200 }, (_, n) => ({ actor: actorOf(1), counter: n + 1 }))
     world.gossip(dots.map((dot) => deltaOf(dot, itemOf(dot, `k${dot.counter}`, new Uint8Array(1)))))
@@ -171,7 +171,7 @@ describe('a misbehaving leaf (edge replica) with write access (N4)', () => {
     assert.deepEqual(world.disconnected(), [world.leaf.id])
   })
 
-  it('cannot exceed its quota in the inbox and the hold-back queue', () => {
+  it("has its gossip dropped once it exceeds its share of the receiver's queues", () => {
     const world = new WritingLeafFixture()
     const announced = (n: number): Delta => ({
       ...deltaOf({ actor: actorOf(n), counter: 1 }),
@@ -189,7 +189,7 @@ describe('a misbehaving leaf (edge replica) with write access (N4)', () => {
     assert.ok(dropped() - before > 70, `${dropped() - before} dropped from the inbox`)
   })
 
-  it('cannot overflow the dot count in the digests of members', () => {
+  it('cannot break anti-entropy between members by claiming more than 2^53 writes', () => {
     const world = new WritingLeafFixture()
     const { fleet, member, other } = world
     const to = Number.MAX_SAFE_INTEGER - 1
@@ -203,7 +203,7 @@ describe('a misbehaving leaf (edge replica) with write access (N4)', () => {
     assert.ok(!world.disconnected().some((peer) => peer !== world.leaf.id))
   })
 
-  it('can start only one garbage collection round at a time, and cannot confirm writes for other daemons', () => {
+  it('cannot start concurrent garbage collection rounds, or forge the write acknowledgements of other daemons', () => {
     const world = new WritingLeafFixture()
     const { fleet, member, other, leaf } = world
     for (let n = 0; n < 100; n++)

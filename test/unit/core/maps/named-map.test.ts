@@ -19,8 +19,8 @@ function restart(fleet: SimCluster, node: SimNode): void {
   fleet.restart(node)
 }
 
-describe('a named map', () => {
-  it('starts in data format 2, and reports "syncing" until one member bootstraps it', () => {
+describe('a named map (an additional keyspace)', () => {
+  it('starts in the newer data format, and reports "syncing" until one member initializes it', () => {
     const fleet = new RedisFleet({ seed: 1, nodes: 3, writers: 1, hold: HOUR_MS, isOld: true })
     const founder = fleet.nodes[1]!
     fleet.startAll()
@@ -32,7 +32,7 @@ describe('a named map', () => {
     for (const node of fleet.nodes) assert.equal(completenessOf(fleet, node), 'complete')
   })
 
-  it('has persisted the end of its initial sync by the time its bootstrap is acknowledged', () => {
+  it('does not revert to "syncing" after a crash right after its creation is acknowledged', () => {
     const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 0, hold: HOUR_MS })
     const founder = fleet.nodes[0]!
     let isFounded = false
@@ -49,7 +49,7 @@ describe('a named map', () => {
     assert.equal(completenessOf(fleet, founder), 'complete-as-of')
   })
 
-  it('counts as synced, with a trusted clock, on its only member while the leaf (edge replica) is offline', () => {
+  it('does not need an offline leaf node for its only member to become fully synced and trust the local clock', () => {
     const { fleet, nodes } = new ExpiryFixture(2, { writers: 1 })
     const [member, leaf] = nodes
     fleet.move(leaf, undefined)
@@ -100,7 +100,7 @@ describe('the member list of a named map (N3)', () => {
     assert.equal(world.shows(member, 'session'), 'v')
   })
 
-  it('ignores what a leaf reports about other daemons, and an oversized membership record from that leaf', () => {
+  it('ignores membership records from a leaf node that are oversized or describe other daemons', () => {
     const world = new ExpiryFixture(3, { writers: 1 })
     const { fleet } = world
     const [member, absent, leaf] = world.nodes
@@ -125,7 +125,7 @@ describe('the member list of a named map (N3)', () => {
     assert.deepEqual(fleet.roster.lists.reachableFrom(member), [member.id, leaf.id])
   })
 
-  it('stops waiting for a removed member or a revoked leaf', () => {
+  it('drops removed members and leaf nodes, so that they no longer block garbage collection', () => {
     const world = new ExpiryFixture(4, { writers: 2 })
     const { fleet } = world
     const [member, gone, leaf, revoked] = world.nodes
@@ -156,8 +156,8 @@ describe('the member list of a named map (N3)', () => {
   })
 })
 
-describe('adding the first leaf or named map (L3)', () => {
-  it('makes the switch of a single-member fleet to data format 2 irreversible', () => {
+describe('adding the first leaf node or a second map to a single-member fleet', () => {
+  it('makes the upgrade of the data format irreversible (L3)', () => {
     const lists = new MemberLists()
     let hasLeaves = false
     const fleet: SimCluster = new SimCluster({

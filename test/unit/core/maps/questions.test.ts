@@ -16,7 +16,7 @@ function ask<Q extends CoreRequest>(
   return answer() as CoreResponse<Q['type']>
 }
 
-describe('in a named map (two members, two leaves, no gossip),', () => {
+describe('with two members, two leaf nodes and all gossip lost,', () => {
   const withinMs = 10_000
   let world: ExpiryFixture
   let leaf: SimNode
@@ -30,13 +30,13 @@ describe('in a named map (two members, two leaves, no gossip),', () => {
     assert.deepEqual(world.held(), [0, 0, 1, 0])
   })
 
-  it('a fleet-wide convergence check from a leaf converges all four replicas', () => {
+  it('waiting on a leaf node for fleet-wide convergence brings all four replicas in sync', () => {
     const { result } = ask(world, world.nodes[3], { type: 'fleetConverged', withinMs })
     assert.deepEqual([result.converged, result.count], [true, 4])
     assert.deepEqual(world.held(), [1, 1, 1, 1])
   })
 
-  it('the write of a leaf is also confirmed by daemons that the leaf is not connected to', () => {
+  it('a write on a leaf node collects acknowledgements even from daemons without a direct connection', () => {
     const target = { dots: [...leaf.live.replica.fromDot('', 0)], gone: [] }
     const { peers } = ask(world, leaf, { type: 'confirm', target, peers: 3, withinMs })
     assert.equal(peers.length, 3)
@@ -48,7 +48,7 @@ describe('in a named map (two members, two leaves, no gossip),', () => {
     assert.equal(world.shows(world.nodes[0], 'k'), 'v')
   })
 
-  it('a leaf that shuts down hands its writes to its member', () => {
+  it('a leaf node hands its writes to its upstream member before shutting down', () => {
     const { result } = ask(world, leaf, { type: 'drain', withinMs, leaves: false })
     assert.equal(result.outcome, 'stored')
     assert.equal(world.shows(world.nodes[0], 'k'), 'v')
@@ -61,7 +61,7 @@ describe('in a named map (two members, two leaves, no gossip),', () => {
     assert.equal(world.shows(other, 'k'), 'v')
   })
 
-  it('members stop waiting for leaves that have been offline for weeks', () => {
+  it('members stop counting a leaf node as a replica once it has been offline for weeks', () => {
     const { fleet } = world
     for (const node of world.nodes.slice(1)) fleet.crash(node)
     const [member] = world.nodes

@@ -16,15 +16,15 @@ function sensorWorld(): ExpiryFixture {
 }
 
 for (const [kind, prefix] of [
-  ['TTL', 'reading'],
-  ['fixed TTL', FIXED_PREFIX],
+  ['ordinary', 'reading'],
+  ['immutable', FIXED_PREFIX],
 ] as const) {
-  describe(`a leaf that writes readings with a ${kind}`, () => {
+  describe(`a leaf node that keeps writing sensor data with ${kind} TTLs`, () => {
     let readings = 0
     const write = (world: ExpiryFixture, leaf: SimNode, seconds: number): void =>
       world.do(leaf, `SET ${prefix}${readings++} v EX ${seconds}`)
 
-    it('costs its member about one synced commit per reading (N5)', () => {
+    it('causes about one fsync per write on the upstream member (N5)', () => {
       const world = sensorWorld()
       const [member, leaf] = world.nodes
       const cost = { commits: 0, messages: 0 }
@@ -49,7 +49,7 @@ for (const [kind, prefix] of [
       assert.ok(member.live.replica.size < 200, `${member.live.replica.size} items`)
     })
 
-    it('has no write rejected in a small map, because garbage collection runs sooner (N5)', () => {
+    it('has no write rejected under a small memory limit, because expired keys are freed in time (N5)', () => {
       const world = sensorWorld()
       for (const node of world.nodes) world.limit(node, 20_000)
       for (let n = 0; n < 150; n++) {
@@ -61,7 +61,7 @@ for (const [kind, prefix] of [
       assert.deepEqual(world.held(), [0, 0])
     })
 
-    it('frees expired readings during weeks offline with restarts, and then catches up (N6)', () => {
+    it('frees expired keys while offline for weeks, and catches up after reconnecting (N6)', () => {
       const world = sensorWorld()
       const { fleet } = world
       const [member, leaf] = world.nodes

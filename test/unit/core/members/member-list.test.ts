@@ -86,7 +86,7 @@ describe('the member list', () => {
     )
   })
 
-  it('becomes complete on every daemon in a star of forty spokes, and sends nothing while idle', () => {
+  it('converges on all 41 daemons of a star topology, and then causes no more traffic', () => {
     const { fleet, sent, isExact } = begin({ nodes: 41, topology: star })
     isExact()
     sent.records = 0
@@ -184,7 +184,7 @@ describe('the member list', () => {
     assert.deepEqual([lists.of(a).get(c.id), lists.reachableFrom(a)], [undefined, [a.id, b.id]])
   })
 
-  it('propagates the timeout of a member, and counts the member again once a peer has seen it', () => {
+  it('propagates that a member has timed out, and treats the member as active again once a peer has seen it', () => {
     const at = (hours: number) => ({ wall: hours * HOUR_MS, mono: hours * HOUR_MS })
     const open = (peer: string, hours: number) =>
       new MemberList({ ...listOptions(peer, HOUR_MS), keeps: () => true }, [], at(hours))
@@ -198,7 +198,7 @@ describe('the member list', () => {
     assert.deepEqual([a.expire(at(4)), expected(a)], [[], ['b']])
   })
 
-  it('includes members of old releases, and the members that those report', () => {
+  it('includes daemons of old releases that keep no member list, and their neighbours', () => {
     const { fleet, lists, nodes, change } = begin({ nodes: 4, topology: chain }, [2, 3])
     const [a, b, c, d] = nodes
     change(b, (list) => list.reportLegacy(new Map([[d.id, { name: 'behind c' }]])))

@@ -92,7 +92,7 @@ describe('causal write order', () => {
     assert.deepEqual([world.oracle.commits.notKept, world.order(b).waitingBytes], [0, 0])
   })
 
-  it('keeps the old key visible if the writer crashes while renaming a large value', () => {
+  it('never applies the delete of a rename without its put, even if the writer crashes before sending the large value', () => {
     const world = new OrderCluster({ faults: { linkDelay: [100, 100] } })
     const { a, b } = world
     world.do(a, put('tmp', 20_000))
@@ -172,7 +172,7 @@ describe('causal write order', () => {
     assert.equal(b.live.counters()['repairKeysByRangeStep'], 0)
   })
 
-  it('is not reported as guaranteed while a long pull has skipped a concurrently overwritten value', () => {
+  it('is reported as restored only after all keys have arrived, even if one is overwritten during a long pull', () => {
     const sizes = { ...SIZES, atomic: { items: 2, bytes: 50_000 } }
     const world = new OrderCluster(
       { sizes },
@@ -188,7 +188,7 @@ describe('causal write order', () => {
     assert.deepEqual(world.keys(b), keys)
   })
 
-  describe('(large value in transit on a slow link):', () => {
+  describe('while a large write crosses a slow link:', () => {
     function slowValue(): OrderCluster {
       const world = new OrderCluster({ nodes: 3 })
       world.settings.repair.sessionTimeout = 10 * MINUTE_MS
@@ -198,7 +198,7 @@ describe('causal write order', () => {
       return world
     }
 
-    it('a later small write is held back until the order.wait timeout, and then the status names its writer', () => {
+    it('a later write stays hidden until a timeout, then the status reports the lagging writer', () => {
       const world = slowValue()
       const { a, b } = world
       world.do(a, put('small'))
@@ -220,7 +220,7 @@ describe('causal write order', () => {
       world.shows(world.b, ['healthy'], 200)
     })
 
-    it('waiting for a later small write also waits for the large value, even once the small one is visible', () => {
+    it('a wait for a later write ends only after the large write has arrived too', () => {
       const world = slowValue()
       const { a, b } = world
       world.do(a, put('small'))
@@ -230,7 +230,7 @@ describe('causal write order', () => {
       assert.deepEqual([world.awaited(id), world.keys(b).length], [0, 9])
     })
 
-    it('a link that drops every few seconds still delivers the value', () => {
+    it('a link that drops every few seconds still delivers the write', () => {
       const world = slowValue()
       for (let times = 0; times < 40 && world.keys(world.b).length < 8; times++) {
         world.pass(9_000)
@@ -239,7 +239,7 @@ describe('causal write order', () => {
       assert.equal(world.keys(world.b).length, 8)
     })
 
-    it('the status still reports "catching-up" after a restart', () => {
+    it('the receiver still reports "catching-up" after it restarts', () => {
       const world = slowValue()
       const { a, b } = world
       assert.ok(world.until(() => world.order(b).state === 'catching-up', MINUTE_MS))
@@ -251,7 +251,7 @@ describe('causal write order', () => {
   })
 
   for (const isMember of [false, true]) {
-    it(`${isMember ? 'waits for an offline member' : 'raises an alarm and stops waiting for a removed daemon'} whose writes were applied with a gap`, () => {
+    it(`${isMember ? 'is reported as "catching-up" while the author of a skipped write is offline' : 'is reported as broken, and the wait ends, once the author of a skipped write is removed from the fleet'}`, () => {
       const world = new OrderCluster({ nodes: 3 }, ({ settings }) => (settings.order = { wait: 0 }))
       const { a, b } = world
       world.lose(a, put('data'))
@@ -266,7 +266,7 @@ describe('causal write order', () => {
     })
   }
 
-  it('applies an atomic write on a full replica if its net size fits', () => {
+  it('lets a replica at its memory limit apply an atomic put and delete that needs no extra memory', () => {
     const world = new OrderCluster()
     const { a, b } = world
     world.do(a, put('old', 10_000))

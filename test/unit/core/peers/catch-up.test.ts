@@ -87,7 +87,7 @@ describe('core: the catch-up phase of a replica', () => {
     assert.equal(catchUp.isCatchingUp(context, LINKED_AT), false)
   })
 
-  it('is assumed to be unfinished at startup if the replica knows of some removals only second-hand (R5, seed 12035920)', () => {
+  it('is assumed to continue after startup if the replica may lack the replacements of overwritten values (R5, seed 12035920)', () => {
     const context = new CausalContext(hash)
     const begun = new CatchUpTracker(new Map(), LINKED_AT)
     assert.equal(begun.mayLackReplacementValues(context, LINKED_AT + MINUTE_MS), true)
@@ -96,7 +96,7 @@ describe('core: the catch-up phase of a replica', () => {
     assert.equal(beganWithout.mayLackReplacementValues(context, LINKED_AT + MINUTE_MS), false)
   })
 
-  it('times out for a missing change and for an unresponsive peer', () => {
+  it('ends after a timeout if a peer never answers or a missing change never arrives', () => {
     const { peers, peer, catchUp, context } = start()
     const later = LINKED_AT + 3 * MINUTE_MS
     assert.equal(catchUp.isCatchingUp(context, later), false)

@@ -34,7 +34,7 @@ describe('duplicate peer id detection', () => {
     )
   })
 
-  it('rejects the process that connected second if the nonces carry no start time (release 0.1.0)', () => {
+  it('rejects the process that connected second if the handshakes do not reveal which process is newer (release 0.1.0)', () => {
     const nonces = new DuplicateProcessDetector()
     const hello = (time: number): boolean => nonces.tryAdmitProcess('a', nonceAt(time), false)
     assert.deepEqual([hello(2), hello(1), hello(2), hello(1)], [true, true, true, false])

@@ -24,7 +24,7 @@ function deafPair(options: Partial<FleetOptions> = {}): SimCluster {
   return fleet
 }
 
-describe('liveness: the engine', function () {
+describe('the replication engine', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 
@@ -73,7 +73,7 @@ describe('liveness: the engine', function () {
     assert.ok(fleet.until(() => summaryOf(a!) === summaryOf(b!), gapDelay + 100))
   })
 
-  it('runs a full session for a manual repair requested during a digest exchange', () => {
+  it('fetches even the newest writes in a manual repair that is requested during a periodic digest exchange', () => {
     const fleet = new SimCluster({
       seed: 1,
       nodes: 2,

@@ -41,7 +41,7 @@ function newPeer(): Peer {
   return new Peer('them', {} as Responder, { linkedAt: 0, nextDigestAt: 0, helloDeadlineAt: 0 })
 }
 
-describe('core: the anti-entropy state of a peer', () => {
+describe('anti-entropy with one peer', () => {
   it('schedules the next digest comparison early after a mismatch, with exponential backoff while mismatches persist', () => {
     const peer = newPeer()
     const waits = [equal, underWay, underWay, underWay, underWay, underWay, equal, underWay].map(
@@ -59,7 +59,7 @@ describe('core: the anti-entropy state of a peer', () => {
     assert.equal(peer.nextComparisonDelayMs(INTERVAL_MS), 1_000)
   })
 
-  it('schedules the next digest comparison early while items that are too old to be in flight differ', () => {
+  it('compares digests every second, without backoff, while the replicas differ in old data', () => {
     const peer = newPeer()
     for (let i = 0; i < 5; i++) {
       peer.planSessionFromDigest(digest, { ...underWay, settledEqual: false }, NOW, FILL)
@@ -73,7 +73,7 @@ describe('core: the anti-entropy state of a peer', () => {
     assert.equal(peer.nextComparisonDelayMs(300), 300)
   })
 
-  it('counts the changes of the peer that are missing locally, and counts down as they arrive from any source', () => {
+  it("tracks how many of the peer's changes are still missing locally, whichever daemon delivers them", () => {
     const peer = newPeer()
     const context = new CausalContext(hash)
     const actor = 'a'.repeat(16)
@@ -104,7 +104,7 @@ describe('core: the anti-entropy state of a peer', () => {
     assert.equal(peer.dotsMissingSince(context), undefined)
   })
 
-  it('triggers range reconciliation after two digest mismatches in items too old to be in flight, and again only after a delay', () => {
+  it('starts range reconciliation after two digest mismatches in old data, and waits before repeating it', () => {
     const peer = newPeer()
     const compare = (mono: number): string => {
       const comparison = { ...underWay, settledEqual: false }
@@ -152,7 +152,7 @@ describe('core: the anti-entropy state of a peer', () => {
     assert.equal(peer.hasEverDeliveredAllDots(context), true)
   })
 
-  it('assumes after a digest mismatch that the peer is ahead, until the peer lists the missing changes or a timeout passes', () => {
+  it("waits after a digest mismatch for the peer's list of missing changes, up to a timeout", () => {
     const peer = newPeer()
     const context = new CausalContext(hash)
     peer.planSessionFromDigest(digest, equal, { ...NOW, mono: 0 }, FILL)

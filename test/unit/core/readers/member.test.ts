@@ -60,7 +60,7 @@ function sent(effects: readonly CoreEffect[]): string[] {
   })
 }
 
-describe('a member with read-only replicas (readers)', () => {
+describe('a member that serves read-only replicas (readers)', () => {
   it('gossips to readers even without peers, and lists them separately from peers', () => {
     const fleet = new Shops({ nodes: 1 })
     fleet.run(fleet.hub, 'SET k v')
@@ -73,7 +73,7 @@ describe('a member with read-only replicas (readers)', () => {
     assert.equal(fleet.hub.live.readers()[0]!.name, fleet.shop.id)
   })
 
-  it('makes a reader pull when its gossip was dropped', () => {
+  it('tells a reader to pull after gossip to that reader was dropped', () => {
     const fleet = new Shops({ nodes: 1 })
     fleet.faults.gossipLoss = 1
     fleet.run(fleet.hub, 'SET k v')
@@ -115,7 +115,7 @@ describe('a member with read-only replicas (readers)', () => {
     )
   })
 
-  it('merely disconnects, and keeps running, if a reader reports a duplicate identity, sends garbage, or sends no hello', () => {
+  it('keeps running, and disconnects any reader that reports a duplicate identity, sends garbage, or sends no hello', () => {
     const member = new Member(0)
     member.link('a')
     member.link('b')
@@ -154,7 +154,7 @@ describe('a member with read-only replicas (readers)', () => {
     assert.ok(sent(member.say('calm', 'pullRequest', PULL)).includes('pullOpen calm'))
   })
 
-  it('ends the oldest pull after its time slice to admit a new one', () => {
+  it('aborts the longest-running pull to admit a new reader when too many are pulling', () => {
     const member = new Member(300)
     const ask = (peer: string): string[] => {
       member.link(peer)

@@ -49,7 +49,7 @@ describe('a read-only replica (reader)', () => {
     assert.deepEqual([result.outcome, fleet.time], ['stored', before])
   })
 
-  it('never writes, even when full of tombstones or when an operator refuses removals (L6)', () => {
+  it('never originates a write, even when out of memory or told to reject a mass deletion (L6)', () => {
     const fleet = new Shops()
     const { hub, shop } = fleet
     fleet.run(hub, 'INCRBY n 1', 'DEL n', 'SET fixed v PX 1000')
@@ -93,7 +93,7 @@ describe('a read-only replica (reader)', () => {
     )
   })
 
-  describe('that learns of the removal of the TTL metadata of a key before that of its values (L7)', () => {
+  describe("that sees a key's TTL record deleted before the key's values (L7)", () => {
     /** The record is older than most fields, so it is among the first items to go. */
     function expiredWhileOffline(): Shops {
       const fleet = new Shops({ sizes: { ...SIZES, atomic: { items: 1, bytes: 50_000 } } })
@@ -122,7 +122,7 @@ describe('a read-only replica (reader)', () => {
       }
     })
 
-    it('drops the TTL too if the members keep the values without a TTL', () => {
+    it('makes the key persistent if the members keep those values', () => {
       const fleet = new Shops({ nodes: 1 })
       const { hub, shop } = fleet
       fleet.run(hub, 'HSET h a 1', 'PEXPIRE h 9000000')
@@ -136,7 +136,7 @@ describe('a read-only replica (reader)', () => {
     })
   })
 
-  describe('that has diverged (L8)', () => {
+  describe('that has diverged from the members (L8)', () => {
     /** Members have lost a new key, a delete and an overwrite. */
     function restored(): Shops {
       const fleet = new Shops()
@@ -199,7 +199,7 @@ describe('a read-only replica (reader)', () => {
       assert.equal(fleet.answer(fleet.shop, RESYNC).result.itemsReceived, 300)
     })
 
-    it('drops nothing in a resync if no fully synced member is connected, or if the backup of the items fails', () => {
+    it('refuses to resync without a fully synced member, or if saving the divergent data fails', () => {
       const fleet = restored()
       const { hub, shop } = fleet
       fleet.pass(MINUTE_MS)
@@ -221,7 +221,7 @@ describe('a read-only replica (reader)', () => {
       assert.equal(shop.live.replica.size, 20)
     })
 
-    it('after losing write access backs up its unsent writes before a resync drops them (L9)', () => {
+    it('drops, in a resync, the unsent writes from before it lost write access (L9)', () => {
       const fleet = new Shops({ nodes: 2, writers: 1, readers: 0 })
       const pump = fleet.nodes[1]!
       fleet.run(pump, 'SET sent v', 'INCRBY n 1')

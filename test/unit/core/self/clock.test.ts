@@ -15,15 +15,15 @@ function after(ms: number, drift = 0): { wall: number; mono: number } {
   return { wall: START.wall + ms + drift, mono: ms }
 }
 
-describe('core: the wall clock', () => {
-  it('is untrusted after a start until a peer agrees with it', () => {
+describe('the clock monitor', () => {
+  it('distrusts the wall clock after a start until a peer reports the same time', () => {
     const watch = watchOf()
     assert.ok(watch.state(after(HOUR)).doubt)
     watch.recordPeerOffset('a', SKEW)
     assert.ok(!watch.state(after(HOUR)).doubt)
   })
 
-  it('is untrusted once its accumulated drift exceeds the skew, however slowly', () => {
+  it('distrusts the wall clock once many small drifts add up to more than the allowed skew', () => {
     const watch = watchOf()
     watch.recordPeerOffset('a', 0)
     const step = SKEW / 10
@@ -35,7 +35,7 @@ describe('core: the wall clock', () => {
     assert.match(reason ?? '', /moved by 6 s/)
   })
 
-  it('stays trusted when its drift cancels out', () => {
+  it('keeps trusting a wall clock that drifts back and forth within the allowed skew', () => {
     const watch = watchOf()
     watch.recordPeerOffset('a', 0)
     for (let i = 1; i <= 100; i++)
@@ -43,7 +43,7 @@ describe('core: the wall clock', () => {
     assert.ok(!watch.state(after(101 * HOUR)).doubt)
   })
 
-  it('is trusted again after a jump only once a peer confirms the new time', () => {
+  it('trusts the wall clock again after a jump only once a peer confirms the new time', () => {
     const watch = watchOf()
     watch.recordPeerOffset('a', 0)
     watch.detectJumpOrSuspend(after(1, HOUR))
@@ -55,7 +55,7 @@ describe('core: the wall clock', () => {
     assert.ok(!watch.state(after(4)).doubt)
   })
 
-  it('is untrusted when more than half of the reporting peers disagree', () => {
+  it('distrusts the wall clock when more than half of the peers report a different time', () => {
     const watch = watchOf()
     watch.recordPeerOffset('a', 0)
     watch.recordPeerOffset('b', HOUR)
@@ -65,19 +65,19 @@ describe('core: the wall clock', () => {
     assert.equal(watch.state(after(1)).reason, '2 of 3 peers have another time')
   })
 
-  it('is trusted after ten minutes without a jump if no peers are configured, but never if they are only unreachable', () => {
+  it('trusts the wall clock after ten minutes without a jump if no peers are configured, but never if they are only unreachable', () => {
     const [alone, isolated] = [watchOf({ configured: false }), watchOf()]
     assert.ok(alone.state(after(599_999)).doubt)
     assert.ok(!alone.state(after(600_000)).doubt)
     assert.ok(isolated.state(after(24 * HOUR)).doubt)
   })
 
-  it('is untrusted, and reports why, when it is behind the time of the latest commit', () => {
+  it('reports a wall clock that is behind the time of the latest commit', () => {
     const watch = watchOf({ committedAt: START.wall + SKEW + 1 })
     assert.match(watch.state(after(0)).reason ?? '', /earlier than the latest commit/)
   })
 
-  it('is reported as wrong only on evidence: disagreeing peers, a jump, or a commit with a later time', () => {
+  it('warns of a wrong clock only on evidence: disagreeing peers, a jump, or a commit with a later time', () => {
     const watch = watchOf()
     assert.equal(watch.skewWarning(after(HOUR)), undefined)
     watch.recordPeerOffset('a', 2 * HOUR)
@@ -90,14 +90,14 @@ describe('core: the wall clock', () => {
     assert.match(behindStore.skewWarning(after(0)) ?? '', /earlier than the latest commit/)
   })
 
-  it('is not reported as wrong after a machine without peers is suspended', () => {
+  it('does not warn of a wrong clock after a machine without peers is suspended', () => {
     const alone = watchOf({ configured: false })
     assert.ok(alone.detectJumpOrSuspend(after(1, 8 * HOUR)))
     assert.ok(alone.state(after(1, 8 * HOUR)).doubt)
     assert.equal(alone.skewWarning(after(1, 8 * HOUR)), undefined)
   })
 
-  it('distinguishes even a short suspend from slight drift', () => {
+  it('distinguishes even a short system suspend from slight clock drift', () => {
     const watch = watchOf()
     assert.ok(!watch.detectJumpOrSuspend(after(HOUR, 999)))
     assert.ok(watch.hasSlept(after(HOUR, 2_000)))
@@ -106,7 +106,7 @@ describe('core: the wall clock', () => {
     assert.ok(!watch.detectJumpOrSuspend(after(2 * HOUR, 2_000)))
   })
 
-  it('stays trusted when the peers that agreed have left', () => {
+  it('keeps trusting the wall clock after the peers that confirmed the time have disconnected', () => {
     const watch = watchOf()
     watch.recordPeerOffset('a', 0)
     watch.removePeer('a')

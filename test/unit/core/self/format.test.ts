@@ -130,7 +130,9 @@ describe('the upgrade to data format 2', () => {
   })
 
   for (const [type, write] of Object.entries(NEW_TYPES)) {
-    it(`is required for some writes, and their error names the outdated member (${type})`, () => {
+    const feature = type.includes('database') ? 'very long keys outside database 0' : type
+
+    it(`is required for ${feature}: until then, writes fail with an error that names the outdated member`, () => {
       const fleet = oldFleet(2)
       const [a, old] = fleet.nodes as [SimNode, SimNode]
       const refusals: string[] = []
@@ -155,7 +157,7 @@ describe('the upgrade to data format 2', () => {
       assert.equal(old.live.replica.keys, 1)
     })
 
-    it(`must finish in the fleet before a seed node with data that needs format 2 can sync (${type})`, () => {
+    it(`is required before an old peer can sync with a new node that already stores ${feature}`, () => {
       const fleet = new RedisFleet({ seed: 1, nodes: 2, isOld: true, hold: 3_600_000 })
       const [seed, old] = fleet.nodes as [SimNode, SimNode]
       seed.format = 2
