@@ -98,7 +98,7 @@ export function withLineInError<T>(line: number, read: () => T): T {
 export class LeftOut {
   readonly #counts = new Map<string, { one: string; why: string; count: number }>()
 
-  /** `one` is the name in the singular; `why` may follow it. */
+  /** `noun` names what was skipped, in the singular; `why` may follow it. */
   add(one: string, why = '', count = 1): void {
     const counted = this.#counts.get(one + why)
     if (counted === undefined) this.#counts.set(one + why, { one, why, count })

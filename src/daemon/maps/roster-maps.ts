@@ -88,7 +88,7 @@ export class RosterMaps implements MapSource {
     return this.#wanted.byName
   }
 
-  /** The size of a named map. One that is not in the roster is being created or dropped. */
+  /** The size limit of a named map. A map that is not in the roster is being created or dropped. */
   sizeOf(name: string): number {
     return this.wantedMaps().get(name)?.bytesMax ?? MAP_BYTES.least
   }
@@ -172,6 +172,7 @@ export class RosterMaps implements MapSource {
       .map(({ name, bytesMax }) => ({ name, bytesMax }))
   }
 
+  /** The maps restored from a backup that the roster does not assign to this daemon. */
   #findUnservedRestoredMaps(): ReturnType<typeof findRestoredMaps> {
     const { cluster, data } = this.#parts
     return findRestoredMaps(

@@ -80,7 +80,7 @@ export class FleetAdmin implements Membership, MapMembership {
     })
   }
 
-  /** The drain begins. `leaves`: it announces that it leaves the fleet for good. */
+  /** Called when the shutdown begins. With `isLeavingFleet`, announces a permanent departure. */
   onStopping(leaves: boolean): void {
     this.#parts.members.onStopping(leaves)
   }

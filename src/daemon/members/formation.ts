@@ -45,7 +45,10 @@ function preexistingMemberNames(entries: readonly MemberEntry[]): string[] {
     .map(({ record }) => (record.name === '' ? record.peer : record.name))
 }
 
-/** Calls `formed` while nothing is waited for, until `current` has no formation any more. Returns a function that ends it. */
+/**
+ * Calls `onFormed` at each poll at which the new fleet waits for nothing, until `getProgress`
+ * returns undefined. Returns a function that stops the polling.
+ */
 export function pollFleetFormation(
   current: () => Formation | undefined,
   formed: () => void,

@@ -99,7 +99,7 @@ export function isMissing({ state }: Member): boolean {
 /** Entries of each list in a status. */
 const NAMED_MAX = 100
 
-/** `hasKinds`: the map has counters, hashes or sets. */
+/** `hasNonStringTypes`: the map has counters, hashes or sets. */
 export function summariseMembers(
   members: readonly Member[],
   hasKinds: boolean,

@@ -101,7 +101,7 @@ export class Members implements MemberView {
     }
   }
 
-  /** The drain begins. `leaves`: it announces that it leaves the fleet for good. */
+  /** Called when the shutdown begins. With `isLeavingFleet`, announces a permanent departure. */
   onStopping(leaves: boolean): void {
     this.#isStopping = true
     if (leaves) this.list.describe({ isGone: true })

@@ -11,7 +11,7 @@ import { bytesOfLatin1, latin1Of } from '../../util/latin1.ts'
 import type { FileKey, LeftOut, ReadOptions } from '../file-key.ts'
 import { partKeyOverheadBytes } from '../sizes.ts'
 
-/** Why a key is left out, in the words of `LeftOut`. */
+/** Why a key is left out, in the words of `SkipReport`. */
 export interface Skipped {
   type: 'skipped'
   one: string

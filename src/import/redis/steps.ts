@@ -276,7 +276,7 @@ function defineRules(names: string, wordsMin: number, step: Rule['step']): [stri
   return names.split(/\s+/).map((name) => [name, { wordsMin, step }])
 }
 
-/** The key at this position is left out. Without `value`, it is counted by the name of the command. */
+/** The key at `keyPosition` is left out. Without `reason`, it is counted by the command's name. */
 function defineSkipRules(names: string, value?: Skipped, at = 1): [string, Rule][] {
   return defineRules(names, at + 1, (args) =>
     makeSkipStep(value ?? skipReasonForCommand(args), [args.bytes(at)]),
