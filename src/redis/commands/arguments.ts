@@ -1,4 +1,4 @@
-/** The words of a command, and the errors for wrong ones. */
+/** The arguments of a command, and the errors for wrong ones. */
 import { DATABASE_COUNT } from '../../core/data-types/index.ts'
 import { latin1Of } from '../../util/latin1.ts'
 import { coreKey } from '../db/databases.ts'
@@ -48,12 +48,12 @@ export class Arguments {
     return this.text(at).toUpperCase()
   }
 
-  /** The core's name of a key, for reading. */
+  /** A key argument with its database prefix, as the core stores it. */
   key(at: number): string {
     return coreKey(this.database, this.text(at))
   }
 
-  /** The core's name of a key, for writing. */
+  /** Like `key`, but rejects an empty key. Write commands must use this one. */
   keyToWrite(at: number): string {
     if (this.all[at]!.length === 0)
       throw new Refusal('ERR the key is empty: give at least one byte')

@@ -1,4 +1,4 @@
-/** The description of a command: how many words it needs, and what it does. */
+/** The description of a command: how many arguments it needs, and what it does. */
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Daemon } from '../../api/daemon.ts'
 import type { AccessEvents } from '../pubsub/access-events.ts'
@@ -35,6 +35,7 @@ export interface Shared {
   readonly messages: FleetMessages
   readonly events: KeyspaceEvents
   readonly accessEvents: AccessEvents
+  /** Detects concurrent values of keys that SET NX created. */
   readonly claims: { add(key: string, value: Uint8Array): void }
   /** For a write that depends on something being absent, which it may only seem to be. */
   warnIfSyncing(command: string): void
@@ -118,7 +119,7 @@ export interface WriteCommand extends Common {
 /** A command that concerns the connection or the daemon. */
 export interface ConnectionCommand extends Common {
   readonly does: 'connection'
-  /** Returns undefined if it has replied itself. It may return a promise only if `isRefusedInMulti`, or if the caller `mayWait`. */
+  /** Returns undefined if it has replied itself. It may return a promise only if `isRefusedInMulti`, or if the caller has `isBlockingAllowed`. */
   readonly run: (caller: Caller, args: Arguments) => Reply | Promise<Reply> | undefined
   readonly isRefusedInMulti: boolean
   /** Whether it begins only when everything that the client wrote before is on the disk. */
@@ -149,6 +150,7 @@ const ONE_KEY = [1, 1, 1] as const
 export const ALL_KEYS = [1, -1, 1] as const
 export const NO_KEYS = [0, 0, 0] as const
 
+/** For a command such as ZUNION, whose `numkeys` argument is at position `keyCountAt`. */
 export function withKeyCount<T extends Command>(keyCountAt: number, command: T): T {
   return { ...command, keyCountAt }
 }

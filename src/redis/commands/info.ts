@@ -99,7 +99,7 @@ const SECTIONS: Readonly<Record<string, Section>> = {
 
 const UNITS = ['B', 'K', 'M', 'G', 'T']
 
-/** Two fields for a size: in bytes, and for people (`1.50M`). */
+/** Two INFO fields for a memory size: in bytes, and human-readable (`1.50M`). */
 function sizeFields(name: string, bytes: number): Fields {
   const power = Math.min(Math.floor(Math.log2(bytes) / 10), UNITS.length - 1)
   return {

@@ -28,7 +28,7 @@ import { keyExists, stringAt } from '../db/values.ts'
 import { matchingKeys, pageOfKeys } from '../db/results.ts'
 import type { Cursors } from '../db/cursors.ts'
 
-/** Parts that MEMORY USAGE reads. */
+/** Elements that MEMORY USAGE reads. */
 const SAMPLES_MAX = 100
 
 function typeAt(view: ReadView, key: string): string {
@@ -139,7 +139,7 @@ function flushDatabasesWrite(args: Arguments, notify: Notify, databases = [args.
   }
 }
 
-/** The encodings that Redis has for large collections, by the order of their parts. */
+/** The encodings that Redis has for large collections, by the order of their elements. */
 const ENCODINGS = { unordered: 'hashtable', score: 'skiplist', name: 'quicklist' }
 
 function encodingAt(view: ReadView, key: string): string | null {
@@ -151,7 +151,7 @@ function encodingAt(view: ReadView, key: string): string | null {
   return bytes.length <= 44 ? 'embstr' : 'raw'
 }
 
-/** Approximate memory of the key's items in the core. As in Redis, that of a large collection is estimated from some of its parts. */
+/** Approximate memory of the key's items in the core. As in Redis, that of a large collection is estimated from some of its elements. */
 function estimateKeyMemory(view: ReadView, key: string): number | null {
   if (!keyExists(view, key)) return null
   const bytesIn = (name: string): number =>

@@ -3,9 +3,9 @@ import type { Dot } from '../../core/map/item.ts'
 import { AWAITED_DOTS_MAX } from '../../core/convergence/write-confirmations.ts'
 import type { Questions } from '../db/port.ts'
 
-/** No question to the core takes longer; a longer WAIT asks again. */
+/** The timeout of one query to the core. A longer WAIT repeats the query. */
 const ASKED_MS_MAX = 60_000
-/** Time between two questions. Peers that are behind answer at once, and a question for everything is a commit. */
+/** Time between two queries. Peers that are behind respond at once, and a query for all writes costs a commit. */
 const ASK_AGAIN_MS = 500
 
 export class ReplicaAcks {

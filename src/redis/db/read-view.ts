@@ -29,7 +29,7 @@ export interface ReadView extends MapView {
 export interface IndexedView extends ReadView {
   /** The keys of one database, in the order of their bytes; some may have nothing to show. `from` is a key of the core. */
   keysFrom(database: number, from?: string): Iterable<string>
-  /** The keys of one database that only the write has. */
+  /** The keys of one database that the current transaction has created. None in a committed view. */
   keysAdded(database: number): Iterable<string>
   /** How many keys of one database are visible. */
   keyCount(database: number): number
@@ -124,7 +124,7 @@ function createTransactionView(txn: WriteTransaction): IndexedView {
   }
 }
 
-/** How many parts a collection has. Inside a write, it reads only the subkeys that differ from the committed ones. */
+/** How many elements a collection has. Inside a write, it reads only the subkeys that differ from the committed ones. */
 export function countElements(view: ReadView, key: string, tag: PartTag): number {
   const { committed, wall } = view
   if (isOrderedPartTag(tag)) return getRankIndex(view, key, tag, wall).size

@@ -1,5 +1,5 @@
 /**
- * The reads whose result can be as large as the map: keys, and the parts of collections.
+ * The reads whose result can be as large as the map: keys, and the elements of collections.
  *
  * Each charges the budget of its view before it collects, and so throws if request memory has no room. Commands that read through
  * these functions need not know of memory.
@@ -22,7 +22,7 @@ import {
 import type { Entry } from './sampling.ts'
 import { existsWithType, keyExists } from './values.ts'
 
-/** The heap of one element of a result. A key shares its bytes with the map, and a pair is a part with its value or score. */
+/** The heap of one element of a result. A key shares its bytes with the map, and a pair is an element with its value or score. */
 const KEY_BYTES = 48
 const NAME_BYTES = 64
 const PAIR_BYTES = 250
@@ -30,7 +30,7 @@ const ENTRY_BYTES = 250
 
 /** How many keys `matchingKeys` reads before other clients get their turn. */
 const STEP_KEYS = 1000
-/** The most parts that a random choice with repeats may have. The client chooses the count, and a large one costs it nothing. */
+/** The most elements that a random choice with repeats may have. The client chooses the count, and a large one costs it nothing. */
 const REPEATS_MAX = 1_000_000
 
 export const COUNT_OUT_OF_RANGE = 'ERR value is out of range'
@@ -84,7 +84,7 @@ export function pageOfKeys(
   return { found, last: undefined }
 }
 
-/** HSCAN, SSCAN and ZSCAN: the matching ones among the next `count` parts. */
+/** HSCAN, SSCAN and ZSCAN: the matching ones among the next `count` elements. */
 export function pageOfEntries(
   view: ReadView,
   key: string,
@@ -104,12 +104,12 @@ export function pageOfEntries(
   return { found, last: undefined }
 }
 
-/** The parts of a collection in the order of their names. Throws WRONGTYPE for a key of another type. */
+/** The elements of a collection in the order of their names. Throws WRONGTYPE for a key of another type. */
 export function entriesAt(view: ReadView, key: string, tag: PartTag): Generator<Entry> {
   return entriesWithBudget(view, key, tag, replyBytesPerEntry(tag))
 }
 
-/** The names of the parts of a collection, in their order. Throws WRONGTYPE for a key of another type. */
+/** The names of the elements of a collection, in their order. Throws WRONGTYPE for a key of another type. */
 export function elementNamesAt(view: ReadView, key: string, tag: PartTag): string[] {
   return Array.from(entriesWithBudget(view, key, tag, NAME_BYTES), ({ field }) => field)
 }
@@ -156,7 +156,7 @@ export function* membersAsRanked(view: ReadView, key: string): Generator<RankedE
   for (const { field } of entriesWithBudget(view, key, 'm', PAIR_BYTES)) yield { field, score: 1 }
 }
 
-/** The parts of a sorted set or a list by rank, read only as far as they are consumed. */
+/** The elements of a sorted set or a list by rank, read only as far as they are consumed. */
 export function* partsByRank(view: ReadView, ranks: ReadonlyRankIndex): Generator<RankedElement> {
   for (let rank = 0; rank < ranks.size; rank++) {
     view.budget.reserve(PAIR_BYTES)
@@ -164,7 +164,7 @@ export function* partsByRank(view: ReadView, ranks: ReadonlyRankIndex): Generato
   }
 }
 
-/** The parts of a sorted set or a list from rank `start` up to rank `end`, without that one. */
+/** The elements of a sorted set or a list from rank `start` up to rank `end`, without that one. */
 export function readRankRange(
   view: ReadView,
   ranks: ReadonlyRankIndex,
@@ -175,7 +175,7 @@ export function readRankRange(
   return ranks.slice(start, end)
 }
 
-/** Different parts of a hash or a set at random; with a negative count, ones that may repeat. Throws WRONGTYPE. */
+/** Different elements of a hash or a set at random; with a negative count, ones that may repeat. Throws WRONGTYPE. */
 export function randomEntries(view: ReadView, key: string, tag: PartTag, count: number): Entry[] {
   if (!existsWithType(view, key, BY_TAG[tag].kind)) return []
   const size = view.committed.subkeyCounts.of(key)?.[tag] ?? 0

@@ -19,7 +19,7 @@ export interface Entry {
   value: MergedValue
 }
 
-/** The held items whose names share a prefix, by their ranks. */
+/** The stored items whose names share a prefix, by their ranks. */
 interface Ranks {
   first: number
   count: number
@@ -59,7 +59,7 @@ export function sampleEntries(
   return entries
 }
 
-/** Draws the name of a committed or an uncommitted subkey. Undefined where a name stands a second time, so that each has one chance. */
+/** Draws a committed or an uncommitted subkey. Undefined for a repeated occurrence of a subkey, so that each has the same chance. */
 function sampleInternalKey(
   { committed }: ReadView,
   { first, count }: Ranks,

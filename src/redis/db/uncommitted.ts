@@ -13,7 +13,7 @@ import type { PartTag } from '../../api/data-types.ts'
 import { RangeIndex } from '../../core/map/range-index.ts'
 import { belongsToDatabase } from './databases.ts'
 
-/** Names that are visible only in the write (1) or only in the committed map (-1). */
+/** Sums the keys or subkeys that are visible only in the transaction (1) or only in the committed map (-1). */
 class Differences {
   sum = 0
   readonly #byName = new Map<string, number>()
@@ -83,7 +83,7 @@ interface Parts {
 /** What `elementCountDelta` has counted: by view, then by tag and key. */
 const PARTS = new WeakMap<MapView, Map<string, Parts>>()
 
-/** How many more parts a collection shows than the committed one, if no TTL hides or shows any. */
+/** How many more elements a collection shows than the committed one, if no TTL hides or shows any. */
 export function elementCountDelta(view: MapView, key: string, tag: PartTag, wall: number): number {
   const logs = view.logs(key, tag)
   if (logs.length === 0) return 0

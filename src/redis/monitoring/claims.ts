@@ -12,7 +12,7 @@ import { FLEET } from '../commands/fleet.ts'
 import type { IndexedView } from '../db/read-view.ts'
 import { Failure } from '../resp/reply.ts'
 
-/** How many of the latest claims are watched. */
+/** How many of the latest keys that SET NX created are tracked. */
 const CLAIMS_MAX = 20_000
 const KEYS_NAMED = 5
 const KEY_BYTES_SHOWN = 200
@@ -36,14 +36,14 @@ export class Claims {
     return { count: this.#count, latest: this.#latest }
   }
 
-  /** Watches a claim that is on the disk. The other value may have come in the same commit. */
+  /** Tracks the value of a committed SET NX. A concurrent value may have come in the same commit. */
   add(key: string, value: Uint8Array): void {
     if (this.#young.size >= CLAIMS_MAX / 2) [this.#old, this.#young] = [this.#young, new Map()]
     this.#young.set(key, hashOf(value))
     if (this.#valuesOf(key).length > 1) this.detectConflicts([key])
   }
 
-  /** Names of the core whose visible state may have changed. */
+  /** Checks the internal keys whose visible state may have changed. */
   detectConflicts(names: Iterable<string>): void {
     if (this.#young.size + this.#old.size === 0) return
     for (const name of names) {

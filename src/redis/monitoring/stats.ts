@@ -17,7 +17,7 @@ export class Lookups {
   hits = 0
   misses = 0
   readonly #onMiss: ((key: string) => void) | undefined
-  /** The keys that were not found, kept for `add` if there is no `onMiss`. */
+  /** The keys that were not found, kept for `merge` if there is no `onMiss`. */
   readonly #missed: string[] = []
 
   constructor(onMiss?: (key: string) => void) {
@@ -37,7 +37,7 @@ export class Lookups {
     }
   }
 
-  /** `read` for GET. */
+  /** The fast path of `runReadAndCountHits` for GET. */
   get(view: IndexedView, key: string): Uint8Array | null {
     let value: Uint8Array | null | undefined
     try {

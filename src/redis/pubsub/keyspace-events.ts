@@ -63,7 +63,7 @@ export class KeyspaceEvents {
   readonly #pendingByKey = new Map<string, number>()
   /** Keys with pending events that the core has reported as changed. They may have expired before their write was answered. */
   readonly #changedWhilePending = new Map<string, () => ReadView>()
-  /** The deadlines that were published as `expired`: of generations, and of TTLs of format 1. */
+  /** The deadlines that were published as `expired`: of generations, and of TTLs of data format 1. */
   readonly #notifiedDeadlines = new WeakMap<KeyGeneration | Item, number>()
 
   constructor(deliver: (channel: string, text: string) => void) {
@@ -114,7 +114,7 @@ export class KeyspaceEvents {
     }
   }
 
-  /** Publishes events for names of the core whose visible state may have changed. */
+  /** Publishes events for the internal keys whose visible state may have changed. */
   publishChanges(names: Iterable<string>, view: () => ReadView): void {
     if (!this.#isEnabled) return
     const now = view()
@@ -157,7 +157,7 @@ export class KeyspaceEvents {
   }
 }
 
-/** The expired generation, or the TTL of format 1, that may be why the core has named a key or one of its subkeys. */
+/** The expired generation, or the TTL of data format 1, that may be why the core has named a key or one of its subkeys. */
 function causeOfExpiry(
   view: ReadView,
   key: string,
@@ -174,7 +174,7 @@ function causeOfExpiry(
   const [latest] = expired.sort((a, b) => b.deadline - a.deadline)
   if (latest !== undefined) return latest
   if (isKeyTtlExpired(view, key, view.wall)) return keyTtlOf(view, key)!.item
-  // A string of format 1 has its own TTL.
+  // A string of data format 1 has its own TTL.
   const strings = subkey === undefined ? values.filter((item) => !isVisible(item, view.wall)) : []
   return strings.sort((a, b) => b.expiry - a.expiry)[0]
 }
@@ -202,7 +202,7 @@ function eventOfSubkey(
   return isHere ? add : (remove ?? 'lrem')
 }
 
-/** Whether a changed subkey was hidden already, so that readers see no change. */
+/** Whether a changed subkey had already expired, so that readers see no change. */
 function wasAlreadyHidden(view: ReadView, key: string, name: string): boolean {
   const items = view.siblings(name)
   if (items.length > 0 && unexpiredSiblings(view, key, name, view.wall).length === 0) return true

@@ -1,6 +1,6 @@
 /**
  * Pub/Sub messages between the daemons of a fleet. They go by gossip, at most once, and are never stored. A payload names the
- * latest write of its daemon, and is delivered after it (`post-queue.ts`). A large message travels in fragments (`fragments.ts`).
+ * latest write of its daemon, and is delivered after it (`causal-delivery-queue.ts`). A large message travels in fragments (`fragments.ts`).
  *
  * Each daemon announces its subscriptions: soon after a change, and periodically while it has any, because a payload
  * can be lost and a daemon can crash.

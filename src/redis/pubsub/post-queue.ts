@@ -55,7 +55,7 @@ export class PostQueue {
     this.#byAuthor.set(author, waiting)
     let isAlive = true
     for (let post = waiting.shift(); post !== undefined; post = waiting.shift()) {
-      // The question fails if the daemon stops, or its store has failed.
+      // The query fails if the daemon stops, or its store has failed.
       if (isAlive && !this.#isDeliverable(post))
         isAlive = await this.#order.follow(author, post.dot!).catch(() => false)
       this.#bytes -= estimatePostBytes(post)

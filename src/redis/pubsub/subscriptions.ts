@@ -2,7 +2,7 @@
 import { compileGlob } from '../resp/glob.ts'
 
 interface Listener {
-  /** Pushes a message to it. */
+  /** Sends a Pub/Sub message to the client. */
   push(words: readonly string[]): void
 }
 
@@ -70,6 +70,7 @@ export class Subscriptions {
     return new Map(Array.from(this.#named.channels, ([name, clients]) => [name, clients.size]))
   }
 
+  /** Subscribers of each shard channel (SSUBSCRIBE). The getters are named after `SubscriptionKind`. */
   get shards(): Counts {
     return new Map(Array.from(this.#named.shards, ([name, clients]) => [name, clients.size]))
   }

@@ -26,7 +26,7 @@ const NOTHING = Buffer.alloc(0)
 /** A GET up to the length of its key, in the two spellings that clients use. */
 const GET_HEADS = ['GET', 'get'].map((name) => Buffer.from(`*2\r\n$3\r\n${name}\r\n$`))
 const GET_NAME_AT = 8
-/** The name and the key of a plain GET are far below `SMALL_BYTES`, so they need no reservation. */
+/** The name and the key of a plain GET are far below `SMALL_REQUEST_BYTES`, so they need no reservation. */
 const GET_BYTES_MAX = 1024
 
 export interface RequestLimits {

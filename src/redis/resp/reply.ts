@@ -197,7 +197,7 @@ export class Output {
     start = 0
   }
 
-  /** Ends the piece that is being filled. */
+  /** Queues the bytes that were written to the pool since the last call. */
   #endPiece(): void {
     if (used > start) this.#push(pool.subarray(start, used))
     start = used

@@ -74,10 +74,10 @@ describe('client writes', () => {
   }
 
   for (const [where, beside] of [
-    ['on its own', []],
-    ['batched with an increment', [COUNT]],
+    ['unbatched', []],
+    ['batched', [COUNT]],
   ] as const) {
-    it(`return a version token with which a later put overwrites the value (put ${where})`, async () => {
+    it(`return a version token that lets a later put overwrite the value written by the first (${where} puts)`, async () => {
       const written = await write(PUT, ...beside)
       const dot = entry()?.siblings[0]?.dot
       const token = parseToken('k', written.token).observed.map(toDotView)
@@ -86,13 +86,13 @@ describe('client writes', () => {
       assert.equal(entry()?.siblings.length, 1, 'the old value is still there')
     })
 
-    it(`return a version token that lists the removed members when a put overwrites a set (put ${where})`, async () => {
+    it(`that overwrite a set with a string record the removed set members in the returned version token (${where} put)`, async () => {
       const added = await write(add('m'))
       const { token } = await write(PUT, ...beside)
       assert.deepEqual(parseToken('k', token).gone.map(toDotView), [added.dot])
     })
 
-    it(`return a version token that lists the dots of a delete, of the removed values and of the remaining siblings (delete ${where})`, async () => {
+    it(`that delete one of two concurrent values return a version token covering the delete and both values (${where} delete)`, async () => {
       const { token } = await write(DELETE)
       const first = await write(PUT)
       const second = await write({ ...PUT, token })
@@ -105,7 +105,7 @@ describe('client writes', () => {
     })
   }
 
-  it('return a version token that lists the replaced value only if the put is batched with an increment', async () => {
+  it('record the overwritten value in the returned version token for a batched put, but not for an unbatched put', async () => {
     await write(PUT)
     const second = await write(PUT)
     assert.equal(second.token, entry()?.token)
@@ -181,7 +181,7 @@ describe('client writes', () => {
     await assert.rejects(write({ ...PUT, token }, COUNT), { code: 'BAD_TOKEN' })
   })
 
-  it('count their full size against the write queue limit, and may span several commits only if not batched', async () => {
+  it('are submitted to the commit queue with their size in bytes, and a batch is marked as atomic', async () => {
     const command = mock.method(driver, 'submitCommand')
     await write(HSET, { op: 'sadd', key: utf8('a set'), member: utf8('four') })
     await write(COUNT)
@@ -205,13 +205,13 @@ describe('client writes', () => {
     )
   })
 
-  it('in a batch can all be awaited through the result of the last write that changed something', async () => {
+  it('in a batch replicate as a unit: waiting for the last effective write also waits for the earlier writes', async () => {
     await write(PUT)
     const [, last] = await batch({ ...PUT, key: other }, PUT, { ...DELETE, key: utf8('absent') })
     assert.deepEqual(await awaited(last!), { dots: [2, 3], gone: [1] })
   })
 
-  it('get one dot per set addition in a batch, and waiting for one waits for all', async () => {
+  it('that add set members in one batch each get their own dot, and a replication wait covers the whole batch', async () => {
     const answers = await batch(add('a'), add('b'))
     assert.deepEqual(
       answers.map(({ dot }) => dot?.counter),

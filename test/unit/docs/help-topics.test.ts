@@ -13,7 +13,7 @@ const shown = (...lines: string[]): string[] =>
     .slice(2)
 
 describe('help topics from the manual', () => {
-  it('extend from a help marker to the next heading, and list the pages that they link to', () => {
+  it('contain the text between a <!-- help --> comment and the next heading, and list the linked pages', () => {
     const page =
       '# Page\n\nNo.\n\n## Set a TTL\n\n<!-- help: a, b -->\n\nSee [this](../reference/http.md#keys), [it](near.md), [that](../../README.md).\n\n### More\n\nNo.'
     assert.deepEqual(extractTopicSections('guides/page.md', page), [

@@ -112,7 +112,7 @@ describe('import: reading records by a key column (--key)', () => {
       'utf16le',
     ),
     'a CSV file with a title row': `Products, 2024\n,,\n${CLEAN}`,
-    'a CSV file whose title begins in the second column': `,Products,2024\n${CLEAN}`,
+    'a CSV file with an indented title row above the header': `,Products,2024\n${CLEAN}`,
     'a CSV file with CR line endings': CLEAN.replaceAll('\n', '\r'),
   }
   for (const [name, content] of Object.entries(same)) {

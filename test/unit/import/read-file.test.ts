@@ -359,7 +359,7 @@ describe('import: the file reader', () => {
       undefined,
       /gzip file is incomplete or damaged/,
     ],
-    ['a single name/value object', `{"name":"a","value":"${SECRET}"}`, 1, /unknown field "name"/],
+    ['a JSON {name, value} object that is not inside an array', `{"name":"a","value":"${SECRET}"}`, 1, /unknown field "name"/],
     [
       'a name/value list with an extra field',
       json([{ name: 'a', value: SECRET, type: 1 }]),

@@ -124,7 +124,7 @@ describe('import of Redis commands', () => {
       { a: '2', b: '2', '\0\xff\0d\x01c': '1' },
     ],
     [
-      'skips a stream that was renamed and copied',
+      'still skips a stream, an unsupported type, after RENAME and COPY',
       ['XADD l * f 1', 'RENAME l m', 'COPY m n'],
       {},
       ['2 stream'],
@@ -383,7 +383,7 @@ describe('import of Redis commands', () => {
     ],
     // Whether the list still exists is unknown, and so is what these commands did.
     [
-      'skips a list after BLPOP, and keys whose conditional writes depend on that list',
+      'skips a list modified by the unsupported BLPOP, and also any key whose value depends on that list',
       ['RPUSH l 1', 'BLPOP l 0', 'MSETNX l 1 a 1', 'SET b 1', 'RENAMENX b l'],
       {},
       ['3 key written by BLPOP'],

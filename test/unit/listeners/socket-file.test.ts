@@ -65,7 +65,7 @@ describe('the control socket file', () => {
     await turnsUntil('the connection was closed', () => socket.destroyed)
   })
 
-  it('is created if the old daemon removes its socket concurrently', async () => {
+  it('is still created if the previous socket file disappears during the check for a running daemon', async () => {
     await leaveDeadSocket()
     connectionsFail('ENOENT', () => rmSync(socketPath))
     await listen()

@@ -277,7 +277,7 @@ describe('address book', () => {
       ],
     ]
     for (const [what, isWritten, change] of changes) {
-      it(`is ${isWritten ? '' : 'not '}saved within two seconds of ${what}`, async () => {
+      it(`${isWritten ? 'writes its file within two seconds' : 'does not rewrite its file'} after ${what}`, async () => {
         const book = await AddressBook.open(file, log)
         book.markSeen('p', [at(1)])
         book.rememberListenPort('any', 1)

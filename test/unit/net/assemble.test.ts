@@ -42,7 +42,7 @@ function exchangesOn(line: MemoryConnection): ReturnType<typeof decodeExchangeMe
   return frames.map((frame) => decodeExchangeMessage(frame.subarray()))
 }
 
-describe('the assembled transport components', () => {
+describe('the peer-to-peer transport', () => {
   const time = useTimeAndChance()
   const lan = useMemoryLan()
   let host: TransportHost
@@ -154,7 +154,7 @@ describe('the assembled transport components', () => {
   const failures = (): string[] =>
     host.dialFailures.failures().map(({ peer, kind }) => `${kind} ${peer}`)
 
-  it('report a new link to the handlers and the log, and remember its peer', async () => {
+  it('reports a new link to the event handlers and the log, and adds the peer to the address book', async () => {
     await start()
     host.dialFailures.recordRefusal(B, 'earlier')
     const line = connect(B)
@@ -172,7 +172,7 @@ describe('the assembled transport components', () => {
     assert.deepEqual([running.book.get(B)?.addresses, failures()], [[], []])
   })
 
-  it('send a peer-exchange message to a new peer at once, and debounce those to all peers by a second', async () => {
+  it('sends its peer list to a new peer at once, and to the other peers after a one-second delay', async () => {
     await start({
       members: {
         nameAndRelease: () => ({ name: 'db' }),
@@ -189,7 +189,7 @@ describe('the assembled transport components', () => {
     assert.deepEqual(reported(), [[], [{ peer: C, addresses: [ADDRESS], name: 'db' }]])
   })
 
-  it('redial a lost peer, and report it as lost to other peers until it reconnects', async () => {
+  it('redials a disconnected peer, and reports that peer as lost to the others until the link is back', async () => {
     await start()
     const [b, c] = [await link(B), await link(C)]
     await time.pass(1_000)
@@ -201,7 +201,7 @@ describe('the assembled transport components', () => {
     assert.deepEqual(exchangesOn(b).at(-1)?.lost, [])
   })
 
-  it('cancel a scheduled peer-exchange message when one is sent immediately, and on shutdown', async () => {
+  it('cancels a scheduled broadcast of its peer list after an immediate broadcast, and on shutdown', async () => {
     await start()
     const b = await link(B)
     running.exchangeSchedule.broadcastPeerList()
@@ -213,7 +213,7 @@ describe('the assembled transport components', () => {
     assert.equal(exchangesOn(b).length, 2, 'a telling after the stop')
   })
 
-  it('schedule no peer-exchange message for a change after shutdown', async () => {
+  it('schedules no broadcast of its peer list when a peer connects after shutdown', async () => {
     await start()
     running.exchangeSchedule.stop()
     const b = await link(B)
@@ -221,12 +221,12 @@ describe('the assembled transport components', () => {
     assert.equal(exchangesOn(b).length, 1, 'only the one for the link')
   })
 
-  it('send no peer-exchange message if the exchange is off', async () => {
+  it('sends no peer list if peer exchange is off', async () => {
     await start({ tuning: { exchangePeers: false } })
     assert.deepEqual(exchangesOn(await link(B)), [])
   })
 
-  it('log a failure to send a peer-exchange message or to clean up the peer store, and continue', async () => {
+  it('logs a failure to send its peer list or to clean up the libp2p peer store, and keeps running', async () => {
     await start({ tuning: { sweepIntervalMs: 2_000 } })
     const err = new Error('busy')
     const b = await link(B)
@@ -241,7 +241,7 @@ describe('the assembled transport components', () => {
     ])
   })
 
-  it('do not dial a peer for ten minutes after that peer reports having enough links', async () => {
+  it('does not dial a peer for ten minutes after that peer reports having enough links', async () => {
     await start()
     const b = await link(B)
     await hear(b, { leaving: true })
@@ -252,7 +252,7 @@ describe('the assembled transport components', () => {
     assert.deepEqual(dialled, [`${ADDRESS}/p2p/${B}`])
   })
 
-  it('close a surplus link after notifying its peer, and do not redial it', async () => {
+  it('closes a link above the connection limit after notifying the peer, and does not redial that peer', async () => {
     await start({
       tuning: { linksWanted: 5, linksMax: 4, linkGraceMs: 500, surplusIntervalMs: 500 },
     })
@@ -272,7 +272,7 @@ describe('the assembled transport components', () => {
     )
   })
 
-  it('drop a connection whose gossip stream stays closed after three attempts to reopen it', async () => {
+  it('drops a connection whose gossip stream stays closed after three attempts to reopen it', async () => {
     await start({ tuning: { watchdogIntervalMs: 1_000 } })
     const upkeep = new Upkeep(host, running)
     const b = await link(B)
@@ -284,7 +284,7 @@ describe('the assembled transport components', () => {
     assert.equal(host.counters.gossipStreamsReopened, 4 + 3)
   })
 
-  it('reopen the gossip stream if it was on a duplicate connection that has closed', async () => {
+  it('reopens the gossip stream if it was on a duplicate connection that has closed', async () => {
     await start()
     await link(B)
     await connect(B).close()
@@ -294,7 +294,7 @@ describe('the assembled transport components', () => {
     assert.equal(host.counters.gossipStreamsReopened, 1, 'a stream that was still open is counted')
   })
 
-  it('dial discovered peers, except this daemon and disallowed ones', async () => {
+  it('dials discovered peers, except this daemon and disallowed ones', async () => {
     const outsiders = Array.from({ length: 64 }, (_, i) => peerId(100 + i))
     await start({ discovery: 'fleet', allows: (peer) => peer === B })
     await running.discovery?.start()
@@ -303,8 +303,8 @@ describe('the assembled transport components', () => {
     assert.deepEqual(dialled, [`${ADDRESS}/p2p/${B}`])
   })
 
-  describe('(admission changes)', () => {
-    it('close the connections of a peer that is no longer allowed, even during the handshake', async () => {
+  describe('(access control)', () => {
+    it('closes the connections of a peer that is no longer allowed, even during the handshake', async () => {
       const allowed = new Set([B, C])
       await start({ allows: (peer) => allowed.has(peer) })
       for (const peer of [B, C]) await link(peer)
@@ -318,7 +318,7 @@ describe('the assembled transport components', () => {
       assert.ok(host.gate.allows(SELF), 'a daemon must recognise itself and its copies')
     })
 
-    it('close the connections that use a removed secret, even during the handshake', async () => {
+    it('closes the connections that use a revoked network key, even during the handshake', async () => {
       await start()
       await link(B)
       assert.deepEqual(host.gate.replaceSecrets([]), [])
@@ -331,7 +331,7 @@ describe('the assembled transport components', () => {
       assert.match(host.gate.secretLabels().join(), /^[0-9a-f]{16}$/)
     })
 
-    it('require a secret for a non-loopback address, at startup and later', async () => {
+    it('requires a network key to listen on a non-loopback address, both at startup and when keys are replaced', async () => {
       const listen = ['/ip4/10.0.0.1/tcp/4001']
       await assert.rejects(start({ listen }), { code: 'LISTEN_FAILED' })
       await start({ listen, admission: [SECRET] })
@@ -346,7 +346,7 @@ describe('the assembled transport components', () => {
       return follow(dialLink(parts, [address], 1_000, new AbortController().signal))
     }
 
-    it('complete a dial only once the link is up, and remember the address that worked', async () => {
+    it('completes a dial only once the link is up, and remembers the address that worked', async () => {
       await start()
       const dialling = dial(`${ADDRESS}/p2p/${B}`)
       assert.equal(await dialling(), 'waiting')
@@ -357,12 +357,12 @@ describe('the assembled transport components', () => {
 
     for (const [title, address, fates] of [
       [
-        'open no second connection if the address has the peer id of a connected peer',
+        'opens no second connection if the dialled address contains the id of a connected peer',
         `${ADDRESS}/p2p/${B}`,
         ['open'],
       ],
       [
-        'close a new connection if its peer turns out to be connected already',
+        'closes a new connection if its peer turns out to be connected already',
         ADDRESS,
         ['open', 'closed'],
       ],

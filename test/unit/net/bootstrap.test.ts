@@ -57,7 +57,7 @@ describe('a bootstrap host name', () => {
     time.assertNoTimers()
   })
 
-  it('is re-resolved every few seconds while the daemon needs an answer from every bootstrap address', async () => {
+  it('is re-resolved at least every two seconds while the daemon urgently needs to reach all bootstrap peers', async () => {
     const { world } = await begin([NAME], [])
     world.isUrgent = true
     await time.pass(600_000)
@@ -80,7 +80,7 @@ describe('a bootstrap host name', () => {
     )
   })
 
-  it('counts as failed only if no other daemon responds at any of its addresses', async () => {
+  it('is reported as failed only after dials to all its addresses have failed, ignoring the local address', async () => {
     const { bootstrap } = await begin([NAME], ['10.0.0.1', '10.0.0.2', '10.0.0.9'])
     const failed = (): unknown[] => bootstrap.dnsNameFailures().map(({ address }) => address)
     bootstrap.recordFailure(at('10.0.0.1'), REFUSED)

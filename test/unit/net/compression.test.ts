@@ -114,7 +114,7 @@ describe('compression on a link', () => {
     assert.deepEqual(later.slice(-3), [true, true, true])
   })
 
-  it('saturates a slow link with compressed bytes, and lets a small message overtake', async () => {
+  it('speeds up a bulk transfer at low bandwidth, and still lets a small control message overtake that transfer', async () => {
     const { line, sender, receiver } = await linked()
     line.throttle(8_000, 20)
     // 150 seconds without compression.
@@ -162,7 +162,7 @@ describe('compression on a link', () => {
       "a piece of 10 bytes that is not its message's last": () => zeros(10, false),
     }
     for (const [what, frames] of Object.entries(violations)) {
-      it(`rejects ${what}`, async () => {
+      it(`rejects invalid compressed message fragments with the error "the peer sent ${what}"`, async () => {
         const { ends, messages } = await receiving(frames(), { messageBytesMax: 100_000 })
         await turns()
         assert.deepEqual([ends, messages], [[`violation: the peer sent ${what}`], []])

@@ -86,7 +86,7 @@ describe('a failed attempt to listen', () => {
     assert.doesNotMatch(causeOf(bad), /zone/)
   })
 
-  it('names all addresses if the error names none', () => {
+  it('reports every listen address if the underlying error does not say which address failed', () => {
     const { message } = listenFailedError([good, bad], new Error('a riddle'))
     assert.equal(message, `cannot listen on ${good}, ${bad}: a riddle`)
   })

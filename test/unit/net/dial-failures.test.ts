@@ -8,8 +8,8 @@ import { peerId } from './peer-ids.ts'
 const ADDRESS = '/ip4/10.0.0.5/tcp/4001'
 const refusal = new Error('connect ECONNREFUSED')
 
-describe('the records of dial attempts', () => {
-  it('keep a bounded number of the most recent failures', () => {
+describe('the dial history', () => {
+  it('keeps a bounded number of the most recent failures', () => {
     const dialFailures = new DialFailures([], () => true)
     for (let count = 0; count < 5000; count++) dialFailures.recordRefusal(`p${count}`, 'no')
     const peers = dialFailures.failures().map(({ peer }) => peer)
@@ -17,7 +17,7 @@ describe('the records of dial attempts', () => {
     assert.ok(peers.includes('p4999') && !peers.includes('p0'))
   })
 
-  it('list no failure for an address that was only dialled manually', () => {
+  it('lists no failure for an address that was only dialled manually', () => {
     const dialFailures = new DialFailures([ADDRESS], () => false)
     const other = '/ip4/10.0.0.6/tcp/4001'
     for (const address of [ADDRESS, other]) dialFailures.recordFailure([address], refusal)
@@ -29,7 +29,7 @@ describe('the records of dial attempts', () => {
     assert.equal(dialFailures.wasTried('/ip4/10.0.0.7/tcp/4001'), false)
   })
 
-  it('remember which peer responded at an address, until that peer is forgotten', async () => {
+  it('remembers which peer responded at an address, until that peer is forgotten', async () => {
     const peer = String(peerIdFromPrivateKey(await generateKeyPair('Ed25519')))
     const dialFailures = new DialFailures([ADDRESS], () => false)
     dialFailures.recordFailure([ADDRESS], refusal)
@@ -45,7 +45,7 @@ describe('the records of dial attempts', () => {
     assert.deepEqual([failure?.address, failure?.peer], [ADDRESS, undefined])
   })
 
-  it('keep the last 2048 failures, and treat a repeated failure as the newest', () => {
+  it('keeps the last 2048 failures, and treats a repeated failure as the newest', () => {
     const dialFailures = new DialFailures([], () => true)
     for (let count = 0; count < 2048; count++) dialFailures.recordRefusal(`p${count}`, 'no')
     for (const peer of ['p0', 'new']) dialFailures.recordPruned(peer)
@@ -55,7 +55,7 @@ describe('the records of dial attempts', () => {
     )
   })
 
-  it('list a failure at an unconfigured address only if the peer is in the address book', () => {
+  it('lists a failure at an unconfigured address only if the peer is in the address book', () => {
     const [known, outsider] = [peerId(1), peerId(2)]
     const dialFailures = new DialFailures([], (peer) => peer === known)
     for (const peer of [known, outsider])
@@ -69,7 +69,7 @@ describe('the records of dial attempts', () => {
     assert.deepEqual(dialFailures.failures(), [])
   })
 
-  it('still map an address to its peer after a different peer is forgotten', () => {
+  it('keeps the entries of one peer when another peer is forgotten', () => {
     const dialFailures = new DialFailures([ADDRESS], () => false)
     dialFailures.recordSuccess([ADDRESS], 'stays')
     dialFailures.forget('goes')
@@ -78,7 +78,7 @@ describe('the records of dial attempts', () => {
     assert.ok(dialFailures.hasFailure('stays'))
   })
 
-  it('remember no more than 2048 attempts', () => {
+  it('remembers no more than 2048 attempts', () => {
     const dialFailures = new DialFailures([], () => false)
     dialFailures.recordFailure([ADDRESS], refusal)
     for (let count = 1; count < 2048; count++) dialFailures.recordSuccess([], `p${count}`)

@@ -141,7 +141,7 @@ describe('the dial loop', () => {
       assert.deepEqual(await timesWithin(1_000), [0, 300, 900])
     })
 
-    it('skips the address if its peer id or the address book shows that its peer is connected or disallowed', async () => {
+    it('skips an address known to belong to a connected or disallowed peer', async () => {
       know(P)
       linked.add(P)
       excluded.add(peerId(2))
@@ -150,7 +150,7 @@ describe('the dial loop', () => {
     })
 
     for (const bootstrap of [at(1), `${at(1)}/p2p/${P}`]) {
-      it(`also tries the other known addresses of that peer after a failure (address ${bootstrap === at(1) ? 'without' : 'with'} a peer id)`, async () => {
+      it(`falls back to the same peer's other addresses after a failed dial (peer identified by ${bootstrap === at(1) ? 'the address book' : 'a /p2p suffix'})`, async () => {
         book.markSeen(P, [at(1)], [at(2)])
         start([bootstrap]).onPeerDiscovered(P, [at(3)])
         const tried = (await dialsWithin(300)).map(({ addresses }) => addresses)
@@ -176,7 +176,7 @@ describe('the dial loop', () => {
     })
   })
 
-  describe('with a roster', () => {
+  describe('with roster-based membership', () => {
     const roster = { hasRoster: true, isRemoved: (peer: string) => excluded.has(peer) }
     const Q = peerId(2)
 
@@ -193,7 +193,7 @@ describe('the dial loop', () => {
     })
 
     for (const hasRoster of [true, false]) {
-      it(`${hasRoster ? 'dials' : 'does not dial'} an unexpected peer found at a known address if the roster is ${hasRoster ? 'in force' : 'not in force'}`, async () => {
+      it(`${hasRoster ? 'enabled connects' : 'disabled does not connect'} to a new peer that has taken over the address of a known peer`, async () => {
         know(P)
         linked.add('other')
         const mismatch = `Payload identity key ${Q} does not match expected remote identity key ${P}`
@@ -204,7 +204,7 @@ describe('the dial loop', () => {
       })
     }
 
-    it("still dials a removed member's bootstrap address, unless the address contains its peer id", async () => {
+    it("skips a bootstrap address that contains a removed member's peer id, but dials that member's plain IP address", async () => {
       know(P)
       excluded.add(P)
       start([at(1), `${at(2)}/p2p/${P}`], {}, { roster })

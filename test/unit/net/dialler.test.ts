@@ -177,7 +177,7 @@ describe('dial loop', () => {
     }
   })
 
-  it('dials a bootstrap address only as a periodic probe once it has enough links', async () => {
+  it('that already has enough links dials a bootstrap address only at the periodic exploration interval', async () => {
     for (const peer of peers(TUNING_DEFAULTS.linksWanted)) linked.add(peer)
     const id = peerIdFromPrivateKey(await generateKeyPair('Ed25519')).toString()
     start([`/ip4/10.0.0.1/tcp/1/p2p/${id}`], { exploreIntervalMs: 40 })
@@ -235,7 +235,7 @@ describe('dial loop', () => {
     await until('the other', () => linked.has('out'))
   })
 
-  it('pauses dialling a peer for exactly the requested time', async () => {
+  it('pauses dialling a peer for at least the requested time', async () => {
     know('paused')
     const dialler = start()
     const from = performance.now()

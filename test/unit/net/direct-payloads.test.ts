@@ -132,7 +132,7 @@ describe('gossip messages received directly from their publisher', function () {
   })
 })
 
-describe('the fast path for gossip received directly from its publisher', () => {
+describe('the receive fast path for unrelayed gossip', () => {
   it('preserves all other frames, however the stream is chunked', async () => {
     const [key, other] = [await generateKeyPair('Ed25519'), await generateKeyPair('Ed25519')]
     const author = peerIdFromPrivateKey(key)
@@ -178,7 +178,7 @@ describe('the fast path for gossip received directly from its publisher', () => 
     }
   })
 
-  describe('(fallback)', () => {
+  describe('falls back to gossipsub', () => {
     const author = peerIdFromString(peerId(1))
     const own = (data: Uint8Array = encode('x')): RPC.Message => ({
       from: author.toMultihash().bytes,
@@ -211,29 +211,29 @@ describe('the fast path for gossip received directly from its publisher', () => 
     }
 
     const left: Record<string, Uint8Array[]> = {
-      'a payload of another author': [framed(rpc({ ...own(), from: Uint8Array.of(1) }))],
-      'a payload with a control message': [framed({ ...rpc(own()), control })],
-      'two payloads in one frame': [framed(rpc(own(), own()))],
+      'a message relayed from another publisher': [framed(rpc({ ...own(), from: Uint8Array.of(1) }))],
+      'a message bundled with gossipsub control data': [framed({ ...rpc(own()), control })],
+      'two messages in one frame': [framed(rpc(own(), own()))],
       'two frames in one packet': [Buffer.concat([whole, whole])],
       'a frame split inside its length prefix': cut(long, 1),
-      'a frame split after its first payload': cut(framed(rpc(own(), own())), whole.length),
-      'a frame that shares a packet with the end of the previous one': cut(
+      'a frame split after its first message': cut(framed(rpc(own(), own())), whole.length),
+      'a packet holding the end of one frame plus a whole frame': cut(
         Buffer.concat([whole, whole]),
         5,
       ),
-      'a frame that shares a packet with the start of the next one': cut(
+      'a packet holding a whole frame plus the start of another': cut(
         Buffer.concat([whole, long]),
         whole.length + 1,
       ),
-      'a value that looks like a frame': cut(frame.single(whole).subarray(), 1),
+      'a frame body that itself looks like a complete frame': cut(frame.single(whole).subarray(), 1),
     }
     for (const [what, packets] of Object.entries(left)) {
-      it(`leaves ${what} to gossipsub, and then resumes`, () => {
+      it(`for ${what}, and then resumes`, () => {
         assert.deepEqual(passedOf([...packets, long, whole]), packets)
       })
     }
 
-    it('leaves a payload to gossipsub if the handler declines it, or if the fast path is off for its author', () => {
+    it('if the handler declines the message, or the sender is not enabled for the fast path', () => {
       assert.deepEqual(passedOf([whole], { takes: false }), [whole])
       assert.deepEqual(passedOf([whole], { isListed: false }), [whole])
     })

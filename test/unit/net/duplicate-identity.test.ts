@@ -28,7 +28,7 @@ function refusalsOn(line: MemoryConnection): unknown[] {
 }
 
 for (const role of ROLES) {
-  describe(`a second process with the same peer id (seen by the side that ${role === 'leader' ? 'initiates' : 'accepts'} the link)`, () => {
+  describe(`duplicate peer id detection (${role === 'leader' ? 'initiating' : 'accepting'} side)`, () => {
     const time = useTimeAndChance()
     let net: MemoryLinks
 
@@ -45,7 +45,7 @@ for (const role of ROLES) {
       return second
     }
 
-    it('is told to exit if it started later, and gets five seconds to read the notice', async () => {
+    it('tells the newer of two processes to exit, and waits five seconds before disconnecting that process', async () => {
       const { line } = await net.link(EARLIER)
       const copy = net.connect(LATER)
       await net.peerOpens(copy)
@@ -60,7 +60,7 @@ for (const role of ROLES) {
       assert.deepEqual(net.fates(), ['linked', COPY])
     })
 
-    it('gets no link while it is being told to exit, even if the first process disconnects', async () => {
+    it('never links to a duplicate process that was told to exit, even if the original process disconnects', async () => {
       const { ours } = await net.link(EARLIER)
       const copy = net.connect(LATER)
       await net.peerOpens(copy)
@@ -69,14 +69,14 @@ for (const role of ROLES) {
       assert.equal(copy.opened(LINK_PROTOCOL).length, 1, 'only the stream of the refusal')
     })
 
-    it('is disconnected if it was started later and opens no link', async () => {
+    it('disconnects a newer duplicate process that connects but opens no link', async () => {
       await net.link(EARLIER)
       net.connect(LATER)
       await time.pass(TUNING.linkSetupMs)
       assert.deepEqual(net.fates(), ['linked', COPY])
     })
 
-    it('gets the link if it started earlier, and the other process is told to exit', async () => {
+    it('switches to the older of two processes even if that one connects last, and tells the newer to exit', async () => {
       const { line } = await net.link(LATER)
       const original = net.connect(EARLIER)
       await net.peerOpens(original)
@@ -86,7 +86,7 @@ for (const role of ROLES) {
       assert.deepEqual(net.fates(), [COPY, 'linked'])
     })
 
-    it('gets the link if the first process does not respond for two seconds', async () => {
+    it('assumes a restart and switches to the new process if the old process answers no ping for two seconds', async () => {
       await restart()
       await time.pass(ANSWER_MS - 1)
       assert.deepEqual(net.fates(), ['linked', 'open'])
@@ -94,28 +94,28 @@ for (const role of ROLES) {
       assert.deepEqual([net.fates(), net.log], [[RESTARTED, 'linked'], []])
     })
 
-    it('stays connected when the first process is disconnected', async () => {
+    it("keeps the connection to a restarted peer's new process when the old process is disconnected", async () => {
       await restart()
       net.links.disconnect('b', 'no gossip')
       await turns()
       assert.deepEqual(net.fates(), ['no gossip', 'linked'])
     })
 
-    it('leaks no state if it exits while the first process is probed', async () => {
+    it('leaks no timer if the new process disconnects while a ping to the old process is pending', async () => {
       await (await restart()).close()
       await time.pass(ANSWER_MS)
       assert.equal(await stateOf(net.links.whenUp('b')), 'the connection closed')
       time.assertNoTimers()
     })
 
-    it('leaks no state if this daemon stops while the first process is probed', async () => {
+    it("leaks no timer if the local daemon stops while a ping to the peer's old process is pending", async () => {
       await restart()
       net.links.close()
       await time.pass(ANSWER_MS)
       time.assertNoTimers()
     })
 
-    it('is not suspected if a further connection has the same process nonce, or none', async () => {
+    it('reports no duplicate for extra connections from the same process, or from an unidentified process', async () => {
       await net.link()
       for (const nonce of [EARLIER, EARLIER, undefined]) net.connect(nonce)
       await turns()
@@ -126,7 +126,7 @@ for (const role of ROLES) {
       [1_023, 1],
       [1_024, 0],
     ] as const) {
-      it(`is ${warnings ? 'still detected' : 'no longer detected'} if ${others} other handshakes finish before its connection opens`, async () => {
+      it(`remembers only the last 1024 pending handshakes, so ${warnings ? 'detects' : 'misses'} a duplicate whose handshake is followed by ${others} others`, async () => {
         const address = '/ip4/10.0.0.2/tcp/2'
         // An earlier attempt from the same address, and a connection that has opened, take no room.
         for (const peer of ['b', 'old']) net.links.onHandshakeDone(peer, address, LATER)

@@ -74,7 +74,7 @@ describe('link frames', () => {
     )
   })
 
-  it('reject any corruption with PROTOCOL_VIOLATION', () => {
+  it('with corrupted bytes raise no error other than PROTOCOL_VIOLATION or a length-prefix error', () => {
     const known =
       /^Invalid(?:Message|Data)LengthError$|^InvalidDataLengthLengthError$|^UnexpectedEOFError$/
     fc.assert(
@@ -100,7 +100,7 @@ describe('link frames', () => {
     )
   })
 
-  it('reject random bytes with PROTOCOL_VIOLATION', () => {
+  it('made of random bytes never cause a TypeError or RangeError', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         try {
@@ -134,7 +134,7 @@ describe('link frames', () => {
     [`a message of more than ${MESSAGE_BYTES_MAX} bytes`]: piecesOf(MESSAGE_BYTES_MAX + 1),
   }
   for (const [what, frames] of Object.entries(violations)) {
-    it(`reject ${what}`, () => {
+    it(`that violate the message fragmentation protocol are rejected with the error "the peer sent ${what}"`, () => {
       assert.throws(() => lastOf(frames), {
         code: 'PROTOCOL_VIOLATION',
         message: `the peer sent ${what}`,
@@ -211,7 +211,7 @@ describe('send queue', () => {
     assert.deepEqual([queue.bytes, queue.messages], [0, 0])
   })
 
-  it('counts a fragmented message until its last fragment is taken, and then sends the next message in full', () => {
+  it('includes a fragmented message in the queue length until the last fragment is dequeued', () => {
     const queue = new SendQueue()
     for (const size of [2 * PIECE_BYTES, 10]) queue.push('bulk', pattern(size))
     const steps = Array.from({ length: 3 }, () => [queue.messages, queue.take()?.payloadBytes])

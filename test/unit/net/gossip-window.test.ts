@@ -87,7 +87,7 @@ describe('gossip flow control on a link', () => {
     assert.deepEqual([line.arrived.has('small'), line.digests], [true, digests])
   })
 
-  it('keeps Pub/Sub messages while it drops deltas', async () => {
+  it('delivers every Pub/Sub message even when CRDT deltas overload the link', async () => {
     const line = new Line(8_000, 100)
     for (let second = 0; second < 10; second++) {
       line.offer(`message ${second}`, 100, true)

@@ -57,7 +57,7 @@ describe('gossip', () => {
     [1, 8, [1]],
   ]
   for (const [length, waitingMib, parts] of answers) {
-    it(`sends ${parts.reduce((sum, part) => sum + part)} of ${length} messages of an RPC if ${waitingMib} MiB are already queued, and its control message exactly once`, () => {
+    it(`with ${waitingMib} MiB in a peer's send buffer sends ${parts.reduce((sum, part) => sum + part)} of ${length} payloads, and sends the attached gossipsub control message exactly once`, () => {
       const { service, sent, controls } = gossipsub(waitingMib * MIB)
       const data = new Uint8Array(64 * 1024)
       service.sendRpc('b', { messages: Array.from({ length }, () => ({ data })), control: 'graft' })

@@ -19,7 +19,7 @@ const memberOf = (leaf: Leaf): string | undefined => leaf.network.status().membe
 const fails = (leaf: Leaf, why: RegExp): Promise<void> =>
   until(`the failure ${why}`, () => why.test(leaf.network.status().failure ?? ''))
 
-describe('leaf networking:', () => {
+describe('leaf node networking:', () => {
   const fleet = LeafFleet.use()
 
   async function twoMembers(more: Parameters<LeafFleet['member']>[1] = {}): Promise<Member[]> {
@@ -40,7 +40,7 @@ describe('leaf networking:', () => {
   }
 
   for (const listen of ['/ip4/127.0.0.1/tcp/0', '/ip4/127.0.0.1/tcp/0/ws']) {
-    it(`connects a read-only leaf over ${listen.endsWith('/ws') ? 'WebSocket' : 'TCP'}, and excludes it from member-only protocols`, async () => {
+    it(`a read-only leaf node connects over ${listen.endsWith('/ws') ? 'WebSocket' : 'TCP'}, and is excluded from the protocols between cluster members`, async () => {
       const member = await fleet().member(undefined, { listen: [listen] })
       const leaf = await fleet().leaf(await fleet().listLeaf({ default: 'read' }))
       const reader = await Noted.start(leaf.network, 'default')
@@ -59,7 +59,7 @@ describe('leaf networking:', () => {
     })
   }
 
-  it('members relay gossip once under its original author, and drop gossip from a read-only leaf', async () => {
+  it('cluster members relay each gossip message once with its author unchanged, and drop gossip from read-only leaf nodes', async () => {
     const [a, b] = (await twoMembers()) as [Member, Member]
     const writer = await leafAt(a, { m: 'write' })
     const near = await leafAt(a, { m: 'read', default: 'read' })
@@ -84,7 +84,7 @@ describe('leaf networking:', () => {
     assert.deepEqual(onWriter.gossip, [])
   })
 
-  it('opens a per-map channel once both ends replicate the map, and closes it without affecting other channels', async () => {
+  it("a keyspace's multiplexed channel opens once both ends replicate that keyspace, and closes without affecting other channels", async () => {
     const member = await fleet().member()
     const leaf = await leafAt(member, { m: 'write', default: 'read' })
     const main = await Noted.start(leaf.network, 'default')
@@ -106,7 +106,7 @@ describe('leaf networking:', () => {
     assert.deepEqual([onLeaf.ups, main.ups], [2, 1])
   })
 
-  it('shares the link between two members fairly among their maps', async () => {
+  it('a bulk transfer for one keyspace does not starve another keyspace on the link between two cluster members', async () => {
     const [a, b] = (await twoMembers()) as [Member, Member]
     const start = (map: string) => Promise.all([a, b].map((one) => Noted.start(one.network, map)))
     const [[large, largeOnB], [small, smallOnB]] = [await start('large'), await start('small')]
@@ -119,7 +119,7 @@ describe('leaf networking:', () => {
     assert.ok(before < 3, `${before} messages came first`)
   })
 
-  it('members open no stream for per-map channels until a non-default map exists', async () => {
+  it('cluster members open the stream that multiplexes extra keyspaces only once such a keyspace exists', async () => {
     const member = await fleet().member()
     const key = await keyThat(false, member.peer)
     const raw = await RawPeer.start(key)
@@ -141,8 +141,8 @@ describe('leaf networking:', () => {
     }
   })
 
-  describe('admission (L2)', () => {
-    it('closes the link of a removed leaf at once, and sends it only the reason', async () => {
+  describe('a cluster member', () => {
+    it('disconnects a removed leaf node at once, and sends that node only the reason (L2)', async () => {
       const member = await fleet().member()
       const leaf = await leafAt(member, {})
       const { size } = leaf.machine.roster
@@ -152,20 +152,20 @@ describe('leaf networking:', () => {
       assert.deepEqual([leaf.network.status().wasRemoved, leaf.machine.roster.size], [true, size])
     })
 
-    it('rejects a peer that has the key for the leaf handshake but is not in the roster', async () => {
+    it('rejects a leaf node that knows the handshake key but is not in the signed membership roster (L2)', async () => {
       const member = await fleet().member()
       const leaf = await fleet().leaf(await member.machine.outsider(), [member.address])
       await fails(leaf, /no member of this fleet/)
       assert.deepEqual([member.network.leaves(), leaf.machine.roster.size], [[], 0])
     })
 
-    it('rejects a leaf that has the wrong key for the leaf handshake', async () => {
+    it('rejects a leaf node that has the wrong handshake key (L2)', async () => {
       await fleet().member()
       const more = { fingerprintKey: new Uint8Array(32) }
       await fails(await fleet().leaf(await fleet().listLeaf(), [], more), /accepts no leaves/)
     })
 
-    it('has a separate limit for leaves (connections.leaves)', async () => {
+    it('limits connections from leaf nodes (connections.leaves) separately from connections from other members (L2)', async () => {
       const a = await fleet().member(undefined, { tuning: { leavesMax: 2, connectionsMax: 1 } })
       await leafAt(a, {})
       await leafAt(a, {})
@@ -175,8 +175,8 @@ describe('leaf networking:', () => {
     })
   })
 
-  describe('the single link to a member (L4)', () => {
-    it('discovers a new member, and fails over to it when the current member is gone', async () => {
+  describe('a leaf node', () => {
+    it('discovers a new cluster member, and fails over to that member when its current upstream stops (L4)', async () => {
       const a = await fleet().member()
       const leaf = await fleet().leaf(await fleet().listLeaf())
       await until('the link', () => memberOf(leaf) === a.peer)
@@ -188,7 +188,7 @@ describe('leaf networking:', () => {
       await fails(leaf, /nothing listens there/)
     })
 
-    it('switches away from a degraded member only if another member is healthier', async () => {
+    it('leaves a degraded upstream member only if another cluster member is healthier (L4)', async () => {
       const members = await twoMembers({ tuning: { pingAfterMs: 600 } })
       const leaf = await fleet().leaf(await fleet().listLeaf({ default: 'read' }))
       const reader = await Noted.start(leaf.network, 'default')
@@ -206,14 +206,14 @@ describe('leaf networking:', () => {
       await reader.linksTo(first)
     })
 
-    it('rotates to another member periodically', async () => {
+    it('periodically switches to another upstream cluster member (L4)', async () => {
       await twoMembers()
       const leaf = await fleet().leaf(await fleet().listLeaf(), [], { tuning: { moveAfterMs: 50 } })
       const visited = new Set<string | undefined>([undefined])
       await until('both members', () => visited.add(memberOf(leaf)).size === 3)
     })
 
-    it('detects a dead link at both ends', async () => {
+    it('and its upstream cluster member both detect a dead connection (L4)', async () => {
       const tuning = { pingAfterMs: 150 }
       const member = await fleet().member(undefined, { tuning })
       const proxy = await Proxy.start(member.address)
@@ -231,9 +231,9 @@ describe('leaf networking:', () => {
     })
   })
 
-  describe('duplicate identity detection (L11)', () => {
+  describe('duplicate peer id detection', () => {
     for (const first of ['older', 'younger'] as const) {
-      it(`stops the process that started later if the ${first} one has connected first`, async () => {
+      it(`stops the younger of two processes when the ${first} process connects first (L11)`, async () => {
         const member = await fleet().member()
         const machine = await fleet().listLeaf()
         const stopped: string[] = []
@@ -261,7 +261,7 @@ describe('leaf networking:', () => {
       })
     }
 
-    it('accepts a restarted leaf whose earlier connection is half-open', async () => {
+    it('accepts a restarted leaf node whose earlier connection is half-open (L11)', async () => {
       const member = await fleet().member()
       const proxy = await Proxy.start(member.address)
       try {
@@ -284,7 +284,7 @@ describe('leaf networking:', () => {
     })
   })
 
-  describe('a leaf that misbehaves (N4)', () => {
+  describe('a misbehaving leaf node', () => {
     async function rogueWriter() {
       const member = await fleet().member()
       const [map, secret] = await Promise.all([
@@ -298,7 +298,7 @@ describe('leaf networking:', () => {
       return { member, map, secret, machine, rogue, channel }
     }
 
-    it('cannot open the channel of a map that it has no access to, or forge the author of gossip', async () => {
+    it('cannot access a keyspace without permission, or forge the author of a gossip message (N4)', async () => {
       const { member, map, secret, rogue, channel } = await rogueWriter()
       for (let other = channel + 1; other < 10; other++) {
         rogue.send({ kind: 'accept', channel: other })
@@ -317,22 +317,22 @@ describe('leaf networking:', () => {
     })
 
     const forbidden: Record<string, (channel: number) => ChannelMessage> = {
-      'a channel offer, which only members may send': () => ({
+      'an offer to replicate a keyspace, which only cluster members may send': () => ({
         kind: 'offer',
         channel: 9,
         role: 'member',
         map: 'secret',
       }),
-      'a status message, which only members may send': () => ({ kind: 'status', channel: 0 }),
-      'an unsolicited roster': () => ({ kind: 'roster', channel: 0, bytes: text('{}') }),
-      'a message larger than its map may hold': (channel) => ({
+      'a status message, which only cluster members may send': () => ({ kind: 'status', channel: 0 }),
+      'a membership roster that was not requested': () => ({ kind: 'roster', channel: 0, bytes: text('{}') }),
+      'a message above the size limit of its keyspace': (channel) => ({
         kind: 'message',
         channel,
         bytes: new Uint8Array(2 * MiB + 1),
       }),
     }
     for (const [name, messageOn] of Object.entries(forbidden)) {
-      it(`is disconnected for sending ${name}`, async () => {
+      it(`is disconnected for sending ${name} (N4)`, async () => {
         const { member, map, rogue, channel } = await rogueWriter()
         rogue.send(messageOn(channel))
         await until('its end', () => member.network.leaves().length === 0)
@@ -340,7 +340,7 @@ describe('leaf networking:', () => {
       })
     }
 
-    it('is disconnected for sending an encrypted packet with an empty plaintext', async () => {
+    it('is disconnected for sending an encrypted packet with an empty plaintext (N4)', async () => {
       const { member, rogue } = await rogueWriter()
       const { stream, handshake } = rogue.stream as unknown as {
         stream: { send(bytes: Uint8Array): void }
@@ -352,7 +352,7 @@ describe('leaf networking:', () => {
       assert.match(JSON.stringify(member.log), /an empty packet/)
     })
 
-    it('is throttled if it floods, without delaying others', async () => {
+    it('is throttled when flooding its upstream member, without delaying other leaf nodes (N4)', async () => {
       const { member, map, rogue, channel } = await rogueWriter()
       const other = await leafAt(member, { default: 'read' })
       const reader = await Noted.start(other.network, 'default')
@@ -367,7 +367,7 @@ describe('leaf networking:', () => {
       assert.ok(map.messages.length < 200 + 1.4 * (performance.now() - began))
     })
 
-    it('gets only a small send queue if it does not read, and the gossip dropped for it is reported later', async () => {
+    it("that stops reading has only a few messages buffered, and the sender's replication layer learns that gossip was dropped (N4)", async () => {
       const { map, rogue } = await rogueWriter()
       rogue.stream.pause()
       let taken = 0
@@ -379,7 +379,7 @@ describe('leaf networking:', () => {
       assert.ok(rogue.received.filter(({ kind }) => kind === 'gossip').length < 20)
     })
 
-    it('affects only its own connection by sending fuzzed frames', async () => {
+    it('that sends fuzzed frames breaks nothing but its own connection (N4)', async () => {
       const { member, map, secret, machine, rogue: first } = await rogueWriter()
       first.link.end('a second live process would be a duplicate')
       const random = new Seeded(1, 'leaf frames')

@@ -62,7 +62,7 @@ describe('libp2p transport: admission', () => {
     ['no Noise prologue', new Uint8Array(0)],
     ['the wrong Noise prologue', new Uint8Array(32)],
   ] as const) {
-    it(`rejects a peer that offers the protocol id derived from the network key but has ${what}, in both directions`, async () => {
+    it(`rejects inbound and outbound connections with an impostor that copies the cluster's public protocol id but uses ${what}`, async () => {
       const label = labelOfSecret()
       const a = await net.world.peer('a')
       const key = await generateKeyPair('Ed25519')

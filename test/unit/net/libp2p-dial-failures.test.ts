@@ -27,7 +27,7 @@ const LARGE_ROSTER: RosterPort = {
   attach: () => Promise.resolve(),
 }
 
-describe('libp2p transport (unlinked peers)', () => {
+describe('the libp2p transport', () => {
   const net = useLibp2p()
 
   it('reports the dial failure of a bootstrap address until a dial succeeds', async () => {
@@ -53,10 +53,10 @@ describe('libp2p transport (unlinked peers)', () => {
   })
 
   for (const [who, dialTimeoutMs] of [
-    ['the peer', 60_000],
-    ['the dialler', 1_800],
+    ['the listening side', 60_000],
+    ['the dialling side', 1_800],
   ] as const) {
-    it(`reports on both ends a suspected MTU problem when ${who} aborts a stalled handshake`, async () => {
+    it(`suggests an MTU problem on both ends when a large handshake message stalls and ${who} times out`, async () => {
       const tuning = { addressDialTimeoutMs: 2_000, dialTimeoutMs }
       const hub = await net.fleetPeer('hub', { roster: LARGE_ROSTER, tuning })
       const path = await net.proxyTo(hub.address)
@@ -89,7 +89,7 @@ describe('libp2p transport (unlinked peers)', () => {
     assert.equal(failure?.reason, 'WRONG_CLUSTER: another map')
   })
 
-  it('learns of peers that are linked elsewhere, with their names', async () => {
+  it('learns the ids and names of indirectly connected peers through peer exchange', async () => {
     const tuning = { exchangePeers: true, linksWanted: 1 }
     const nameAndRelease = () => ({ name: 'n'.repeat(300), release: '9.9.9' })
     const members = { nameAndRelease, isReachable: () => false, isGone: () => false }
@@ -111,7 +111,7 @@ describe('libp2p transport (unlinked peers)', () => {
     assert.ok(isUp(a, hub.self))
   })
 
-  it('learns that a peer two hops away was lost, and that it is back', async () => {
+  it('learns through peer exchange when an indirectly connected peer goes down and when that peer comes back', async () => {
     const tuning = { exchangePeers: true, exchangeIntervalMs: 100 }
     // A line: near, middle, far, last.
     const names = ['near', 'middle', 'far', 'last']

@@ -15,7 +15,7 @@ function codes({ messages }: TestPeer): string[] {
   })
 }
 
-describe('a second process with the same peer id over libp2p', function () {
+describe('duplicate peer id detection over libp2p', function () {
   this.timeout(60_000)
   const net = useLibp2p()
 
@@ -29,9 +29,9 @@ describe('a second process with the same peer id over libp2p', function () {
   }
 
   for (const leads of [true, false]) {
-    const role = leads ? 'initiates' : 'accepts'
+    const role = leads ? 'initiating' : 'accepting'
 
-    it(`is refused, and the first process keeps its link to a third peer (that peer ${role} the link)`, async () => {
+    it(`rejects the newer of two processes, and keeps the existing link to the older (${role} side)`, async () => {
       const [name, a, original] = await pair(leads)
       await original.transport.connect(a.address)
       await linked(a, original)
@@ -52,7 +52,7 @@ describe('a second process with the same peer id over libp2p', function () {
       await net.gossipFlows(a, original)
     })
 
-    it(`loses its link to a third peer when the first process connects (that peer ${role} the link)`, async () => {
+    it(`drops the link to the newer of two processes when the older connects (${role} side)`, async () => {
       const [name, a, original] = await pair(leads)
       const copy = await net.world.peer(name, ANY_PORT)
       await copy.transport.connect(a.address)

@@ -21,7 +21,7 @@ import { linked, useLibp2p } from './libp2p-fixture.ts'
 import { useMemoryLan } from './memory-lan.ts'
 import { peerId } from './peer-ids.ts'
 
-describe('a transport without sockets', () => {
+describe('the libp2p transport with no connected peers', () => {
   const P = peerId(1)
   /** A dial to this fails before a socket is opened, because it is not TCP. */
   const NOWHERE = '/ip4/127.0.0.1/udp/1'
@@ -106,7 +106,7 @@ describe('a transport without sockets', () => {
   })
 
   const changes: Record<string, (transport: FleetTransport) => unknown> = {
-    secrets: (transport) => transport.replaceSecrets([SECRET]),
+    'network keys': (transport) => transport.replaceSecrets([SECRET]),
     'allow list': (transport) => transport.recheckAllowed(),
   }
   for (const [what, change] of Object.entries(changes)) {
@@ -120,7 +120,7 @@ describe('a transport without sockets', () => {
     })
   }
 
-  it('runs local discovery while it is started, and leaks no socket or timer', async () => {
+  it('runs mDNS discovery once started, and leaks no socket or timer on close', async () => {
     const transport = await start({ discovery: 'fleet' })
     await time.pass(1_000)
     assert.equal(lan.sent.length, 1, 'questions to the local network')

@@ -107,12 +107,12 @@ describe('the link manager', () => {
     })
   }
 
-  describe('(initiating side, the leader)', () => {
+  describe('on the initiating side', () => {
     beforeEach(() => {
       net = new MemoryLinks('leader')
     })
 
-    it('tries six times to open a link, with exponential backoff, and starts afresh on a new connection', async () => {
+    it('tries six times to open a link stream, with exponential backoff, and starts afresh on a new connection', async () => {
       const begun = performance.now()
       const tried: number[] = []
       const line = new MemoryConnection()
@@ -166,7 +166,7 @@ describe('the link manager', () => {
       assert.deepEqual(net.fates(), ['linked', 'open'])
     })
 
-    it('keeps a link on its connection, and closes duplicate connections that open within five seconds', async () => {
+    it('keeps using the first connection to a peer, and closes duplicates that open within five seconds of the first', async () => {
       await net.link()
       for (const pauseMs of [0, 4_000]) {
         await time.pass(pauseMs)
@@ -183,7 +183,7 @@ describe('the link manager', () => {
       assert.deepEqual(net.events, ['connections changed', 'connections changed'])
     })
 
-    it('moves a link to a connection that opens more than five seconds later, even if the clock was set back', async () => {
+    it('switches to a connection opened over five seconds after the current one, even if the clock was set back', async () => {
       await net.link()
       await time.pass(5_001)
       time.setWallClock(Date.now() - HOUR_MS)
@@ -202,12 +202,12 @@ describe('the link manager', () => {
     })
   })
 
-  describe('(accepting side, the follower)', () => {
+  describe('on the accepting side', () => {
     beforeEach(() => {
       net = new MemoryLinks('follower')
     })
 
-    it('uses the connection on which the leader opens its stream, and closes no other connection', async () => {
+    it('uses the connection on which the initiating peer opens its stream, and closes no other connection', async () => {
       await net.link()
       const second = net.connect()
       time.assertNoTimers()
@@ -217,7 +217,7 @@ describe('the link manager', () => {
       assert.deepEqual(net.events, ['down: the peer connected again', 'up'])
     })
 
-    it('times out if the leader opens no stream, and restarts that timeout at each new connection', async () => {
+    it('times out if the initiating peer opens no stream, and restarts that timeout at each new connection', async () => {
       net.connect()
       await time.pass(1_000)
       net.connect()
@@ -227,14 +227,14 @@ describe('the link manager', () => {
       assert.deepEqual(net.fates(), Array(2).fill('the peer opened no link'))
     })
 
-    it('times out if the leader does not reopen a lost link', async () => {
+    it('times out if the initiating peer does not reopen a lost link', async () => {
       const { line } = await net.link()
       await reset(line)
       await time.pass(FOLLOWER_WAITS_MS)
       assert.deepEqual([line.fate, linkStreams(line)], ['the peer opened no link', 1])
     })
 
-    it('reports a connection as silent if no data has arrived on it recently', async () => {
+    it('lists the connections that have received no data within a given time', async () => {
       const { line, theirs } = await net.link()
       const other = net.connect()
       theirs.far.send(encodeFrame('control', true, WHY))

@@ -25,10 +25,10 @@ import type { WriteCommand } from '../command.ts'
 
 type Ordered = 'zset' | 'list'
 
-/** A command with no more parts than this is atomic, however full the commit is that it shares with others. */
+/** A command with no more elements than this is atomic, however full the commit is that it shares with others. */
 const STEP = STEP_MUTATIONS_MAX
 
-/** A larger pop asks after this many parts whether its step is full. */
+/** A larger pop asks after this many elements whether its step is full. */
 const SHORT_STEP = 25
 
 const EMPTY: ReadonlyRankIndex = {
@@ -47,7 +47,7 @@ export function rankIndexAt(view: ReadView, key: string, kind: Ordered): Readonl
     : EMPTY
 }
 
-/** Publishes the event of a removal, and `del` if that took the last part. */
+/** Publishes the event of a removal, and `del` if that took the last element. */
 export function notifyRemoval(txn: ReadView, notify: Notify, event: string, key: string): void {
   notify(event, key)
   if (!keyExists(txn, key)) notify('del', key)
@@ -58,11 +58,11 @@ export interface PopEnd<T> {
   kind: Ordered
   isLast: boolean
   event: string
-  /** What the client gets for a part. */
+  /** What the client gets for an element. */
   read: (view: ReadView, key: string, part: RankedElement) => T
 }
 
-/** Pops up to `count` parts. Each step takes what is at the end then, so two clients of one daemon never get the same part. */
+/** Pops up to `count` elements. Each step takes what is at the end then, so two clients of one daemon never get the same element. */
 export function createPopStep<T>(
   { kind, isLast, event, read }: PopEnd<T>,
   key: string,
