@@ -1,4 +1,4 @@
-/** Makes commands from rows. Each of them reads or writes the one key that is its first argument. */
+/** Builds commands from declarative specs. Each command reads or writes the one key that is its first argument. */
 import { Command } from 'commander'
 
 import type { Operation, Written } from '../api/daemon.ts'
@@ -41,7 +41,7 @@ interface Row {
   examples: string[]
 }
 
-/** The parsed command line. `Flags` are the options of the row. */
+/** The parsed command line. `Flags` are the options of the spec. */
 export interface Input<Flags = unknown> {
   key: Uint8Array
   /** The key, for messages. */

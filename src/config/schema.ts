@@ -249,7 +249,7 @@ const EXTRA_SOCKETS_MAX = 16
 const mapNameSetting = () =>
   patternSetting('the name of a map, or "own" for the own map of a leaf', NAME)
 
-/** The setting `extraSocketsSetting`. In a variable the list is JSON. */
+/** The setting `extraSockets`. In a variable the list is JSON. */
 function extraSocketsSetting(base: PathBase) {
   const socket = section({
     path: pathSetting(base, { made: true }).unwrap(),

@@ -68,11 +68,11 @@ function waitOf(cell: string): number {
   return Number(/(\d+) s\b/.exec(cell)?.[1] ?? 0)
 }
 
-describe('the table of concurrent commands', () => {
-  it('has at least 40 rows', () => assert.ok(rows.length >= 40))
+describe('the documented outcomes of concurrent Redis commands', () => {
+  it('cover at least 40 cases', () => assert.ok(rows.length >= 40))
 
   for (const [before = '', one = '', other = '', value = '', ttl = '', later = ''] of rows) {
-    it(`correctly predicts ${value} (setup: ${before}; node A: ${one}; node B, concurrently: ${other})`, () => {
+    it(`hold: key k converges to ${value} (setup: ${before}; node A: ${one}; node B: ${other})`, () => {
       const values = new Set<string>()
       for (const trial of [new Trial(before, one, other), new Trial(before, other, one)]) {
         const now = trial.outcome()

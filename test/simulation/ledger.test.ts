@@ -39,7 +39,7 @@ describe('a simulator run over many seeds', () => {
     assert.equal(new Ledger(file, 'code').tally.runs, 3)
   })
 
-  it('starts over if the code has changed', () => {
+  it('ignores the progress saved by an earlier run if the code has changed', () => {
     pass(new Ledger(file, 'code'), { from: 3, count: 2 })
     const other = new Ledger(file, 'other code')
     assert.deepEqual(other.rest({ from: 3, count: 2 }), [{ from: 3, count: 2 }])

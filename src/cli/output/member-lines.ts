@@ -42,7 +42,7 @@ function formatLag({ state, behind, behindMs }: Member, members: readonly Member
   return formatNumber(most('ahead')) + formatLagSuffix(most('aheadMs'))
 }
 
-/** A connected daemon has said which version it is, unless it is the first one. */
+/** A connected daemon has said which version it is, unless it runs 0.1.0. */
 function formatVersion({ release, state }: Member): string {
   return sanitizeForTerminal(release ?? (state === 'linked' ? '0.1.0' : '?'))
 }

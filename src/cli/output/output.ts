@@ -69,7 +69,7 @@ export function styleFor(stream: NodeJS.WriteStream): Style {
   return (format, text) => (colours ? styleText(format, text) : text)
 }
 
-/** Warns if the answer may be incomplete: a missing key may still exist. */
+/** Warns if the replica is not fully synced: a missing key may still exist. */
 export function warnIfIncomplete(completeness: Completeness): void {
   if (completeness.state === 'syncing') {
     printToStderr('this daemon is still syncing: missing keys may arrive soon')

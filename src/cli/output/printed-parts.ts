@@ -1,4 +1,4 @@
-/** Prints collections, one part on each line. */
+/** Prints collections, one element on each line. */
 import type { EntryView, RangeOptions, SiblingView } from '../../api/daemon.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { parseObject } from '../../control/format/json.ts'
@@ -13,7 +13,7 @@ import type { Encoding, EncodingOptions } from '../options/bytes.ts'
 import { LineWriter, warnIfIncomplete } from './output.ts'
 import { formatValueOrSummary } from './printed-value.ts'
 
-/** Reads a collection, and prints its parts. Throws NOT_FOUND if the key is absent. */
+/** Reads a collection, and prints its elements. Throws NOT_FOUND if the key is absent. */
 export async function printParts(
   key: Uint8Array,
   kind: Collection,
@@ -58,7 +58,7 @@ export async function printCollectionResponse(
   await lines.flush()
 }
 
-/** Every part with all its concurrent values, even if a value of another type hides them. */
+/** Every element with all its concurrent values, even if a value of another type hides them. */
 export async function printAllParts(
   client: ControlClient,
   { key, siblings }: EntryView,

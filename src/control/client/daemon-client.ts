@@ -64,7 +64,7 @@ export class DaemonClient {
     return this.#requests.json({ method: 'GET', path: '/v1/status' })
   }
 
-  /** Daemons of version 0.2.0 and older do not have it. */
+  /** Replication statistics of the last hour. Daemons up to 0.2.0 do not have them. */
   async lastHour(): Promise<LastHour> {
     return this.#requests.json({ method: 'GET', path: '/v1/last-hour' })
   }
@@ -243,6 +243,7 @@ export class DaemonClient {
     return this.#requests.json(call)
   }
 
+  /** The mass removals that are quarantined until an operator calls `decideRemovals`. */
   async removals(): Promise<HeldRemovals> {
     const answer = await this.#requests.json({ method: 'GET', path: '/v1/removals' })
     const { held, keys } = answer as unknown as { held: number; keys: JsonObject[] }

@@ -23,7 +23,7 @@ export type About =
       found: true
       completeness: Completeness
       kind: SiblingView['kind']
-      /** The number of parts of a collection. */
+      /** The number of elements of a collection. */
       size?: number
       expiresAt?: number
     }
@@ -45,12 +45,12 @@ export class KindsClient {
       return await this.#keys.get(key, {}, 'HEAD')
     } catch (error) {
       if (!(error instanceof HearsayError) || error.code !== 'DAEMON_FAILED') throw error
-      // The answer to HEAD has no body, so a refusal has no reason. With `all` a collection is answered without its parts.
+      // The answer to HEAD has no body, so a refusal has no reason. With `all` a collection is answered without its elements.
       return this.#keys.get(key, { all: true })
     }
   }
 
-  /** The parts of any collection, as the daemon sends them (`parts.ts`). `all`: also where another type is shown. */
+  /** The elements of any collection, as JSON objects. `all`: even if a value of another type hides them. */
   lines(
     key: Uint8Array,
     { parts }: CollectionType,

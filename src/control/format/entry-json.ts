@@ -39,7 +39,7 @@ export interface ListedKey {
   fixed?: true
   /** Absent for a plain string. */
   kind?: SiblingView['kind']
-  /** The number of parts of a collection. */
+  /** The number of elements of a collection. */
   size?: number
   value?: Uint8Array
   /** The fields of a hash, if the caller asked for them. */

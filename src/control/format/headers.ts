@@ -20,7 +20,7 @@ export const DOT_HEADER = 'hearsay-dot'
 export const KIND_HEADER = 'hearsay-kind'
 /** The rank of a member of a sorted set. */
 export const RANK_HEADER = 'hearsay-rank'
-/** How many parts a collection has. */
+/** How many elements a collection has. */
 export const SIZE_HEADER = 'hearsay-size'
 /** On an export: whether it is that of a range. Earlier releases ignore a range and send the whole map, without this header. */
 export const PARTIAL_HEADER = 'hearsay-partial'

@@ -73,7 +73,7 @@ for (const [op, all] of Object.entries(OPERATIONS)) {
   FIELDS[op] = new Set([...KEY, ...names])
 }
 
-/** The arguments of a write, or the part that it adds, as fields of an object. */
+/** The arguments of a write, or the element that it adds, as fields of an object. */
 export function formatArguments(op: OperationName, write: object): string[] {
   return OPERATIONS[op].flatMap((argument) => {
     const value = getArgumentValue(write, argument)

@@ -1,5 +1,6 @@
 /**
- * The parts of a collection as lines of JSON, in both directions. A line has the arguments of the write that adds the part:
+ * The elements of a collection as lines of JSON, in both directions. A line has the arguments of
+ * the write that adds the element:
  *
  *     member   {"member":M}
  *     score    {"member":M,"score":1.5}, or "inf" or "-inf"
@@ -44,7 +45,7 @@ export function makePart(
   return { ...(type.name && { [type.name]: name }), ...(type.value && { [type.value]: held }) }
 }
 
-/** The writes that restore a part: one for each of its concurrent values, the winner last. */
+/** The writes that restore an element: one for each of its concurrent values, the winner last. */
 export function elementRestoreWrites(
   type: CollectionType,
   { name, siblings, value }: PartView,
@@ -75,7 +76,7 @@ export function formatFieldJson({ field, value, kind, siblingCount }: Field): st
   return `{${formatBytesField('field', field)},${about},${formatBytesField('value', value)}}`
 }
 
-/** All parts in the byte order of their names, some at a time. */
+/** All elements in the byte order of their names, some at a time. */
 export function* paginateParts(
   kinds: Pick<DaemonMap['kinds'], 'parts'>,
   key: Uint8Array,

@@ -83,7 +83,7 @@ function ordinaryClients(served: ServedMap): void {
   let url: string
   before(async () => (url = (await served.daemon.status()).http!.url))
 
-  describe('that paginate', () => {
+  describe('that list keys page by page', () => {
     const pagesOf = (target: string) => pagesAt(served.socketPath, target)
 
     before(async () => {
@@ -119,7 +119,7 @@ function ordinaryClients(served: ServedMap): void {
       }
     })
 
-    it('get pages of limited item count and size by default, but a count of all matching keys', async () => {
+    it('get a default limit on the items and bytes of a page, which does not apply to count=true', async () => {
       await served.map.write(Array.from({ length: 1001 }, (_, n) => put(`many/${n}`)))
       for (const key of 'abc') await served.map.write([put(`huge/${key}`, 'x'.repeat(3_000_000))])
       const sizes = async (query: string) =>

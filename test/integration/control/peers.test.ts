@@ -17,7 +17,7 @@ function mapAndPeer(served: ServedMap): void {
   const replace: ReplaceTyped = useReplacements()
   beforeEach(() => clear(served))
 
-  it('lists the deletions that await approval, and accepts a decision on them', async () => {
+  it('lists the mass deletions that are quarantined for an operator, and lets the operator approve or refuse them', async () => {
     const { client, raw, map } = served
     assert.deepEqual(await client.removals(), { held: 0, keys: [] })
     assert.equal(await client.decideRemovals('approve'), 0)
@@ -64,7 +64,7 @@ function mapAndPeer(served: ServedMap): void {
     assert.deepEqual([fleet.converged, fleet.count, fleet.laggards], [true, 2, []])
   })
 
-  it('sends a snapshot as records and then a manifest', async () => {
+  it('streams a backup snapshot as store records, followed by a manifest', async () => {
     await served.client.put(key, value)
     const parts = await collect(await served.client.snapshot())
     assert.match(parts.map((part) => Object.keys(part)).join(), /^(records,)+manifest$/)
@@ -88,7 +88,7 @@ function mapAndPeer(served: ServedMap): void {
       )
   })
 
-  it('serves the metrics of the default map even if its main socket is bound to another map', async () => {
+  it('reports the key count of the default map in /v1/metrics, whichever map the socket serves', async () => {
     await served.client.put(key, value)
     const { headers, body } = await served.raw('GET', '/v1/metrics')
     assert.match(String(headers['content-type']), /^text\/plain; version=0\.0\.4/)

@@ -115,7 +115,7 @@ describeEachMap('control API: requests', (control) => {
     }
   })
 
-  it('with invalid input get a message that names the faulty parameter or field', async () => {
+  it('with invalid input are rejected with a message that names the faulty parameter or field', async () => {
     const cases: [method: string, target: string, message: RegExp | string, body?: string][] = [
       ['PUT', '/v1/keys/a?tll=30000', 'unknown parameter tll; did you mean ttl?'],
       [

@@ -116,13 +116,13 @@ const REFUSED: [what: string, request: string, status: number, message: string |
   ['an unknown percent-encoded path', 'GET /v1/%6beyz/k', 404, `there is no /v1/%6beyz/k; ${ALL}`],
   ['an extra path segment', 'GET /v1/status/more', 404, `there is no /v1/status/more; ${ALL}`],
   [
-    'GET on a peer',
+    'GET /v1/peers/ID',
     'GET /v1/peers/far',
     405,
     '/v1/peers/far does not accept GET; it accepts DELETE',
   ],
   [
-    'POST on a key',
+    'POST /v1/keys/KEY',
     'POST /v1/keys/k',
     405,
     '/v1/keys/k does not accept POST; it accepts GET, HEAD, PUT, DELETE',
@@ -139,7 +139,7 @@ const REFUSED: [what: string, request: string, status: number, message: string |
     400,
     'unknown parameter limt; did you mean limit?',
   ],
-  ['PUT on the status', 'PUT /v1/status', 405, '/v1/status does not accept PUT; it accepts GET'],
+  ['PUT /v1/status', 'PUT /v1/status', 405, '/v1/status does not accept PUT; it accepts GET'],
 ]
 
 function stampOf({ siblings }: Pick<EntryView, 'siblings'>) {

@@ -192,7 +192,7 @@ describeOneMap('control API: the Unix socket', (served) => {
     await assert.rejects(new ControlClient({ socketPath: long }).status(), told)
   })
 
-  it('makes the client report that no daemon is listening, with the path', async () => {
+  it('is named in the NO_DAEMON error that a client throws if nothing listens', async () => {
     const client = new ControlClient({ socketPath })
     const told = refused('NO_DAEMON', socketPath)
     await assert.rejects(client.status(), told)
@@ -202,7 +202,7 @@ describeOneMap('control API: the Unix socket', (served) => {
     await assert.rejects(collect(client.write([])), told)
   })
 
-  it('makes the client report that another program is listening', async () => {
+  it('fails client requests with DAEMON_FAILED if a program other than hearsay listens on it', async () => {
     const client = new ControlClient({ socketPath })
     const http = createHttpServer((_request, response) => response.end('{}'))
     servers.push(http.listen(socketPath))
@@ -220,7 +220,7 @@ describeOneMap('control API: the Unix socket', (served) => {
     await assert.rejects(collect(client.write([])), refused('DAEMON_FAILED'))
   })
 
-  it('makes the client report that the daemon exited during a response', async () => {
+  it('fails client requests with DAEMON_FAILED if the connection closes in the middle of a response', async () => {
     const headers =
       'HTTP/1.1 200 OK\r\nhearsay-version: 1\r\nhearsay-completeness: complete\r\ntransfer-encoding: chunked\r\n\r\n'
     const server = createServer((socket) => {

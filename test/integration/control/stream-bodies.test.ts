@@ -34,7 +34,7 @@ function stopsInNextTurn(): AbortSignal {
   return stop.signal
 }
 
-describeOneMap('control API: the chunks of a listing', (served) => {
+describeOneMap('control API: a streamed key listing', (served) => {
   const replace = useReplacements()
   beforeEach(() => clear(served))
 
@@ -55,7 +55,7 @@ describeOneMap('control API: the chunks of a listing', (served) => {
     return { chunks: chunks.map((chunk) => chunk.replaceAll(/\.+/g, '')), limits }
   }
 
-  it('contain the keys with the prefix, after the cursor', async () => {
+  it('contains only the keys that match the prefix and follow the cursor', async () => {
     const { chunks } = await list({ a1: 0, a2: 0, a3: 0, b: 0 }, () => ({
       prefix: utf8('a'),
       after: utf8('a1'),
@@ -63,14 +63,14 @@ describeOneMap('control API: the chunks of a listing', (served) => {
     assert.deepEqual(chunks, ['a2\na3\n'])
   })
 
-  it('end at the size limit, and the next scan reads twice as many keys as the last chunk held', async () => {
+  it('ends a chunk at the size limit, and adapts the number of keys that the next scan reads', async () => {
     assert.deepEqual(await list({ a: CHUNK_BYTES / 2, b: CHUNK_BYTES / 2, c: CHUNK_BYTES }), {
       chunks: ['a\nb\n', 'c\n'],
       limits: [SCAN_KEYS_MAX, 4, 2],
     })
   })
 
-  it('hold a large key in a separate chunk, and count it towards the key limit', async () => {
+  it('sends a large value in a separate chunk, and still returns no more keys than requested', async () => {
     assert.deepEqual(
       await list({ a: 0, b: CHUNK_BYTES + 1, c: 0, d: 0, e: 0 }, () => ({ limit: 4 })),
       {
@@ -80,14 +80,14 @@ describeOneMap('control API: the chunks of a listing', (served) => {
     )
   })
 
-  it('isolate a key whose output line is long', async () => {
+  it('sends a long output line in a separate chunk', async () => {
     const { chunks } = await list({ a: 0, b: 0 }, () => ({
       isLong: ({ key }) => text(key) === 'b',
     }))
     assert.deepEqual(chunks, ['a\n', 'b', '\n'])
   })
 
-  it('yield to the event loop, and end with the reason when the daemon stops', async () => {
+  it('ends with a STOPPING error if the daemon stops between two chunks', async () => {
     const { chunks } = await list({ a: CHUNK_BYTES, b: 0 }, () => ({ signal: stopsInNextTurn() }))
     assert.deepEqual(chunks, ['a\n', STOPPED])
   })
@@ -106,7 +106,7 @@ function withParts(all: PartView[]): DaemonMap {
 const withMembers = (members: string[]): DaemonMap =>
   withParts(members.map((name) => ({ name: utf8(name), siblings: [] })))
 
-describe('control API: the chunks of a hash or a set', () => {
+describe('control API: a streamed response with the members of a set', () => {
   const type = COLLECTIONS.set
   const chunksOf = (members: string[], stop = signal): Promise<string[]> =>
     collect(
@@ -119,7 +119,7 @@ describe('control API: the chunks of a hash or a set', () => {
   const linesOf = (members: string[]): string =>
     members.map((member) => `{"member":"${member}"}\n`).join('')
 
-  it('contain each member once, across several scans', async () => {
+  it('contains each member exactly once, even if the set is read in several pages', async () => {
     const all = names(2 * SCAN_KEYS_MAX)
     assert.deepEqual(
       await chunksOf(all),
@@ -127,12 +127,12 @@ describe('control API: the chunks of a hash or a set', () => {
     )
   })
 
-  it('end at the chunk size limit', async () => {
+  it('is split into chunks at the size limit', async () => {
     const full = 'a'.repeat(CHUNK_BYTES - linesOf(['']).length)
     assert.deepEqual(await chunksOf([full, 'b', 'c']), [[full], ['b', 'c']].map(linesOf))
   })
 
-  it('yield to the event loop, and end with the reason when the daemon stops', async () => {
+  it('ends with a STOPPING error if the daemon stops between two chunks', async () => {
     const chunks = await chunksOf(names(SCAN_KEYS_MAX + 1), stopsInNextTurn())
     assert.deepEqual(chunks, [linesOf(names(SCAN_KEYS_MAX)), STOPPED])
   })
@@ -174,7 +174,7 @@ describe('control API: the lines of an export', () => {
     ])
   })
 
-  it('contain each set member once, across several scans', () => {
+  it('contain each set member exactly once, even if the set is read in several pages', () => {
     const all = names(SCAN_KEYS_MAX + 1)
     assert.deepEqual(exported(withMembers(all), set(all.length)), [setLine(all.length, all)])
   })
@@ -192,12 +192,12 @@ describe('control API: the lines of an export', () => {
   })
 })
 
-describeOneMap('control API: the lines of a watch', (served) => {
+describeOneMap('control API: a watch stream', (served) => {
   const time = useStoppedTimersOf('/src/control/')
   const watchBody = (events: AsyncIterable<WatchEvent>, stop = signal): WatchBody =>
     new WatchBody(events, stop, 1000)
 
-  it('report each change at once, a heartbeat when idle, and finally the reason for closing', async () => {
+  it('sends each change at once, a heartbeat when idle, and finally the reason for closing', async () => {
     const { map } = served
     await map.put(utf8('k'), utf8('v'))
     const stop = new AbortController()
@@ -220,7 +220,7 @@ describeOneMap('control API: the lines of a watch', (served) => {
     assert.equal(time.timers(), 0, 'a timer is left')
   })
 
-  it('are sent in one chunk if their changes arrive together', async () => {
+  it('sends changes that arrive together in one chunk', async () => {
     async function* events(): AsyncGenerator<WatchEvent> {
       await turns(1)
       for (const name of names(3)) yield { key: utf8(name) }
@@ -234,7 +234,7 @@ describeOneMap('control API: the lines of a watch', (served) => {
     assert.deepEqual(chunks, ['\n', lines.join('')])
   })
 
-  it('wait for a slow reader, and never put a heartbeat in the middle of a line', async () => {
+  it('waits for a slow reader, and never puts a heartbeat in the middle of a line', async () => {
     const value = Buffer.alloc(CHUNK_BYTES, 'v')
     let taken = 0
     async function* events(): AsyncGenerator<WatchEvent> {
@@ -253,7 +253,7 @@ describeOneMap('control API: the lines of a watch', (served) => {
     )
   })
 
-  it("cancel the daemon's watch when their reader disconnects", async () => {
+  it("cancels the daemon's watch when the client disconnects", async () => {
     let isOpen = true
     async function* events(): AsyncGenerator<WatchEvent> {
       try {

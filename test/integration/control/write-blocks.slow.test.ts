@@ -87,7 +87,7 @@ describeEachMap('bulk writes', (served) => {
     await fc.assert(property, { numRuns: 15 })
   })
 
-  it('get one response for each block of consecutive accepted lines, and count blank lines in line numbers', async () => {
+  it('are acknowledged with one response for consecutive successful writes, and one error for each rejected line', async () => {
     const line = (key: string) => `{"op":"put","key":"${key}","value":"v"}\n`
     const body = `${line('a')}\n${line('b')}nonsense\n${line('c')}${line('')}${line('d')}{"op":"delete","key":"e"}\n`
     const answer = await rawRequest(served.socketPath, 'POST', '/v1/write?blocks=true', { body })

@@ -164,7 +164,7 @@ describe('append', () => {
       assert.ok(hub.map(name).room().free < MIB / 20)
     })
 
-    it('counts each evicted key once with concurrent writers', async () => {
+    it('with drop-oldest reports the exact number of evicted keys, even with concurrent writers', async () => {
       const all = await Promise.all(
         ['a', 'b', 'c'].map((tag) =>
           client.append('out/', numbered(1_000, 1_000, tag), { whenFull: 'drop-oldest' }),
@@ -174,7 +174,7 @@ describe('append', () => {
       assert.equal(dropped + (await valuesIn(control)).length, 3_000)
     })
 
-    it('evicts enough keys to fit the deduplication receipt too', async () => {
+    it('with drop-oldest evicts enough keys for both the value and the record that deduplicates retries', async () => {
       await client.append('out/', ['a', 'b', 'c', 'd', 'e'])
       await fillUp()
       const { dropped } = await client.append('out/', 'f', { whenFull: 'drop-oldest' })
@@ -182,7 +182,7 @@ describe('append', () => {
       assert.deepEqual(await valuesIn(control), ['a', 'b', 'c', 'd', 'e', 'f'].slice(dropped))
     })
 
-    it('evicts nothing and waits if eviction could not free room for the deduplication receipt', async () => {
+    it('with drop-oldest waits, and evicts nothing, if eviction cannot free enough room', async () => {
       await client.append('out/', 'a')
       await fillUp()
       const stop = new AbortController()
@@ -234,11 +234,11 @@ describe('append', () => {
     })
   })
 
-  describe('deduplication receipts', () => {
+  describe('with a producer id and a sequence number', () => {
     const send = (producer: string, sequence: number, value = 'v') =>
       control.append(utf8('out/'), [utf8(value)], { producer, sequence })
 
-    it('make even a concurrent retry idempotent, and reject a batch older than the last one stored', async () => {
+    it('stores a retried batch only once, and rejects an outdated sequence number', async () => {
       const [first, retry] = await Promise.all([send('p', 1, 'a'), send('p', 1, 'a')])
       assert.deepEqual(retry, first)
       await send('p', 2, 'b')
@@ -246,14 +246,14 @@ describe('append', () => {
       assert.deepEqual(await valuesIn(control), ['a', 'b'])
     })
 
-    it('are capped at 128, and the newest are kept', async () => {
+    it('keeps deduplication records only for the 128 most recent producers', async () => {
       for (let n = 0; n < 150; n++) await send(`p${n}`, 1)
       assert.equal(await receiptsIn(control), 128)
       await send('p22', 1)
       assert.equal((await valuesIn(control)).length, 150)
     })
 
-    it('expire after an hour, except the newest 16, and leave other keys under the prefix alone', async () => {
+    it('expires deduplication records after an hour, except the most recent ones', async () => {
       await client.put('.append/by-hand', 'stays')
       for (let n = 0; n < 30; n++) await send(`p${n}`, 1)
       const stale = staleReceipts(hub.map(name), Date.now() + 3_600_001)

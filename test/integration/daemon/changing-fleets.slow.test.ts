@@ -64,7 +64,7 @@ describe('a cluster', function () {
       return { hub, a, b }
     }
 
-    it('relays write acknowledgements and zero-staleness reads through the hub, and names only the offline member in TOO_STALE', async () => {
+    it('relays write acknowledgements and freshness checks between spokes, and fails a fresh read if a spoke is offline', async () => {
       const { hub, a, b } = await star()
       const on = await a.waits.confirm(KEY, await a.put(KEY, VALUE), { peers: 2, ...TIMEOUT })
       assert.deepEqual(on.sort(), [hub.peerId, b.peerId].sort())
@@ -170,8 +170,8 @@ describe('a cluster', function () {
     })
   })
 
-  describe('that a member leaves', () => {
-    it("keeps the member's last writes, and removes it from the member list until it returns", async () => {
+  describe('with departing members', () => {
+    it('keeps the last writes of a member that leaves gracefully, and unlists that member until it returns', async () => {
       const a = await daemons.start('a')
       const b = await join('b', a)
       const c = await join('c', a)
@@ -193,7 +193,7 @@ describe('a cluster', function () {
       assert.ok(back.get(KEY))
     })
 
-    it('does not report the member as missing after a clean stop, even if it was the bootstrap peer', async () => {
+    it('does not report a member as missing after a clean stop, even if it was the bootstrap peer', async () => {
       const a = await daemons.start('a', { members: { leaveOnStop: true } })
       const [b, c] = [await join('b', a), await join('c', a)]
       await until('b to have noted where a answers', () =>
@@ -206,7 +206,7 @@ describe('a cluster', function () {
       await sees(b, 'b self', 'c linked')
     })
 
-    it('serves zero-staleness reads on the last member, until that member restarts and cannot reach its bootstrap peer', async () => {
+    it('still serves reads with max-staleness 0 on the only remaining member, but not after a restart', async () => {
       const a = await daemons.start('a', { repair: QUICK })
       const settings = { repair: QUICK, bootstrap: (await a.status()).addresses }
       const b = await daemons.start('b', settings)
@@ -221,7 +221,7 @@ describe('a cluster', function () {
       await assert.rejects(again.waits.freshen({ staleMs: 0, ...TIMEOUT }), { code: 'TOO_STALE' })
     })
 
-    it('forgets a silent member after forgetAfter, but does not let the sole survivor report convergence', async () => {
+    it('forgets a silent member after forgetAfter, but the sole survivor does not report convergence', async () => {
       const settings = { members: { forgetAfter: 3_000 } }
       let a = await daemons.start('a', settings)
       const b = await join('b', a)
@@ -341,7 +341,7 @@ describe('a cluster', function () {
       await isContentAlone(await pod(2, settings))
     })
 
-    it('rejects the setting `first` combined with bootstrapExpect', async () => {
+    it('rejects a daemon configured both as the first node and to wait for bootstrapExpect nodes', async () => {
       await assert.rejects(pod(2, { first: true, bootstrapExpect: 3 }), { code: 'BAD_CONFIG' })
     })
   })

@@ -147,7 +147,7 @@ describe('a daemon with one connected peer', () => {
     assert.deepEqual(membership.members()[0], { ...b, behind: 0 })
   })
 
-  it('reports which peers are connected, and which secrets of the network key they accept', () => {
+  it('reports which known peers are connected, and which cluster secrets each connected peer accepts', () => {
     assert.deepEqual(membership.known(), [
       { peer: 'b', addresses: [], lastSeen: 7, linked: true },
       { peer: 'c', addresses: [], lastSeen: 7, linked: false },

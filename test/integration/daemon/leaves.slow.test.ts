@@ -13,7 +13,7 @@ const { connections } = defaultConfig('')
 /** So every leaf is connected to `hub`. */
 const NO_LEAVES = { connections: { ...connections, dialBackoffMax: 1_000, leaves: 0 } }
 
-describe('leaf daemons, seen from a member other than their hub,', () => {
+describe('a cluster member with no direct connection to the leaf nodes', () => {
   const fleet = new MapFleet()
   let second: Daemon
   const socketOf = (name: string): string => defaultConfig(fleet.path(name)).socket.path
@@ -45,7 +45,7 @@ describe('leaf daemons, seen from a member other than their hub,', () => {
   })
   afterEach(() => fleet.end())
 
-  it('are listed with their problems, even after the member restarts while the hub is down', async () => {
+  it('lists each leaf node with its problems, even after restarting while all other nodes are down', async () => {
     const [, full, silent] = [await pump('well'), await pump('full'), await pump('silent')]
     await assert.rejects(
       async () => {
@@ -86,7 +86,7 @@ describe('leaf daemons, seen from a member other than their hub,', () => {
     await has('full', 'full')
   })
 
-  it('are reported if cloned, and only the clone stops, keeping its data', async () => {
+  it('reports a cloned leaf node, while the clone stops and the original stays connected', async () => {
     const first = await pump('pump')
     await first.map('own').put(utf8('k'), utf8('v'))
     await first.stop()
@@ -108,7 +108,7 @@ describe('leaf daemons, seen from a member other than their hub,', () => {
     assert.equal(textOf((await fleet.restart('copy')).map('own'), 'k'), 'v')
   })
 
-  it('are included in `converged --leaves`, whether read-only or writable', async () => {
+  it('waits for both read-only and writable leaf nodes in `converged --leaves`', async () => {
     const shop = await fleet.join({ name: 'shop', leaf: true })
     await fleet.admin.grant({ pattern: 'shop', map: 'default', access: 'read' })
     await sees(shop, 'default', 'price')

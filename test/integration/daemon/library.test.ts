@@ -10,7 +10,7 @@ import { freePort } from '../../harness/free-port.ts'
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 const text = (value: Uint8Array | undefined): string => new TextDecoder().decode(value)
 
-describe('the library', () => {
+describe('a daemon embedded as a library', () => {
   const daemons = new EmbeddedCluster()
   afterEach(() => daemons.end())
 
@@ -73,13 +73,13 @@ describe('the library', () => {
     await assert.rejects(repaired(a.peerId), { code: 'UNKNOWN_PEER' })
   })
 
-  it('does not connect two daemons that each started their own cluster', async () => {
+  it('refuses to connect to a daemon that started a separate cluster', async () => {
     const [a, b] = [await daemons.start('a'), await daemons.start('b')]
     for (const one of [a, b]) await one.put(bytes('k'), bytes('v'))
     await assert.rejects(b.connect((await a.status()).addresses[0]!), { code: 'CONNECT_FAILED' })
   })
 
-  it('keeps a value that the version token does not cover as a sibling', async () => {
+  it('keeps both values as siblings if a put has an outdated version token', async () => {
     const daemon = await daemons.start('a')
     const first = await daemon.put(bytes('k'), bytes('1'))
     await daemon.put(bytes('k'), bytes('2'), { token: first.token })
@@ -130,7 +130,7 @@ describe('the library', () => {
     assert.equal(daemon.get(bytes('others'))?.siblings[0]?.size, wrong.length)
   })
 
-  it('returns the result of each operation', async () => {
+  it('returns the new counter value or the "added" flag for each operation of a batch', async () => {
     const daemon = await daemons.start('a')
     const [n, hash, set] = ['n', 'hash', 'set'].map(bytes) as [Uint8Array, Uint8Array, Uint8Array]
     const field = bytes('f')
@@ -157,7 +157,7 @@ describe('the library', () => {
     assert.equal(daemon.kinds.has(set, bytes('m')), false)
   })
 
-  it('accepts a fractional expiry, and a put without a value', async () => {
+  it('truncates an expiry time to whole milliseconds, and stores a missing value as empty', async () => {
     const daemon = await daemons.start('a')
     const expiresAt = Date.now() + 60_000
     await daemon.write([{ op: 'put', key: bytes('k'), expiresAt: expiresAt + 0.5 } as Operation])
@@ -166,7 +166,7 @@ describe('the library', () => {
     assert.equal(sibling.value.length, 0)
   })
 
-  it('shows a write of one daemon in the watch of another', async () => {
+  it('notifies a watcher of a write made on another daemon', async () => {
     const a = await daemons.start('a')
     const b = await daemons.start('b', { bootstrap: [(await a.status()).addresses[0]!] })
     const stop = new AbortController()

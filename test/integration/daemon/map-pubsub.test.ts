@@ -23,7 +23,7 @@ describe('Pub/Sub in a named map', () => {
     return clients.at(-1)!
   }
 
-  it('reaches other members after the earlier writes, but not the default map or a leaf', async () => {
+  it("delivers a message only to that map's subscribers on full members, and only after the preceding writes", async () => {
     await fleet.found(socketFor('hub'))
     await fleet.admin.createMap({ name: 'orders' })
     await fleet.admin.grant({ pattern: 'till', map: 'orders', access: 'write' })

@@ -7,7 +7,7 @@ import { until, utf8 } from '../../harness/control.ts'
 import { MapFleet, sees, textOf } from '../../harness/map-fleet.ts'
 import { typingAt } from '../../harness/typing.ts'
 
-describe('a cluster with named maps and leaves', () => {
+describe('a cluster with several maps (keyspaces)', () => {
   const fleet = new MapFleet()
   afterEach(() => fleet.end())
   const noSuchMap = { code: 'NO_SUCH_MAP' }
@@ -44,7 +44,7 @@ describe('a cluster with named maps and leaves', () => {
     assert.throws(() => again.map('orders'), /was dropped/)
   })
 
-  it('gives a leaf only the granted access, until the grant is revoked', async () => {
+  it('lets a leaf node read a map only while that node has read permission, and rejects its writes', async () => {
     const hub = await fleet.found()
     await hub.put(utf8('price'), utf8('12'))
     const shop = await fleet.join({ name: 'shop', leaf: true })
@@ -66,7 +66,7 @@ describe('a cluster with named maps and leaves', () => {
     assert.throws(() => shop.get(utf8('price')), noSuchMap)
   })
 
-  it('syncs the offline writes of a leaf, and enforces the size limit of the per-leaf map', async () => {
+  it("syncs the offline writes of a leaf node, and enforces the size limit of that node's map", async () => {
     const hub = await fleet.found()
     const pump = await fleet.join({ name: 'pump', leaf: true, ownMap: true, bytesMax: 2 ** 16 })
     assert.deepEqual(pump.maps.names(), ['pump'])
@@ -90,7 +90,7 @@ describe('a cluster with named maps and leaves', () => {
     await sees(back, 'pump', 't/2', '21')
   })
 
-  it('applies the new size of a resized map at once, on hub and leaf', async () => {
+  it("applies a map's raised size limit without a restart, on a leaf node and its upstream member", async () => {
     const hub = await fleet.found()
     const pump = await fleet.join({ name: 'pump', leaf: true, ownMap: true, bytesMax: 2 ** 16 })
     await until('it is complete', () => pump.map('own').completeness().state === 'complete')
@@ -107,7 +107,7 @@ describe('a cluster with named maps and leaves', () => {
     assert.equal((await hub.status()).transport.protocolViolations, 0)
   })
 
-  it('exports and discards the unsent writes of a leaf that loses write access (L9)', async () => {
+  it("moves a leaf node's unreplicated writes to an export file when that node loses write permission (L9)", async () => {
     const hub = await fleet.found()
     await fleet.admin.createMap({ name: 'notes' })
     await hub.map('notes').put(utf8('a'), utf8('kept'))
@@ -171,7 +171,7 @@ describe('a cluster with named maps and leaves', () => {
     assert.equal(textOf(orders, 'k'), 'acknowledged')
   })
 
-  it('rejects new maps and leaves while a member needs an upgrade (L3)', async () => {
+  it('rejects new maps and leaf nodes while a member needs an upgrade (L3)', async () => {
     await fleet.found()
     const old = await fleet.join({ name: 'old' }, { upgrade: { format: 1 } })
     await until('they are linked', () => old.peers().length === 1)

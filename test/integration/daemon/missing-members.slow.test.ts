@@ -8,7 +8,7 @@ import { EmbeddedCluster } from '../../harness/embedded.ts'
 
 const DAEMONS = 8
 
-describe('members of a fleet that is not a full mesh', function () {
+describe('cluster members', function () {
   this.timeout(120_000)
   const embedded = new EmbeddedCluster()
   afterEach(() => embedded.end())
@@ -21,7 +21,7 @@ describe('members of a fleet that is not a full mesh', function () {
   const others = (one: Daemon): Member[] =>
     one.membership.members().filter(({ state }) => state !== 'self')
 
-  it('are reported missing only once they stop, not while they are reachable indirectly', async () => {
+  it('in a partial mesh are reported missing only once they stop, not while they are reachable indirectly', async () => {
     const hub = await start('hub', [])
     const { addresses } = await hub.status()
     const daemons = [hub]

@@ -91,7 +91,7 @@ describe('a version token', function () {
     }
   })
 
-  it('from reading a set, or from a no-op delete, does not let a put overwrite a string written later', async () => {
+  it('obtained before a string was written does not let a put overwrite that string (tokens of a set and of a no-op delete)', async () => {
     const [daemon, key] = [await daemons.start('alone', SETTINGS), utf8('k')]
     await daemon.write([{ op: 'sadd', key, member }])
     const ofSet = daemon.get(key)!.token

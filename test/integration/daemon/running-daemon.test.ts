@@ -195,7 +195,7 @@ describe('a running daemon on an in-memory store', () => {
     assert.deepEqual(open(), [])
   })
 
-  it('closes its sockets first, and network and store after the last commit', async () => {
+  it('closes its client sockets first on shutdown, and keeps the network and the store open until the last commit finishes', async () => {
     const { daemon, data, open } = await started()
     assert.deepEqual(open(), ['hearsay-redis.sock', 'hearsay.sock', 'network', 'store'])
     const release = data.hold()

@@ -8,7 +8,7 @@ import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { freePort } from '../../harness/free-port.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
 
-describe('the start of a daemon', () => {
+describe('a starting daemon', () => {
   const daemons = new EmbeddedCluster()
   afterEach(() => daemons.end())
 
@@ -22,7 +22,7 @@ describe('the start of a daemon', () => {
     adopt: { adopt: true },
     'discovery.mdns': { discovery: { mdns: true } },
   })) {
-    it(`accepts the setting "${name}" only with a network key`, async () => {
+    it(`fails with BAD_CONFIG if the setting "${name}" is enabled without the cluster's shared network key`, async () => {
       // The start ends at this list, before it uses the network.
       await (await openDataDirectory(daemons.path('a'))).close()
       writeFileSync(daemons.path('a', 'allow.json'), 'damaged')
@@ -45,7 +45,7 @@ describe('the start of a daemon', () => {
     assert.ok(daemon.get(utf8('k')), 'the value is gone')
   })
 
-  it('reports the map as fully synced at startup only if no other daemon is known', async () => {
+  it('reports its map as fully synced at once only if it knows no other daemon', async () => {
     const [a, b] = [await daemons.start('a'), await daemons.start('b')]
     assert.equal(b.completeness().state, 'complete')
     await a.put(utf8('k'), utf8('v'))

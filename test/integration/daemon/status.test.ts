@@ -116,7 +116,7 @@ describe('the status of a daemon', () => {
     assert.equal((await daemon.status()).store.failing, undefined)
   })
 
-  it('sets `settled` in the statistics of the last hour only if no daemon is missing or lagging', async () => {
+  it('marks the cluster as settled when the peers are in sync, but not while a bootstrap peer is unreachable', async () => {
     await until('b is settled', () => b.lastHour().settled)
     const { since, intervalMs } = b.lastHour()
     assert.ok(since >= startedAfter && since <= Date.now(), `since ${since}`)

@@ -31,7 +31,7 @@ describe('a write with a version token from another daemon', function () {
     assert.ok((await a.waits.converged({ timeoutMs: 30_000 })).converged)
   }
 
-  it('blocks only later writes to the same key while it waits, and keeps values that arrive too late as siblings', async () => {
+  it("waits for the token's values without blocking other keys, and becomes their sibling if the wait times out", async () => {
     const tokenOf = async (key: string) => (await b.put(utf8(key), utf8('of b'))).token
     const [plan, late] = [await tokenOf('plan'), await tokenOf('late')]
     const madeUp = (key: string) => encodeToken(key, decodeObservedDots('plan', plan))

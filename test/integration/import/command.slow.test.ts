@@ -6,7 +6,7 @@ import { useFileCommands } from '../../harness/file-commands.ts'
 
 const LONG = 'k'.repeat(1020)
 
-describeOneMap('hearsay import of oversized keys and values', (served) => {
+describeOneMap('hearsay import, with or without --dry-run,', (served) => {
   const { disk, hearsay, map } = useFileCommands(served)
   const oversized: [what: string, content: string, flags: string, message: RegExp][] = [
     ['an overlong YAML key path', `a: 1\n${LONG}: { port: 1 }\n`, '', /the key has 1025 bytes/],
@@ -31,7 +31,7 @@ describeOneMap('hearsay import of oversized keys and values', (served) => {
     ],
   ]
   for (const [what, content, flags, message] of oversized) {
-    it(`rejects the whole file, also with --dry-run, for ${what}`, async () => {
+    it(`rejects the whole file if it contains ${what}`, async () => {
       writeFileSync(disk.at('file'), content)
       for (const command of ['import', 'import --dry-run']) {
         const { code, err } = await hearsay(`${command} ~/file${flags}`)

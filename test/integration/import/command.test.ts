@@ -86,7 +86,7 @@ describeEachMap('hearsay import', (served) => {
     ['list', 'k'.repeat(986), { elements: [{ value: 'v' }] }],
   ]
   for (const [kind, key, parts] of exported) {
-    it(`reports with --dry-run that the key of an exported ${kind} plus one element exceeds the key size limit`, async () => {
+    it(`detects with --dry-run that a ${kind} element, stored together with its key, would exceed the key size limit`, async () => {
       const line = { key, siblings: [{ kind, value: '' }], ...parts }
       writeFileSync(disk.at('file'), `${JSON.stringify(line)}\n`)
       const { code, err } = await hearsay('import --dry-run ~/file')
@@ -165,7 +165,7 @@ describeEachMap('hearsay import', (served) => {
   })
 
   for (const command of ['import', 'import --dry-run']) {
-    it(`rejects a missing file and a directory when run as "${command}"`, async () => {
+    it(`rejects a path that is missing or is a directory, ${command === 'import' ? 'without' : 'with'} --dry-run`, async () => {
       assert.deepEqual(
         await hearsay(`${command} ~/file`),
         ended(1, '~/file: no such file or directory (BAD_REQUEST)'),

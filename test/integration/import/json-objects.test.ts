@@ -80,7 +80,7 @@ describe('import: the TTL of a collection', () => {
   })
 })
 
-describeEachMap('import with a nested key or a TTL', (served) => {
+describeEachMap('hearsay import with --key or --ttl', (served) => {
   const { shows, type, file } = promptAtDaemon(served)
   const HOUR = 3_600_000
   const importOf = (content: string, flags: string): string => {
@@ -89,7 +89,7 @@ describeEachMap('import with a nested key or a TTL', (served) => {
   }
   const expiryOf = (key: string) => served.map.get(utf8(key))?.siblings[0]?.expiresAt
 
-  it('stores JSON values that "list --where-json" can query', async () => {
+  it('stores objects as JSON values with --as-json, so that "list --where-json" can filter them', async () => {
     await shows(importOf(`${TEA}\n${POT}`, '--key _id.$oid --as-json --prefix p/'), {
       err: said('imported 2 keys, read as JSON lines'),
     })

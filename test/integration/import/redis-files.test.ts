@@ -87,7 +87,7 @@ describe('import of Redis RDB files', () => {
     }
   })
 
-  it('detects every corrupt byte by the checksum, and does not crash without one', async () => {
+  it('rejects a file with a randomly corrupted byte, and does not crash on such a file if the checksum is absent', async () => {
     const random = new Seeded(45)
     const files = readdirSync(SNAPSHOTS).map((name) => snapshot(path.basename(name, '.rdb')))
     const isRefusal = (error: unknown): boolean => {

@@ -47,7 +47,7 @@ describeEachMap('an import', (served) => {
     return new Import(served.client, 'file', { lines: true }).run(keys(), () => onAnswer())
   }
 
-  it('replaces a key with all its imported concurrent values, and writes the winner last', async () => {
+  it('restores all siblings (concurrent values) of a key, and preserves which sibling wins', async () => {
     const written = await run(
       at(1, 'a', ['old']),
       at(2, 'bb'),

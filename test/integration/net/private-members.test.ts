@@ -48,10 +48,10 @@ async function replacing(
   }
 }
 
-describe('the libp2p internals that hearsay patches', () => {
+describe('the compatibility check for patched libp2p internals', () => {
   const lan = useMemoryLan()
 
-  it('are named in the error if gossipsub lacks them', async () => {
+  it('throws an error that names the internals missing from gossipsub', async () => {
     const service = await gossipsub()
     Reflect.deleteProperty(service, 'seenCache')
     Reflect.deleteProperty(service, 'opts')
@@ -62,7 +62,7 @@ describe('the libp2p internals that hearsay patches', () => {
     })
   })
 
-  it('keep a daemon from starting if they are missing, and leave its data directory usable', async () => {
+  it('aborts daemon startup if a patched method is missing, and leaves the data directory usable', async () => {
     const dataDir = await mkdtemp(path.join(tmpdir(), 'hearsay-patches-'))
     const start = () => createDaemon(defaultConfig(dataDir), { log: pino({ level: 'silent' }) })
     try {
@@ -75,7 +75,7 @@ describe('the libp2p internals that hearsay patches', () => {
     }
   })
 
-  it('are named in the error if mDNS lacks them', async () => {
+  it('throws an error that names the internals missing from mDNS', async () => {
     const node = { getMultiaddrs: () => [], logger: { forComponent: () => QUIET } } as unknown
     const search = createMdnsDiscovery(node as Node, 'fleet', 1_000, () => {}, notingLog([]))
     await replacing(
@@ -92,7 +92,7 @@ describe('the libp2p internals that hearsay patches', () => {
     assert.deepEqual(lan.open(), [])
   })
 
-  it('belong to packages that are pinned to an exact version', async () => {
+  it('is backed by exact version pins for the patched packages', async () => {
     const manifest = await readFile(path.join(PROJECT_ROOT, 'package.json'), 'utf8')
     const { dependencies } = JSON.parse(manifest) as { dependencies: Record<string, string> }
     for (const name of [

@@ -187,7 +187,7 @@ describe('peers over WebSockets', function () {
     })
   })
 
-  describe('with a proxy', () => {
+  describe('behind an HTTP proxy', () => {
     it('read the proxy from the environment, and bypass it for loopback and NO_PROXY', () => {
       const of = (url: string): string | undefined => proxyFor(new URL(url))?.href
       assert.equal(of('wss://hub.example'), undefined)
@@ -198,7 +198,7 @@ describe('peers over WebSockets', function () {
       }
     })
 
-    it('read ranges, domains and ports in NO_PROXY', () => {
+    it('bypass the proxy for the CIDR ranges, domains and ports listed in NO_PROXY', () => {
       process.env['HTTPS_PROXY'] = 'proxy.example:3128'
       const cases: [list: string, direct: string[], proxied: string[]][] = [
         ['10.0.0.0/8, 192.0.2.7', ['10.9.8.7', '192.0.2.7'], ['11.0.0.1', '192.0.2.70', '10.test']],

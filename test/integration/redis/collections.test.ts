@@ -5,7 +5,7 @@ import { describeAsInRedis, dialogues, WRONG_TYPE } from '../../harness/redis-di
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 
 describeAsInRedis('hashes', {
-  'count changed fields in HSET and HDEL, and are deleted with their last field': `
+  'support HSET and HDEL, which return the number of fields added or removed': `
     HSET h f 1 g 2         :2   hset h
     HSET h g 3 i 4         :1   hset h
     HMSET h i 5            +OK  hset h

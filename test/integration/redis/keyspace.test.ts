@@ -31,7 +31,7 @@ describeAsInRedis('keys', {
     RENAME h i; COPY s t                      +OK; :1
     HGETALL i; EXPIRETIME i; EXISTS h         *["f" "1" "g" "2"]; :9000000000; :0
     SMEMBERS t; TTL t; SCARD s                *["1" "2"]; :-1; :2`,
-  'are overwritten by COPY only with REPLACE': `
+  'that already exist are overwritten by COPY only if REPLACE is given': `
     MSET a 1 b 2           +OK  set a, set b
     COPY a b; COPY none c  :0; :0
     COPY a b REPLACE       :1   copy_to b

@@ -26,7 +26,7 @@ describeAsInRedis('sorted sets, lists and float counters', {
     INCRBYFLOAT n 2.7; INCR n             "3"; :4       incrbyfloat n, incrby n
     HSET h f x; HINCRBYFLOAT h f 1        :1; -ERR hash value is not a float  hset h
     INCRBYFLOAT h inf                     ${WRONG_TYPE}`,
-  'make EXEC abort if they change after WATCH': `
+  'support WATCH: EXEC aborts if another client changes the watched key': `
     ZADD z 1 a; RPUSH l a; WATCH z l          :1; :1; +OK
     other: ZREM z b; LREM l 0 b               :0; :0
     MULTI; ZCARD z; EXEC; WATCH z             +OK; +QUEUED; *[:1]; +OK
@@ -116,7 +116,7 @@ describe('sorted sets, lists and float counters of a daemon', () => {
   })
 })
 
-describe('sorted sets, lists and float counters (cluster on the old data format 1)', () => {
+describe('a cluster on the old data format 1', () => {
   const redis = MemoryRedis.forEachTest(1)
 
   for (const [command, line, replies] of [
@@ -131,7 +131,7 @@ describe('sorted sets, lists and float counters (cluster on the old data format 
       /^-ERR lists need .*; \$-1$/,
     ],
   ] as const) {
-    it(`are rejected in ${command} with an explanation, and nothing is written`, async () => {
+    it(`rejects ${command} if it would create a data type that needs format 2, and writes nothing`, async () => {
       assert.match(await redis.client().say(line), replies)
       redis.log.take('warn', new RegExp(`command ${command}: .* need format 2, but `))
       const counted = redis.serverState.refusals.all.map((one) => [one.command, one.count])

@@ -32,7 +32,7 @@ describeAsInRedis('strings', {
     EXPIRETIME a             :9000000000
     SET a 1                  +OK  set a
     EXPIRETIME a             :-1`,
-  'overwrite a hash with SET, while GET of a hash fails with WRONGTYPE': `
+  'support SET on a key that holds a hash, whereas GET and INCR fail with WRONGTYPE': `
     HSET h f 1   :1
     GET h        ${WRONG_TYPE}
     SET h 1 GET  ${WRONG_TYPE}
@@ -75,7 +75,7 @@ describeAsInRedis('strings', {
     SET a 1   +OK  set a
     GETDEL a  "1"  del a
     GETDEL a  $-1`,
-  'are read and get a new expiry with GETEX': `
+  'support GETEX, which returns the value and changes its TTL': `
     GETEX a EX x             $-1
     SET a 1                  +OK  set a
     GETEX a EXAT 9000000000  "1"  expire a

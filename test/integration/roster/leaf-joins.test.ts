@@ -20,7 +20,7 @@ import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { printed, typingAt } from '../../harness/typing.ts'
 import type { Typing } from '../../harness/typing.ts'
 
-describe('a fleet with leaves and maps', function () {
+describe('a cluster', function () {
   this.timeout(120_000)
   const daemons = new EmbeddedCluster()
   const key = newNetworkKey()
@@ -71,7 +71,7 @@ describe('a fleet with leaves and maps', function () {
   })
   afterEach(() => daemons.end())
 
-  it('lets a leaf join and learn its maps without getting the network key (L2)', async () => {
+  it("tells a joining leaf node which maps it may access, but never gives it the members' shared secret (L2)", async () => {
     printed(await hearsay('fleet grant pump* --read default'))
     const join = await ticket('pump --leaf --own-map --size 2MiB')
     const { config, leafKey, roster } = await open('pump', { join, listen })
@@ -104,7 +104,7 @@ describe('a fleet with leaves and maps', function () {
     assert.match((await hearsay('fleet invite pump --leaf --own-map')).err, /the map pump exists/)
   })
 
-  it('rejects a leaf with existing data or member-only settings, without consuming the ticket', async () => {
+  it('rejects a joining leaf node that has existing data or settings meant for full members, and keeps the join ticket valid', async () => {
     const join = await ticket('shop --leaf')
     const local = await daemons.start('local', { listen })
     await local.put(Buffer.from('k'), Buffer.from('v'))
@@ -119,7 +119,7 @@ describe('a fleet with leaves and maps', function () {
     assert.deepEqual((await open('shop', { join })).roster.maps(), [])
   })
 
-  it('upgrades its data format with the first leaf or map, which locks out version 0.3.0 (L3)', async () => {
+  it('upgrades its data directory and join ticket formats when the first additional map is created (L3)', async () => {
     assert.match(await ticket('early'), /^hearsay1-/)
     assert.equal(read('hub', 'format'), 'hearsay-data 3\n')
     printed(await hearsay('map create orders'))
@@ -182,7 +182,7 @@ describe('a fleet with leaves and maps', function () {
   })
 })
 
-describe('the status of a fleet with 500 leaves', () => {
+describe('the status of a cluster with 500 leaf nodes', () => {
   it('is truncated to one screen without --all', () => {
     const names = Array.from({ length: 500 }, (_, at) => `pump-${at}`)
     const view: RosterView = {

@@ -30,7 +30,7 @@ const isLinked = (a: Daemon, b: Daemon): boolean => a.peers().some(({ peer }) =>
 const arrives = (daemon: Daemon, key: string) =>
   until(`${key} to arrive`, () => daemon.get(bytes(key)) !== undefined)
 
-describe('a fleet with a roster', function () {
+describe('a cluster with a signed member list', function () {
   this.timeout(120_000)
   const daemons = new EmbeddedCluster()
   const ports = new Map<string, number>()
@@ -104,7 +104,7 @@ describe('a fleet with a roster', function () {
     )
   })
 
-  it('refuses to remove a name shared by a member and a ticket, and removes only the one that is then specified', async () => {
+  it('rejects a removal by name as ambiguous if both a member and a join ticket have that name', async () => {
     const a = await found()
     const [away, x] = [await add(a, 'away'), await add(a, 'x')]
     await Promise.all([away.stop(), x.stop()])
@@ -165,7 +165,7 @@ describe('a fleet with a roster', function () {
     assert.equal(a.completeness().state, 'complete')
   })
 
-  it('requires the secret of a ticket, and disconnects on an oversized join request (F6)', async () => {
+  it('rejects a join ticket with a wrong secret, and drops an oversized join request (F6)', async () => {
     const a = await found()
     const { ticket } = await rosterOf(a).invite({ name: 'b' })
     const guessed = formatTicket({ ...parseTicket(ticket), secret: '00'.repeat(32) })
@@ -184,7 +184,7 @@ describe('a fleet with a roster', function () {
     assert.deepEqual(names(await start('b', { join: ticket })), ['a', 'b'])
   })
 
-  it('redeems a ticket only once and only at its issuer, also across a restart (F6)', async () => {
+  it('accepts a join ticket only once and only at the issuing member, also across a restart (F6)', async () => {
     let a = await found()
     const b = await add(a, 'b')
     copyFileSync(daemons.path('a', 'admin.key'), daemons.path('b', 'admin.key'))
@@ -210,7 +210,7 @@ describe('a fleet with a roster', function () {
     await until('a to know e', () => names(a).includes('e'))
   })
 
-  it('rejects a ticket of another fleet without consuming it', async () => {
+  it('rejects a join ticket of another cluster without consuming the ticket', async () => {
     const [a, other] = [await found(), await found('other')]
     const { ticket } = await rosterOf(a).invite({ name: 'x' })
     await other.stop()
@@ -228,7 +228,7 @@ describe('a fleet with a roster', function () {
     await arrives(a, 'local')
   })
 
-  it('can be migrated from a fleet without a roster one daemon at a time, and trusts no admin key sent by a peer (F7)', async () => {
+  it('can be created from an existing cluster one daemon at a time, and trusts no signing key sent by a peer (F7)', async () => {
     const networkKey = keyFile()
     const a = await start('a', { networkKey })
     const old = { networkKey, bootstrap: [await addressOf(a)] }
@@ -275,7 +275,7 @@ describe('a fleet with a roster', function () {
     assert.deepEqual([rosterOf(b).view()!.admin, names(b)], [made.admin, ['a', 'b']])
   })
 
-  it('refuses to start a member whose roster file is lost, until the member rejoins with a ticket (F7)', async () => {
+  it('refuses to start a member whose copy of the list is lost, until that member rejoins with a join ticket (F7)', async () => {
     const a = await found()
     const { ticket } = await rosterOf(a).invite({ name: 'b' })
     const b = await start('b', { join: ticket })
@@ -291,7 +291,7 @@ describe('a fleet with a roster', function () {
     assert.deepEqual(names(await add(a, 'b')), ['a', 'b'])
   })
 
-  it('needs the admin key only for roster changes, reconnects after address books are lost, and can replace the admin key', async () => {
+  it('keeps replicating while the admin signing key is unavailable, and while that key is being replaced', async () => {
     const a = await found()
     const { ticket } = await rosterOf(a).invite({ name: 'b' })
     let b = await start('b', { join: ticket })
@@ -333,7 +333,7 @@ describe('a fleet with a roster', function () {
     assert.equal(rosterOf(await start('b', { join: ticket })).view()!.admin, admin)
   })
 
-  it('does not revert to an old admin key when a member restarts with an old, unused ticket (F7)', async () => {
+  it('does not revert to a replaced signing key when a member restarts with an outdated join ticket (F7)', async () => {
     const stolen = await found()
     await (await add(stolen, 'b')).stop()
     const { ticket } = await rosterOf(stolen).invite({ name: 'b' })
@@ -343,7 +343,7 @@ describe('a fleet with a roster', function () {
     assert.equal(rosterOf(await start('b', { join: ticket })).view()!.admin, admin)
   })
 
-  it('warns that a new ticket does not readmit a removed machine', async () => {
+  it('warns that a new join ticket does not readmit a removed machine', async () => {
     const a = await found()
     await (await add(a, 'b')).stop()
     await rosterOf(a).remove({ member: 'b', timeoutMs: 0 })
@@ -360,7 +360,7 @@ describe('a fleet with a roster', function () {
     assert.deepEqual(isAdmin, [false, true])
   })
 
-  it('admits a daemon by ticket although its configured key file does not exist', async () => {
+  it('admits a daemon with a join ticket although the configured network key file does not exist', async () => {
     const a = await found()
     const profile = { networkKey: daemons.path('etc', 'fleet.key') }
     await assert.rejects(start('b', profile), { code: 'BAD_KEY_FILE' })
@@ -369,7 +369,7 @@ describe('a fleet with a roster', function () {
     await arrives(await start('b', profile), 'k')
   })
 
-  it('shows a removed machine as removed in its own status, even after it has forgotten the others', async () => {
+  it('lets a removed node keep reporting its own removal, even after that node has forgotten all peers', async () => {
     const a = await found()
     const b = await add(a, 'b', { ...BEHIND_NAT, members: { forgetAfter: 1_000 } })
     await until('a copy of the map', () => b.completeness().state === 'complete')
@@ -379,7 +379,7 @@ describe('a fleet with a roster', function () {
     assert.match(evaluateChecks(await b.status(), Date.now()).problems.join(), /was removed/)
   })
 
-  describe('(hub replaced, with an empty disk)', () => {
+  describe('whose only reachable server is replaced', () => {
     /** The device knows the admin machine only at an address where it no longer listens. */
     async function withDeadHub() {
       const admin = await found('admin')
@@ -400,14 +400,14 @@ describe('a fleet with a roster', function () {
       return { device, old: hub.peerId, replace }
     }
 
-    it('reconnects a device behind NAT that has logged that no member is reachable', async () => {
+    it('regains a member behind NAT that had already reported the cluster as unreachable', async () => {
       const { device, replace } = await withDeadHub()
       await until('the log', () => /nothing listens.*no member is reached/.test(warnings.join()))
       await replace()
       await arrives(device, 'after')
     })
 
-    it("reconnects a device that has forgotten the old hub, using the ticket's address", async () => {
+    it("regains a member that forgot the old server, through the address in that member's join ticket", async () => {
       const { device, old, replace } = await withDeadHub()
       device.membership.forget(old, { fleet: true })
       await device.stop()
@@ -475,10 +475,10 @@ describe('a fleet with a roster', function () {
     assert.equal(readFileSync(daemons.path('a', 'network.key'), 'utf8'), networkKey)
   })
 
-  describe('(existing member restarted with a new ticket)', () => {
+  describe('lets an existing member use a new join ticket', () => {
     for (const where of ['b/network.key', 'named.key']) {
       for (const fault of ['is out of date', 'is lost']) {
-        it(`repairs a ${where === 'named.key' ? 'configured' : 'default'} key file that ${fault}, and keeps the data`, async () => {
+        it(`to restore a network key file that ${fault} (${where === 'named.key' ? 'custom' : 'default'} path)`, async () => {
           let a = await found()
           const file = daemons.path(where)
           const isNamed = where === 'named.key'
@@ -499,7 +499,7 @@ describe('a fleet with a roster', function () {
       }
     }
 
-    it('lets the member start while the issuer is offline, and redeem the ticket at its next start', async () => {
+    it('at a later start, if the issuing member is offline at first', async () => {
       let a = await found()
       await (await add(a, 'b')).stop()
       const { ticket } = await rosterOf(a).invite({ name: 'b' })
@@ -512,7 +512,7 @@ describe('a fleet with a roster', function () {
       await until('a link', () => isLinked(a, b))
     })
 
-    it('does not consume a use of a multi-use ticket', async () => {
+    it("without reducing the ticket's remaining uses", async () => {
       const a = await found()
       const b = await add(a, 'b')
       await until('its receipt', () =>
