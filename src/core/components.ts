@@ -237,7 +237,7 @@ export function createEngineComponents(
     {
       ...shared,
       clock,
-      proofs: catchUpChecks,
+      catchUpChecks,
       persistGcState: store,
       isComplete: wasComplete,
       lastDot: () =>

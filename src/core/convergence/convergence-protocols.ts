@@ -15,7 +15,7 @@ import { CatchUpChecks } from '../peers/catch-up-checks.ts'
 import type { CatchUpChecksHost } from '../peers/catch-up-checks.ts'
 import type { LinkMessage } from '../wire/link.ts'
 
-type ConvergenceProtocolsHost = Omit<FleetConvergenceCheckHost & ShutdownDrainHost, 'proofs'> &
+type ConvergenceProtocolsHost = Omit<FleetConvergenceCheckHost & ShutdownDrainHost, 'catchUpChecks'> &
   CatchUpChecksHost
 
 export class ConvergenceProtocols {
@@ -28,7 +28,7 @@ export class ConvergenceProtocols {
 
   constructor(host: ConvergenceProtocolsHost) {
     this.catchUpChecks = new CatchUpChecks(host)
-    const protocolHost = { ...host, proofs: this.catchUpChecks }
+    const protocolHost = { ...host, catchUpChecks: this.catchUpChecks }
     this.peerCheck = new PeerConvergenceCheck(protocolHost)
     this.fleetCheck = new FleetConvergenceCheck(protocolHost)
     this.confirmations = new WriteConfirmations(protocolHost)

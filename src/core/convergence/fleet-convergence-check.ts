@@ -270,7 +270,7 @@ export class FleetConvergenceCheck {
    * is reported as lagging.
    */
   #catchUpWithPeer(check: RunningCheck, peer: Peer, deadlineAt: number, done: () => void): void {
-    this.#host.proofs.requestCheck(peer, deadlineAt, (outcome) => {
+    this.#host.catchUpChecks.requestCheck(peer, deadlineAt, (outcome) => {
       if (outcome !== 'has-all') this.#addLaggard(check, this.#selfAsLaggard(peer, outcome))
       done()
     })

@@ -65,7 +65,7 @@ const WIRE_SYNC_STATES: ReadonlySet<string> = new Set<SyncState>([
 export interface ConvergenceHost {
   replica: Replica
   peers: ReadonlyMap<string, Peer>
-  proofs: CatchUpChecks
+  catchUpChecks: CatchUpChecks
   now(): Now
   /** Whether the store has lost records, and is still recovering them from peers. */
   hasLoss(): boolean
@@ -130,7 +130,7 @@ export class PeerConvergenceCheck {
     for (const peer of this.#host.peers.values()) {
       const progress: PeerProgress = { peer, here: undefined, there: undefined }
       check.peers.push(progress)
-      this.#host.proofs.requestCheck(peer, check.gatherDeadlineAt, (outcome) => {
+      this.#host.catchUpChecks.requestCheck(peer, check.gatherDeadlineAt, (outcome) => {
         progress.here = this.#syncStatusRelativeTo(peer, outcome)
         if (outcome === 'link-lost') progress.there = { standing: 'link-lost' }
         this.#queryPeersOrFinish(check)
@@ -239,7 +239,7 @@ export class PeerConvergenceCheck {
     if (peer.queuedChecks.length >= CATCH_UP_CHECKS_MAX)
       return this.#sendSyncStatus(peer, id, 'busy')
     const deadlineAt = this.#host.now().mono + Math.min(withinMs, TIMEOUT_MS_MAX)
-    this.#host.proofs.requestCheck(peer, deadlineAt, (outcome) => {
+    this.#host.catchUpChecks.requestCheck(peer, deadlineAt, (outcome) => {
       if (outcome !== 'has-all') return this.#sendSyncStatus(peer, id, outcome)
       this.#afterSyncedCommit((committed) =>
         this.#sendSyncStatus(peer, id, committed ? outcome : 'store-failed'),

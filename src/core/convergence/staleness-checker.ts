@@ -20,7 +20,7 @@ const WAITING_CLIENTS_MAX = 4096
 
 export interface StalenessCheckerHost {
   peers: ReadonlyMap<string, Peer>
-  proofs: CatchUpChecks
+  catchUpChecks: CatchUpChecks
   now(): Now
   emit(effect: CoreEffect): void
 }
@@ -61,7 +61,7 @@ export class StalenessChecker {
     this.#waitingClientCount++
     const deadlineAt = mono + withinMs
     for (const peer of stale) {
-      this.#host.proofs.requestCheck(peer, deadlineAt, () => {
+      this.#host.catchUpChecks.requestCheck(peer, deadlineAt, () => {
         if (--check.pendingPeerCount > 0) return
         this.#waitingClientCount--
         this.#emitStalenessResult(id, mono)

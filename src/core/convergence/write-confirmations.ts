@@ -69,7 +69,7 @@ export interface WriteConfirmationsHost {
   randomBytes(count: number): Uint8Array
   replica: Replica
   peers: ReadonlyMap<string, Peer>
-  proofs: CatchUpChecks
+  catchUpChecks: CatchUpChecks
   now(): Now
   emit(effect: CoreEffect): void
   submit(work: CommitWork): void
@@ -354,7 +354,7 @@ export class WriteConfirmations {
     waiter.pullAt = mono + Math.min(PULL_AFTER_MS * 2 ** ++waiter.pullCount, PULL_RETRY_MAX_MS)
     for (const peer of waiter.peer === undefined ? this.#host.peers.values() : [waiter.peer]) {
       if (peer.queuedChecks.length > 0 || peer.runningChecks.length > 0) continue
-      this.#host.proofs.requestCheck(peer, waiter.by, () => undefined)
+      this.#host.catchUpChecks.requestCheck(peer, waiter.by, () => undefined)
     }
   }
 

@@ -428,7 +428,7 @@ export class Change {
    * unchanged. The result is cached, so read it only after the last operation on the change, and
    * before `apply`.
    */
-  get renewed(): ReadonlySet<string> {
+  get noOpRewrittenKeys(): ReadonlySet<string> {
     return (this.#noOpRewrittenKeys ??= findKeysRewrittenWithSameValue(this))
   }
 
@@ -459,7 +459,7 @@ export class Change {
       if (ms !== undefined || gone.has(key)) addOrMoveToEnd(keys, key)
     }
     for (const key of gone) keys.add(key)
-    for (const name of this.#noOpRewrittenKeys ?? []) keys.delete(name)
+    for (const name of this.noOpRewrittenKeys) keys.delete(name)
     return keys
   }
 }

@@ -17,6 +17,7 @@
 import type { ActorId } from '../dots/bytes.ts'
 import type { CausalContext } from '../dots/context.ts'
 import type { DotRange } from '../dots/codec.ts'
+import { evictOldest } from '../evict-oldest.ts'
 
 /**
  * A range that ends more than this many dots beyond its actor's highest known counter is suspect.
@@ -98,12 +99,5 @@ export class DotRangeGuard {
     else if (mono - report.reportedAt >= RANGE_CONFIRM_TIMEOUT_MS) return { range, overdue: true }
     else report.to = Math.max(report.to, to)
     return { range: undefined, overdue: false }
-  }
-}
-
-function evictOldest<V>(map: Map<ActorId, V>, max: number): void {
-  for (const oldest of map.keys()) {
-    if (map.size <= max) return
-    map.delete(oldest)
   }
 }

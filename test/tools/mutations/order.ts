@@ -138,7 +138,7 @@ const MUTATIONS: readonly Mutation[] = [
     features: ['backlog', 'short logs'],
     what: 'without a list, no search advances the watermarks',
     file: 'anti-entropy/pull/pull-phase.js',
-    find: `this.needsRangeReconciliation = next === 'proof';`,
+    find: `this.needsRangeReconciliation = next === 'reconcile';`,
     replace: `this.needsRangeReconciliation = false;`,
   },
   {

@@ -246,14 +246,14 @@ export class PeerWatermarks {
    * superseded, and marks those writes as applied in order (O5 superseded-log). `next` says what
    * remains to do:
    * - `commit`: call again in another commit, because more than `itemsMax` items are superseded.
-   * - `proof`: run range reconciliation, because the superseded items are not all known.
+   * - `reconcile`: run range reconciliation, because the superseded items are not all known.
    */
   finishOrderedPull(
     change: Change,
     itemsMax: number,
-  ): { removed: Item[]; next?: 'commit' | 'proof' } {
+  ): { removed: Item[]; next?: 'commit' | 'reconcile' } {
     const { watermarks } = change
-    if (!watermarks.isWriteOrderKnown) return { removed: [], next: 'proof' }
+    if (!watermarks.isWriteOrderKnown) return { removed: [], next: 'reconcile' }
     const ahead = this.appliedCountersAheadOf(change)
     if (ahead.size === 0) return { removed: [] }
     // The responder's list of superseded dots covers only the writes that were not yet applied here
@@ -261,7 +261,7 @@ export class PeerWatermarks {
     const isBehindRequest = [...ahead.keys()].some(
       (actor) => watermarks.forActor(actor).applied < this.#pull.appliedCounterInRequest(actor),
     )
-    if (this.#superseded === undefined || isBehindRequest) return { removed: [], next: 'proof' }
+    if (this.#superseded === undefined || isBehindRequest) return { removed: [], next: 'reconcile' }
     const items = this.findSupersededItems(change, itemsMax + 1)
     for (const item of items) change.remove(item)
     this.markPeerWritesVisible(change)

@@ -288,7 +288,7 @@ export class PullPhase {
       if (!this.hasAllPeerDots) return
       const { removed, next } = peerWatermarks.finishOrderedPull(change, itemsMax)
       this.#progress.recordSupersededItems(removed)
-      this.needsRangeReconciliation = next === 'proof'
+      this.needsRangeReconciliation = next === 'reconcile'
       hasMore = next === 'commit'
       // The effects of all pulled mutations are now known, because the peer has listed every dot
       // that they superseded. So lower the mass-deletion limit again by the amount that this pull

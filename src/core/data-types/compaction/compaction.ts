@@ -39,20 +39,16 @@ import type { CounterState, CounterShards } from '../counter/shards.ts'
 import { newTombstoneExpiry, hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { rewriteWithNewDot } from '../write/item-rewrite.ts'
 
-/**
- * Compacts the items under one internal key, as far as they are due for a rewrite by this daemon.
- * Returns whether work remains for later.
- */
-export function compactInternalKey(txn: WriteTransaction, internalKey: string): boolean {
+/** Compacts the items under one internal key, as far as they are due for a rewrite by this daemon. */
+export function compactInternalKey(txn: WriteTransaction, internalKey: string): void {
   const key = userKeyOf(internalKey)
-  if (txn.clockInDoubt) return true
-  if (!txn.rules.mayCompact(txn, key)) return false
+  if (txn.clockInDoubt) return
+  if (!txn.rules.mayCompact(txn, key)) return
   const items = unexpiredSiblings(txn, key, internalKey, txn.wall).filter((item) =>
     isVisible(item, txn.wall),
   )
   const { minus } = mergeCounterStates(items.map(counterStateOfItem))
   const keyTtl = keyTtlOf(txn, key)
-  let hasWorkLeft = false
   for (const item of items) {
     if (isTombstone(item)) continue
     const counts = counterStateOfItem(item)
@@ -70,10 +66,7 @@ export function compactInternalKey(txn: WriteTransaction, internalKey: string): 
     const shouldRewrite = isOwn
       ? missesResets || expiresBeforeKey || needsShardCompaction
       : missesResets && isTombstonePastHalfRetention(item, items, txn.wall)
-    if (!shouldRewrite) {
-      hasWorkLeft ||= missesResets
-      continue
-    }
+    if (!shouldRewrite) continue
     const expiry = expiresBeforeKey ? keyTtl.item.expiry : item.expiry
     if (peers.size === 0) {
       rewriteWithNewDot(txn, internalKey, item, { expiry })
@@ -92,7 +85,6 @@ export function compactInternalKey(txn: WriteTransaction, internalKey: string): 
       : { plus: counts.plus, minus: mergeShards(counts.minus, ...peerResets) }
     rewriteCounterItem(txn, internalKey, item, newState, expiry)
   }
-  return hasWorkLeft
 }
 
 function rewriteCounterItem(

@@ -62,7 +62,7 @@ const HOT_KEY_EXPIRED_ELEMENTS = 1_000
 const NO_ROUND_ID = '\0'.repeat(ECHO_ID_BYTES)
 
 export interface GarbageCollectorHost
-  extends GarbageEvictorHost, Pick<GcRoundHost, 'peers' | 'proofs' | 'submit' | 'send'> {
+  extends GarbageEvictorHost, Pick<GcRoundHost, 'peers' | 'catchUpChecks' | 'submit' | 'send'> {
   policy: MapPolicy
   /** The latest dot of this run's actor. */
   lastDot(): Dot | undefined

@@ -42,7 +42,7 @@ const LEAF_ROUND_INTERVAL_MS = 500
 
 export interface GcRoundHost {
   peers: ReadonlyMap<string, Peer>
-  proofs: CatchUpChecks
+  catchUpChecks: CatchUpChecks
   now(): Now
   submit(work: CommitWork): void
   send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
@@ -210,7 +210,7 @@ export class GcRoundProtocol {
     options: { itemsOnly: boolean },
     done: (hasItems: boolean) => void,
   ): void {
-    this.#host.proofs.requestCheck(
+    this.#host.catchUpChecks.requestCheck(
       peer,
       deadlineAt,
       (outcome) => done(this.#isCaughtUpEnoughForGc(outcome)),

@@ -38,7 +38,7 @@ export interface LoggedChange {
   readonly removed: ReadonlySet<Item>
   readonly mutations: readonly KeyMutation[]
   /** The internal keys whose items were rewritten without a visible change. */
-  readonly renewed?: ReadonlySet<string>
+  readonly noOpRewrittenKeys?: ReadonlySet<string>
   readonly watermarks: { readonly supersededLogEntry: Uint8Array }
 }
 
@@ -55,14 +55,14 @@ export function encodeChangeLogEntry(
   oldStateId: string,
   newStateId: string,
 ): string {
-  const { renewed } = change
+  const { noOpRewrittenKeys } = change
   const start =
     oldStateId +
     newStateId +
     encodeLogEntrySections([[ZERO_ACTOR + toBinary(change.watermarks.supersededLogEntry)]])
   const { added, gone } = listChangesInWriteOrder(change)
   const encodeRewrittenDots = (items: ReadonlySet<Item>): string[] =>
-    renewed?.size ? encodeDotsPerActor([...items].filter(({ key }) => renewed.has(key))) : []
+    noOpRewrittenKeys?.size ? encodeDotsPerActor([...items].filter(({ key }) => noOpRewrittenKeys.has(key))) : []
   const deletePositions = [...gone.values()].filter((place) => place < added.length)
   const sections = [
     encodeDotsPerActor(added),
@@ -83,12 +83,12 @@ function listChangesInWriteOrder(change: LoggedChange): {
   added: KeyMutation[]
   gone: Map<string, number>
 } {
-  const { renewed } = change
+  const { noOpRewrittenKeys } = change
   const deletedKeys = new Set<string>()
   // Removing an expiry record (the item that EXPIRE writes) is invisible to clients, because the
   // values that it applied to were deleted earlier. So such a removal is not logged.
   for (const item of change.removed) {
-    if (!isExpiryRecord(item) && renewed?.has(item.key) !== true) deletedKeys.add(item.key)
+    if (!isExpiryRecord(item) && noOpRewrittenKeys?.has(item.key) !== true) deletedKeys.add(item.key)
   }
   if (deletedKeys.size > 0) for (const { key } of change.added) deletedKeys.delete(key)
   const added: KeyMutation[] = []
@@ -98,7 +98,7 @@ function listChangesInWriteOrder(change: LoggedChange): {
     if (deletedKeys.has(key)) {
       gone.delete(key)
       gone.set(key, added.length)
-    } else if (ms !== undefined && renewed?.has(key) !== true) added.push(mutation)
+    } else if (ms !== undefined && noOpRewrittenKeys?.has(key) !== true) added.push(mutation)
   }
   for (const key of deletedKeys) if (!gone.has(key)) gone.set(key, added.length)
   return { added, gone }
@@ -165,8 +165,6 @@ export function extractSupersededDots(entry: string): Uint8Array | undefined {
 }
 
 export function parseNoOpRewrites(logEntry: string): NoOpRewrite[] {
-  // An entry without a section separator has only added dots, and so no rewrites.
-  if (!logEntry.includes(SECTION_END)) return []
   const [, , newDotFields, oldDotFields] = parseLogEntrySections(logEntry)
   return newDotFields === undefined || oldDotFields === undefined || oldDotFields.length === 0
     ? []

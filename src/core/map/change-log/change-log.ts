@@ -136,7 +136,7 @@ export class ChangeLog {
         ? undefined
         : encodeChangeLogEntry(change, this.#stateId, newStateId)
     if (this.#pendingEntry === undefined) return
-    this.#pendingHasRewrites = (change.renewed?.size ?? 0) > 0
+    this.#pendingHasRewrites = (change.noOpRewrittenKeys?.size ?? 0) > 0
     const count = this.#entries.length - this.#evictedCount
     this.#pendingEvictionCount = this.#countEntriesToEvict(this.#pendingEntry)
     for (let oldest = 0; oldest < this.#pendingEvictionCount; oldest++) {
