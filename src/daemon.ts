@@ -12,26 +12,26 @@ import {
   ROSTER_LISTEN,
   USUAL_PORT,
   usesRoster,
-  withoutAbsentKeyFile,
+  dropMissingKeyFileSetting,
 } from './config/roster-settings.ts'
 import { toBinary, toHex } from './core/dots/bytes.ts'
 import { hasDeparted } from './core/members/member-list.ts'
 import type { EngineOptions } from './core/settings.ts'
-import { adoptStore, assertStoreCanJoin } from './daemon/engine/adoption.ts'
+import { migrateStoreToFleet, assertStoreCanJoin } from './daemon/engine/adoption.ts'
 import { AllowList } from './daemon/members/allow-list.ts'
 import { loadEngine } from './daemon/engine/load-engine.ts'
-import { leafOptions, memberOptions } from './daemon/engine/options.ts'
+import { leafNodeEngineOptions, memberEngineOptions } from './daemon/engine/options.ts'
 import type { EngineEnvironment } from './daemon/engine/options.ts'
-import { deriveCluster, peerHash, mdnsServiceName } from './daemon/engine/cluster.ts'
+import { deriveClusterIdentity, peerHash, mdnsServiceName } from './daemon/engine/cluster.ts'
 import type { Cluster } from './daemon/engine/cluster.ts'
 import { isNewFleet } from './daemon/members/formation.ts'
 import { Members } from './daemon/members/members.ts'
 import { FleetAdmin } from './daemon/members/fleet-admin.ts'
 import { MemberFleet } from './daemon/members/member-fleet.ts'
 import { NO_MEMBERS } from './daemon/members/map-membership.ts'
-import { LeafFleet } from './daemon/leaf/leaf-fleet.ts'
-import { LeafRecords } from './daemon/leaves/leaf-records.ts'
-import { LeafTracker } from './daemon/leaves/leaf-tracker.ts'
+import { LeafNodeFleet } from './daemon/leaf/leaf-fleet.ts'
+import { LeafStatusRecords } from './daemon/leaves/leaf-records.ts'
+import { LeafNodeTracker } from './daemon/leaves/leaf-node-tracker.ts'
 import { RosterMaps } from './daemon/maps/roster-maps.ts'
 import { DEFAULT_MAP } from './api/maps.ts'
 import { networkTuning } from './daemon/network-tuning.ts'
@@ -80,7 +80,7 @@ export async function createDaemon(
     givenConfig.announce,
     givenConfig.bootstrap,
   ].map((addresses) => addresses.map(parseToMultiaddr)) as [string[], string[], string[]]
-  const settings = withoutAbsentKeyFile({ ...givenConfig, listen, announce, bootstrap })
+  const settings = dropMissingKeyFileSetting({ ...givenConfig, listen, announce, bootstrap })
   validateConfig(settings)
   const tls = loadWebSocketTls(settings, log)
   await releaseReserveIfDiskFull(settings.data)
@@ -94,8 +94,8 @@ export async function createDaemon(
       signal: options.signal,
       log,
     })
-    const assemble = opened.leafKey === undefined ? assembleMember : assembleLeaf
-    return await assemble(opened, data, tls, options)
+    const start = opened.leafKey === undefined ? startMemberDaemon : startLeafDaemon
+    return await start(opened, data, tls, options)
   } catch (error) {
     await data.close()
     throw error
@@ -124,7 +124,7 @@ function validateConfig(config: DaemonConfig): void {
 }
 
 /** Opens the state files and the store, creates the transport, and starts a member on them. */
-async function assembleMember(
+async function startMemberDaemon(
   opened: OpenedRoster,
   data: DataDirectory,
   tls: WebSocketTls,
@@ -132,11 +132,11 @@ async function assembleMember(
 ): Promise<Daemon> {
   const { config, inviter } = opened
   const key = config.networkKey === undefined ? undefined : readKeyFile(config.networkKey)
-  const cluster = deriveCluster(key)
+  const cluster = deriveClusterIdentity(key)
   const expectsFleet = config.bootstrapExpect !== undefined
   const roster = new FleetRoster(opened, { ...options, data })
   const allow = await AllowList.open(path.join(data.path, ALLOW_FILE), config.allow)
-  if (config.adopt) await adoptStore(data, cluster, options.log)
+  if (config.adopt) await migrateStoreToFleet(data, cluster, options.log)
   const book = await AddressBook.open(path.join(data.path, ADDRESS_BOOK_FILE), options.log)
   if (inviter !== undefined) book.markSeen(inviter.peer, [], inviter.addresses)
   const isPortOpen = opened.state !== undefined && config.listen.includes(ROSTER_LISTEN)
@@ -159,7 +159,7 @@ async function assembleMember(
   const members = await Members.open(path.join(data.path, MEMBERS_FILE), listOptions, options.log)
   const hasPeers = knowsPeers || expectsFleet || members.mayOthersHaveData()
   const engineOptions = {
-    ...memberOptions(config, createEngineEnvironment(cluster, peerId), {
+    ...memberEngineOptions(config, createEngineEnvironment(cluster, peerId), {
       hasPeers,
       members: members.list,
       isFormatFinal: () => roster.hasMapsOrLeaves,
@@ -168,9 +168,9 @@ async function assembleMember(
     restoredAt: await readRestoredAt(data.path),
   }
   const loaded = await loadEngine(data, engineOptions, options.log)
-  const tracker = new LeafTracker({
+  const tracker = new LeafNodeTracker({
     self: peerId,
-    records: await LeafRecords.open(path.join(data.path, LEAVES_FILE), options.log),
+    records: await LeafStatusRecords.loadFromFile(path.join(data.path, LEAVES_FILE), options.log),
     listed: () => roster.leaves(),
     isLeaf: (peer) => roster.grants.isLeaf(peer),
     isReachable: (peer) => members.isReachable(peer),
@@ -193,10 +193,10 @@ async function assembleMember(
         fingerprintKey: key.fingerprintKey,
         roster: roster.network.leaves,
         grants: roster.grants,
-        sizeOf: (map) => maps.sizeOf(map),
+        sizeOf: (map) => maps.sizeLimitOf(map),
         impairments: () => {
           const partition = members.isPartitioned() ? 'cut-off' : undefined
-          return (leaf) => fleet.reasonToAvoidThisMember(leaf) ?? partition
+          return (leaf) => fleet.leafFailoverReason(leaf) ?? partition
         },
         observer: tracker,
         hasLeaves: () => roster.hasMapsOrLeaves,
@@ -238,7 +238,7 @@ async function assembleMember(
 }
 
 /** A leaf has no member list and no address book. Its `default` is a reader, with or without a grant. */
-async function assembleLeaf(
+async function startLeafDaemon(
   opened: OpenedRoster,
   data: DataDirectory,
   tls: WebSocketTls,
@@ -246,7 +246,7 @@ async function assembleLeaf(
 ): Promise<Daemon> {
   const { config, leafKey } = opened
   const { log } = options
-  const cluster = deriveCluster(leafKey)
+  const cluster = deriveClusterIdentity(leafKey)
   const roster = new FleetRoster(opened, { ...options, data })
   const network = createLeafNetwork({
     privateKey: data.identity,
@@ -259,14 +259,14 @@ async function assembleLeaf(
     tuning: networkTuning(config),
   })
   const engineOptions: EngineOptions = {
-    ...leafOptions(config, createEngineEnvironment(cluster, network.self)),
+    ...leafNodeEngineOptions(config, createEngineEnvironment(cluster, network.self)),
     nonce: createStartNonce(),
   }
   const parts = { config, roster, network, log }
   const maps = new RosterMaps({ ...parts, cluster, data: data.path, options: engineOptions })
   await maps.applyRole(data, DEFAULT_MAP, 'reader')
   const loaded = await loadEngine(data, engineOptions, log)
-  const fleet = new LeafFleet({ ...parts, maps })
+  const fleet = new LeafNodeFleet({ ...parts, maps })
   const daemon = new RunningDaemon({ config, options, cluster, fleet, servers: SERVERS, tls })
   const map = { name: DEFAULT_MAP, data, options: engineOptions, loaded, log }
   await daemon.start({

@@ -90,7 +90,7 @@ export const ERROR_CODES = [
 export type ErrorCode = (typeof ERROR_CODES)[number]
 
 /** Throws PROGRAM_REPLACED, the likely cause of a failed dynamic import in a running daemon. */
-export function throwProgramReplaced(cause: unknown): never {
+export function throwRestartRequired(cause: unknown): never {
   const message = 'the files of the program were replaced since this daemon was started: restart it'
   throw new HearsayError('PROGRAM_REPLACED', message, { cause })
 }

@@ -5,7 +5,7 @@ import type { HttpPort } from './control/port/port.ts'
 import { startControlServer } from './control/server/server.ts'
 import { memoryLimit } from './daemon/memory/memory-monitor.ts'
 import type { HttpServers, RedisPort, Server, ServerHost, Servers } from './daemon/server-ports.ts'
-import { extraSocketsOf } from './listeners/extra-sockets.ts'
+import { configuredExtraUnixSockets } from './listeners/extra-sockets.ts'
 import { startMetricsPort } from './listeners/metrics-port.ts'
 import { startRedisServer } from './redis/server.ts'
 import { VERSION } from './version.ts'
@@ -21,8 +21,11 @@ async function startRedis(host: ServerHost): Promise<RedisPort> {
   const { daemon, maps, config, log } = host
   // A Redis connection has its map from its first byte, so these maps are opened before the
   // sockets.
-  for (const { map = DEFAULT_MAP } of [config.socket, ...extraSocketsOf(config, 'redis')])
-    await maps.opening(map)
+  for (const { map = DEFAULT_MAP } of [
+    config.socket,
+    ...configuredExtraUnixSockets(config, 'redis'),
+  ])
+    await maps.waitWhileOpening(map)
   const server = await startRedisServer({
     mapOf: (name) => {
       const map = maps.get(name)
@@ -31,7 +34,7 @@ async function startRedis(host: ServerHost): Promise<RedisPort> {
         fleet: map,
         isSyncing: () => map.completeness().state === 'syncing',
         onChange: (listener) => map.onChange(listener),
-        publishPubsub: map.publishPubsub,
+        publishPubsub: map.pubsubPublisher,
       }
     },
     memoryBytes: memoryLimit(config.limits.memory),
@@ -48,7 +51,7 @@ async function startMetrics(host: ServerHost): Promise<Server | undefined> {
   if (address === undefined) return undefined
   const daemon = {
     metrics: async () => {
-      await host.maps.opening()
+      await host.maps.waitWhileOpening()
       return host.daemon.metrics()
     },
     ailment: () => host.daemon.ailment(),
@@ -66,7 +69,7 @@ async function startHttp({ daemon, maps, config, log }: ServerHost): Promise<Htt
     version: VERSION,
     log,
     memory: () => maps.default.driver.map.memory.requests,
-    opening: (map?: string) => maps.opening(map),
+    opening: (map?: string) => maps.waitWhileOpening(map),
   }
   let port: HttpPort | undefined
   // Tokens or a certificate without an address are a mistake, which the port reports.
@@ -79,7 +82,7 @@ async function startHttp({ daemon, maps, config, log }: ServerHost): Promise<Htt
     await Promise.all(servers.map((server) => server.close(isWriting)))
   }
   try {
-    const extra = extraSocketsOf(config, 'http').map((one) => ({
+    const extra = configuredExtraUnixSockets(config, 'http').map((one) => ({
       ...one,
       isConfined: 'map' in one,
     }))

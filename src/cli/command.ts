@@ -7,9 +7,14 @@ import { HearsayError } from '../errors.ts'
 import { VERSION } from '../version.ts'
 import { printToStderr } from './output/output.ts'
 import { withSlowNotice } from './output/slow-notice.ts'
-import { invocationOf } from './output/shell-words.ts'
+import { shellCommandFor } from './output/shell-words.ts'
 import { findDaemon } from '../config/find-daemon.ts'
-import type { AtSocket, DaemonAddress, MapOptions, UrlOptions } from '../config/find-daemon.ts'
+import type {
+  UnixSocketAddress,
+  DaemonAddress,
+  MapOptions,
+  UrlOptions,
+} from '../config/find-daemon.ts'
 
 export interface GlobalOptions extends UrlOptions, MapOptions {
   socket?: string
@@ -66,7 +71,7 @@ export async function withClient<T>(
 /** Adds to a NO_DAEMON error how to start the daemon. */
 async function withStartHint(
   error: HearsayError,
-  { socketPath, others = [] }: AtSocket,
+  { socketPath, others = [] }: UnixSocketAddress,
 ): Promise<HearsayError> {
   const code = (error.cause as { code?: string } | undefined)?.code
   // There is a daemon, but this user may not connect to it.
@@ -74,7 +79,7 @@ async function withStartHint(
   const tried = others.length === 0 ? '' : `, and there is none at ${others.join(', ')}`
   // Loaded only here, because it loads everything that reads a daemon's settings.
   const { startHint } = await import('./output/start-hint.ts')
-  const hint = startHint(socketPath, processEnvironment(), invocationOf('hearsayd'))
+  const hint = startHint(socketPath, processEnvironment(), shellCommandFor('hearsayd'))
   return new HearsayError('NO_DAEMON', `${error.message}${tried}. ${hint}`, { cause: error })
 }
 

@@ -1,12 +1,12 @@
 /** `hearsayd`: the daemon as a program. */
 import '../util/with-resolvers.ts'
 import { useChildProcessResolver } from '../net/dial/lookup.ts'
-import { setFlagsAfterStart } from './hearsayd/engine-flags.ts'
+import { setV8FlagsAfterStartup } from './hearsayd/engine-flags.ts'
 import { runDaemon } from './hearsayd/run-daemon.ts'
 
 // The daemon must continue when its terminal or log reader closes.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
 const endLookups = useChildProcessResolver()
-const code = await runDaemon(setFlagsAfterStart)
+const code = await runDaemon(setV8FlagsAfterStartup)
 await endLookups()
 process.exit(code)

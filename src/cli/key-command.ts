@@ -20,15 +20,15 @@ import type { WaitOptions } from './options/waiting.ts'
 import {
   printJson,
   printIfTerminal,
-  warnIfIncomplete,
+  warnIfNotFullySynced,
   warnIfClockSuspect,
 } from './output/output.ts'
-import { printParts } from './output/printed-parts.ts'
+import { printCollection } from './output/print-collection.ts'
 
 /** An argument or an option, as commander takes it. */
 type Parameter = [syntax: string, description?: string, byDefault?: string]
 
-interface Row {
+interface KeyCommandSpec {
   name: string
   description: string
   /** The arguments after the key. */
@@ -42,7 +42,7 @@ interface Row {
 }
 
 /** The parsed command line. `Flags` are the options of the spec. */
-export interface Input<Flags = unknown> {
+export interface CommandInput<Flags = unknown> {
   key: Uint8Array
   /** The key, for messages. */
   shownKey: string
@@ -54,41 +54,46 @@ export interface Input<Flags = unknown> {
   options: GlobalOptions & EncodingOptions & WaitOptions & Flags
 }
 
-export interface ReadRow<Flags> extends Row {
-  print(input: Input<Flags>): Promise<void>
+export interface ReadCommandSpec<Flags> extends KeyCommandSpec {
+  print(input: CommandInput<Flags>): Promise<void>
 }
 
-export interface WriteRow<Flags> extends Row {
+export interface WriteCommandSpec<Flags> extends KeyCommandSpec {
   /** They are written atomically. `--json` prints one result or a list, as this returns. */
-  operations(input: Input<Flags>): Operation | Operation[]
+  operations(input: CommandInput<Flags>): Operation | Operation[]
   /** If present, a write that finds nothing to change ends with this message and exit code 3. */
-  notFound?(input: Input<Flags>): string
+  notFound?(input: CommandInput<Flags>): string
   /** Prints the value that the write returns. */
-  printValue?(written: Written, input: Input<Flags>): Promise<void>
+  printValue?(written: Written, input: CommandInput<Flags>): Promise<void>
   /** Instead of a value: a sentence for a terminal. */
-  summary?(all: Written[], input: Input<Flags>): string
+  summary?(all: Written[], input: CommandInput<Flags>): string
 }
 
-export function defineReadCommand<Flags>(row: ReadRow<Flags>): () => Command {
-  return () => withEncodingOptions(buildCommand<Flags>(row, (input) => row.print(input)))
+export function defineReadCommand<Flags>(spec: ReadCommandSpec<Flags>): () => Command {
+  return () => withEncodingOptions(buildCommand<Flags>(spec, (input) => spec.print(input)))
 }
 
-export function defineWriteCommand<Flags>(row: WriteRow<Flags>): () => Command {
+export function defineWriteCommand<Flags>(spec: WriteCommandSpec<Flags>): () => Command {
   return () =>
-    withWaitOptions(withEncodingOptions(buildCommand<Flags>(row, (input) => write(row, input))))
+    withWaitOptions(
+      withEncodingOptions(buildCommand<Flags>(spec, (input) => runWriteCommand(spec, input))),
+    )
 }
 
 /** A command that prints a sorted set or a list by rank. */
-export function defineRangeCommand(kind: Collection, row: Row): () => Command {
+export function defineRankRangeCommand(
+  collectionType: Collection,
+  spec: KeyCommandSpec,
+): () => Command {
   return defineReadCommand<{ reverse?: boolean; from?: string; before?: string; cursor?: string }>({
-    ...row,
+    ...spec,
     arguments: [
       ['[start]', 'the first index, from 0; negative from the end', '0'],
       ['[stop]', 'the last one', '-1'],
     ],
-    options: [['--reverse', 'count and print from the other end'], ...(row.options ?? [])],
+    options: [['--reverse', 'count and print from the other end'], ...(spec.options ?? [])],
     print: ({ key, args: [start, stop], form, options }) =>
-      printParts(key, kind, options, {
+      printCollection(key, collectionType, options, {
         start: parseIndex(start!, 'START'),
         stop: parseIndex(stop!, 'STOP'),
         reverse: options.reverse === true,
@@ -99,39 +104,48 @@ export function defineRangeCommand(kind: Collection, row: Row): () => Command {
   })
 }
 
-function buildCommand<Flags>(row: Row, run: (input: Input<Flags>) => Promise<void>): Command {
-  const command = new Command(row.name).description(row.description).argument('<key>')
-  for (const [syntax, about, byDefault] of row.arguments ?? [])
+function buildCommand<Flags>(
+  spec: KeyCommandSpec,
+  run: (input: CommandInput<Flags>) => Promise<void>,
+): Command {
+  const command = new Command(spec.name).description(spec.description).argument('<key>')
+  for (const [syntax, about, byDefault] of spec.arguments ?? [])
     command.argument(syntax, about, byDefault)
-  for (const [syntax, about, byDefault] of row.options ?? [])
+  for (const [syntax, about, byDefault] of spec.options ?? [])
     command.option(syntax, about, byDefault)
-  if (row.takesStdin) command.option('--stdin', '"-" stands for all of standard input, as in "put"')
-  if (row.notes !== undefined) command.addHelpText('after', `\n${row.notes}`)
-  return withExamples(command, row.examples).action(async () => {
+  if (spec.takesStdin)
+    command.option('--stdin', '"-" stands for all of standard input, as in "put"')
+  if (spec.notes !== undefined) command.addHelpText('after', `\n${spec.notes}`)
+  return withExamples(command, spec.examples).action(async () => {
     const [keyText, ...args] = command.processedArgs.flat() as string[]
-    const options = command.optsWithGlobals() as Input<Flags>['options'] & { stdin?: boolean }
+    const options = command.optsWithGlobals() as CommandInput<Flags>['options'] & {
+      stdin?: boolean
+    }
     const form = encodingOf(options)
     const key = parseKey(keyText!, form, 'KEY')
-    const input = row.takesStdin && (await readStdinArgument(args, form, options.stdin === true))
+    const input = spec.takesStdin && (await readStdinArgument(args, form, options.stdin === true))
     const piped = (argument: string) => (argument === '-' ? input : undefined)
     return run({ key, shownKey: formatKey(key, form), args, form, piped, options })
   })
 }
 
-async function write<Flags>(row: WriteRow<Flags>, input: Input<Flags>): Promise<void> {
+async function runWriteCommand<Flags>(
+  spec: WriteCommandSpec<Flags>,
+  input: CommandInput<Flags>,
+): Promise<void> {
   const { options } = input
-  const operations = row.operations(input)
+  const operations = spec.operations(input)
   const all = await writeBatch(options, [operations].flat())
   const first = all[0]!
   warnIfClockSuspect(first.clockDoubt)
-  const notFound = countChanged(all) === 0 ? row.notFound?.(input) : undefined
+  const notFound = countChanged(all) === 0 ? spec.notFound?.(input) : undefined
   // A command that returns a value prints nothing if there is none, not even JSON.
-  const isSilent = notFound !== undefined && row.printValue !== undefined
+  const isSilent = notFound !== undefined && spec.printValue !== undefined
   if (options.json === true && !isSilent) await printJson(Array.isArray(operations) ? all : first)
   if (notFound !== undefined) return failNotFound(options, notFound)
   if (options.json === true) return
-  await row.printValue?.(first, input)
-  if (row.summary !== undefined) printIfTerminal(row.summary(all, input))
+  await spec.printValue?.(first, input)
+  if (spec.summary !== undefined) printIfTerminal(spec.summary(all, input))
 }
 
 /** Writes the operations atomically, and waits for other daemons as `--wait` says. */
@@ -148,7 +162,9 @@ export function writeBatch(
 
 /** Warns if the daemon is syncing: what arrives later was not seen by the write, and stays. */
 async function failNotFound(options: GlobalOptions, message: string): Promise<never> {
-  await withClient(options, async (client) => warnIfIncomplete((await client.ready()).completeness))
+  await withClient(options, async (client) =>
+    warnIfNotFullySynced((await client.ready()).completeness),
+  )
   throw new HearsayError('NOT_FOUND', message)
 }
 

@@ -32,7 +32,7 @@ const COMMANDS = [
 ]
 
 /** Undefined if `args` need the whole program. */
-export function buildKeyCommandProgram(args: readonly string[]): Command | undefined {
+export function buildSingleCommandCli(args: readonly string[]): Command | undefined {
   const hearsay = rootCommand()
   const name = firstArgumentAfterGlobalOptions(hearsay, args) ?? ''
   for (const make of COMMANDS) {

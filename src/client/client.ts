@@ -1,9 +1,9 @@
 /** The map, as a program beside its daemon uses it. */
-import { parsePartJson } from '../control/format/parts.ts'
+import { parseElementJson } from '../control/format/collection-json.ts'
 import { COLLECTIONS, isCollection, parseScoreText } from '../api/data-types.ts'
 import type { Collection, Part } from '../api/data-types.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
-import type { ControlClient, FolderOptions } from '../control/client/client.ts'
+import type { ControlClient, DelimitedListOptions } from '../control/client/client.ts'
 import { Producer } from '../control/client/producer.ts'
 import type { WhenFull } from '../control/client/producer.ts'
 import type { Appended } from '../control/format/append.ts'
@@ -251,7 +251,7 @@ export class Client {
     const producer = new Producer(this.#control, encodeKey(prefix, 'the prefix'), {
       ...options,
       whenFull: options.whenFull ?? 'wait',
-      onWait: options.onWait ?? warnOnceIfFull(),
+      onWait: options.onWait ?? createMapFullWarningCallback(),
       retryTimeoutMs: this.#retryTimeoutMs,
     })
     try {
@@ -291,7 +291,7 @@ export class Client {
   async *list(prefix = '', options: ListOptions = {}): AsyncGenerator<Entry<Value>, void> {
     const { as } = options
     const query = {
-      ...toFolderOptions(prefix, options),
+      ...encodeListOptions(prefix, options),
       values: true,
       fields: options.fields ?? false,
     }
@@ -311,7 +311,7 @@ export class Client {
 
   /** How many keys and folders a listing has, with those that are not UTF-8. The daemon reads each of them. */
   async count(prefix = '', options: QueryOptions = {}): Promise<number> {
-    const query = toFolderOptions(prefix, options)
+    const query = encodeListOptions(prefix, options)
     const { count, scanned } = await this.#retryRead(() => this.#control.count(query))
     options.onScanned?.(scanned)
     return count
@@ -563,7 +563,7 @@ export class Client {
   async #readRange(key: string, kind: Collection, range: PartRange): Promise<Part[]> {
     const [name, type] = [encodeKey(key), COLLECTIONS[kind]]
     const lines = await this.#readAllElements(() => this.#control.kinds.lines(name, type, range))
-    return lines.map((line) => parsePartJson(type, line))
+    return lines.map((line) => parseElementJson(type, line))
   }
 
   async #write(write: Write): Promise<Written> {
@@ -593,7 +593,7 @@ export class Client {
   }
 }
 
-function warnOnceIfFull(): (cause: HearsayError) => void {
+function createMapFullWarningCallback(): (cause: HearsayError) => void {
   let hasWarned = false
   return ({ code, message }) => {
     if (hasWarned || code !== 'MEMORY_FULL') return
@@ -615,7 +615,7 @@ function decodeHashFields(
   )
 }
 
-function toFolderOptions(prefix: string, options: QueryOptions): FolderOptions {
+function encodeListOptions(prefix: string, options: QueryOptions): DelimitedListOptions {
   const bytes = (name: 'from' | 'before' | 'after' | 'delimiter'): Uint8Array | undefined =>
     options[name] === undefined ? undefined : encodeKey(options[name], name)
   return {

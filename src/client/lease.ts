@@ -130,7 +130,7 @@ export class LeaseKeeper implements Lease {
   }
 
   async #renew(): Promise<LeaseStatus> {
-    const status = await this.#checkAndWrite()
+    const status = await this.#writeKeyIfHealthy()
     const hasChanged =
       this.#status === undefined || failureSummary(this.#status) !== failureSummary(status)
     this.#status = status
@@ -139,9 +139,9 @@ export class LeaseKeeper implements Lease {
     return status
   }
 
-  async #checkAndWrite(): Promise<LeaseStatus> {
+  async #writeKeyIfHealthy(): Promise<LeaseStatus> {
     try {
-      await this.#runCheck()
+      await this.#runHealthCheck()
       this.#failures = 0
     } catch (cause) {
       if (++this.#failures > this.#toleratedFailures) {
@@ -163,7 +163,7 @@ export class LeaseKeeper implements Lease {
     }
   }
 
-  async #runCheck(): Promise<void> {
+  async #runHealthCheck(): Promise<void> {
     if (this.#check === undefined) return
     const ended = new AbortController()
     const end = (): void => ended.abort()

@@ -9,9 +9,9 @@
  */
 import { setTimeout } from 'node:timers/promises'
 
-import type { ControlClient, FollowEvent } from '../control/client/client.ts'
-import { isOutage } from '../control/client/follow.ts'
-import type { FollowOptions } from '../control/client/follow.ts'
+import type { ControlClient, ReconnectingWatchEvent } from '../control/client/client.ts'
+import { isOutage } from '../control/client/reconnecting-watch.ts'
+import type { ReconnectingWatchOptions } from '../control/client/reconnecting-watch.ts'
 import type { Stream } from '../control/client/requests.ts'
 import { HearsayError } from '../errors.ts'
 import { bytesOfLatin1, latin1Of } from '../util/latin1.ts'
@@ -20,15 +20,15 @@ import { bytesOfLatin1, latin1Of } from '../util/latin1.ts'
 const POLL_MS = 500
 
 /** `wasSeen`: whether the key existed before this event, as far as the reader knows. */
-export type SeenEvent = FollowEvent & { wasSeen: boolean }
+export type TrackedWatchEvent = ReconnectingWatchEvent & { wasSeen: boolean }
 
-type MapKey = Pick<FollowEvent, 'map' | 'key'>
+type MapKey = Pick<ReconnectingWatchEvent, 'map' | 'key'>
 
-export async function followWithMissedDeletes(
+export async function watchAndRecoverDeletes(
   control: ControlClient,
   prefix: Uint8Array,
-  options: FollowOptions,
-): Promise<Stream<SeenEvent>> {
+  options: ReconnectingWatchOptions,
+): Promise<Stream<TrackedWatchEvent>> {
   const ended = new AbortController()
   const signal = AbortSignal.any([ended.signal, options.signal ?? ended.signal])
   const stream = await control.follow(prefix, { ...options, signal })
@@ -46,10 +46,10 @@ export async function followWithMissedDeletes(
 
 async function* synthesizeMissedDeletes(
   control: ControlClient,
-  events: AsyncIterator<FollowEvent>,
+  events: AsyncIterator<ReconnectingWatchEvent>,
   signal: AbortSignal,
-): AsyncGenerator<SeenEvent> {
-  const keys = new SeenKeys()
+): AsyncGenerator<TrackedWatchEvent> {
+  const keys = new WatchedKeyTracker()
   let next = events.next()
   let pause: Promise<void> | undefined
   let cursor: string | undefined
@@ -62,26 +62,26 @@ async function* synthesizeMissedDeletes(
       // The next round awaits it, unless the reader leaves before.
       next.catch(() => undefined)
       cursor = got.value.cursor ?? cursor
-      const event = keys.note(got.value)
+      const event = keys.trackEvent(got.value)
       if (event.notice !== 'checkpoint') yield event
     }
     for (const name of pause === undefined ? keys.missing : []) {
       const key = decodeMapKey(name)
-      const exists = await existsIfKnown(control, key)
+      const exists = await tryCheckKeyExists(control, key)
       if (exists === undefined) {
         pause = setTimeout(POLL_MS, undefined, { signal }).catch(() => undefined)
         break
       }
       // If the key has arrived in the meantime, the watch reports it.
-      if (exists) keys.markExpected(name)
+      if (exists) keys.markAwaitingWatchEvent(name)
       else yield keys.recordKeyEvent({ ...key, ...(cursor !== undefined && { cursor }) })
     }
-    yield* keys.takeCheckpoints()
+    yield* keys.drainCheckpointEvents()
   }
 }
 
 /** Undefined if the daemon cannot tell yet. */
-async function existsIfKnown(
+async function tryCheckKeyExists(
   control: ControlClient,
   { map, key }: MapKey,
 ): Promise<boolean | undefined> {
@@ -107,31 +107,32 @@ function decodeMapKey(name: string): MapKey {
   return slash === 0 ? { key } : { map: name.slice(0, slash), key }
 }
 
-class SeenKeys {
+class WatchedKeyTracker {
   readonly #seen = new Set<string>()
   /** While the daemon sends every key: the seen keys that it has not sent yet. */
   #notResent: Set<string> | undefined
   /** The seen keys that it had not sent at the end. */
   missing = new Set<string>()
   /** Missing keys that exist again, until the watch reports them. */
-  readonly #expected = new Set<string>()
+  readonly #awaitingWatchEvent = new Set<string>()
   /** By map, the checkpoint that no change has followed, until the reader gets it. */
-  readonly #checkpoints = new Map<string | undefined, FollowEvent>()
+  readonly #checkpoints = new Map<string | undefined, ReconnectingWatchEvent>()
 
-  markExpected(name: string): void {
-    this.missing.delete(name)
-    this.#expected.add(name)
+  markAwaitingWatchEvent(encodedKey: string): void {
+    this.missing.delete(encodedKey)
+    this.#awaitingWatchEvent.add(encodedKey)
   }
 
-  *takeCheckpoints(): Generator<SeenEvent> {
-    if (this.#notResent !== undefined || this.missing.size + this.#expected.size > 0) return
+  *drainCheckpointEvents(): Generator<TrackedWatchEvent> {
+    if (this.#notResent !== undefined || this.missing.size + this.#awaitingWatchEvent.size > 0)
+      return
     for (const [map, event] of this.#checkpoints) {
       this.#checkpoints.delete(map)
       yield { ...event, wasSeen: false }
     }
   }
 
-  note(event: FollowEvent): SeenEvent {
+  trackEvent(event: ReconnectingWatchEvent): TrackedWatchEvent {
     if (event.notice === 'checkpoint') this.#checkpoints.set(event.map, event)
     if (event.notice === 'anew') {
       this.#notResent = new Set(this.#seen)
@@ -146,9 +147,9 @@ class SeenKeys {
     return this.recordKeyEvent(event)
   }
 
-  recordKeyEvent(event: FollowEvent): SeenEvent {
+  recordKeyEvent(event: ReconnectingWatchEvent): TrackedWatchEvent {
     const name = encodeMapKey(event)
-    this.#expected.delete(name)
+    this.#awaitingWatchEvent.delete(name)
     const wasSeen = this.#seen.has(name)
     if (event.entry === undefined) this.#seen.delete(name)
     else this.#seen.add(name)

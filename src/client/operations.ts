@@ -73,7 +73,7 @@ function convertWrite(write: Write): Operation {
       key,
       value: encodeValue(write.value),
       ...expiryOf(write.ttlMs),
-      ...parseFixedOption(write.fixed),
+      ...parseFixedTtlOption(write.fixed),
     }
   if (op === 'delete') return { op, key }
   if (op === 'expire') return { op, key, expiresAt: Date.now() + checkTtl(write.ttlMs) }
@@ -108,7 +108,7 @@ function expiryOf(ttlMs: number | undefined): { expiresAt?: number } {
   return ttlMs === undefined ? {} : { expiresAt: Date.now() + checkTtl(ttlMs) }
 }
 
-function parseFixedOption(fixed: unknown): { fixed?: boolean } {
+function parseFixedTtlOption(fixed: unknown): { fixed?: boolean } {
   if (fixed === undefined) return {}
   if (typeof fixed !== 'boolean') throw wrongTypeError('fixed', 'a boolean', fixed)
   return { fixed }

@@ -4,7 +4,7 @@
  */
 import type { OrderState, SiblingView } from '../api/daemon.ts'
 import type { ControlClient } from '../control/client/client.ts'
-import { followWithMissedDeletes } from './lost-deletes.ts'
+import { watchAndRecoverDeletes } from './lost-deletes.ts'
 import { retryRead } from './restarts.ts'
 
 export interface KeyChange {
@@ -31,7 +31,7 @@ export async function* watchKeyChanges(
   let isCaughtUp = false
   try {
     const events = await retryRead(retryTimeoutMs, () =>
-      followWithMissedDeletes(control, prefix, {
+      watchAndRecoverDeletes(control, prefix, {
         after: '',
         checkpoints,
         ...(signal && { signal }),

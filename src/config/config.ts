@@ -183,7 +183,7 @@ export const LEAVES_MAX = 2_000
 export const PING_AFTER_MS = 15 * SECOND_MS
 
 /** What decides the default paths: the user and the environment. */
-export interface Surroundings {
+export interface HostEnvironment {
   env: Record<string, string | undefined>
   root: boolean
   home: string
@@ -191,7 +191,7 @@ export interface Surroundings {
   platform: string
 }
 
-export function processEnvironment(): Surroundings {
+export function processEnvironment(): HostEnvironment {
   return {
     env: process.env,
     root: process.getuid?.() === 0,
@@ -211,7 +211,7 @@ function homeDirectory(): string {
 }
 
 /** A daemon of the system uses /var/lib, a daemon of a user the state directory of the XDG convention. */
-export function defaultDataDir(at: Surroundings): string {
+export function defaultDataDir(at: HostEnvironment): string {
   if (at.root) return '/var/lib/hearsay'
   // The XDG convention says that a relative path is invalid here and must be ignored.
   const state =
@@ -220,7 +220,7 @@ export function defaultDataDir(at: Surroundings): string {
 }
 
 /** The socket of a daemon for the whole machine. It is not in the data directory, because other users cannot enter that. */
-export function systemSocket(at: Surroundings): string {
+export function systemSocket(at: HostEnvironment): string {
   return path.join(at.platform === 'linux' ? '/run' : '/var/run', 'hearsay', 'hearsay.sock')
 }
 
@@ -228,7 +228,7 @@ export function systemSocket(at: Surroundings): string {
  * The socket of the daemon on `data`. It is inside the data directory, unless that is the default one. So several daemons
  * of one user have different sockets.
  */
-export function defaultSocket(at: Surroundings, data: string): string {
+export function defaultSocket(at: HostEnvironment, data: string): string {
   if (data === defaultDataDir(at)) {
     if (at.root) return systemSocket(at)
     const runtime = absolutePathOrUndefined(at.env['XDG_RUNTIME_DIR'])
@@ -251,7 +251,7 @@ function absolutePathOrUndefined(text: string | undefined): string | undefined {
 /** The settings of a daemon without any flags or file. `data` may be given. */
 export function defaultConfig(
   data?: string,
-  at: Surroundings = processEnvironment(),
+  at: HostEnvironment = processEnvironment(),
 ): DaemonConfig {
   const dir = data === undefined ? defaultDataDir(at) : path.resolve(data)
   return {

@@ -1,6 +1,6 @@
 /** Which daemon a client talks to: one at a URL, or one at a unix socket. Options win over the environment. */
 import { HearsayError } from '../errors.ts'
-import type { Surroundings } from './config.ts'
+import type { HostEnvironment } from './config.ts'
 import { readPathVariable } from './environment.ts'
 import { findSocket } from './find-socket.ts'
 
@@ -16,13 +16,13 @@ export interface UrlOptions {
   plainHttp?: boolean
 }
 
-export interface AtSocket {
+export interface UnixSocketAddress {
   socketPath: string
   /** Paths that were tried first, where no socket exists. */
   others?: string[]
 }
 
-export interface AtUrl extends UrlOptions {
+export interface HttpAddress extends UrlOptions {
   url: string
   tokenFile: string
 }
@@ -32,43 +32,47 @@ export interface MapOptions {
   map?: string
 }
 
-export type DaemonAddress = (AtSocket | AtUrl) & MapOptions
+export type DaemonAddress = (UnixSocketAddress | HttpAddress) & MapOptions
 
-type Named = UrlOptions & MapOptions & { socket?: string | undefined; data?: string | undefined }
+type AddressOptions = UrlOptions &
+  MapOptions & { socket?: string | undefined; data?: string | undefined }
 
 /** Throws BAD_ARGUMENT, BAD_CONFIG. */
-export function findDaemon(at: Surroundings, named: Named): DaemonAddress {
-  const map = resolveMapName(at, named)
-  return { ...findServer(at, named), ...(map === undefined ? {} : { map }) }
+export function findDaemon(host: HostEnvironment, options: AddressOptions): DaemonAddress {
+  const map = resolveMapName(host, options)
+  return { ...resolveSocketOrUrl(host, options), ...(map === undefined ? {} : { map }) }
 }
 
-function findServer(at: Surroundings, named: Named): AtSocket | AtUrl {
-  const { env } = at
-  const { socket, data } = named
-  if (named.url !== undefined && socket !== undefined)
+function resolveSocketOrUrl(
+  host: HostEnvironment,
+  options: AddressOptions,
+): UnixSocketAddress | HttpAddress {
+  const { env } = host
+  const { socket, data } = options
+  if (options.url !== undefined && socket !== undefined)
     throw new HearsayError('BAD_ARGUMENT', 'a URL and a socket are both given; give one')
-  const tokenFile = named.tokenFile ?? readPathVariable(env, 'HEARSAY_TOKEN_FILE')
+  const tokenFile = options.tokenFile ?? readPathVariable(env, 'HEARSAY_TOKEN_FILE')
   // An application may have `HEARSAY_URL` for its own use, so the variable counts only beside a token file.
   const mayUseVariable = (socket ?? data) === undefined && tokenFile !== undefined
-  const url = named.url ?? ((mayUseVariable && env['HEARSAY_URL']) || undefined)
+  const url = options.url ?? ((mayUseVariable && env['HEARSAY_URL']) || undefined)
   if (url === undefined) {
-    if ((named.tokenFile ?? named.caFile) !== undefined) {
+    if ((options.tokenFile ?? options.caFile) !== undefined) {
       const message = 'a token file or a CA is only for a URL: give that too (--url, HEARSAY_URL)'
       throw new HearsayError('BAD_ARGUMENT', message)
     }
-    const { path, others } = findSocket(at, socket, data)
+    const { path, others } = findSocket(host, socket, data)
     return { socketPath: path, others }
   }
   if (tokenFile === undefined) {
     const message = 'a URL needs a file with a token (--token-file, tokenFile, HEARSAY_TOKEN_FILE)'
     throw new HearsayError('BAD_ARGUMENT', message)
   }
-  const caFile = named.caFile ?? readPathVariable(env, 'HEARSAY_CA_FILE')
-  const plainHttp = named.plainHttp ?? /^(?:true|1)$/i.test(env['HEARSAY_PLAIN_HTTP'] ?? '')
+  const caFile = options.caFile ?? readPathVariable(env, 'HEARSAY_CA_FILE')
+  const plainHttp = options.plainHttp ?? /^(?:true|1)$/i.test(env['HEARSAY_PLAIN_HTTP'] ?? '')
   return { url, tokenFile, plainHttp, ...(caFile === undefined ? {} : { caFile }) }
 }
 
 /** The map that the options or the environment name. */
-export function resolveMapName({ env }: Surroundings, { map }: MapOptions): string | undefined {
+export function resolveMapName({ env }: HostEnvironment, { map }: MapOptions): string | undefined {
   return map ?? (env['HEARSAY_MAP'] || undefined)
 }

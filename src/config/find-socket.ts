@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs'
 import path from 'node:path'
 
 import { defaultDataDir, defaultSocket, systemSocket } from './config.ts'
-import type { Surroundings } from './config.ts'
+import type { HostEnvironment } from './config.ts'
 import { readPathVariable } from './environment.ts'
 import { HearsayError } from '../errors.ts'
 
@@ -17,7 +17,7 @@ export interface FoundSocket {
 }
 
 /** @param dataDir the data directory of the daemon. A named socket wins over it, and it wins over the environment. */
-export function findSocket(at: Surroundings, named?: string, dataDir?: string): FoundSocket {
+export function findSocket(at: HostEnvironment, named?: string, dataDir?: string): FoundSocket {
   if (named === '' || dataDir === '') {
     const flag = named === '' ? '--socket' : '--data'
     throw new HearsayError('BAD_ARGUMENT', `${flag}: the path is empty; is a variable not set?`)

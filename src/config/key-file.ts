@@ -20,7 +20,7 @@ import * as z from 'zod'
 
 import { HearsayError } from '../errors.ts'
 import { findClosestName } from '../util/nearest.ts'
-import { isPrivate, privacyAdvice, processCredentials } from './secret-file.ts'
+import { isPrivate, privacyAdvice, currentUserAndGroups } from './secret-file.ts'
 import type { Permissions } from './secret-file.ts'
 import { containsSecret, withMaskedErrors } from './secrets.ts'
 import { readYamlFile, describeFileError } from './yaml-file.ts'
@@ -141,21 +141,23 @@ const keySchema = z.strictObject(
 
 /** Throws BAD_KEY_FILE. */
 export function readKeyFile(file: string): NetworkKey {
-  return withMaskedErrors(() => read(file, (stat) => isPrivate(stat, processCredentials())))
+  return withMaskedErrors(() =>
+    loadKeyFile(file, (stat) => isPrivate(stat, currentUserAndGroups())),
+  )
 }
 
 /** As `readKeyFile`, for the user who manages the file, and need not be in the group of the daemon. */
-export function readKeyFileToChange(file: string): NetworkKey {
+export function readKeyFileForEditing(file: string): NetworkKey {
   const isSafe = (stat: Permissions): boolean =>
     isPrivate(stat, { uid: undefined, groups: [stat.gid] })
-  return withMaskedErrors(() => read(file, isSafe))
+  return withMaskedErrors(() => loadKeyFile(file, isSafe))
 }
 
-type IsSafe = (stat: Permissions) => boolean
+type PermissionCheck = (stat: Permissions) => boolean
 
-function read(file: string, isSafe: IsSafe): NetworkKey {
+function loadKeyFile(file: string, isSafe: PermissionCheck): NetworkKey {
   const resolved = path.resolve(file)
-  checkPrivate(resolved, file, isSafe)
+  checkKeyFilePermissions(resolved, file, isSafe)
   const yaml = readYamlFile(resolved, 'BAD_KEY_FILE', { shown: file, secret: true })
   const result = keySchema.safeParse(yaml.content)
   if (!result.success) {
@@ -185,7 +187,7 @@ function unknownKeyMessage(name: string): string {
     : `unknown key; did you mean ${meant}?`
 }
 
-function checkPrivate(resolved: string, file: string, isSafe: IsSafe): void {
+function checkKeyFilePermissions(resolved: string, file: string, isSafe: PermissionCheck): void {
   let stat
   try {
     stat = statSync(resolved)

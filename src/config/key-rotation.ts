@@ -18,9 +18,9 @@ import { isSeq, parseDocument } from 'yaml'
 import type { Document } from 'yaml'
 
 import { HearsayError } from '../errors.ts'
-import { secretLabelOf } from '../net/admission/admission.ts'
+import { publicIdOfSecret } from '../net/admission/admission.ts'
 import { writeFileAtomic } from '../store/durable-files.ts'
-import { toHex, readKeyFileToChange, SECRET_BYTES } from './key-file.ts'
+import { toHex, readKeyFileForEditing, SECRET_BYTES } from './key-file.ts'
 import type { NetworkKey } from './key-file.ts'
 import { decodeYamlBytes } from './yaml-file.ts'
 
@@ -35,7 +35,7 @@ export interface RotationStep {
 
 /** Takes the next step with a key file. If it throws BAD_KEY_FILE, the file has not changed. */
 export async function rotateKeyFile(file: string): Promise<RotationStep> {
-  const key = readKeyFileToChange(file)
+  const key = readKeyFileForEditing(file)
   const doc = parseDocument(decodeYamlBytes(await readFile(file)), { schema: 'failsafe' })
   const taken = applyRotationStep(file, key, doc)
   await replaceKeyFile(file, doc.toString({ lineWidth: 0 }))
@@ -84,9 +84,9 @@ function describeRotationStep(
 ): RotationStep {
   return {
     step: number,
-    labels: secrets.map(secretLabelOf),
-    fresh: secretLabelOf(fresh),
-    old: secretLabelOf(old),
+    labels: secrets.map(publicIdOfSecret),
+    fresh: publicIdOfSecret(fresh),
+    old: publicIdOfSecret(old),
   }
 }
 

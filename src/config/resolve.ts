@@ -12,7 +12,7 @@ import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
 import { findClosestName } from '../util/nearest.ts'
 import { defaultConfig, defaultDataDir, redisSocketOf, processEnvironment } from './config.ts'
-import type { DaemonConfig, Surroundings } from './config.ts'
+import type { DaemonConfig, HostEnvironment } from './config.ts'
 import { readPathVariable } from './environment.ts'
 import { ROSTER_LISTEN, usesRoster } from './roster-settings.ts'
 import { settingPaths, settingsSchema } from './schema.ts'
@@ -26,20 +26,20 @@ import { readYamlFile } from './yaml-file.ts'
 export { envVariableName } from './variables.ts'
 export type { Assignment } from './variables.ts'
 
-export interface Sources {
+export interface ConfigSources {
   flags?: readonly Assignment[]
   file?: string
   /** Directory that relative paths of flags and environment start from. */
   cwd?: string
-  at?: Surroundings
+  at?: HostEnvironment
 }
 
 /** Throws BAD_CONFIG, or BAD_ARGUMENT for a flag. */
-export function resolveConfig(sources: Sources = {}): DaemonConfig {
-  return resolveSources(sources).config
+export function resolveConfig(sources: ConfigSources = {}): DaemonConfig {
+  return resolveConfigSources(sources).config
 }
 
-export interface Resolved {
+export interface ResolvedConfig {
   config: DaemonConfig
   /** The absolute path of the settings file. */
   file: string | undefined
@@ -47,11 +47,11 @@ export interface Resolved {
 }
 
 /** Like `resolveConfig`, but it also says which settings of the file lose to the environment. */
-export function resolveSources(sources: Sources = {}): Resolved {
-  return withMaskedErrors(() => resolve(sources))
+export function resolveConfigSources(sources: ConfigSources = {}): ResolvedConfig {
+  return withMaskedErrors(() => mergeConfigSources(sources))
 }
 
-function resolve(sources: Sources): Resolved {
+function mergeConfigSources(sources: ConfigSources): ResolvedConfig {
   const at = sources.at ?? processEnvironment()
   const cwd = sources.cwd ?? process.cwd()
   const shown = sources.file ?? readPathVariable(at.env, 'HEARSAY_CONFIG') ?? ''

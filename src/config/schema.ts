@@ -78,20 +78,21 @@ function escapeInvisible(json: string): string {
   )
 }
 
-const keepIfInRange = (value: number | undefined, min: number, max: number) =>
+const inRangeOrUndefined = (value: number | undefined, min: number, max: number) =>
   value !== undefined && value >= min && value <= max ? value : undefined
 
 const durationSetting = (example: string, min: number, max: number) =>
   defineSetting(
     `a duration such as ${example}, from ${formatDuration(min)} to ${formatDuration(max)}`,
     (found) =>
-      typeof found === 'string' ? keepIfInRange(parseDuration(found), min, max) : undefined,
+      typeof found === 'string' ? inRangeOrUndefined(parseDuration(found), min, max) : undefined,
   )
 
 const sizeSetting = (example: string, min: number, max: number) =>
   defineSetting(
     `a size such as ${example}, from ${formatSize(min)} to ${formatSize(max)}`,
-    (found) => (typeof found === 'string' ? keepIfInRange(parseSize(found), min, max) : undefined),
+    (found) =>
+      typeof found === 'string' ? inRangeOrUndefined(parseSize(found), min, max) : undefined,
   )
 
 function toNumber(found: unknown): number | undefined {
@@ -101,12 +102,12 @@ function toNumber(found: unknown): number | undefined {
 
 const integerSetting = (min: number, max: number) =>
   defineSetting(`an integer from ${min} to ${max}`, (found) => {
-    const value = keepIfInRange(toNumber(found), min, max)
+    const value = inRangeOrUndefined(toNumber(found), min, max)
     return Number.isInteger(value) ? value : undefined
   })
 
 const decimalSetting = (max: number) =>
-  defineSetting(`a number from 0 to ${max}`, (found) => keepIfInRange(toNumber(found), 0, max))
+  defineSetting(`a number from 0 to ${max}`, (found) => inRangeOrUndefined(toNumber(found), 0, max))
 
 const TRUTH = new Map([
   ['true', true],
@@ -208,15 +209,15 @@ const fileModeSetting = () =>
       const mode = Number.parseInt(digits ?? '', 8)
       return (mode & OWNER_MODE) === OWNER_MODE ? mode : undefined
     },
-    suggestedMode,
+    suggestOctalFileMode,
   )
 
 /** A program that reads 0660 as an octal number writes it as 432. */
-function suggestedMode(found: string): string | undefined {
-  const mode = /^\d{3}$/.test(found) ? Number(found) : 0
+function suggestOctalFileMode(input: string): string | undefined {
+  const mode = /^\d{3}$/.test(input) ? Number(input) : 0
   const sensible = mode <= 0o777 && (mode & OWNER_MODE) === OWNER_MODE
   return sensible
-    ? `did you mean 0${mode.toString(8)}, of which some programs make the decimal number ${found}?`
+    ? `did you mean 0${mode.toString(8)}, of which some programs make the decimal number ${input}?`
     : undefined
 }
 
@@ -225,7 +226,7 @@ const patternSetting = (expected: string, pattern: RegExp) =>
     typeof found === 'string' && pattern.test(found) ? found : undefined,
   )
 
-const groupSetting = () =>
+const unixGroupSetting = () =>
   defineSetting('the name or number of a group', (found) => {
     if (typeof found === 'number') return /^\d+$/.exec(String(found))?.[0]
     return typeof found === 'string' && /^[\w.-]{1,64}$/.test(found) ? found : undefined
@@ -256,7 +257,7 @@ function extraSocketsSetting(base: PathBase) {
     protocol: oneOf('http', 'redis'),
     access: oneOf('read', 'full').unwrap(),
     mode: fileModeSetting(),
-    group: groupSetting(),
+    group: unixGroupSetting(),
     map: mapNameSetting(),
   })
   const sockets = z.array(socket.unwrap(), {
@@ -305,7 +306,7 @@ export function settingsSchema(base: PathBase) {
     socket: section({
       path: pathSetting(base, { made: true }),
       mode: fileModeSetting(),
-      group: groupSetting(),
+      group: unixGroupSetting(),
       map: mapNameSetting(),
     }),
     extraSockets: extraSocketsSetting(base),

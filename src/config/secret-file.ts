@@ -7,7 +7,7 @@ import type { Stats } from 'node:fs'
 
 export type Permissions = Pick<Stats, 'uid' | 'gid' | 'mode'>
 
-export interface Reader {
+export interface UnixCredentials {
   uid: number | undefined
   groups: readonly number[]
 }
@@ -16,11 +16,11 @@ const GROUP_AND_OTHERS = 0o077
 const GROUP_READ = 0o040
 const OWNER_WRITE = 0o200
 
-export function processCredentials(): Reader {
+export function currentUserAndGroups(): UnixCredentials {
   return { uid: process.geteuid?.(), groups: process.getgroups?.() ?? [] }
 }
 
-export function isPrivate({ uid, gid, mode }: Permissions, reader: Reader): boolean {
+export function isPrivate({ uid, gid, mode }: Permissions, reader: UnixCredentials): boolean {
   const access = mode & GROUP_AND_OTHERS
   if (access === 0) return true
   // A reader that may write its own file needs no group for it, and can correct the mode.

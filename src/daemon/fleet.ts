@@ -1,14 +1,14 @@
 /** The place of a daemon in its fleet, as a member or as a leaf. */
 import type { LeafFilter, LeafList, Membership, NamedPeer, PeerId, Status } from '../api/daemon.ts'
 import type { HearsayError } from '../errors.ts'
-import type { MapSurvey } from './health/map-survey.ts'
-import type { LeafStanding } from './leaves/messages.ts'
+import type { MapHealthChecker } from './health/map-health-checker.ts'
+import type { LeafSyncState } from './leaves/messages.ts'
 import type { HostedMaps, MapSource } from './maps/hosted-maps.ts'
 
 /** The running daemon, as its fleet needs it. */
 export interface FleetHost {
   maps: HostedMaps
-  survey: MapSurvey
+  survey: MapHealthChecker
   /** Stops the daemon, which must not continue. */
   fatal: (error: HearsayError) => void
 }
@@ -30,10 +30,10 @@ export interface Fleet {
   /** Whether the fleet has leaves or named maps. */
   hasMaps(): boolean
   /** The leaves that hold a map, by the roster. */
-  leavesOf(map: string): NamedPeer[]
+  leafNodesWithAccessTo(map: string): NamedPeer[]
   /** Throws NOT_A_MEMBER. */
-  leaves(filter?: LeafFilter): LeafList
+  listLeafNodes(filter?: LeafFilter): LeafList
   /** What the leaves of other members have of a map. */
-  askLeavesElsewhere(map: string, withinMs: number): Promise<LeafStanding[]>
-  status(map: string): Partial<Status>
+  queryRemoteLeafSyncStates(map: string, withinMs: number): Promise<LeafSyncState[]>
+  statusFields(map: string): Partial<Status>
 }

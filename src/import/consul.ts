@@ -29,7 +29,7 @@ export const consul: JsonForm = {
   name: 'an export of Consul',
   matches: (object) =>
     ('key' in object && 'flags' in object) || ('Key' in object && 'Flags' in object),
-  read(object, leftOut) {
+  read(object, skipReport) {
     const [known, key, value, flags] =
       'Key' in object ? [ANSWERED, 'Key', 'Value', 'Flags'] : [EXPORTED, 'key', 'value', 'flags']
     requireKnownFields(object, known)
@@ -38,10 +38,10 @@ export const consul: JsonForm = {
       throw badFileError(`"${flags}" is missing; if all values are base64, add --format consul`)
     if (typeof bits !== 'number') throw badFileError(`"${flags}" of Consul must be a number`)
     if ((object['Session'] ?? '') !== '' || LOCK_FLAGS.includes(bits)) {
-      leftOut.add('key', ' of a Consul lock or session, which would never be released here')
+      skipReport.add('key', ' of a Consul lock or session, which would never be released here')
       return { key: textField(object, key), siblings: [] }
     }
-    if (bits !== 0) leftOut.add('Consul flag')
+    if (bits !== 0) skipReport.add('Consul flag')
     const bytes = object[value] === null ? new Uint8Array(0) : base64Field(object, value)
     return { key: textField(object, key), siblings: [{ value: bytes }] }
   },
@@ -50,9 +50,9 @@ export const consul: JsonForm = {
 /** The form of Consul with defaults for missing flags and values, as `consul kv import` allows. */
 export const namedConsul: JsonForm = {
   ...consul,
-  read(object, leftOut) {
+  read(object, skipReport) {
     const defaults = 'Key' in object ? { Flags: 0, Value: null } : { flags: 0, value: null }
-    return consul.read({ ...defaults, ...object }, leftOut)
+    return consul.read({ ...defaults, ...object }, skipReport)
   },
 }
 

@@ -8,7 +8,7 @@ import { CsvError, parse } from 'csv-parse/sync'
 
 import { formatCount } from '../text/quantities.ts'
 import { BadLine, badFileError, withLineInError, keyFromTextPair } from './file-key.ts'
-import type { FileKey, LeftOut } from './file-key.ts'
+import type { FileKey, SkipReport } from './file-key.ts'
 import { rowToHashKey, findColumnIndex, keyColumns, formatColumnNames } from './rows.ts'
 
 const SEPARATORS = [',', ';', '\t', '|']
@@ -56,7 +56,7 @@ export function hasCsvHeader(text: string): boolean {
 /** With `keyColumn` each row becomes a hash. */
 export function readCsv(
   text: string,
-  leftOut: LeftOut,
+  skipReport: SkipReport,
   keyColumn?: string,
 ): { keys: FileKey[]; warning?: string } {
   const candidates = candidateHeaders(text)
@@ -65,7 +65,7 @@ export function readCsv(
       ? candidates.find(({ names }) => findKeyValueColumns(names) !== undefined)
       : findHeaderWithColumn(keyColumn, candidates, text)
   if (header === undefined) throw noHeaderError(text, candidates, keyColumn)
-  if (header.titles > 0) leftOut.add('line', ' above the header', header.titles)
+  if (header.titles > 0) skipReport.add('line', ' above the header', header.titles)
   const rows = parseDataRows(text, header)
   const keys =
     keyColumn === undefined ? rowsToKeyValues(rows, header) : rowsToHashes(rows, header, keyColumn)
@@ -100,7 +100,9 @@ function candidateHeaders(text: string): Header[] {
       }
     })
     const wider = ofLine.filter((one) =>
-      headers.every((above) => above.separator !== one.separator || mayBeTitle(above, one)),
+      headers.every(
+        (above) => above.separator !== one.separator || mayBeTitleAboveHeader(above, one),
+      ),
     )
     headers.push(...wider.sort((a, b) => b.names.length - a.names.length))
     if (++titles === HEADER_LINES_MAX) break
@@ -109,10 +111,10 @@ function candidateHeaders(text: string): Header[] {
 }
 
 /** A title is narrower than the header. Otherwise a row could pass for the header. */
-function mayBeTitle(above: Header, below: Header): boolean {
+function mayBeTitleAboveHeader(earlierLine: Header, header: Header): boolean {
   // pandas and R number the rows in a first column without a name.
-  const hasIndex = above.names.lastIndexOf('') === 0 && /^\d+$/.test(below.names[0] ?? '')
-  return countNamedColumns(above) + (hasIndex ? 1 : 0) < countNamedColumns(below)
+  const hasIndex = earlierLine.names.lastIndexOf('') === 0 && /^\d+$/.test(header.names[0] ?? '')
+  return countNamedColumns(earlierLine) + (hasIndex ? 1 : 0) < countNamedColumns(header)
 }
 
 function countNamedColumns({ names }: Header): number {
@@ -125,7 +127,7 @@ function findHeaderWithColumn(
   text: string,
 ): Header | undefined {
   const naming = candidates.filter(({ names }) => keyColumns(names, column) !== undefined)
-  if (naming.length > 0) return naming.find((one) => fitsNextRow(one, text)) ?? naming[0]
+  if (naming.length > 0) return naming.find((one) => headerMatchesNextRow(one, text)) ?? naming[0]
   const likely = guessHeader(candidates, text)
   return keyColumns(columnNames(likely?.names ?? []), column) === undefined ? undefined : likely
 }
@@ -135,21 +137,23 @@ function guessHeader(candidates: readonly Header[], text: string): Header | unde
   const tables = candidates.filter(
     (one) => countNamedColumns(one) > 1 || (one.names.length === 2 && one.names[0] === ''),
   )
-  return tables.find((one) => fitsNextRow(one, text)) ?? tables[0] ?? candidates[0]
+  return tables.find((one) => headerMatchesNextRow(one, text)) ?? tables[0] ?? candidates[0]
 }
 
 /** Whether the next row has the columns of this header. If not, the line is a title, or that row has a mistake. */
-function fitsNextRow({ at, separator, names }: Header, text: string): boolean {
+function headerMatchesNextRow({ at, separator, names }: Header, text: string): boolean {
   const [, cells] = parseFirstRows(text, at, { delimiter: separator, to: 2, relax_quotes: true })
   return cells !== undefined && rowFitsHeader(cells, names)
 }
 
 function rowFitsHeader(cells: readonly string[], names: readonly string[]): boolean {
-  return cells.length >= cellsNeeded(names) && cells.slice(names.length).every((one) => one === '')
+  return (
+    cells.length >= minCellsPerRow(names) && cells.slice(names.length).every((one) => one === '')
+  )
 }
 
-function cellsNeeded(names: readonly string[]): number {
-  return names.findLastIndex((name) => name !== '') + 1
+function minCellsPerRow(headerNames: readonly string[]): number {
+  return headerNames.findLastIndex((name) => name !== '') + 1
 }
 
 /** A column without a name is called by its number. */
@@ -202,7 +206,7 @@ function findKeyValueColumns(names: readonly string[]): { key: number; value: nu
 const AS_HASHES = 'name the key column with --key COLUMN, and each row becomes a hash'
 
 function formatHeaderColumns(names: readonly string[]): string {
-  return formatColumnNames(columnNames(names.slice(0, cellsNeeded(names))))
+  return formatColumnNames(columnNames(names.slice(0, minCellsPerRow(names))))
 }
 
 function noHeaderError(text: string, candidates: readonly Header[], keyColumn?: string): Error {
@@ -223,7 +227,7 @@ function noHeaderError(text: string, candidates: readonly Header[], keyColumn?: 
       `it has no column ${JSON.stringify(keyColumn)}; its columns are ${formatHeaderColumns(names)}`,
     )
   }
-  if (cellsNeeded(names) > 2) {
+  if (minCellsPerRow(names) > 2) {
     return badFileError(`it is CSV with the columns ${formatHeaderColumns(names)}: ${AS_HASHES}`)
   }
   // Not shown: two cells may as well be a key and its secret value.
@@ -337,7 +341,7 @@ function rowsToHashes(rows: readonly Row[], header: Header, keyColumn: string): 
   if (twice !== undefined) {
     throw new BadLine(header.line, `two columns are called ${JSON.stringify(twice.name)}`)
   }
-  const needed = cellsNeeded(names)
+  const needed = minCellsPerRow(names)
   const fieldNames = columns.map(({ name }) => Buffer.from(name))
   return rows.map(({ line, cells }) => {
     if (!rowFitsHeader(cells, names)) {

@@ -6,7 +6,7 @@
  * because it may be a password.
  */
 import { BadLine, withLineInError, keyFromTextPair } from './file-key.ts'
-import type { FileKey, LeftOut } from './file-key.ts'
+import type { FileKey, SkipReport } from './file-key.ts'
 
 const ASSIGNMENT = /[ \t]*(?:export[ \t]+)?([\w.-]+)(?:[ \t]*=|:(?=\s|$))([ \t]*)/y
 const COMMENT = /[ \t]*(?:#[^\n]*)?(?:\n|$)/y
@@ -23,7 +23,7 @@ export function looksLikeEnvFile(line: string): boolean {
 }
 
 /** If a name is set twice, the later value counts. */
-export function readEnvFile(content: string, leftOut: LeftOut, literal: boolean): FileKey[] {
+export function readEnvFile(content: string, skipReport: SkipReport, literal: boolean): FileKey[] {
   const text = content.replaceAll(/\r\n?/g, '\n')
   const keys = new Map<string, FileKey>()
   let at = 0
@@ -43,7 +43,7 @@ export function readEnvFile(content: string, leftOut: LeftOut, literal: boolean)
             'Put it in single quotes, or add --literal to take such values literally',
         )
       }
-      if (keys.delete(name)) leftOut.add('earlier value', ' of a name that is set again')
+      if (keys.delete(name)) skipReport.add('earlier value', ' of a name that is set again')
       keys.set(name, { line, key: withLineInError(line, () => keyFromTextPair(name, value.text)) })
       at = value.end
     } else at += blank[0].length

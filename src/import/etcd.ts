@@ -4,7 +4,7 @@
  */
 import type { JsonObject } from '../control/format/json.ts'
 import { BadLine, badFileError } from './file-key.ts'
-import type { FileKey, FileKeys, JsonForm, LeftOut } from './file-key.ts'
+import type { FileKey, FileKeys, JsonForm, SkipReport } from './file-key.ts'
 import { base64Field, requireKnownFields } from './json-fields.ts'
 
 const FIELDS = ['key', 'create_revision', 'mod_revision', 'version', 'value', 'lease']
@@ -66,11 +66,11 @@ export async function* rejectKeysOnlyExport(keys: FileKeys['keys']): AsyncGenera
   )
 }
 
-export function parseEtcdResponse(object: JsonObject, leftOut: LeftOut): unknown[] {
+export function parseEtcdResponse(object: JsonObject, skipReport: SkipReport): unknown[] {
   const { kvs = [], count } = object
   if (!Array.isArray(kvs)) throw badFileError('"kvs" of etcd must be a list')
   const missing = Number(count ?? 0) - kvs.length
   if (missing > 0)
-    leftOut.add('key', ' that etcd counted, but that the file does not have', missing)
+    skipReport.add('key', ' that etcd counted, but that the file does not have', missing)
   return kvs
 }

@@ -67,7 +67,7 @@ export interface JsonForm {
   name: string
   matches(object: JsonObject): boolean
   /** Throws BAD_REQUEST or BAD_IMPORT_LINE. */
-  read(object: JsonObject, leftOut: LeftOut): ImportedKey
+  read(object: JsonObject, skipReport: SkipReport): ImportedKey
 }
 
 export function badFileError(reason: string): HearsayError {
@@ -95,17 +95,17 @@ export function withLineInError<T>(line: number, read: () => T): T {
 }
 
 /** What is skipped although it is no mistake, counted by kind, so that nothing is skipped silently. */
-export class LeftOut {
-  readonly #counts = new Map<string, { one: string; why: string; count: number }>()
+export class SkipReport {
+  readonly #counts = new Map<string, { noun: string; why: string; count: number }>()
 
   /** `noun` names what was skipped, in the singular; `why` may follow it. */
-  add(one: string, why = '', count = 1): void {
-    const counted = this.#counts.get(one + why)
-    if (counted === undefined) this.#counts.set(one + why, { one, why, count })
+  add(noun: string, why = '', count = 1): void {
+    const counted = this.#counts.get(noun + why)
+    if (counted === undefined) this.#counts.set(noun + why, { noun, why, count })
     else counted.count += count
   }
 
-  get counts(): Iterable<{ one: string; why: string; count: number }> {
+  get counts(): Iterable<{ noun: string; why: string; count: number }> {
     return this.#counts.values()
   }
 }

@@ -5,20 +5,20 @@ import type { JsonForm } from './file-key.ts'
 export const hearsay: JsonForm = {
   name: 'JSON of hearsay',
   matches: isImportable,
-  read(object, leftOut) {
+  read(object, skipReport) {
     const { missing, ...imported } = parseImportedKey(object)
     const { key, siblings, operations } = imported
-    if (missing > 0) leftOut.add('concurrent value', ', which "list" does not write', missing)
+    if (missing > 0) skipReport.add('concurrent value', ', which "list" does not write', missing)
     if (operations !== undefined) {
       const beside = siblings.length - 1
-      if (beside > 0) leftOut.add('value', ' beside a counter or a collection', beside)
+      if (beside > 0) skipReport.add('value', ' beside a counter or a collection', beside)
       if (operations.length > 0) return { ...imported, siblings: siblings.slice(0, 1) }
-      leftOut.add('collection', ', because only "export" writes what is in it')
+      skipReport.add('collection', ', because only "export" writes what is in it')
       return { key, siblings: [] }
     }
     const known = siblings.filter((sibling) => sibling.unknownKind !== true)
     const unknown = siblings.length - known.length
-    if (unknown > 0) leftOut.add('value', ' of a type that this version does not know', unknown)
+    if (unknown > 0) skipReport.add('value', ' of a type that this version does not know', unknown)
     return { key, siblings: known }
   },
 }

@@ -12,7 +12,7 @@
  * so they are counted too.
  */
 import type { ControlClient } from '../control/client/client.ts'
-import type { BlockAnswer } from '../control/client/streaming-writes.ts'
+import type { GroupedWriteResult } from '../control/client/streaming-writes.ts'
 import type { ImportedKey } from '../control/format/import-json.ts'
 import type { Operation } from '../api/daemon.ts'
 import { HearsayError } from '../errors.ts'
@@ -23,7 +23,7 @@ import { quoteBytes } from '../text/escapes.ts'
 import { formatCount } from '../text/quantities.ts'
 
 /** A mutation that was sent: its line, its key, and whether it is the last of that key. */
-interface Sent {
+interface SentMutation {
   line: number
   key: Uint8Array
   lastOfKey: boolean
@@ -73,13 +73,13 @@ interface ImportOptions {
   onClockDoubt?: (reason: string) => void
 }
 
-export class Import {
+export class ImportRun {
   readonly #client: ControlClient
   readonly #source: string
   readonly #hasLines: boolean
   readonly #onClockDoubt: ImportOptions['onClockDoubt']
   /** Sent and not yet answered, by number. The daemon bounds how many there are, but there may be very many. */
-  readonly #inFlight = new Map<number, Sent>()
+  readonly #inFlight = new Map<number, SentMutation>()
   #sent = 0
   #whenIdle: (() => void) | undefined
   #failure: Failure | undefined
@@ -133,21 +133,21 @@ export class Import {
     })
   }
 
-  #onResponse(answer: BlockAnswer): void {
+  #onResponse(answer: GroupedWriteResult): void {
     if ('error' in answer)
-      return this.#fail({ ...this.#takeInFlight(answer.line), error: answer.error })
+      return this.#fail({ ...this.#takeSentMutation(answer.line), error: answer.error })
     this.#clockDoubt ??= answer.clockDoubt
     for (let number = answer.line - answer.writes + 1; number <= answer.line; number++) {
-      const { line, lastOfKey } = this.#takeInFlight(number)
+      const { line, lastOfKey } = this.#takeSentMutation(number)
       if (lastOfKey) this.#countImportedKey(line)
     }
   }
 
-  #takeInFlight(number: number): Sent {
-    const sent = this.#inFlight.get(number)
+  #takeSentMutation(sequenceNumber: number): SentMutation {
+    const sent = this.#inFlight.get(sequenceNumber)
     if (sent === undefined)
       throw new HearsayError('DAEMON_FAILED', 'the daemon answered a write that was not sent')
-    this.#inFlight.delete(number)
+    this.#inFlight.delete(sequenceNumber)
     return sent
   }
 

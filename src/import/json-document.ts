@@ -7,7 +7,7 @@ import { findClosestName } from '../util/nearest.ts'
 import { consul, mayBeConsul } from './consul.ts'
 import { etcd, isEtcdResponse, parseEtcdResponse } from './etcd.ts'
 import { badFileError, withLineInError, keyFromTextPair } from './file-key.ts'
-import type { FileKey, JsonForm, LeftOut } from './file-key.ts'
+import type { FileKey, JsonForm, SkipReport } from './file-key.ts'
 import { hearsay } from './hearsay.ts'
 import { JSON_SETTINGS, readJsonSettings } from './json-settings.ts'
 import { splitJsonValues } from './json-values.ts'
@@ -21,10 +21,14 @@ export function detectJsonFormat(value: unknown): JsonForm | undefined {
 }
 
 /** Reads one key in the given form. If that fails, the error says how to import settings or records instead. */
-export function readKeyInFormat(form: JsonForm, value: unknown, leftOut: LeftOut): ImportedKey {
+export function readKeyInFormat(
+  form: JsonForm,
+  value: unknown,
+  skipReport: SkipReport,
+): ImportedKey {
   if (!isObject(value)) throw badFileError(`not a JSON object, but ${describeJsonType(value)}`)
   try {
-    return form.read(value, leftOut)
+    return form.read(value, skipReport)
   } catch (error) {
     // Settings may have one that is called "key" or "value".
     const mayBeSettings =
@@ -41,7 +45,7 @@ export function readKeyInFormat(form: JsonForm, value: unknown, leftOut: LeftOut
 /** `named`: the form that the user has given. `namedValues` also stands for a list of pairs. */
 export function readDocument(
   text: string,
-  leftOut: LeftOut,
+  skipReport: SkipReport,
   named?: JsonForm,
 ): { form: string; keys: FileKey[]; warning?: string } {
   const values = Array.from(splitJsonValues(text), ({ line, column, text: one }) => ({
@@ -60,24 +64,24 @@ export function readDocument(
     alone &&
     isObject(value) &&
     detectJsonFormat(value) === undefined &&
-    !isMisspeltKeyValue(value)
+    !resemblesKeyValueRecord(value)
   ) {
     if (mayBe(etcd) && isEtcdResponse(value)) {
       const keys = withLineInError(line, () =>
-        parseEtcdResponse(value, leftOut).map((one) => ({
+        parseEtcdResponse(value, skipReport).map((one) => ({
           line,
-          key: readKeyInFormat(etcd, one, leftOut),
+          key: readKeyInFormat(etcd, one, skipReport),
         })),
       )
       return { form: etcd.name, keys }
     }
-    if (named === undefined) return readObjectAsKeys(value, { text, line }, leftOut)
+    if (named === undefined) return readObjectAsKeys(value, { text, line }, skipReport)
   }
   if (Array.isArray(value) && mayBe(namedValues))
     return { form: 'a JSON list of pairs', keys: each(parseKeyValuePair) }
   const objects = values.map((one) => one.value).filter(isObject)
   const form = named ?? detectObjectFormat(objects, alone)
-  const read = { form: form.name, keys: each((one) => readKeyInFormat(form, one, leftOut)) }
+  const read = { form: form.name, keys: each((one) => readKeyInFormat(form, one, skipReport)) }
   if (named !== undefined || !isList || !mayBeConsul(objects)) return read
   const warning =
     'all values look like base64, as in a file for Consul, and are taken as they are. ' +
@@ -94,7 +98,7 @@ function detectObjectFormat(objects: readonly JsonObject[], alone: boolean): Jso
 }
 
 /** Whether the field names resemble `key` and `value`. {"Key":"a","Val":"b"} is one key with a value, not two keys. */
-function isMisspeltKeyValue(object: JsonObject): boolean {
+function resemblesKeyValueRecord(object: JsonObject): boolean {
   const meant = Object.keys(object).map((name) => findClosestName(name, ['key', 'value']))
   return meant.includes('key') && meant.includes('value')
 }
@@ -102,11 +106,11 @@ function isMisspeltKeyValue(object: JsonObject): boolean {
 function readObjectAsKeys(
   object: JsonObject,
   { text, line }: { text: string; line: number },
-  leftOut: LeftOut,
+  skipReport: SkipReport,
 ) {
   const pairs = Object.entries(object)
   if (!pairs.every((pair): pair is [string, string] => typeof pair[1] === 'string')) {
-    return { form: JSON_SETTINGS, keys: readJsonSettings(text, leftOut) }
+    return { form: JSON_SETTINGS, keys: readJsonSettings(text, skipReport) }
   }
   const keys = pairs.map(([name, value]) => ({
     line,

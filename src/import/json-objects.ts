@@ -11,18 +11,18 @@ const REMEMBERED_KEYS_MAX = 2_000_000
 
 /** Returns a reader for the objects of one file, in their order. It throws BAD_REQUEST or BAD_IMPORT_LINE. */
 export function createObjectReader(
-  option: string,
+  keyOption: string,
 ): (text: string, start: TextPlace) => ImportedKey {
   const lines = new Map<string, number>()
   return (text, start) => {
     // The second parser only runs to explain the error.
     const object = parseExactJson(text) ?? parseJson(text, start)
     if (!text.startsWith('{')) throw badFileError('--key needs JSON objects, and this is none')
-    const cells = keyCellsAtPaths(object, option)
+    const cells = keyPartsAtJsonPaths(object, keyOption)
     if (cells === undefined) {
       const names = formatColumnNames(Object.keys(object as object))
       throw badFileError(
-        `this object has no text or number at ${JSON.stringify(option)}; its fields are ${names || 'none'}`,
+        `this object has no text or number at ${JSON.stringify(keyOption)}; its fields are ${names || 'none'}`,
       )
     }
     if (cells.every((cell) => cell.trim() === '')) throw badFileError('the key is empty')
@@ -38,9 +38,9 @@ export function createObjectReader(
 }
 
 /** The texts at the dotted paths of `--key`. Undefined unless each path has exactly one value, which is not null. */
-export function keyCellsAtPaths(object: unknown, option: string): string[] | undefined {
+export function keyPartsAtJsonPaths(object: unknown, keyOption: string): string[] | undefined {
   const cells: string[] = []
-  for (const name of option.split(',')) {
+  for (const name of keyOption.split(',')) {
     const path = parseJsonPath(name.trim())
     const values = path === undefined ? [] : valuesAt(object, path)
     const scalar = values.length === 1 && values[0] !== null ? toScalar(values[0]) : undefined

@@ -3,14 +3,14 @@ import { visit } from 'jsonc-parser'
 
 import { parseJson } from '../control/format/json.ts'
 import { badFileError, withLineInError } from './file-key.ts'
-import type { FileKey, LeftOut } from './file-key.ts'
+import type { FileKey, SkipReport } from './file-key.ts'
 import { DEPTH_MAX, flattenSettings, stringSetting, nestingTooDeepError } from './settings.ts'
 import type { Setting } from './settings.ts'
 
 export const JSON_SETTINGS = 'JSON settings'
 
 /** If an object has a name twice, the later value counts, as in every common parser. */
-export function readJsonSettings(content: string, leftOut: LeftOut): FileKey[] {
+export function readJsonSettings(content: string, skipReport: SkipReport): FileKey[] {
   // The library continues after errors, and takes comments.
   withLineInError(1, () => parseJson(content))
   let root: Setting | undefined
@@ -45,5 +45,5 @@ export function readJsonSettings(content: string, leftOut: LeftOut): FileKey[] {
     },
   })
   if (root?.type !== 'object') throw badFileError('settings must be one JSON object')
-  return flattenSettings(root.members, leftOut)
+  return flattenSettings(root.members, skipReport)
 }

@@ -7,7 +7,7 @@ import { isUtf8 } from 'node:buffer'
 import { parseJson } from '../control/format/json.ts'
 import type { ImportedKey, ImportedValue } from '../control/format/import-json.ts'
 import { badFileError } from './file-key.ts'
-import type { JsonForm, LeftOut } from './file-key.ts'
+import type { JsonForm, SkipReport } from './file-key.ts'
 import { readKeyInFormat } from './json-document.ts'
 
 /** The first long value begins after it. Inside a key, its quotation marks would have backslashes. */
@@ -23,7 +23,11 @@ const END_OF_LIST = 0x5d
 const OPEN = 0x7b
 const CLOSE = 0x7d
 
-export function readLongLine(line: Buffer, form: JsonForm, leftOut: LeftOut): ImportedKey {
+export function parseOversizedExportLine(
+  line: Buffer,
+  format: JsonForm,
+  skipReport: SkipReport,
+): ImportedKey {
   const found = line.subarray(0, HEAD_BYTES_MAX).indexOf(VALUES)
   if (found === -1)
     throw badFileError(`the line has ${line.length} bytes: no value can be that long`)
@@ -36,9 +40,9 @@ export function readLongLine(line: Buffer, form: JsonForm, leftOut: LeftOut): Im
     if (end === undefined) throw badFileError('the line is truncated')
     // Each value is read like a separate key, so that the same code checks all of them.
     const one = readKeyInFormat(
-      form,
+      format,
       parseJson(`${head}${decodeUtf8Slice(line, at, end)}]}`),
-      leftOut,
+      skipReport,
     )
     key = one.key
     siblings.push(...one.siblings)

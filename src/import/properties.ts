@@ -1,6 +1,6 @@
 /** Java properties, as `Properties.load` reads them. Messages never show a value, because it may be a password. */
 import { badFileError, withLineInError, keyFromTextPair } from './file-key.ts'
-import type { FileKey, LeftOut } from './file-key.ts'
+import type { FileKey, SkipReport } from './file-key.ts'
 
 /** A name ends at the first white space, `=` or `:` that is not escaped. */
 const NAME = /^((?:[^\\ \t\f=:]|\\[^])*)[ \t\f]*[=:]?[ \t\f]*/
@@ -12,13 +12,13 @@ export function hasJavaEscapes(text: string): boolean {
 }
 
 /** If a name is set twice, the later value counts. */
-export function readProperties(text: string, leftOut: LeftOut): FileKey[] {
+export function readProperties(text: string, skipReport: SkipReport): FileKey[] {
   const keys = new Map<string, FileKey>()
   for (const { line, content } of logicalLines(text)) {
     withLineInError(line, () => {
       const [before, written = ''] = NAME.exec(content)!
       const name = unescapeProperty(written)
-      if (keys.delete(name)) leftOut.add('earlier value', ' of a name that is set again')
+      if (keys.delete(name)) skipReport.add('earlier value', ' of a name that is set again')
       keys.set(name, {
         line,
         key: keyFromTextPair(name, unescapeProperty(content.slice(before.length))),

@@ -19,7 +19,7 @@ import { consul, namedConsul } from './consul.ts'
 import { hasCsvHeader, isSeparatorLine, looksLikeCsv, readCsv } from './csv.ts'
 import { looksLikeEnvFile, readEnvFile } from './env-file.ts'
 import { etcd, rejectKeysOnlyExport } from './etcd.ts'
-import { BadLine, badFileError, LeftOut, withLineInError } from './file-key.ts'
+import { BadLine, badFileError, SkipReport, withLineInError } from './file-key.ts'
 import type { FileKey, FileKeys, Format, JsonForm, ReadOptions } from './file-key.ts'
 import { hearsay } from './hearsay.ts'
 import { detectJsonFormat, readDocument, readKeyInFormat } from './json-document.ts'
@@ -27,7 +27,7 @@ import { createObjectReader } from './json-objects.ts'
 import { readJsonRows } from './json-rows.ts'
 import { JSON_SETTINGS, readJsonSettings } from './json-settings.ts'
 import { splitJsonValues } from './json-values.ts'
-import { readLongLine } from './long-line.ts'
+import { parseOversizedExportLine } from './long-line.ts'
 import { namedValues } from './named-values.ts'
 import { hasJavaEscapes, readProperties } from './properties.ts'
 import { detectCommandFormat, TYPED } from './redis/command-file.ts'
@@ -56,7 +56,7 @@ const FIELDS = /^\{\s*"(\w+)"\s*:\s*(?:"(?:[^"\\]|\\.)*"|\d+)\s*,\s*"(\w+)"/
 /** Detects the format of a stream, and returns its keys. Throws BAD_IMPORT_LINE. */
 export async function readKeys(
   input: Chunks,
-  leftOut: LeftOut,
+  skipReport: SkipReport,
   options: ReadOptions = {},
 ): Promise<FileKeys> {
   const { head, all } = await peek(
@@ -65,10 +65,10 @@ export async function readKeys(
       bytes.length >= HEAD_BYTES_MAX ||
       FIRST_CONTENT.exec(bytes.toString('latin1'))?.[2] !== undefined,
   )
-  if (isRdb(head)) return readPipedSnapshot(all, leftOut, options)
+  if (isRdb(head)) return readPipedSnapshot(all, skipReport, options)
   const [, line = '', end] = FIRST_CONTENT.exec(head.toString('utf8')) ?? []
   const asText = async (format: TextFormat) =>
-    readText(await readAllText(all), format, leftOut, options)
+    readText(await readAllText(all), format, skipReport, options)
   const chosen = formatFromOptions(options, head)
   const isBlank = line === '' || (line.startsWith('#') && end === undefined)
   if (isBlank && head.length < HEAD_BYTES_MAX) return { form: 'an empty file', keys: [] }
@@ -82,12 +82,12 @@ export async function readKeys(
   }
   const asJson = async (named?: JsonForm): Promise<FileKeys> => {
     const ofLines = whole ? detectLineFormat(line) : detectFormatByFields(line)
-    const read = await readJson(jsonText(), leftOut, { ofLines, named })
+    const read = await readJson(jsonText(), skipReport, { ofLines, named })
     if (read.form !== etcd.name || options.emptyValues === true) return read
     return { ...read, keys: rejectKeysOnlyExport(read.keys) }
   }
   if (chosen === 'redis')
-    return loadCommands(all, detectCommandFormat(line) ?? TYPED, leftOut, options)
+    return loadCommands(all, detectCommandFormat(line) ?? TYPED, skipReport, options)
   if (chosen !== undefined)
     return isJsonFormat(chosen) ? asJson(JSON_FORMATS[chosen]) : asText(chosen)
   if (isBlank) {
@@ -95,7 +95,7 @@ export async function readKeys(
   }
   if (/^(?:\{|\[(?![\w .-]+\]\s*$))/.test(line)) return asJson()
   const commands = detectCommandFormat(line)
-  if (commands !== undefined) return loadCommands(all, commands, leftOut, options)
+  if (commands !== undefined) return loadCommands(all, commands, skipReport, options)
   if (/^file \S+ seq \d+ type \w/.test(line)) {
     throw badFileError(
       'it is only the list of the files that have the data: import their directory',
@@ -107,7 +107,7 @@ export async function readKeys(
   if (looksLikeCsv(line)) return asText('csv')
   const more = await peek(all, (bytes) => bytes.length >= HEAD_BYTES_MAX)
   if (!hasCsvHeader(more.head.toString('utf8'))) throw unknownFormatError(line)
-  return readText(await readAllText(more.all), 'csv', leftOut, options)
+  return readText(await readAllText(more.all), 'csv', skipReport, options)
 }
 
 /**
@@ -116,25 +116,25 @@ export async function readKeys(
  */
 export async function readPropertiesFile(
   input: Chunks,
-  leftOut: LeftOut,
+  skipReport: SkipReport,
   options: ReadOptions,
 ): Promise<FileKeys> {
   if ((options.format ?? options.key ?? options.document ?? options.literal) !== undefined) {
-    return readKeys(input, leftOut, options)
+    return readKeys(input, skipReport, options)
   }
   const text = await readAllText(decodeToUtf8(input, options.encoding))
-  const recognised = (counts: LeftOut) => readKeys(Readable.from([Buffer.from(text)]), counts)
+  const recognised = (counts: SkipReport) => readKeys(Readable.from([Buffer.from(text)]), counts)
   const agreement = async (): Promise<boolean> => {
     const plain = ({ key }: FileKey) => key
-    const { keys } = await recognised(new LeftOut())
+    const { keys } = await recognised(new SkipReport())
     return (
       !Array.isArray(keys) ||
-      isDeepStrictEqual(keys.map(plain), readProperties(text, new LeftOut()).map(plain))
+      isDeepStrictEqual(keys.map(plain), readProperties(text, new SkipReport()).map(plain))
     )
   }
   const agrees = hasJavaEscapes(text) ? undefined : await agreement().catch(() => undefined)
-  if (agrees === undefined) return readText(text, 'properties', leftOut, options)
-  const read = await recognised(leftOut)
+  if (agrees === undefined) return readText(text, 'properties', skipReport, options)
+  const read = await recognised(skipReport)
   if (agrees) return read
   const warning = `Java reads its quotation marks, comments or backslashes differently; --format properties does as Java does`
   return { ...read, warning }
@@ -164,19 +164,19 @@ function formatFromOptions(
 /** `ofLines`: the form of the first line. Without it, the file is one document. */
 async function readJson(
   text: Chunks,
-  leftOut: LeftOut,
+  skipReport: SkipReport,
   { ofLines, named }: Record<'ofLines' | 'named', JsonForm | undefined>,
 ): Promise<FileKeys> {
   if (ofLines !== undefined) {
     const form = named ?? ofLines
     const keys = readKeysByLine(
       text,
-      (line) => readKeyInFormat(form, parseJson(line), leftOut),
-      (bytes) => readLongLine(bytes, form, leftOut),
+      (line) => readKeyInFormat(form, parseJson(line), skipReport),
+      (bytes) => parseOversizedExportLine(bytes, form, skipReport),
     )
     return { form: form.name, keys }
   }
-  const read = readDocument(await readAllText(text), leftOut, named)
+  const read = readDocument(await readAllText(text), skipReport, named)
   return { ...read, keys: rejectDuplicateKeys(read.keys) }
 }
 
@@ -200,7 +200,7 @@ async function readObjects(text: Chunks, option: string, isLines: boolean): Prom
 function readText(
   text: string,
   format: TextFormat,
-  leftOut: LeftOut,
+  skipReport: SkipReport,
   options: ReadOptions,
 ): FileKeys {
   const { key, document, literal = false } = options
@@ -209,20 +209,20 @@ function readText(
   if (format === 'json' && key !== undefined) {
     return {
       form: 'JSON objects',
-      keys: rejectDuplicateKeys(readJsonRows(text, leftOut, key), ofRows),
+      keys: rejectDuplicateKeys(readJsonRows(text, skipReport, key), ofRows),
     }
   }
   if (format === 'json')
-    return { form: JSON_SETTINGS, keys: rejectDuplicateKeys(readJsonSettings(text, leftOut)) }
+    return { form: JSON_SETTINGS, keys: rejectDuplicateKeys(readJsonSettings(text, skipReport)) }
   if (format === 'yaml')
-    return { form: 'YAML', keys: rejectDuplicateKeys(readYamlSettings(text, leftOut, document)) }
+    return { form: 'YAML', keys: rejectDuplicateKeys(readYamlSettings(text, skipReport, document)) }
   if (format === 'csv') {
-    const table = readCsv(text, leftOut, key)
+    const table = readCsv(text, skipReport, key)
     return { ...table, form: 'CSV', keys: rejectDuplicateKeys(table.keys, ofRows) }
   }
   if (format === 'properties')
-    return { form: 'Java properties', keys: rejectDuplicateKeys(readProperties(text, leftOut)) }
-  const read = { form: 'a .env file', keys: readEnvFile(text, leftOut, literal) }
+    return { form: 'Java properties', keys: rejectDuplicateKeys(readProperties(text, skipReport)) }
+  const read = { form: 'a .env file', keys: readEnvFile(text, skipReport, literal) }
   if (options.format !== undefined || !hasJavaEscapes(text)) return read
   const warning =
     'it has escapes of Java properties, which are taken as they are. ' +

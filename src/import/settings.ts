@@ -1,6 +1,6 @@
 /** Nested settings, from JSON or YAML, as keys: {"db": {"host": "a"}} becomes db/host. An array stays one value, as JSON text. */
 import { BadLine, withLineInError, keyFromTextPair } from './file-key.ts'
-import type { FileKey, LeftOut } from './file-key.ts'
+import type { FileKey, SkipReport } from './file-key.ts'
 
 /** YAML can use one node in many places, so this is a graph without cycles, and may be far larger than its file. */
 export type Setting =
@@ -27,7 +27,7 @@ export function stringSetting(text: string): Setting {
 }
 
 /** Flattens settings into keys, in the order of their lines, so that an import can resume at a line. */
-export function flattenSettings(root: Members, leftOut: LeftOut): FileKey[] {
+export function flattenSettings(root: Members, skipReport: SkipReport): FileKey[] {
   const keys: FileKey[] = []
   let line = 1
   let nodes = 0
@@ -56,11 +56,11 @@ export function flattenSettings(root: Members, leftOut: LeftOut): FileKey[] {
     for (const [name, { line: own, value }] of members) {
       line = own
       const path = spend(prefix + name, depth)
-      if (value.type === 'null') leftOut.add('setting', ' without a value')
+      if (value.type === 'null') skipReport.add('setting', ' without a value')
       else if (value.type !== 'object') {
         const text = value.type === 'scalar' ? spend(value.text, depth) : jsonOf(value, depth)
         keys.push({ line, key: withLineInError(line, () => keyFromTextPair(path, text)) })
-      } else if (value.members.size === 0) leftOut.add('empty object')
+      } else if (value.members.size === 0) skipReport.add('empty object')
       else add(value.members, `${path}/`, depth + 1)
     }
   }

@@ -13,7 +13,7 @@ import type { FileKey } from './file-key.ts'
 const ELEMENT_NAME_BYTES = 32
 
 /** What a part takes of `KEY_BYTES_MAX` besides its field or member. */
-export function partKeyOverheadBytes(key: string, { tag, name }: CollectionType): number {
+export function elementKeyOverheadBytes(key: string, { tag, name }: CollectionType): number {
   return (
     lengthWithoutDbPrefix(encodeSubkey(key, tag)) + (name === undefined ? ELEMENT_NAME_BYTES : 0)
   )
@@ -35,7 +35,7 @@ function describeExceededLimit({ key, siblings, operations }: ImportedKey): stri
     if (type === undefined) continue
     const part = one as Part
     const name = type.name === undefined ? 0 : part[type.name]!.length
-    subkey = Math.max(subkey, partKeyOverheadBytes(latin1Of(key), type) + name)
+    subkey = Math.max(subkey, elementKeyOverheadBytes(latin1Of(key), type) + name)
     value = Math.max(value, part.value?.length ?? 0)
   }
   return (

@@ -10,10 +10,10 @@ import { HearsayError } from '../errors.ts'
 import { latin1Of } from '../util/latin1.ts'
 import { errorCodeOf } from '../store/durable-files.ts'
 import { withDefaultExpiry } from './default-ttl.ts'
-import { BadLine, LeftOut } from './file-key.ts'
+import { BadLine, SkipReport } from './file-key.ts'
 import type { FileKey, FileKeys, ReadOptions } from './file-key.ts'
 import { readKeys, readPropertiesFile } from './read-file.ts'
-import { isAppendOnlyPart, findAofManifest } from './redis/files.ts'
+import { isMultiPartAofFile, findAofManifest } from './redis/files.ts'
 import { readAppendOnlyDirectory, readSnapshot } from './redis/files.ts'
 import { isServerUrl, parseServerAddress } from './redis/server-address.ts'
 import type { ServerFlags } from './redis/server-address.ts'
@@ -27,10 +27,10 @@ export interface SourceOptions extends ReadOptions, ServerFlags {
 }
 
 /** The keys of one source. It can be read only once. */
-export class Source {
+export class ImportSource {
   /** The name of the source in messages. */
   readonly name: string
-  readonly leftOut = new LeftOut()
+  readonly skipReport = new SkipReport()
   /** The line of the latest key. */
   lines = 0
   expired = 0
@@ -48,8 +48,15 @@ export class Source {
   }
 
   /** Recognises the format. Most formats are also checked as a whole. */
-  async open(onChecked: (keys: number) => void, isFormat1 = false): Promise<void> {
-    const read = await this.#createReader({ ...this.#options, onChecked, isFormat1 })
+  async open(
+    onValidationProgress: (keys: number) => void,
+    targetUsesDataFormat1 = false,
+  ): Promise<void> {
+    const read = await this.#createReader({
+      ...this.#options,
+      onChecked: onValidationProgress,
+      isFormat1: targetUsesDataFormat1,
+    })
     try {
       this.#read = await read()
       this.#checkSizes()
@@ -130,30 +137,31 @@ export class Source {
 
   /** Throws if there is nothing to read, before anything is read. */
   async #createReader(options: SourceOptions): Promise<() => Promise<FileKeys>> {
-    const [argument, leftOut] = [this.#argument, this.leftOut]
+    const [argument, skipReport] = [this.#argument, this.skipReport]
     const isNamed = /\.properties(?:\.gz)?$/i.test(argument)
     const text = () =>
-      (isNamed ? readPropertiesFile : readKeys)(this.#readChunks(), leftOut, options)
+      (isNamed ? readPropertiesFile : readKeys)(this.#readChunks(), skipReport, options)
     if (argument === '-') return text
     const found = isServerUrl(argument) ? undefined : await this.#stat()
     // Standard input can be a socket, too, but no server listens there.
     if (found === undefined || (found.isSocket() && !/^\/dev\/(?:stdin|fd\/)/.test(argument))) {
       const address = parseServerAddress(argument, options)
       // Loaded only here, because the client library would slow down the start of every command.
-      return async () => (await import('./redis/server.ts')).readServer(address, leftOut, options)
+      return async () =>
+        (await import('./redis/server.ts')).readServer(address, skipReport, options)
     }
     if (found.isDirectory() || argument.endsWith('.aof.manifest')) {
       const manifest = found.isDirectory() ? this.#findManifest() : argument
-      return () => readAppendOnlyDirectory(manifest, leftOut, options)
+      return () => readAppendOnlyDirectory(manifest, skipReport, options)
     }
     if (!found.isFile()) return text
     this.#bytes = found.size
-    if (isAppendOnlyPart(argument)) {
+    if (isMultiPartAofFile(argument)) {
       options.onWarning?.(
         `${argument} is one part of an append-only file. Alone it may give wrong values: import the directory ${path.dirname(argument)}`,
       )
     }
-    return async () => (await readSnapshot(argument, leftOut, options)) ?? text()
+    return async () => (await readSnapshot(argument, skipReport, options)) ?? text()
   }
 
   async #stat(): Promise<Stats> {

@@ -4,7 +4,7 @@ import type { Document, ParsedNode, Scalar, YAMLMap } from 'yaml'
 
 import { formatCount } from '../text/quantities.ts'
 import { BadLine, badFileError } from './file-key.ts'
-import type { FileKey, LeftOut } from './file-key.ts'
+import type { FileKey, SkipReport } from './file-key.ts'
 import { DEPTH_MAX, flattenSettings, stringSetting, nestingTooDeepError } from './settings.ts'
 import type { Members, Setting } from './settings.ts'
 
@@ -23,7 +23,11 @@ export function looksLikeYaml(line: string): boolean {
 }
 
 /** `chosen` counts the documents that are not empty, from 1. Without it there must be only one. */
-export function readYamlSettings(content: string, leftOut: LeftOut, chosen?: number): FileKey[] {
+export function readYamlSettings(
+  content: string,
+  skipReport: SkipReport,
+  chosen?: number,
+): FileKey[] {
   if (content.length > CHARACTERS_MAX) {
     throw badFileError(`YAML of more than ${CHARACTERS_MAX} characters: convert it to JSON`)
   }
@@ -54,8 +58,8 @@ export function readYamlSettings(content: string, leftOut: LeftOut, chosen?: num
   const root = new NodeReader(lineCounter).read(document.contents, 1)
   if (root.type !== 'object')
     throw new BadLine(lineOf(document), 'YAML settings must be "name: value"')
-  if (documents.length > 1) leftOut.add('other YAML document', '', documents.length - 1)
-  return flattenSettings(root.members, leftOut)
+  if (documents.length > 1) skipReport.add('other YAML document', '', documents.length - 1)
+  return flattenSettings(root.members, skipReport)
 }
 
 class NodeReader {

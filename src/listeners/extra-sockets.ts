@@ -4,12 +4,12 @@ import type { SocketFile } from './socket-file.ts'
 
 const MODE = 0o660
 
-export function extraSocketsOf(
+export function configuredExtraUnixSockets(
   { extraSockets = [] }: Pick<DaemonConfig, 'extraSockets'>,
-  wanted: 'http' | 'redis',
+  wantedProtocol: 'http' | 'redis',
 ): (SocketFile & { isReadOnly: boolean; map?: string })[] {
   return extraSockets
-    .filter(({ protocol = 'http' }) => protocol === wanted)
+    .filter(({ protocol = 'http' }) => protocol === wantedProtocol)
     .map(({ path, mode = MODE, group, access, map }) => ({
       socketPath: path,
       mode,

@@ -3,7 +3,12 @@ import { X509Certificate } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
 import type { Server, TlsOptions } from 'node:tls'
-import { fileVersion, isPrivate, privacyAdvice, processCredentials } from '../config/secret-file.ts'
+import {
+  fileVersion,
+  isPrivate,
+  privacyAdvice,
+  currentUserAndGroups,
+} from '../config/secret-file.ts'
 import { HearsayError } from '../errors.ts'
 import type { Log } from '../log.ts'
 import { ThrottledLog } from '../util/throttled-log.ts'
@@ -104,7 +109,7 @@ function readCertAndKey(
   const cert = withConfigError(`${section}.tlsCertFile: ${tlsCertFile}`, () => readPem(tlsCertFile))
   const key = withConfigError(`${section}.tlsKeyFile: ${tlsKeyFile}`, () => {
     const stat = statSync(tlsKeyFile)
-    if (isPrivate(stat, processCredentials())) return readPem(tlsKeyFile)
+    if (isPrivate(stat, currentUserAndGroups())) return readPem(tlsKeyFile)
     throw new Error(`others can read it; ${privacyAdvice(tlsKeyFile, stat)}`)
   })
   const pair = `${tlsCertFile} and ${tlsKeyFile} are no certificate with its unencrypted key`

@@ -12,9 +12,9 @@ import { createMdnsDiscovery } from './discovery/mdns.ts'
 import type { Discovery } from './discovery/mdns.ts'
 import { Gossip } from './gossip/gossip.ts'
 import { KeepAlive } from './failure-detection/keep-alive.ts'
-import { LEAF_HANDSHAKES_MAX } from './leaves/leaves.ts'
+import { LEAF_HANDSHAKES_MAX } from './leaves/leaf-server.ts'
 import { LINK_PROTOCOLS, LINK_STREAMS_MAX } from './link/link.ts'
-import { LinkChanges } from './link-changes.ts'
+import { LinkEventHandler } from './link-event-handler.ts'
 import { Links } from './link/links.ts'
 import { createNode } from './libp2p/node.ts'
 import type { Node } from './libp2p/node.ts'
@@ -46,11 +46,11 @@ export async function assembleTransport(
     counters,
     allows: (peer) => gate.allows(peer),
     guard: (name, call) => host.guard(name, call),
-    heard: (peer) => links.heard(peer),
-    published: () => links.probe(),
+    heard: (peer) => links.recordPeerActivity(peer),
+    published: () => links.probeLivenessAfterPublish(),
     log,
   })
-  const changes = new LinkChanges(host, handlers)
+  const changes = new LinkEventHandler(host, handlers)
   const links: Links = new Links({
     self,
     connections: (peer) => node.getConnections(peerIdFromString(peer)),
@@ -77,7 +77,7 @@ export async function assembleTransport(
     linked: () => new Set(linkedPeers()),
     allows: (peer) => gate.mayDial(peer),
     isOwn: (address) => own.isOwnAddress(address),
-    isGone: (peer) => members?.isGone(peer) === true,
+    isGone: (peer) => members?.isPermanentlyGone(peer) === true,
     needsAllBootstrap,
     roster: options.roster,
     fallback: createDialFallback(host, node, book),
@@ -90,14 +90,14 @@ export async function assembleTransport(
     neighbours: linkedPeers,
     connectionTo: (peer) => links.connectionTo(peer),
     book,
-    accepts: () => gate.secretLabels(),
+    accepts: () => gate.acceptedSecretIds(),
     allows: (peer) => gate.allows(peer),
-    nameAndRelease: (peer) => members?.nameAndRelease(peer) ?? {},
+    nameAndRelease: (peer) => members?.getNameAndRelease(peer) ?? {},
     members,
     learned: (peers) => dialler.onAddressesLearned(peers),
     leaving: (peer) => {
       dialler.pause(peer, PRUNE_BACKOFF_MS)
-      dialFailures.recordPruned(peer)
+      dialFailures.recordSurplusLinkClosed(peer)
     },
   })
   const exchangeSchedule = new ExchangeSchedule({
@@ -109,7 +109,7 @@ export async function assembleTransport(
     links.silentConnections(node.getConnections(), forMs)
   const keepAlive = new KeepAlive(silent, tuning.pingAfterMs, (stepMs) => {
     links.checkLiveness(stepMs)
-    host.leaves?.check(stepMs)
+    host.leaves?.sendStatusAndCheckLiveness(stepMs)
     host.channels.pruneSeenCache()
   })
   const overLinks = {
@@ -141,7 +141,8 @@ function createDialFallback(
   const { self, gate, own } = host
   const { roster, members } = host.options
   if (roster === undefined) return undefined
-  const isDialled = (peer: PeerId): boolean => gate.mayDial(peer) && members?.isGone(peer) !== true
+  const isDialled = (peer: PeerId): boolean =>
+    gate.mayDial(peer) && members?.isPermanentlyGone(peer) !== true
   const sources: FallbackHost = {
     self,
     roster,

@@ -4,7 +4,7 @@ import type { AdmissionSecret } from './admission/admission.ts'
 import type { BookEntry } from './address/address-book.ts'
 import type { Endpoint } from './dial/bootstrap.ts'
 import type { Failure } from './dial/dial-failures.ts'
-import type { Impairment } from './channels/messages.ts'
+import type { MemberImpairment } from './channels/messages.ts'
 import type { LeafObserver } from './leaves/observer.ts'
 import type { Log } from '../log.ts'
 import type { Grants, MapNetwork } from './map-network.ts'
@@ -14,25 +14,25 @@ import type { Libp2pTransportTuning } from './tuning.ts'
 import type { WebSocketTls } from './websocket/settings.ts'
 
 /** Name and version of a peer, as far as they are known. */
-export interface About {
+export interface PeerNameAndRelease {
   name?: string
   release?: string
 }
 
 /** What neighbours say of daemons that the member list cannot see, because they or their neighbours keep none. */
-export interface LegacyReports {
-  running: ReadonlyMap<PeerId, About>
+export interface ReportedLiveness {
+  running: ReadonlyMap<PeerId, PeerNameAndRelease>
   /** Some of these may be back, and in `running`. */
   lost: ReadonlySet<PeerId>
 }
 
 /** What the member list says of a peer. */
 export interface MemberView {
-  nameAndRelease(peer: PeerId): About
+  getNameAndRelease(peer: PeerId): PeerNameAndRelease
   /** Whether some path leads to the peer. */
   isReachable(peer: PeerId): boolean
   /** Whether the peer has left or was replaced. Then it is not dialled. */
-  isGone(peer: PeerId): boolean
+  isPermanentlyGone(peer: PeerId): boolean
 }
 
 /** What a member needs to serve leaves. */
@@ -46,7 +46,7 @@ export interface LeavesOptions {
    * Why a leaf should prefer another member (L4 single-uplink). The result serves all leaves of one
    * moment.
    */
-  impairments?: () => (leaf: PeerId) => Impairment | undefined
+  impairments?: () => (leaf: PeerId) => MemberImpairment | undefined
   observer?: LeafObserver
   /** Whether the roster lists a leaf. Members then exchange reports, also without a named map. */
   hasLeaves?: () => boolean
@@ -91,22 +91,22 @@ export interface Libp2pTransportOptions {
  */
 export interface FleetTransport extends Transport, MapNetwork {
   /** The connected leaves, with or without channels. */
-  leaves(): Neighbour[]
+  connectedLeaves(): Neighbour[]
   /** Broadcasts pub/sub messages to all daemons. As `publish`: without a guarantee, and never above GOSSIP_BYTES_MAX. */
   publishPubsub(bytes: Uint8Array): void
   /** Accepts exactly these secrets from now on. Closes connections that were made with another one, and returns their peers. */
   replaceSecrets(secrets: AdmissionSecret[]): PeerId[]
   /** The labels of the secrets in their order. */
-  secretLabels(): string[]
+  acceptedSecretIds(): string[]
   /** The labels that a linked peer accepts, by its latest report; absent without a report. */
-  secretLabelsOf(peer: PeerId): string[] | undefined
+  secretIdsAcceptedBy(peer: PeerId): string[] | undefined
   /** Asks `allows` and the roster again about all connected peers. Returns those whose connections were closed. */
-  recheckAllowed(): PeerId[]
+  disconnectDisallowedPeers(): PeerId[]
   /** The address book. */
-  known(): BookEntry[]
+  addressBookEntries(): BookEntry[]
   /** Ends the link with a peer and removes it from the address book. False if it was unknown. */
   forget(peer: PeerId): boolean
-  legacyReports(): LegacyReports
+  livenessOfOldReleasePeers(): ReportedLiveness
   /** Why peers and configured addresses are not linked: the last failure of each. */
   dialFailures(): Failure[]
   /** What the configured addresses stand for now, and who has answered there. */

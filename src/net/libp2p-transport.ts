@@ -34,11 +34,11 @@ import { connectFailedError, listenFailedError } from './dial/connect-errors.ts'
 import { DialFailures } from './dial/dial-failures.ts'
 import type { Failure } from './dial/dial-failures.ts'
 import { dialLink } from './dial/dial-link.ts'
-import type { FleetTransport, LegacyReports, Libp2pTransportOptions } from './fleet-transport.ts'
+import type { FleetTransport, ReportedLiveness, Libp2pTransportOptions } from './fleet-transport.ts'
 import { FleetGate } from './admission/gate.ts'
 import { callCatchingErrors } from './guard.ts'
-import { Leaves } from './leaves/leaves.ts'
-import { OwnHandshakes } from './admission/own-handshakes.ts'
+import { LeafServer } from './leaves/leaf-server.ts'
+import { SelfConnectionDetector } from './admission/self-connection-detector.ts'
 import type { Running, TransportHost } from './running.ts'
 import { createStartNonce } from './admission/start-nonce.ts'
 import { assertSendable, zeroCounters } from './transport.ts'
@@ -91,7 +91,7 @@ class Libp2pTransport implements FleetTransport {
       connect: (address) => this.connect(address),
       mayWrite: (author, map) =>
         leaves?.grants.accessOf(author, map) === 'write' || this.#host.gate.allows(author),
-      started: () => this.#running?.memberStreams.openAll(),
+      started: () => this.#running?.memberStreams.openMissingStreams(),
       reopenMs: tuning.reopenMs,
       log,
     })
@@ -101,7 +101,7 @@ class Libp2pTransport implements FleetTransport {
       tuning,
       counters,
       dialFailures: new DialFailures(options.bootstrap, isKnown),
-      own: new OwnHandshakes({
+      own: new SelfConnectionDetector({
         nonce: nonce.toString('hex'),
         log,
         duplicate: (address, startedLater) => this.#onDuplicateIdentity(address, startedLater),
@@ -112,12 +112,12 @@ class Libp2pTransport implements FleetTransport {
         connections: () => this.#running?.node.getConnections() ?? [],
         handshake: (handshake) => this.#onHandshake(handshake),
         leafEncrypter: leaves && ((components) => this.#host.leaves!.createEncrypter(components)),
-        detectStall: (peer, step) => this.#detectStall(peer, step),
+        detectHandshakeStall: (peer, step) => this.#detectHandshakeStall(peer, step),
         counters,
         log,
       }),
       channels,
-      leaves: leaves && new Leaves({ channels, allows, tuning, counters, log }, leaves),
+      leaves: leaves && new LeafServer({ channels, allows, tuning, counters, log }, leaves),
       log,
       running: () => this.#running,
       dial: (addresses) => this.#dial(addresses),
@@ -208,8 +208,8 @@ class Libp2pTransport implements FleetTransport {
     }))
   }
 
-  leaves(): Neighbour[] {
-    return this.#host.leaves?.neighbours() ?? []
+  connectedLeaves(): Neighbour[] {
+    return this.#host.leaves?.connectedLeaves() ?? []
   }
 
   transportOf(map: string): Transport {
@@ -229,8 +229,8 @@ class Libp2pTransport implements FleetTransport {
     }
   }
 
-  recheckGrants(): void {
-    this.#recheckLeaves()
+  applyRosterPermissions(): void {
+    this.#enforceLeafPermissions()
   }
 
   replaceSecrets(secrets: AdmissionSecret[]): PeerId[] {
@@ -240,21 +240,24 @@ class Libp2pTransport implements FleetTransport {
     return ended
   }
 
-  secretLabels(): string[] {
-    return this.#host.gate.secretLabels()
+  acceptedSecretIds(): string[] {
+    return this.#host.gate.acceptedSecretIds()
   }
 
-  secretLabelsOf(peer: PeerId): string[] | undefined {
-    return this.#running?.exchange.secretLabelsOf(peer)
+  secretIdsAcceptedBy(peer: PeerId): string[] | undefined {
+    return this.#running?.exchange.secretIdsAcceptedBy(peer)
   }
 
-  recheckAllowed(): PeerId[] {
-    const ended = [...this.#host.gate.recheckAllowed(), ...this.#recheckLeaves()]
+  disconnectDisallowedPeers(): PeerId[] {
+    const ended = [
+      ...this.#host.gate.disconnectDisallowedPeers(),
+      ...this.#enforceLeafPermissions(),
+    ]
     this.#running?.dialler.resetBackoff()
     return ended
   }
 
-  known(): BookEntry[] {
+  addressBookEntries(): BookEntry[] {
     return [...(this.#running?.book.entries() ?? [])]
   }
 
@@ -268,9 +271,12 @@ class Libp2pTransport implements FleetTransport {
     return linked || known
   }
 
-  legacyReports(): LegacyReports {
+  livenessOfOldReleasePeers(): ReportedLiveness {
     return (
-      this.#running?.exchange.legacy.livenessReports() ?? { running: new Map(), lost: new Set() }
+      this.#running?.exchange.legacy.livenessReportedByPeers() ?? {
+        running: new Map(),
+        lost: new Set(),
+      }
     )
   }
 
@@ -325,10 +331,10 @@ class Libp2pTransport implements FleetTransport {
     return leaves?.has(peer) === true || options.leaves?.grants.isLeaf(peer) === true
   }
 
-  #recheckLeaves(): PeerId[] {
-    const ended = this.#host.leaves?.recheck() ?? []
-    this.#host.channels.recheckGrants()
-    this.#running?.memberStreams.openAll()
+  #enforceLeafPermissions(): PeerId[] {
+    const ended = this.#host.leaves?.disconnectDisallowedLeaves() ?? []
+    this.#host.channels.applyRosterPermissions()
+    this.#running?.memberStreams.openMissingStreams()
     return ended
   }
 
@@ -336,7 +342,10 @@ class Libp2pTransport implements FleetTransport {
     try {
       if (this.#running === undefined) throw new Error('the transport is closed')
       const reached = await dialLink(
-        { ...this.#running, detectStall: (peer, step) => this.#detectStall(peer, step) },
+        {
+          ...this.#running,
+          detectHandshakeStall: (peer, step) => this.#detectHandshakeStall(peer, step),
+        },
         addresses,
         this.#host.tuning.dialTimeoutMs,
         this.#closing.signal,
@@ -352,10 +361,10 @@ class Libp2pTransport implements FleetTransport {
     }
   }
 
-  #detectStall(peer: PeerId, step: Promise<void>): Promise<void> {
+  #detectHandshakeStall(peer: PeerId, handshakeStep: Promise<void>): Promise<void> {
     const { dialFailures, tuning } = this.#host
     // The deadline of the other side began earlier, with the connection.
-    return dialFailures.detectStall(peer, step, tuning.addressDialTimeoutMs / 2)
+    return dialFailures.detectHandshakeStall(peer, handshakeStep, tuning.addressDialTimeoutMs / 2)
   }
 
   #onDuplicateIdentity(address: string, startedLater: boolean): void {

@@ -9,7 +9,7 @@ export interface MapNetwork {
    */
   transportOf(map: string): Transport
   /** The roster has changed. Ends the channels that it forbids or whose role it changes, and opens those that it allows. */
-  recheckGrants(): void
+  applyRosterPermissions(): void
 }
 
 /** What the network needs to know of the roster's leaves. */

@@ -8,21 +8,24 @@ export interface RosterPort {
   admits(peer: PeerId): boolean
   isRemoved(peer: PeerId): boolean
   /** The addresses in the tickets that this daemon was given. They name no peer. */
-  ticketAddresses(): readonly string[]
+  addressesFromJoinTickets(): readonly string[]
   /** The addresses in the latest receipt of each member. They are not validated. */
   memberAddresses(): { peer: PeerId; addresses: readonly string[] }[]
   /** Exchanges rosters on a connection that has no muxer yet. Throws if the peer refuses this daemon. */
   exchangeInHandshake(stream: MessageStream, peer: PeerId, signal?: AbortSignal): Promise<void>
   /** Answers daemons that have a ticket instead of a secret. */
-  joinEncrypter(components: NoiseComponents): ConnectionEncrypter
+  createJoinEncrypter(components: NoiseComponents): ConnectionEncrypter
   /** Called before the node starts. */
   attach(node: Libp2p): Promise<void>
 }
 
-/** What the links between leaves and members need of the roster, at both ends (`roster/leaf-links.ts`). */
-export interface LeafRosterPort extends Pick<RosterPort, 'ticketAddresses' | 'memberAddresses'> {
+/** What the links between leaves and members need of the roster, at both ends (`roster/leaf-roster-sync.ts`). */
+export interface LeafRosterPort extends Pick<
+  RosterPort,
+  'addressesFromJoinTickets' | 'memberAddresses'
+> {
   /** Whether a member has said, since the start, that this daemon was removed. */
-  readonly wasRemoved: boolean
+  readonly wasRemovedFromFleet: boolean
   isMember(peer: PeerId): boolean
   /** Exchanges rosters before the link begins. Then asks `accepts`, and returns its answer. Throws if the peer refuses this daemon. */
   exchangeInHandshake(
@@ -32,13 +35,13 @@ export interface LeafRosterPort extends Pick<RosterPort, 'ticketAddresses' | 'me
     signal: AbortSignal,
   ): Promise<boolean>
   /** On a member: keeps the roster of a leaf up to date. */
-  openSessionWithLeaf(leaf: PeerId, line: RosterLine): RosterSession
+  openSessionWithLeafNode(leaf: PeerId, link: RosterLink): RosterSession
   /** On a leaf: answers its member. */
-  openSessionWithMember(member: PeerId, line: RosterLine): RosterSession
+  openSessionWithUpstream(member: PeerId, link: RosterLink): RosterSession
 }
 
 /** A link, as far as it carries the roster. */
-export interface RosterLine {
+export interface RosterLink {
   /** The stream of its handshake. */
   stream: MessageStream
   send(bytes: Uint8Array): void

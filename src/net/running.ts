@@ -10,11 +10,11 @@ import type { Libp2pTransportOptions } from './fleet-transport.ts'
 import type { FleetGate } from './admission/gate.ts'
 import type { Gossip } from './gossip/gossip.ts'
 import type { KeepAlive } from './failure-detection/keep-alive.ts'
-import type { Leaves } from './leaves/leaves.ts'
+import type { LeafServer } from './leaves/leaf-server.ts'
 import type { Links } from './link/links.ts'
 import type { Log } from '../log.ts'
 import type { Node } from './libp2p/node.ts'
-import type { OwnHandshakes } from './admission/own-handshakes.ts'
+import type { SelfConnectionDetector } from './admission/self-connection-detector.ts'
 import type { Payloads } from './gossip/payloads.ts'
 import type { PeerExchange } from './discovery/peer-exchange.ts'
 import type { ExchangeSchedule } from './discovery/exchange-schedule.ts'
@@ -43,9 +43,9 @@ export interface TransportHost {
   tuning: Libp2pTransportTuning
   counters: TransportCounters
   gate: FleetGate
-  own: OwnHandshakes
+  own: SelfConnectionDetector
   channels: Channels
-  leaves: Leaves | undefined
+  leaves: LeafServer | undefined
   dialFailures: DialFailures
   log: Log
   /** Undefined until the parts are connected, and from the moment of `close`. Then no handler is called. */

@@ -32,10 +32,10 @@ export class Upkeep {
     const settled = performance.now() - tuning.watchdogIntervalMs
     const linked = new Map(
       [...links.entries()]
-        .filter(([, { upAt }]) => upAt <= settled)
+        .filter(([, { establishedAt: upAt }]) => upAt <= settled)
         .map(([peer]) => [peer, node.getConnections(peerIdFromString(peer))]),
     )
-    const { reopened, peersToReconnect } = gossip.watch(linked)
+    const { reopened, peersToReconnect } = gossip.repairClosedStreams(linked)
     counters.gossipStreamsReopened += reopened
     for (const peer of peersToReconnect) {
       counters.gossipStreamsReopened++

@@ -34,36 +34,36 @@ export class ServedMaps {
   }
 
   /** Throws as `mapOf`. */
-  stateOf(name: string): ServerState {
-    const map = this.#mapOf(name)
+  getOrCreateServerState(mapName: string): ServerState {
+    const map = this.#mapOf(mapName)
     const { driver, fleet, publishPubsub, isSyncing } = map
     const known = this.#served.get(driver)
     if (known !== undefined) return known.state
     const isLoading = this.#shared.loadsUntilReady ? isSyncing : undefined
-    const own = { map: name, driver, fleet, publishPubsub, isSyncing, isLoading }
+    const own = { map: mapName, driver, fleet, publishPubsub, isSyncing, isLoading }
     const state = new ServerState({ ...this.#shared, ...own })
     const stop = map.onChange((names) => {
       state.events.publishChanges(names, () => committedView(driver.map, Date.now()))
       state.claims.detectConflicts(names)
     })
-    this.#served.set(driver, { name, state, stop })
+    this.#served.set(driver, { name: mapName, state, stop })
     return state
   }
 
   /** Undefined while the map is not held, and after `stop`: peers still connect during the drain. */
-  find(name: string): ServerState | undefined {
+  tryGetServerState(mapName: string): ServerState | undefined {
     if (this.#isStopped) return undefined
     try {
-      return this.stateOf(name)
+      return this.getOrCreateServerState(mapName)
     } catch {
       return undefined
     }
   }
 
   /** As `tryGetServerState`, but it creates no state: most maps of a hub never have a Redis client. */
-  peek(name: string): ServerState | undefined {
+  existingServerStateOf(mapName: string): ServerState | undefined {
     try {
-      return this.#served.get(this.#mapOf(name).driver)?.state
+      return this.#served.get(this.#mapOf(mapName).driver)?.state
     } catch {
       return undefined
     }
@@ -71,7 +71,9 @@ export class ServedMaps {
 
   /** Ends the states of the maps that are no longer held, and returns them. */
   closeDroppedMaps(): ServerState[] {
-    const lost = [...this.#served.values()].filter(({ name, state }) => this.find(name) !== state)
+    const lost = [...this.#served.values()].filter(
+      ({ name, state }) => this.tryGetServerState(name) !== state,
+    )
     return lost.map((one) => this.#stopServing(one))
   }
 

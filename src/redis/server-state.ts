@@ -2,15 +2,15 @@
 import type { RequestMemoryBudget } from '../core/map/request-memory.ts'
 import type { Log } from '../log.ts'
 import { AccessEvents } from './pubsub/access-events.ts'
-import { Claims } from './monitoring/claims.ts'
+import { SetNxConflictDetector } from './monitoring/set-nx-conflict-detector.ts'
 import type { Caller, Fleet, Shared } from './commands/command.ts'
-import { Cursors } from './db/cursors.ts'
+import { ScanCursors } from './db/scan-cursors.ts'
 import type { ByteBudget, RequestLimits } from './resp/parser.ts'
 import { KeyspaceEvents } from './pubsub/keyspace-events.ts'
 import { committedView } from './db/read-view.ts'
 import type { Password } from './connection/password.ts'
 import type { MapPort } from './db/port.ts'
-import { FleetMessages } from './pubsub/messages.ts'
+import { PubsubGossip } from './pubsub/messages.ts'
 import { RefusalLog } from './monitoring/refusals.ts'
 import { Scripts } from './scripts/scripts.ts'
 import { Stats } from './monitoring/stats.ts'
@@ -84,10 +84,10 @@ export class ServerState implements Shared {
   readonly accessEvents = new AccessEvents((channel, text) =>
     this.subscriptions.deliver(channel, text),
   )
-  readonly claims = new Claims(() => committedView(this.driver.map, Date.now()))
+  readonly claims = new SetNxConflictDetector(() => committedView(this.driver.map, Date.now()))
   readonly scripts = new Scripts()
   readonly commands = COMMANDS
-  readonly cursors = new Cursors()
+  readonly cursors = new ScanCursors()
   readonly clients = new Map<number, Caller>()
   readonly since = Date.now()
   readonly limits: RequestLimits
@@ -98,7 +98,7 @@ export class ServerState implements Shared {
   readonly scriptLog: ThrottledLog
   readonly refusals: RefusalLog
   readonly subscriptions = new Subscriptions(() => this.messages.onSubscriptionsChanged())
-  readonly messages: FleetMessages
+  readonly messages: PubsubGossip
   readonly events = new KeyspaceEvents((channel, text) => this.subscriptions.deliver(channel, text))
   readonly warnIfSyncing: Shared['warnIfSyncing']
   tcpPort = 0
@@ -124,7 +124,7 @@ export class ServerState implements Shared {
         syncLog.warn('if absent', { command, map: options.map }, WRITE_IF_ABSENT)
     }
     this.refusals = new RefusalLog(log)
-    this.messages = new FleetMessages({
+    this.messages = new PubsubGossip({
       send: publishPubsub,
       order: {
         lastDot: () => this.driver.map.watermarks.lastDot,

@@ -12,7 +12,7 @@ import { DEFAULT_MAP } from '../api/maps.ts'
 import type { PubsubPort } from '../daemon/network-events.ts'
 import { listenOnSocket } from '../listeners/socket-file.ts'
 import { HearsayError } from '../errors.ts'
-import { extraSocketsOf } from '../listeners/extra-sockets.ts'
+import { configuredExtraUnixSockets } from '../listeners/extra-sockets.ts'
 import { listenOnPort, parseTcpAddress } from '../listeners/tcp.ts'
 import type { TcpAddress } from '../listeners/tcp.ts'
 import { loadCertificate } from '../listeners/tls.ts'
@@ -100,7 +100,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     (socket: Socket): void => {
       let serverState: ServerState
       try {
-        serverState = maps.stateOf(map)
+        serverState = maps.getOrCreateServerState(map)
       } catch (error) {
         // Before the password, a client learns no name of a map.
         const { code, message } = error as HearsayError
@@ -155,7 +155,10 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     const socket = await openSocket(serverFor({ needsPassword: false }), config, log)
     if (socket !== undefined) servers.push(socket.server)
     const reachable = new Set([DEFAULT_MAP, mainMap])
-    for (const { isReadOnly, map = DEFAULT_MAP, ...file } of extraSocketsOf(config, 'redis')) {
+    for (const { isReadOnly, map = DEFAULT_MAP, ...file } of configuredExtraUnixSockets(
+      config,
+      'redis',
+    )) {
       reachable.add(map)
       const server = serverFor({ needsPassword: false, isReadOnly, map })
       await listenOnSocket(server, file)
@@ -172,14 +175,14 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     if ((socket ?? tcp) !== undefined) log.info(where, 'open for Redis clients')
     return {
       ...where,
-      pubsubOf: (map) => (reachable.has(map) ? maps.find(map)?.messages : undefined),
+      pubsubOf: (map) => (reachable.has(map) ? maps.tryGetServerState(map)?.messages : undefined),
       mapsChanged: () => {
         const lost = maps.closeDroppedMaps()
         for (const [socket, { serverState }] of lost.length === 0 ? [] : connections)
           if (lost.includes(serverState)) socket.destroy()
       },
       status: (map = mainMap) => {
-        const serverState = maps.peek(map)
+        const serverState = maps.existingServerStateOf(map)
         return serverState === undefined ? idleRedisStatus() : redisStatusOf(serverState)
       },
       certificateExpiresAt: () => tls?.expiresAt(),

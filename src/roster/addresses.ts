@@ -39,8 +39,9 @@ export function chooseTicketAddresses(given: readonly string[], own: string[]): 
  * The command line with an open `--listen`. It drops an earlier address, which may have the same
  * port, and a ticket, which is a secret.
  */
-export function argumentsForPublicListen(typed: readonly string[]): string[] {
+export function withPublicListenFlag(commandLine: readonly string[]): string[] {
   const isDropped = (at: number): boolean =>
-    /^--(listen|join)(=|$)/.test(typed[at] ?? '') || /^--(listen|join)$/.test(typed[at - 1] ?? '')
-  return [...typed.filter((_, at) => !isDropped(at)), '--listen', `0.0.0.0:${USUAL_PORT}`]
+    /^--(listen|join)(=|$)/.test(commandLine[at] ?? '') ||
+    /^--(listen|join)$/.test(commandLine[at - 1] ?? '')
+  return [...commandLine.filter((_, at) => !isDropped(at)), '--listen', `0.0.0.0:${USUAL_PORT}`]
 }

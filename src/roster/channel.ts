@@ -44,7 +44,7 @@ export class StreamChannel implements Channel {
   }
 
   /** Leaves the stream, with what was not read, to the next protocol. */
-  release(): void {
+  detachFromStream(): void {
     this.#messages.unwrap()
   }
 }

@@ -28,7 +28,7 @@ const Message = z.object({
   proof: Signed.optional(),
 })
 type Message = z.infer<typeof Message>
-type Offer = Pick<Message, 'records' | 'receipts' | 'proof'>
+type RosterDelta = Pick<Message, 'records' | 'receipts' | 'proof'>
 
 export interface Exchanged {
   /** What the peer says of this daemon. */
@@ -55,22 +55,22 @@ export async function exchangeRoster(
   proof?: Signed,
 ): Promise<Exchanged> {
   /** Signatures of what the peer has got or sent. */
-  const passed = new Set<string>()
+  const signaturesPeerHas = new Set<string>()
   const withReceipts = since !== 'no receipts'
   let last: Message | undefined
   let isProven = false
-  let offersOfLeaf = 0
+  let deltasFromLeaf = 0
   for (let round = 0; round < ROUNDS_MAX; round++) {
     const you = roster.membershipOf(peer)
-    let offer: Offer = { records: [], receipts: [] }
+    let delta: RosterDelta = { records: [], receipts: [] }
     if (last !== undefined && you !== 'removed' && (you !== 'unlisted' || isProven)) {
-      offer = buildOffer(
+      delta = buildRosterDelta(
         roster,
         last,
         withReceipts && last.you !== 'leaf' ? since : Infinity,
-        passed,
+        signaturesPeerHas,
       )
-    } else if (round === 1 && you === 'unlisted' && last?.you === 'unlisted') offer.proof = proof
+    } else if (round === 1 && you === 'unlisted' && last?.you === 'unlisted') delta.proof = proof
     const { revision, label: admin } = roster
     const { both: digests, buckets } = roster.digests()
     const summary = {
@@ -78,7 +78,7 @@ export async function exchangeRoster(
       have: roster.headsAndSampledAncestors(),
       buckets: withReceipts ? buckets : [],
     }
-    channel.send({ admin, you, ...summary, ...offer } satisfies Message)
+    channel.send({ admin, you, ...summary, ...delta } satisfies Message)
     const theirs = decodeMessage(await channel.receive())
     const [sameRecords, sameReceipts] = digests.map((digest, at) => digest === theirs.digests[at])
     const isWhole = withReceipts || (sameRecords && sameReceipts)
@@ -87,50 +87,51 @@ export async function exchangeRoster(
     if (theirs.admin !== admin) return result
     if (sameRecords && (sameReceipts || !withReceipts)) return result
     // A single proof does not prolong the exchange: its receiver may be of 0.3.0, and end here.
-    const hasProofs = offer.proof !== undefined && theirs.proof !== undefined
-    if (round > 0 && isEmpty(offer) && isEmpty(theirs) && !hasProofs) return result
+    const hasProofs = delta.proof !== undefined && theirs.proof !== undefined
+    if (round > 0 && isEmpty(delta) && isEmpty(theirs) && !hasProofs) return result
     if (hasProofs) {
       await roster.verifyMembershipRecord(peer, theirs.proof!)
       isProven = true
     }
-    await mergeOffer(roster, peer, theirs, passed)
+    await mergeRosterDelta(roster, peer, theirs, signaturesPeerHas)
     // A leaf has no more to offer than the roster that results, and fills each message but the last.
-    if (you === 'leaf' && !isEmpty(theirs) && ++offersOfLeaf > roster.bytes / OFFER_BYTES_MAX + 2)
+    if (you === 'leaf' && !isEmpty(theirs) && ++deltasFromLeaf > roster.bytes / OFFER_BYTES_MAX + 2)
       break
     last = theirs
   }
   throw protocolViolationError('too many roster messages')
 }
 
-const isEmpty = ({ records, receipts }: Offer): boolean => records.length + receipts.length === 0
+const isEmpty = ({ records, receipts }: RosterDelta): boolean =>
+  records.length + receipts.length === 0
 
 /** Records first: a receipt is taken only from a known member. */
-function buildOffer(
+function buildRosterDelta(
   roster: Roster,
   { have, buckets }: Message,
-  since: number,
-  passed: Set<string>,
-): Offer {
+  sinceRevision: number,
+  signaturesPeerHas: Set<string>,
+): RosterDelta {
   let room = OFFER_BYTES_MAX
   const fitting = (all: Signed[]): Signed[] =>
     all.filter((signed) => {
-      if (room <= 0 || passed.has(signed.signature)) return false
+      if (room <= 0 || signaturesPeerHas.has(signed.signature)) return false
       room -= sizeOf(signed)
-      passed.add(signed.signature)
+      signaturesPeerHas.add(signed.signature)
       return true
     })
   const records = fitting(roster.recordsMissingFrom(have).map(({ signed }) => signed))
-  return { records, receipts: fitting(roster.receiptsSince(since, buckets)) }
+  return { records, receipts: fitting(roster.removalReceiptsSince(sinceRevision, buckets)) }
 }
 
-async function mergeOffer(
+async function mergeRosterDelta(
   roster: Roster,
   peer: PeerId,
-  { records, receipts }: Offer,
-  passed: Set<string>,
+  { records, receipts }: RosterDelta,
+  signaturesPeerHas: Set<string>,
 ): Promise<void> {
   for (const signed of records) await roster.mergeRecord(signed)
   if (roster.membershipOf(peer) !== 'member') return
-  for (const signed of receipts) await roster.mergeReceipt(signed)
-  for (const { signature } of [...records, ...receipts]) passed.add(signature)
+  for (const signed of receipts) await roster.mergeRemovalReceipt(signed)
+  for (const { signature } of [...records, ...receipts]) signaturesPeerHas.add(signature)
 }

@@ -17,7 +17,7 @@ import * as z from 'zod'
 import { parseLeafKey } from '../config/key-file.ts'
 import type { LeafKey } from '../config/key-file.ts'
 import { LEAF_KEY_FILE, NETWORK_KEY_FILE, ROSTER_FILE } from '../config/roster-settings.ts'
-import { isPrivate, privacyAdvice, processCredentials } from '../config/secret-file.ts'
+import { isPrivate, privacyAdvice, currentUserAndGroups } from '../config/secret-file.ts'
 import { HearsayError } from '../errors.ts'
 import { upgradeFormatForRoster } from '../store/data-dir.ts'
 import { errorCodeOf, writeFileAtomic } from '../store/durable-files.ts'
@@ -153,7 +153,7 @@ export class RosterFiles {
         )
       },
     )
-    if (!isPrivate(found, processCredentials())) {
+    if (!isPrivate(found, currentUserAndGroups())) {
       throw refuse(`other users can read or change ${file}; ${privacyAdvice(file, found)}`)
     }
     try {
@@ -189,7 +189,7 @@ function encode(state: RosterState): string {
     pendingTicket,
     secrets: Object.fromEntries(secrets),
     records: roster.recordsMissingFrom([]).map(({ signed }) => signed),
-    receipts: roster.receiptsSince(0),
+    receipts: roster.removalReceiptsSince(0),
   }
   return `${JSON.stringify({ ...content, checksum: hashOf(JSON.stringify(content)) })}\n`
 }

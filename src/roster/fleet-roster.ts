@@ -12,7 +12,6 @@ import {
   readKeyFile,
 } from '../config/key-file.ts'
 import { HearsayError } from '../errors.ts'
-import { NAME } from '../api/maps.ts'
 import type { Member } from '../api/membership.ts'
 import type { FleetTransport } from '../net/fleet-transport.ts'
 import type { Grants } from '../net/map-network.ts'
@@ -37,43 +36,43 @@ import type { DataDirectory } from '../store/data-dir.ts'
 import {
   dialableAddresses,
   isLoopbackOnly,
-  argumentsForPublicListen,
+  withPublicListenFlag,
   chooseTicketAddresses,
 } from './addresses.ts'
 import type { RosterState } from './files.ts'
+import { addRestoredMaps, signNewRoster, toNamedPeer } from './first-records.ts'
 import type { Welcome } from './join-protocol.ts'
-import { Keeper } from './keeper.ts'
+import { RosterMaintainer } from './roster-maintainer.ts'
 import {
   mapsMatching,
-  grantOutcome,
-  planCreateMap,
-  planDropMap,
-  planGrant,
-  planResizeMaps,
-  planResyncMap,
+  summariseMapAccess,
+  statementsToCreateMap,
+  statementsToDropMap,
+  statementsToGrantAccess,
+  statementsToResizeMaps,
+  statementsToResyncMap,
 } from './map-changes.ts'
 import { CONFIRM_MS } from '../api/limits.ts'
 import { RosterNetwork } from './network.ts'
 import type { OpenedRoster } from './opening.ts'
 import type { MapStatement } from './records.ts'
 import { signRemoval, resolveRemovalTarget } from './removal.ts'
-import { Roster } from './roster.ts'
+import type { Roster } from './roster.ts'
 import { formatTicket } from './ticket.ts'
 import {
   issueTicket,
   redeemableTickets,
-  redeemTicket,
-  takeOverTickets,
-  withPeerIdSuffix,
+  admitPeerWithTicket,
+  becomeInviterOfTickets,
 } from './tickets.ts'
 import {
-  removalConfirmationsOf,
+  peerRemovalConfirmations,
   invitationOf,
   mapsViewOf,
   summariseRoster,
-  wantedMapsOf,
+  mapsToHost,
 } from './views.ts'
-import type { Confirmations, MembersView, WantedMap } from './views.ts'
+import type { RemovalConfirmations, MembersView, WantedMap } from './views.ts'
 
 const CONFIRM_POLL_MS = 50
 
@@ -86,7 +85,7 @@ export interface RosterHost {
 
 /** The parts of the daemon that exist only after the roster. */
 export interface RosterFleet {
-  transport: Pick<FleetTransport, 'addresses' | 'recheckAllowed'>
+  transport: Pick<FleetTransport, 'addresses' | 'disconnectDisallowedPeers'>
   members: { all(): Member[] }
   /**
    * Commits a complete store for a map, before its record is signed (N1 map-creation). It does
@@ -117,21 +116,21 @@ export class FleetRoster implements RosterAdmin {
   readonly #listeners: (() => void)[] = []
   readonly #config: DaemonConfig
   readonly #host: RosterHost
-  readonly #keeper: Keeper
+  readonly #maintainer: RosterMaintainer
   #fleet!: RosterFleet
   #isStopped = false
-  #cached: { roster: Roster; revision: number; confirmations: Confirmations } | undefined
+  #cached: { roster: Roster; revision: number; confirmations: RemovalConfirmations } | undefined
   #held: { roster: Roster | undefined; size: number | undefined; maps: WantedMap[] } | undefined
 
   constructor({ files, state, config, leafKey }: OpenedRoster, host: RosterHost) {
     this.isLeaf = leafKey !== undefined
     this.#config = config
     this.#host = host
-    this.#keeper = new Keeper(files, host.data.identity, state, host.log)
+    this.#maintainer = new RosterMaintainer(files, host.data.identity, state, host.log)
     this.network = new RosterNetwork({
-      self: this.#keeper.self,
+      self: this.#maintainer.self,
       roster: () => this.#activeRoster(),
-      ticketAddresses: () => this.#keeper.state?.ticketAddresses ?? [],
+      addressesFromJoinTickets: () => this.#maintainer.state?.ticketAddresses ?? [],
       inviter: {
         secretOf: (ticket) => this.#ticketSecretOf(ticket),
         redeem: (ticket, peer) => this.#redeem(ticket, peer),
@@ -143,15 +142,15 @@ export class FleetRoster implements RosterAdmin {
   /** Begins to enforce and spread the roster. The transport must be running. */
   async start(fleet: RosterFleet): Promise<void> {
     this.#fleet = fleet
-    const { state, files } = this.#keeper
+    const { state, files } = this.#maintainer
     if (state?.adopts === true) {
       state.adopts = false
-      await this.#keeper.runExclusively(() => files.write(state))
+      await this.#maintainer.runExclusively(() => files.write(state))
     }
-    await this.#keeper.start({
-      enforce: () => this.#enforceRoster(),
-      spread: () => this.network.broadcastUpdates(),
-      saved: () => this.#listeners.forEach((listener) => listener()),
+    await this.#maintainer.start({
+      disconnectUnlistedPeers: () => this.#disconnectUnlistedPeers(),
+      broadcastUpdates: () => this.network.broadcastUpdates(),
+      onRecordsSaved: () => this.#listeners.forEach((listener) => listener()),
       addresses: () => this.#addresses(),
     })
   }
@@ -159,11 +158,11 @@ export class FleetRoster implements RosterAdmin {
   async stop(): Promise<void> {
     this.#isStopped = true
     this.network.stop()
-    await this.#keeper.stop()
+    await this.#maintainer.stop()
   }
 
   view(): RosterView | undefined {
-    const roster = this.#keeper.state?.roster
+    const roster = this.#maintainer.state?.roster
     if (roster === undefined) return undefined
     const maps = mapsViewOf(roster)
     const seen = maps.leaves && this.#fleet.leavesSeen?.()
@@ -175,9 +174,9 @@ export class FleetRoster implements RosterAdmin {
     const { members, removed } = this.#removalConfirmations(roster)
     return {
       admin: roster.label,
-      isAdmin: !this.isLeaf && this.#keeper.files.hasAdminKey(roster),
+      isAdmin: !this.isLeaf && this.#maintainer.files.hasAdminKey(roster),
       needsRestart: this.#lacksNetworkKey,
-      ...(this.network.wasRemoved && { wasRemoved: true }),
+      ...(this.network.wasRemovedFromFleet && { wasRemoved: true }),
       ...(this.isLeaf && { isLeaf: true }),
       members,
       invited: redeemableTickets(roster, Date.now()).map(invitationOf),
@@ -202,7 +201,7 @@ export class FleetRoster implements RosterAdmin {
       this.#held.roster !== roster ||
       this.#held.size !== roster?.size
     ) {
-      const maps = wantedMapsOf(roster, this.isLeaf ? this.#keeper.self : undefined)
+      const maps = mapsToHost(roster, this.isLeaf ? this.#maintainer.self : undefined)
       this.#held = { roster, size: roster?.size, maps }
     }
     return this.#held.maps
@@ -213,8 +212,8 @@ export class FleetRoster implements RosterAdmin {
   }
 
   /** The name of this leaf's own map. */
-  ownMap(): string | undefined {
-    const leaf = this.#activeRoster()?.maps.leaf(this.#keeper.self)
+  mapOwnedByThisLeaf(): string | undefined {
+    const leaf = this.#activeRoster()?.maps.leaf(this.#maintainer.self)
     return leaf?.ownMap === true ? leaf.name : undefined
   }
 
@@ -224,13 +223,13 @@ export class FleetRoster implements RosterAdmin {
   }
 
   leaves(): RosterLeaf[] {
-    return this.#activeRoster()?.maps.leaves() ?? []
+    return this.#activeRoster()?.maps.leafNodes() ?? []
   }
 
   /** The leaves that may read or write a map. */
-  leavesOf(map: string): NamedPeer[] {
+  leafNodesWithAccessTo(map: string): NamedPeer[] {
     const table = this.#activeRoster()?.maps
-    return (table?.leaves() ?? [])
+    return (table?.leafNodes() ?? [])
       .filter(({ peer }) => table?.accessOf(peer).has(map))
       .map(({ peer, name }) => ({ peer, name }))
   }
@@ -254,13 +253,13 @@ export class FleetRoster implements RosterAdmin {
   }
 
   summary(): RosterSummary | undefined {
-    const roster = this.#keeper.state?.roster
+    const roster = this.#maintainer.state?.roster
     return roster && summariseRoster(roster, this.#membersView(roster))
   }
 
   init({ newKey = false } = {}): Promise<Initialised> {
     return this.#runExclusiveChange(async () => {
-      const { state: before, files, self } = this.#keeper
+      const { state: before, files, self } = this.#maintainer
       let keptAdminKey = false
       if (before === undefined || newKey) {
         const kept = newKey ? undefined : await files.findAdminKey()
@@ -282,7 +281,7 @@ export class FleetRoster implements RosterAdmin {
         ...this.view()!,
         adminKeyFile: files.adminKey,
         ...(keptAdminKey ? { keptAdminKey } : {}),
-        ...(isReady ? {} : { restartWith: argumentsForPublicListen(this.#host.commandLine ?? []) }),
+        ...(isReady ? {} : { restartWith: withPublicListenFlag(this.#host.commandLine ?? []) }),
       }
     })
   }
@@ -291,12 +290,17 @@ export class FleetRoster implements RosterAdmin {
     return this.#runExclusiveChange(async () => {
       const state = this.#requireRosterState()
       const { roster } = state
-      const key = await this.#keeper.files.readAdminKey(roster)
+      const key = await this.#maintainer.files.readAdminKey(roster)
       const addresses = chooseTicketAddresses(request.addresses ?? [], this.#addresses())
       const cluster = toHex(readKeyFile(this.#config.networkKey!).clusterId)
-      if (request.leaf === true) this.#assertMapsOffered(roster)
-      const issued = await issueTicket(state, { peer: this.#keeper.self, key }, request, Date.now())
-      await this.#keeper.commit()
+      if (request.leaf === true) this.#assertFleetSupportsNamedMaps(roster)
+      const issued = await issueTicket(
+        state,
+        { peer: this.#maintainer.self, key },
+        request,
+        Date.now(),
+      )
+      await this.#maintainer.applyAndSave()
       const invitation = invitationOf(issued)
       const { name, usesLeft, ...more } = invitation
       this.#host.log.info({ invited: name, uses: usesLeft, ...more }, 'ticket made')
@@ -305,7 +309,7 @@ export class FleetRoster implements RosterAdmin {
         secret: issued.secret,
         cluster,
         admin: roster.label,
-        peer: this.#keeper.self,
+        peer: this.#maintainer.self,
         addresses,
         ...(roster.maps.isUsed && { role: request.leaf === true ? 'leaf' : 'member' }),
       })
@@ -313,9 +317,11 @@ export class FleetRoster implements RosterAdmin {
     })
   }
 
-  async grant(request: GrantRequest): Promise<Granted> {
-    const changed = await this.#signAndCommit((roster) => planGrant(roster, request))
-    return { changed, ...grantOutcome(this.#requireRosterState().roster, request) }
+  async grant(mapAccess: GrantRequest): Promise<Granted> {
+    const changed = await this.#signAndCommit((roster) =>
+      statementsToGrantAccess(roster, mapAccess),
+    )
+    return { changed, ...summariseMapAccess(this.#requireRosterState().roster, mapAccess) }
   }
 
   async createMap(request: MapRequest): Promise<MapChanged> {
@@ -324,7 +330,10 @@ export class FleetRoster implements RosterAdmin {
     // Also for a map that exists: its creator may have died before anybody had its copy
     // (N1 map-creation).
     const create = async (): Promise<void> => this.#fleet.createMap?.(name)
-    const changed = await this.#signAndCommit((roster) => planCreateMap(roster, request), create)
+    const changed = await this.#signAndCommit(
+      (roster) => statementsToCreateMap(roster, request),
+      create,
+    )
     return this.#buildMapChangeResult(name, changed)
   }
 
@@ -332,7 +341,7 @@ export class FleetRoster implements RosterAdmin {
   async #resizeMaps(request: MapRequest): Promise<MapChanged> {
     let resized = 0
     const changed = await this.#signAndCommit((roster) => {
-      const statements = planResizeMaps(roster, request)
+      const statements = statementsToResizeMaps(roster, request)
       resized = statements.length
       return statements
     })
@@ -346,12 +355,12 @@ export class FleetRoster implements RosterAdmin {
   }
 
   async dropMap(name: string): Promise<MapChanged> {
-    const changed = await this.#signAndCommit((roster) => planDropMap(roster, name))
+    const changed = await this.#signAndCommit((roster) => statementsToDropMap(roster, name))
     return this.#buildMapChangeResult(name, changed)
   }
 
   async resyncMap(name: string): Promise<MapChanged> {
-    const changed = await this.#signAndCommit((roster) => planResyncMap(roster, name))
+    const changed = await this.#signAndCommit((roster) => statementsToResyncMap(roster, name))
     return this.#buildMapChangeResult(name, changed)
   }
 
@@ -367,25 +376,25 @@ export class FleetRoster implements RosterAdmin {
   ): Promise<boolean> {
     return this.#runExclusiveChange(async () => {
       const { roster } = this.#requireRosterState()
-      const key = await this.#keeper.files.readAdminKey(roster)
+      const key = await this.#maintainer.files.readAdminKey(roster)
       const statements = plan(roster)
-      if (statements.length > 0) this.#assertMapsOffered(roster)
+      if (statements.length > 0) this.#assertFleetSupportsNamedMaps(roster)
       await prepare?.()
       for (const statement of statements) await roster.append(key, statement)
-      await this.#keeper.commit()
+      await this.#maintainer.applyAndSave()
       await this.#fleet.applied?.()
       for (const record of statements) this.#host.log.info({ record }, 'roster changed')
       return statements.length > 0
     })
   }
 
-  #assertMapsOffered({ maps }: Roster): void {
+  #assertFleetSupportsNamedMaps({ maps }: Roster): void {
     if (!maps.isUsed) this.#fleet.assertMapsOffered?.()
   }
 
-  async remove(request: RemoveRequest): Promise<Removed> {
-    const { timeoutMs = CONFIRM_MS.usual } = request
-    const result = await this.#runExclusiveChange(() => this.#remove(request))
+  async remove(peerRemoval: RemoveRequest): Promise<Removed> {
+    const { timeoutMs = CONFIRM_MS.usual } = peerRemoval
+    const result = await this.#runExclusiveChange(() => this.#signAndSaveRemoval(peerRemoval))
     const { roster } = this.#requireRosterState()
     // Listing the members runs their upkeep, which takes the removed one out.
     this.#fleet.members.all()
@@ -397,27 +406,28 @@ export class FleetRoster implements RosterAdmin {
     }
   }
 
-  async #remove(request: RemoveRequest): Promise<Omit<Removed, 'unconfirmed'>> {
+  async #signAndSaveRemoval(request: RemoveRequest): Promise<Omit<Removed, 'unconfirmed'>> {
     const state = this.#requireRosterState()
     const { roster } = state
-    const key = await this.#keeper.files.readAdminKey(roster)
+    const key = await this.#maintainer.files.readAdminKey(roster)
     const target = resolveRemovalTarget(
       roster,
       this.#removalConfirmations(roster).removed,
       request,
       Date.now(),
     )
-    const admin = { peer: this.#keeper.self, key }
+    const admin = { peer: this.#maintainer.self, key }
     const result = await signRemoval(state, admin, target, request, Date.now())
-    await this.#keeper.commit()
+    await this.#maintainer.applyAndSave()
     this.#host.log.info({ ...result, removed: target.member }, 'roster changed')
     return result
   }
 
   /** A removed daemon gets no records, so its own roster still names it as the redeemer. */
   #ticketSecretOf(ticket: string): string | undefined {
-    const { state, self } = this.#keeper
-    const isRedeemer = state?.roster.mayRedeem(self, ticket) === true && !this.network.wasRemoved
+    const { state, self } = this.#maintainer
+    const isRedeemer =
+      state?.roster.mayRedeem(self, ticket) === true && !this.network.wasRemovedFromFleet
     return isRedeemer ? state.secrets.get(ticket) : undefined
   }
 
@@ -426,7 +436,7 @@ export class FleetRoster implements RosterAdmin {
     try {
       const welcome = await this.#runExclusiveChange(() => this.#enrollPeer(ticket, peer))
       // A turn of its own, so that one write saves all peers that join at the same time.
-      await this.#runExclusiveChange(() => this.#keeper.commit())
+      await this.#runExclusiveChange(() => this.#maintainer.applyAndSave())
       const { roster } = welcome
       log.info({ peer, [roster.membershipOf(peer)]: roster.nameOf(peer) }, 'ticket redeemed')
       return welcome
@@ -440,7 +450,7 @@ export class FleetRoster implements RosterAdmin {
     const { roster } = this.#requireRosterState()
     const key = readKeyFile(this.#config.networkKey!)
     const host = {
-      adminKey: () => this.#keeper.files.readAdminKey(roster),
+      adminKey: () => this.#maintainer.files.readAdminKey(roster),
       createMap: async (name: string) => {
         // The transport listens a moment before `start`.
         if (this.#fleet === undefined)
@@ -448,7 +458,7 @@ export class FleetRoster implements RosterAdmin {
         await this.#fleet.createMap?.(name)
       },
     }
-    await redeemTicket(roster, host, { ticket, peer }, Date.now())
+    await admitPeerWithTicket(roster, host, { ticket, peer }, Date.now())
     const isMember = roster.membershipOf(peer) === 'member'
     return { keyFile: isMember ? formatNetworkKey(key) : formatLeafKey(key), roster }
   }
@@ -458,16 +468,11 @@ export class FleetRoster implements RosterAdmin {
     before: RosterState | undefined,
     kept: PrivateKey | undefined,
   ): Promise<void> {
-    const { files, self } = this.#keeper
+    const { files } = this.#maintainer
     const key = kept ?? (await generateKeyPair('Ed25519'))
-    const roster = new Roster(key.publicKey)
-    await roster.append(key, { type: 'member', ...this.#selfAsNamedPeer() })
-    for (const member of before?.roster.members() ?? this.#knownMembers()) {
-      if (member.peer !== self) await roster.append(key, { type: 'member', ...member })
-    }
-    for (const statement of before?.roster.maps.statements() ?? [])
-      await roster.append(key, statement)
-    await this.#addRestoredMaps(roster, key)
+    const knownMembers = (): Member[] => this.#fleet.members.all()
+    const roster = await signNewRoster(key, this.#selfAsNamedPeer(), before?.roster, knownMembers)
+    await addRestoredMaps(roster, key, await this.#fleet.restoredMaps?.())
     const state = {
       joinedWith: [],
       ...before,
@@ -482,7 +487,7 @@ export class FleetRoster implements RosterAdmin {
     }
     if (kept === undefined) await files.writeAdminKey(key)
     await files.write(state)
-    await this.#keeper.replaceRoster(state)
+    await this.#maintainer.replaceRoster(state)
     await upgradeFormatForRoster(this.#host.data.path, roster.maps.isUsed)
     await this.network.registerProtocol()
     this.#host.log.info({ admin: roster.label, members: roster.members().length }, 'roster made')
@@ -491,46 +496,34 @@ export class FleetRoster implements RosterAdmin {
   /** The roster is a copy from another machine, and this daemon takes the place of that one, also as the redeemer of its tickets. */
   async #addSelfToRoster(state: RosterState): Promise<void> {
     const { roster, secrets } = state
-    const key = await this.#keeper.files.readAdminKey(roster)
+    const key = await this.#maintainer.files.readAdminKey(roster)
     await roster.append(key, { type: 'member', ...this.#selfAsNamedPeer() })
-    await this.#addRestoredMaps(roster, key)
+    await addRestoredMaps(roster, key, await this.#fleet.restoredMaps?.())
     const inherited = redeemableTickets(roster, Date.now()).filter(({ ticket }) =>
       secrets.has(ticket),
     )
-    const tickets = await takeOverTickets(state, { peer: this.#keeper.self, key }, inherited)
-    await this.#keeper.commit()
+    const tickets = await becomeInviterOfTickets(
+      state,
+      { peer: this.#maintainer.self, key },
+      inherited,
+    )
+    await this.#maintainer.applyAndSave()
     this.#host.log.info({ admin: roster.label, tickets }, 'this daemon was added to its roster')
   }
 
-  /**
-   * Their fleet has met L3 leaf-prerequisites and N1 map-creation when it created them. If it has
-   * dropped one since, the drop wins.
-   */
-  async #addRestoredMaps(roster: Roster, key: PrivateKey): Promise<void> {
-    for (const { name, bytesMax } of (await this.#fleet.restoredMaps?.()) ?? [])
-      await roster.append(key, { type: 'map', map: name, bytesMax })
-  }
-
   #selfAsNamedPeer(): NamedPeer {
-    return toNamedPeer(this.#keeper.self, this.#config.name)
+    return toNamedPeer(this.#maintainer.self, this.#config.name)
   }
 
-  #knownMembers(): NamedPeer[] {
-    return this.#fleet.members.all().flatMap(({ peer, name = '', state }) => {
-      if (peer === undefined || state === 'replaced') return []
-      return [toNamedPeer(peer, name)]
-    })
-  }
-
-  #enforceRoster(): void {
+  #disconnectUnlistedPeers(): void {
     if (this.#activeRoster() === undefined) return
-    const hungUp = this.#fleet.transport.recheckAllowed()
+    const hungUp = this.#fleet.transport.disconnectDisallowedPeers()
     if (hungUp.length > 0)
       this.#host.log.info({ hungUp }, 'peers are not on the roster; disconnected')
   }
 
   #runExclusiveChange<T>(task: () => Promise<T>): Promise<T> {
-    return this.#keeper.runExclusively(() => {
+    return this.#maintainer.runExclusively(() => {
       if (this.#isStopped) throw new HearsayError('STOPPING', 'the daemon is stopping')
       this.assertMember()
       return task()
@@ -543,11 +536,11 @@ export class FleetRoster implements RosterAdmin {
   }
 
   #activeRoster(): Roster | undefined {
-    return this.#lacksNetworkKey ? undefined : this.#keeper.state?.roster
+    return this.#lacksNetworkKey ? undefined : this.#maintainer.state?.roster
   }
 
   #requireRosterState(): RosterState {
-    const { state } = this.#keeper
+    const { state } = this.#maintainer
     if (state !== undefined && !this.#lacksNetworkKey) return state
     throw new HearsayError(
       'NO_ROSTER',
@@ -557,10 +550,10 @@ export class FleetRoster implements RosterAdmin {
     )
   }
 
-  #removalConfirmations(roster: Roster): Confirmations {
+  #removalConfirmations(roster: Roster): RemovalConfirmations {
     const { revision } = roster
     if (this.#cached?.roster !== roster || this.#cached.revision !== revision) {
-      this.#cached = { roster, revision, confirmations: removalConfirmationsOf(roster) }
+      this.#cached = { roster, revision, confirmations: peerRemovalConfirmations(roster) }
     }
     return this.#cached.confirmations
   }
@@ -568,8 +561,4 @@ export class FleetRoster implements RosterAdmin {
   #addresses(): string[] {
     return dialableAddresses(this.#fleet.transport.addresses())
   }
-}
-
-function toNamedPeer(peer: PeerId, name: string): NamedPeer {
-  return { peer, name: NAME.test(name) ? name : withPeerIdSuffix('peer', peer) }
 }

@@ -104,7 +104,7 @@ export function createJoinEncrypter(
     const secret = inviter.secretOf(ticket)
     plain.send({ isKnown: secret !== undefined })
     if (secret === undefined) return plain.waitForPeerClose()
-    plain.release()
+    plain.detachFromStream()
     const secured = await createNoiseEncrypter(secret, components).secureInbound(
       connection,
       options,
@@ -149,7 +149,7 @@ async function sendJoinRequest(
   plain.send({ ticket: ticket.id })
   // Nobody has vouched for this answer, so the other addresses are still tried.
   if (!parseJson(Known, await plain.receive(), 'answer').isKnown) throw new Error(FOREIGN)
-  plain.release()
+  plain.detachFromStream()
   const signal = AbortSignal.timeout(MESSAGE_MS)
   const secured = await createNoiseEncrypter(ticket.secret, components).secureOutbound(connection, {
     ...options,

@@ -7,7 +7,7 @@ import { formatSize } from '../config/units.ts'
 import { HearsayError } from '../errors.ts'
 import { NAME_LENGTH_MAX } from './limits.ts'
 import type { MapStatement } from './records.ts'
-import { assertRoomForAddition, assertRoomForStatements, assertRoomForRemoval } from './room.ts'
+import { assertRosterCanGrow, assertRecordsFitRoster, assertRemovalFitsRoster } from './capacity.ts'
 import type { Roster } from './roster.ts'
 
 const badArgumentError = (message: string): HearsayError =>
@@ -43,12 +43,15 @@ function assertMapExists({ maps }: Roster, map: string): void {
 }
 
 /** Throws BAD_ARGUMENT, ROSTER_FULL. */
-export function planCreateMap(roster: Roster, { name, bytesMax }: MapRequest): MapStatement[] {
+export function statementsToCreateMap(
+  roster: Roster,
+  { name, bytesMax }: MapRequest,
+): MapStatement[] {
   assertMapName(roster, name)
   if (bytesMax !== undefined) assertMapSize(bytesMax)
   const before = roster.maps.sizes.get(name)
   if (before !== undefined && before >= (bytesMax ?? 0)) return []
-  assertRoomForAddition(roster, { map: before === undefined })
+  assertRosterCanGrow(roster, { map: before === undefined })
   return [{ type: 'map', map: name, bytesMax: bytesMax ?? MAP_BYTES.usual }]
 }
 
@@ -60,7 +63,7 @@ export function mapsMatching({ maps }: Roster, pattern: string): string[] {
  * Raises the size of each named map that the pattern matches. Each has a record of its own, which
  * 0.4.0 understands. Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL.
  */
-export function planResizeMaps(
+export function statementsToResizeMaps(
   roster: Roster,
   { name: pattern, bytesMax }: MapRequest,
 ): MapStatement[] {
@@ -78,28 +81,28 @@ export function planResizeMaps(
   const statements = maps
     .filter((map) => roster.maps.sizes.get(map)! < bytesMax)
     .map((map): MapStatement => ({ type: 'map', map, bytesMax }))
-  if (statements.length > 0) assertRoomForStatements(roster, statements)
+  if (statements.length > 0) assertRecordsFitRoster(roster, statements)
   return statements
 }
 
 /** Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL. */
-export function planDropMap(roster: Roster, map: string): MapStatement[] {
+export function statementsToDropMap(roster: Roster, map: string): MapStatement[] {
   if (map === DEFAULT_MAP) throw badArgumentError(`the map ${DEFAULT_MAP} cannot be dropped`)
   if (roster.maps.droppedMaps.has(map)) return []
   assertMapExists(roster, map)
-  assertRoomForRemoval(roster)
+  assertRemovalFitsRoster(roster)
   return [{ type: 'drop', map }]
 }
 
 /** Throws NO_SUCH_MAP, ROSTER_FULL. */
-export function planResyncMap(roster: Roster, map: string): MapStatement[] {
+export function statementsToResyncMap(roster: Roster, map: string): MapStatement[] {
   assertMapExists(roster, map)
-  assertRoomForRemoval(roster)
+  assertRemovalFitsRoster(roster)
   return [{ type: 'resync', map }]
 }
 
 /** Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL. */
-export function planGrant(roster: Roster, request: GrantRequest): MapStatement[] {
+export function statementsToGrantAccess(roster: Roster, request: GrantRequest): MapStatement[] {
   const { pattern, map, access, undo = false } = request
   if (!isMapPattern(pattern)) {
     throw badArgumentError(
@@ -116,19 +119,22 @@ export function planGrant(roster: Roster, request: GrantRequest): MapStatement[]
     ([, one]) => one.pattern === pattern && one.map === map && one.access === access,
   )
   if (undo) {
-    if (same.length > 0) assertRoomForRemoval(roster)
+    if (same.length > 0) assertRemovalFitsRoster(roster)
     return same.map(([grant]) => ({ type: 'ungrant', grant }))
   }
   if (same.length > 0) return []
-  assertRoomForAddition(roster, { grant: true })
+  assertRosterCanGrow(roster, { grant: true })
   return [{ type: 'grant', pattern, map, access }]
 }
 
 /** What a grant, or its undoing, means for the leaves. */
-export function grantOutcome({ maps }: Roster, request: GrantRequest): Omit<Granted, 'changed'> {
+export function summariseMapAccess(
+  { maps }: Roster,
+  request: GrantRequest,
+): Omit<Granted, 'changed'> {
   const { pattern, map, access } = request
   const suffices = (held: string | undefined): boolean => held === access || held === 'write'
-  const leaves = maps.leaves().filter(({ name }) => matchesMapPattern(pattern, name))
+  const leaves = maps.leafNodes().filter(({ name }) => matchesMapPattern(pattern, name))
   const overlaps = (other: string): boolean =>
     matchesMapPattern(other, pattern.replace(/\*$/, '')) ||
     matchesMapPattern(pattern, other.replace(/\*$/, ''))

@@ -11,7 +11,7 @@ import { StreamChannel } from './channel.ts'
 import { exchangeRoster } from './exchange.ts'
 import { createJoinEncrypter } from './join-protocol.ts'
 import type { Inviter } from './join-protocol.ts'
-import { LeafLinks } from './leaf-links.ts'
+import { LeafRosterSync } from './leaf-roster-sync.ts'
 import { MESSAGE_MS } from './limits.ts'
 import type { Roster } from './roster.ts'
 
@@ -24,13 +24,13 @@ export interface NetworkHost {
   self: PeerId
   /** Undefined while no roster is in force. */
   roster(): Roster | undefined
-  ticketAddresses(): readonly string[]
+  addressesFromJoinTickets(): readonly string[]
   inviter: Inviter
   log: Log
 }
 
 export class RosterNetwork implements RosterPort {
-  readonly leaves: LeafLinks
+  readonly leaves: LeafRosterSync
   readonly #host: NetworkHost
   /** Up to which revision each connected member was updated. */
   readonly #sentRevision = new Map<PeerId, number>()
@@ -45,12 +45,12 @@ export class RosterNetwork implements RosterPort {
 
   constructor(host: NetworkHost) {
     this.#host = host
-    this.leaves = new LeafLinks({
+    this.leaves = new LeafRosterSync({
       self: host.self,
       roster: () => host.roster(),
-      ticketAddresses: () => this.ticketAddresses(),
+      addressesFromJoinTickets: () => this.addressesFromJoinTickets(),
       memberAddresses: () => this.memberAddresses(),
-      wasRemoved: () => this.#wasRemoved,
+      wasRemovedFromFleet: () => this.#wasRemoved,
       removed: (member) => this.#onRemovalReported(member),
     })
   }
@@ -60,7 +60,7 @@ export class RosterNetwork implements RosterPort {
   }
 
   /** Whether a member has said, since the start, that this daemon was removed. */
-  get wasRemoved(): boolean {
+  get wasRemovedFromFleet(): boolean {
     return this.#wasRemoved
   }
 
@@ -72,8 +72,8 @@ export class RosterNetwork implements RosterPort {
     return this.#host.roster()?.membershipOf(peer) === 'removed'
   }
 
-  ticketAddresses(): readonly string[] {
-    return this.#host.ticketAddresses()
+  addressesFromJoinTickets(): readonly string[] {
+    return this.#host.addressesFromJoinTickets()
   }
 
   memberAddresses(): ReturnType<RosterPort['memberAddresses']> {
@@ -81,10 +81,10 @@ export class RosterNetwork implements RosterPort {
     if (roster === undefined) return []
     return roster
       .members()
-      .map(({ peer }) => ({ peer, addresses: roster.receiptOf(peer)?.addresses ?? [] }))
+      .map(({ peer }) => ({ peer, addresses: roster.removalReceiptOf(peer)?.addresses ?? [] }))
   }
 
-  joinEncrypter(components: NoiseComponents): ConnectionEncrypter {
+  createJoinEncrypter(components: NoiseComponents): ConnectionEncrypter {
     return createJoinEncrypter(this.#host.inviter, components)
   }
 
@@ -102,7 +102,7 @@ export class RosterNetwork implements RosterPort {
     if (!this.admits(peer)) await channel.waitForPeerClose()
     else if (standing !== 'member') throw new Error(`its roster says ${standing}`)
     else this.#recordSentRevision(roster, peer, revision)
-    channel.release()
+    channel.detachFromStream()
   }
 
   /** A removed daemon gets no records, so it has only the word of the peer. */

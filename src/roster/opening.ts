@@ -41,7 +41,7 @@ export interface OpeningHost {
   log: Log
 }
 
-interface Joining extends Omit<OpeningHost, 'assertStoreFits'> {
+interface JoinOptions extends Omit<OpeningHost, 'assertStoreFits'> {
   ticket: Ticket
   files: RosterFiles
   /** The setting `networkKey`: the path of a key file. */
@@ -62,19 +62,19 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
     if (!hasTicket) throw error
   })
   const isListed = stored !== undefined && stored.roster.membershipOf(self) !== 'unlisted'
-  const ticket = configuredTicket(given, isListed)
+  const ticket = readConfiguredJoinTicket(given, isListed)
   const joining = ticket && { ...host, ticket, files, networkKey: given.networkKey }
   const isOwn = isListed && ticket?.admin === stored.roster.label
   // After a change of the admin key, an earlier ticket must not lead back to the old one.
   const joins =
-    joining !== undefined && !isOwn && !(isListed && hasUsedTicket(stored, joining.ticket))
+    joining !== undefined && !isOwn && !(isListed && isInJoinHistory(stored, joining.ticket))
   if (joins ? ticket?.role === 'leaf' : stored?.roster.isOrWasLeaf(self) === true)
     assertNoMemberSettings(given)
   let state = stored ?? undefined
   let inviter: OpenedRoster['inviter']
   if (joins) {
     const waits = given.joinWait === true && { backoffMaxMs: given.connections.dialBackoffMax }
-    const joined = await join({ ...joining, ...waits }, state)
+    const joined = await joinFleetWithTicket({ ...joining, ...waits }, state)
     state = joined.state
     inviter = { peer: joined.redeemer, addresses: joining.ticket.addresses }
   } else if (isOwn && joining !== undefined) state = await rejoinWithNewTicket(joining, stored)
@@ -85,7 +85,9 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   const { roster } = state
   const isLeaf = roster.isOrWasLeaf(self)
   const named = { ...given, name: roster.nameOf(self) ?? given.name }
-  const opened = isLeaf ? await openAsLeaf(named, files) : openAsMember(named, files, state)
+  const opened = isLeaf
+    ? await resolveLeafNodeConfig(named, files)
+    : resolveMemberConfig(named, files, state)
   await upgradeFormatForRoster(data.path, roster.maps.isUsed)
   if (inviter === undefined) return { files, state, ...opened }
   const members = roster.members().length
@@ -93,7 +95,7 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   return { files, state, ...opened, inviter }
 }
 
-function openAsMember(given: DaemonConfig, files: RosterFiles, { adopts }: RosterState) {
+function resolveMemberConfig(given: DaemonConfig, files: RosterFiles, { adopts }: RosterState) {
   if (given.networkKey === undefined && !existsSync(files.networkKey)) {
     const message = `the key file ${files.networkKey} is missing. Copy it from another member, or start once with --join and a new ticket`
     throw new HearsayError('BAD_KEY_FILE', message)
@@ -104,7 +106,7 @@ function openAsMember(given: DaemonConfig, files: RosterFiles, { adopts }: Roste
 }
 
 /** A leaf only dials. It ignores the settings for being found, so that it can share its settings with members. */
-async function openAsLeaf(given: DaemonConfig, files: RosterFiles) {
+async function resolveLeafNodeConfig(given: DaemonConfig, files: RosterFiles) {
   const leafKey = await files.readLeafKey()
   if (leafKey === undefined) {
     const message = `this daemon is a leaf, and its key file ${files.leafKey} is missing or damaged. Start once with --join and a new ticket of "hearsay fleet invite ${given.name} --leaf"`
@@ -130,20 +132,25 @@ function assertNoMemberSettings({ networkKey, first, bootstrapExpect, adopt }: D
 }
 
 /** The ticket that the settings give. A member needs none, so its `joinFile` may have been deleted. */
-function configuredTicket(config: DaemonConfig, isListed: boolean): Ticket | undefined {
+function readConfiguredJoinTicket(
+  config: DaemonConfig,
+  isAlreadyInRoster: boolean,
+): Ticket | undefined {
   const { join: text, joinFile } = config
   if (text !== undefined && joinFile !== undefined) {
     throw new HearsayError('BAD_CONFIG', 'join and joinFile exclude each other: give one ticket')
   }
   if (joinFile === undefined) return text === undefined ? undefined : parseTicket(text)
-  return isListed && !existsSync(joinFile) ? undefined : parseTicket(readTicketFile(joinFile))
+  return isAlreadyInRoster && !existsSync(joinFile)
+    ? undefined
+    : parseTicket(readTicketFile(joinFile))
 }
 
-const hasUsedTicket = ({ joinedWith }: RosterState, { id }: Ticket): boolean =>
+const isInJoinHistory = ({ joinedWith }: RosterState, { id }: Ticket): boolean =>
   joinedWith.includes(id)
 
 /** Adds a ticket to those that the daemon remembers. */
-function withUsedTicket(
+function extendJoinHistory(
   before: RosterState | undefined,
   { id, addresses }: Ticket,
 ): Pick<RosterState, 'joinedWith' | 'ticketAddresses'> {
@@ -158,17 +165,20 @@ function withUsedTicket(
  * A member or a leaf redeems a new ticket for the key file, which it may have lost, or which was rotated without it. A failure does not
  * end the start: the member may lack nothing, and be offline.
  */
-async function rejoinWithNewTicket(joining: Joining, before: RosterState): Promise<RosterState> {
-  const { ticket, files, networkKey, log } = joining
+async function rejoinWithNewTicket(
+  options: JoinOptions,
+  before: RosterState,
+): Promise<RosterState> {
+  const { ticket, files, networkKey, log } = options
   const own =
     ticket.role === 'leaf' ? await files.readLeafKey() : tryReadKey(networkKey ?? files.networkKey)
-  const state = { ...before, ...withUsedTicket(before, ticket) }
-  if (!hasUsedTicket(before, ticket) || before.pendingTicket === ticket.id || own === undefined) {
+  const state = { ...before, ...extendJoinHistory(before, ticket) }
+  if (!isInJoinHistory(before, ticket) || before.pendingTicket === ticket.id || own === undefined) {
     // The store belongs to the key, and reading it takes long.
     const fits = own !== undefined && toHex(own.clusterId) === ticket.cluster
     try {
-      const repaired = await join(
-        fits ? { ...joining, assertStoreFits: undefined } : joining,
+      const repaired = await joinFleetWithTicket(
+        fits ? { ...options, assertStoreFits: undefined } : options,
         before,
       )
       log.info(
@@ -192,17 +202,17 @@ async function rejoinWithNewTicket(joining: Joining, before: RosterState): Promi
 }
 
 /** Redeems the ticket, and saves the key file and the roster. Local checks come first, so that they do not use up the ticket. */
-async function join(
-  joining: Joining,
+async function joinFleetWithTicket(
+  options: JoinOptions,
   before: RosterState | undefined,
 ): Promise<{ state: RosterState; redeemer: PeerId }> {
-  const { ticket, networkKey, files, data, assertStoreFits, backoffMaxMs, signal, log } = joining
+  const { ticket, networkKey, files, data, assertStoreFits, backoffMaxMs, signal, log } = options
   if (networkKey !== undefined && toHex(readKeyFile(networkKey).clusterId) !== ticket.cluster) {
     const message = `the ticket belongs to another fleet than the key file ${networkKey}`
     throw new HearsayError('TICKET_REFUSED', message)
   }
   await assertStoreFits?.(Buffer.from(ticket.cluster, 'hex'), ticket.role === 'leaf')
-  const ask = (until?: AbortSignal) => requestJoin(ticket, data.identity, joining.tls, until)
+  const ask = (until?: AbortSignal) => requestJoin(ticket, data.identity, options.tls, until)
   const { keyFile, roster, redeemer } = await (backoffMaxMs === undefined
     ? ask()
     : retryJoin(() => ask(signal), { backoffMaxMs, signal, log }))
@@ -210,7 +220,8 @@ async function join(
   if (before?.roster.label === roster.label) {
     // The earlier roster may have a removal that the inviter does not, and tickets that were made here.
     for (const { signed } of before.roster.recordsMissingFrom([])) await roster.mergeRecord(signed)
-    for (const signed of before.roster.receiptsSince(0)) await roster.mergeReceipt(signed)
+    for (const signed of before.roster.removalReceiptsSince(0))
+      await roster.mergeRemovalReceipt(signed)
     state.secrets = before.secrets
     // A removed redeemer leaves its own removal out.
     if (!roster.mayRedeem(redeemer, ticket.id))
@@ -218,15 +229,15 @@ async function join(
   }
   if (ticket.role === 'leaf') await files.writeLeafKey(keyFile)
   else if (networkKey === undefined) await files.writeNetworkKey(keyFile)
-  else await updateConfiguredKeyFile(joining, networkKey, keyFile)
-  const joined = { ...state, ...withUsedTicket(before, ticket) }
+  else await updateConfiguredKeyFile(options, networkKey, keyFile)
+  const joined = { ...state, ...extendJoinHistory(before, ticket) }
   await files.write(joined)
   return { state: joined, redeemer }
 }
 
 /** The file that the setting names is the operator's, so it is replaced only if it lacks the secret that is in use. */
 async function updateConfiguredKeyFile(
-  { files, log }: Joining,
+  { files, log }: JoinOptions,
   file: string,
   text: string,
 ): Promise<void> {

@@ -100,15 +100,15 @@ const ReceiptBody = z.object({
   version: Count,
 })
 export type ReceiptBody = z.infer<typeof ReceiptBody>
-export type RosterReceipt = ReceiptBody & { signed: Signed }
+export type RemovalReceipt = ReceiptBody & { signed: Signed }
 
 /** Does not check the signature. Throws PROTOCOL_VIOLATION. */
-export function parseReceipt(signed: Signed): RosterReceipt {
+export function parseReceipt(signed: Signed): RemovalReceipt {
   return { ...parseJson(ReceiptBody, signed.body, 'receipt'), signed }
 }
 
 /** A total order, so that all members keep the same receipt. */
-export function isNewer(one: RosterReceipt, than: RosterReceipt): boolean {
+export function isNewer(one: RemovalReceipt, than: RemovalReceipt): boolean {
   const lead = one.removals - than.removals || one.version - than.version
   return lead === 0 ? one.signed.body > than.signed.body : lead > 0
 }

@@ -3,9 +3,9 @@ import type { RemoveRequest } from '../api/requests.ts'
 import type { NamedPeer, Removal, Removed } from '../api/roster.ts'
 import { HearsayError } from '../errors.ts'
 import type { RosterState } from './files.ts'
-import { assertRoomForRemoval } from './room.ts'
+import { assertRemovalFitsRoster } from './capacity.ts'
 import type { Roster } from './roster.ts'
-import { redeemableTickets, takeOverTickets, ticketsRedeemedBy } from './tickets.ts'
+import { redeemableTickets, becomeInviterOfTickets, ticketsRedeemedBy } from './tickets.ts'
 import type { Admin, OpenTicket } from './tickets.ts'
 import { findPeerByNameOrId, matchesNameOrId } from './views.ts'
 
@@ -33,10 +33,10 @@ export function resolveRemovalTarget(
     if (tickets.length === 0) throw unknownPeerError('no open ticket', text)
     return { tickets }
   }
-  const member = findPeerByNameOrId(roster.membersAndLeaves(), text)
+  const member = findPeerByNameOrId(roster.memberAndLeafNodes(), text)
   const earlier = removals.filter((one) => matchesNameOrId(one, text))
   const awaited = earlier.find(({ unconfirmed }) => unconfirmed > 0)
-  if (text !== (member ?? awaited)?.peer) assertUnambiguous(text, member, tickets, awaited)
+  if (text !== (member ?? awaited)?.peer) assertOneRemovalTarget(text, member, tickets, awaited)
   if (member !== undefined) return { member, tickets: ticketsHeldBy(member, roster, open) }
   if (awaited !== undefined) return { earlier: awaited, tickets: [] }
   if (tickets.length > 0) return { tickets }
@@ -67,14 +67,14 @@ export async function signRemoval(
       'that is this daemon itself: remove it on another machine that has the admin key'
     throw new HearsayError('BAD_ARGUMENT', message)
   }
-  assertRoomForRemoval(roster)
+  assertRemovalFitsRoster(roster)
   for (const { ticket } of tickets) await roster.append(admin.key, { type: 'revoke', ticket })
   if (removed === undefined) return { ticketsRevoked: tickets.length }
   const { peer, name } = removed
   const terms = { peer, name, at: now, ...(keepTickets && { keepsTicket: true }) }
   if (member !== undefined) await roster.append(admin.key, { type: 'remove', ...terms })
   const orphans = ticketsRedeemedBy(roster, peer, now)
-  const ticketsTakenOver = keepTickets ? await takeOverTickets(state, admin, orphans) : 0
+  const ticketsTakenOver = keepTickets ? await becomeInviterOfTickets(state, admin, orphans) : 0
   const ticketsOrphaned = orphans.length - ticketsTakenOver
   return {
     removed: { peer, name },
@@ -96,19 +96,20 @@ function ticketsHeldBy(
   )
 }
 
-function assertUnambiguous(
-  text: string,
+function assertOneRemovalTarget(
+  nameOrId: string,
   member: NamedPeer | undefined,
   tickets: readonly OpenTicket[],
-  awaited: NamedPeer | undefined,
+  unconfirmedRemoval: NamedPeer | undefined,
 ): void {
   const choices = [
-    tickets.length > 0 && `To revoke the ticket: "hearsay remove --ticket ${text}"`,
+    tickets.length > 0 && `To revoke the ticket: "hearsay remove --ticket ${nameOrId}"`,
     member && `To remove the member permanently: "hearsay remove --revoke ${member.peer}"`,
-    awaited && `To wait for the earlier removal: "hearsay remove --revoke ${awaited.peer}"`,
+    unconfirmedRemoval &&
+      `To wait for the earlier removal: "hearsay remove --revoke ${unconfirmedRemoval.peer}"`,
   ].filter(Boolean)
   if (choices.length < 2) return
-  const message = `the name ${JSON.stringify(text)} is ambiguous, so nothing was changed. ${choices.join('. ')}`
+  const message = `the name ${JSON.stringify(nameOrId)} is ambiguous, so nothing was changed. ${choices.join('. ')}`
   throw new HearsayError('BAD_ARGUMENT', message)
 }
 

@@ -6,9 +6,9 @@ import type { PrivateKey, PublicKey } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'
 import type { PeerId } from '../net/transport.ts'
 import { PARENTS_MAX, ROSTER_BYTES_MAX } from './limits.ts'
-import { MapTable } from './map-table.ts'
+import { MapAccessTable } from './map-access-table.ts'
 import { isNewer, parseReceipt, parseRecord } from './records.ts'
-import type { RosterReceipt, RosterRecord, Statement, StatementOf } from './records.ts'
+import type { RemovalReceipt, RosterRecord, Statement, StatementOf } from './records.ts'
 import { hashOf, keyFingerprint, sign, sizeOf, verify, protocolViolationError } from './signed.ts'
 import type { Signed } from './signed.ts'
 
@@ -34,13 +34,15 @@ const BUCKET_DIGEST_LENGTH = 11
 const bucketOf = (peer: PeerId): string => peer.slice(-1)
 const digestOf = (texts: string[]): string => hashOf(texts.sort().join())
 
-const isPeerStatement = (one: Statement | undefined): one is StatementOf<'member' | 'leaf'> =>
-  one?.type === 'member' || one?.type === 'leaf'
+const isMembershipStatement = (
+  statement: Statement | undefined,
+): statement is StatementOf<'member' | 'leaf'> =>
+  statement?.type === 'member' || statement?.type === 'leaf'
 
 export class Roster {
   readonly admin: PublicKey
   readonly label: string
-  readonly maps = new MapTable()
+  readonly maps = new MapAccessTable()
   /** Counts the changes of records and receipts. */
   revision = 0
   /** Counts only those that a leaf needs soon. Otherwise each of a thousand joins would be sent to a thousand leaves. */
@@ -62,7 +64,7 @@ export class Roster {
   readonly #distrusted = new Set<PeerId>()
   readonly #removals = new Map<string, StatementOf<'remove'>>()
   readonly #tickets = new Map<string, TicketState>()
-  readonly #receipts = new Map<PeerId, RosterReceipt & { revision: number }>()
+  readonly #receipts = new Map<PeerId, RemovalReceipt & { revision: number }>()
   #digests: (Digests & { revision: number }) | undefined
 
   /** `stored` is trusted: it was checked when it arrived. */
@@ -70,7 +72,7 @@ export class Roster {
     this.admin = admin
     this.label = keyFingerprint(admin)
     for (const signed of stored?.records ?? []) this.#add(parseRecord(signed))
-    for (const signed of stored?.receipts ?? []) this.#storeReceipt(parseReceipt(signed))
+    for (const signed of stored?.receipts ?? []) this.#storeRemovalReceipt(parseReceipt(signed))
   }
 
   /** A removal is permanent (F1), and only listed peers are members (F3). */
@@ -95,8 +97,8 @@ export class Roster {
     )
   }
 
-  membersAndLeaves(): { peer: PeerId; name: string }[] {
-    return [...this.members(), ...this.maps.leaves().map(({ peer, name }) => ({ peer, name }))]
+  memberAndLeafNodes(): { peer: PeerId; name: string }[] {
+    return [...this.members(), ...this.maps.leafNodes().map(({ peer, name }) => ({ peer, name }))]
   }
 
   /** The removals, by the hash of their records. */
@@ -123,7 +125,7 @@ export class Roster {
     return this.#records.size
   }
 
-  receiptOf(peer: PeerId): RosterReceipt | undefined {
+  removalReceiptOf(peer: PeerId): RemovalReceipt | undefined {
     return this.#receipts.get(peer)
   }
 
@@ -154,19 +156,19 @@ export class Roster {
   async verifyMembershipRecord(peer: PeerId, signed: Signed): Promise<void> {
     await verify(this.admin, 'record', signed)
     const { statement } = parseRecord(signed)
-    if (!isPeerStatement(statement) || statement.peer !== peer) {
+    if (!isMembershipStatement(statement) || statement.peer !== peer) {
       throw protocolViolationError('a proof of another peer')
     }
   }
 
   /** Takes a receipt that a member has signed for itself. Throws PROTOCOL_VIOLATION. */
-  async mergeReceipt(signed: Signed): Promise<void> {
+  async mergeRemovalReceipt(signed: Signed): Promise<void> {
     const receipt = parseReceipt(signed)
-    if (!this.#isNewReceipt(receipt)) return
+    if (!this.#isNewerRemovalReceipt(receipt)) return
     const { publicKey } = peerIdFromString(receipt.peer)
     if (publicKey === undefined) throw protocolViolationError('a receipt without a key')
     await verify(publicKey, 'receipt', signed)
-    this.#storeReceipt(receipt)
+    this.#storeRemovalReceipt(receipt)
   }
 
   digests(): Digests {
@@ -202,10 +204,10 @@ export class Roster {
   }
 
   /** @param peerBucketDigests the receipts of a bucket are left out if its digest is the same here */
-  receiptsSince(revision: number, equal: readonly string[] = []): Signed[] {
+  removalReceiptsSince(revision: number, peerBucketDigests: readonly string[] = []): Signed[] {
     const same = new Set(
       this.digests()
-        .buckets.filter((one) => equal.includes(one))
+        .buckets.filter((one) => peerBucketDigests.includes(one))
         .map((one) => one[0]),
     )
     return [...this.#receipts.values()]
@@ -226,7 +228,7 @@ export class Roster {
   }
 
   /** The removals that no other removal follows. */
-  latestRemovals(): string[] {
+  latestPeerRemovalHashes(): string[] {
     const all = [...this.#removals.keys()]
     const earlier = this.historyOf(all.flatMap((hash) => this.#records.get(hash)!.parents))
     return all.filter((hash) => !earlier.has(hash)).slice(-PARENTS_MAX)
@@ -241,8 +243,8 @@ export class Roster {
     for (const parent of parents) this.#heads.delete(parent)
     this.#heads.add(hash)
     if (statement !== undefined) this.#apply(hash, statement)
-    if (isPeerStatement(statement)) this.#proofs.set(statement.peer, signed)
-    if (this.#isRelevantToLeaves(statement)) this.revisionForLeaves++
+    if (isMembershipStatement(statement)) this.#proofs.set(statement.peer, signed)
+    if (this.#affectsLeafNodes(statement)) this.revisionForLeaves++
     this.revision++
     this.onChange()
   }
@@ -265,7 +267,7 @@ export class Roster {
         this.#names.delete(peer)
         this.#receipts.delete(peer)
         this.maps.apply(hash, statement)
-        if (this.#removed.has(peer)) this.maps.removeLeaf(peer)
+        if (this.#removed.has(peer)) this.maps.removeLeafNode(peer)
         return
       }
       case 'remove':
@@ -273,18 +275,18 @@ export class Roster {
         if (statement.keepsTicket !== true) this.#distrusted.add(statement.peer)
         this.#removals.set(hash, statement)
         this.#receipts.delete(statement.peer)
-        this.maps.removeLeaf(statement.peer)
+        this.maps.removeLeafNode(statement.peer)
         return
       case 'invite':
       case 'inviteLeaf': {
         const { ticket, inviter } = statement
         this.#getOrCreateTicket(ticket).invite = statement
-        if (inviter !== undefined) this.#assignRedeemer({ ticket, peer: inviter, epoch: 0 })
+        if (inviter !== undefined) this.#applyTicketHandover({ ticket, peer: inviter, epoch: 0 })
         if (statement.type === 'inviteLeaf') this.maps.apply(hash, statement)
         return
       }
       case 'handover':
-        return this.#assignRedeemer(statement)
+        return this.#applyTicketHandover(statement)
       case 'revoke':
         this.#getOrCreateTicket(statement.ticket).isRevoked = true
         return
@@ -298,7 +300,7 @@ export class Roster {
   }
 
   /** The peer id breaks the tie of two concurrent handovers. */
-  #assignRedeemer({ ticket, peer, epoch }: Omit<StatementOf<'handover'>, 'type'>): void {
+  #applyTicketHandover({ ticket, peer, epoch }: Omit<StatementOf<'handover'>, 'type'>): void {
     const state = this.#getOrCreateTicket(ticket)
     const before = state.redeemer ?? { peer, epoch: -1 }
     if (epoch > before.epoch || (epoch === before.epoch && peer < before.peer))
@@ -306,7 +308,7 @@ export class Roster {
   }
 
   /** Tickets mean nothing to a leaf, nor do other leaves, unless they may write the same map. */
-  #isRelevantToLeaves(statement: Statement | undefined): boolean {
+  #affectsLeafNodes(statement: Statement | undefined): boolean {
     if (statement?.type === 'leaf') return this.maps.hasWriteGrant(statement.name)
     return !['invite', 'inviteLeaf', 'revoke', 'handover'].includes(statement?.type ?? '')
   }
@@ -320,14 +322,14 @@ export class Roster {
     return state
   }
 
-  #isNewReceipt(receipt: RosterReceipt): boolean {
+  #isNewerRemovalReceipt(receipt: RemovalReceipt): boolean {
     const known = this.#receipts.get(receipt.peer)
     const isMember = this.membershipOf(receipt.peer) === 'member'
     return isMember && (known === undefined || isNewer(receipt, known))
   }
 
-  #storeReceipt(receipt: RosterReceipt): void {
-    if (!this.#isNewReceipt(receipt)) return
+  #storeRemovalReceipt(receipt: RemovalReceipt): void {
+    if (!this.#isNewerRemovalReceipt(receipt)) return
     this.#receipts.set(receipt.peer, { ...receipt, revision: ++this.revision })
     this.revisionForLeaves++
     this.onChange()

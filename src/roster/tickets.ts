@@ -12,7 +12,7 @@ import { MEMBERS_MAX, NAME_LENGTH_MAX, TICKETS_MAX } from './limits.ts'
 import { MAP_BYTES, TICKET_TTL_MS } from '../api/limits.ts'
 import { NAME } from '../api/maps.ts'
 import { assertMapName, assertMapSize } from './map-changes.ts'
-import { assertRoomForAddition } from './room.ts'
+import { assertRosterCanGrow } from './capacity.ts'
 import type { StatementOf } from './records.ts'
 import type { Roster } from './roster.ts'
 import { TICKET_ID_BYTES, TICKET_SECRET_BYTES } from './ticket.ts'
@@ -72,7 +72,7 @@ function deriveSecret({ raw }: PrivateKey, ticket: string): string {
  * Makes `admin` the redeemer of those tickets whose secrets it has or can derive, and returns their
  * number. The caller saves the state.
  */
-export async function takeOverTickets(
+export async function becomeInviterOfTickets(
   { roster, secrets }: RosterState,
   { peer, key }: Admin,
   tickets: readonly OpenTicket[],
@@ -108,7 +108,7 @@ export async function issueTicket(
   if (!Number.isInteger(ttlMs) || ttlMs < TICKET_TTL_MS.least || ttlMs > TICKET_TTL_MS.most) {
     throw badArgumentError('a ticket is valid for a second to a year')
   }
-  const ownMapBytes = resolveOwnMapSizeLimit(roster, request)
+  const ownMapBytes = resolveLeafMapSizeLimit(roster, request)
   const namesake = uses === 1 ? findPeerByName(roster, name) : undefined
   if (namesake !== undefined && roster.isOrWasLeaf(namesake) !== leaf) {
     throw badArgumentError(
@@ -117,11 +117,11 @@ export async function issueTicket(
   }
   const forListed = namesake !== undefined
   // A shared ticket may be meant for listed peers, so its room is checked at each use.
-  assertRoomForAddition(
+  assertRosterCanGrow(
     roster,
     uses === 1 && !forListed ? rosterAdditionsForInvite(roster, leaf, name, ownMapBytes) : {},
   )
-  evictClosedTicketSecretIfFull(secrets, redeemableTickets(roster, now))
+  makeRoomForTicketSecret(secrets, redeemableTickets(roster, now))
   const ticket = randomBytes(TICKET_ID_BYTES).toString('hex')
   const secret = deriveSecret(key, ticket)
   const terms = { ticket, name, uses, expiresAt: now + ttlMs, forListed, inviter }
@@ -133,7 +133,7 @@ export async function issueTicket(
   return { ...invite, usesLeft: uses, secret }
 }
 
-function resolveOwnMapSizeLimit(roster: Roster, request: InviteRequest): number | undefined {
+function resolveLeafMapSizeLimit(roster: Roster, request: InviteRequest): number | undefined {
   const { name, uses = 1, leaf = false, ownMap = false, bytesMax } = request
   if (ownMap && !leaf) throw badArgumentError('only a leaf has an own map: a member holds all maps')
   if (bytesMax !== undefined && !ownMap) throw badArgumentError('a size is only for an own map')
@@ -154,15 +154,15 @@ function rosterAdditionsForInvite(
 }
 
 function findPeerByName(roster: Roster, name: string): PeerId | undefined {
-  return roster.membersAndLeaves().find((one) => one.name === name)?.peer
+  return roster.memberAndLeafNodes().find((one) => one.name === name)?.peer
 }
 
-function evictClosedTicketSecretIfFull(
+function makeRoomForTicketSecret(
   secrets: Map<string, string>,
-  open: readonly OpenTicket[],
+  redeemable: readonly OpenTicket[],
 ): void {
   if (secrets.size < TICKETS_MAX) return
-  const ids = new Set(open.map(({ ticket }) => ticket))
+  const ids = new Set(redeemable.map(({ ticket }) => ticket))
   const closed = [...secrets.keys()].find((id) => !ids.has(id))
   if (closed === undefined) {
     throw badArgumentError(
@@ -175,7 +175,7 @@ function evictClosedTicketSecretIfFull(
 const ticketRefusedError = (what: string): HearsayError => new HearsayError('TICKET_REFUSED', what)
 const ANOTHER = 'Ask for a new one: "hearsay fleet invite NAME"'
 
-export interface Redeemer {
+export interface InviterHost {
   adminKey(): Promise<PrivateKey>
   /** Commits a complete store for a new map (N1 map-creation). */
   createMap(name: string): Promise<void>
@@ -185,9 +185,9 @@ export interface Redeemer {
  * Lists a peer that has proved the secret of the ticket. One call at a time; the caller saves the state before it answers.
  * Throws TICKET_REFUSED, NO_ADMIN_KEY, ROSTER_FULL, BAD_ARGUMENT.
  */
-export async function redeemTicket(
+export async function admitPeerWithTicket(
   roster: Roster,
-  host: Redeemer,
+  host: InviterHost,
   { ticket, peer }: { ticket: string; peer: PeerId },
   now: number,
 ): Promise<void> {
@@ -222,13 +222,14 @@ export async function redeemTicket(
     )
   }
   // A peer that has joined needs only the key file. It leaves the uses of a shared ticket to new machines.
-  const hasJoined = roster.receiptOf(peer) !== undefined || roster.maps.leaf(peer)?.joined === true
+  const hasJoined =
+    roster.removalReceiptOf(peer) !== undefined || roster.maps.leaf(peer)?.joined === true
   if (invite.uses > 1 && hasJoined) return
   const name = chooseName(roster, invite, peer)
   const ownMapBytes = invite.type === 'inviteLeaf' ? invite.ownMapBytes : undefined
   if (ownMapBytes !== undefined) assertMapName(roster, name)
   const growth = rosterAdditionsForInvite(roster, type === 'leaf', name, ownMapBytes)
-  assertRoomForAddition(roster, standing === 'unlisted' ? growth : { map: growth.map })
+  assertRosterCanGrow(roster, standing === 'unlisted' ? growth : { map: growth.map })
   const key = await host.adminKey()
   if (growth.map) await host.createMap(name)
   const listing = { peer, name, ticket }

@@ -19,21 +19,24 @@ const LISTED_MAX = 100
 /** A shorter text is never taken for the end of a peer id. */
 const ID_END_MIN = 6
 
-export interface Confirmations {
+export interface RemovalConfirmations {
   members: RosterMember[]
   removed: Removal[]
   /** The members that have not confirmed the removal of this peer. */
   missingFor(peer: PeerId): RosterMember[]
 }
 
-export function removalConfirmationsOf(roster: Roster): Confirmations {
+export function peerRemovalConfirmations(roster: Roster): RemovalConfirmations {
   // Most receipts name the same removals, so the history is walked only a few times.
   const groups = new Map<string, { lacks: Set<PeerId>; members: RosterMember[] }>()
   const members = roster.members().map(({ peer, name }): RosterMember => {
-    const receipt = roster.receiptOf(peer)
+    const receipt = roster.removalReceiptOf(peer)
     const latest = receipt?.latest ?? []
     const key = latest.toSorted().join()
-    const group = groups.get(key) ?? { lacks: unconfirmedRemovals(roster, latest), members: [] }
+    const group = groups.get(key) ?? {
+      lacks: removedPeersNotCoveredBy(roster, latest),
+      members: [],
+    }
     groups.set(key, group)
     const member = { peer, name, joined: receipt !== undefined, unconfirmed: group.lacks.size }
     group.members.push(member)
@@ -58,8 +61,11 @@ export function removalConfirmationsOf(roster: Roster): Confirmations {
 const byName = (a: { name: string }, b: { name: string }): number => a.name.localeCompare(b.name)
 
 /** The removed peers of which a member with these latest removals does not know. */
-function unconfirmedRemovals(roster: Roster, latest: readonly string[]): Set<PeerId> {
-  const history = roster.historyOf(latest)
+function removedPeersNotCoveredBy(
+  roster: Roster,
+  confirmedRecordHashes: readonly string[],
+): Set<PeerId> {
+  const history = roster.historyOf(confirmedRecordHashes)
   const peers = new Set([...roster.removals.values()].map(({ peer }) => peer))
   for (const [hash, { peer }] of roster.removals) if (history.has(hash)) peers.delete(peer)
   return peers
@@ -75,7 +81,7 @@ export type MembersView = Omit<RosterView, keyof MapsView>
 export function mapsViewOf({ maps }: Roster): MapsView {
   if (!maps.isUsed) return {}
   return {
-    leaves: maps.leaves().sort(byName),
+    leaves: maps.leafNodes().sort(byName),
     grants: maps.grants(),
     maps: [...maps.sizes].map(([name, bytesMax]) => ({ name, bytesMax })).sort(byName),
     droppedMaps: [...maps.droppedMaps].sort(),
@@ -129,13 +135,13 @@ export interface WantedMap {
 }
 
 /** The maps of a member, or those that `leaf` is granted. A leaf always has a roster. */
-export function wantedMapsOf(roster: Roster | undefined, leaf: PeerId | undefined): WantedMap[] {
+export function mapsToHost(roster: Roster | undefined, leaf: PeerId | undefined): WantedMap[] {
   const table = roster?.maps
   const wanted = (name: string, role: MapRole): WantedMap => ({
     name,
     bytesMax: table?.sizes.get(name),
     role,
-    resyncs: table?.resyncCount(name) ?? 0,
+    resyncs: table?.resyncRequestCount(name) ?? 0,
   })
   if (leaf === undefined)
     return [DEFAULT_MAP, ...(table?.sizes.keys() ?? [])].map((name) => wanted(name, 'member'))

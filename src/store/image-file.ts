@@ -18,7 +18,7 @@ const BLOCK_BYTES_MAX = 32 * 1024 * 1024
 /** This many times the size of the image stays free, for the store's compactions and for other programs. */
 const FREE_IMAGES_MIN = 2
 
-export interface ImageLimits {
+export interface SnapshotFileLimits {
   /** How large the image will be at most. */
   bytes: number
   /** Monotonic time at which the writing is given up. */
@@ -26,12 +26,12 @@ export interface ImageLimits {
 }
 
 /** Writes all of the image or nothing. Throws if the disk has too little room, or the time is over. */
-export async function writeImage(
+export async function writeSnapshotFile(
   directory: string,
   blocks: Iterable<Uint8Array>,
-  { bytes, deadline }: ImageLimits,
+  { bytes, deadline }: SnapshotFileLimits,
 ): Promise<void> {
-  await removeImage(directory)
+  await removeSnapshotFile(directory)
   const temporary = path.join(directory, UNFINISHED_FILE)
   let needed = (1 + FREE_IMAGES_MIN) * bytes
   try {
@@ -59,7 +59,7 @@ export async function writeImage(
 }
 
 /** The blocks of the image; none if there is no image. Each is valid until the next is taken. Throws if the file is damaged. */
-export async function* readImage(directory: string): AsyncGenerator<Uint8Array, undefined> {
+export async function* readSnapshotFile(directory: string): AsyncGenerator<Uint8Array, undefined> {
   const handle = await open(path.join(directory, IMAGE_FILE)).catch((error: unknown) => {
     if (errorCodeOf(error) !== 'ENOENT') throw error
   })
@@ -86,7 +86,7 @@ export async function* readImage(directory: string): AsyncGenerator<Uint8Array, 
   }
 }
 
-export async function removeImage(directory: string): Promise<void> {
+export async function removeSnapshotFile(directory: string): Promise<void> {
   for (const name of [IMAGE_FILE, UNFINISHED_FILE]) {
     await rm(path.join(directory, name), { force: true })
   }

@@ -19,9 +19,9 @@ import type { Level } from './level-open.ts'
 import type { StoreRecord } from './store.ts'
 
 /** The first byte of every key on disk: to whom the record belongs. */
-export const CHAIN = 0x00
+export const COMMIT_MARKER = 0x00
 export const RECORD = 0x01
-export const CHAIN_KEY_BYTES = 9
+export const COMMIT_MARKER_KEY_BYTES = 9
 export const CRC_BYTES = 4
 /** The CRC-32 of any bytes followed by their own CRC-32, least significant byte first. */
 export const CRC_RESIDUE = 0x2144df1c
@@ -46,10 +46,10 @@ export function recordKey(key: Uint8Array): Uint8Array {
   return ours
 }
 
-export function commitChainKey(commit: number): Uint8Array {
-  const key = Buffer.alloc(CHAIN_KEY_BYTES)
-  key[0] = CHAIN
-  key.writeBigUInt64BE(BigInt(commit), 1)
+export function commitMarkerKey(commitNumber: number): Uint8Array {
+  const key = Buffer.alloc(COMMIT_MARKER_KEY_BYTES)
+  key[0] = COMMIT_MARKER
+  key.writeBigUInt64BE(BigInt(commitNumber), 1)
   return key
 }
 

@@ -15,13 +15,13 @@ import { storeDamagedError, openFailedError, innermostErrorText } from './level-
 import { openLevel } from './level-open.ts'
 import type { Level } from './level-open.ts'
 import {
-  CHAIN,
-  CHAIN_KEY_BYTES,
-  commitChainKey,
+  COMMIT_MARKER,
+  COMMIT_MARKER_KEY_BYTES,
+  commitMarkerKey,
   readFirstTwoKeys,
   withChecksum,
 } from './level-records.ts'
-import { readRawFiles } from './plain-read.ts'
+import { scanFilesForDamage } from './plain-read.ts'
 import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 
@@ -54,7 +54,8 @@ export async function findStoreCorruption(directory: string): Promise<string[]> 
     throw refusal.code === 'DATA_DIR_UNUSABLE' ? refusal : storeDamagedError(directory, what)
   }
   const listener = (name: string, fault: string): number => damage.push(`${name}: ${fault}`)
-  for await (const _bytes of readRawFiles(directory, { unreadable, damaged: listener })) continue
+  for await (const _bytes of scanFilesForDamage(directory, { unreadable, damaged: listener }))
+    continue
   const death = damage.length === 0 ? undefined : await detectCrashOnOpen(directory)
   if (death === undefined) return damage
   throw storeDamagedError(
@@ -71,23 +72,23 @@ export interface Opened {
   damage: string[]
 }
 
-export async function openAndVerifyCommitChain(
+export async function openAndDetectLostCommits(
   directory: string,
   writeBufferBytes?: number,
 ): Promise<Opened> {
   const { level, damage } = await openOrSalvage(directory, writeBufferBytes)
   try {
     const keys = await readFirstTwoKeys(level)
-    const links = keys.filter((key) => key[0] === CHAIN)
-    const [link] = links
-    if (keys.length === 0 && damage.length === 0) return await beginCommitChain(level)
-    if (links.length > 1) damage.push('commits are missing in the middle of its log')
-    else if (link === undefined) damage.push('the record of its latest commit is missing')
-    else if (link.length !== CHAIN_KEY_BYTES) {
+    const markers = keys.filter((key) => key[0] === COMMIT_MARKER)
+    const [marker] = markers
+    if (keys.length === 0 && damage.length === 0) return await initialiseEmptyStore(level)
+    if (markers.length > 1) damage.push('commits are missing in the middle of its log')
+    else if (marker === undefined) damage.push('the record of its latest commit is missing')
+    else if (marker.length !== COMMIT_MARKER_KEY_BYTES) {
       damage.push('the record of its latest commit cannot be read')
     }
-    if (link === undefined || damage.length > 0) return { level, head: 0, damage }
-    return { level, head: Number(Buffer.from(link).readBigUInt64BE(1)), damage }
+    if (marker === undefined || damage.length > 0) return { level, head: 0, damage }
+    return { level, head: Number(Buffer.from(marker).readBigUInt64BE(1)), damage }
   } catch (error) {
     if (errorCodeOf(error) === 'LEVEL_CORRUPTION') {
       return { level, head: 0, damage: [...damage, innermostErrorText(error)] }
@@ -97,8 +98,8 @@ export async function openAndVerifyCommitChain(
   }
 }
 
-async function beginCommitChain(level: Level): Promise<Opened> {
-  await level.put(commitChainKey(0), withChecksum(commitChainKey(0), new Uint8Array(0)), {
+async function initialiseEmptyStore(level: Level): Promise<Opened> {
+  await level.put(commitMarkerKey(0), withChecksum(commitMarkerKey(0), new Uint8Array(0)), {
     sync: true,
   })
   await level.close()

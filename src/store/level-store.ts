@@ -58,7 +58,7 @@ import {
 } from './level-errors.ts'
 import type { Level } from './level-open.ts'
 import {
-  commitChainKey,
+  commitMarkerKey,
   checksum,
   CRC_BYTES,
   CRC_RESIDUE,
@@ -70,12 +70,12 @@ import {
 import {
   findStoreCorruption,
   discardUnfinishedStore,
-  openAndVerifyCommitChain,
+  openAndDetectLostCommits,
 } from './level-salvage.ts'
 import type { Opened } from './level-salvage.ts'
-import { readRawFiles } from './plain-read.ts'
+import { scanFilesForDamage } from './plain-read.ts'
 import { UNSHARED } from './store-budget.ts'
-import type { StoreShare } from './store-budget.ts'
+import type { StoreResourceShare } from './store-budget.ts'
 import type { KeyRange, LoadOptions, Store, StoreBatch, StoreRecord } from './store.ts'
 
 interface Prepared {
@@ -126,7 +126,7 @@ export function openLevelStore(directory: string, share = UNSHARED): Promise<Sto
   })
 }
 
-async function open(directory: string, share: StoreShare): Promise<Store> {
+async function open(directory: string, share: StoreResourceShare): Promise<Store> {
   const identity = await prepareDirectory(directory)
   if (openDirectories.has(identity))
     throw storeLockedError(directory, `this process (${process.pid})`)
@@ -134,7 +134,7 @@ async function open(directory: string, share: StoreShare): Promise<Store> {
   try {
     await discardUnfinishedStore(directory)
     const damage = await findStoreCorruption(directory)
-    const opened = await share.io(() => openAndVerifyCommitChain(directory, share.writeBufferBytes))
+    const opened = await share.io(() => openAndDetectLostCommits(directory, share.writeBufferBytes))
     opened.damage.push(...damage)
     return new LevelStore(directory, opened, share, () => openDirectories.delete(identity))
   } catch (error) {
@@ -162,7 +162,7 @@ class LevelStore implements Store {
   readonly #directory: string
   readonly #level: Level
   readonly #damage: readonly string[]
-  readonly #share: StoreShare
+  readonly #share: StoreResourceShare
   readonly #release: () => void
   /** Number of the latest commit that was given to LevelDB. */
   #head: number
@@ -178,7 +178,7 @@ class LevelStore implements Store {
   constructor(
     directory: string,
     { level, head, damage }: Opened,
-    share: StoreShare,
+    share: StoreResourceShare,
     release: () => void,
   ) {
     this.#directory = directory
@@ -284,7 +284,7 @@ class LevelStore implements Store {
   async *inspect(damaged: (what: string) => void): AsyncIterable<number> {
     this.#assertOpen()
     await this.#share.io(this.#flush)
-    yield* readRawFiles(this.#directory, {
+    yield* scanFilesForDamage(this.#directory, {
       unreadable: damaged,
       damaged: (name, fault) => damaged(`${name}: ${fault}`),
     })
@@ -304,8 +304,8 @@ class LevelStore implements Store {
     } catch (error) {
       throw openFailedError(this.#directory, error)
     }
-    const [link] = await readFirstTwoKeys(this.#level)
-    if (link === undefined || Buffer.compare(link, commitChainKey(this.#head)) !== 0) {
+    const [marker] = await readFirstTwoKeys(this.#level)
+    if (marker === undefined || Buffer.compare(marker, commitMarkerKey(this.#head)) !== 0) {
       throw storeLockedError(
         this.#directory,
         'another process, which has changed it in the meantime',
@@ -363,10 +363,10 @@ class LevelStore implements Store {
       batch.put(ours, withChecksum(ours, value))
       bytes += key.length + value.length
     }
-    batch.del(commitChainKey(this.#head))
+    batch.del(commitMarkerKey(this.#head))
     this.#head++
-    const link = commitChainKey(this.#head)
-    batch.put(link, withChecksum(link, new Uint8Array(0)))
+    const marker = commitMarkerKey(this.#head)
+    batch.put(marker, withChecksum(marker, new Uint8Array(0)))
     return { batch, bytes: bytes + ENTRY_BYTES * batch.length }
   }
 

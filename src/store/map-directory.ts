@@ -11,7 +11,7 @@ import { HearsayError } from '../errors.ts'
 import { errorCodeOf, makeDirectory, sweepTemporaryFiles } from './durable-files.ts'
 import { queueIo } from './io-threads.ts'
 import { StateFile } from './state-file.ts'
-import type { StoreShare } from './store-budget.ts'
+import type { StoreResourceShare } from './store-budget.ts'
 import { NEW_STORE_DIRECTORY, OpenStoreDirectory, openStoreIn } from './store-directory.ts'
 import type { StoreDirectory } from './store-directory.ts'
 import { readEpoch } from './epoch.ts'
@@ -37,11 +37,11 @@ export const mapPath = (data: string, id: Uint8Array): string =>
 
 /**
  * Opens the directory of a named map, and creates it if it is missing. `takeShare`: see
- * `StoreBudget.createShare`.
+ * `StoreResourceBudget.allocateToStore`.
  */
 export async function openMapDirectory(
   at: string,
-  takeShare?: () => StoreShare,
+  takeShare?: () => StoreResourceShare,
 ): Promise<StoreDirectory> {
   const isNew = await makeDirectory(at, DIRECTORY_MODE)
   const open = () => openStoreIn(at, takeShare)

@@ -15,7 +15,7 @@ import { findTableCorruption } from './table-check.ts'
 const TABLE = /^(\d+)\.(?:ldb|sst)$/
 const READ_BY_LEVELDB = /^(\d+\.(ldb|sst|log)|MANIFEST-\d+|CURRENT)$/
 
-interface ReadListener {
+interface DamageListener {
   /** A file cannot be read. */
   unreadable(what: string, error: unknown): void
   /** A table, or the list of tables, is damaged. */
@@ -26,9 +26,9 @@ interface ReadListener {
  * Yields the number of bytes that were read since the last time. Tables that are in no list do not belong to the store, and
  * are skipped.
  */
-export async function* readRawFiles(
+export async function* scanFilesForDamage(
   directory: string,
-  listener: ReadListener,
+  listener: DamageListener,
 ): AsyncGenerator<number> {
   const listed = await readManifestTables(directory, listener)
   for (const name of await readdir(directory)) {
@@ -61,7 +61,7 @@ export async function* readRawFiles(
  */
 async function readManifestTables(
   directory: string,
-  listener: ReadListener,
+  listener: DamageListener,
 ): Promise<ReadonlyMap<number, number> | undefined> {
   let name = 'CURRENT'
   try {

@@ -26,7 +26,7 @@ const MAP_SHARE = 1 / 16
 const MEMTABLE_BYTES = { least: 64 * KiB, most: LEVEL_OPTIONS.writeBufferSize }
 
 /** The part of the budget that one open store has. */
-export interface StoreShare {
+export interface StoreResourceShare {
   /** For LevelDB's own flush. */
   readonly writeBufferBytes: number
   readonly io: IoQueue
@@ -41,7 +41,7 @@ export interface StoreShare {
 }
 
 /** The share of `default`, and of a store outside a daemon: LevelDB's own limits, and no queue. */
-export const UNSHARED: StoreShare = {
+export const UNSHARED: StoreResourceShare = {
   writeBufferBytes: MEMTABLE_BYTES.most,
   io: (task) => task(),
   commit: (write) => write(),
@@ -57,7 +57,7 @@ interface Memtable {
   flush(): Promise<void>
 }
 
-export class StoreBudget {
+export class StoreResourceBudget {
   readonly #bytesMax: number
   readonly #filesMax: number
   readonly #memtables = new Set<Memtable>()
@@ -77,7 +77,7 @@ export class StoreBudget {
   /**
    * For a store that is about to be opened. Throws STORE_FAILED if it would leave too few files.
    */
-  createShare(mapBytesMax: () => number): StoreShare {
+  allocateToStore(mapBytesMax: () => number): StoreResourceShare {
     if (FILES_RESERVED + FILES_PER_STORE * (this.#memtables.size + 1) > this.#filesMax) {
       const message = `the limit of ${this.#filesMax} open files leaves no room for another map: raise it (LimitNOFILE, or ulimit -n), and restart the daemon`
       throw new HearsayError('STORE_FAILED', message)

@@ -5,7 +5,7 @@ import path from 'node:path'
 import { syncDirectory, writeFileAtomic } from './durable-files.ts'
 import type { Epoch } from './epoch.ts'
 import { openLevelStore } from './level-store.ts'
-import type { StoreShare } from './store-budget.ts'
+import type { StoreResourceShare } from './store-budget.ts'
 import type { Store, StoreBatch } from './store.ts'
 
 export const STORE_DIRECTORY = 'store'
@@ -20,7 +20,7 @@ export interface StoreDirectory {
   /** Whether the store still awaits its first commit. Otherwise an empty store is a lost one. */
   readonly isNew: boolean
   /** Durable when it resolves, so `isNew` outlasts a start that fails or loses power. */
-  setNew(isNew: boolean): Promise<void>
+  setAwaitsFirstCommit(awaitsFirstCommit: boolean): Promise<void>
   readonly epoch: Epoch
   /** The store that is open now. */
   readonly store: Store
@@ -41,17 +41,20 @@ export interface StoreDirectory {
    * Runs `write`, after which the store has this format. The file `format` never says less than the store has, so an older
    * hearsay refuses what it would misread.
    */
-  writeInFormat<T>(format: number, write: () => Promise<T>): Promise<T>
+  withDataFormatRecorded<T>(format: number, write: () => Promise<T>): Promise<T>
   close(): Promise<void>
 }
 
 /** Call it before writing any file that says that the directory was in use. */
-export function markFirstStart(at: string): Promise<void> {
-  return writeFileAtomic(path.join(at, FIRST_START_FILE), '', 0o600)
+export function writeFirstStartMarker(directory: string): Promise<void> {
+  return writeFileAtomic(path.join(directory, FIRST_START_FILE), '', 0o600)
 }
 
 /** Opens the store of a directory. `takeShare`: see `StoreResourceBudget.allocateToStore`. */
-export async function openStoreIn(at: string, takeShare?: () => StoreShare): Promise<Store> {
+export async function openStoreIn(
+  at: string,
+  takeShare?: () => StoreResourceShare,
+): Promise<Store> {
   await finishStoreReplacement(at)
   return openLevelStore(path.join(at, STORE_DIRECTORY), takeShare?.())
 }
@@ -99,8 +102,8 @@ export class OpenStoreDirectory implements StoreDirectory {
     return existsSync(path.join(this.path, FIRST_START_FILE))
   }
 
-  async setNew(isNew: boolean): Promise<void> {
-    if (isNew) return markFirstStart(this.path)
+  async setAwaitsFirstCommit(awaitsFirstCommit: boolean): Promise<void> {
+    if (awaitsFirstCommit) return writeFirstStartMarker(this.path)
     if (!this.isNew) return
     await rm(path.join(this.path, FIRST_START_FILE))
     await syncDirectory(this.path)
@@ -147,7 +150,7 @@ export class OpenStoreDirectory implements StoreDirectory {
   }
 
   /** A named map has one format for good. */
-  writeInFormat<T>(_format: number, write: () => Promise<T>): Promise<T> {
+  withDataFormatRecorded<T>(_format: number, write: () => Promise<T>): Promise<T> {
     return write()
   }
 

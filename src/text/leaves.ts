@@ -40,7 +40,7 @@ const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: string]>>
 }
 
 /** A later release may report a kind that this one does not know. */
-export function describeLeafProblem(kind: string): { what: string; advice: string } {
+export function describeLeafNodeProblem(kind: string): { what: string; advice: string } {
   const [what, advice] = (Object.hasOwn(PROBLEMS, kind) && PROBLEMS[kind as LeafProblemKind]) || [
     kind,
     ASK,
@@ -49,7 +49,7 @@ export function describeLeafProblem(kind: string): { what: string; advice: strin
 }
 
 export function formatLeafProblem({ kind, detail }: LeafProblem): string {
-  return describeLeafProblem(kind).what + (detail === undefined ? '' : ` (${detail})`)
+  return describeLeafNodeProblem(kind).what + (detail === undefined ? '' : ` (${detail})`)
 }
 
 export function formatClockOffset(offsetMs: number): string {

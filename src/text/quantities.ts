@@ -9,20 +9,20 @@ const DAY_MS = 24 * HOUR_MS
 export function formatTimeSpan(ms: number): string {
   if (ms < SECOND_MS) return `${Math.max(0, Math.round(ms))}ms`
   if (ms < MINUTE_MS) return `${Math.floor(ms / SECOND_MS)}s`
-  if (ms < HOUR_MS) return formatTwoUnits(ms, MINUTE_MS, 'm', SECOND_MS, 's')
-  if (ms < DAY_MS) return formatTwoUnits(ms, HOUR_MS, 'h', MINUTE_MS, 'm')
-  return formatTwoUnits(ms, DAY_MS, 'd', HOUR_MS, 'h')
+  if (ms < HOUR_MS) return formatDurationInTwoUnits(ms, MINUTE_MS, 'm', SECOND_MS, 's')
+  if (ms < DAY_MS) return formatDurationInTwoUnits(ms, HOUR_MS, 'h', MINUTE_MS, 'm')
+  return formatDurationInTwoUnits(ms, DAY_MS, 'd', HOUR_MS, 'h')
 }
 
-function formatTwoUnits(
+function formatDurationInTwoUnits(
   ms: number,
-  large: number,
-  largeName: string,
-  small: number,
-  smallName: string,
+  majorUnitMs: number,
+  majorSuffix: string,
+  minorUnitMs: number,
+  minorSuffix: string,
 ) {
-  const rest = Math.floor((ms % large) / small)
-  return `${Math.floor(ms / large)}${largeName}${rest === 0 ? '' : ` ${rest}${smallName}`}`
+  const rest = Math.floor((ms % majorUnitMs) / minorUnitMs)
+  return `${Math.floor(ms / majorUnitMs)}${majorSuffix}${rest === 0 ? '' : ` ${rest}${minorSuffix}`}`
 }
 
 /** `3.4 MiB` */

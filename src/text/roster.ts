@@ -19,7 +19,7 @@ export function describeTicket({ usesLeft, expiresAt, leaf }: Invitation, now: n
   return `${leaf === true ? 'as a leaf, ' : ''}${uses}expires in ${formatTimeSpan(expiresAt - now)}`
 }
 
-export function describeLeaves({ listed, connected }: LeavesStatus): string {
+export function describeLeafNodeCounts({ listed, connected }: LeavesStatus): string {
   return `${formatNumber(listed)} listed, ${formatNumber(connected)} connected to this member`
 }
 

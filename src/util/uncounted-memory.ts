@@ -7,7 +7,7 @@ export function excludeFromMemoryLimit(buffer: ArrayBuffer): void {
   buffers.add(new WeakRef(buffer))
 }
 
-export function uncountedBytes(): number {
+export function bytesExcludedFromMemoryLimit(): number {
   let bytes = 0
   for (const reference of buffers) {
     const buffer = reference.deref()

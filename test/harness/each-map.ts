@@ -133,7 +133,7 @@ function socketAt(socketPath: string): ControlSocket {
 }
 
 const hosted = (daemon: Daemon, name: string): HostedMap =>
-  (Reflect.get(daemon.map(name), 'held') as () => HostedMap)()
+  (Reflect.get(daemon.map(name), 'resolveMap') as () => HostedMap)()
 
 function serve(kind: Kind, options: ServeOptions): ServedMap {
   const { bytesMax = MAP_BYTES, hasPeer = false, isIsolated = false } = options

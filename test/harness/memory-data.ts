@@ -35,12 +35,12 @@ export class MemoryData implements DataDirectory {
     assert.ok(this.disk.damage(new Seeded(1), 'lose', kind), 'the store has no such record')
   }
 
-  setNew(isNew: boolean): Promise<void> {
+  setAwaitsFirstCommit(isNew: boolean): Promise<void> {
     this.isNew = isNew
     return Promise.resolve()
   }
 
-  writeInFormat<T>(_format: number, write: () => Promise<T>): Promise<T> {
+  withDataFormatRecorded<T>(_format: number, write: () => Promise<T>): Promise<T> {
     return write()
   }
 

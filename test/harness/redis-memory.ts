@@ -138,14 +138,14 @@ export class MemoryRedis {
         await this.#heldDisk
       },
     }
-    const writeInFormat = (_format: number, write: () => unknown): unknown => write()
+    const withDataFormatRecorded = (_format: number, write: () => unknown): unknown => write()
     const { epoch } = new MemoryData()
     const data = {
       path: '/nonexistent',
       isNew: true,
-      setNew: () => Promise.resolve(),
+      setAwaitsFirstCommit: () => Promise.resolve(),
       store,
-      writeInFormat,
+      withDataFormatRecorded,
       epoch,
     } as unknown as DataDirectory
     const transport = liveNetwork().transport('a')

@@ -9,7 +9,7 @@ import { pino } from 'pino'
 import { defaultConfig } from '../../src/config/config.ts'
 import type { DaemonConfig } from '../../src/config/config.ts'
 import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
-import { Waits } from '../../src/daemon/data/waits.ts'
+import { ReplicationWaiter } from '../../src/daemon/data/replication-waiter.ts'
 import { liveNetwork } from './sim-transport.ts'
 import { startRedisServer } from '../../src/redis/server.ts'
 import type { RedisServer, RedisServerOptions } from '../../src/redis/server.ts'
@@ -166,7 +166,7 @@ export class RedisWorld {
       },
       fleet: {
         status: () => Promise.reject(new Error('a core without a daemon has no status')),
-        waits: new Waits({
+        waits: new ReplicationWaiter({
           driver: () => driver,
           members: () => [],
           expectsPeers: () => false,

@@ -3,7 +3,11 @@ import type { CoreEvent } from '../../src/core/events.ts'
 import type { MapWriter, MemberList } from '../../src/core/members/member-list.ts'
 import type { Now } from '../../src/core/now.ts'
 import type { CoreSettings, EngineOptions } from '../../src/core/settings.ts'
-import { leafOptions, memberOptions, namedMapOptions } from '../../src/daemon/engine/options.ts'
+import {
+  leafNodeEngineOptions,
+  memberEngineOptions,
+  namedMapEngineOptions,
+} from '../../src/daemon/engine/options.ts'
 import type { EngineConfig, EngineEnvironment } from '../../src/daemon/engine/options.ts'
 import type { FleetOptions } from './fleet-options.ts'
 import { MemberLists } from './member-lists.ts'
@@ -52,13 +56,13 @@ export class SimRoster {
     const members = role === 'reader' ? undefined : this.#openList(node)
     const ofDefault =
       members === undefined || role === 'writer'
-        ? leafOptions(config, environment)
-        : memberOptions(config, environment, {
+        ? leafNodeEngineOptions(config, environment)
+        : memberEngineOptions(config, environment, {
             members,
             hasPeers: options.nodes > 1,
             isFormatFinal: () => (options.readers ?? 0) > 0,
           })
-    if (this.isNamed) return namedMapOptions(ofDefault, { map: ofDefault.map, role, members })
+    if (this.isNamed) return namedMapEngineOptions(ofDefault, { map: ofDefault.map, role, members })
     if (options.isLegacy !== true) return ofDefault
     delete ofDefault.members
     return { ...ofDefault, formatMax: 1, searches: false, first: config.first && node.run === 1 }

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { fstatSync } from 'node:fs'
 
-import { formatPartJson } from '../../control/format/parts.ts'
+import { formatElementJson } from '../../control/format/collection-json.ts'
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { formatBytesField } from '../../control/format/json.ts'
@@ -10,7 +10,7 @@ import { printToStderr } from '../output/output.ts'
 import { exitWithChildStatus, runStep } from './child.ts'
 import { runOnChanges } from './react.ts'
 import type { Timing } from './react.ts'
-import type { Item } from './view.ts'
+import type { Item } from './tracked-map-view.ts'
 
 export function execOnChange(
   client: ControlClient,
@@ -59,7 +59,7 @@ function* formatItemsJson(items: readonly Item[]): Generator<string> {
 function formatItemContent({ kind, value, parts = [] }: Item): string {
   if (isCollection(kind)) {
     const type = COLLECTIONS[kind]
-    return `"kind":"${kind}","${type.parts}":[${parts.map((part) => formatPartJson(type, part)).join(',')}]`
+    return `"kind":"${kind}","${type.parts}":[${parts.map((part) => formatElementJson(type, part)).join(',')}]`
   }
   return `${kind === 'register' ? '' : `"kind":"${kind}",`}${formatBytesField('value', value)}`
 }

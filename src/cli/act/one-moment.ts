@@ -1,7 +1,7 @@
 /** Runs the reads of a task in one read view, and warns where they may still show half a write. */
 import { setTimeout } from 'node:timers/promises'
 
-import type { ControlClient, OpenView } from '../../control/client/client.ts'
+import type { ControlClient, ReadSnapshotHandle } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import { printToStderr } from '../output/output.ts'
 
@@ -26,7 +26,7 @@ export class SnapshotReader {
   async read<T>(task: (client: ControlClient) => Promise<T>, begin?: () => void): Promise<T> {
     let reason = ''
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      let view: OpenView | undefined
+      let view: ReadSnapshotHandle | undefined
       try {
         begin?.()
         view = await this.#client.openView()

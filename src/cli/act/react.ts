@@ -6,10 +6,10 @@
  */
 import { setTimeout } from 'node:timers/promises'
 
-import type { ControlClient, FollowEvent } from '../../control/client/client.ts'
+import type { ControlClient, ReconnectingWatchEvent } from '../../control/client/client.ts'
 import { bytesOfLatin1, latin1Of } from '../../util/latin1.ts'
-import { CompleteReader } from './complete-reader.ts'
-import type { View } from './view.ts'
+import { SyncedMapReader } from './synced-map-reader.ts'
+import type { TrackedMapView } from './tracked-map-view.ts'
 
 /** Changes that never pause delay the action by at most this many debounce times. */
 const DEBOUNCES_MAX = 10
@@ -27,7 +27,7 @@ export interface Timing {
 
 export interface Reaction<T> {
   /** Only reads; it may run without `act`. */
-  read(view: View): Promise<T>
+  read(view: TrackedMapView): Promise<T>
   /** Never runs twice at a time. `retry`: run again with backoff, even without a change. */
   act(result: T): Promise<'done' | 'retry'>
 }
@@ -38,21 +38,21 @@ export async function runOnChanges<T>(
   { debounceMs, timeoutMs }: Timing,
   reaction: Reaction<T>,
 ): Promise<never> {
-  const reader = new CompleteReader(client, timeoutMs)
-  const changes = new ChangeTracker(client, () => reader.onConnectionLost())
+  const reader = new SyncedMapReader(client, timeoutMs)
+  const changes = new ReadKeysWatcher(client, () => reader.onConnectionLost())
   const delayMs = DEBOUNCES_MAX * debounceMs
   let dueAt = performance.now() + delayMs
   let retryMs = RETRY_MS.first
   try {
     for (;;) {
-      const result = await reader.read(
+      const result = await reader.readWhenSynced(
         (view) => changes.trackReads(view, () => reaction.read(view)),
-        () => changes.beginRead(),
+        () => changes.onSnapshotReadStart(),
       )
       // A change during the reading is debounced like any other.
-      if (!changes.isOutdated || performance.now() >= dueAt) {
+      if (!changes.hasChangedSinceRead || performance.now() >= dueAt) {
         const isDone = (await reaction.act(result)) === 'done'
-        await changes.next(isDone ? undefined : retryMs)
+        await changes.waitForChange(isDone ? undefined : retryMs)
         retryMs = isDone ? RETRY_MS.first : Math.min(2 * retryMs, RETRY_MS.most)
         dueAt = performance.now() + delayMs
       }
@@ -64,40 +64,40 @@ export async function runOnChanges<T>(
 }
 
 /** Watches the keys that the latest view has read. */
-class ChangeTracker {
+class ReadKeysWatcher {
   readonly #client: ControlClient
-  readonly #lost: () => void
+  readonly #onConnectionLost: () => void
   /** The open watches, by their prefix as Latin-1. */
   readonly #watches = new Map<string, AbortController>()
-  #view: View | undefined
+  #view: TrackedMapView | undefined
   /** The latest event of each key, while a view is being read and cannot be compared yet. */
-  #eventsDuringRead: Map<string, FollowEvent> | undefined
+  #eventsDuringRead: Map<string, ReconnectingWatchEvent> | undefined
   /** Monotonic time of the latest change since the view was begun. */
   #changedAt: number | undefined
   #failure: { error: unknown } | undefined
   #wake: (() => void) | undefined
 
-  constructor(client: ControlClient, lost: () => void) {
+  constructor(client: ControlClient, onConnectionLost: () => void) {
     this.#client = client
-    this.#lost = lost
+    this.#onConnectionLost = onConnectionLost
   }
 
-  get isOutdated(): boolean {
+  get hasChangedSinceRead(): boolean {
     return this.#changedAt !== undefined
   }
 
   /** Called before each read. From then on, no change of a key that is read is missed. */
-  beginRead(): void {
+  onSnapshotReadStart(): void {
     this.#eventsDuringRead = new Map()
     this.#changedAt = undefined
   }
 
   /** Runs `read`, which fills `view`. */
-  async trackReads<T>(view: View, read: () => Promise<T>): Promise<T> {
+  async trackReads<T>(view: TrackedMapView, read: () => Promise<T>): Promise<T> {
     try {
       const result = await read()
       // Nothing has reported the changes before a new watch began.
-      if (await this.#ensureWatched(view.prefixes)) this.#changedAt = -Infinity
+      if (await this.#ensureWatched(view.prefixesToWatch)) this.#changedAt = -Infinity
       this.#view = view
       const early = [...(this.#eventsDuringRead?.values() ?? [])]
       if (early.some((event) => view.isOutdatedBy(event))) this.#onChange()
@@ -108,8 +108,8 @@ class ChangeTracker {
   }
 
   /** Resolves when the view is outdated, or after `timeoutMs`. Throws what has ended a watch. */
-  async next(timeoutMs: number | undefined): Promise<void> {
-    if (!this.isOutdated && this.#failure === undefined) {
+  async waitForChange(timeoutMs: number | undefined): Promise<void> {
+    if (!this.hasChangedSinceRead && this.#failure === undefined) {
       let timer: NodeJS.Timeout | undefined
       await new Promise<void>((resolve) => {
         this.#wake = resolve
@@ -164,10 +164,10 @@ class ChangeTracker {
     })
   }
 
-  #onWatchEvent(event: FollowEvent): void {
+  #onWatchEvent(event: ReconnectingWatchEvent): void {
     if (event.notice === 'caught-up') return
     if (event.notice !== undefined) {
-      this.#lost()
+      this.#onConnectionLost()
       this.#onChange()
     } else if (this.#eventsDuringRead !== undefined)
       this.#eventsDuringRead.set(latin1Of(event.key), event)

@@ -11,7 +11,7 @@ import { writeOutputFile } from '../output/output-file.ts'
 import { print, printLine, printToStderr } from '../output/output.ts'
 import { exitWithChildStatus, runStep } from './child.ts'
 import type { Outcome } from './child.ts'
-import { CompleteReader } from './complete-reader.ts'
+import { SyncedMapReader } from './synced-map-reader.ts'
 import { runOnChanges } from './react.ts'
 import type { Timing } from './react.ts'
 import type { Template } from './template.ts'
@@ -29,7 +29,7 @@ export interface Rendering extends Timing {
 
 export async function renderOnce(client: ControlClient, rendering: Rendering): Promise<void> {
   const { template, file, command, json, timeoutMs } = rendering
-  const text = await new CompleteReader(client, timeoutMs).read(template)
+  const text = await new SyncedMapReader(client, timeoutMs).readWhenSynced(template)
   if (text instanceof HearsayError) throw text
   if (file === '-') return print(text)
   const changed = await writeIfChanged(rendering, text)
@@ -128,19 +128,19 @@ async function writeIfChanged(
     forOthers: true,
     ...(check === undefined
       ? {}
-      : { check: (newFile) => runCheck(check, newFile, commandTimeoutMs) }),
+      : { check: (newFile) => validateRenderedFile(check, newFile, commandTimeoutMs) }),
   })
   return true
 }
 
 /** Runs the user's `--check` command on the new file. Throws BAD_TEMPLATE if the command fails. */
-async function runCheck(
-  check: string,
+async function validateRenderedFile(
+  checkCommand: string,
   newFile: string,
   limitMs: number | undefined,
 ): Promise<void> {
   // The shell never reads the path itself, which may have any character.
-  const line = check.replaceAll(/(["']?)\{\}\1/g, () => '"$1"')
+  const line = checkCommand.replaceAll(/(["']?)\{\}\1/g, () => '"$1"')
   const words = ['/bin/sh', '-c', line, 'sh', path.resolve(newFile)]
   const { problem } = await runStep(words, { limitMs, name: 'the check' })
   if (problem !== undefined)

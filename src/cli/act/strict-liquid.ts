@@ -20,7 +20,7 @@ import {
   ComparableValue,
   Decimal,
   toDecimal,
-  Flag,
+  TextBoolean,
   coerceByDefaultType,
 } from './template-values.ts'
 
@@ -28,14 +28,14 @@ const RENDER_MS_MAX = 60_000
 /** Characters and array elements that one rendering may create. */
 const RENDER_MEMORY_MAX = 500_000_000
 
-const parseNameSet = (text: string): ReadonlySet<string> => new Set(text.split(/\s+/))
+const parseFilterNames = (text: string): ReadonlySet<string> => new Set(text.split(/\s+/))
 /** These and `TO_JSON` take collections and objects. Every other filter makes text or a number of its input and its arguments. */
 const STRUCTURE_FILTERS =
-  parseNameSet(`first last reverse sort sort_natural size map sum compact concat push unshift pop shift slice
+  parseFilterNames(`first last reverse sort sort_natural size map sum compact concat push unshift pop shift slice
   where reject where_exp reject_exp group_by group_by_exp has has_exp find find_exp find_index find_index_exp uniq sample`)
-const TO_JSON = parseNameSet('json jsonify inspect')
-const JOINING = parseNameSet('join array_to_sentence_string')
-const ARITHMETIC = parseNameSet(
+const TO_JSON = parseFilterNames('json jsonify inspect')
+const JOINING = parseFilterNames('join array_to_sentence_string')
+const ARITHMETIC = parseFilterNames(
   'abs at_least at_most ceil divided_by floor minus plus modulo times round',
 )
 /** People mean "off" by these too, but `to_boolean` does not know them. */
@@ -59,19 +59,19 @@ export function createStrictLiquid(warn: Warn): Liquid {
   })
   // A template is one file: the time limit does not stop one that includes itself.
   for (const tag of ['include', 'render', 'layout']) delete liquid.tags[tag]
-  guardTags(liquid, warn)
-  guardFilters(liquid, warn)
+  registerStrictTags(liquid, warn)
+  addFilterTypeChecks(liquid, warn)
   return liquid
 }
 
 /** A `Decimal` or a `TextBoolean` as its stored text, for filters that work on characters. */
-function storedText(value: unknown): unknown {
+function stringifyIfComparable(value: unknown): unknown {
   return value instanceof ComparableValue ? String(value) : value
 }
 
 /** Liquid would write "[object Object]", and the set of 443 and 80 as 44380. It makes the text of what this returns. */
 function toPrintable(value: unknown, warn: Warn): unknown {
-  if (value instanceof Flag) return value.toString()
+  if (value instanceof TextBoolean) return value.toString()
   if (Array.isArray(value)) {
     const advice = 'loop over it, or add "| join" or "| json"'
     const texts = value.map((one) => toPrintable(one, warn))
@@ -85,20 +85,20 @@ function toPrintable(value: unknown, warn: Warn): unknown {
   return value
 }
 
-function guardFilters(liquid: Liquid, warn: Warn): void {
+function addFilterTypeChecks(liquid: Liquid, warn: Warn): void {
   const text = (value: unknown): unknown => toPrintable(value, warn)
   for (const [name, filter] of Object.entries(liquid.filters)) {
     const handler = typeof filter === 'function' ? filter : filter.handler
     liquid.registerFilter(name, function (input: unknown, ...args: unknown[]): unknown {
       if (TO_JSON.has(name)) {
-        if (input instanceof Flag && input.mayBeNumber) {
+        if (input instanceof TextBoolean && input.hasNumericText) {
           warn(`${name} writes 0 and 1 as texts; read them with "| to_boolean" or "| to_number"`)
         }
         return handler.call(this, input, ...args)
       }
       if (STRUCTURE_FILTERS.has(name)) {
         if (Array.isArray(input)) warnIfComparedAsText(name, input, args, warn)
-        return handler.call(this, storedText(input), ...args)
+        return handler.call(this, stringifyIfComparable(input), ...args)
       }
       if (name === 'default') {
         // Liquid would replace false, so that `default: true` could never be off.
@@ -176,7 +176,10 @@ function createStrictOperators(warn: Warn): Operators {
   }
   const contains = defaultOperators['contains'] as (...operands: unknown[]) => boolean
   all['contains'] = (whole: unknown, part: unknown) =>
-    contains(storedText(whole), Array.isArray(whole) ? part : storedText(part))
+    contains(
+      stringifyIfComparable(whole),
+      Array.isArray(whole) ? part : stringifyIfComparable(part),
+    )
   return all
 }
 
@@ -195,7 +198,7 @@ function warnIfMisleadinglyTruthy(condition: unknown, warn: Warn): void {
   }
 }
 
-function guardTags(liquid: Liquid, warn: Warn): void {
+function registerStrictTags(liquid: Liquid, warn: Warn): void {
   const guardConditions = (branches: readonly { value: Value }[]): void => {
     for (const { value } of branches) {
       mapResult(value, (result) => {

@@ -3,14 +3,14 @@ import { toValue } from 'liquidjs'
 
 import { parseScoreText } from '../../api/data-types.ts'
 import type { RangeOptions } from '../../api/daemon.ts'
-import type { FolderOptions } from '../../control/client/client.ts'
+import type { DelimitedListOptions } from '../../control/client/client.ts'
 import { parseCursor } from '../options/score-cursor.ts'
 import type { Warn } from './strict-liquid.ts'
 import { parseBoolean, ComparableValue } from './template-values.ts'
 
 /** Undefined if there is no argument. An unknown one is only a warning, because earlier releases ignored all. */
-export function parseListArguments(args: unknown[], warn: Warn): FolderOptions | undefined {
-  const query: Partial<FolderOptions> = {}
+export function parseListArguments(args: unknown[], warn: Warn): DelimitedListOptions | undefined {
+  const query: Partial<DelimitedListOptions> = {}
   for (const [name, value] of args.map(parseNamedArgument)) {
     if (name === 'from' || name === 'before' || name === 'after' || name === 'delimiter') {
       query[name] = Buffer.from(parseTextArgument(name, value))

@@ -86,7 +86,7 @@ export class Decimal extends ComparableValue {
 }
 
 /** A text such as `off` that was read with a boolean default. It is a boolean in conditions, and is printed as it is stored. */
-export class Flag extends ComparableValue {
+export class TextBoolean extends ComparableValue {
   readonly #text: string
 
   constructor(text: string) {
@@ -103,12 +103,12 @@ export class Flag extends ComparableValue {
   }
 
   /** `get: false` may also stand for "a number, or none". */
-  get mayBeNumber(): boolean {
+  get hasNumericText(): boolean {
     return toDecimal(this.#text) !== undefined
   }
 
   override toJSON(): unknown {
-    return this.mayBeNumber ? this.#text : this.valueOf()
+    return this.hasNumericText ? this.#text : this.valueOf()
   }
 
   override valueOf(): boolean {
@@ -127,6 +127,8 @@ export class Flag extends ComparableValue {
 export function coerceByDefaultType(value: unknown, fallback: unknown): unknown {
   if (typeof fallback !== 'boolean') return value
   // Every other counter is true already.
-  if (value instanceof Decimal && value.equals(0)) return new Flag(String(value))
-  return typeof value === 'string' && parseBoolean(value) !== undefined ? new Flag(value) : value
+  if (value instanceof Decimal && value.equals(0)) return new TextBoolean(String(value))
+  return typeof value === 'string' && parseBoolean(value) !== undefined
+    ? new TextBoolean(value)
+    : value
 }

@@ -7,29 +7,35 @@ import { LiquidError, toValue } from 'liquidjs'
 import { COLLECTIONS, columnsOf, isCollection } from '../../api/data-types.ts'
 import { decodeUtf8 } from '../../client/text.ts'
 import { describeFileError } from '../../config/yaml-file.ts'
-import type { FolderOptions } from '../../control/client/client.ts'
-import { isOutage } from '../../control/client/follow.ts'
+import type { DelimitedListOptions } from '../../control/client/client.ts'
+import { isOutage } from '../../control/client/reconnecting-watch.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatKey } from '../options/bytes.ts'
 import { printToStderr } from '../output/output.ts'
 import { valueAtPath, createStrictLiquid } from './strict-liquid.ts'
 import { parseListArguments, parseRangeArguments } from './template-queries.ts'
-import { parseBoolean, Decimal, toDecimal, Flag, coerceByDefaultType } from './template-values.ts'
-import type { Item, View } from './view.ts'
+import {
+  parseBoolean,
+  Decimal,
+  toDecimal,
+  TextBoolean,
+  coerceByDefaultType,
+} from './template-values.ts'
+import type { Item, TrackedMapView } from './tracked-map-view.ts'
 
 /** Matches the strings and numbers of valid JSON. */
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 
 /** The text, or why this state of the map gives none. It throws if the daemon could not be read. */
-export type Template = (view: View) => Promise<string | HearsayError>
+export type Template = (view: TrackedMapView) => Promise<string | HearsayError>
 
 /** The counters of one rendering, by their digits. `uniq` and `group_by` need equal counters to be the same object. */
-type Counters = Map<string, Decimal>
+type DecimalCache = Map<string, Decimal>
 
 /** Throws BAD_TEMPLATE. A template renders one view at a time. */
 export async function loadTemplate(file: string): Promise<Template> {
-  let view: View
-  let counters: Counters
+  let view: TrackedMapView
+  let counters: DecimalCache
   const warned = new Set<string>()
   const warn = (message: string): void => {
     if (!warned.has(message)) printToStderr(`warning: ${file}: ${message}`)
@@ -37,7 +43,12 @@ export async function loadTemplate(file: string): Promise<Template> {
   }
   const liquid = createStrictLiquid(warn)
   liquid.registerFilter('list', (prefix: unknown, ...args: unknown[]) =>
-    list(view, requireTextInput(prefix, 'list'), parseListArguments(args, warn), counters),
+    applyListFilter(
+      view,
+      requireTextInput(prefix, 'list'),
+      parseListArguments(args, warn),
+      counters,
+    ),
   )
   liquid.registerFilter('count', (prefix: unknown, ...args: unknown[]) =>
     view.count(requireTextInput(prefix, 'count'), parseListArguments(args, warn)),
@@ -49,7 +60,7 @@ export async function loadTemplate(file: string): Promise<Template> {
     ),
   )
   liquid.registerFilter('get', (key: unknown, ...fallback: unknown[]) =>
-    get(view, requireTextInput(key, 'get'), fallback, counters),
+    applyGetFilter(view, requireTextInput(key, 'get'), fallback, counters),
   )
   liquid.registerFilter('env', readEnvVariable)
   liquid.registerFilter('parse_json', parseJson)
@@ -89,18 +100,18 @@ export async function loadTemplate(file: string): Promise<Template> {
 
 function requireTextInput(input: unknown, filter: string): Uint8Array {
   const text: unknown =
-    input instanceof Decimal || input instanceof Flag ? String(input) : toValue(input)
+    input instanceof Decimal || input instanceof TextBoolean ? String(input) : toValue(input)
   if (typeof text === 'string') return Buffer.from(text)
   throw new Error(`${filter} needs a text before it, as in "services/" | ${filter}`)
 }
 
-async function list(
-  view: View,
+async function applyListFilter(
+  view: TrackedMapView,
   prefix: Uint8Array,
-  query: FolderOptions | undefined,
-  counters: Counters,
+  query: DelimitedListOptions | undefined,
+  counters: DecimalCache,
 ): Promise<object[]> {
-  const items = await (query === undefined ? view.list(prefix) : view.query(prefix, query))
+  const items = await (query === undefined ? view.list(prefix) : view.queryKeys(prefix, query))
   return items
     .filter(({ key }) => isUtf8(key))
     .map((item) => ({
@@ -114,11 +125,11 @@ async function list(
     }))
 }
 
-async function get(
-  view: View,
+async function applyGetFilter(
+  view: TrackedMapView,
   key: Uint8Array,
   fallback: unknown[],
-  counters: Counters,
+  counters: DecimalCache,
 ): Promise<unknown> {
   const item = await view.get(key)
   if (item !== undefined) return coerceByDefaultType(toTemplateValue(item, counters), fallback[0])
@@ -126,7 +137,7 @@ async function get(
   throw new Error(`${formatKey(key, 'text')} is not in the map ("get: DEFAULT" allows that)`)
 }
 
-function toTemplateValue({ key, kind, value, parts = [] }: Item, counters: Counters): unknown {
+function toTemplateValue({ key, kind, value, parts = [] }: Item, counters: DecimalCache): unknown {
   const text = (bytes: Uint8Array): string => {
     if (isUtf8(bytes)) return decodeUtf8(bytes)
     throw new Error(`the value of ${formatKey(key, 'text')} is not UTF-8 text`)
@@ -166,7 +177,7 @@ function toBoolean(input: unknown): boolean {
 }
 
 function requireNumberInput(input: unknown, filter: string): Big {
-  const number = toDecimal(input instanceof Flag ? String(input) : toValue(input))
+  const number = toDecimal(input instanceof TextBoolean ? String(input) : toValue(input))
   if (number === undefined) throw new Error(`${filter}: the value is no decimal number`)
   return number
 }

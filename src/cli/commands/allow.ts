@@ -7,7 +7,7 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { HearsayError } from '../../errors.ts'
 import { printJson, printLine, printToStderr } from '../output/output.ts'
-import { fetchPeerNamer, resolvePeerArgument } from '../options/peer-argument.ts'
+import { fetchPeerNameLookup, resolvePeerArgument } from '../options/peer-argument.ts'
 import { formatCount } from '../../text/quantities.ts'
 
 interface AddOptions extends GlobalOptions {
@@ -22,7 +22,7 @@ export function allowCommand(): Command {
     .addCommand(listCommand())
     .addCommand(addCommand())
     .addCommand(removeCommand())
-    .addCommand(offCommand())
+    .addCommand(disableAllowListCommand())
     .addHelpText(
       'after',
       `
@@ -47,7 +47,9 @@ machine out of the whole fleet.`,
 function listCommand(): Command {
   return new Command('list')
     .description('print the list')
-    .action(async (_options: unknown, self: Command) => list(self.optsWithGlobals<GlobalOptions>()))
+    .action(async (_options: unknown, self: Command) =>
+      printAllowList(self.optsWithGlobals<GlobalOptions>()),
+    )
 }
 
 function addCommand(): Command {
@@ -87,7 +89,7 @@ function removeCommand(): Command {
     )
 }
 
-function offCommand(): Command {
+function disableAllowListCommand(): Command {
   return new Command('off')
     .description('remove the list: every peer that has the network key may connect')
     .action(async (_options: unknown, self: Command) =>
@@ -95,10 +97,10 @@ function offCommand(): Command {
     )
 }
 
-async function list(options: GlobalOptions): Promise<void> {
+async function printAllowList(options: GlobalOptions): Promise<void> {
   await withClient(options, async (client) => {
     const view = await client.allowList()
-    const nameOf = await fetchPeerNamer(client)
+    const nameOf = await fetchPeerNameLookup(client)
     if (options.json === true) return printJson(view)
     for (const { peer, from } of view.peers) {
       const name = nameOf(peer) === peer ? '' : `  ${nameOf(peer)}`
@@ -116,7 +118,7 @@ async function list(options: GlobalOptions): Promise<void> {
 async function changeAllowList(options: GlobalOptions, what: AllowChange): Promise<void> {
   await withClient(options, async (client) => {
     // Before the change, because a removed peer is no member afterwards.
-    const nameOf = await fetchPeerNamer(client)
+    const nameOf = await fetchPeerNameLookup(client)
     const changed = await client.changeAllowList(await resolvePeerNames(client, what))
     if (options.json === true) return printJson(changed)
     for (const peer of changed.hungUp) await printLine(`disconnected ${nameOf(peer)}`)

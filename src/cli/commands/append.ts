@@ -111,9 +111,10 @@ class AppendRun {
     this.#isJson = isJson
     this.#producer = new Producer(client, prefix, {
       ...settings,
-      onWait: (cause) => this.#onWait(cause),
+      onWait: (cause) => this.#printRetryNotice(cause),
       onStored: () => this.#onStored(),
-      onTooLarge: ({ message }) => this.#skip(message.replace(/^write \d+ of \d+: /, '')),
+      onTooLarge: ({ message }) =>
+        this.#skipOversizedLine(message.replace(/^write \d+ of \d+: /, '')),
     })
   }
 
@@ -123,7 +124,8 @@ class AppendRun {
     const stopListening = onInterrupt(() => printToStderr(`interrupted: ${this.#formatSummary()}`))
     try {
       for await (const batch of batches) {
-        if (batch === 'too-long') this.#skip(`it has more than ${VALUE_BYTES_MAX} bytes`)
+        if (batch === 'too-long')
+          this.#skipOversizedLine(`it has more than ${VALUE_BYTES_MAX} bytes`)
         else await this.#producer.send(batch)
       }
     } catch (error) {
@@ -150,13 +152,13 @@ class AppendRun {
     ].join('; ')
   }
 
-  #skip(reason: string): void {
+  #skipOversizedLine(reason: string): void {
     printToStderr(`skipped line ${this.#producer.total.stored + ++this.#skipped}: ${reason}`)
   }
 
-  #onWait(cause: HearsayError): void {
+  #printRetryNotice(cause: HearsayError): void {
     const what = cause.code === 'MEMORY_FULL' ? 'room in the map' : 'the daemon'
-    if (!this.#tryAcquireNoticeSlot(what)) return
+    if (!this.#passesNoticeRateLimit(what)) return
     printToStderr(`waiting for ${what}: ${formatErrorLine(cause)}`)
     this.#hasSaidWait = true
   }
@@ -165,14 +167,14 @@ class AppendRun {
     const { dropped, clockDoubt } = this.#producer.total
     if (this.#hasSaidWait) printToStderr('appending again')
     this.#hasSaidWait = false
-    if (dropped > this.#droppedSaid && this.#tryAcquireNoticeSlot('dropped')) {
+    if (dropped > this.#droppedSaid && this.#passesNoticeRateLimit('dropped')) {
       printToStderr(`the map is full: dropped ${formatCount(dropped, 'old key')} so far`)
       this.#droppedSaid = dropped
     }
     if (
       clockDoubt !== undefined &&
       !this.#saidAt.has('clock') &&
-      this.#tryAcquireNoticeSlot('clock')
+      this.#passesNoticeRateLimit('clock')
     )
       warnIfClockSuspect(clockDoubt)
     await this.#printTotals()
@@ -185,10 +187,10 @@ class AppendRun {
   }
 
   /** True at most once per interval for each kind of notice. The caller must then print it. */
-  #tryAcquireNoticeSlot(notice: string): boolean {
+  #passesNoticeRateLimit(noticeKind: string): boolean {
     const now = performance.now()
-    if (now - (this.#saidAt.get(notice) ?? -Infinity) < NOTICE_INTERVAL_MS) return false
-    this.#saidAt.set(notice, now)
+    if (now - (this.#saidAt.get(noticeKind) ?? -Infinity) < NOTICE_INTERVAL_MS) return false
+    this.#saidAt.set(noticeKind, now)
     return true
   }
 }

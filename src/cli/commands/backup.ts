@@ -8,7 +8,7 @@ import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { clientsByMap } from '../options/all-maps.ts'
-import { printJson, printToStderr, warnIfIncomplete } from '../output/output.ts'
+import { printJson, printToStderr, warnIfNotFullySynced } from '../output/output.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
 
@@ -51,7 +51,7 @@ async function runBackup(dir: string, options: Options): Promise<void> {
   const [status, maps] = await withClient(options, async (client) => {
     const clients = await clientsByMap(client, options)
     const found = await [...clients.values()][0]!.status()
-    if (clients.size === 1) warnIfIncomplete(found.completeness)
+    if (clients.size === 1) warnIfNotFullySynced(found.completeness)
     const identity = options.withIdentity === true ? await readIdentity(found.dataDir) : undefined
     const snapshots = Array.from(clients, ([name, one]) =>
       streamSnapshot(one, clients.size === 1 ? undefined : name),

@@ -3,7 +3,7 @@ import { Command } from 'commander'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine } from '../output/output.ts'
-import { fetchPeerNamer } from '../options/peer-argument.ts'
+import { fetchPeerNameLookup } from '../options/peer-argument.ts'
 
 export function connectCommand(): Command {
   const command = new Command('connect')
@@ -22,7 +22,7 @@ export function connectCommand(): Command {
 async function connect(address: string, options: GlobalOptions): Promise<void> {
   const [peer, nameOf] = await withClient(
     options,
-    async (client) => [await client.connect(address), await fetchPeerNamer(client)] as const,
+    async (client) => [await client.connect(address), await fetchPeerNameLookup(client)] as const,
     `an answer from ${address}`,
   )
   if (options.json === true) return printJson({ peer })

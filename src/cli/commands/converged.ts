@@ -7,15 +7,15 @@ import { pollUntilConverged } from '../../api/ask-until.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import {
-  formatConvergedFleet,
-  formatConvergedLeaves,
-  formatConverged,
+  formatFleetConvergenceReport,
+  formatLeafConvergenceReport,
+  formatConvergenceReport,
 } from '../output/converged-text.ts'
 import { legacyWaitOption, parseTimeout } from '../options/durations.ts'
 import type { TimeoutOptions } from '../options/durations.ts'
 import { printJson, printLine, printIfTerminal } from '../output/output.ts'
 import { notifyIfSlow } from '../output/slow-notice.ts'
-import { fetchPeerNamer } from '../options/peer-argument.ts'
+import { fetchPeerNameLookup } from '../options/peer-argument.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions, TimeoutOptions {
@@ -92,7 +92,11 @@ async function checkPeersConverged(
 ): Promise<boolean> {
   const ask = (timeoutMs: number) => client.converged({ timeoutMs })
   const answer = await pollUntilConverged({ withinMs, firstMs: CONVERGED_TIMEOUT_MS }, ask)
-  return printResult(options, answer, formatConverged(answer, await fetchPeerNamer(client)))
+  return printResult(
+    options,
+    answer,
+    formatConvergenceReport(answer, await fetchPeerNameLookup(client)),
+  )
 }
 
 async function checkFleetConverged(
@@ -102,7 +106,11 @@ async function checkFleetConverged(
 ): Promise<boolean> {
   const ask = (timeoutMs: number) => client.convergedFleet({ timeoutMs })
   const answer = await pollUntilConverged({ withinMs, firstMs: CONVERGED_FLEET_TIMEOUT_MS }, ask)
-  return printResult(options, answer, formatConvergedFleet(answer, await fetchPeerNamer(client)))
+  return printResult(
+    options,
+    answer,
+    formatFleetConvergenceReport(answer, await fetchPeerNameLookup(client)),
+  )
 }
 
 async function checkLeavesConverged(
@@ -113,7 +121,11 @@ async function checkLeavesConverged(
   const connected = options.connectedLeaves === true
   const ask = (timeoutMs: number) => client.convergedLeaves({ timeoutMs, connected })
   const answer = await pollUntilConverged({ withinMs, firstMs: CONVERGED_FLEET_TIMEOUT_MS }, ask)
-  return printResult(options, answer, formatConvergedLeaves(answer, await fetchPeerNamer(client)))
+  return printResult(
+    options,
+    answer,
+    formatLeafConvergenceReport(answer, await fetchPeerNameLookup(client)),
+  )
 }
 
 async function printResult(

@@ -1,7 +1,7 @@
 /** The commands for counters. */
 import type { Operation } from '../../api/daemon.ts'
 import { defineWriteCommand } from '../key-command.ts'
-import type { Input } from '../key-command.ts'
+import type { CommandInput } from '../key-command.ts'
 import { checkFinite, parseBigInt } from '../options/numbers.ts'
 import { printLine } from '../output/output.ts'
 
@@ -36,7 +36,10 @@ the same number, so do not use it as a unique id.`,
   }),
 ]
 
-function buildIncrement({ key, args: [n], options }: Input<Flags>, sign: 1n | -1n): Operation {
+function buildIncrement(
+  { key, args: [n], options }: CommandInput<Flags>,
+  sign: 1n | -1n,
+): Operation {
   if (options.float !== true) return { op: 'incr', key, by: sign * parseBigInt(n!, 'N') }
   const by = checkFinite(n!, 'N')
   return { op: 'incrfloat', key, by: sign > 0 ? by : negateDecimalText(by) }

@@ -23,7 +23,7 @@ import {
   printJson,
   printToStderr,
   printIfTerminal,
-  warnIfIncomplete,
+  warnIfNotFullySynced,
 } from '../output/output.ts'
 import { withFlagInTokenError, parseToken } from '../options/tokens.ts'
 import { formatCount } from '../../text/quantities.ts'
@@ -103,7 +103,7 @@ async function runDeleteRange(keys: string[], options: Options): Promise<void> {
     if (range[name].length === 0) throw new HearsayError('BAD_ARGUMENT', `--${name} is empty`)
   }
   const task = async (client: ControlClient): Promise<void> => {
-    warnIfIncomplete((await client.ready()).completeness)
+    warnIfNotFullySynced((await client.ready()).completeness)
     if (!(await confirmOpenRangeDelete(client, range, options))) {
       process.exitCode = EXIT.failed
       return printToStderr('nothing was deleted')
@@ -211,7 +211,7 @@ async function deleteKeysAndReport(client: ControlClient, keys: Uint8Array[], op
   }
   if (missing.length === 0) return
   // This delete has not seen a value that arrives later, so that value stays.
-  warnIfIncomplete((await client.ready()).completeness)
+  warnIfNotFullySynced((await client.ready()).completeness)
   const more = missing.length > SHOWN_MAX ? ` and ${missing.length - SHOWN_MAX} more` : ''
   const message = `nothing to delete: ${missing.slice(0, SHOWN_MAX).join(', ')}${more}`
   throw new HearsayError('NOT_FOUND', message)

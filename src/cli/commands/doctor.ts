@@ -54,7 +54,7 @@ export async function collectFindings(client: ControlClient): Promise<Finding[]>
     probeBootstrapAddresses(status),
     findKeysNearSiblingLimit(client, status),
   ])
-  return diagnose(status, { reach, crowded }, Date.now())
+  return diagnose(status, { reach, keysNearSiblingLimit: crowded }, Date.now())
 }
 
 /** A key with more than this share of the allowed siblings is near the limit. */
@@ -63,11 +63,11 @@ const NEAR_BOUND = 0.9
 async function findKeysNearSiblingLimit(
   client: ControlClient,
   status: Status,
-): Promise<Probes['crowded']> {
+): Promise<Probes['keysNearSiblingLimit']> {
   const near = Math.max(2, Math.floor(status.siblingsMax * NEAR_BOUND))
   // With so few siblings in total, no key can have that many: the map need not be listed.
   if (isLeafWithoutDefaultMap(status) || status.digest.items - status.keys < near - 1) return []
-  const crowded: Probes['crowded'] = []
+  const crowded: Probes['keysNearSiblingLimit'] = []
   for await (const { key, siblingCount } of await client.list({})) {
     if (siblingCount >= near) crowded.push({ key: formatKey(key, 'text'), siblings: siblingCount })
   }

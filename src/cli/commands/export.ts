@@ -10,7 +10,7 @@ import { parseKeyRange, withKeyRangeOptions } from '../options/key-range.ts'
 import type { KeyRangeOptions } from '../options/key-range.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { print, printToStderr, warnIfIncomplete } from '../output/output.ts'
+import { print, printToStderr, warnIfNotFullySynced } from '../output/output.ts'
 import { filterLinesByKeyPrefix } from '../output/export-filter.ts'
 import { writeOutputFile } from '../output/output-file.ts'
 import type { Write } from '../output/output-file.ts'
@@ -97,7 +97,7 @@ async function writeMaps(
       counter.add(chunk)
     }
   }
-  warnIfIncomplete(worstCompleteness(states.map((state) => ({ completeness: () => state }))))
+  warnIfNotFullySynced(worstCompleteness(states.map((state) => ({ completeness: () => state }))))
   return counter.keys
 }
 
@@ -108,7 +108,7 @@ async function* decodeUtf8Stream(chunks: AsyncIterable<Uint8Array>): AsyncGenera
 
 async function writeKeys(client: ControlClient, write: Write, range: KeyRange): Promise<number> {
   const bytes = await openExportStream(client, range)
-  warnIfIncomplete(bytes.completeness)
+  warnIfNotFullySynced(bytes.completeness)
   const bar = process.stderr.isTTY && !process.stdout.isTTY
   const total = bar && !isPartialRange(range) ? (await client.status()).keys : undefined
   const progress = bar ? new Progress('exporting', total) : undefined

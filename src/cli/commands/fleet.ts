@@ -12,9 +12,9 @@ import { legacyWaitOption, parseDurationFlag, parseTimeout } from '../options/du
 import type { TimeoutOptions } from '../options/durations.ts'
 import { printJson, printLine, printToStderr, printIfTerminal } from '../output/output.ts'
 import { formatRosterView } from '../output/roster-lines.ts'
-import { adaptAdviceToService, RESTART, settingsFileOf } from '../output/service-advice.ts'
+import { appendSystemdHints, RESTART, settingsFileOf } from '../output/systemd-advice.ts'
 import { formatPeerNames } from '../../text/roster.ts'
-import { quote, invocationOf } from '../output/shell-words.ts'
+import { shellQuote, shellCommandFor } from '../output/shell-words.ts'
 import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
 import { describeMapCapacity } from '../output/map-capacity.ts'
@@ -108,14 +108,14 @@ async function init(options: GlobalOptions & { newKey?: boolean }): Promise<void
     async (client) => [await client.initRoster({ newKey }), await client.status()] as const,
   )
   if (options.json === true) return printJson(made)
-  const hearsay = invocationOf('hearsay') + daemonFlag(options)
+  const hearsay = shellCommandFor('hearsay') + formatSocketOrDataFlag(options)
   for (const line of formatInitResult(made, hearsay, launch)) await printLine(line)
 }
 
 /** The flag that chose the daemon, to repeat it in a proposed command. */
-function daemonFlag({ socket, data }: GlobalOptions): string {
-  if (socket !== undefined) return ` --socket ${quote(socket)}`
-  return data === undefined ? '' : ` --data ${quote(data)}`
+function formatSocketOrDataFlag({ socket, data }: GlobalOptions): string {
+  if (socket !== undefined) return ` --socket ${shellQuote(socket)}`
+  return data === undefined ? '' : ` --data ${shellQuote(data)}`
 }
 
 function formatInitResult(
@@ -151,7 +151,7 @@ function formatInitResult(
     const listen = `If ${settingsFileOf(launch)} sets "listen" to loopback, change that to [0.0.0.0:4001].`
     return [...lines, '', `${why} ${listen} Then type:`, '', `  ${RESTART}`]
   }
-  const command = [invocationOf('hearsayd'), ...restartWith.map(quote)].join(' ')
+  const command = [shellCommandFor('hearsayd'), ...restartWith.map(shellQuote)].join(' ')
   return [...lines, '', `${why} Stop it, then type:`, '', `  ${command}`]
 }
 
@@ -212,7 +212,7 @@ async function runInvite(name: string, options: InviteOptions): Promise<void> {
     const { launch } = await withClient(options, (client) => client.status())
     const advice =
       'this daemon listens on loopback, so the ticket works only on this machine; for others, restart it with --listen 0.0.0.0:4001'
-    printToStderr(adaptAdviceToService(advice, launch))
+    printToStderr(appendSystemdHints(advice, launch))
   }
 }
 

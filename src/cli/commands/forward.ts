@@ -153,11 +153,11 @@ function limitYoungGeneration(): void {
 }
 
 async function dryRun(outbox: Outbox, source: Source): Promise<void> {
-  const pass = await outbox.open()
+  const pass = await outbox.startScan()
   let total = 0
   try {
     for (let isCaughtUp = false; !isCaughtUp;) {
-      const batch = (await pass.take(Infinity))!
+      const batch = (await pass.nextBatch(Infinity))!
       await print(toNdjson(batch.values))
       total += batch.values.length
       isCaughtUp = batch.isCaughtUp

@@ -16,10 +16,16 @@ import {
 import type { Encoding, EncodingOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { print, printLine, printToStderr, formatTable, warnIfIncomplete } from '../output/output.ts'
-import { fetchPeerNamer } from '../options/peer-argument.ts'
-import { quote } from '../output/shell-words.ts'
-import { printAllParts, printCollectionResponse } from '../output/printed-parts.ts'
+import {
+  print,
+  printLine,
+  printToStderr,
+  formatTable,
+  warnIfNotFullySynced,
+} from '../output/output.ts'
+import { fetchPeerNameLookup } from '../options/peer-argument.ts'
+import { shellQuote } from '../output/shell-words.ts'
+import { printElementsWithSiblings, printCollectionResponse } from '../output/print-collection.ts'
 import { printValue, formatValueOrSummary } from '../output/printed-value.ts'
 import { withFlagInTokenError } from '../options/tokens.ts'
 import { describeAwaitedCondition, parseReadOptions } from '../options/waiting.ts'
@@ -87,8 +93,8 @@ async function getWinner(key: Uint8Array, form: Encoding, options: Options): Pro
     describeAwaitedCondition(options),
   )
   if (!found.found)
-    throw new HearsayError('NOT_FOUND', found.message + prefixHint(formatKey(key, form)))
-  warnIfIncomplete(found.completeness)
+    throw new HearsayError('NOT_FOUND', found.message + suggestListIfPrefix(formatKey(key, form)))
+  warnIfNotFullySynced(found.completeness)
   if (found.siblingCount > 1) {
     printToStderr(`${found.siblingCount} concurrent values; this is the latest; --all shows all`)
   }
@@ -97,10 +103,10 @@ async function getWinner(key: Uint8Array, form: Encoding, options: Options): Pro
 }
 
 /** A hint for a key that looks like a prefix, because in other stores "get" reads all keys with a prefix. */
-function prefixHint(text: string): string {
-  const prefix = text.replace(/\*$/, '')
-  return /[/:.]$/.test(prefix) || prefix !== text
-    ? `; "hearsay list ${quote(prefix)}" prints the keys with this prefix`
+function suggestListIfPrefix(missingKey: string): string {
+  const prefix = missingKey.replace(/\*$/, '')
+  return /[/:.]$/.test(prefix) || prefix !== missingKey
+    ? `; "hearsay list ${shellQuote(prefix)}" prints the keys with this prefix`
     : ''
 }
 
@@ -116,11 +122,11 @@ async function getAll(key: Uint8Array, form: Encoding, options: Options): Promis
     if (entry === undefined) {
       throw new HearsayError('NOT_FOUND', message ?? 'the key is not there')
     }
-    warnIfIncomplete(completeness)
+    warnIfNotFullySynced(completeness)
     if (options.json === true) return
-    const nameOf = humanReadable ? await fetchPeerNamer(client) : (peer: PeerId) => peer
+    const nameOf = humanReadable ? await fetchPeerNameLookup(client) : (peer: PeerId) => peer
     await printEntry(entry, form, nameOf)
-    await printAllParts(client, entry, form)
+    await printElementsWithSiblings(client, entry, form)
     await printLine(`token    ${entry.token}`)
   }
   await withClient(options, print, describeAwaitedCondition(options))

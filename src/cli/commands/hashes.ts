@@ -1,5 +1,5 @@
 /** The commands for hashes. */
-import { formatFieldJson } from '../../control/format/parts.ts'
+import { formatFieldJson } from '../../control/format/collection-json.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { withClient } from '../command.ts'
@@ -10,11 +10,11 @@ import {
   defineReadCommand,
   defineWriteCommand,
 } from '../key-command.ts'
-import type { Input } from '../key-command.ts'
+import type { CommandInput } from '../key-command.ts'
 import { parseBytes, parseKey, PIPED_VALUES } from '../options/bytes.ts'
 import { checkFinite, parseBigInt } from '../options/numbers.ts'
-import { printLine, printToStderr, warnIfIncomplete } from '../output/output.ts'
-import { printParts } from '../output/printed-parts.ts'
+import { printLine, printToStderr, warnIfNotFullySynced } from '../output/output.ts'
+import { printCollection } from '../output/print-collection.ts'
 import { printValue } from '../output/printed-value.ts'
 
 export const HASH_COMMANDS = [
@@ -48,7 +48,7 @@ export const HASH_COMMANDS = [
     description: 'read all fields of a hash',
     notes: PIPED_VALUES,
     examples: ['hearsay hgetall users/anna', 'hearsay hgetall users/anna --json | jq -r .value'],
-    print: ({ key, options }) => printParts(key, 'hash', options),
+    print: ({ key, options }) => printCollection(key, 'hash', options),
   }),
   defineWriteCommand<{ float?: boolean }>({
     name: 'hincr',
@@ -78,11 +78,11 @@ export const HASH_COMMANDS = [
   }),
 ]
 
-async function printField({ key, args: [name], form, options }: Input): Promise<void> {
+async function printField({ key, args: [name], form, options }: CommandInput): Promise<void> {
   const field = parseKey(name!, form, 'FIELD')
   const found = await withClient(options, (client) => client.kinds.field(key, field))
   if (!found.found) throw new HearsayError('NOT_FOUND', found.message)
-  warnIfIncomplete(found.completeness)
+  warnIfNotFullySynced(found.completeness)
   if (options.json === true) return printLine(formatFieldJson({ ...found, field }))
   if (found.siblingCount > 1) {
     printToStderr(

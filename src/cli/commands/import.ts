@@ -11,10 +11,10 @@ import { parseCount } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
 import { FORMATS } from '../../import/file-key.ts'
 import type { FileKey, ReadOptions } from '../../import/file-key.ts'
-import { Import } from '../../import/import-run.ts'
+import { ImportRun } from '../../import/import-run.ts'
 import type { ServerFlags } from '../../import/redis/server-address.ts'
 import { checkSizes } from '../../import/sizes.ts'
-import type { Source } from '../../import/source.ts'
+import type { ImportSource } from '../../import/source.ts'
 import { onInterrupt } from '../interrupt.ts'
 import { LineWriter, printJson, printToStderr, warnIfClockSuspect } from '../output/output.ts'
 import { Progress } from '../output/progress.ts'
@@ -115,8 +115,8 @@ async function runImport(file: string, options: Options): Promise<void> {
   checkFlags(options)
   const awaitWholeMap = createInitialSyncWaiter(options)
   // Loaded only here, because its parsers would slow down the start of every command.
-  const { Source } = await import('../../import/source.ts')
-  const source = new Source(file, {
+  const { ImportSource } = await import('../../import/source.ts')
+  const source = new ImportSource(file, {
     ...flags,
     onWarning: (text) => printToStderr(`warning: ${text}`),
     fromLine: fromLine === undefined ? 1 : parseCount(fromLine, '--from-line'),
@@ -135,9 +135,12 @@ async function runImport(file: string, options: Options): Promise<void> {
   } finally {
     source.close()
   }
-  const { lines, formatName: form, expired, leftOut } = source
+  const { lines, formatName: form, expired, skipReport: leftOut } = source
   if (expired > 0) leftOut.add('expired value', '', expired)
-  const all = Array.from(leftOut.counts, ({ one, why, count: n }) => formatCount(n, one) + why)
+  const all = Array.from(
+    leftOut.counts,
+    ({ noun: one, why, count: n }) => formatCount(n, one) + why,
+  )
   if (all.length > 0) printToStderr(`left out: ${all.join('; ')}`)
   if (lines === 0 && all.length === 0) printToStderr(`warning: ${source.name} has no keys`)
   if (options.json === true) return printJson({ keys, lines, form, expired })
@@ -173,7 +176,7 @@ function checkFlags(options: Options): void {
   }
 }
 
-async function openSource(source: Source, isFormat1 = false): Promise<void> {
+async function openSource(source: ImportSource, isFormat1 = false): Promise<void> {
   let progress: Progress | undefined
   try {
     await source.open(
@@ -187,11 +190,11 @@ async function openSource(source: Source, isFormat1 = false): Promise<void> {
 
 async function importTo(
   client: ControlClient,
-  source: Source,
+  source: ImportSource,
   awaitWholeMap: () => Promise<void>,
 ): Promise<number> {
   await client.ready()
-  let run: Import | undefined
+  let run: ImportRun | undefined
   let progress: Progress | undefined
   const removeHandler = onInterrupt(() =>
     printToStderr(`interrupted; ${run?.progressMessage ?? 'nothing was imported'}`),
@@ -200,12 +203,12 @@ async function importTo(
     // Releases before 0.3.0 do not say their format.
     const { format } = (await client.status()) as Partial<Status>
     await openSource(source, format?.active !== 2)
-    run = new Import(client, source.name, {
+    run = new ImportRun(client, source.name, {
       lines: source.hasLines,
       onClockDoubt: warnIfClockSuspect,
     })
     progress = new Progress('importing', source.progress.total)
-    return await run.run(waitBeforeTypedKeys(source.keys(), awaitWholeMap), (keys) =>
+    return await run.run(delayNonStringKeys(source.keys(), awaitWholeMap), (keys) =>
       progress?.update(source.progress.done, keys),
     )
   } finally {
@@ -215,14 +218,14 @@ async function importTo(
 }
 
 /** Calls `wait` before the first counter or collection. A string need not wait: it wins over an older value that arrives later. */
-async function* waitBeforeTypedKeys(
+async function* delayNonStringKeys(
   keys: AsyncIterable<FileKey>,
-  wait: () => Promise<void>,
+  waitForInitialSync: () => Promise<void>,
 ): AsyncGenerator<FileKey> {
   let hasWaited = false
   for await (const one of keys) {
     if (!hasWaited && one.key.operations !== undefined) {
-      await wait()
+      await waitForInitialSync()
       hasWaited = true
     }
     yield one
@@ -231,7 +234,7 @@ async function* waitBeforeTypedKeys(
 
 /** Counts the keys, and prints them unless the user asked for JSON. */
 async function previewKeys(
-  source: Source,
+  source: ImportSource,
   { json = false, values = false }: Options,
 ): Promise<number> {
   await openSource(source)

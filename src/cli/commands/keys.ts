@@ -1,12 +1,12 @@
 /** The commands for the type and the TTL of a key of any type. */
-import type { About } from '../../control/client/data-types-client.ts'
+import type { KeyMetadata } from '../../control/client/collections-client.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
 import { withClient } from '../command.ts'
 import { defineReadCommand, defineWriteCommand } from '../key-command.ts'
-import type { Input } from '../key-command.ts'
+import type { CommandInput } from '../key-command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
-import { printJson, printLine, warnIfIncomplete } from '../output/output.ts'
+import { printJson, printLine, warnIfNotFullySynced } from '../output/output.ts'
 
 export const KEY_COMMANDS = [
   defineReadCommand({
@@ -50,17 +50,17 @@ export const KEY_COMMANDS = [
   }),
 ]
 
-function parseTtlArgument({ args: [time] }: Input): number {
+function parseTtlArgument({ args: [time] }: CommandInput): number {
   return parseDurationFlag('TIME', time!, { like: '90s or 24h', least: 1 })
 }
 
-async function printType(input: Input): Promise<void> {
+async function printType(input: CommandInput): Promise<void> {
   const { kind, size } = await readMetadata(input)
   const type = kind === 'register' ? 'string' : kind
   return input.options.json === true ? printJson({ type, size }) : printLine(type)
 }
 
-async function printTtl(input: Input): Promise<void> {
+async function printTtl(input: CommandInput): Promise<void> {
   const { expiresAt } = await readMetadata(input)
   const ms = expiresAt === undefined ? undefined : Math.max(0, expiresAt - Date.now())
   if (input.options.json === true) return printJson({ ttlMs: ms ?? null, expiresAt })
@@ -68,9 +68,12 @@ async function printTtl(input: Input): Promise<void> {
 }
 
 /** Throws NOT_FOUND. */
-async function readMetadata({ key, options }: Input): Promise<About & { found: true }> {
+async function readMetadata({
+  key,
+  options,
+}: CommandInput): Promise<KeyMetadata & { found: true }> {
   const about = await withClient(options, (client) => client.kinds.about(key))
-  warnIfIncomplete(about.completeness)
+  warnIfNotFullySynced(about.completeness)
   if (!about.found) throw new HearsayError('NOT_FOUND', about.message)
   return about
 }

@@ -5,9 +5,9 @@ import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine } from '../output/output.ts'
-import { createPeerIdNamer } from '../options/peer-argument.ts'
+import { createPeerNameLookup } from '../options/peer-argument.ts'
 import { formatCount } from '../../text/quantities.ts'
-import { nameList } from '../output/names.ts'
+import { formatTruncatedNames } from '../output/names.ts'
 
 export function leaveCommand(): Command {
   const command = new Command('leave')
@@ -41,7 +41,7 @@ async function runLeave(options: GlobalOptions): Promise<void> {
   )
   const isLeaf = roster?.isLeaf === true
   const isAlone = members.length === 1 && result.hasFleet !== true
-  const peers = result.peers.map(createPeerIdNamer(members)).join(', ')
+  const peers = result.peers.map(createPeerNameLookup(members)).join(', ')
   if (options.json === true) await printJson(result)
   if (result.outcome !== 'stored' && !(result.outcome === 'no-peer' && isAlone)) {
     throw handoverFailedError(result, peers)
@@ -66,7 +66,7 @@ function handoverFailedError({ outcome, unconfirmed, maps }: Drained, peers: str
   const where =
     maps === undefined
       ? ''
-      : ` of the ${maps.length === 1 ? 'map' : 'maps'} ${nameList(maps.map((name) => ({ peer: name, name })))}`
+      : ` of the ${maps.length === 1 ? 'map' : 'maps'} ${formatTruncatedNames(maps.map((name) => ({ peer: name, name })))}`
   return new HearsayError(
     'TOO_FEW_PEERS',
     `the daemon stops, but ${why}: ${what}${where} may be on no running daemon, and the fleet may still expect it. Start it again, and repeat this when it is connected`,

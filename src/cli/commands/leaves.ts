@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 
 import type { LeafList } from '../../api/leaves.ts'
-import { formatLeafRow, formatLeafProblem, describeLeafProblem } from '../../text/leaves.ts'
+import { formatLeafRow, formatLeafProblem, describeLeafNodeProblem } from '../../text/leaves.ts'
 import { formatCount, formatNumber } from '../../text/quantities.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
 import { withClient, withExamples } from '../command.ts'
@@ -67,7 +67,7 @@ function formatLeafList({ listed, connected, leaves: some, unheard }: LeafList):
   )
   const kinds = new Set(some.flatMap(({ problems }) => problems.map(({ kind }) => kind)))
   const advice = [...kinds].map((kind) =>
-    sanitizeForTerminal(`${kind}: ${describeLeafProblem(kind).advice}`),
+    sanitizeForTerminal(`${kind}: ${describeLeafNodeProblem(kind).advice}`),
   )
   const shown = some.length < listed ? `, ${formatNumber(some.length)} shown` : ''
   const totals = [

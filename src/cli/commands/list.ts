@@ -1,14 +1,14 @@
 import { Command, Option } from 'commander'
 
 import { formatBytesField } from '../../control/format/json.ts'
-import { formatPartJson } from '../../control/format/parts.ts'
+import { formatElementJson } from '../../control/format/collection-json.ts'
 import { COLLECTIONS } from '../../api/data-types.ts'
 import { HearsayError } from '../../errors.ts'
 import { bytesOfLatin1 } from '../../util/latin1.ts'
 import { DATABASE_COUNT, databasePrefix } from '../../core/data-types/keys/databases.ts'
 import type {
   ControlClient,
-  FolderOptions,
+  DelimitedListOptions,
   ListedKey,
   ListingSummary,
 } from '../../control/client/client.ts'
@@ -33,7 +33,7 @@ import {
   printToStderr,
   styleFor,
   printIfTerminal,
-  warnIfIncomplete,
+  warnIfNotFullySynced,
 } from '../output/output.ts'
 import { filterTypeHint, typoHints } from '../output/filter-hints.ts'
 import { formatValueOrSummary } from '../output/printed-value.ts'
@@ -59,8 +59,8 @@ const JSON_CONDITIONS = `A PATH has dots, as in size.width. It looks at every el
 it names one, as in tags[0]. A number is compared as a number, and anything else
 as text, which suits ISO 8601 dates. A value in double quotes is always text.`
 
-function addCondition(condition: string, others: string[] = []): string[] {
-  return [...others, condition]
+function collectWhereOption(condition: string, previous: string[] = []): string[] {
+  return [...previous, condition]
 }
 
 export function listCommand(): Command {
@@ -76,14 +76,14 @@ export function listCommand(): Command {
     .option(
       '--where <condition>',
       'only hashes with FIELD=VALUE, or < <= > >= a number; repeatable',
-      addCondition,
+      collectWhereOption,
     )
     .addOption(
       new Option(
         '--where-json <condition>',
         'only JSON values with PATH=VALUE, or < <= > >=; repeatable',
       )
-        .argParser(addCondition)
+        .argParser(collectWhereOption)
         .conflicts('where'),
     )
     .option('--values', 'with the value, after a tab')
@@ -114,7 +114,7 @@ async function list(prefix: string, options: Options): Promise<void> {
   const inDatabase = (key: Uint8Array | undefined) => key && Buffer.concat([start, key])
   const begin = parseKey(prefix, form, 'PREFIX')
   const { from, before } = parseKeyRange(options, form)
-  const query: FolderOptions = {
+  const query: DelimitedListOptions = {
     prefix: inDatabase(begin),
     from: inDatabase(from),
     before: inDatabase(before),
@@ -131,7 +131,7 @@ async function list(prefix: string, options: Options): Promise<void> {
   await withClient({ ...options, takesPattern: true }, async (client) => {
     if (options.count === true) return printCount(client, query, options)
     const listing = await client.list(query)
-    warnIfIncomplete(listing.completeness)
+    warnIfNotFullySynced(listing.completeness)
     const lines = new LineWriter()
     let isEmpty = true
     for await (const listed of listing) {
@@ -168,9 +168,9 @@ async function list(prefix: string, options: Options): Promise<void> {
   })
 }
 
-async function printCount(client: ControlClient, query: FolderOptions, options: Options) {
+async function printCount(client: ControlClient, query: DelimitedListOptions, options: Options) {
   const { completeness, ...summary } = await client.count(query)
-  warnIfIncomplete(completeness)
+  warnIfNotFullySynced(completeness)
   if (options.json === true) await printJson({ count: summary.count, scanned: summary.scanned })
   else {
     await printLine(String(summary.count))
@@ -180,7 +180,7 @@ async function printCount(client: ControlClient, query: FolderOptions, options: 
   printFilterTypeHint(summary, query)
 }
 
-function printFilterTypeHint(summary: ListingSummary, { whereJson }: FolderOptions): void {
+function printFilterTypeHint(summary: ListingSummary, { whereJson }: DelimitedListOptions): void {
   const hint = filterTypeHint(summary, whereJson !== undefined)
   if (hint !== undefined) printToStderr(hint)
 }
@@ -200,7 +200,9 @@ function formatKeyAsJson(listed: ListedKey): string {
   const all = [formatBytesField('key', key), JSON.stringify(rest).slice(1, -1)]
   if (value !== undefined) all.push(formatBytesField('value', value))
   if (fields !== undefined) {
-    all.push(`"fields":[${fields.map((one) => formatPartJson(COLLECTIONS.hash, one)).join(',')}]`)
+    all.push(
+      `"fields":[${fields.map((one) => formatElementJson(COLLECTIONS.hash, one)).join(',')}]`,
+    )
   }
   return `{${all.join(',')}}`
 }

@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 
 import type { Written } from '../../api/daemon.ts'
 import { formatCount } from '../../text/quantities.ts'
-import { defineRangeCommand, defineWriteCommand } from '../key-command.ts'
+import { defineRankRangeCommand, defineWriteCommand } from '../key-command.ts'
 import { parseKey } from '../options/bytes.ts'
 import { parseIndex } from '../options/numbers.ts'
 import { printValue } from '../output/printed-value.ts'
@@ -11,7 +11,7 @@ import { printValue } from '../output/printed-value.ts'
 export const LIST_COMMANDS = [
   pushCommand('lpush', 'head'),
   pushCommand('rpush', 'tail'),
-  defineRangeCommand('list', {
+  defineRankRangeCommand('list', {
     name: 'lrange',
     description: 'print the elements of a list',
     examples: ['hearsay lrange feed', 'hearsay lrange feed 0 9    # the first ten'],

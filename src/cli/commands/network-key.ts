@@ -7,8 +7,8 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { isMissing } from '../output/member-lines.ts'
 import { print, printJson, printLine, printToStderr, printIfTerminal } from '../output/output.ts'
-import { fetchPeerNamer, createPeerIdNamer } from '../options/peer-argument.ts'
-import type { NameOfPeer } from '../options/peer-argument.ts'
+import { fetchPeerNameLookup, createPeerNameLookup } from '../options/peer-argument.ts'
+import type { PeerNameLookup } from '../options/peer-argument.ts'
 import { formatCount } from '../../text/quantities.ts'
 
 export function networkKeyCommand(): Command {
@@ -113,7 +113,7 @@ async function runKeyStatus(options: GlobalOptions): Promise<void> {
     const members = await client.members().catch(() => [])
     return [
       await client.networkKey(),
-      createPeerIdNamer(members),
+      createPeerNameLookup(members),
       members.filter(isMissing),
     ] as const
   })
@@ -136,7 +136,7 @@ async function runKeyStatus(options: GlobalOptions): Promise<void> {
   if (behind.length === 0) return
   throw new HearsayError(
     'BAD_KEY_FILE',
-    `${formatCount(behind.length, 'peer')} of ${reportingPeers(view).length} ${behind.length === 1 ? 'does' : 'do'} not have the same secrets as this daemon yet: ` +
+    `${formatCount(behind.length, 'peer')} of ${peersInKeyStatus(view).length} ${behind.length === 1 ? 'does' : 'do'} not have the same secrets as this daemon yet: ` +
       'copy the key file there and reload it before you take the next step',
   )
 }
@@ -144,9 +144,9 @@ async function runKeyStatus(options: GlobalOptions): Promise<void> {
 async function reload(options: GlobalOptions): Promise<void> {
   const [view, nameOf] = await withClient(
     options,
-    async (client): Promise<[NetworkKeyView & HungUp, NameOfPeer]> => [
+    async (client): Promise<[NetworkKeyView & HungUp, PeerNameLookup]> => [
       await client.reloadNetworkKey(),
-      await fetchPeerNamer(client),
+      await fetchPeerNameLookup(client),
     ],
   )
   if (options.json === true) return printJson(view)
@@ -161,18 +161,18 @@ async function reload(options: GlobalOptions): Promise<void> {
 }
 
 /** Connected peers, and those further away that report their secrets. */
-function reportingPeers({ peers, others = [] }: NetworkKeyView): NetworkKeyView['peers'] {
+function peersInKeyStatus({ peers, others = [] }: NetworkKeyView): NetworkKeyView['peers'] {
   return [...peers, ...others.filter(({ labels }) => labels !== undefined)]
 }
 
 /** Peers whose secrets are not the same as this daemon's, in the same order. */
 function peersWithOtherSecrets(view: NetworkKeyView): NetworkKeyView['peers'] {
-  return reportingPeers(view).filter((peer) => peer.labels?.join() !== view.labels.join())
+  return peersInKeyStatus(view).filter((peer) => peer.labels?.join() !== view.labels.join())
 }
 
-async function printKeyStatus(view: NetworkKeyView, nameOf: NameOfPeer): Promise<void> {
+async function printKeyStatus(view: NetworkKeyView, nameOf: PeerNameLookup): Promise<void> {
   await printLine(`this daemon: ${describeSecrets(view.labels)}`)
-  for (const { peer, labels: theirs } of reportingPeers(view)) {
+  for (const { peer, labels: theirs } of peersInKeyStatus(view)) {
     await printLine(
       `${nameOf(peer)}: ${theirs === undefined ? 'not known yet' : describeSecrets(theirs)}`,
     )

@@ -2,7 +2,7 @@ import { Command } from 'commander'
 
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { createPeerNamer } from '../output/names.ts'
+import { createDisplayNameLookup } from '../output/names.ts'
 import { printJson, printLine, printToStderr, styleFor, formatTable } from '../output/output.ts'
 import { formatPeerTable } from '../output/peer-lines.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
@@ -35,7 +35,7 @@ async function runPeers(options: GlobalOptions): Promise<void> {
       printToStderr('no peer is connected; "hearsay members" says who is missing')
     const lines = formatPeerTable(
       connected,
-      createPeerNamer(connected),
+      createDisplayNameLookup(connected),
       Date.now(),
       styleFor(process.stdout),
     )

@@ -6,7 +6,7 @@ import type { EncodingOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine, formatTable } from '../output/output.ts'
-import { fetchPeerNamer } from '../options/peer-argument.ts'
+import { fetchPeerNameLookup } from '../options/peer-argument.ts'
 import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 
 /** How many keys a person sees; --json has more. */
@@ -53,7 +53,7 @@ look again after a refusal.`,
 async function showRemovals(options: Options): Promise<void> {
   await withClient(options, async (client) => {
     const removals = await client.removals()
-    const nameOf = await fetchPeerNamer(client)
+    const nameOf = await fetchPeerNameLookup(client)
     if (options.json === true) return printJson(removalsJson(removals))
     if (removals.held === 0) return printLine('no deletions are held back')
     const form = encodingOf(options)

@@ -7,7 +7,7 @@ import type { Member } from '../../api/membership.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
-import { createMemberNamer } from '../output/member-lines.ts'
+import { createMemberNameLookup } from '../output/member-lines.ts'
 import { printJson, printLine, printToStderr } from '../output/output.ts'
 import { findPeer, isPeerIdText } from '../options/peer-argument.ts'
 import { revoke } from './fleet.ts'
@@ -42,7 +42,7 @@ export function removeCommand(): Command {
     )
     .option('--timeout <duration>', 'with --revoke: how long to wait for the members (10s)')
     .action(async (peer: string | undefined, _options: unknown, self: Command) =>
-      remove(peer, self.optsWithGlobals<RemoveOptions>()),
+      runRemovePeer(peer, self.optsWithGlobals<RemoveOptions>()),
     )
     .addHelpText(
       'after',
@@ -80,12 +80,12 @@ export function legacyForgetCommand(): Command {
     .option('--away <duration>', AWAY_ABOUT)
     .option('--fleet', 'on every member, not only on this daemon')
     .action(async (peer: string | undefined, _options: unknown, self: Command) =>
-      runForget(peer, self.optsWithGlobals<Options>()),
+      forgetNamedOrAbsentPeers(peer, self.optsWithGlobals<Options>()),
     )
   return withExamples(command, ['hearsay forget edge-7    # only on this daemon'])
 }
 
-async function remove(peer: string | undefined, options: RemoveOptions): Promise<void> {
+async function runRemovePeer(peer: string | undefined, options: RemoveOptions): Promise<void> {
   if (options.revoke === true || options.ticket === true) {
     if (peer === undefined) throw new HearsayError('BAD_ARGUMENT', 'name what to revoke')
     return revoke(peer, options)
@@ -96,14 +96,14 @@ async function remove(peer: string | undefined, options: RemoveOptions): Promise
   if (options.keepTickets === true) {
     throw new HearsayError('BAD_ARGUMENT', '--keep-tickets: works only with --revoke')
   }
-  await runForget(peer, { ...options, fleet: true })
+  await forgetNamedOrAbsentPeers(peer, { ...options, fleet: true })
   if (peer === undefined || options.json === true) return
   const { roster } = await withClient(options, (client) => client.status())
   if (roster !== undefined)
     printToStderr('the roster is unchanged; to keep the machine out, add --revoke')
 }
 
-function runForget(peer: string | undefined, options: Options): Promise<void> {
+function forgetNamedOrAbsentPeers(peer: string | undefined, options: Options): Promise<void> {
   if ((peer === undefined) === (options.away === undefined)) {
     throw new HearsayError('BAD_ARGUMENT', 'name one daemon, or say --away DURATION')
   }
@@ -135,7 +135,7 @@ async function forgetNamedPeer(text: string, options: Options): Promise<void> {
     const found = isId ? text : findPeer([...members, ...silent], text)
     const member = members.find((one) => one.peer === found)
     await forget(client, found, options)
-    if (member !== undefined) warnIfInBootstrap(member)
+    if (member !== undefined) warnIfBootstrapPeer(member)
     return found
   })
   if (options.json === true) await printJson({ peer })
@@ -153,8 +153,8 @@ async function forgetAbsentMembers(options: Options): Promise<void> {
   if (options.json === true) return printJson(gone.map(({ peer, name }) => ({ peer, name })))
   if (gone.length === 0) printToStderr(`no daemon has been away for ${options.away}`)
   for (const member of gone) {
-    await printLine(`forgot ${createMemberNamer(members)(member)}`)
-    warnIfInBootstrap(member)
+    await printLine(`forgot ${createMemberNameLookup(members)(member)}`)
+    warnIfBootstrapPeer(member)
   }
 }
 
@@ -162,7 +162,7 @@ async function fetchSilentMembers(client: ControlClient): Promise<Member[]> {
   return (await client.status()).members?.silent ?? []
 }
 
-function warnIfInBootstrap({ configuredAt = [] }: Member): void {
+function warnIfBootstrapPeer({ configuredAt = [] }: Member): void {
   for (const address of configuredAt) {
     printToStderr(
       `${address} is in the setting bootstrap, so hearsayd continues to connect to it. If the daemon will not return, remove the address there and restart hearsayd`,

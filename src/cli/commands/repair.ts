@@ -6,7 +6,7 @@ import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine } from '../output/output.ts'
-import { fetchPeerNamer, resolvePeerArgument } from '../options/peer-argument.ts'
+import { fetchPeerNameLookup, resolvePeerArgument } from '../options/peer-argument.ts'
 import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 
 export function repairCommand(): Command {
@@ -34,7 +34,7 @@ async function repair(
 ): Promise<void> {
   const peer = text === undefined ? undefined : await resolvePeerArgument(client, text)
   const receipts = await client.repair(peer)
-  const nameOf = await fetchPeerNamer(client)
+  const nameOf = await fetchPeerNameLookup(client)
   if (options.json === true) await printJson(receipts)
   else
     for (const receipt of receipts)

@@ -14,12 +14,12 @@ import { encodingOf, parseKey, withEncodingOptions } from '../options/bytes.ts'
 import type { EncodingOptions } from '../options/bytes.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine, printToStderr, warnIfIncomplete } from '../output/output.ts'
-import { adaptAdviceToService, isServiceDirectory, UNIT } from '../output/service-advice.ts'
+import { printJson, printLine, printToStderr, warnIfNotFullySynced } from '../output/output.ts'
+import { appendSystemdHints, isServiceDirectory, UNIT } from '../output/systemd-advice.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { withInitialSyncOptions } from '../options/whole-map.ts'
 import type { WholeMapOptions } from '../options/whole-map.ts'
-import type { Forecast } from '../restore/forecast.ts'
+import type { RestoreDryRunReport } from '../restore/dry-run.ts'
 
 interface Options extends GlobalOptions, EncodingOptions, WholeMapOptions {
   withIdentity?: boolean
@@ -89,14 +89,18 @@ async function restore(dir: string, options: Options): Promise<void> {
   if (flag !== undefined && options.revive === undefined) {
     throw new HearsayError('BAD_ARGUMENT', `--${flag} goes with --revive`)
   }
-  if (options.revive !== undefined) return reviveMaps(dir, options.revive, options)
+  if (options.revive !== undefined) return rewriteKeysFromBackup(dir, options.revive, options)
   return options.dryRun === true ? runRestoreDryRun(dir, options) : runOfflineRestore(dir, options)
 }
 
-async function reviveMaps(dir: string, text: string | true, options: Options): Promise<void> {
+async function rewriteKeysFromBackup(
+  dir: string,
+  keyPrefix: string | true,
+  options: Options,
+): Promise<void> {
   // Loaded only here and below: no other command opens a store.
-  const { revive } = await import('../restore/revive.ts')
-  const prefix = parseKey(text === true ? '' : text, encodingOf(options), '--revive')
+  const { restoreKeysFromBackup } = await import('../restore/revive.ts')
+  const prefix = parseKey(keyPrefix === true ? '' : keyPrefix, encodingOf(options), '--revive')
   const overwrite = options.overwrite === true
   const target = resolveMapName(processEnvironment(), options)
   if (options.from !== undefined && target === undefined)
@@ -105,7 +109,8 @@ async function reviveMaps(dir: string, text: string | true, options: Options): P
   return forEachBackedUpMap(
     dir,
     options,
-    (client, map) => revive(client, map, { ...options, prefix, overwrite, isOtherMap }),
+    (client, map) =>
+      restoreKeysFromBackup(client, map, { ...options, prefix, overwrite, isOtherMap }),
     (done, label) =>
       printToStderr(
         `${label}${formatCount(done.keys, 'key')} written again; ${formatCount(done.present, 'key')} skipped because ${done.present === 1 ? 'it exists' : 'they exist'}; ` +
@@ -115,15 +120,15 @@ async function reviveMaps(dir: string, text: string | true, options: Options): P
 }
 
 async function runRestoreDryRun(dir: string, options: Options): Promise<void> {
-  const { forecastRestore } = await import('../restore/forecast.ts')
+  const { dryRunRestore } = await import('../restore/dry-run.ts')
   return forEachBackedUpMap(
     dir,
-    daemonOptionsForDryRun(options),
+    omitDataDirIfNoDaemon(options),
     async (client, map) => {
-      warnIfIncomplete((await client.ready()).completeness)
-      return forecastRestore(client, map)
+      warnIfNotFullySynced((await client.ready()).completeness)
+      return dryRunRestore(client, map)
     },
-    (found, label) => printLine(label + formatForecast(found)),
+    (found, label) => printLine(label + formatDryRunReport(found)),
   )
 }
 
@@ -173,9 +178,9 @@ async function runOfflineRestore(dir: string, options: Options): Promise<void> {
   const chosen = await chooseMaps(dir, resolveMapName(processEnvironment(), options))
   const maps = await restoreDataDirectory(chosen, data, options.withIdentity === true)
   if (options.json === true) return printJson({ data, manifest: toManifestJson(maps) })
-  const { deriveCluster } = await import('../../daemon/engine/cluster.ts')
+  const { deriveClusterIdentity } = await import('../../daemon/engine/cluster.ts')
   const { cluster, role } = maps[0]!
-  const isLocal = cluster === Buffer.from(deriveCluster(undefined).id).toString('hex')
+  const isLocal = cluster === Buffer.from(deriveClusterIdentity(undefined).id).toString('hex')
   const needsKey = !isLocal && role === undefined
   const systemd = isServiceDirectory(data)
   const setting = systemd ? 'the setting networkKey' : '--network-key'
@@ -189,11 +194,11 @@ async function runOfflineRestore(dir: string, options: Options): Promise<void> {
   if (maps.every(({ mapName }) => mapName === undefined)) return
   const advice =
     'a named map is served when the roster lists it. If this directory has none, start with --join and a new ticket, or, if all disks were lost, run "hearsay fleet init"'
-  printToStderr(adaptAdviceToService(advice, { systemd }))
+  printToStderr(appendSystemdHints(advice, { systemd }))
 }
 
 /** A dry run asks a running daemon. `--data` may name the directory to restore into, on which none runs. */
-function daemonOptionsForDryRun(options: Options): GlobalOptions {
+function omitDataDirIfNoDaemon(options: Options): GlobalOptions {
   const { data: _data, ...withoutData } = options
   if (!options.data) return withoutData
   const address = daemonAddress(options)
@@ -213,8 +218,8 @@ function dataDirectory({ data }: Options): string {
 /** How many keys are listed. */
 const KEYS_SHOWN = 20
 
-function formatForecast(found: Forecast): string {
-  const { items, held, replaced, deleted, unknown, newer } = found
+function formatDryRunReport(report: RestoreDryRunReport): string {
+  const { items, held, replaced, deleted, unknown, newer } = report
   const more = deleted.length - KEYS_SHOWN
   // `deleted` names a collection once, however many of its entries are gone.
   const gone = items - held - replaced - unknown

@@ -3,10 +3,10 @@ import { formatCount } from '../../text/quantities.ts'
 import { withClient } from '../command.ts'
 import { EXIT } from '../exit.ts'
 import { countAdded, countChanged, defineReadCommand, defineWriteCommand } from '../key-command.ts'
-import type { Input } from '../key-command.ts'
+import type { CommandInput } from '../key-command.ts'
 import { parseKey } from '../options/bytes.ts'
-import { printJson, printLine, warnIfIncomplete } from '../output/output.ts'
-import { printParts } from '../output/printed-parts.ts'
+import { printJson, printLine, warnIfNotFullySynced } from '../output/output.ts'
+import { printCollection } from '../output/print-collection.ts'
 
 export const SET_COMMANDS = [
   defineWriteCommand({
@@ -48,7 +48,7 @@ the same time stays.`,
     name: 'smembers',
     description: 'print the members of a set',
     examples: ['hearsay smembers online', 'hearsay smembers online | wc -l'],
-    print: ({ key, options }) => printParts(key, 'set', options),
+    print: ({ key, options }) => printCollection(key, 'set', options),
   }),
   defineReadCommand({
     name: 'sismember',
@@ -64,13 +64,19 @@ the same time stays.`,
   }),
 ]
 
-async function printIsMember({ key, args: [name], form, piped, options }: Input): Promise<void> {
+async function printIsMember({
+  key,
+  args: [name],
+  form,
+  piped,
+  options,
+}: CommandInput): Promise<void> {
   const member = piped(name!) ?? parseKey(name!, form, 'MEMBER')
   const { isMember, completeness } = await withClient(options, (client) =>
     client.kinds.has(key, member),
   )
   if (!isMember) {
-    warnIfIncomplete(completeness)
+    warnIfNotFullySynced(completeness)
     process.exitCode = EXIT.notFound
   }
   if (options.json === true) return printJson({ member: isMember, completeness })

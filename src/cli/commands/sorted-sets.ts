@@ -7,14 +7,14 @@ import {
   countAdded,
   countChanged,
   parsePairs,
-  defineRangeCommand,
+  defineRankRangeCommand,
   defineReadCommand,
   defineWriteCommand,
 } from '../key-command.ts'
-import type { Input } from '../key-command.ts'
+import type { CommandInput } from '../key-command.ts'
 import { parseKey } from '../options/bytes.ts'
 import { parseScore } from '../options/numbers.ts'
-import { printJson, printLine, warnIfIncomplete } from '../output/output.ts'
+import { printJson, printLine, warnIfNotFullySynced } from '../output/output.ts'
 
 export const SORTED_SET_COMMANDS = [
   defineWriteCommand<{ greater?: boolean; less?: boolean }>({
@@ -87,7 +87,7 @@ the same time stays.`,
     examples: ['hearsay zscore scores anna'],
     print: printScore,
   }),
-  defineRangeCommand('zset', {
+  defineRankRangeCommand('zset', {
     name: 'zrange',
     description: 'print the members of a sorted set by score',
     options: [
@@ -107,10 +107,16 @@ no member with the same score, also if the last one was removed meanwhile.`,
   }),
 ]
 
-async function printScore({ key, args: [name], form, piped, options }: Input): Promise<void> {
+async function printScore({
+  key,
+  args: [name],
+  form,
+  piped,
+  options,
+}: CommandInput): Promise<void> {
   const member = piped(name!) ?? parseKey(name!, form, 'MEMBER')
   const found = await withClient(options, (client) => client.kinds.score(key, member))
-  warnIfIncomplete(found.completeness)
+  warnIfNotFullySynced(found.completeness)
   if (!found.found) throw new HearsayError('NOT_FOUND', found.message)
   const { score, rank } = found
   if (options.json !== true) return printLine(formatScore(score))

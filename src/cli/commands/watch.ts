@@ -1,8 +1,8 @@
 import { Command, Option } from 'commander'
 
-import { followWithMissedDeletes } from '../../client/lost-deletes.ts'
+import { watchAndRecoverDeletes } from '../../client/lost-deletes.ts'
 import { parseDuration } from '../../config/units.ts'
-import type { FollowEvent } from '../../control/client/client.ts'
+import type { ReconnectingWatchEvent } from '../../control/client/client.ts'
 import { formatChangeJsonChunks } from '../../control/format/entry-json.ts'
 import { HearsayError } from '../../errors.ts'
 import {
@@ -22,7 +22,13 @@ import {
 import type { Encoding, EncodingOptions } from '../options/bytes.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { print, printLine, printToStderr, styleFor, warnIfIncomplete } from '../output/output.ts'
+import {
+  print,
+  printLine,
+  printToStderr,
+  styleFor,
+  warnIfNotFullySynced,
+} from '../output/output.ts'
 import { formatValueOrSummary } from '../output/printed-value.ts'
 
 type Options = GlobalOptions &
@@ -129,12 +135,12 @@ async function watch(prefix: string, options: Options): Promise<void> {
   }
   const what = prefix === '' ? 'all keys' : `keys with the prefix ${formatKey(prefixBytes, form)}`
   await withClient({ ...options, takesPattern: true }, async (client) => {
-    const changes = await followWithMissedDeletes(client, prefixBytes, {
+    const changes = await watchAndRecoverDeletes(client, prefixBytes, {
       retryTimeoutMs,
       checkpoints,
       ...(after === undefined ? {} : { after }),
     })
-    warnIfIncomplete(changes.completeness)
+    warnIfNotFullySynced(changes.completeness)
     const reporter = new WatchReporter(
       what,
       timeout,
@@ -169,7 +175,7 @@ class WatchReporter {
     this.#next = `watching ${what}`
   }
 
-  note(notice: NonNullable<FollowEvent['notice']>): void {
+  note(notice: NonNullable<ReconnectingWatchEvent['notice']>): void {
     if (notice === 'waiting') {
       const lost = this.#isRemote ? 'has stopped or is unreachable' : 'has stopped'
       printToStderr(`the daemon ${lost}; waiting ${this.#timeout} for it to return`)
@@ -184,7 +190,7 @@ class WatchReporter {
   }
 }
 
-function formatChange(change: FollowEvent, form: Encoding): string {
+function formatChange(change: ReconnectingWatchEvent, form: Encoding): string {
   const style = styleFor(process.stdout)
   const map = change.map === undefined ? '' : `${change.map}\t`
   if (change.order !== undefined) return `= ${map}${change.order}`

@@ -4,7 +4,7 @@ import { HearsayError } from '../../errors.ts'
 import { withClient } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 
-function withFeatureCheck(tooOld: RegExp, lacking: string) {
+function createVersionGuard(unsupportedVersions: RegExp, featureName: string) {
   return <T>(
     options: GlobalOptions,
     task: (client: ControlClient) => Promise<T>,
@@ -12,15 +12,15 @@ function withFeatureCheck(tooOld: RegExp, lacking: string) {
   ): Promise<T> => {
     const checked = async (client: ControlClient): Promise<T> => {
       const { version } = await client.id()
-      if (!tooOld.test(version)) return task(client)
-      const message = `the daemon runs version ${version}, which has no ${lacking}: upgrade and restart it`
+      if (!unsupportedVersions.test(version)) return task(client)
+      const message = `the daemon runs version ${version}, which has no ${featureName}: upgrade and restart it`
       throw new HearsayError('UNKNOWN_VERSION', message)
     }
     return withClient(options, checked, awaited)
   }
 }
 
-export const withRoster = withFeatureCheck(/^0\.[12]\./, 'roster')
-export const withKeptTickets = withFeatureCheck(/^0\.[1-4]\./, '--keep-tickets')
-export const withMapPatterns = withFeatureCheck(/^0\.[1-4]\./, 'patterns for resizing')
-export const withMaps = withFeatureCheck(/^0\.[123]\./, 'leaves and named maps')
+export const withRoster = createVersionGuard(/^0\.[12]\./, 'roster')
+export const withKeptTickets = createVersionGuard(/^0\.[1-4]\./, '--keep-tickets')
+export const withMapPatterns = createVersionGuard(/^0\.[1-4]\./, 'patterns for resizing')
+export const withMaps = createVersionGuard(/^0\.[123]\./, 'leaves and named maps')

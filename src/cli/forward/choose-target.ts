@@ -2,7 +2,7 @@
 import { HearsayError } from '../../errors.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { printToStderr } from '../output/output.ts'
-import { commandTarget } from './command-target.ts'
+import { createSubprocessTarget } from './command-target.ts'
 import type { Target } from './target.ts'
 
 export interface TargetOptions {
@@ -40,7 +40,10 @@ export async function chooseTarget(
 ): Promise<Target | undefined> {
   if (command.length > 0) {
     rejectInapplicableFlags('a command', options)
-    return commandTarget(command, parseTimeoutFlag('--command-timeout', options.commandTimeout))
+    return createSubprocessTarget(
+      command,
+      parseTimeoutFlag('--command-timeout', options.commandTimeout),
+    )
   }
   const text = options.to ?? (process.env['HEARSAY_FORWARD_TO'] || undefined)
   if (text === undefined) return undefined

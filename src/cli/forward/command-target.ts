@@ -4,12 +4,15 @@ import { sanitizeForTerminal } from '../options/bytes.ts'
 import { toNdjson, TargetError } from './target.ts'
 import type { Target } from './target.ts'
 
-export function commandTarget(words: readonly string[], limitMs: number): Target {
+export function createSubprocessTarget(argv: readonly string[], timeoutMs: number): Target {
   let hasStarted = false
   return {
-    name: sanitizeForTerminal(words[0]!),
+    name: sanitizeForTerminal(argv[0]!),
     async send(values) {
-      const { problem, started } = await runStep(words, { input: [toNdjson(values)], limitMs })
+      const { problem, started } = await runStep(argv, {
+        input: [toNdjson(values)],
+        limitMs: timeoutMs,
+      })
       hasStarted ||= started
       if (problem === undefined) return
       // A program that has run before may just be being replaced.

@@ -8,10 +8,10 @@ import { hasCode } from '../../control/client/retries.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
 import { formatErrorLine } from '../exit.ts'
-import { formatKeyInMap } from './outbox.ts'
-import type { Outbox, Pass } from './outbox.ts'
-import { Quarantine } from './quarantine.ts'
-import type { Part } from './quarantine.ts'
+import { formatKeyAndMapName } from './outbox.ts'
+import type { Outbox, OutboxScan } from './outbox.ts'
+import { RejectionQuarantine } from './rejection-quarantine.ts'
+import type { SubBatch } from './rejection-quarantine.ts'
 import { TargetError } from './target.ts'
 import type { Target, Value } from './target.ts'
 
@@ -42,7 +42,7 @@ export class Forwarder {
   readonly #outbox: Outbox
   readonly #target: Target
   readonly #options: ForwarderOptions
-  readonly #quarantine: Quarantine
+  readonly #quarantine: RejectionQuarantine
   readonly #daemonBackoff: Backoff
   readonly #targetBackoff: Backoff
   /** Maps whose deletes have failed in this scan. More of their values would only be duplicates. */
@@ -56,7 +56,7 @@ export class Forwarder {
     this.#outbox = outbox
     this.#target = target
     this.#options = options
-    this.#quarantine = new Quarantine(options.retryMs ?? RETRY_MS)
+    this.#quarantine = new RejectionQuarantine(options.retryMs ?? RETRY_MS)
     this.#daemonBackoff = new Backoff('the watch', options)
     this.#targetBackoff = new Backoff(`delivery to ${target.name}`, options)
   }
@@ -73,8 +73,8 @@ export class Forwarder {
     for (;;) {
       signal?.throwIfAborted()
       try {
-        await this.#runPass()
-        if (once) return this.#quarantine.nextPassAt === Infinity
+        await this.#runOutboxScan()
+        if (once) return this.#quarantine.rescanAt === Infinity
       } catch (error) {
         // Without the right to delete, the same values would be delivered for ever.
         if (!(error instanceof HearsayError) || error.code === 'READ_ONLY') throw error
@@ -87,14 +87,14 @@ export class Forwarder {
     }
   }
 
-  async #runPass(): Promise<void> {
-    const pass = await this.#outbox.open()
-    const close = (): void => pass.close()
+  async #runOutboxScan(): Promise<void> {
+    const scan = await this.#outbox.startScan()
+    const close = (): void => scan.close()
     this.#options.signal?.addEventListener('abort', close)
-    this.#quarantine.beginPass()
+    this.#quarantine.onOutboxScanStart()
     this.#pausedMaps.clear()
     try {
-      await this.#drain(pass)
+      await this.#forwardScannedBatches(scan)
     } finally {
       this.#options.signal?.removeEventListener('abort', close)
       close()
@@ -102,48 +102,48 @@ export class Forwarder {
   }
 
   /** Returns when the next scan is due. A scan always reaches the last key, so that none starves. */
-  async #drain(pass: Pass): Promise<void> {
+  async #forwardScannedBatches(scan: OutboxScan): Promise<void> {
     const quarantine = this.#quarantine
     let isCaughtUp = false
     let isFull = false
-    while (!isCaughtUp || performance.now() < quarantine.nextPassAt) {
+    while (!isCaughtUp || performance.now() < quarantine.rescanAt) {
       this.#options.signal?.throwIfAborted()
-      const idleUntil = isCaughtUp ? quarantine.nextPassAt : Infinity
-      const batch = await pass.take(quarantine.hasQueuedParts ? 0 : idleUntil)
+      const idleUntil = isCaughtUp ? quarantine.rescanAt : Infinity
+      const batch = await scan.nextBatch(quarantine.hasQueuedBatches ? 0 : idleUntil)
       if (batch !== undefined) {
         this.#daemonBackoff.onSuccess()
         this.#backlogSince ??= performance.now()
-        const values = quarantine.admit(batch.values, performance.now())
+        const values = quarantine.filterOutSuspects(batch.values, performance.now())
         await this.#forward({ values, isRetry: false })
-        if (batch.isCaughtUp && !isCaughtUp) quarantine.onCaughtUp()
+        if (batch.isCaughtUp && !isCaughtUp) quarantine.forgetDeletedValues()
         ;({ isCaughtUp, isFull } = batch)
       }
-      if (isCaughtUp && this.#options.once) return this.#bisect(Infinity)
-      await this.#bisect(QUARANTINE_SLICE_MS)
-      const hasLeftovers = quarantine.hasQueuedParts || quarantine.nextPassAt < Infinity
+      if (isCaughtUp && this.#options.once) return this.#retryQuarantinedBatches(Infinity)
+      await this.#retryQuarantinedBatches(QUARANTINE_SLICE_MS)
+      const hasLeftovers = quarantine.hasQueuedBatches || quarantine.rescanAt < Infinity
       if (isCaughtUp && !hasLeftovers && !isFull) this.#backlogSince = undefined
     }
   }
 
-  async #bisect(sliceMs: number): Promise<void> {
-    const until = performance.now() + sliceMs
-    while (this.#quarantine.hasQueuedParts && performance.now() < until)
-      await this.#forward(this.#quarantine.next()!)
+  async #retryQuarantinedBatches(timeBudgetMs: number): Promise<void> {
+    const until = performance.now() + timeBudgetMs
+    while (this.#quarantine.hasQueuedBatches && performance.now() < until)
+      await this.#forward(this.#quarantine.dequeueBatch()!)
   }
 
-  async #forward({ values: all, isRetry }: Part): Promise<void> {
+  async #forward({ values: all, isRetry }: SubBatch): Promise<void> {
     const values = all.filter(({ map }) => !this.#pausedMaps.has(map))
     if (values.length === 0) return
     const rejection = await this.#send(values)
     if (rejection === undefined) {
       this.#delivered += values.length
-      this.#quarantine.onDelivered({ values, isRetry })
+      this.#quarantine.onBatchDelivered({ values, isRetry })
       return this.#acknowledge(values)
     }
-    const alone = this.#quarantine.onRejected({ values, isRetry }, performance.now())
+    const alone = this.#quarantine.bisectRejectedBatch({ values, isRetry }, performance.now())
     if (alone !== undefined)
       this.#options.say(
-        `${formatKeyInMap(alone)} was rejected, and stays there: ${rejection.message}`,
+        `${formatKeyAndMapName(alone)} was rejected, and stays there: ${rejection.message}`,
       )
   }
 
@@ -184,7 +184,7 @@ export class Forwarder {
     for (const [map, error] of failures) {
       if (hasCode(error, 'READ_ONLY', 'NO_DAEMON', 'STOPPING', 'DAEMON_FAILED')) throw error
       this.#pausedMaps.add(map)
-      this.#quarantine.scheduleNextPass(performance.now())
+      this.#quarantine.scheduleOutboxRescan(performance.now())
       if (this.#deleteErrors.get(map) === error.code) continue
       this.#deleteErrors.set(map, error.code)
       this.#options.say(`delivered values stay in the map ${map}: ${formatErrorLine(error)}`)

@@ -46,12 +46,12 @@ export class Outbox {
    * Starts at the first key: a cursor would be void on another daemon. Unlike a listing, a watch has
    * every sibling, and it takes turns among the maps of a pattern.
    */
-  async open(): Promise<Pass> {
+  async startScan(): Promise<OutboxScan> {
     // The id has the real name of the map, which `own`, a socket or a token may stand for.
     const only = this.#isPattern ? '' : ((await this.#client.status()).map?.name ?? 'default')
     const closed = new AbortController()
     const events = await this.#client.watch(this.#prefix, { after: '', signal: closed.signal })
-    return new Pass(events, (event) => this.#extractValues(event.map ?? only, event), closed)
+    return new OutboxScan(events, (event) => this.#extractValues(event.map ?? only, event), closed)
   }
 
   /** Deletes the keys whose siblings are now all delivered. Returns the error of each map that failed. */
@@ -80,7 +80,7 @@ export class Outbox {
     const { siblings, token } = entry
     const other = siblings.find(({ kind }) => kind !== 'register')
     if (other !== undefined) {
-      this.#warnOfOtherType(map, key, other.kind)
+      this.#warnOfNonStringKey(map, key, other.kind)
       return []
     }
     if (siblings.some(({ expiresAt }) => expiresAt !== undefined)) this.#warnOfTtl(map, key)
@@ -95,13 +95,13 @@ export class Outbox {
     if (this.#mapsWithTtl.has(map)) return
     this.#mapsWithTtl.add(map)
     this.#say(
-      `warning: ${formatKeyInMap({ map, key })} has a TTL. Such values are lost if they expire during an outage: write them without one`,
+      `warning: ${formatKeyAndMapName({ map, key })} has a TTL. Such values are lost if they expire during an outage: write them without one`,
     )
   }
 
-  #warnOfOtherType(map: string, key: Uint8Array, kind: string): void {
+  #warnOfNonStringKey(map: string, key: Uint8Array, kind: string): void {
     const named = this.#namedKeys.get(map) ?? new Set()
-    const place = formatKeyInMap({ map, key })
+    const place = formatKeyAndMapName({ map, key })
     if (named.has(place) || named.size >= NAMED_KEYS_MAX) return
     this.#namedKeys.set(map, named.add(place))
     const last = named.size === NAMED_KEYS_MAX ? '. No more such keys of this map are named' : ''
@@ -110,7 +110,7 @@ export class Outbox {
 }
 
 /** One watch: all keys, then their changes. It buffers at most one batch, and reads nothing while one is in flight. */
-export class Pass {
+export class OutboxScan {
   readonly #closed: AbortController
   /** By id, because a watch may send a key twice while it catches up. */
   #buffer = new Map<string, Value>()
@@ -131,18 +131,18 @@ export class Pass {
     closed: AbortController,
   ) {
     this.#closed = closed
-    this.#read(events, valuesOf).catch((error: unknown) => {
+    this.#bufferWatchEvents(events, valuesOf).catch((error: unknown) => {
       this.#failure = { error }
       this.#wakeTaker?.()
     })
   }
 
   /** Undefined if no batch is due by `deadline`, a time of `performance.now`. Throws the error of the watch. */
-  async take(deadline: number): Promise<Batch | undefined> {
+  async nextBatch(deadline: number): Promise<Batch | undefined> {
     if (this.#isInFlight) {
       this.#isInFlight = false
       // A batch that is not full follows a full one, even if it is empty: it ends the backlog.
-      if (this.#wasFull) this.#scheduleBatch(performance.now() + BATCH.ms)
+      if (this.#wasFull) this.#scheduleBufferFlush(performance.now() + BATCH.ms)
       this.#wakeReader?.()
     }
     while (this.#failure === undefined && performance.now() < this.#dueAt) {
@@ -151,7 +151,7 @@ export class Pass {
     }
     if (this.#failure !== undefined) throw this.#failure.error
     const values = [...this.#buffer.values()]
-    const batch = { values, isCaughtUp: this.#isCaughtUp, isFull: this.#isFull() }
+    const batch = { values, isCaughtUp: this.#isCaughtUp, isFull: this.#isBufferFull() }
     this.#buffer = new Map()
     this.#bytes = 0
     this.#dueAt = Infinity
@@ -165,33 +165,33 @@ export class Pass {
     this.#wakeReader?.()
   }
 
-  async #read(
+  async #bufferWatchEvents(
     events: AsyncIterable<WatchEvent>,
     valuesOf: (event: WatchEvent) => Value[],
   ): Promise<void> {
     for await (const event of events) {
-      while ((this.#isInFlight || this.#isFull()) && !this.#closed.signal.aborted)
+      while ((this.#isInFlight || this.#isBufferFull()) && !this.#closed.signal.aborted)
         await new Promise<void>((wake) => (this.#wakeReader = wake))
       if (this.#closed.signal.aborted) return
       if (event.notice === 'caught-up' && !this.#isCaughtUp) {
         this.#isCaughtUp = true
-        this.#scheduleBatch(0)
+        this.#scheduleBufferFlush(0)
       }
       for (const value of valuesOf(event)) {
-        if (this.#buffer.size === 0) this.#scheduleBatch(performance.now() + BATCH.ms)
+        if (this.#buffer.size === 0) this.#scheduleBufferFlush(performance.now() + BATCH.ms)
         this.#buffer.set(value.id, value)
         this.#bytes += sizeInBytes(value)
       }
-      if (this.#isFull()) this.#scheduleBatch(0)
+      if (this.#isBufferFull()) this.#scheduleBufferFlush(0)
     }
     throw new HearsayError('DAEMON_FAILED', 'the daemon has ended the watch')
   }
 
-  #isFull(): boolean {
+  #isBufferFull(): boolean {
     return this.#buffer.size >= BATCH.values || this.#bytes >= BATCH.bytes
   }
 
-  #scheduleBatch(at: number): void {
+  #scheduleBufferFlush(at: number): void {
     this.#dueAt = Math.min(this.#dueAt, at)
     this.#wakeTaker?.()
   }
@@ -216,6 +216,6 @@ export function groupByMap(values: readonly Value[]): Map<string, Value[]> {
   return groups
 }
 
-export function formatKeyInMap({ map, key }: Pick<Value, 'map' | 'key'>): string {
+export function formatKeyAndMapName({ map, key }: Pick<Value, 'map' | 'key'>): string {
   return `${formatKey(key, 'text')} in the map ${map}`
 }

@@ -9,12 +9,12 @@ const RENEWAL_DUE_MS = 7 * DAY_MS
 const PROTOCOLS = { http: 'HTTP', redis: 'Redis', websocket: 'WebSocket' }
 
 /** `listenerName` is also the section of the settings. Without a certificate, nothing is reported. */
-export function expiryCheck(
-  section: keyof typeof PROTOCOLS,
+export function createCertExpiryCheck(
+  listenerName: keyof typeof PROTOCOLS,
   expiresAt = Infinity,
 ): Required<Omit<Check, 'name' | 'fine'>> {
   const renew = (verb: string): string =>
-    `The certificate of the ${PROTOCOLS[section]} port ${verb} at ${new Date(expiresAt).toISOString()}: replace the files of ${section}.tlsCertFile and ${section}.tlsKeyFile. No restart is needed.`
+    `The certificate of the ${PROTOCOLS[listenerName]} port ${verb} at ${new Date(expiresAt).toISOString()}: replace the files of ${listenerName}.tlsCertFile and ${listenerName}.tlsKeyFile. No restart is needed.`
   return {
     problem: (_status, now) => (expiresAt <= now ? renew('expired') : undefined),
     note: (_status, now) => (expiresAt - now < RENEWAL_DUE_MS ? renew('expires') : undefined),
@@ -27,7 +27,7 @@ export function certificateChecks({ certificates = [] }: Status): Check[] {
     .filter(({ listener }) => listener !== 'http')
     .map(({ listener, expiresAt }) => ({
       name: `${listener}-tls`,
-      ...expiryCheck(listener, expiresAt),
+      ...createCertExpiryCheck(listener, expiresAt),
       fine: () => `the certificate is valid until ${new Date(expiresAt).toISOString()}`,
     }))
 }

@@ -10,7 +10,7 @@ import { arrivals, expired, format } from './expiry-checks.ts'
 import { memberChecks } from './member-checks.ts'
 import { rosterCheck } from './roster-check.ts'
 import { damage, rollback, space, store, storeCheck } from './store-checks.ts'
-import { clock, heap, loop, adaptChecksToLaunch } from './machine-checks.ts'
+import { clock, heap, loop, adaptChecksToSystemd } from './machine-checks.ts'
 import { completeness, difference, doubts, gossip, lost, removals, silence } from './peer-checks.ts'
 import { lag, packets } from './lag-checks.ts'
 import { order } from './order-check.ts'
@@ -18,11 +18,11 @@ import { certificateChecks } from './certificate-check.ts'
 import { httpCheck } from './http-check.ts'
 import {
   isLeafWithoutDefaultMap,
-  leafChecks,
+  createLeafProblemChecks,
   leafCompleteness,
   leaves,
   link,
-  mapChecks,
+  createMapChecks,
 } from './map-checks.ts'
 
 /** The most important first. */
@@ -65,13 +65,13 @@ export function checksFor(status: Status): readonly Check[] {
   const checks = [
     ...(leaf ? ofLeaf : CHECKS),
     ...(status.expiredOnArrival ? [arrivals] : []),
-    ...(status.leaves ? [leaves, ...leafChecks(status)] : []),
-    ...mapChecks(status),
+    ...(status.leaves ? [leaves, ...createLeafProblemChecks(status)] : []),
+    ...createMapChecks(status),
     ...(roster ? [rosterCheck] : []),
     ...(http ? [httpCheck(http)] : []),
     ...certificateChecks(status),
   ]
-  return adaptChecksToLaunch(checks, status)
+  return adaptChecksToSystemd(checks, status)
 }
 
 /** Problems and notes as whole sentences, the most important first. */

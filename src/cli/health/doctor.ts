@@ -25,7 +25,7 @@ export interface Probes {
   /** Bootstrap addresses that were tried. `failure` says why one cannot be reached; it is undefined if it can. */
   reach: { address: string; failure: string | undefined }[]
   /** Keys with the largest number of concurrent values that is allowed, or nearly so many. */
-  crowded: { key: string; siblings: number }[]
+  keysNearSiblingLimit: { key: string; siblings: number }[]
 }
 
 export function diagnose(status: Status, probes: Probes, now: number): Finding[] {
@@ -38,16 +38,16 @@ export function diagnose(status: Status, probes: Probes, now: number): Finding[]
   })
   return [
     ...checked,
-    ...(status.leaf === undefined ? [bootstrapFinding(status, probes)] : []),
-    siblingsFinding(status, probes),
-    copiedDataDirFinding(status),
-    droppedFinding(status),
-    ...redisFindings(status),
-    versionFinding(status),
+    ...(status.leaf === undefined ? [diagnoseBootstrapAddresses(status, probes)] : []),
+    diagnoseSiblingLimit(status, probes),
+    diagnoseCopiedDataDir(status),
+    diagnoseDroppedTraffic(status),
+    ...diagnoseRedisUsage(status),
+    diagnoseVersionMismatch(status),
   ]
 }
 
-function redisFindings({ redis }: Status): Finding[] {
+function diagnoseRedisUsage({ redis }: Status): Finding[] {
   if (redis === undefined || redis.connections === 0) return []
   return [
     { check: 'redis', ...diagnoseRefusedCommands(redis) },
@@ -55,7 +55,7 @@ function redisFindings({ redis }: Status): Finding[] {
   ]
 }
 
-function bootstrapFinding(status: Status, { reach }: Probes): Finding {
+function diagnoseBootstrapAddresses(status: Status, { reach }: Probes): Finding {
   const check = 'bootstrap'
   const failed = reach.filter(({ failure }) => failure !== undefined)
   const configured = status.bootstrap.length
@@ -75,7 +75,10 @@ function bootstrapFinding(status: Status, { reach }: Probes): Finding {
   return { check, level: none && status.peers.length === 0 ? 'problem' : 'note', text }
 }
 
-function siblingsFinding({ siblingsMax }: Status, { crowded }: Probes): Finding {
+function diagnoseSiblingLimit(
+  { siblingsMax }: Status,
+  { keysNearSiblingLimit: crowded }: Probes,
+): Finding {
   const check = 'siblings'
   if (crowded.length === 0) {
     return { check, level: 'ok', text: 'no key is near the limit of concurrent values' }
@@ -92,7 +95,7 @@ function siblingsFinding({ siblingsMax }: Status, { crowded }: Probes): Finding 
 
 const KEYS_SHOWN_MAX = 5
 
-function copiedDataDirFinding({ counters }: Status): Finding {
+function diagnoseCopiedDataDir({ counters }: Status): Finding {
   const check = 'copies'
   const conflicts = counters['dotConflicts'] ?? 0
   if (conflicts === 0) {
@@ -133,7 +136,7 @@ const DROPPED: [what: string, read: (status: Status) => number | undefined][] = 
   ['repairs failed', ({ counters }) => counters['sessions.failed']],
 ]
 
-function droppedFinding(status: Status): Finding {
+function diagnoseDroppedTraffic(status: Status): Finding {
   const check = 'dropped'
   const some = DROPPED.map(([what, read]) => ({ what, times: read(status) ?? 0 })).filter(
     ({ times }) => times > 0,
@@ -143,7 +146,7 @@ function droppedFinding(status: Status): Finding {
   return { check, level: 'note', text }
 }
 
-function versionFinding({ version }: Status): Finding {
+function diagnoseVersionMismatch({ version }: Status): Finding {
   const check = 'version'
   if (version === VERSION) return { check, level: 'ok', text: version }
   const text = `the daemon runs ${version}, this command is ${VERSION}: restart hearsayd to run the installed version`

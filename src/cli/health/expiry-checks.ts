@@ -5,7 +5,7 @@ import { formatByteSize, formatCount } from '../../text/quantities.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
 import type { Check } from './check.ts'
-import { nameList } from '../output/names.ts'
+import { formatTruncatedNames } from '../output/names.ts'
 
 /** Expired data needs a person if it takes this share of what the map may take. */
 const GARBAGE_SHARE = 0.1
@@ -13,7 +13,7 @@ const GARBAGE_SHARE = 0.1
 export function describeDataFormat({ format }: Status): string {
   if (format === undefined) return '1'
   if (format.active > 1) return String(format.active)
-  const others = format.heldBy.length === 0 ? [] : [nameList(format.heldBy)]
+  const others = format.heldBy.length === 0 ? [] : [formatTruncatedNames(format.heldBy)]
   const holders = [...(format.offered === 1 ? ['upgrade.format on this daemon'] : []), ...others]
   if (holders.length === 0) return '1, until this daemon is complete and has met the other members'
   return `1, held back by ${holders.join(' and by ')}`
@@ -21,7 +21,7 @@ export function describeDataFormat({ format }: Status): string {
 
 export function describeGarbage({ garbage }: Status): string | undefined {
   if (garbage === undefined || garbage.waitsFor.length === 0) return undefined
-  return `${formatByteSize(garbage.bytes)} wait for ${nameList(garbage.waitsFor)}`
+  return `${formatByteSize(garbage.bytes)} wait for ${formatTruncatedNames(garbage.waitsFor)}`
 }
 
 export function describeTombstones({ tombstones }: Status): string | undefined {
@@ -45,7 +45,7 @@ export const expired: Check = {
       ? ''
       : ' If one is gone for good: "hearsay remove NAME", for a leaf with --revoke.'
     return (
-      `Memory is short, and ${formatByteSize(garbage.bytes)} of expired data cannot be freed without ${nameList(garbage.waitsFor)}, ` +
+      `Memory is short, and ${formatByteSize(garbage.bytes)} of expired data cannot be freed without ${formatTruncatedNames(garbage.waitsFor)}, ` +
       `which may have extended these TTLs. Bring them back.${gone} To delete such data rather than refuse writes, set expiry.evict to all.`
     )
   },
@@ -56,9 +56,9 @@ export const expired: Check = {
   fine: (status) => describeGarbage(status) ?? 'waits for no absent member',
 }
 
-function describeExpiredArrivals(arrivals: Status['expiredOnArrival'] = []): string {
+function describeValuesExpiredOnArrival(countsByWriter: Status['expiredOnArrival'] = []): string {
   return formatFirstNames(
-    arrivals.map(
+    countsByWriter.map(
       (one) =>
         `${formatCount(one.count, 'value')} of ${sanitizeForTerminal(one.name ?? one.writer)}`,
     ),
@@ -73,10 +73,10 @@ export const arrivals: Check = {
     const lossy = leavesWithExpiredArrivals(status, now)
     if (lossy.length === 0) return undefined
     return (
-      `Expired on arrival, and never shown here: ${describeExpiredArrivals(lossy)}. The writer's clock is ` +
+      `Expired on arrival, and never shown here: ${describeValuesExpiredOnArrival(lossy)}. The writer's clock is ` +
       'slow ("hearsay leaves" shows it), or it was offline for longer than the TTL.'
     )
   },
   fine: ({ expiredOnArrival }) =>
-    `expired on arrival: ${describeExpiredArrivals(expiredOnArrival)}`,
+    `expired on arrival: ${describeValuesExpiredOnArrival(expiredOnArrival)}`,
 }

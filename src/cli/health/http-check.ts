@@ -1,7 +1,7 @@
 /** The check of the HTTP port: its token files, its certificate, and whom it has refused. */
 import type { HttpStatus } from '../../api/daemon.ts'
 import { formatCount } from '../../text/quantities.ts'
-import { expiryCheck } from './certificate-check.ts'
+import { createCertExpiryCheck } from './certificate-check.ts'
 import type { Check } from './check.ts'
 
 export function describeHttpStatus({ url, tokens, clients }: HttpStatus): string {
@@ -10,7 +10,7 @@ export function describeHttpStatus({ url, tokens, clients }: HttpStatus): string
 
 export function httpCheck(http: HttpStatus): Check {
   const { tokens, tokenFileErrors, certificateExpiresAt } = http
-  const expiry = expiryCheck('http', certificateExpiresAt)
+  const expiry = createCertExpiryCheck('http', certificateExpiresAt)
   return {
     name: 'http',
     problem(status, now) {

@@ -2,8 +2,8 @@
 import type { PeerStatus } from '../../api/daemon.ts'
 import { stuckPeers } from '../../api/map-health.ts'
 import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
-import { createMemberNamer } from '../output/member-lines.ts'
-import { missingMembers, createStatusPeerNamer } from '../output/names.ts'
+import { createMemberNameLookup } from '../output/member-lines.ts'
+import { missingMembers, displayNamesFromStatus } from '../output/names.ts'
 import { isSignificantLag } from '../output/peer-lines.ts'
 import type { Check } from './check.ts'
 
@@ -15,7 +15,7 @@ export const MTU_HINT =
 export const lag: Check = {
   name: 'lag',
   problem(status) {
-    const nameOf = createStatusPeerNamer(status)
+    const nameOf = displayNamesFromStatus(status)
     const stuck = stuckPeers(status.peers)
     if (stuck.length === 0) return undefined
     const each = stuck.map((peer) => {
@@ -29,7 +29,7 @@ export const lag: Check = {
     )
   },
   note(status) {
-    const nameOf = createStatusPeerNamer(status)
+    const nameOf = displayNamesFromStatus(status)
     const here = laggingPeers(status.peers, 'behindMs')
       .slice(0, 1)
       .map(
@@ -71,8 +71,8 @@ export const packets: Check = {
     // The exchange of rosters is large enough to stall before there is a link.
     const missing = missingMembers(status).filter(({ stalled }) => stalled === true)
     const names = [
-      ...linked.map(createStatusPeerNamer(status)),
-      ...missing.map(createMemberNamer(missingMembers(status))),
+      ...linked.map(displayNamesFromStatus(status)),
+      ...missing.map(createMemberNameLookup(missingMembers(status))),
     ]
     if (names.length === 0) return undefined
     return (

@@ -3,7 +3,7 @@ import type { Check } from './check.ts'
 import type { EventLoop, Status } from '../../api/daemon.ts'
 import { CLOCK_TRUSTED_AFTER_MS } from '../../api/map-health.ts'
 import { isClockSkewed } from '../output/peer-lines.ts'
-import { adaptAdviceToService, overrideWarnings } from '../output/service-advice.ts'
+import { appendSystemdHints, formatEnvOverrideWarnings } from '../output/systemd-advice.ts'
 import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 
 const MiB = 1024 * 1024
@@ -69,13 +69,13 @@ export const heap: Check = {
     if (nearlyFull === true) {
       return (
         `The ${memory.boundBy === 'size' ? 'map' : 'memory'} is nearly full: the map has ${formatByteSize(mapBytes)} of at most ${formatByteSize(mapBytesMax)}. ` +
-        `${refused} ${memoryAdvice(status, memory.boundBy)}`
+        `${refused} ${suggestLowMemoryFix(status, memory.boundBy)}`
       )
     }
     if (heapUsedBytes < HEAP_SHARE_MAX * heapLimitBytes) return undefined
     return (
       `The heap is nearly full: ${formatByteSize(heapUsedBytes)} of ${formatByteSize(heapLimitBytes)}. ` +
-      `${refused} ${memoryAdvice(status, 'heap')}`
+      `${refused} ${suggestLowMemoryFix(status, 'heap')}`
     )
   },
   note(status) {
@@ -85,7 +85,7 @@ export const heap: Check = {
     if (refused + leftOut === 0) return undefined
     return (
       `Since its start the daemon has refused ${formatCount(refused, 'write')} and left out ${formatCount(leftOut, 'value')} of peers, ` +
-      `because its memory was nearly full. ${memoryAdvice(status, memory.boundBy)}`
+      `because its memory was nearly full. ${suggestLowMemoryFix(status, memory.boundBy)}`
     )
   },
   fine: ({ memory: { rssBytes, heapUsedBytes, heapLimitBytes } }) =>
@@ -96,17 +96,17 @@ export const heap: Check = {
 const settings: Check = {
   name: 'settings',
   problem: () => undefined,
-  note: ({ launch }) => (launch && overrideWarnings(launch).join(' ')) || undefined,
+  note: ({ launch }) => (launch && formatEnvOverrideWarnings(launch).join(' ')) || undefined,
   fine: () => 'the environment overrides nothing in the settings file',
 }
 
 /** Rewords the advice of all checks if systemd runs the daemon, and adds the `settings` check. */
-export function adaptChecksToLaunch(
+export function adaptChecksToSystemd(
   checks: readonly Check[],
   { launch }: Status,
 ): readonly Check[] {
   if (launch === undefined) return checks
-  const fitted = (advice: string | undefined) => advice && adaptAdviceToService(advice, launch)
+  const fitted = (advice: string | undefined) => advice && appendSystemdHints(advice, launch)
   const fit = (check: Check): Check => ({
     ...check,
     problem: (...args) => fitted(check.problem(...args)),
@@ -119,9 +119,9 @@ export function adaptChecksToLaunch(
 const TOMBSTONES_NAMED_SHARE = 0.1
 const TOMBSTONES_DOMINANT_SHARE = 0.5
 
-function memoryAdvice(
+function suggestLowMemoryFix(
   { memory, tombstones, map }: Status,
-  boundBy: Status['memory']['boundBy'] = 'heap',
+  limitingFactor: Status['memory']['boundBy'] = 'heap',
 ): string {
   const { heapLimitBytes, mapBytes = 0 } = memory
   const ways = {
@@ -132,11 +132,11 @@ function memoryAdvice(
   }
   const { items = 0, bytes = 0 } = tombstones ?? {}
   if (items === 0 || bytes < TOMBSTONES_NAMED_SHARE * mapBytes)
-    return `${ways[boundBy]}, or delete keys.`
+    return `${ways[limitingFactor]}, or delete keys.`
   const orDelete =
     bytes < TOMBSTONES_DOMINANT_SHARE * mapBytes ? ', or delete keys other than counters' : ''
   return (
     `${formatCount(items, 'tombstone')} of deleted counters take ${formatByteSize(bytes)} of the map. Each stays for up to seven days, ` +
-    `and deleting a counter makes more: give such counters a TTL instead. ${ways[boundBy]}${orDelete}.`
+    `and deleting a counter makes more: give such counters a TTL instead. ${ways[limitingFactor]}${orDelete}.`
   )
 }

@@ -3,7 +3,7 @@ import type { Completeness, MapProblem, Status } from '../../api/daemon.ts'
 import { MAP_RULES } from '../../api/map-health.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { MapProblemKind } from '../../api/problems.ts'
-import { describeLeafProblem } from '../../text/leaves.ts'
+import { describeLeafNodeProblem } from '../../text/leaves.ts'
 import {
   formatCount,
   formatInstant,
@@ -11,9 +11,9 @@ import {
   stripPeerId,
   formatTimeSpan,
 } from '../../text/quantities.ts'
-import { describeLeaves, formatPeerNames } from '../../text/roster.ts'
+import { describeLeafNodeCounts, formatPeerNames } from '../../text/roster.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
-import { nameList } from '../output/names.ts'
+import { formatTruncatedNames } from '../output/names.ts'
 import type { Check } from './check.ts'
 import { withFullStop } from './member-checks.ts'
 
@@ -22,13 +22,13 @@ export function isLeafWithoutDefaultMap({ map }: Status): boolean {
   return map !== undefined && map.role === undefined
 }
 
-export function describeCompleteness(completeness: Completeness, now: number): string {
+export function describeSyncState(completeness: Completeness, now: number): string {
   if (completeness.state === 'complete') return 'complete'
   if (completeness.state === 'syncing') return 'syncing: missing keys may arrive soon'
   return `complete as of ${formatInstant(completeness.asOf, now)}`
 }
 
-export function describeLeafMember({ leaf }: Status): string {
+export function describeUpstreamMember({ leaf }: Status): string {
   const member = leaf?.member
   return member ? `${sanitizeForTerminal(member.name)} at ${stripPeerId(member.address)}` : 'none'
 }
@@ -58,7 +58,7 @@ export const link: Check = {
     const why = IMPAIRMENTS.get(impairment) ?? 'is impaired'
     return `Its member ${sanitizeForTerminal(member!.name)} ${why}. This leaf looks for another one.`
   },
-  fine: describeLeafMember,
+  fine: describeUpstreamMember,
 }
 
 export function resyncAdvice(map: string): string {
@@ -96,25 +96,25 @@ export const leaves: Check = {
     const diverged = map?.readers?.diverged ?? []
     const texts = [
       diverged.length > 0 &&
-        `Readers of ${map?.name} have diverged: ${nameList(diverged)}. If this member has the right data: "hearsay map resync ${map?.name}".`,
+        `Readers of ${map?.name} have diverged: ${formatTruncatedNames(diverged)}. If this member has the right data: "hearsay map resync ${map?.name}".`,
       listed > connected &&
         connected >= connectedMax &&
         `Further leaves are refused, because ${formatNumber(connected)} are connected: raise connections.leaves, or add a member.`,
       olderMembers.length > 0 &&
-        `No leaves and no named maps are served by ${nameList(olderMembers)}: upgrade to 0.4.0 or later, without the setting upgrade.format.`,
+        `No leaves and no named maps are served by ${formatTruncatedNames(olderMembers)}: upgrade to 0.4.0 or later, without the setting upgrade.format.`,
     ]
     return texts.filter(Boolean).join(' ') || undefined
   },
-  fine: ({ leaves: all }) => describeLeaves(all!),
+  fine: ({ leaves: all }) => describeLeafNodeCounts(all!),
 }
 
 /** One check for each kind of problem that leaves have, anywhere in the fleet. */
-export function leafChecks({ leaves: all }: Status): Check[] {
+export function createLeafProblemChecks({ leaves: all }: Status): Check[] {
   return (all?.problems ?? []).map(({ kind, count: many, names }) => {
-    const { what, advice } = describeLeafProblem(kind)
+    const { what, advice } = describeLeafNodeProblem(kind)
     const who = `${formatCount(many, 'leaf', 'leaves')}, ${formatNameList(names, many)}`
     const text = `${who}: ${sanitizeForTerminal(what)}. ${advice} "hearsay leaves --problems" says more.`
-    return summaryCheck(`leaves ${sanitizeForTerminal(kind)}`, text, kind === 'silent')
+    return createFixedTextCheck(`leaves ${sanitizeForTerminal(kind)}`, text, kind === 'silent')
   })
 }
 
@@ -125,7 +125,7 @@ function formatNameList(names: readonly string[], total: number): string {
   )
 }
 
-function summaryCheck(name: string, text: string, isNote: boolean): Check {
+function createFixedTextCheck(name: string, text: string, isNote: boolean): Check {
   return { name, problem: () => (isNote ? undefined : text), note: () => text, fine: () => text }
 }
 
@@ -176,11 +176,15 @@ const PROBLEMS: Record<MapProblemKind, [what: string, advice: string]> = {
   'out-of-order': ['Writes may show out of order', ASK],
 }
 
-function problemCheck({ kind, count: many, names, reason }: MapProblem): Check {
+function mapProblemToCheck({ kind, count: many, names, reason }: MapProblem): Check {
   const [what, advice] = PROBLEMS[kind as MapProblemKind] ?? [sanitizeForTerminal(kind), ASK]
   const why = reason === undefined ? '' : ` (${sanitizeForTerminal(reason)})`
   const text = `${what}: ${formatCount(many, 'map')}, ${formatNameList(names, many)}${why}. ${advice}`
-  return summaryCheck(`maps ${kind}`, text, MAP_RULES[kind as MapProblemKind]?.isNote === true)
+  return createFixedTextCheck(
+    `maps ${kind}`,
+    text,
+    MAP_RULES[kind as MapProblemKind]?.isNote === true,
+  )
 }
 
 const allMaps: Check = {
@@ -196,7 +200,7 @@ const allMaps: Check = {
 const OF_NO_OTHER_CHECK = new Set(['not-held', 'resynced'])
 
 /** One check for each kind of problem that a map has. The other checks report those of the status's own map. */
-export function mapChecks({ maps, map, leaf }: Status): Check[] {
+export function createMapChecks({ maps, map, leaf }: Status): Check[] {
   if (maps === undefined) return []
   const isOffline = leaf !== undefined && leaf.member === undefined
   // Without leaves or named maps, a status does not name its map.
@@ -206,5 +210,5 @@ export function mapChecks({ maps, map, leaf }: Status): Check[] {
       !(many === 1 && names[0] === own && !OF_NO_OTHER_CHECK.has(kind)) &&
       !(isOffline && (kind === 'incomplete' || kind === 'clock-in-doubt')),
   )
-  return [allMaps, ...problems.map(problemCheck), ...(maps.openFiles ? [openFiles] : [])]
+  return [allMaps, ...problems.map(mapProblemToCheck), ...(maps.openFiles ? [openFiles] : [])]
 }

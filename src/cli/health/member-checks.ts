@@ -3,7 +3,7 @@ import type { PeerStatus, Status } from '../../api/daemon.ts'
 import type { Member } from '../../api/membership.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
 import type { Check } from './check.ts'
-import { formatAbsence, createMemberNamer } from '../output/member-lines.ts'
+import { formatAbsence, createMemberNameLookup } from '../output/member-lines.ts'
 import { missingMembers } from '../output/names.ts'
 import { isWebSocket } from '../../text/addresses.ts'
 import { formatCount } from '../../text/quantities.ts'
@@ -48,7 +48,7 @@ export const members: Check = {
   name: 'members',
   problem(status, now) {
     const missing = missingMembers(status).filter(({ cause }) => cause !== 'network-key')
-    const nameOf = createMemberNamer(missingMembers(status))
+    const nameOf = createMemberNameLookup(missingMembers(status))
     const texts = missing
       .filter(({ state }) => state === 'refused')
       .map((one) =>
@@ -122,7 +122,7 @@ function describeConnectedPeers(peers: readonly PeerStatus[]): string {
 
 /** `c has been away for 3h, d for 2m. No daemon has answered yet at ADDRESS.` */
 function describeAbsences(missing: readonly Member[], status: Status, now: number): string {
-  const nameOf = createMemberNamer(missingMembers(status))
+  const nameOf = createMemberNameLookup(missingMembers(status))
   const away = missing.filter(({ state }) => state === 'away')
   const unreached = missing.filter(({ state }) => state === 'unreached')
   const each = away
@@ -145,7 +145,7 @@ function describeAbsences(missing: readonly Member[], status: Status, now: numbe
 
 /** The names of `some`, unambiguous among `all`. */
 function formatNames(some: readonly Member[], all: readonly Member[]): string {
-  return some.slice(0, NAMED_MAX).map(createMemberNamer(all)).join(', ') + andMoreSuffix(some)
+  return some.slice(0, NAMED_MAX).map(createMemberNameLookup(all)).join(', ') + andMoreSuffix(some)
 }
 
 function andMoreSuffix({ length }: readonly Member[]): string {

@@ -5,7 +5,7 @@ import { differingPeers } from '../../api/map-health.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
 import { MTU_HINT } from './lag-checks.ts'
 import { membersWithOtherNetworkKey } from './member-checks.ts'
-import { createStatusPeerNamer } from '../output/names.ts'
+import { displayNamesFromStatus } from '../output/names.ts'
 import { isUnresponsive } from '../output/peer-lines.ts'
 import { formatCount, formatInstant, formatTimeSpan } from '../../text/quantities.ts'
 import { resyncAdvice } from './map-checks.ts'
@@ -38,11 +38,11 @@ export const doubts: Check = {
 
 export const completeness: Check = {
   name: 'completeness',
-  problem: (status, now) => completenessProblem(status, now),
+  problem: (status, now) => describeSyncProblem(status, now),
   fine: () => 'complete: a missing key was deleted, or never written',
 }
 
-function completenessProblem(status: Status, now: number): string | undefined {
+function describeSyncProblem(status: Status, now: number): string | undefined {
   const { completeness: state, peers } = status
   if (state.state === 'complete') return undefined
   if (state.state === 'complete-as-of') {
@@ -95,7 +95,7 @@ function describeInitialSync(status: Status): string {
       'connect to a daemon that is complete.'
     )
   }
-  return `${createStatusPeerNamer(status)(source)} is complete, and this daemon is copying from it${formatRemainingChanges(source.dotsBehind)}.`
+  return `${displayNamesFromStatus(status)(source)} is complete, and this daemon is copying from it${formatRemainingChanges(source.dotsBehind)}.`
 }
 
 function formatRemainingChanges(dots: number | undefined): string {
@@ -119,7 +119,7 @@ export const silence: Check = {
 export const difference: Check = {
   name: 'agreement',
   problem(status) {
-    const nameOf = createStatusPeerNamer(status)
+    const nameOf = displayNamesFromStatus(status)
     const differing = differingPeers(status)
     if (differing.length === 0) return undefined
     const each = differing.map(
@@ -167,5 +167,5 @@ export const gossip: Check = {
 }
 
 function formatPeerNames(peers: readonly PeerStatus[], status: Status): string {
-  return peers.map(createStatusPeerNamer(status)).join(', ')
+  return peers.map(displayNamesFromStatus(status)).join(', ')
 }

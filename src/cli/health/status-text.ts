@@ -5,7 +5,7 @@
 import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { evaluateChecks } from './checks.ts'
 import { describeDataFormat, describeGarbage, describeTombstones } from './expiry-checks.ts'
-import { missingCount, createStatusPeerNamer } from '../output/names.ts'
+import { missingMemberCount, displayNamesFromStatus } from '../output/names.ts'
 import { formatTable } from '../output/output.ts'
 import type { Style } from '../output/output.ts'
 import { formatPeerTable } from '../output/peer-lines.ts'
@@ -13,31 +13,31 @@ import { formatByteSize, formatCount, formatNumber, formatTimeSpan } from '../..
 import { lag } from './lag-checks.ts'
 import { describeWriteOrder } from './order-check.ts'
 import { describeHttpStatus } from './http-check.ts'
-import { describeCompleteness, isLeafWithoutDefaultMap, describeLeafMember } from './map-checks.ts'
-import { describeLeaves } from '../../text/roster.ts'
+import { describeSyncState, isLeafWithoutDefaultMap, describeUpstreamMember } from './map-checks.ts'
+import { describeLeafNodeCounts } from '../../text/roster.ts'
 
 export function formatStatus(status: Status, now: number, style: Style): string {
   const title = `${status.name}  hearsay ${status.version}, up ${formatTimeSpan(status.upMs ?? now - status.startedAt)}`
-  const missing = status.leaf === undefined ? missingCount(status) : 0
+  const missing = status.leaf === undefined ? missingMemberCount(status) : 0
   const lines = [
     style('bold', title),
     '',
-    ...formatVerdict(status, now, style),
+    ...formatHealthSummary(status, now, style),
     '',
-    ...formatTable(statusRows(status, now), '  '),
+    ...formatTable(buildStatusRows(status, now), '  '),
     '',
     style(
       'bold',
       `${formatCount(status.peers.length, 'peer')} connected${missing === 0 ? '' : `, ${missing} missing: "hearsay members"`}`,
     ),
-    ...formatPeerTable(status.peers, createStatusPeerNamer(status), now, style).map(
+    ...formatPeerTable(status.peers, displayNamesFromStatus(status), now, style).map(
       (line) => `  ${line}`,
     ),
   ]
   return `${lines.join('\n')}\n`
 }
 
-function formatVerdict(status: Status, now: number, style: Style): string[] {
+function formatHealthSummary(status: Status, now: number, style: Style): string[] {
   const { problems, notes } = evaluateChecks(status, now)
   if (problems.length > 0) {
     const marked = problems.map((problem) => `${style(['bold', 'yellow'], '!')} ${problem}`)
@@ -46,7 +46,7 @@ function formatVerdict(status: Status, now: number, style: Style): string[] {
   if (isLeafWithoutDefaultMap(status)) {
     const { completeness } = status
     const isWell = completeness.state === 'complete' && notes.length === 0
-    const said = `This leaf is connected to ${describeLeafMember(status)}`
+    const said = `This leaf is connected to ${describeUpstreamMember(status)}`
     return isWell ? [style('green', `All is well. ${said}.`)] : [`${said}.`, ...notes]
   }
   const { peers } = status
@@ -56,7 +56,7 @@ function formatVerdict(status: Status, now: number, style: Style): string[] {
     return ['Complete, but not all have caught up.', ...notes]
   if (agreeing < peers.length)
     return [`Complete, and ${describeDifferingPeers(peers, agreeing)}`, ...notes]
-  const state = peers.length === 0 ? 'no peer is connected' : describeAgreement(agreeing)
+  const state = peers.length === 0 ? 'no peer is connected' : describeInSyncPeers(agreeing)
   if (notes.length > 0) return [`Complete, and ${state}.`, ...notes]
   const alone = status.leaves ? 'no peer is connected' : 'no other daemon is known'
   return [style('green', `All is well: complete, and ${peers.length === 0 ? alone : state}.`)]
@@ -79,8 +79,8 @@ function describeDifferingPeers(peers: readonly PeerStatus[], agreeing: number):
   )
 }
 
-function describeAgreement(peers: number): string {
-  return peers === 1 ? 'the connected peer agrees' : `all ${peers} connected peers agree`
+function describeInSyncPeers(peerCount: number): string {
+  return peerCount === 1 ? 'the connected peer agrees' : `all ${peerCount} connected peers agree`
 }
 
 /** The facts that say nothing on a leaf without the map. */
@@ -95,15 +95,15 @@ const OF_A_MAP = new Set([
   'actor',
 ])
 
-function statusRows(status: Status, now: number): string[][] {
-  const own = daemonRows(status, now).filter(([name = '']) => {
+function buildStatusRows(status: Status, now: number): string[][] {
+  const own = buildDaemonStatusRows(status, now).filter(([name = '']) => {
     if (name === 'address') return status.leaf === undefined
     return !(isLeafWithoutDefaultMap(status) && OF_A_MAP.has(name))
   })
-  return [...mapRows(status, now), ...own]
+  return [...buildMapStatusRows(status, now), ...own]
 }
 
-function mapRows(status: Status, now: number): string[][] {
+function buildMapStatusRows(status: Status, now: number): string[][] {
   const { map, maps, leaf, leaves } = status
   if (map === undefined) return []
   const readers = map.readers?.connected ?? 0
@@ -114,17 +114,17 @@ function mapRows(status: Status, now: number): string[][] {
       : ''
   const each = (maps?.each ?? []).map(({ name, role, completeness, diverged }) => [
     '',
-    `${name} (${role}): ${diverged ? 'DIVERGED, ' : ''}${describeCompleteness(completeness, now)}`,
+    `${name} (${role}): ${diverged ? 'DIVERGED, ' : ''}${describeSyncState(completeness, now)}`,
   ])
   return [
-    ...(leaf ? [['leaf of', describeLeafMember(status)]] : []),
-    ...(leaves ? [['leaves', describeLeaves(leaves)]] : []),
+    ...(leaf ? [['leaf of', describeUpstreamMember(status)]] : []),
+    ...(leaves ? [['leaves', describeLeafNodeCounts(leaves)]] : []),
     ...(maps ? [['maps', `${formatNumber(maps.held)} held: "hearsay map list"`], ...each] : []),
     ...(isLeafWithoutDefaultMap(status) ? [] : [['map', map.name + as]]),
   ]
 }
 
-function daemonRows(status: Status, now: number): string[][] {
+function buildDaemonStatusRows(status: Status, now: number): string[][] {
   const { context, digest, cluster, store } = status
   const waits = describeGarbage(status)
   const tombstones = describeTombstones(status)
@@ -136,7 +136,7 @@ function daemonRows(status: Status, now: number): string[][] {
   const more = context.catchingUp ? '; more are arriving' : ''
   const addresses = status.addresses.length === 0 ? ['none'] : status.addresses
   return [
-    ['answers', describeCompleteness(status.completeness, now)],
+    ['answers', describeSyncState(status.completeness, now)],
     ['order', describeWriteOrder(status)],
     ['keys', `${formatNumber(status.keys)}${expired}`],
     [

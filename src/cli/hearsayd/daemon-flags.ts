@@ -2,8 +2,8 @@
 import { Command, Option } from 'commander'
 
 import { LOG_LEVELS } from '../../config/config.ts'
-import { resolveSources } from '../../config/resolve.ts'
-import type { Assignment, Resolved } from '../../config/resolve.ts'
+import { resolveConfigSources } from '../../config/resolve.ts'
+import type { Assignment, ResolvedConfig } from '../../config/resolve.ts'
 import { maskTickets } from '../../config/secrets.ts'
 import { VERSION } from '../../version.ts'
 
@@ -123,13 +123,13 @@ const SETTINGS: Record<Exclude<keyof Flags, 'config' | 'service'>, readonly stri
 }
 
 /** Throws BAD_ARGUMENT for a flag, and BAD_CONFIG for the environment and the file. */
-export function resolveSettings(flags: Flags): Resolved {
+export function resolveSettings(flags: Flags): ResolvedConfig {
   const statements = Object.entries(SETTINGS).flatMap(([flag, setting]): Assignment[] => {
     const value = flags[flag as keyof typeof SETTINGS]
     const by = `--${flag.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`
     return value === undefined ? [] : [{ path: [...setting], value, by }]
   })
-  return resolveSources({
+  return resolveConfigSources({
     flags: statements,
     ...(flags.config === undefined ? {} : { file: flags.config }),
   })

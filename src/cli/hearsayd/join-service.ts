@@ -10,7 +10,7 @@ import path from 'node:path'
 
 import { HearsayError } from '../../errors.ts'
 import { parseTicket } from '../../roster/ticket.ts'
-import { UNIT } from '../output/service-advice.ts'
+import { UNIT } from '../output/systemd-advice.ts'
 
 export interface ServiceJoin {
   ticket: string
@@ -24,7 +24,10 @@ export interface Systemd {
 }
 
 /** Throws BAD_ARGUMENT, BAD_TICKET, DAEMON_FAILED. */
-export function joinService({ ticket, adopt }: ServiceJoin, { runtimeUnits, env }: Systemd): void {
+export function joinFleetViaSystemd(
+  { ticket, adopt }: ServiceJoin,
+  { runtimeUnits, env }: Systemd,
+): void {
   const systemctl = (...args: string[]): string => runSystemctl(args, env)
   parseTicket(ticket)
   const refuse = (why: string) => new HearsayError('BAD_ARGUMENT', `--service: ${why}`)

@@ -21,11 +21,11 @@ import { HearsayError } from '../../errors.ts'
 import { VERSION } from '../../version.ts'
 import { rejectFlagsAsValues } from '../options/flag-values.ts'
 import {
-  adaptAdviceToService,
-  overrideWarnings,
+  appendSystemdHints,
+  formatEnvOverrideWarnings,
   RUNTIME_UNITS,
   UNIT,
-} from '../output/service-advice.ts'
+} from '../output/systemd-advice.ts'
 import { daemonCommand, resolveSettings } from './daemon-flags.ts'
 import type { Flags } from './daemon-flags.ts'
 import { dropPrivileges } from './drop-privileges.ts'
@@ -202,11 +202,11 @@ function exitOnUncaughtErrors(log: Logger): void {
 async function joinAsService({ join, joinFile, adopt = false }: Flags): Promise<void> {
   if ((join === undefined) === (joinFile === undefined))
     throw new HearsayError('BAD_ARGUMENT', '--service: needs either --join or --join-file')
-  const { joinService } = await import('./join-service.ts')
+  const { joinFleetViaSystemd } = await import('./join-service.ts')
   // Ctrl-C ends only systemctl, so that the drop-in with the ticket is still removed.
   void waitForStopSignal()
   const ticket = join ?? readTicketFile(joinFile!)
-  joinService({ ticket, adopt }, { runtimeUnits: RUNTIME_UNITS, env: process.env })
+  joinFleetViaSystemd({ ticket, adopt }, { runtimeUnits: RUNTIME_UNITS, env: process.env })
   process.stdout.write(
     `The service ${UNIT} runs, and starts at each boot. "hearsay status" shows its fleet.\n`,
   )
@@ -225,7 +225,7 @@ export async function runDaemon(onStarted?: () => void): Promise<number> {
     warnings = environmentWarnings(process.env)
     const { config, file, overridden } = resolveSettings(flags)
     Object.assign(launch, { overridden }, file !== undefined && { settingsFile: file })
-    warnings.push(...overrideWarnings(launch))
+    warnings.push(...formatEnvOverrideWarnings(launch))
     const log = await createLogger(config.log, config.name)
     for (const warning of warnings.splice(0)) log.warn(warning)
     exitOnUncaughtErrors(log)
@@ -260,9 +260,7 @@ export async function runDaemon(onStarted?: () => void): Promise<number> {
     if (!(error instanceof CommanderError)) {
       const text =
         error instanceof HearsayError
-          ? formatErrorLine(
-              new HearsayError(error.code, adaptAdviceToService(error.message, launch)),
-            )
+          ? formatErrorLine(new HearsayError(error.code, appendSystemdHints(error.message, launch)))
           : String((error as Error).stack)
       process.stderr.write(`hearsayd: ${text}\n`)
     }

@@ -6,8 +6,8 @@ import { processEnvironment } from '../../config/config.ts'
 import type { RosterSummary, Status } from '../../api/daemon.ts'
 import { isLoopback } from '../../net/address/addresses.ts'
 import { styleFor, formatTable } from '../output/output.ts'
-import { isServiceDirectory, UNIT } from '../output/service-advice.ts'
-import { quote, invocationOf } from '../output/shell-words.ts'
+import { isServiceDirectory, UNIT } from '../output/systemd-advice.ts'
+import { shellQuote, shellCommandFor } from '../output/shell-words.ts'
 import { findSocket } from '../../config/find-socket.ts'
 
 /** Listens on every address of the machine. */
@@ -31,8 +31,8 @@ export function welcomeText(
     ],
   ]
   const next = [
-    ...(status.leaf ? [] : [['write', `${cliCommandFor(config)} put greeting hello`]]),
-    ['look', `${cliCommandFor(config)} status`],
+    ...(status.leaf ? [] : [['write', `${formatCliCommandPrefix(config)} put greeting hello`]]),
+    ['look', `${formatCliCommandPrefix(config)} status`],
     ...(status.roster === undefined
       ? [['a second one', secondDaemonCommand(config, status.addresses[0])]]
       : []),
@@ -60,11 +60,11 @@ export function welcomeText(
 }
 
 /** The command that reaches this daemon from a new terminal, where the variables of this one are not set. */
-function cliCommandFor(config: DaemonConfig): string {
+function formatCliCommandPrefix(config: DaemonConfig): string {
   const { HEARSAY_SOCKET: _socket, HEARSAY_DATA: _data, ...env } = process.env
   const found = findSocket({ ...processEnvironment(), env }, undefined).path === config.socket.path
-  const command = invocationOf('hearsay')
-  return found ? command : `${command} --socket ${quote(config.socket.path)}`
+  const command = shellCommandFor('hearsay')
+  return found ? command : `${command} --socket ${shellQuote(config.socket.path)}`
 }
 
 function nextStepLines(config: DaemonConfig, { isAdmin, isLeaf }: RosterSummary): string[] {
@@ -72,16 +72,17 @@ function nextStepLines(config: DaemonConfig, { isAdmin, isLeaf }: RosterSummary)
     return [
       'This daemon is a leaf. From now on it starts without a ticket. Its maps:',
       '',
-      `  ${cliCommandFor(config)} map list`,
+      `  ${formatCliCommandPrefix(config)} map list`,
     ]
   if (!isAdmin) return ['This daemon is on the roster. From now on it starts without a ticket.']
-  return ['To add a machine:', '', `  ${cliCommandFor(config)} fleet invite NAME`]
+  return ['To add a machine:', '', `  ${formatCliCommandPrefix(config)} fleet invite NAME`]
 }
 
 function secondDaemonCommand(config: DaemonConfig, address: string | undefined): string {
-  const key = config.networkKey === undefined ? '' : ` --network-key ${quote(config.networkKey)}`
-  const data = quote(`${config.data}-2`)
-  return `${invocationOf('hearsayd')} --data ${data}${key} --bootstrap ${address ?? 'MULTIADDR'}`
+  const key =
+    config.networkKey === undefined ? '' : ` --network-key ${shellQuote(config.networkKey)}`
+  const data = shellQuote(`${config.data}-2`)
+  return `${shellCommandFor('hearsayd')} --data ${data}${key} --bootstrap ${address ?? 'MULTIADDR'}`
 }
 
 /**
@@ -93,12 +94,15 @@ function joinInstructions(
   { addresses }: Status,
   typedArguments: readonly string[],
 ): string[] {
-  const again = [invocationOf('hearsayd'), ...stripListenFlag(typedArguments).map(quote)].join(' ')
+  const again = [
+    shellCommandFor('hearsayd'),
+    ...stripListenFlag(typedArguments).map(shellQuote),
+  ].join(' ')
   if (networkKey === undefined) {
     return [
       'For other machines this daemon needs a network key and an address that they can reach. Stop it, then type:',
       '',
-      `  ${invocationOf('hearsay')} network-key > fleet.key`,
+      `  ${shellCommandFor('hearsay')} network-key > fleet.key`,
       `  ${again} --network-key fleet.key --adopt ${LISTEN_ON_ALL}`,
     ]
   }
@@ -114,7 +118,7 @@ function joinInstructions(
   return [
     `On another machine, with a copy of ${networkKey}:`,
     '',
-    `  hearsayd --network-key ${quote(key)} ${LISTEN_ON_ALL} --bootstrap ${reachable}`,
+    `  hearsayd --network-key ${shellQuote(key)} ${LISTEN_ON_ALL} --bootstrap ${reachable}`,
   ]
 }
 

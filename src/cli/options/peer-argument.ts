@@ -2,7 +2,7 @@
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Member, PeerId } from '../../api/membership.ts'
-import { createMemberNamer } from '../output/member-lines.ts'
+import { createMemberNameLookup } from '../output/member-lines.ts'
 
 const PEER_ID = /^[1-9A-HJ-NP-Za-km-z]{40,}$/
 /** A shorter text is always taken as a name, not as the end of a peer id. */
@@ -18,7 +18,7 @@ export async function resolvePeerArgument(client: ControlClient, text: string): 
 }
 
 export function findPeer(members: readonly Member[], text: string): PeerId {
-  const nameOf = createMemberNamer(members)
+  const nameOf = createMemberNameLookup(members)
   const found = members.flatMap((member) => {
     const { peer, name } = member
     return peer !== undefined &&
@@ -41,25 +41,28 @@ export function findPeer(members: readonly Member[], text: string): PeerId {
  * Names for daemons that are given by peer id alone; the peer id if the name is unknown. A daemon of version 0.1.0 does not
  * list its members.
  */
-export async function fetchPeerNamer(client: ControlClient): Promise<NameOfPeer> {
+export async function fetchPeerNameLookup(client: ControlClient): Promise<PeerNameLookup> {
   const members = await client.members().catch(() => [])
-  return createPeerIdNamer([...members, ...(await fetchSilentMembersIfAlone(client, members))])
+  return createPeerNameLookup([
+    ...members,
+    ...(await fetchForgottenPeersIfIsolated(client, members)),
+  ])
 }
 
 /** The members that are no longer listed after `members.forgetAfter`. They matter only to a daemon without a link. */
-export async function fetchSilentMembersIfAlone(
+export async function fetchForgottenPeersIfIsolated(
   client: ControlClient,
-  members: readonly Member[],
+  listedMembers: readonly Member[],
 ): Promise<Member[]> {
-  if (members.some(({ state }) => state === 'linked')) return []
+  if (listedMembers.some(({ state }) => state === 'linked')) return []
   const status = await client.status().catch(() => undefined)
   return status?.members?.silent ?? []
 }
 
-export type NameOfPeer = (peer: PeerId) => string
+export type PeerNameLookup = (peer: PeerId) => string
 
-export function createPeerIdNamer(members: readonly Member[]): NameOfPeer {
-  const nameOf = createMemberNamer(members)
+export function createPeerNameLookup(members: readonly Member[]): PeerNameLookup {
+  const nameOf = createMemberNameLookup(members)
   const named = members.filter(({ name }) => name !== undefined)
   const names = new Map(named.map((member) => [member.peer, nameOf(member)]))
   return (peer) => names.get(peer) ?? peer

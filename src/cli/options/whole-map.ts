@@ -4,7 +4,7 @@
  */
 import type { Command } from 'commander'
 import type { ControlClient } from '../../control/client/client.ts'
-import { CompleteReader } from '../act/complete-reader.ts'
+import { SyncedMapReader } from '../act/synced-map-reader.ts'
 import { parseDurationFlag } from './durations.ts'
 
 const TIMEOUT_MS = 60_000
@@ -28,6 +28,7 @@ export function createInitialSyncWaiter({
   const timeoutMs =
     timeout === undefined ? TIMEOUT_MS : parseDurationFlag('--timeout', timeout, { like: '90s' })
   return async (client) => {
-    if (force !== true) await new CompleteReader(client, timeoutMs).read(() => Promise.resolve())
+    if (force !== true)
+      await new SyncedMapReader(client, timeoutMs).readWhenSynced(() => Promise.resolve())
   }
 }

@@ -35,13 +35,13 @@ const STANDINGS: Record<string, string> = {
 }
 
 /** The name of a daemon, by its peer id. */
-type NameOf = (peer: string) => string
+type PeerNameLookup = (peer: string) => string
 
 /** Leaves are in no list of members, so an answer has their names. */
 function withFallbackNames(
-  nameOf: NameOf,
+  nameOf: PeerNameLookup,
   more: readonly { peer: string; name?: string }[],
-): NameOf {
+): PeerNameLookup {
   const names = new Map(more.map(({ peer, name }) => [peer, name]))
   return (peer) =>
     nameOf(peer) === peer ? sanitizeForTerminal(names.get(peer) || peer) : nameOf(peer)
@@ -54,7 +54,7 @@ function formatNoPeersResult({ asOf, absentWriters }: Converged | ConvergedFleet
   return `yes: ${alone} (as of ${new Date(asOf).toISOString()})`
 }
 
-export function formatConverged(answer: Converged, memberName: NameOf): string[] {
+export function formatConvergenceReport(answer: Converged, memberName: PeerNameLookup): string[] {
   const { converged, asOf, peers, unlinked, reason, absentWriters = [] } = answer
   const nameOf = withFallbackNames(memberName, [...peers, ...absentWriters])
   const moment = new Date(asOf).toISOString()
@@ -79,12 +79,15 @@ export function formatConverged(answer: Converged, memberName: NameOf): string[]
 /** Of the readers that lag. `--json` has all. */
 const LAGGARDS_MAX = 20
 
-export function formatConvergedLeaves(answer: ConvergedLeaves, nameOf: NameOf): string[] {
+export function formatLeafConvergenceReport(
+  answer: ConvergedLeaves,
+  nameOf: PeerNameLookup,
+): string[] {
   const { converged, asOf, peers, unlinked, absentWriters = [], leaves } = answer
   const { listed, confirmed, laggards, absent } = leaves
   const writers = new Set(absentWriters.map(({ peer }) => peer))
   const members = { ...answer, unlinked: unlinked.filter((peer) => !writers.has(peer)) }
-  const [first = '', ...rest] = formatConverged(members, nameOf)
+  const [first = '', ...rest] = formatConvergenceReport(members, nameOf)
   const more = laggards.length - LAGGARDS_MAX
   return [
     converged && peers.length === 0 ? `yes, as of ${new Date(asOf).toISOString()}` : first,
@@ -105,7 +108,10 @@ export function formatConvergedLeaves(answer: ConvergedLeaves, nameOf: NameOf): 
   ]
 }
 
-export function formatConvergedFleet(answer: ConvergedFleet, memberName: NameOf): string[] {
+export function formatFleetConvergenceReport(
+  answer: ConvergedFleet,
+  memberName: PeerNameLookup,
+): string[] {
   const { converged, asOf, laggards, unreached, reason, absentWriters = [] } = answer
   const nameOf = withFallbackNames(memberName, absentWriters)
   const moment = new Date(asOf).toISOString()
@@ -133,7 +139,10 @@ export function formatConvergedFleet(answer: ConvergedFleet, memberName: NameOf)
   return lines
 }
 
-function formatPeerConvergence({ peer, here, there }: ConvergedPeer, nameOf: NameOf): string[] {
+function formatPeerConvergence(
+  { peer, here, there }: ConvergedPeer,
+  nameOf: PeerNameLookup,
+): string[] {
   const who = nameOf(peer)
   if (here.standing === there.standing && here.standing !== 'behind') {
     return [`${who}: ${here.standing === 'has-all' ? 'has all' : formatLag(here)}`]

@@ -1,7 +1,7 @@
 /** The members of the fleet as aligned lines: missing ones first, with the reason. */
 import type { Member } from '../../api/membership.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
-import { createPeerNamer } from './names.ts'
+import { createDisplayNameLookup } from './names.ts'
 import { formatTable } from './output.ts'
 import type { Style } from './output.ts'
 import { formatLagSuffix } from './peer-lines.ts'
@@ -13,7 +13,7 @@ export function formatMemberTable(
   style: Style,
   silent: readonly Member[] = [],
 ): string[] {
-  const nameOf = createMemberNamer(members)
+  const nameOf = createMemberNameLookup(members)
   const header = ['NAME', 'STATE', 'BEHIND', 'VERSION', 'ADDRESS']
   const rows = members.map((member) => [
     nameOf(member),
@@ -29,7 +29,7 @@ export function formatMemberTable(
     ...coloured,
     '',
     ...formatTotals(members, silent),
-    ...formatReasons(members, nameOf),
+    ...formatAbsenceReasons(members, nameOf),
   ]
 }
 
@@ -47,11 +47,11 @@ function formatVersion({ release, state }: Member): string {
   return sanitizeForTerminal(release ?? (state === 'linked' ? '0.1.0' : '?'))
 }
 
-export type MemberName = (member: Member) => string
+export type MemberNameLookup = (member: Member) => string
 
 /** Names of members. A member of which only the address is known is called by its address. */
-export function createMemberNamer(members: readonly Member[]): MemberName {
-  const nameOf = createPeerNamer(members)
+export function createMemberNameLookup(members: readonly Member[]): MemberNameLookup {
+  const nameOf = createDisplayNameLookup(members)
   return (member) => nameOf(member) ?? member.addresses[0] ?? '?'
 }
 
@@ -76,7 +76,7 @@ const STATES: Record<Member['state'], string> = {
 
 function formatMemberState(
   member: Member,
-  nameOf: MemberName,
+  nameOf: MemberNameLookup,
   members: readonly Member[],
   now: number,
 ): string {
@@ -94,11 +94,11 @@ function formatTotals(members: readonly Member[], silent: readonly Member[]): st
   if (silent.length === 0) return [`${all}, ${missing === 0 ? 'none is' : missing} missing`]
   return [
     missing === 0 ? all : `${all}, ${missing} missing`,
-    `silent for longer than members.forgetAfter, and not listed: ${silent.map(createMemberNamer(silent)).join(', ')}`,
+    `silent for longer than members.forgetAfter, and not listed: ${silent.map(createMemberNameLookup(silent)).join(', ')}`,
   ]
 }
 
-function formatReasons(members: readonly Member[], nameOf: MemberName): string[] {
+function formatAbsenceReasons(members: readonly Member[], nameOf: MemberNameLookup): string[] {
   return members.flatMap((member) =>
     member.reason === undefined
       ? []

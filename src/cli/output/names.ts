@@ -7,28 +7,28 @@ import type { PeerId } from '../../api/membership.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
 
 /** A daemon as an answer describes it. Its name is absent or empty while it is unknown. */
-interface Named {
+interface PeerWithName {
   peer: PeerId
   name?: string
 }
 
-export type NameOf = (peer: Named) => string
+export type DisplayNameLookup = (peer: PeerWithName) => string
 
 const ID_CHARACTERS = 8
 const LISTED_MAX = 5
 
 /** Names for all daemons in `all`, which may contain one more than once. A daemon without a peer id gets none. */
-export function createPeerNamer(
-  all: Iterable<Partial<Named>>,
-): NameOf & ((peer: Partial<Named>) => string | undefined) {
+export function createDisplayNameLookup(
+  all: Iterable<Partial<PeerWithName>>,
+): DisplayNameLookup & ((peer: Partial<PeerWithName>) => string | undefined) {
   const owners = new Map<string, Set<PeerId>>()
   for (const { peer, name = '' } of all) {
     if (peer === undefined) continue
     owners.set(name, (owners.get(name) ?? new Set()).add(peer))
   }
-  function nameOf(peer: Named): string
-  function nameOf(peer: Partial<Named>): string | undefined
-  function nameOf({ peer, name = '' }: Partial<Named>): string | undefined {
+  function nameOf(peer: PeerWithName): string
+  function nameOf(peer: Partial<PeerWithName>): string | undefined
+  function nameOf({ peer, name = '' }: Partial<PeerWithName>): string | undefined {
     if (peer === undefined) return undefined
     const id = `…${peer.slice(-ID_CHARACTERS)}`
     if (name === '') return id
@@ -40,12 +40,12 @@ export function createPeerNamer(
 }
 
 /** Names for all daemons in a status. */
-export function createStatusPeerNamer(status: Status): NameOf {
+export function displayNamesFromStatus(status: Status): DisplayNameLookup {
   const { name, peerId, peers } = status
-  return createPeerNamer([{ peer: peerId, name }, ...peers, ...missingMembers(status)])
+  return createDisplayNameLookup([{ peer: peerId, name }, ...peers, ...missingMembers(status)])
 }
 
-export function missingCount({ members }: Status): number {
+export function missingMemberCount({ members }: Status): number {
   return members?.missing ?? 0
 }
 
@@ -55,7 +55,7 @@ export function missingMembers({ members }: Status): Member[] {
 }
 
 /** The first few names, and how many more there are. */
-export function nameList(members: readonly Required<Named>[]): string {
+export function formatTruncatedNames(members: readonly Required<PeerWithName>[]): string {
   const names = members
     .slice(0, LISTED_MAX)
     .map(({ peer, name }) => sanitizeForTerminal(name || peer))

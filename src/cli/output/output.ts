@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import type { WriteStream } from 'node:tty'
 import { styleText } from 'node:util'
 
-import { clockDoubtMessage } from '../../control/format/clock-doubt.ts'
+import { formatClockWarning } from '../../control/format/clock-warning.ts'
 import type { Completeness } from '../../api/daemon.ts'
 
 /** Writes to standard output. It waits while the reader is behind, so that output does not pile up in memory. */
@@ -70,7 +70,7 @@ export function styleFor(stream: NodeJS.WriteStream): Style {
 }
 
 /** Warns if the replica is not fully synced: a missing key may still exist. */
-export function warnIfIncomplete(completeness: Completeness): void {
+export function warnIfNotFullySynced(completeness: Completeness): void {
   if (completeness.state === 'syncing') {
     printToStderr('this daemon is still syncing: missing keys may arrive soon')
   } else if (completeness.state === 'complete-as-of') {
@@ -82,7 +82,7 @@ export function warnIfIncomplete(completeness: Completeness): void {
 
 /** Warns that the clock may be wrong, if a write has a `clockDoubt`. */
 export function warnIfClockSuspect(reason: string | undefined): void {
-  if (reason !== undefined) printToStderr(`warning: ${clockDoubtMessage(reason)}`)
+  if (reason !== undefined) printToStderr(`warning: ${formatClockWarning(reason)}`)
 }
 
 /** Columns aligned to their widest cell; the last one is not padded. Widths are measured before colours are added. */

@@ -1,6 +1,6 @@
 /** Peers as aligned lines: the name, whether it agrees, which changes are missing here, and how good the connection is. */
 import type { PeerStatus } from '../../api/daemon.ts'
-import type { NameOf } from './names.ts'
+import type { DisplayNameLookup } from './names.ts'
 import { formatTable } from './output.ts'
 import type { Style } from './output.ts'
 import { formatCount, stripPeerId, formatTimeSpan } from '../../text/quantities.ts'
@@ -25,7 +25,7 @@ export function formatLagSuffix(ms: number | undefined): string {
 
 export function formatPeerTable(
   peers: readonly PeerStatus[],
-  nameOf: NameOf,
+  nameOf: DisplayNameLookup,
   now: number,
   style: Style,
 ): string[] {

@@ -7,9 +7,9 @@ import { existsSync, readdirSync } from 'node:fs'
 import path from 'node:path'
 
 import { defaultConfig, defaultDataDir, defaultSocket, systemSocket } from '../../config/config.ts'
-import type { DaemonConfig, Surroundings } from '../../config/config.ts'
+import type { DaemonConfig, HostEnvironment } from '../../config/config.ts'
 import { resolveConfig } from '../../config/resolve.ts'
-import { quote } from './shell-words.ts'
+import { shellQuote } from './shell-words.ts'
 
 /** Where the systemd unit in config/ keeps the map of the machine. */
 const SYSTEM_DATA = '/var/lib/hearsay'
@@ -18,7 +18,7 @@ const SYSTEM_DATA = '/var/lib/hearsay'
 const NEIGHBOURS_MAX = 1000
 
 /** @param hearsayd how to type the program here */
-export function startHint(named: string, at: Surroundings, hearsayd: string): string {
+export function startHint(named: string, at: HostEnvironment, hearsayd: string): string {
   // Only a directory has this entry.
   const isDirectory = existsSync(`${named}/.`)
   const socket = isDirectory ? path.join(named, 'hearsay.sock') : named
@@ -41,20 +41,20 @@ export function startHint(named: string, at: Surroundings, hearsayd: string): st
   }
   if (isDataDirectory(dir)) {
     const isUsual = localDaemonConfig(at, dir).socket.path === socket
-    const rest = isUsual ? '' : ` --socket ${quote(socket)}`
-    return `Start it with: ${hearsayd} --data ${quote(dir)}${rest}${key}`
+    const rest = isUsual ? '' : ` --socket ${shellQuote(socket)}`
+    return `Start it with: ${hearsayd} --data ${shellQuote(dir)}${rest}${key}`
   }
   if (defaultSocket(at, dir) !== socket) {
-    return `Start it with: ${hearsayd} --data DIR --socket ${quote(socket)}, where DIR is the directory of its map`
+    return `Start it with: ${hearsayd} --data DIR --socket ${shellQuote(socket)}, where DIR is the directory of its map`
   }
   const near = [own.data, ...siblingDirectories(dir)].filter(isDataDirectory)
-  if (near.length === 0) return `Start one, with a new map: ${hearsayd} --data ${quote(dir)}`
-  const sockets = new Set(near.map((data) => `--socket ${quote(defaultSocket(at, data))}`))
+  if (near.length === 0) return `Start one, with a new map: ${hearsayd} --data ${shellQuote(dir)}`
+  const sockets = new Set(near.map((data) => `--socket ${shellQuote(defaultSocket(at, data))}`))
   return `There is no map in ${dir}. Did you mean ${[...sockets].join(' or ')}?`
 }
 
 /** The settings of a daemon that is started here. */
-function localDaemonConfig(at: Surroundings, data?: string): DaemonConfig {
+function localDaemonConfig(at: HostEnvironment, data?: string): DaemonConfig {
   const flags = data === undefined ? [] : [{ path: ['data'], value: data, by: '--data' }]
   try {
     return resolveConfig({ at, flags })

@@ -115,8 +115,8 @@ function replaceStoreFromBackup(directory: StoreDirectory, map: BackedUpMap): Pr
     await writeRestoredAt(directory.path, Date.now())
     const write = (): Promise<unknown> =>
       directory.replaceStore(storeBatchesOf(backup), 'store.replaced')
-    await directory.writeInFormat(backup.manifest.format, write)
-    await directory.setNew(false)
+    await directory.withDataFormatRecorded(backup.manifest.format, write)
+    await directory.setAwaitsFirstCommit(false)
   })
 }
 

@@ -6,7 +6,7 @@ import {
   restorableSiblings,
   buildRestoreOperations,
 } from '../../control/format/restore-operations.ts'
-import { paginateParts, elementRestoreWrites } from '../../control/format/parts.ts'
+import { paginateElements, expandElementSiblings } from '../../control/format/collection-json.ts'
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { isNonStringItem, userKeyOf } from '../../core/data-types/keys/subkeys.ts'
 import { KNOWN_KINDS } from '../../core/data-types/write/item-rewrite.ts'
@@ -16,12 +16,12 @@ import { storedKeysFrom } from '../../core/data-types/keys/user-keys.ts'
 import type { Item } from '../../core/map/item.ts'
 import { decodeRecordContent } from '../../core/map/records/record-layout.ts'
 import { Replica } from '../../core/map/replica.ts'
-import { KindsView, Views } from '../../daemon/data/views.ts'
-import { deriveCluster } from '../../daemon/engine/cluster.ts'
+import { CollectionReader, EntryReader } from '../../daemon/data/entry-reader.ts'
+import { deriveClusterIdentity } from '../../daemon/engine/cluster.ts'
 import { HearsayError } from '../../errors.ts'
 import type { BackedUpMap, Backup } from '../../store/backup-dir.ts'
 import { formatKey } from '../options/bytes.ts'
-import { Import } from '../../import/import-run.ts'
+import { ImportRun } from '../../import/import-run.ts'
 import type { FileKey } from '../../import/file-key.ts'
 import { onInterrupt } from '../interrupt.ts'
 import { printToStderr, warnIfClockSuspect } from '../output/output.ts'
@@ -29,7 +29,7 @@ import { Progress } from '../output/progress.ts'
 import { formatCount } from '../../text/quantities.ts'
 import { createInitialSyncWaiter } from '../options/whole-map.ts'
 import type { WholeMapOptions } from '../options/whole-map.ts'
-import { compareWithBackup } from './forecast.ts'
+import { compareWithBackup } from './dry-run.ts'
 import { withBackup } from './with-backup.ts'
 
 export interface Revived {
@@ -47,7 +47,7 @@ interface ReviveOptions extends WholeMapOptions {
   isOtherMap: boolean
 }
 
-export function revive(
+export function restoreKeysFromBackup(
   client: ControlClient,
   map: BackedUpMap,
   { prefix, overwrite, isOtherMap, ...options }: ReviveOptions,
@@ -55,9 +55,9 @@ export function revive(
   const awaitWholeMap = createInitialSyncWaiter(options)
   return withBackup(map, async (backup) => {
     await client.ready()
-    const { replica, expired } = await readMap(backup, toBinary(prefix))
+    const { replica, expired } = await loadBackupKeys(backup, toBinary(prefix))
     await awaitWholeMap(client)
-    if (options.force !== true && !isOtherMap) await throwIfBehindBackup(client, backup)
+    if (options.force !== true && !isOtherMap) await throwIfDaemonLagsBackup(client, backup)
     const keys = new Set(keysWithPrefix(replica, toBinary(prefix)))
     const before = keys.size
     if (!overwrite) {
@@ -65,7 +65,7 @@ export function revive(
         for await (const { key } of await client.list({ prefix: one })) keys.delete(toBinary(key))
       }
     }
-    const run = new Import(client, map.directory, {
+    const run = new ImportRun(client, map.directory, {
       lines: false,
       onClockDoubt: warnIfClockSuspect,
     })
@@ -84,7 +84,7 @@ export function revive(
 }
 
 /** A daemon that is cut off may have missed writes that the backup has. Their keys are absent here, and were not deleted. */
-async function throwIfBehindBackup(client: ControlClient, backup: Backup): Promise<void> {
+async function throwIfDaemonLagsBackup(client: ControlClient, backup: Backup): Promise<void> {
   if ((await client.ready()).completeness.state === 'complete') return
   if ((await client.id()).cluster.id !== backup.manifest.cluster) return
   const { unknown } = await compareWithBackup(client, backup)
@@ -96,7 +96,7 @@ async function throwIfBehindBackup(client: ControlClient, backup: Backup): Promi
 }
 
 /** Loads the keys under a prefix into a replica. The whole backup is read and checked before the first value is written. */
-async function readMap(
+async function loadBackupKeys(
   backup: Backup,
   prefix: string,
 ): Promise<{ replica: Replica; expired: number }> {
@@ -113,7 +113,7 @@ async function readMap(
       else items.push(item)
     }
   }
-  const replica = new Replica(deriveCluster(undefined).hash)
+  const replica = new Replica(deriveClusterIdentity(undefined).hash)
   replica.load([...items])
   const isExpired = (item: Item): boolean =>
     (replica.generations.of(item)?.deadline ?? Infinity) <= Date.now()
@@ -153,8 +153,8 @@ function* toImportedKeys(replica: Replica, keys: Iterable<string>): Generator<Fi
 
 function readCollectionElements(replica: Replica, key: Uint8Array, kind: Collection): Part[] {
   const type = COLLECTIONS[kind]
-  const pages = paginateParts(new KindsView(new Views(), () => replica), key, type)
-  return [...pages].flat().flatMap((part) => elementRestoreWrites(type, part))
+  const pages = paginateElements(new CollectionReader(new EntryReader(), () => replica), key, type)
+  return [...pages].flat().flatMap((part) => expandElementSiblings(type, part))
 }
 
 function unknownTypeError({ kind, key }: Item): HearsayError {

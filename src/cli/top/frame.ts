@@ -5,7 +5,7 @@
  */
 import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { evaluateChecks } from '../health/checks.ts'
-import { missingCount, createStatusPeerNamer } from '../output/names.ts'
+import { missingMemberCount, displayNamesFromStatus } from '../output/names.ts'
 import { formatTable } from '../output/output.ts'
 import type { Style } from '../output/output.ts'
 import { isClockSkewed, formatClockOffset, isUnresponsive } from '../output/peer-lines.ts'
@@ -69,7 +69,7 @@ function describeFleet(status: Status): string {
   const { peers, leaf, leaves } = status
   if (leaf !== undefined)
     return leaf.member ? `leaf of ${sanitizeForTerminal(leaf.member.name)}` : 'no member'
-  const missing = missingCount(status)
+  const missing = missingMemberCount(status)
   return [
     formatCount(peers.length, 'peer'),
     ...(missing === 0 ? [] : [`${missing} missing`]),
@@ -143,20 +143,20 @@ function peerTable(
   status: Status,
   now: number,
 ): [header: string, ...peers: { line: string; well: boolean }[]] {
-  const nameOf = createStatusPeerNamer(status)
+  const nameOf = displayNamesFromStatus(status)
   const sorted = [...status.peers].sort(
-    (a, b) => attentionScore(b) - attentionScore(a) || (nameOf(a) < nameOf(b) ? -1 : 1),
+    (a, b) => peerProblemSeverity(b) - peerProblemSeverity(a) || (nameOf(a) < nameOf(b) ? -1 : 1),
   )
   const header = ['PEER', 'STATE', 'LACK', 'FOR', 'COMPARED', 'CLOCK', 'GOSSIP', 'LAST REPAIR']
   const [first = '', ...lines] = formatTable([
     header,
     ...sorted.map((peer) => [nameOf(peer), ...peerRow(peer, now)]),
   ])
-  return [first, ...lines.map((line, i) => ({ line, well: attentionScore(sorted[i]!) === 0 }))]
+  return [first, ...lines.map((line, i) => ({ line, well: peerProblemSeverity(sorted[i]!) === 0 }))]
 }
 
 /** How much a peer needs attention. */
-function attentionScore(peer: PeerStatus): number {
+function peerProblemSeverity(peer: PeerStatus): number {
   if (isUnresponsive(peer)) return Infinity
   if ((peer.dotsBehind ?? 0) > 0) return 2 + (peer.behindMs ?? 0)
   return peer.lastDigest?.agreed === true && !isClockSkewed(peer.clockOffsetMs) ? 0 : 1

@@ -1,6 +1,6 @@
 /** The changes under a prefix, for the web UI: only which keys, and a few times a second, however much is written. */
 import { setTimeout as pause } from 'node:timers/promises'
-import type { ControlClient, FollowEvent } from '../../control/client/client.ts'
+import type { ControlClient, ReconnectingWatchEvent } from '../../control/client/client.ts'
 import { percentEncode } from '../../control/format/percent.ts'
 import type { Changes } from '../../api/web-ui.ts'
 
@@ -50,7 +50,7 @@ class PendingChanges {
     return this.#keys.size === 0 && this.#notice === undefined
   }
 
-  add({ key, notice }: FollowEvent): void {
+  add({ key, notice }: ReconnectingWatchEvent): void {
     if (notice === 'waiting') {
       this.#isWaiting = true
       this.#notice = notice

@@ -44,7 +44,7 @@ export async function listRows(
     for await (const listed of page) {
       count += 1
       if (folder !== undefined && startsWith(listed.key, folder)) continue
-      folder = folderOf(listed.key, prefix.length)
+      folder = subfolderPrefixOf(listed.key, prefix.length)
       rows.push(folder === undefined ? keyRow(listed, prefix) : folderRow(folder, prefix))
       from = folder === undefined ? listed.key : lastKeyInFolder(folder)
     }
@@ -108,8 +108,8 @@ export async function searchRows(
 }
 
 /** Up to the first end of a folder behind the prefix. A key that ends there is a key. */
-function folderOf(key: Uint8Array, from: number): Uint8Array | undefined {
-  const end = folderEndOffsets(key).find((one) => one > from)
+function subfolderPrefixOf(key: Uint8Array, parentPrefixLength: number): Uint8Array | undefined {
+  const end = folderEndOffsets(key).find((one) => one > parentPrefixLength)
   return end === undefined || end === key.length ? undefined : key.subarray(0, end)
 }
 

@@ -1,7 +1,7 @@
 /** Waits until a daemon has copied the map. Meanwhile it may be absent, or be restarted. */
 import { setTimeout } from 'node:timers/promises'
 import type { ControlClient } from './client.ts'
-import { isOutage } from './follow.ts'
+import { isOutage } from './reconnecting-watch.ts'
 
 const POLL_MS = 100
 

@@ -15,27 +15,30 @@ import {
 import { formatMutationJson } from '../format/mutation-json.ts'
 import { readBodyLines, connectionLostError } from './http.ts'
 import { isGatewayError, isRateLimited, ProxyError } from './proxy-error.ts'
-import type { Requests } from './requests.ts'
+import type { RequestSender } from './requests.ts'
 import { hasCode, isIdempotent, retry, wasNotAccepted } from './retries.ts'
 import { writeRequestPath } from './streaming-writes.ts'
-import type { BlockAnswer, WriteAnswer, WriteCall } from './streaming-writes.ts'
+import type { GroupedWriteResult, WriteAnswer, WriteCall } from './streaming-writes.ts'
 
 type Mutations = AsyncIterable<Operation> | Iterable<Operation>
 
-interface Line {
+interface MutationLine {
   text: string
   isIdempotent: boolean
 }
 
-export async function* sendWritesInBlocks<A extends WriteAnswer | BlockAnswer>(
-  requests: Requests,
+export async function* sendWritesInBoundedRequests<A extends WriteAnswer | GroupedWriteResult>(
+  requests: RequestSender,
   timeoutMs: number,
   mutations: Mutations,
   call: WriteCall<A>,
 ): AsyncGenerator<A> {
   /** Sends the lines that have no answer yet, and adds their answers. */
-  async function send(block: Line[], answers: A[]): Promise<void> {
-    const lines = unacknowledgedLines(block, answers).map(({ text }) => text)
+  async function sendUnacknowledgedLines(
+    requestLines: MutationLine[],
+    resultsSoFar: A[],
+  ): Promise<void> {
+    const lines = unacknowledgedLines(requestLines, resultsSoFar).map(({ text }) => text)
     const answer = await requests.open({
       method: 'POST',
       path: writeRequestPath(call),
@@ -44,32 +47,38 @@ export async function* sendWritesInBlocks<A extends WriteAnswer | BlockAnswer>(
       timeoutMs,
     })
     try {
-      for await (const text of readBodyLines(answer)) answers.push(call.decode(text))
+      for await (const text of readBodyLines(answer)) resultsSoFar.push(call.decode(text))
     } catch (error) {
-      if (unacknowledgedLines(block, answers).length > 0 || block.length === 0) throw error
+      if (unacknowledgedLines(requestLines, resultsSoFar).length > 0 || requestLines.length === 0)
+        throw error
     }
     // A proxy that speaks HTTP/1.0 to the daemon takes a crash for the end of the response.
-    if (unacknowledgedLines(block, answers).length > 0) throw connectionLostError(undefined)
+    if (unacknowledgedLines(requestLines, resultsSoFar).length > 0)
+      throw connectionLostError(undefined)
   }
 
   // An empty request comes first: if writing is refused, no mutation has been taken yet.
-  await retry(requests.timeoutMs, isRateLimited, () => send([], []))
+  await retry(requests.timeoutMs, isRateLimited, () => sendUnacknowledgedLines([], []))
   // With `wait`, all lines of a block wait for their peers at once, so one timeout covers them.
   const linesMax = call.wait === undefined ? WRITE_BLOCK_LINES : WRITE_LINES_IN_FLIGHT_MAX
-  const blocks = new BlockBuffer(mutations, linesMax)
+  const blocks = new RequestBodyBuffer(mutations, linesMax)
   let line = 0
   try {
-    for (let block = await blocks.take(); block.length > 0; block = await blocks.take()) {
-      const answers: A[] = []
+    for (
+      let requestLines = await blocks.take();
+      requestLines.length > 0;
+      requestLines = await blocks.take()
+    ) {
+      const resultsSoFar: A[] = []
       try {
         await retry(
           requests.timeoutMs,
-          (error) => mayRetry(error, unacknowledgedLines(block, answers)),
-          () => send(block, answers),
+          (error) => mayRetry(error, unacknowledgedLines(requestLines, resultsSoFar)),
+          () => sendUnacknowledgedLines(requestLines, resultsSoFar),
         )
       } finally {
         // Also before an error, so that the caller knows how far the write came.
-        for (const answer of answers)
+        for (const answer of resultsSoFar)
           yield { ...answer, line: (line += countAcknowledgedLines(answer)) }
       }
     }
@@ -78,15 +87,20 @@ export async function* sendWritesInBlocks<A extends WriteAnswer | BlockAnswer>(
   }
 }
 
-function countAcknowledgedLines(answer: WriteAnswer | BlockAnswer): number {
+function countAcknowledgedLines(answer: WriteAnswer | GroupedWriteResult): number {
   return 'writes' in answer ? answer.writes : 1
 }
 
-function unacknowledgedLines(block: Line[], answers: (WriteAnswer | BlockAnswer)[]): Line[] {
-  return block.slice(answers.reduce((sum, answer) => sum + countAcknowledgedLines(answer), 0))
+function unacknowledgedLines(
+  requestLines: MutationLine[],
+  answers: (WriteAnswer | GroupedWriteResult)[],
+): MutationLine[] {
+  return requestLines.slice(
+    answers.reduce((sum, answer) => sum + countAcknowledgedLines(answer), 0),
+  )
 }
 
-function mayRetry(error: unknown, lines: Line[]): boolean {
+function mayRetry(error: unknown, lines: MutationLine[]): boolean {
   if (wasNotAccepted(error) || hasCode(error, 'OVERLOADED')) return true
   const isAnswerLost =
     error instanceof ProxyError ? isGatewayError(error) : hasCode(error, 'DAEMON_FAILED')
@@ -94,8 +108,8 @@ function mayRetry(error: unknown, lines: Line[]): boolean {
 }
 
 /** Reads mutations ahead, up to one block. A line above WRITE_BLOCK_BYTES is a block of its own. */
-class BlockBuffer {
-  #lines: Line[] = []
+class RequestBodyBuffer {
+  #lines: MutationLine[] = []
   #bytes = 0
   #isEnded = false
   #failure: { error: unknown } | undefined
@@ -103,13 +117,13 @@ class BlockBuffer {
   #wake: (() => void) | undefined
 
   constructor(mutations: Mutations, linesMax: number) {
-    void this.#fill(mutations, linesMax)
+    void this.#bufferMutations(mutations, linesMax)
       .catch((error: unknown) => (this.#failure = { error }))
       .finally(() => this.close())
   }
 
   /** The lines so far, without waiting for a full block. Empty at the end of the source. */
-  async take(): Promise<Line[]> {
+  async take(): Promise<MutationLine[]> {
     while (this.#lines.length === 0 && !this.#isEnded) await this.#sleep()
     // Lets the source add all that it has at hand.
     await setImmediate()
@@ -126,7 +140,7 @@ class BlockBuffer {
     this.#wake?.()
   }
 
-  async #fill(mutations: Mutations, linesMax: number): Promise<void> {
+  async #bufferMutations(mutations: Mutations, linesMax: number): Promise<void> {
     for await (const mutation of mutations) {
       const text = `${formatMutationJson(mutation)}\n`
       const bytes = Buffer.byteLength(text)

@@ -25,22 +25,27 @@ import type {
   Written,
 } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { sendWritesInBlocks } from './bounded-writes.ts'
+import { sendWritesInBoundedRequests } from './bounded-writes.ts'
 import { DaemonClient } from './daemon-client.ts'
 import { readBodyChunks, readBodyLines, readBody } from './http.ts'
 import type { Answer } from './http.ts'
-import { KindsClient } from './data-types-client.ts'
-import { parseCompleteness, parseJsonResponse, Requests } from './requests.ts'
+import { CollectionsClient } from './collections-client.ts'
+import { readSyncStateHeader, parseJsonResponse, RequestSender } from './requests.ts'
 import type { Call, ClientOptions, Found, Stream } from './requests.ts'
-import { parseWriteResponse, parseBlockResponse, streamWrites } from './streaming-writes.ts'
-import type { BlockAnswer, WriteAnswer, WriteCall, WritesOptions } from './streaming-writes.ts'
+import { parseWriteResponse, parseGroupedWriteResponse, streamWrites } from './streaming-writes.ts'
+import type {
+  GroupedWriteResult,
+  WriteAnswer,
+  WriteCall,
+  WritesOptions,
+} from './streaming-writes.ts'
 import { encodeAppendBody } from '../format/append.ts'
 import type { Appended } from '../format/append.ts'
 import { parseWatchEventJson, parseListingLine } from '../format/entry-json.ts'
 import type { ListedFolder, ListedKey, ListingSummary } from '../format/entry-json.ts'
 import { throwOnTrailingError } from './exported-bytes.ts'
-import { follow } from './follow.ts'
-import type { FollowEvent, FollowOptions } from './follow.ts'
+import { watchWithReconnect } from './reconnecting-watch.ts'
+import type { ReconnectingWatchEvent, ReconnectingWatchOptions } from './reconnecting-watch.ts'
 import { VALUE_KINDS } from '../../api/data-types.ts'
 import * as header from '../format/headers.ts'
 import { parseObject } from '../format/json.ts'
@@ -49,7 +54,7 @@ import { percentEncode, formatQueryString } from '../format/percent.ts'
 
 export type { Stream } from './requests.ts'
 export type { WriteAnswer, WritesOptions } from './streaming-writes.ts'
-export type { FollowEvent, FollowOptions } from './follow.ts'
+export type { ReconnectingWatchEvent, ReconnectingWatchOptions } from './reconnecting-watch.ts'
 export type { Found } from './requests.ts'
 export type { ListedFolder, ListedKey, ListingSummary } from '../format/entry-json.ts'
 
@@ -70,7 +75,7 @@ export interface ListOptions extends KeyRange {
   fields?: boolean | undefined
 }
 
-export interface FolderOptions extends ListOptions {
+export interface DelimitedListOptions extends ListOptions {
   /** Keys that have it after the prefix are listed as one folder. */
   delimiter: Uint8Array | undefined
 }
@@ -111,7 +116,7 @@ export interface AppendRequest {
   sequence?: number
 }
 
-export interface OpenView {
+export interface ReadSnapshotHandle {
   client: ControlClient
   /** The order of writes at the moment of the view. */
   order: OrderState
@@ -120,17 +125,17 @@ export interface OpenView {
 
 export class ControlClient extends DaemonClient {
   readonly #options: ClientOptions
-  readonly #requests: Requests
+  readonly #requests: RequestSender
   /** The contents of collections, and the type of a key. */
-  readonly kinds: KindsClient
+  readonly kinds: CollectionsClient
 
   /** Throws BAD_ARGUMENT for a wrong URL, token file or CA. */
   constructor(options: ClientOptions = {}) {
-    const requests = new Requests(options)
+    const requests = new RequestSender(options)
     super(requests)
     this.#options = options
     this.#requests = requests
-    this.kinds = new KindsClient({
+    this.kinds = new CollectionsClient({
       get: (key, query, method = 'GET') =>
         this.#get({ method, path: keyPath(key) + formatQueryString(query) }),
       stream: (key, query, decode) => {
@@ -149,7 +154,7 @@ export class ControlClient extends DaemonClient {
    * Opens a read view. `get`, `getAll`, `list`, `count` and `kinds` of its client read the map as it
    * is now, or throw VIEW_ENDED. Daemons up to 0.4.0 reject it.
    */
-  async openView(): Promise<OpenView> {
+  async openView(): Promise<ReadSnapshotHandle> {
     const requests = this.#requests
     const { view, order } = await requests.json<{ view: string; order: OrderState }>({
       method: 'POST',
@@ -175,7 +180,7 @@ export class ControlClient extends DaemonClient {
   async #get(call: Call): Promise<Found> {
     const answer = await this.#requests.open({ ...call, accept: [404] })
     const body = await readBody(answer)
-    const completeness = parseCompleteness(answer)
+    const completeness = readSyncStateHeader(answer)
     if (answer.status === 404) {
       const message = call.method === 'HEAD' ? 'the key is not there' : parseMessage(body)
       return { found: false, completeness, message }
@@ -206,7 +211,7 @@ export class ControlClient extends DaemonClient {
       accept: [404],
     })
     const body = await readBody(answer)
-    const completeness = parseCompleteness(answer)
+    const completeness = readSyncStateHeader(answer)
     if (answer.status === 404) return { completeness, message: parseMessage(body) }
     const { entry } = parseWatchEventJson(parseObject(body.toString('utf8')))
     return entry === undefined ? { completeness } : { completeness, entry }
@@ -217,7 +222,7 @@ export class ControlClient extends DaemonClient {
     const { wait, timeoutMs: timeout } = options
     const expiry = { ttl: options.ttlMs, 'expires-at': options.expiresAt, fixed: options.fixed }
     const path = keyPath(key) + formatQueryString({ ...expiry, wait, timeout })
-    const timeoutMs = this.#requests.waitMs(options)
+    const timeoutMs = this.#requests.totalTimeoutMs(options)
     const headers = { 'content-type': header.BYTES, ...ifMatchHeader(options.token) }
     const call: Call = { method: 'PUT', path, headers, body: value, timeoutMs }
     return this.#requests.json(call)
@@ -234,7 +239,7 @@ export class ControlClient extends DaemonClient {
       method: 'DELETE',
       path: keyPath(key) + formatQueryString({ wait, timeout }),
       headers,
-      timeoutMs: this.#requests.waitMs(options),
+      timeoutMs: this.#requests.totalTimeoutMs(options),
     })
   }
 
@@ -249,7 +254,7 @@ export class ControlClient extends DaemonClient {
       path,
       headers,
       body,
-      timeoutMs: this.#requests.waitMs(options),
+      timeoutMs: this.#requests.totalTimeoutMs(options),
     }
     const answer = await this.#requests.fetchBody(call)
     const lines = answer.toString('utf8').trimEnd().split('\n')
@@ -274,15 +279,15 @@ export class ControlClient extends DaemonClient {
   }
 
   /** Visible keys in the order of their bytes. */
-  list(options: FolderOptions): Promise<Listing<ListedKey | ListedFolder>>
+  list(options: DelimitedListOptions): Promise<Listing<ListedKey | ListedFolder>>
   list(options?: ListOptions): Promise<Listing<ListedKey>>
-  list(options: Partial<FolderOptions> = {}): Promise<Listing<ListedKey | ListedFolder>> {
+  list(options: Partial<DelimitedListOptions> = {}): Promise<Listing<ListedKey | ListedFolder>> {
     return this.#list(options, false)
   }
 
   /** How many keys and folders `list` would give. With a filter or a delimiter, the daemon reads each of them. */
   async count(
-    options: Partial<FolderOptions> = {},
+    options: Partial<DelimitedListOptions> = {},
   ): Promise<ListingSummary & { completeness: Completeness }> {
     const listing = await this.#list(options, true)
     const { done } = await listing[Symbol.asyncIterator]().next()
@@ -293,7 +298,7 @@ export class ControlClient extends DaemonClient {
   }
 
   async #list(
-    options: Partial<FolderOptions>,
+    options: Partial<DelimitedListOptions>,
     count: boolean,
   ): Promise<Listing<ListedKey | ListedFolder>> {
     const { prefix, from, before, reverse, after, limit, delimiter, where, values, fields } =
@@ -320,7 +325,7 @@ export class ControlClient extends DaemonClient {
   async export(range: KeyRange = {}): Promise<Stream<string>> {
     const answer = await this.#export(range)
     return {
-      completeness: parseCompleteness(answer),
+      completeness: readSyncStateHeader(answer),
       [Symbol.asyncIterator]: () => readBodyLines(answer),
     }
   }
@@ -329,7 +334,7 @@ export class ControlClient extends DaemonClient {
   async exportBytes(range: KeyRange = {}): Promise<Stream<Uint8Array>> {
     const answer = await this.#export(range)
     return {
-      completeness: parseCompleteness(answer),
+      completeness: readSyncStateHeader(answer),
       [Symbol.asyncIterator]: () => throwOnTrailingError(readBodyChunks(answer)),
     }
   }
@@ -372,12 +377,18 @@ export class ControlClient extends DaemonClient {
   }
 
   /**
-   * Like `watch`, but it continues after a restart of the daemon and misses no change: see `follow.ts`. The first event
+   * Like `watch`, but it continues after a restart of the daemon and misses no change: see `reconnecting-watch.ts`. The first event
    * says that the watch has begun.
    */
-  follow(prefix: Uint8Array, options: FollowOptions = {}): Promise<Stream<FollowEvent>> {
+  follow(
+    prefix: Uint8Array,
+    options: ReconnectingWatchOptions = {},
+  ): Promise<Stream<ReconnectingWatchEvent>> {
     const { checkpoints } = options
-    return follow((after, signal) => this.watch(prefix, { signal, checkpoints, ...after }), options)
+    return watchWithReconnect(
+      (after, signal) => this.watch(prefix, { signal, checkpoints, ...after }),
+      options,
+    )
   }
 
   /**
@@ -400,19 +411,19 @@ export class ControlClient extends DaemonClient {
   writeBlocks(
     mutations: AsyncIterable<Operation> | Iterable<Operation>,
     options: Pick<WritesOptions, 'anySiblings'> = {},
-  ): AsyncIterable<BlockAnswer> {
-    return this.#write(mutations, { ...options, blocks: true, decode: parseBlockResponse })
+  ): AsyncIterable<GroupedWriteResult> {
+    return this.#write(mutations, { ...options, blocks: true, decode: parseGroupedWriteResponse })
   }
 
-  #write<A extends WriteAnswer | BlockAnswer>(
+  #write<A extends WriteAnswer | GroupedWriteResult>(
     mutations: AsyncIterable<Operation> | Iterable<Operation>,
     call: WriteCall<A>,
   ): AsyncIterable<A> {
     const timeoutMs =
-      call.wait === undefined ? this.#requests.timeoutMs : this.#requests.waitMs(call)
+      call.wait === undefined ? this.#requests.timeoutMs : this.#requests.totalTimeoutMs(call)
     const { endpoint } = this.#requests
     return endpoint.isRemote
-      ? sendWritesInBlocks(this.#requests, timeoutMs, mutations, call)
+      ? sendWritesInBoundedRequests(this.#requests, timeoutMs, mutations, call)
       : streamWrites(endpoint, timeoutMs, mutations, call)
   }
 
@@ -420,7 +431,7 @@ export class ControlClient extends DaemonClient {
     const { after, staleMs, timeoutMs: timeout } = options
     const query = { all, after, 'max-staleness': staleMs, timeout }
     const path = keyPath(key) + formatQueryString(query)
-    return { method: 'GET', path, timeoutMs: this.#requests.waitMs(options) }
+    return { method: 'GET', path, timeoutMs: this.#requests.totalTimeoutMs(options) }
   }
 }
 

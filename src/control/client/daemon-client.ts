@@ -38,7 +38,7 @@ import type {
 } from '../../api/roster.ts'
 import type { GrantRequest, InviteRequest, MapRequest, RemoveRequest } from '../../api/requests.ts'
 import { CONFIRM_MS } from '../../api/limits.ts'
-import type { Call, Requests } from './requests.ts'
+import type { Call, RequestSender } from './requests.ts'
 import type { LeafFilter, LeafList } from '../../api/leaves.ts'
 import { parseBytesField } from '../format/json.ts'
 import type { JsonObject } from '../format/json.ts'
@@ -50,9 +50,9 @@ import { parseSnapshotLine } from '../format/snapshot-json.ts'
 const DRAIN_MS_MAX = 3_600_000
 
 export class DaemonClient {
-  readonly #requests: Requests
+  readonly #requests: RequestSender
 
-  constructor(requests: Requests) {
+  constructor(requests: RequestSender) {
     this.#requests = requests
   }
 
@@ -183,7 +183,7 @@ export class DaemonClient {
 
   /** Resyncs this reader now. Throws BAD_REQUEST on any other daemon, and TIMEOUT or NOT_READY without a complete member. */
   async resync(): Promise<Resynced> {
-    const timeoutMs = this.#requests.waitMs({})
+    const timeoutMs = this.#requests.totalTimeoutMs({})
     return this.#requests.json({ method: 'POST', path: '/v1/resync', timeoutMs })
   }
 

@@ -14,7 +14,7 @@ export async function* throwOnTrailingError(chunks: AsyncIterable<Buffer>): Asyn
   let rest = Buffer.from('\n')
   for await (const chunk of chunks) {
     rest = Buffer.concat([rest, chunk])
-    const ready = findErrorFreeEnd(rest)
+    const ready = lengthBeforeErrorLine(rest)
     if (ready > 1) yield rest.subarray(1, ready)
     rest = rest.subarray(ready - 1)
   }
@@ -22,10 +22,10 @@ export async function* throwOnTrailingError(chunks: AsyncIterable<Buffer>): Asyn
 }
 
 /** The end of the bytes that are certainly no part of an error line. */
-function findErrorFreeEnd(rest: Buffer): number {
-  const found = rest.indexOf(FAILURE)
+function lengthBeforeErrorLine(buffered: Buffer): number {
+  const found = buffered.indexOf(FAILURE)
   if (found !== -1) return found + 1
-  const lineEnd = rest.lastIndexOf('\n')
-  const begun = lineEnd === -1 ? rest : rest.subarray(lineEnd)
-  return FAILURE.indexOf(begun) === 0 ? lineEnd + 1 : rest.length
+  const lineEnd = buffered.lastIndexOf('\n')
+  const begun = lineEnd === -1 ? buffered : buffered.subarray(lineEnd)
+  return FAILURE.indexOf(begun) === 0 ? lineEnd + 1 : buffered.length
 }

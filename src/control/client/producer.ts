@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
 import { HearsayError } from '../../errors.ts'
-import { receiptKey } from '../format/append.ts'
+import { producerDeduplicationKey } from '../format/append.ts'
 import type { Appended } from '../format/append.ts'
 import { WRITE_BLOCK_BYTES } from '../format/limits.ts'
 import type { ControlClient } from './client.ts'
@@ -79,7 +79,7 @@ export class Producer {
   /** Deletes the receipt. If that fails, a later producer's first batch does. */
   async close(): Promise<void> {
     if (this.#sequence === 1 || this.inDoubt > 0 || this.#hasStrayRequest) return
-    await this.#client.delete(receiptKey(this.#id)).catch(() => undefined)
+    await this.#client.delete(producerDeduplicationKey(this.#id)).catch(() => undefined)
   }
 
   /** Stores the first values, at least one. A VALUE_TOO_LARGE error is about the first. */
@@ -88,7 +88,7 @@ export class Producer {
     let downSince: number | undefined
     for (let waitMs = BACKOFF_MS.least; ;) {
       signal?.throwIfAborted()
-      const batch = firstBatch(values, this.#batchValues)
+      const batch = sliceFirstBatch(values, this.#batchValues)
       try {
         return await this.#request(batch)
       } catch (error) {
@@ -135,7 +135,7 @@ export class Producer {
   }
 }
 
-function firstBatch(values: readonly Uint8Array[], countMax: number): readonly Uint8Array[] {
+function sliceFirstBatch(values: readonly Uint8Array[], countMax: number): readonly Uint8Array[] {
   let bytes = 0
   const end = values.findIndex(
     (value, at) => ((bytes += value.length) > WRITE_BLOCK_BYTES && at > 0) || at === countMax,

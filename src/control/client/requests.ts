@@ -37,7 +37,7 @@ const shared = new WeakMap<ClientOptions, Agent>()
 /** The releases before named maps. */
 const WITHOUT_MAPS = /^0\.[0-3]\./
 
-export class Requests {
+export class RequestSender {
   readonly address: DaemonAddress
   readonly endpoint: Endpoint
   readonly #refusesSyncing: boolean
@@ -73,19 +73,21 @@ export class Requests {
   }
 
   /** The timeout of a request that waits for other daemons: their time, and that of the answer. */
-  waitMs({ timeoutMs = WAIT_TIMEOUT_MS }: { timeoutMs?: number }): number {
+  totalTimeoutMs({ timeoutMs = WAIT_TIMEOUT_MS }: { timeoutMs?: number }): number {
     return this.timeoutMs + timeoutMs
   }
 
   /** Sends a request, and resolves with the headers of its response. */
   open(call: Call): Promise<Answer> {
-    return this.address.map === undefined ? this.#open(call) : this.#openInMap(call)
+    return this.address.map === undefined
+      ? this.#sendRequest(call)
+      : this.#sendMapScopedRequest(call)
   }
 
   /** A daemon without named maps does not know their paths. Its 404 must not pass for an absent key. */
-  async #openInMap(call: Call): Promise<Answer> {
-    if (!isMapScopedPath(call.path)) return this.#open(call)
-    const answer = await this.#open({ ...call, accept: [...(call.accept ?? []), 404] })
+  async #sendMapScopedRequest(call: Call): Promise<Answer> {
+    if (!isMapScopedPath(call.path)) return this.#sendRequest(call)
+    const answer = await this.#sendRequest({ ...call, accept: [...(call.accept ?? []), 404] })
     if (answer.status !== 404) return answer
     if (answer.header(header.COMPLETENESS_HEADER) === undefined) {
       const version = answer.header(header.VERSION_HEADER) ?? ''
@@ -99,7 +101,7 @@ export class Requests {
     throw new HearsayError('NOT_FOUND', String(parseJsonResponse(await readBody(answer)).message))
   }
 
-  #open(call: Call): Promise<Answer> {
+  #sendRequest(call: Call): Promise<Answer> {
     const kept = call.stream === true ? undefined : this.#kept
     const refusesSyncing = this.#refusesSyncing && isKeyRead(call)
     let { path } = call
@@ -131,7 +133,7 @@ export class Requests {
       throw error
     })
     return {
-      completeness: parseCompleteness(answer),
+      completeness: readSyncStateHeader(answer),
       async *[Symbol.asyncIterator]() {
         try {
           for await (const line of readBodyLines(answer)) yield decode(line)
@@ -158,11 +160,11 @@ export function parseJsonResponse(body: Buffer): JsonObject {
   }
 }
 
-export function parseCompleteness(answer: Answer): Completeness {
-  const text = answer.header(header.COMPLETENESS_HEADER)
-  const completeness = header.parseCompletenessHeader(text)
+export function readSyncStateHeader(response: Answer): Completeness {
+  const text = response.header(header.COMPLETENESS_HEADER)
+  const completeness = header.parseSyncStateHeader(text)
   if (completeness !== undefined) return completeness
-  const hint = answer.status === 404 ? ' If its URL ends in /v1, leave that out' : ''
+  const hint = response.status === 404 ? ' If its URL ends in /v1, leave that out' : ''
   throw new HearsayError(
     'DAEMON_FAILED',
     `the daemon's answer does not say how complete it is (${header.COMPLETENESS_HEADER}: ${text}); are client and daemon of the same version?${hint}`,

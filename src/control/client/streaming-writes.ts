@@ -15,7 +15,7 @@ import { formatQueryString } from '../format/percent.ts'
 export type WriteAnswer = { line: number; written: Written } | { line: number; error: HearsayError }
 
 /** The result of a run of written mutations, or of a refused one. */
-export type BlockAnswer = WrittenRun | { line: number; error: HearsayError }
+export type GroupedWriteResult = WrittenRun | { line: number; error: HearsayError }
 
 export interface WritesOptions {
   /** Writes keys back as they were, with any number of concurrent values: `limits.siblings` does not apply. */
@@ -82,7 +82,7 @@ export function parseWriteResponse(text: string): WriteAnswer {
 }
 
 /** Daemons up to 0.4.0 answer each line, which is a run of one. */
-export function parseBlockResponse(text: string): BlockAnswer {
+export function parseGroupedWriteResponse(text: string): GroupedWriteResult {
   const object = parseObject(text)
   const line = object.line as number
   if (object.error !== undefined) return { line, error: parseErrorJson(object.error) }

@@ -3,7 +3,7 @@ import { readFileSync, statSync } from 'node:fs'
 import http from 'node:http'
 import type { Agent, AgentOptions, ClientRequest } from 'node:http'
 import type { TLSSocket } from 'node:tls'
-import type { AtUrl } from '../../config/find-daemon.ts'
+import type { HttpAddress } from '../../config/find-daemon.ts'
 import { readTokens, describeTokenFileError } from '../../config/token-file.ts'
 import { HearsayError } from '../../errors.ts'
 import { trustAnchorOptions, USER_AGENT } from '../../util/outbound.ts'
@@ -26,7 +26,7 @@ export class UrlEndpoint implements Endpoint {
   #token: string
 
   /** Throws BAD_ARGUMENT. */
-  constructor({ url, tokenFile, caFile, plainHttp }: AtUrl) {
+  constructor({ url, tokenFile, caFile, plainHttp }: HttpAddress) {
     this.#url = parseUrl(url)
     this.#prefix = this.#url.pathname.replace(/\/+$/, '')
     this.name = this.#url.origin + this.#prefix

@@ -17,8 +17,8 @@ export interface Appended {
   clockDoubt?: string
 }
 
-export function receiptKey(producer: string): Buffer {
-  return Buffer.from(RECEIPT_PREFIX + producer)
+export function producerDeduplicationKey(producerId: string): Buffer {
+  return Buffer.from(RECEIPT_PREFIX + producerId)
 }
 
 export const LINE_FEED = 10

@@ -12,13 +12,13 @@
  *     summary   {"count":3,"scanned":1000}              the last line of a listing that counts or filters
  */
 import type { DotView, EntryView, SiblingView, WatchEvent } from '../../api/daemon.ts'
-import type { FollowEvent } from '../client/follow.ts'
+import type { ReconnectingWatchEvent } from '../client/reconnecting-watch.ts'
 import {
   formatBytesField,
   parseBytesField,
   formatExpiryFields,
   parseExpiryField,
-  parseFixedField,
+  parseFixedTtlFlag,
   parseObject,
   requireBytesField,
   parseTokenField,
@@ -62,7 +62,7 @@ export interface ListingSummary {
   candidates?: number
 }
 
-function formatKindFields({ kind, size }: Pick<SiblingView, 'kind' | 'size'>): string {
+function formatTypeAndSizeFields({ kind, size }: Pick<SiblingView, 'kind' | 'size'>): string {
   return size === undefined ? `"kind":"${kind}"` : `"kind":"${kind}","size":${size}`
 }
 
@@ -83,7 +83,7 @@ export function formatSiblingJson(sibling: SiblingView): string {
 
 /** The JSON fields of a sibling, except its value. */
 export function formatMetadataFields(sibling: SiblingView): string {
-  return `${formatKindFields(sibling)},${formatVersionFields(sibling)}`
+  return `${formatTypeAndSizeFields(sibling)},${formatVersionFields(sibling)}`
 }
 
 /**
@@ -104,7 +104,7 @@ export function* formatEntryJsonChunks(
   yield `${entry.siblings.length === 0 ? piece : ''}]${moreFields}}`
 }
 
-export function formatChangeJsonChunks(event: FollowEvent): Generator<string> {
+export function formatChangeJsonChunks(event: ReconnectingWatchEvent): Generator<string> {
   const { key, entry, cursor, notice, order, map } = event
   const fields =
     formatTextField('cursor', cursor) +
@@ -123,7 +123,7 @@ export function formatListedKeyJson(entry: EntryView, options: { values: boolean
   if (winner === undefined) throw new TypeError('an entry without siblings is no entry')
   const value = options.values ? `,${formatBytesField('value', winner.value)}` : ''
   // A plain string is listed as it always was.
-  const kind = winner.kind === 'register' ? '' : `,${formatKindFields(winner)}`
+  const kind = winner.kind === 'register' ? '' : `,${formatTypeAndSizeFields(winner)}`
   return (
     `{${formatBytesField('key', entry.key)},"siblingCount":${entry.siblings.length},` +
     `"token":${JSON.stringify(entry.token)},${formatVersionFields(winner)}${kind}${value}}`
@@ -143,7 +143,7 @@ export function parseSiblingJson(object: JsonObject): SiblingView {
     time,
     writer,
     ...parseExpiryField(object),
-    ...parseFixedField(object),
+    ...parseFixedTtlFlag(object),
   }
 }
 
@@ -191,7 +191,7 @@ function parseListedKeyJson(object: JsonObject): ListedKey {
     time,
     writer,
     ...parseExpiryField(object),
-    ...parseFixedField(object),
+    ...parseFixedTtlFlag(object),
     ...(kind === undefined ? {} : { kind }),
     ...(size === undefined ? {} : { size }),
     ...(value === undefined ? {} : { value }),

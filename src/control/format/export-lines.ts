@@ -15,7 +15,7 @@ import type { DaemonMap, EntryView } from '../../api/daemon.ts'
 import { formatMetadataFields, formatEntryJsonChunks } from './entry-json.ts'
 import { formatBytesField } from './json.ts'
 import { CHUNK_BYTES } from './limits.ts'
-import { paginateParts, formatPartJson, elementRestoreWrites } from './parts.ts'
+import { paginateElements, formatElementJson, expandElementSiblings } from './collection-json.ts'
 import { restorableSiblings } from './restore-operations.ts'
 
 /** The lines of one key. They have no token, because what this daemon has seen means nothing to the reader of an export. */
@@ -51,10 +51,10 @@ function* formatPartChunks(
   type: CollectionType,
 ): Generator<string> {
   let text = ''
-  for (const page of paginateParts(map.kinds, key, type)) {
+  for (const page of paginateElements(map.kinds, key, type)) {
     for (const part of page) {
-      for (const one of elementRestoreWrites(type, part)) {
-        text += `${text === '' ? '' : ','}${formatPartJson(type, one)}`
+      for (const one of expandElementSiblings(type, part)) {
+        text += `${text === '' ? '' : ','}${formatElementJson(type, one)}`
       }
       if (text.length < CHUNK_BYTES) continue
       yield text

@@ -53,20 +53,22 @@ export const BYTES = 'application/octet-stream'
 
 const AS_OF = 'complete-as-of='
 
-export function formatCompletenessHeader(completeness: Completeness): string {
+export function formatSyncStateHeader(completeness: Completeness): string {
   return completeness.state === 'complete-as-of' ? AS_OF + completeness.asOf : completeness.state
 }
 
 /** The headers of every answer about the map: its completeness, and the order of writes. */
-export function mapHeaders(map: Pick<DaemonMap, 'completeness' | 'order'>): Record<string, string> {
+export function buildReplicaStateHeaders(
+  map: Pick<DaemonMap, 'completeness' | 'order'>,
+): Record<string, string> {
   return {
-    [COMPLETENESS_HEADER]: formatCompletenessHeader(map.completeness()),
+    [COMPLETENESS_HEADER]: formatSyncStateHeader(map.completeness()),
     [ORDER_HEADER]: map.order(),
   }
 }
 
 /** Undefined for a text that no daemon of this version sends. */
-export function parseCompletenessHeader(text: string | undefined): Completeness | undefined {
+export function parseSyncStateHeader(text: string | undefined): Completeness | undefined {
   if (text === 'complete' || text === 'syncing') return { state: text }
   if (text?.startsWith(AS_OF) !== true) return undefined
   const asOf = Number(text.slice(AS_OF.length))

@@ -7,14 +7,14 @@ import type { CollectionType, Part } from '../../api/data-types.ts'
 import type { Operation, SiblingView } from '../../api/daemon.ts'
 import {
   parseRequestExpiry,
-  parseFixedField,
+  parseFixedTtlFlag,
   badRequest,
   requireObject,
   refuseUnknownFields,
   requireBytesField,
 } from './json.ts'
 import type { JsonObject } from './json.ts'
-import { parsePartJson } from './parts.ts'
+import { parseElementJson } from './collection-json.ts'
 import { buildRestoreOperations } from './restore-operations.ts'
 
 /** Several values are written as siblings. */
@@ -67,7 +67,7 @@ export function parseImportedKey(object: JsonObject): ImportedKey & { missing: n
     const key = requireBytesField(object, 'key')
     const missing = Math.max(0, Number(object.siblingCount ?? 1) - 1)
     const siblings = [parseImportedValue(object)]
-    return { key, siblings, missing, ...parseRestorableState(key, object, object) }
+    return { key, siblings, missing, ...parseCounterOrCollection(key, object, object) }
   }
   refuseUnknownFields(object, ENTRY_FIELDS)
   const key = requireBytesField(object, 'key')
@@ -80,31 +80,37 @@ export function parseImportedKey(object: JsonObject): ImportedKey & { missing: n
     refuseUnknownFields(one, SIBLING_FIELDS)
     return parseImportedValue(one)
   })
-  const restorable = parseRestorableState(key, requireObject(siblings[0], 'a sibling'), object)
+  const restorable = parseCounterOrCollection(key, requireObject(siblings[0], 'a sibling'), object)
   return { key, siblings: values, missing: 0, ...restorable }
 }
 
 /** `shown`: the visible value of the key. `entry`: the object with its fields or members. */
-function parseRestorableState(
+function parseCounterOrCollection(
   key: Uint8Array,
-  shown: JsonObject,
+  winningValue: JsonObject,
   entry: JsonObject,
 ): Pick<ImportedKey, 'operations' | 'continued'> {
-  const kind = shown.kind as SiblingView['kind']
+  const kind = winningValue.kind as SiblingView['kind']
   const continued = entry.continued === true
-  const value = parseValue(shown)
-  const parts = isCollection(kind) ? parseParts(entry, COLLECTIONS[kind]) : undefined
-  const whole = { kind, value, ...parseRequestExpiry(shown), ...(parts && { parts }), continued }
+  const value = parseValue(winningValue)
+  const parts = isCollection(kind) ? parseCollectionElements(entry, COLLECTIONS[kind]) : undefined
+  const whole = {
+    kind,
+    value,
+    ...parseRequestExpiry(winningValue),
+    ...(parts && { parts }),
+    continued,
+  }
   // Only an export has the contents of a collection.
   const operations = buildRestoreOperations(key, whole) ?? (parts && [])
   if (operations === undefined) return {}
   return { operations, ...(continued ? { continued } : {}) }
 }
 
-function parseParts(object: JsonObject, type: CollectionType): Part[] {
+function parseCollectionElements(object: JsonObject, type: CollectionType): Part[] {
   const list = object[type.parts] ?? []
   if (!Array.isArray(list)) throw badRequest(`"${type.parts}" must be a list`)
-  return list.map((one) => parsePartJson(type, requireObject(one, `one of "${type.parts}"`)))
+  return list.map((one) => parseElementJson(type, requireObject(one, `one of "${type.parts}"`)))
 }
 
 const KNOWN_KINDS = new Set<unknown>(VALUE_KINDS.filter((kind) => kind !== 'unknown'))
@@ -118,5 +124,5 @@ function parseImportedValue(object: JsonObject): ImportedValue {
   const value = parseValue(object)
   const isKnown = object.kind === undefined || KNOWN_KINDS.has(object.kind)
   const unknown = isKnown ? {} : { unknownKind: true as const }
-  return { value, ...parseRequestExpiry(object), ...parseFixedField(object), ...unknown }
+  return { value, ...parseRequestExpiry(object), ...parseFixedTtlFlag(object), ...unknown }
 }

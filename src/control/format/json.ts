@@ -120,7 +120,7 @@ export function parseRequestExpiry(object: JsonObject): { expiresAt?: number } {
   return { expiresAt: checkExpiry(expiresAt, '"expiresAt"') }
 }
 
-export function parseFixedField({ fixed }: JsonObject): { fixed?: true } {
+export function parseFixedTtlFlag({ fixed }: JsonObject): { fixed?: true } {
   if (fixed === undefined || fixed === false) return {}
   if (fixed !== true) throw badRequest('"fixed" must be true or false')
   return { fixed }

@@ -17,7 +17,7 @@ import {
   badRequest,
   formatBytesField,
   formatExpiryFields,
-  parseFixedField,
+  parseFixedTtlFlag,
   parseObject,
   refuseUnknownFields,
   requireBytesField,
@@ -51,15 +51,15 @@ const CODECS: Record<ArgumentType, Codec> = {
     read: parseScoreField,
     write: (name, score: number) =>
       Number.isFinite(score)
-        ? formatPlainField(name, score)
+        ? formatUnquotedField(name, score)
         : `"${name}":"${Number.isNaN(score) ? score : formatScore(score)}"`,
   },
-  index: { read: parseIndexField, write: formatPlainField },
-  moment: { read: (object) => parseRequestExpiry(object).expiresAt, write: formatPlainField },
-  flag: { read: parseFlagField, write: formatPlainField },
+  index: { read: parseIndexField, write: formatUnquotedField },
+  moment: { read: (object) => parseRequestExpiry(object).expiresAt, write: formatUnquotedField },
+  flag: { read: parseFlagField, write: formatUnquotedField },
 }
 
-function formatPlainField(name: string, value: number | boolean): string {
+function formatUnquotedField(name: string, value: number | boolean): string {
   return `"${name}":${value}`
 }
 
@@ -109,19 +109,19 @@ export function formatMutationJson(mutation: Operation): string {
 }
 
 export function parseMutationJson(text: string): Operation {
-  if (text.length > PARTS_MAX && hasManyParts(text))
+  if (text.length > JSON_TOKENS_MAX && exceedsJsonTokenLimit(text))
     throw badRequest('the line has too many fields or elements for one write')
   return parseMutationObject(parseObject(text))
 }
 
 /** Far more JSON tokens than a write has. Each takes about twenty times its length when it is parsed. */
-const PARTS_MAX = 10_000
+const JSON_TOKENS_MAX = 10_000
 
-function hasManyParts(json: string): boolean {
+function exceedsJsonTokenLimit(json: string): boolean {
   const sign = /["[{,]/g
-  let parts = 0
+  let tokenCount = 0
   for (let found = sign.exec(json); found !== null; found = sign.exec(json)) {
-    if (++parts > PARTS_MAX) return true
+    if (++tokenCount > JSON_TOKENS_MAX) return true
     if (found[0] === '"') sign.lastIndex = endOfString(json, found.index) + 1
   }
   return false
@@ -174,7 +174,7 @@ export function parseMutationObject(object: JsonObject): Operation {
     key,
     value,
     ...parseRequestExpiry(object),
-    ...parseFixedField(object),
+    ...parseFixedTtlFlag(object),
     ...parseTokenField(object),
   }
 }

@@ -19,7 +19,7 @@ const NO_TOKEN = 'this port needs a token: send the header "Authorization: Beare
 const WRONG_TOKEN =
   'the daemon does not accept this token: it is in none of the files of http.tokens'
 
-interface Parts {
+interface GuardDependencies {
   tokens: Tokens
   connections: Connections
   limits: PortLimits
@@ -29,21 +29,21 @@ interface Parts {
   log: Pick<Log, 'warn'>
 }
 
-export class Guard {
+export class HttpRequestGuard {
   /** Requests that had no valid token. */
   unauthorized = 0
-  readonly #parts: Parts
+  readonly #dependencies: GuardDependencies
   readonly #warnings: ThrottledLog
   #watches = 0
 
-  constructor(parts: Parts) {
-    this.#parts = parts
-    this.#warnings = new ThrottledLog(parts.log)
+  constructor(dependencies: GuardDependencies) {
+    this.#dependencies = dependencies
+    this.#warnings = new ThrottledLog(dependencies.log)
   }
 
   /** An `onRequest` hook. It does not call `done` if it has answered. */
   admit(request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void): void {
-    const { tokens, connections } = this.#parts
+    const { tokens, connections } = this.#dependencies
     const connection = connections.findBySocket(request.raw.socket)
     if (connection === undefined) return void request.raw.socket.destroy()
     if (isPreflight(request.raw)) return this.#answerPreflight(request, reply)
@@ -52,7 +52,7 @@ export class Guard {
     if (grant === undefined) return this.#sendUnauthorized(connection, reply, token !== undefined)
     connections.authenticate(connection, grant)
     if (request.is404) return done()
-    const refusal = checkTokenAccess(request, grant) ?? this.#reserveCapacity(request, reply)
+    const refusal = checkTokenAccess(request, grant) ?? this.#admitUnlessOverloaded(request, reply)
     // A program may keep its stream of writes open, and write occasionally.
     if (refusal === undefined && request.routeOptions.url === WRITE_ROUTE)
       connection.incoming = undefined
@@ -60,7 +60,7 @@ export class Guard {
   }
 
   #answerPreflight({ headers: { origin = '' } }: FastifyRequest, reply: FastifyReply): void {
-    if (this.#parts.origins.includes(origin))
+    if (this.#dependencies.origins.includes(origin))
       return void reply.code(204).headers(PREFLIGHT_HEADERS).send()
     const message = 'the origin of this page is not in the setting http.allowOrigins'
     this.#warnings.warn('origin', {}, `a browser was refused: ${message}`)
@@ -71,7 +71,7 @@ export class Guard {
     this.unauthorized++
     const what = hasToken ? 'a wrong token' : 'no token'
     this.#warnings.warn(what, { address: connection.address }, `an HTTP client sent ${what}`)
-    if (++connection.wrongTokens >= this.#parts.limits.wrongTokensMax)
+    if (++connection.wrongTokens >= this.#dependencies.limits.wrongTokensMax)
       void reply.header('connection', 'close')
     const error = new HearsayError('UNAUTHORIZED', hasToken ? WRONG_TOKEN : NO_TOKEN)
     const { status, body } = toHttpError(error)
@@ -80,8 +80,8 @@ export class Guard {
   }
 
   /** The OVERLOADED error, unless the port has room for the response. A watch holds its slot until it ends. */
-  #reserveCapacity(request: FastifyRequest, reply: FastifyReply): HearsayError | undefined {
-    const { connections, limits, watchesMax } = this.#parts
+  #admitUnlessOverloaded(request: FastifyRequest, reply: FastifyReply): HearsayError | undefined {
+    const { connections, limits, watchesMax } = this.#dependencies
     if (connections.unsentBytes > limits.unsentBytesMax)
       return overloadedError('too many large responses are waiting for their readers')
     if (request.routeOptions.url !== '/v1/watch') return undefined

@@ -17,10 +17,10 @@ import { serveApi } from '../server/server.ts'
 import type { ApiOptions, ControlServer } from '../server/server.ts'
 import { Connections } from './connections.ts'
 import { allowOrigin } from './cors.ts'
-import { Guard } from './guard.ts'
+import { HttpRequestGuard } from './guard.ts'
 import { capConnectionsByFileLimit, PORT_LIMITS } from './limits.ts'
 import type { PortLimits } from './limits.ts'
-import { halfMemoryShare } from './memory-share.ts'
+import { createPortMemoryBudget } from './port-memory-budget.ts'
 import { Tokens } from './tokens.ts'
 
 type Settings = NonNullable<DaemonConfig['http']>
@@ -51,10 +51,10 @@ export async function startHttpPort(options: HttpPortOptions): Promise<HttpPort>
     setImmediate(() => connections.closeRevoked((grant) => tokens.isValid(grant))),
   )
   const watchesMax = Math.floor(options.watchersMax / 2)
-  const guard = new Guard({ tokens, connections, limits, origins, watchesMax, log })
+  const guard = new HttpRequestGuard({ tokens, connections, limits, origins, watchesMax, log })
   const api: ApiOptions = {
     ...options,
-    ...(memory && { memory: halfMemoryShare(memory) }),
+    ...(memory && { memory: createPortMemoryBudget(memory) }),
     tcp: {
       timeouts: { headersTimeout: limits.headersMs, connectionsCheckingInterval: limits.checkMs },
       tls: certificate?.options,
@@ -65,7 +65,7 @@ export async function startHttpPort(options: HttpPortOptions): Promise<HttpPort>
   let port = 0
   const server = await serveApi(api, async (listener) => {
     certificate?.attachTo(listener as unknown as TlsServer)
-    superviseConnections(listener, connections, origins)
+    installConnectionHandlers(listener, connections, origins)
     port = await listenOnPort(listener, tcp)
   })
   const checks = setInterval(() => {
@@ -93,7 +93,7 @@ export async function startHttpPort(options: HttpPortOptions): Promise<HttpPort>
   }
 }
 
-function superviseConnections(
+function installConnectionHandlers(
   server: Server,
   connections: Connections,
   origins: readonly string[],

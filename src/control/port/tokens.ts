@@ -12,7 +12,7 @@ import {
   fileVersion,
   isPrivate,
   privacyAdvice,
-  processCredentials,
+  currentUserAndGroups,
 } from '../../config/secret-file.ts'
 import { readTokens, describeTokenFileError } from '../../config/token-file.ts'
 import { HearsayError } from '../../errors.ts'
@@ -105,7 +105,7 @@ function loadTokenFile({ file, access, map = DEFAULT_MAP }: TokenFile): Loaded {
   try {
     const stat = statSync(file)
     if (!stat.isFile()) throw new Error('it is not a regular file')
-    if (!isPrivate(stat, processCredentials()))
+    if (!isPrivate(stat, currentUserAndGroups()))
       throw new Error(`others can read it; ${privacyAdvice(file, stat)}`)
     const grants = readTokens(file).map((token) => ({ hash: hashToken(token), access, map }))
     return { file, access, map, version, grants }

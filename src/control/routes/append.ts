@@ -1,4 +1,4 @@
-/** Stores each line of a body under a new key. `server/appends.ts` has the rules. */
+/** Stores each line of a body under a new key. `server/batch-appender.ts` has the rules. */
 import * as z from 'zod'
 import { flag, text } from '../../api/fields.ts'
 import { EXPIRY_MS_MAX } from '../../api/limits.ts'
@@ -14,8 +14,8 @@ import {
   COMPLETENESS_HEADERS,
   componentRef,
 } from '../schemas/responses.ts'
-import { Appends } from '../server/appends.ts'
-import type { Batch } from '../server/appends.ts'
+import { BatchAppender } from '../server/batch-appender.ts'
+import type { Batch } from '../server/batch-appender.ts'
 import { outOfMemoryError } from '../server/context.ts'
 import type { ControlContext } from '../server/context.ts'
 import { bufferBodies, reserveBody } from '../server/request-body.ts'
@@ -79,10 +79,10 @@ export function appendRoute(app: App, context: ControlContext): void {
       const body = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
       const values = parseBodyValues(body, query)
       const heap = VALUE_HEAP_BYTES * values.length
-      if (!context.createReservation(reply).grow({ heap, external: 2 * body.length })) {
+      if (!context.createMemoryReservation(reply).grow({ heap, external: 2 * body.length })) {
         throw outOfMemoryError('a batch of this size', 'send several smaller ones')
       }
-      return Appends.forDaemon(context.daemon).append({
+      return BatchAppender.forDaemon(context.daemon).append({
         map: context.mapOf(request),
         mapName: context.mapNameOf(request),
         prefix: queryParamBytes(request.originalUrl, 'prefix')!,

@@ -47,7 +47,7 @@ export function batchRoute(app: App, context: ControlContext): void {
     async (request, reply) => {
       const body = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
       const heap = WRITE_HEAP_BYTES * lineCount(body) + estimateParsedJsonBytes(body)
-      if (!context.createReservation(reply).grow({ heap, external: 2 * body.length })) {
+      if (!context.createMemoryReservation(reply).grow({ heap, external: 2 * body.length })) {
         throw outOfMemoryError('a batch of this size', 'send several smaller ones')
       }
       const mutations = parseMutationLines(body)

@@ -32,7 +32,7 @@ import { HearsayError } from '../../errors.ts'
 import { formatEntryJsonChunks } from '../format/entry-json.ts'
 import * as header from '../format/headers.ts'
 import { WAIT_TIMEOUT_MS } from '../../api/limits.ts'
-import { paginateParts, streamPartLines } from '../format/parts.ts'
+import { paginateElements, streamElementLines } from '../format/collection-json.ts'
 import { queryParamBytes } from '../format/percent.ts'
 import type { App } from '../schemas/openapi.ts'
 import { KeyPath, ViewId, WaitQuery } from '../schemas/parameters.ts'
@@ -43,7 +43,7 @@ import {
   ETAG,
   jsonResponse,
   componentRef,
-  lineOrFailureSchema,
+  ndjsonLineOrErrorSchema,
 } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 import { KEY_ROUTE, parseRequestKey } from '../server/key-path.ts'
@@ -115,7 +115,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
             content: {
               [header.BYTES]: { schema: binary },
               'application/json': { schema: componentRef('Entry') },
-              [header.NDJSON]: { schema: lineOrFailureSchema('Part') },
+              [header.NDJSON]: { schema: ndjsonLineOrErrorSchema('Part') },
             },
           },
           404: jsonResponse(
@@ -143,7 +143,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
         void reply.header(header.AWAITED_HEADER, awaited)
       }
       if (staleMs !== undefined) await waits.freshen({ staleMs, timeoutMs })
-      const map = context.readerOf(reply, view)
+      const map = context.resolveMapToRead(reply, view)
       const entry = map.get(name)
       if (entry === undefined) throw notFoundError(map.completeness())
       const field = queryParamBytes(request.originalUrl, 'field')
@@ -179,9 +179,9 @@ export function keyReadRoute(app: App, context: ControlContext): void {
         const kinds = view === undefined ? views.pin(name, signal) : map.kinds
         const pages =
           type.order === undefined
-            ? paginateParts(kinds, name, type)
+            ? paginateElements(kinds, name, type)
             : kinds.range(name, type.kind, { ...ranks, ...scores, ...(cursor && { cursor }) })
-        sendNdjson(reply, streamPartLines(pages, { type, all: all === true, signal }))
+        sendNdjson(reply, streamElementLines(pages, { type, all: all === true, signal }))
       } else if (all === true) {
         // In pieces, because all siblings together can be longer than the longest possible string.
         sendNdjson(reply, formatEntryJsonChunks(entry, entry.token), 'application/json')

@@ -16,7 +16,7 @@ const querystring = z.strictObject({
     .exactOptional(),
 })
 
-export function leavesRoutes(app: App, { daemon }: ControlContext): void {
+export function leafNodeRoutes(app: App, { daemon }: ControlContext): void {
   app.get(
     '/v1/leaves',
     {

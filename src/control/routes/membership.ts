@@ -6,7 +6,7 @@ import type { App } from '../schemas/openapi.ts'
 import { jsonOrErrorResponse, componentRef } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 import { reserveBody } from '../server/request-body.ts'
-import { leavesRoutes } from './leaves.ts'
+import { leafNodeRoutes } from './leaves.ts'
 import { rosterRoutes } from './roster.ts'
 
 /** Room for a whole list to add, and one to remove. */
@@ -17,7 +17,7 @@ export function membershipRoutes(app: App, context: ControlContext): void {
   allowListRoutes(app, context)
   networkKeyRoutes(app, context)
   rosterRoutes(app, context)
-  leavesRoutes(app, context)
+  leafNodeRoutes(app, context)
 }
 
 function addressBookRoutes(app: App, context: ControlContext): void {
@@ -32,7 +32,7 @@ function addressBookRoutes(app: App, context: ControlContext): void {
       },
     },
     (request) => {
-      const view = context.confinedView(request)
+      const view = context.mapScopedStatusFor(request)
       if (view !== undefined) return Promise.resolve(view.members())
       const roster = daemon.membership.roster?.summary()
       return Promise.resolve({ members: daemon.membership.members(), ...(roster && { roster }) })

@@ -4,7 +4,11 @@ import * as z from 'zod'
 import { text, withNarrowedType } from '../../api/fields.ts'
 import type { Status } from '../../api/status.ts'
 import { parseToMultiaddr } from '../../net/address/address-text.ts'
-import { COMPLETENESS_HEADER, formatCompletenessHeader, mapHeaders } from '../format/headers.ts'
+import {
+  COMPLETENESS_HEADER,
+  formatSyncStateHeader,
+  buildReplicaStateHeaders,
+} from '../format/headers.ts'
 import type { App } from '../schemas/openapi.ts'
 import {
   jsonOrErrorResponse,
@@ -13,7 +17,7 @@ import {
   jsonResponse,
   componentRef,
 } from '../schemas/responses.ts'
-import { statusOfMap } from '../server/confined-view.ts'
+import { statusOfMap } from '../server/map-scoped-status.ts'
 import type { ControlContext } from '../server/context.ts'
 import { mapInPath } from '../server/map-choice.ts'
 
@@ -26,8 +30,8 @@ const toMultiaddr = (address: string): string =>
 
 const peerText = text.min(1).max(ADDRESS_LENGTH_MAX)
 
-const daemonViewFor = (request: FastifyRequest, context: ControlContext) =>
-  context.confinedView(request) ?? context.daemon
+const statusProviderFor = (request: FastifyRequest, context: ControlContext) =>
+  context.mapScopedStatusFor(request) ?? context.daemon
 
 /** It has the problems of all maps, unless the path names one. */
 async function statusFor(request: FastifyRequest, context: ControlContext): Promise<Status> {
@@ -60,7 +64,7 @@ export function nodeRoutes(app: App, context: ControlContext): void {
       const ready = completeness.state !== 'syncing'
       void reply
         .code(ready ? 200 : 503)
-        .header(COMPLETENESS_HEADER, formatCompletenessHeader(completeness))
+        .header(COMPLETENESS_HEADER, formatSyncStateHeader(completeness))
         .send({ ready, completeness })
     },
   )
@@ -74,9 +78,10 @@ export function nodeRoutes(app: App, context: ControlContext): void {
       },
     },
     async (request, reply) => {
-      const status = await (context.confinedView(request)?.status() ?? statusFor(request, context))
+      const status = await (context.mapScopedStatusFor(request)?.status() ??
+        statusFor(request, context))
       return reply
-        .header(COMPLETENESS_HEADER, formatCompletenessHeader(status.completeness))
+        .header(COMPLETENESS_HEADER, formatSyncStateHeader(status.completeness))
         .send(status)
     },
   )
@@ -90,7 +95,7 @@ export function nodeRoutes(app: App, context: ControlContext): void {
         response: jsonOrErrorResponse('a sample every ten seconds', componentRef('LastHour')),
       },
     },
-    (request) => Promise.resolve(daemonViewFor(request, context).lastHour()),
+    (request) => Promise.resolve(statusProviderFor(request, context).lastHour()),
   )
 
   app.get(
@@ -124,7 +129,7 @@ export function nodeRoutes(app: App, context: ControlContext): void {
     async (request, reply) =>
       reply
         .type('text/plain; version=0.0.4; charset=utf-8')
-        .send(await daemonViewFor(request, context).metrics()),
+        .send(await statusProviderFor(request, context).metrics()),
   )
 
   peerRoutes(app, context)
@@ -143,7 +148,7 @@ function peerRoutes(app: App, context: ControlContext): void {
         ),
       },
     },
-    (request) => Promise.resolve({ peers: daemonViewFor(request, context).peers() }),
+    (request) => Promise.resolve({ peers: statusProviderFor(request, context).peers() }),
   )
 
   app.post(
@@ -176,7 +181,7 @@ function peerRoutes(app: App, context: ControlContext): void {
     async (request, reply) => {
       const map = context.mapOf(request)
       const receipts = await map.repair(request.body?.peer)
-      return reply.headers(mapHeaders(map)).send({ receipts })
+      return reply.headers(buildReplicaStateHeaders(map)).send({ receipts })
     },
   )
 }

@@ -7,7 +7,7 @@ import { HearsayError } from '../../errors.ts'
 import type { App } from '../schemas/openapi.ts'
 import { jsonOrErrorResponse, componentRef } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
-import { confinedMapOf } from '../server/map-choice.ts'
+import { onlyPermittedMapOf } from '../server/map-choice.ts'
 import { OWN_MAP } from '../../api/maps.ts'
 
 const BODY_BYTES_MAX = 4096
@@ -141,7 +141,7 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
       },
     },
     (request) => {
-      const only = confinedMapOf(request)
+      const only = onlyPermittedMapOf(request)
       const name = only === OWN_MAP ? daemon.maps.own() : only
       const isShown = (map: string): boolean => only === undefined || map === name
       const maps = daemon.maps.list().filter((map) => isShown(map.name))

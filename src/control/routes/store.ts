@@ -7,7 +7,7 @@ import {
   jsonOrErrorResponse,
   ndjsonOrErrorResponse,
   componentRef,
-  lineOrFailureSchema,
+  ndjsonLineOrErrorSchema,
 } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 import { sendNdjson } from './streams.ts'
@@ -65,7 +65,7 @@ export function storeRoutes(app: App, context: ControlContext): void {
           'A consistent snapshot of the store, as a stream of records: "hearsay backup" saves it',
         response: ndjsonOrErrorResponse(
           'one line for each record, and the manifest as the last line',
-          lineOrFailureSchema('SnapshotLine'),
+          ndjsonLineOrErrorSchema('SnapshotLine'),
         ),
       },
     },

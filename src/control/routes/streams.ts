@@ -19,7 +19,7 @@ import {
 } from '../format/headers.ts'
 import { badRequest, formatBytesField } from '../format/json.ts'
 import { CHUNK_BYTES, PAGE_ITEMS } from '../format/limits.ts'
-import { appendHashFields } from '../format/parts.ts'
+import { appendHashFields } from '../format/collection-json.ts'
 import { queryParamBytes, queryParamValues } from '../format/percent.ts'
 import {
   acceptsOnlyEventStream,
@@ -34,16 +34,16 @@ import {
   COMPLETENESS_HEADERS,
   ndjsonOrErrorResponse,
   componentRef,
-  lineOrFailureSchema,
+  ndjsonLineOrErrorSchema,
 } from '../schemas/responses.ts'
 import { parseWhereFilter } from '../server/conditions.ts'
 import type { ControlContext } from '../server/context.ts'
 import { rejectIneffectiveParameters } from '../server/ignored-parameters.ts'
 import { decodeCursor, streamListingPage } from '../server/listing-page.ts'
-import type { Source } from '../server/listing-page.ts'
-import { mapsMatching, PatternWatch, withMapField } from '../server/many-maps.ts'
+import type { MapListing } from '../server/listing-page.ts'
+import { mapsMatching, MultiMapWatch, withMapField } from '../server/many-maps.ts'
 import { streamListings, WatchBody } from '../server/streams.ts'
-import type { Pages } from '../server/streams.ts'
+import type { KeyListingOptions } from '../server/streams.ts'
 
 const prefixBytes = text.describe('percent-encoded bytes').exactOptional()
 
@@ -116,7 +116,7 @@ function parseListingOptions(
   { kinds }: MapReader,
   url: string,
   query: z.infer<typeof ListQuery>,
-): Omit<Pages, 'signal'> {
+): Omit<KeyListingOptions, 'signal'> {
   const { limit, reverse, values = false, fields = false, count: countsOnly = false } = query
   const start = fromBinary(databasePrefix(query.database ?? 0))
   const inDatabase = (key: Uint8Array | undefined) => key && Buffer.concat([start, key])
@@ -158,8 +158,8 @@ async function* concatStreams(
   for (const body of bodies) yield* body
 }
 
-function listingLinesOfMap({ name, map, pages }: Source): AsyncIterable<string> {
-  const body = streamListings(map, pages)
+function listingLinesOfMap({ name, map, options }: MapListing): AsyncIterable<string> {
+  const body = streamListings(map, options)
   return name === undefined ? body : withMapField(name, body)
 }
 
@@ -169,23 +169,23 @@ export function streamRoutes(app: App, context: ControlContext): void {
   const { daemon } = context
 
   /** One for each map of a listing. Also prepares the reply. */
-  function prepareListingSources(reply: FastifyReply, query: z.infer<typeof ListQuery>): Source[] {
+  function prepareKeyListings(reply: FastifyReply, query: z.infer<typeof ListQuery>): MapListing[] {
     const signal = context.createStreamSignal(reply)
-    const sourceOf = (map: MapReader): Source => ({
+    const listingOf = (map: MapReader): MapListing => ({
       map,
-      pages: { ...parseListingOptions(map, reply.request.originalUrl, query), signal },
+      options: { ...parseListingOptions(map, reply.request.originalUrl, query), signal },
     })
     const pattern = context.mapPatternOf(reply.request)
-    const sources =
+    const listings =
       pattern === undefined || query.view !== undefined
-        ? [sourceOf(context.readerOf(reply, query.view))]
-        : mapsMatching(daemon, pattern).map((name) => ({ name, ...sourceOf(daemon.map(name)) }))
+        ? [listingOf(context.resolveMapToRead(reply, query.view))]
+        : mapsMatching(daemon, pattern).map((name) => ({ name, ...listingOf(daemon.map(name)) }))
     // A scan may find its first line later than a client waits for the headers.
     if (query.count === true || (query.where ?? query['where-json']) !== undefined) {
       void reply.headers(UNBUFFERED)
       reply.raw.once('pipe', () => reply.raw.flushHeaders())
     }
-    return sources
+    return listings
   }
 
   app.get(
@@ -196,7 +196,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
         querystring: ListQuery,
         response: ndjsonOrErrorResponse(
           'one line for each key',
-          lineOrFailureSchema('ListedKey', 'ListedFolder', 'ListingSummary'),
+          ndjsonLineOrErrorSchema('ListedKey', 'ListedFolder', 'ListingSummary'),
           COMPLETENESS_HEADERS,
         ),
       },
@@ -204,7 +204,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
     (request, reply) => {
       sendNdjson(
         reply,
-        concatStreams(prepareListingSources(reply, request.query).map(listingLinesOfMap)),
+        concatStreams(prepareKeyListings(reply, request.query).map(listingLinesOfMap)),
       )
     },
   )
@@ -223,7 +223,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
       const cursor = query.cursor ? decodeCursor(query.cursor) : undefined
       sendNdjson(
         reply,
-        streamListingPage(prepareListingSources(reply, query), cursor),
+        streamListingPage(prepareKeyListings(reply, query), cursor),
         'application/json',
       )
     },
@@ -243,7 +243,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
         querystring: z.looseObject(RANGE),
         response: ndjsonOrErrorResponse(
           'one line for each key',
-          lineOrFailureSchema('ExportedKey'),
+          ndjsonLineOrErrorSchema('ExportedKey'),
           {
             ...COMPLETENESS_HEADERS,
             'Hearsay-Partial': z.enum(['true', 'false']).describe('whether a range was applied'),
@@ -255,14 +255,14 @@ export function streamRoutes(app: App, context: ControlContext): void {
       const map = context.mapOf(request)
       const range = parseKeyRange(request.originalUrl)
       const line = (entry: EntryView): Iterable<string> => formatExportLines(map, entry)
-      const pages = { signal: context.createStreamSignal(reply), line, isLong: isLargeCollection }
+      const options = { signal: context.createStreamSignal(reply), line, isLong: isLargeCollection }
       void reply.header(PARTIAL_HEADER, String(isPartialRange(range)))
       if (isPartialRange(range))
-        return sendNdjson(reply, streamListings(map, { ...pages, ...range }))
+        return sendNdjson(reply, streamListings(map, { ...options, ...range }))
       // A listing has keys of the other databases of Redis clients only where it is asked for them.
       sendNdjson(
         reply,
-        streamListings(map, pages, { ...pages, prefix: fromBinary(DATABASES_PREFIX) }),
+        streamListings(map, options, { ...options, prefix: fromBinary(DATABASES_PREFIX) }),
       )
     },
   )
@@ -296,7 +296,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
         }),
         response: ndjsonOrErrorResponse(
           'one line for each change',
-          lineOrFailureSchema('Change'),
+          ndjsonLineOrErrorSchema('Change'),
           COMPLETENESS_HEADERS,
           {
             [EVENT_STREAM]: {
@@ -321,7 +321,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
       const events =
         pattern === undefined
           ? context.mapOf(request).watch(prefix, signal, after, query)
-          : new PatternWatch(daemon, pattern, {
+          : new MultiMapWatch(daemon, pattern, {
               ...query,
               ...(after !== undefined && { after }),
               prefix,

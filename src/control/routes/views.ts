@@ -5,7 +5,7 @@ import type { App } from '../schemas/openapi.ts'
 import { jsonOrErrorResponse, COMPLETENESS_HEADERS, componentRef } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 
-export function viewRoutes(app: App, context: ControlContext): void {
+export function pointInTimeViewRoutes(app: App, context: ControlContext): void {
   app.post(
     '/v1/views',
     {

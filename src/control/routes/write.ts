@@ -12,13 +12,13 @@
  * - A chunked request is answered while it arrives. One with a Content-Length is answered once its
  *   body is read, because nginx stops forwarding a body when the response has begun; but earlier if
  *   the body stalls or the backlog of answers is full.
- * - While the backlog is full (`answer-backlog.ts`), no line is read. If a request with a
+ * - While the backlog is full (`write-response-backlog.ts`), no line is read. If a request with a
  *   Content-Length then makes no progress for WRITE_DEADLOCK_MS, an error is its last line.
  * - When the daemon stops, lines in progress are still answered, and {"error":{"code":"STOPPING",…}} is the last line.
  */
 import * as z from 'zod'
 import { flag } from '../../api/fields.ts'
-import { NDJSON, UNBUFFERED, VERSION_HEADER, mapHeaders } from '../format/headers.ts'
+import { NDJSON, UNBUFFERED, VERSION_HEADER, buildReplicaStateHeaders } from '../format/headers.ts'
 import { badRequest } from '../format/json.ts'
 import type { App } from '../schemas/openapi.ts'
 import { WaitQuery } from '../schemas/parameters.ts'
@@ -75,7 +75,7 @@ export function writeRoute(app: App, context: ControlContext): void {
       reply.raw.writeHead(200, {
         'content-type': NDJSON,
         [VERSION_HEADER]: context.version,
-        ...mapHeaders(map),
+        ...buildReplicaStateHeaders(map),
         ...UNBUFFERED,
       })
       const isBounded = request.headers['content-length'] !== undefined
@@ -90,8 +90,8 @@ export function writeRoute(app: App, context: ControlContext): void {
         inBlocks: blocks,
         waiting,
         isBounded,
-        memory: context.createReservation(reply),
-        backlogMemory: context.createReservation(reply),
+        memory: context.createMemoryReservation(reply),
+        backlogMemory: context.createMemoryReservation(reply),
         request: request.raw,
         response: reply.raw,
       }).start()

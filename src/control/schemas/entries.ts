@@ -31,9 +31,16 @@ function bytesFieldSchemas(name: BytesName) {
 }
 
 /** An object that has each of `binaryFieldNames` either as text or as base64, never both. */
-function objectSchemaWithBytes(names: BytesName[], fields: z.ZodRawShape = {}): z.ZodType {
-  const shape = Object.assign({}, ...names.map(bytesFieldSchemas), fields) as z.ZodRawShape
-  const allOf = names.map((name) => ({
+function schemaWithBinaryFields(
+  binaryFieldNames: BytesName[],
+  otherFields: z.ZodRawShape = {},
+): z.ZodType {
+  const shape = Object.assign(
+    {},
+    ...binaryFieldNames.map(bytesFieldSchemas),
+    otherFields,
+  ) as z.ZodRawShape
+  const allOf = binaryFieldNames.map((name) => ({
     oneOf: [{ required: [name] }, { required: [`${name}Base64`] }],
   }))
   return z.strictObject(shape).meta({ allOf })
@@ -88,41 +95,44 @@ function operationSchema(
     if (type === 'bytes') return []
     return [[name, isOptional ? ARGUMENTS[type].exactOptional() : ARGUMENTS[type]] as const]
   })
-  return objectSchemaWithBytes([...names, ...bytes], { ...fields, ...Object.fromEntries(others) })
+  return schemaWithBinaryFields([...names, ...bytes], { ...fields, ...Object.fromEntries(others) })
 }
 
-export const Sibling = objectSchemaWithBytes(['value'], {
+export const Sibling = schemaWithBinaryFields(['value'], {
   kind,
   size: size.exactOptional(),
   ...stamp,
 })
 const siblings = z.array(Sibling)
 
-export const Entry = objectSchemaWithBytes(['key'], { token: text, siblings: siblings.min(1) })
+export const Entry = schemaWithBinaryFields(['key'], { token: text, siblings: siblings.min(1) })
 
 export const Whole = z
   .strictObject({ kind: z.enum(COLLECTION_KINDS), size, ...stamp })
   .describe('a collection in an export, without a value')
 
-const exportedPartsSchema = (part: z.ZodType) =>
+const collectionElementsSchema = (element: z.ZodType) =>
   z
-    .array(part)
+    .array(element)
     .describe(
       'for a collection; if there are many, the rest is in the next lines, which say continued',
     )
     .exactOptional()
 
-export const ExportedKey = objectSchemaWithBytes(['key'], {
+export const ExportedKey = schemaWithBinaryFields(['key'], {
   siblings: z.array(z.union([Sibling, Whole])).min(1),
   ...Object.fromEntries(
-    COLLECTION_TYPES.map(({ parts, add }) => [parts, exportedPartsSchema(operationSchema(add))]),
+    COLLECTION_TYPES.map(({ parts, add }) => [
+      parts,
+      collectionElementsSchema(operationSchema(add)),
+    ]),
   ),
   continued: z.literal(true).exactOptional(),
 })
 
 const map = text.describe('only with a pattern of maps in the path').exactOptional()
 
-export const Change = objectSchemaWithBytes(['key'], {
+export const Change = schemaWithBinaryFields(['key'], {
   map,
   token: text.exactOptional(),
   siblings,
@@ -133,7 +143,7 @@ export const Change = objectSchemaWithBytes(['key'], {
   'the key after its change; no siblings and no token if nothing of it is visible any more. If the key is empty, this is a notice; only a watch with "after" or "checkpoints" gets notices',
 )
 
-export const ListedKey = objectSchemaWithBytes(['key'], {
+export const ListedKey = schemaWithBinaryFields(['key'], {
   map,
   siblingCount,
   token: text,
@@ -142,14 +152,14 @@ export const ListedKey = objectSchemaWithBytes(['key'], {
   size: size.exactOptional(),
   ...bytesFieldSchemas('value'),
   fields: z
-    .array(objectSchemaWithBytes(['field', 'value']))
+    .array(schemaWithBinaryFields(['field', 'value']))
     .describe('of a hash, if fields=true')
     .exactOptional(),
 }).describe(
   "the key's winner; its value, or valueBase64, if values=true; its kind if it is not a plain string",
 )
 
-export const ListedFolder = objectSchemaWithBytes(['folder'], { map }).describe(
+export const ListedFolder = schemaWithBinaryFields(['folder'], { map }).describe(
   'with delimiter: all keys that begin with this',
 )
 
@@ -175,8 +185,8 @@ export const Page = z
 
 export const Part = z
   .union([
-    objectSchemaWithBytes(['field', 'value'], { siblingCount, kind }),
-    objectSchemaWithBytes(['field'], { siblings: siblings.min(1) }),
+    schemaWithBinaryFields(['field', 'value'], { siblingCount, kind }),
+    schemaWithBinaryFields(['field'], { siblings: siblings.min(1) }),
     ...COLLECTION_TYPES.filter(({ hasSiblings }) => !hasSiblings).map(({ add }) =>
       operationSchema(add),
     ),
@@ -188,13 +198,13 @@ export const Part = z
 const token = text.exactOptional()
 
 export const Mutation = z.xor([
-  objectSchemaWithBytes(['key', 'value'], {
+  schemaWithBinaryFields(['key', 'value'], {
     op: z.literal('put'),
     expiresAt: wallClock.exactOptional(),
     fixed: z.boolean().describe('Makes the TTL a fixed one.').exactOptional(),
     token,
   }),
-  objectSchemaWithBytes(['key'], { op: z.literal('delete'), token }),
+  schemaWithBinaryFields(['key'], { op: z.literal('delete'), token }),
   ...(Object.keys(OPERATIONS) as OperationName[]).map((op) =>
     operationSchema(op, ['key'], { op: z.literal(op) }),
   ),

@@ -15,22 +15,22 @@ import type {
   FastifyTypeProvider,
 } from 'fastify'
 import * as z from 'zod'
-import { throwProgramReplaced } from '../../errors.ts'
+import { throwRestartRequired } from '../../errors.ts'
 import type { Components } from './components.ts'
 import { expandOpenApiPaths } from './operations.ts'
 import type { Paths } from './operations.ts'
-import type { Deferred } from './responses.ts'
+import type { LazySchema } from './responses.ts'
 
 declare module 'fastify' {
   interface FastifySchema {
     /** The body of a route that reads raw bytes. Only for the document; nothing is checked against it. */
-    sent?: z.ZodType | Deferred
+    sent?: z.ZodType | LazySchema
   }
 }
 
 interface ZodTypes extends FastifyTypeProvider {
   validator: this['schema'] extends z.ZodType ? z.infer<this['schema']> : unknown
-  serializer: this['schema'] extends Deferred<infer S> ? z.infer<S> : unknown
+  serializer: this['schema'] extends LazySchema<infer S> ? z.infer<S> : unknown
 }
 
 /** A fastify instance whose handlers get their types from the schemas of their routes. */
@@ -70,7 +70,7 @@ export function jsonSchema(schema: z.ZodType, components: object = {}, defined?:
 
 /** A copy of `value` with JSON Schema in place of each zod schema. */
 function toJsonSchemas(value: unknown, all: Components): unknown {
-  if (typeof value === 'function') return jsonSchema((value as Deferred)(all), all)
+  if (typeof value === 'function') return jsonSchema((value as LazySchema)(all), all)
   if (value instanceof z.ZodType) return jsonSchema(value)
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
   return Object.fromEntries(
@@ -124,7 +124,7 @@ export function installSchemaSupport(app: FastifyInstance, version: string): () 
     },
   })
   return async () => {
-    all = (await import('./components.ts').catch(throwProgramReplaced)).COMPONENTS
+    all = (await import('./components.ts').catch(throwRestartRequired)).COMPONENTS
     for (const [name, one] of Object.entries(all)) schemas[name] ??= jsonSchema(one, all, name)
     const document = app.swagger()
     return { ...document, paths: expandOpenApiPaths(document.paths as Paths) }

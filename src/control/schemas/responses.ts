@@ -8,9 +8,9 @@ import type { Components } from './components.ts'
  * The schema of a response, as a function of the named schemas. Only the OpenAPI document needs those, and building them
  * would add some 30 ms of CPU time to the start.
  */
-export type Deferred<S extends z.ZodType = z.ZodType> = (all: Components) => S
+export type LazySchema<S extends z.ZodType = z.ZodType> = (all: Components) => S
 
-export function componentRef<N extends keyof Components>(name: N): Deferred<Components[N]> {
+export function componentRef<N extends keyof Components>(name: N): LazySchema<Components[N]> {
   return (all) => all[name]
 }
 
@@ -29,7 +29,7 @@ export const ETAG = { ETag: text.describe('version token of the key') }
 
 export const binary = text.meta({ format: 'binary' })
 
-export function jsonResponse<S extends Deferred>(
+export function jsonResponse<S extends LazySchema>(
   description: string,
   schema: S,
   headers?: Headers,
@@ -44,7 +44,7 @@ export const ERRORS = {
 }
 
 /** A JSON answer, or an error. The compiler checks the handler's result against `schema`. */
-export function jsonOrErrorResponse<S extends Deferred>(
+export function jsonOrErrorResponse<S extends LazySchema>(
   description: string,
   schema: S,
   headers?: Headers,
@@ -55,15 +55,15 @@ export function jsonOrErrorResponse<S extends Deferred>(
 /** An answer in newline-delimited JSON, or an error. `others`: its other media types. */
 export function ndjsonOrErrorResponse(
   description: string,
-  line: Deferred,
+  line: LazySchema,
   headers?: Headers,
-  others: Record<string, { schema: Deferred | z.ZodType }> = {},
+  others: Record<string, { schema: LazySchema | z.ZodType }> = {},
 ): object {
   const content = { [NDJSON]: { schema: line }, ...others }
   return { 200: { description, ...(headers && { headers }), content }, ...ERRORS }
 }
 
 /** A line of a stream that may break off. */
-export function lineOrFailureSchema(...names: (keyof Components)[]): Deferred {
-  return (all) => z.union([...names.map((name) => all[name]), all.Failure])
+export function ndjsonLineOrErrorSchema(...schemaNames: (keyof Components)[]): LazySchema {
+  return (all) => z.union([...schemaNames.map((name) => all[name]), all.Failure])
 }

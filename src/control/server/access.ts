@@ -8,7 +8,7 @@ import { restrictToMap } from './map-choice.ts'
 /**
  * For GET and HEAD, unless a method is named. `/v1/snapshot` is left out: it copies the daemon's own
  * records too, and pins files of the store.
- * A route about the whole daemon answers a client of one map by `confined-view.ts`.
+ * A route about the whole daemon answers a client of one map by `map-scoped-status.ts`.
  */
 const READS = new Set([
   KEY_ROUTE,

@@ -19,7 +19,7 @@ const LATEST_MS = Date.UTC(9999, 0)
 const NEWEST_KEYS = 16
 
 /** The time and the counter as one number: `ms * COUNTERS + counter`. */
-export type Stamp = bigint
+export type KeyTimestamp = bigint
 
 /** The keys with a digit after the prefix. */
 export function appendedKeyRange(prefix: Uint8Array): KeyRange {
@@ -28,39 +28,47 @@ export function appendedKeyRange(prefix: Uint8Array): KeyRange {
 }
 
 /** Undefined unless an append has made the key. */
-export function parseKeyStamp({ key }: EntryView, prefix: Uint8Array): Stamp | undefined {
-  return parseSuffixStamp(Buffer.from(key.subarray(prefix.length)).toString('latin1'))
+export function parseKeyTimestamp(
+  { key }: EntryView,
+  prefix: Uint8Array,
+): KeyTimestamp | undefined {
+  return parseSuffixTimestamp(Buffer.from(key.subarray(prefix.length)).toString('latin1'))
 }
 
-export function parseSuffixStamp(suffix: string): Stamp | undefined {
+export function parseSuffixTimestamp(suffix: string): KeyTimestamp | undefined {
   const parts = SUFFIX.exec(suffix)
   if (parts === null) return undefined
   const [, year, month, dayAndHour, minute, rest, counter] = parts
   const ms = Date.parse(`${year}-${month}-${dayAndHour}:${minute}:${rest}`)
-  return ms < LATEST_MS ? stampAt(ms) + BigInt(counter!) : undefined
+  return ms < LATEST_MS ? msToKeyTimestamp(ms) + BigInt(counter!) : undefined
 }
 
 /**
  * The least timestamp for a new key. Keys of other daemons count only while the local clock is unset:
  * otherwise one fast clock would move the keys of every writer into the future.
  */
-export function nextStamp(map: DaemonMap, prefix: Uint8Array, self: string, now: number): Stamp {
-  const byClock = stampAt(Math.min(Math.max(now, 0), LATEST_MS))
+export function nextKeyTimestamp(
+  map: DaemonMap,
+  prefix: Uint8Array,
+  localPeerId: string,
+  now: number,
+): KeyTimestamp {
+  const byClock = msToKeyTimestamp(Math.min(Math.max(now, 0), LATEST_MS))
   for (const entry of map.scan({
     ...appendedKeyRange(prefix),
     reverse: true,
     limit: NEWEST_KEYS,
   })) {
-    const stamp = parseKeyStamp(entry, prefix)
-    if (stamp === undefined) continue
-    if (stamp < byClock) break
-    if (now < CLOCK_SET_MS || entry.siblings[0]!.writer === self) return stamp + 1n
+    const timestamp = parseKeyTimestamp(entry, prefix)
+    if (timestamp === undefined) continue
+    if (timestamp < byClock) break
+    if (now < CLOCK_SET_MS || entry.siblings[0]!.writer === localPeerId) return timestamp + 1n
   }
   return byClock
 }
 
 /** What follows the prefix in the keys of one batch. */
-export function generateKeySuffixes(first: Stamp, count: number): string[] {
+export function generateKeySuffixes(first: KeyTimestamp, count: number): string[] {
   const random = randomBytes(RANDOM_BYTES).toString('hex')
   const [ms, counter] = [Number(first / BigInt(COUNTERS)), Number(first % BigInt(COUNTERS))]
   let time = ''
@@ -72,6 +80,6 @@ export function generateKeySuffixes(first: Stamp, count: number): string[] {
   })
 }
 
-function stampAt(ms: number): Stamp {
+function msToKeyTimestamp(ms: number): KeyTimestamp {
   return BigInt(ms) * BigInt(COUNTERS)
 }

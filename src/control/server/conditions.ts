@@ -22,7 +22,7 @@ import { badRequest } from '../format/json.ts'
 import { CONDITIONS_MAX, JSON_NODES_MAX } from '../format/limits.ts'
 
 /** Whether a key meets all conditions. Undefined if it is no candidate: no hash for `where`, no JSON for `where-json`. */
-export type Filter = (entry: EntryView) => boolean | undefined
+export type EntryFilter = (entry: EntryView) => boolean | undefined
 
 const CONDITION = /^([^=<>]+)(=|[<>]=?)(.*)$/s
 const JSON_CONDITION = /^((?:\\.|[^\\=<>])+)(==?|[<>]=?)(.*)$/s
@@ -32,10 +32,10 @@ const SIGNS: Record<string, number[]> = { '<': [-1], '<=': [-1, 0], '>': [1], '>
 
 /** Undefined without conditions. Of concurrent values, the winner counts. Throws BAD_REQUEST. */
 export function parseWhereFilter(
-  kinds: Kinds,
+  collections: Kinds,
   where: Uint8Array[],
   whereJson: Uint8Array[],
-): Filter | undefined {
+): EntryFilter | undefined {
   if (where.length > 0 && whereJson.length > 0) {
     throw badRequest('where is for hashes and where-json for strings, and no key is both: give one')
   }
@@ -43,7 +43,7 @@ export function parseWhereFilter(
     const name = where.length > 0 ? 'where' : 'where-json'
     throw badRequest(`${name}: at most ${CONDITIONS_MAX} conditions`)
   }
-  if (where.length > 0) return createHashFilter(kinds, where.map(parseCondition))
+  if (where.length > 0) return createHashFieldFilter(collections, where.map(parseCondition))
   return whereJson.length > 0 ? createJsonFilter(whereJson.map(parseJsonCondition)) : undefined
 }
 
@@ -52,11 +52,11 @@ interface Condition {
   accepts: (value: Uint8Array) => boolean
 }
 
-function createHashFilter(kinds: Kinds, conditions: Condition[]): Filter {
+function createHashFieldFilter(collections: Kinds, conditions: Condition[]): EntryFilter {
   return ({ key, siblings }) => {
     if (siblings[0]?.kind !== 'hash') return undefined
     return conditions.every(({ field, accepts }) => {
-      const value = kinds.field(key, field)?.siblings[0]?.value
+      const value = collections.field(key, field)?.siblings[0]?.value
       return value !== undefined && accepts(value)
     })
   }
@@ -90,7 +90,7 @@ interface JsonCondition {
 const UTF8 = new TextDecoder()
 
 /** The filter throws VALUE_TOO_LARGE: to skip such a value would make the result wrong. */
-function createJsonFilter(conditions: JsonCondition[]): Filter {
+function createJsonFilter(conditions: JsonCondition[]): EntryFilter {
   return ({ key, siblings: [winner] }) => {
     const text = winner?.kind === 'register' ? UTF8.decode(winner.value) : ''
     if (!/^\s*[[{]/.test(text)) return undefined

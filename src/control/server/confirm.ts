@@ -2,7 +2,7 @@
 import type { DaemonMap, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { PeerId } from '../../api/membership.ts'
-import { clockDoubtMessage } from '../format/clock-doubt.ts'
+import { formatClockWarning } from '../format/clock-warning.ts'
 import { WAIT_TIMEOUT_MS } from '../../api/limits.ts'
 import type { WaitQuery } from '../schemas/parameters.ts'
 
@@ -21,6 +21,6 @@ export async function awaitConfirmations(
   if (durableOn.length >= peers) return durableOn
   const { clockDoubt } = written
   const who = durableOn.length === 0 ? '' : ` (${durableOn.join(', ')})`
-  const message = `saved here, but only ${durableOn.length} of ${peers} peers${who} confirmed it within ${timeoutMs} ms; it will still reach the others by itself${clockDoubt === undefined ? '' : `. ${clockDoubtMessage(clockDoubt)}`}`
+  const message = `saved here, but only ${durableOn.length} of ${peers} peers${who} confirmed it within ${timeoutMs} ms; it will still reach the others by itself${clockDoubt === undefined ? '' : `. ${formatClockWarning(clockDoubt)}`}`
   throw new HearsayError('TOO_FEW_PEERS', message)
 }

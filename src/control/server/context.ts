@@ -8,10 +8,10 @@ import {
   MemoryReservation,
 } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
-import { ConfinedView } from './confined-view.ts'
-import { confinedMapOf, mapInPath } from './map-choice.ts'
+import { MapScopedStatus } from './map-scoped-status.ts'
+import { onlyPermittedMapOf, mapInPath } from './map-choice.ts'
 import { onRequestEnd } from './request-end.ts'
-import { mapHeaders } from '../format/headers.ts'
+import { buildReplicaStateHeaders } from '../format/headers.ts'
 import { INPUT_BYTES_RESERVED_MAX } from '../format/limits.ts'
 
 /** Bytes of bodies and lines that have not arrived completely, for all requests together. */
@@ -64,7 +64,7 @@ export class ControlContext {
   }
 
   mapNameOf(request: FastifyRequest): string {
-    return mapInPath(request) ?? confinedMapOf(request) ?? this.mapName
+    return mapInPath(request) ?? onlyPermittedMapOf(request) ?? this.mapName
   }
 
   /** Throws NO_SUCH_MAP, BAD_REQUEST. */
@@ -77,17 +77,17 @@ export class ControlContext {
   }
 
   /** The map of a read, or its view. The headers then describe that. Also throws VIEW_ENDED. */
-  readerOf(reply: FastifyReply, view: string | undefined): MapReader {
+  resolveMapToRead(reply: FastifyReply, readViewId: string | undefined): MapReader {
     const map = this.mapOf(reply.request)
-    const reader = view === undefined ? map : map.views.get(view)
-    void reply.headers(mapHeaders(reader))
+    const reader = readViewId === undefined ? map : map.views.get(readViewId)
+    void reply.headers(buildReplicaStateHeaders(reader))
     return reader
   }
 
   /** Undefined unless the token or the socket of the request is for one map. */
-  confinedView(request: FastifyRequest): ConfinedView | undefined {
-    const map = confinedMapOf(request)
-    return map === undefined ? undefined : new ConfinedView(this.daemon, map)
+  mapScopedStatusFor(request: FastifyRequest): MapScopedStatus | undefined {
+    const map = onlyPermittedMapOf(request)
+    return map === undefined ? undefined : new MapScopedStatus(this.daemon, map)
   }
 
   /** The pattern in the path of a request, which stands for several maps. */
@@ -97,7 +97,7 @@ export class ControlContext {
   }
 
   /** Memory of one request, until its response is over. */
-  createReservation(reply: FastifyReply): MemoryReservation {
+  createMemoryReservation(reply: FastifyReply): MemoryReservation {
     const reservation = new MemoryReservation(this.#memory)
     onRequestEnd(reply, () => reservation.release())
     return reservation

@@ -6,14 +6,14 @@ import type { MapReader } from '../../api/daemon.ts'
 import { badRequest } from '../format/json.ts'
 import { PAGE_BYTES, PAGE_ITEMS } from '../format/limits.ts'
 import { withMapField } from './many-maps.ts'
-import { streamListingLines, initialPosition } from './streams.ts'
-import type { Pages } from './streams.ts'
+import { streamListingLines, initialListingProgress } from './streams.ts'
+import type { KeyListingOptions } from './streams.ts'
 
 /** The listing of one map. `name` is only given with a pattern. */
-export interface Source {
+export interface MapListing {
   name?: string
   map: MapReader
-  pages: Pages
+  options: KeyListingOptions
 }
 
 /** A cursor names the last key of its page, so it needs no state and works on every daemon. */
@@ -36,11 +36,11 @@ export function decodeCursor(text: string): Cursor {
 }
 
 export async function* streamListingPage(
-  sources: Source[],
+  listings: MapListing[],
   cursor?: Cursor,
 ): AsyncGenerator<string> {
-  const { countsOnly = false, limit = countsOnly ? Infinity : PAGE_ITEMS } = sources[0]!.pages
-  const rest = sources
+  const { countsOnly = false, limit = countsOnly ? Infinity : PAGE_ITEMS } = listings[0]!.options
+  const rest = listings
     .filter(({ name = '' }) => name >= (cursor?.name ?? ''))
     .toSorted(({ name: a = '' }, { name: b = '' }) => (a < b ? -1 : 1))
   const total = { count: 0, scanned: 0 }
@@ -48,12 +48,12 @@ export async function* streamListingPage(
   let bytes = 0
   let next: string | undefined
   yield '{"items":['
-  for (const source of rest) {
-    const { name, map } = source
-    const after = cursor?.name === (name ?? '') ? cursor.key : source.pages.after
-    const pages = { ...source.pages, after, limit: limit - total.count }
-    const at = initialPosition(pages)
-    const lines = streamListingLines(map, pages, at)
+  for (const listing of rest) {
+    const { name, map } = listing
+    const after = cursor?.name === (name ?? '') ? cursor.key : listing.options.after
+    const options = { ...listing.options, after, limit: limit - total.count }
+    const progress = initialListingProgress(options)
+    const lines = streamListingLines(map, options, progress)
     // JSON has no line feed within a value, and a chunk may end anywhere in a line.
     for await (const chunk of name === undefined ? lines : withMapField(name, lines)) {
       const endsItem = chunk.endsWith('\n')
@@ -62,12 +62,13 @@ export async function* streamListingPage(
       bytes += Buffer.byteLength(chunk)
       if (endsItem && bytes >= PAGE_BYTES) break
     }
-    total.count += at.count
-    total.scanned += at.scanned
+    total.count += progress.count
+    total.scanned += progress.scanned
     if (total.count < limit && bytes < PAGE_BYTES) continue
     const hasMore =
-      source !== rest.at(-1) || map.scan({ ...pages, after: at.after, limit: 1 }).length > 0
-    if (hasMore) next = encodeCursor({ name: name ?? '', key: at.lastListed! })
+      listing !== rest.at(-1) ||
+      map.scan({ ...options, after: progress.after, limit: 1 }).length > 0
+    if (hasMore) next = encodeCursor({ name: name ?? '', key: progress.lastListed! })
     break
   }
   yield `],${JSON.stringify({ ...total, next }).slice(1)}`

@@ -16,7 +16,7 @@ export function mapsMatching({ maps }: Daemon, pattern: string): string[] {
 }
 
 /** Several maps are as complete and as ordered as the worst of them. */
-export function worstStateOfMaps(maps: DaemonMap[]): Pick<DaemonMap, 'completeness' | 'order'> {
+export function worstSyncStateOf(maps: DaemonMap[]): Pick<DaemonMap, 'completeness' | 'order'> {
   return {
     completeness: () => worstCompleteness(maps),
     order: () => maps.map((map) => map.order()).find((state) => state !== 'kept') ?? 'kept',
@@ -38,26 +38,28 @@ export async function* withMapField(
   }
 }
 
-interface Source {
+interface MapWatch {
   map: string
   events: AsyncIterator<WatchEvent>
   /** Whether it has sent all that its map had when it began. */
   hasCaughtUp: boolean
 }
 
-type Step = { source: Source } & ({ result: IteratorResult<WatchEvent> } | { error: unknown })
+type MapWatchResult = { source: MapWatch } & (
+  { result: IteratorResult<WatchEvent> } | { error: unknown }
+)
 
 /**
  * The changes of all matching maps, also of those that appear later. A cursor belongs to one map, so these events have none, and
  * `after` is absent, `now` or empty. Each map has at most one event waiting, so a slow reader costs what it costs in one map.
  */
-export class PatternWatch implements AsyncIterable<WatchEvent> {
+export class MultiMapWatch implements AsyncIterable<WatchEvent> {
   readonly #daemon: Daemon
   readonly #prefix: Uint8Array
   readonly #after: string | undefined
   readonly #notices: WatchNotices
   readonly #ended = new AbortController()
-  readonly #steps: Step[] = []
+  readonly #results: MapWatchResult[] = []
   /** The maps of the beginning that have not caught up. */
   readonly #behind: Set<string>
   #wake: (() => void) | undefined
@@ -83,7 +85,8 @@ export class PatternWatch implements AsyncIterable<WatchEvent> {
     this.#notices = { checkpoints }
     this.#behind = new Set(mapsMatching(daemon, pattern))
     const stopListening = daemon.maps.onChange((map) => {
-      if (matchesMapPattern(pattern, map) && daemon.maps.names().includes(map)) this.#add(map, '')
+      if (matchesMapPattern(pattern, map) && daemon.maps.names().includes(map))
+        this.#startWatchingMap(map, '')
     })
     setMaxListeners(0, this.#ended.signal)
     this.#ended.signal.addEventListener('abort', () => {
@@ -91,30 +94,30 @@ export class PatternWatch implements AsyncIterable<WatchEvent> {
       this.#wake?.()
     })
     signal.addEventListener('abort', () => this.#ended.abort(), { once: true })
-    for (const map of this.#behind) this.#add(map, after ?? 'now')
+    for (const map of this.#behind) this.#startWatchingMap(map, after ?? 'now')
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<WatchEvent> {
     try {
       if (this.#after === '') yield { key: new Uint8Array(0), notice: 'anew' }
       while (!this.#ended.signal.aborted) {
-        const step = this.#steps.shift()
+        const step = this.#results.shift()
         if (step === undefined) await new Promise<void>((wake) => (this.#wake = wake))
-        else yield* this.#processStep(step)
+        else yield* this.#emitEventsFor(step)
       }
     } finally {
       this.#ended.abort()
     }
   }
 
-  *#processStep(step: Step): Generator<WatchEvent> {
-    const { source } = step
-    if ('error' in step) {
+  *#emitEventsFor(outcome: MapWatchResult): Generator<WatchEvent> {
+    const { source } = outcome
+    if ('error' in outcome) {
       // The map was dropped, or this leaf has lost it.
-      if (!(step.error instanceof HearsayError && step.error.code === 'NO_SUCH_MAP'))
-        throw step.error
-    } else if (step.result.done !== true) {
-      const { notice, cursor: _cursor, ...change } = step.result.value
+      if (!(outcome.error instanceof HearsayError && outcome.error.code === 'NO_SUCH_MAP'))
+        throw outcome.error
+    } else if (outcome.result.done !== true) {
+      const { notice, cursor: _cursor, ...change } = outcome.result.value
       if (notice === 'anew' && source.hasCaughtUp) {
         const message = `the map ${source.map} has changed too much before its changes were read`
         throw new HearsayError('WATCH_OVERFLOW', message)
@@ -122,26 +125,26 @@ export class PatternWatch implements AsyncIterable<WatchEvent> {
       if (change.key.length > 0) yield { ...change, map: source.map }
       else if (notice === 'checkpoint') yield { ...change, notice, map: source.map }
       source.hasCaughtUp ||= notice === 'caught-up'
-      this.#pull(source)
+      this.#requestNextEvent(source)
       if (!source.hasCaughtUp) return
     }
     const isLast = this.#behind.delete(source.map) && this.#behind.size === 0
     if (isLast && this.#after !== undefined) yield { key: new Uint8Array(0), notice: 'caught-up' }
   }
 
-  #add(map: string, after: string): void {
-    const events = this.#open(map, after)
-    this.#pull({ map, events, hasCaughtUp: false })
+  #startWatchingMap(map: string, afterCursor: string): void {
+    const events = this.#openMapWatch(map, afterCursor)
+    this.#requestNextEvent({ map, events, hasCaughtUp: false })
   }
 
   /** A generator, so that a refusal becomes an error of the watch. Its first step runs at once. */
-  async *#open(map: string, after: string): AsyncGenerator<WatchEvent> {
-    yield* this.#daemon.map(map).watch(this.#prefix, this.#ended.signal, after, this.#notices)
+  async *#openMapWatch(map: string, afterCursor: string): AsyncGenerator<WatchEvent> {
+    yield* this.#daemon.map(map).watch(this.#prefix, this.#ended.signal, afterCursor, this.#notices)
   }
 
-  #pull(source: Source): void {
-    const add = (step: Step): void => {
-      this.#steps.push(step)
+  #requestNextEvent(source: MapWatch): void {
+    const add = (outcome: MapWatchResult): void => {
+      this.#results.push(outcome)
       this.#wake?.()
     }
     source.events.next().then(

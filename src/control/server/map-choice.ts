@@ -6,7 +6,7 @@ import { isMapScopedPath, splitMapPath } from '../format/map-path.ts'
 import { stripOrigin } from './key-path.ts'
 
 /** The only map that a request may use. */
-const confined = new WeakMap<FastifyRequest, string>()
+const permittedMapByRequest = new WeakMap<FastifyRequest, string>()
 
 /** Routes about the daemon whose answers depend on no named map. */
 const WITHOUT_MAPS = new Set(['/v1/id', '/v1/members', '/v1/openapi.json'])
@@ -25,15 +25,15 @@ export function restrictToMap(
   map: string,
   by: 'token' | 'socket',
 ): HearsayError | undefined {
-  confined.set(request, map)
+  permittedMapByRequest.set(request, map)
   const named = mapInPath(request)
   if (named === undefined || named === map) return undefined
   const message = `this ${by} is only for the map ${JSON.stringify(map)}, not for ${JSON.stringify(named)}`
   return new HearsayError('NO_SUCH_MAP', message)
 }
 
-export function confinedMapOf(request: FastifyRequest): string | undefined {
-  return confined.get(request)
+export function onlyPermittedMapOf(request: FastifyRequest): string | undefined {
+  return permittedMapByRequest.get(request)
 }
 
 /** Settles when a map is no longer being opened; without a name, all. Undefined if none is. */
@@ -47,7 +47,7 @@ export function awaitMaps(opening: MapOpening, socketMap: string): onRequestHook
   return (request, _reply, proceed) => {
     const { url = '' } = request.routeOptions
     if (WITHOUT_MAPS.has(url)) return proceed()
-    const map = mapInPath(request) ?? confinedMapOf(request) ?? socketMap
+    const map = mapInPath(request) ?? onlyPermittedMapOf(request) ?? socketMap
     const isOfOne = isMapScopedPath(url) && url !== STATUS && !map.endsWith('*')
     const opened = isOfOne ? opening(map) : opening()
     if (opened === undefined) proceed()

@@ -13,7 +13,7 @@ const pendingBySocket = new WeakMap<Socket, Set<() => void>>()
 export function onRequestEnd(reply: FastifyReply, done: () => void): void {
   const { socket } = reply.request.raw
   if (socket.destroyed) return done()
-  const pending = pendingCallbacks(socket)
+  const pending = requestEndCallbacksOf(socket)
   const finish = (): void => {
     if (pending.delete(finish)) done()
   }
@@ -21,7 +21,7 @@ export function onRequestEnd(reply: FastifyReply, done: () => void): void {
   reply.raw.once('close', finish)
 }
 
-function pendingCallbacks(socket: Socket): Set<() => void> {
+function requestEndCallbacksOf(socket: Socket): Set<() => void> {
   const known = pendingBySocket.get(socket)
   if (known !== undefined) return known
   const pending = new Set<() => void>()

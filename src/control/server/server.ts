@@ -19,7 +19,7 @@ import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import { ControlContext, overloadedError, stoppingError } from './context.ts'
 import { translateValidationError } from './bad-parameter.ts'
-import { BYTES, VERSION_HEADER, mapHeaders } from '../format/headers.ts'
+import { BYTES, VERSION_HEADER, buildReplicaStateHeaders } from '../format/headers.ts'
 import { onRequestEnd } from './request-end.ts'
 import { toHttpError } from '../format/http-errors.ts'
 import { parseJson as parseJsonText } from '../format/json.ts'
@@ -47,12 +47,12 @@ import { removalRoutes } from '../routes/removals.ts'
 import { nodeRoutes } from '../routes/node.ts'
 import { storeRoutes } from '../routes/store.ts'
 import { streamRoutes } from '../routes/streams.ts'
-import { viewRoutes } from '../routes/views.ts'
+import { pointInTimeViewRoutes } from '../routes/views.ts'
 import { WRITE_ROUTE, writeRoute } from '../routes/write.ts'
 import { abortWhenStalled } from './request-body.ts'
 import { installSchemaSupport } from '../schemas/openapi.ts'
 import { listenOnSocket } from '../../listeners/socket-file.ts'
-import { mapsMatching, worstStateOfMaps } from './many-maps.ts'
+import { mapsMatching, worstSyncStateOf } from './many-maps.ts'
 import { awaitMaps } from './map-choice.ts'
 import type { MapOpening } from './map-choice.ts'
 import { sendNoRouteError, refuseMalformed } from './no-route.ts'
@@ -236,7 +236,7 @@ function registerRoutes(app: FastifyInstance, context: ControlContext): void {
     keyReadRoute,
     keyWriteRoutes,
     streamRoutes,
-    viewRoutes,
+    pointInTimeViewRoutes,
     storeRoutes,
     writeRoute,
     batchRoute,
@@ -250,8 +250,8 @@ function registerRoutes(app: FastifyInstance, context: ControlContext): void {
         const map =
           pattern === undefined
             ? context.mapOf(request)
-            : worstStateOfMaps(mapsMatching(daemon, pattern).map((name) => daemon.map(name)))
-        void reply.headers(mapHeaders(map))
+            : worstSyncStateOf(mapsMatching(daemon, pattern).map((name) => daemon.map(name)))
+        void reply.headers(buildReplicaStateHeaders(map))
         next()
       })
       routes(scope, context)

@@ -15,7 +15,10 @@ import { CatchUpChecks } from '../peers/catch-up-checks.ts'
 import type { CatchUpChecksHost } from '../peers/catch-up-checks.ts'
 import type { LinkMessage } from '../wire/link.ts'
 
-type ConvergenceProtocolsHost = Omit<FleetConvergenceCheckHost & ShutdownDrainHost, 'catchUpChecks'> &
+type ConvergenceProtocolsHost = Omit<
+  FleetConvergenceCheckHost & ShutdownDrainHost,
+  'catchUpChecks'
+> &
   CatchUpChecksHost
 
 export class ConvergenceProtocols {

@@ -2,20 +2,20 @@
 import type { ConvergenceResult, FleetConvergenceResult } from '../../core/query-results.ts'
 import type { Converged, ConvergedFleet, ConvergedLeaves, NamedPeer } from '../../api/daemon.ts'
 import type { KnownPeer } from '../../api/membership.ts'
-import type { LeafStanding } from '../leaves/messages.ts'
+import type { LeafSyncState } from '../leaves/messages.ts'
 
 /** An answer lists at most this many of the peers that it does not cover. */
 const UNLINKED_NAMED_MAX = 100
 
 /** Another daemon that may write the map. */
-export interface Other extends Pick<KnownPeer, 'peer' | 'linked'> {
+export interface RemoteWriter extends Pick<KnownPeer, 'peer' | 'linked'> {
   leaf?: NamedPeer | undefined
 }
 
 /** Leaves are often offline, so a daemon that lacks only them is not cut off. */
-const isMember = ({ leaf }: Other): boolean => leaf === undefined
+const isMember = ({ leaf }: RemoteWriter): boolean => leaf === undefined
 
-function absentWriters(known: readonly Other[], absent: readonly string[]) {
+function disconnectedLeafWriters(known: readonly RemoteWriter[], absent: readonly string[]) {
   const named = new Set(absent.slice(0, UNLINKED_NAMED_MAX))
   const leaves = known.flatMap(({ peer, leaf }) => (leaf && named.has(peer) ? [leaf] : []))
   return leaves.length > 0 && { absentWriters: leaves }
@@ -25,9 +25,9 @@ function absentWriters(known: readonly Other[], absent: readonly string[]) {
  * @param known the other members
  * @param expectsPeers whether peers are configured or remembered
  */
-export function toConvergedView(
+export function toPeerConvergenceReport(
   result: ConvergenceResult,
-  known: readonly Other[],
+  known: readonly RemoteWriter[],
   expectsPeers: boolean,
 ): Converged {
   const unlinked = known.filter(({ linked }) => !linked).map(({ peer }) => peer)
@@ -41,15 +41,15 @@ export function toConvergedView(
     durationMs,
     peers,
     unlinked: unlinked.slice(0, UNLINKED_NAMED_MAX),
-    ...absentWriters(known, unlinked),
+    ...disconnectedLeafWriters(known, unlinked),
     ...(reason === undefined ? {} : { reason }),
   }
 }
 
 /** @param known the other members */
-export function toConvergedFleetView(
+export function toFleetConvergenceReport(
   result: FleetConvergenceResult,
-  known: readonly Other[],
+  known: readonly RemoteWriter[],
   expectsPeers: boolean,
 ): ConvergedFleet {
   const { converged, asOf, durationMs, count, members, laggards } = result
@@ -65,7 +65,7 @@ export function toConvergedFleetView(
     laggards,
     // One answer lists only so many peers, so the others that were reached are not known by name.
     unreached: members.length < count ? [] : unreached.slice(0, UNLINKED_NAMED_MAX),
-    ...absentWriters(known, members.length < count ? [] : unreached),
+    ...disconnectedLeafWriters(known, members.length < count ? [] : unreached),
     ...(isCutOff ? { reason: 'alone' as const } : {}),
   }
 }
@@ -74,16 +74,17 @@ export function toConvergedFleetView(
  * @param peerReport covers the connected writers
  * @param otherLeaves the connected readers, and the leaves of other members
  */
-export function toConvergedLeavesView(
-  ofPeers: Converged,
-  others: readonly LeafStanding[],
+export function toLeafConvergenceReport(
+  peerReport: Converged,
+  otherLeaves: readonly LeafSyncState[],
   listed: readonly NamedPeer[],
   isAbsenceAllowed: boolean,
 ): ConvergedLeaves {
-  const writers = new Map(ofPeers.peers.map(({ peer, there }) => [peer, there]))
-  const rest = new Map<string, LeafStanding>()
+  const writers = new Map(peerReport.peers.map(({ peer, there }) => [peer, there]))
+  const rest = new Map<string, LeafSyncState>()
   // A leaf that has just moved may be named twice. One confirmation is enough.
-  for (const one of others) if (rest.get(one.peer)?.standing !== 'has-all') rest.set(one.peer, one)
+  for (const one of otherLeaves)
+    if (rest.get(one.peer)?.standing !== 'has-all') rest.set(one.peer, one)
   const standingOf = (peer: string) => (writers.get(peer) ?? rest.get(peer))?.standing
   const absent = listed.filter(({ peer }) => standingOf(peer) === undefined)
   const confirmed = listed.filter(({ peer }) => standingOf(peer) === 'has-all').length
@@ -93,8 +94,8 @@ export function toConvergedLeavesView(
   })
   const areAllThere = isAbsenceAllowed || absent.length === 0
   return {
-    ...ofPeers,
-    converged: ofPeers.converged && laggards.length === 0 && areAllThere,
+    ...peerReport,
+    converged: peerReport.converged && laggards.length === 0 && areAllThere,
     leaves: { listed: listed.length, confirmed, laggards, absent },
   }
 }

@@ -13,12 +13,12 @@ import type { HeldRemovals } from '../../api/daemon.ts'
 /** Keys that one answer lists. */
 const KEYS_NAMED_MAX = 1000
 
-export function toSuspectReportsView({ removals, actors }: CoreStatus['doubts']): Doubts {
+export function toSuspiciousUpdateCounts({ removals, actors }: CoreStatus['doubts']): Doubts {
   return { removalsHeld: removals, actorsDoubted: actors }
 }
 
 /** `mono` and `wall` are the same moment, milliseconds. */
-export function toHeldRemovalsView(
+export function listQuarantinedRemovals(
   view: EngineView,
   now: { mono: number; wall: number },
 ): HeldRemovals {

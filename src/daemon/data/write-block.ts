@@ -19,24 +19,24 @@ import type { WriteRejection, WriteLimits } from '../../core/map/write-rejection
 import { HearsayError } from '../../errors.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
 import { readSystemClocks } from '../now.ts'
-import type { Waits } from './waits.ts'
+import type { ReplicationWaiter } from './replication-waiter.ts'
 import { hasTtl, toCoreOperation } from './writes.ts'
 
 /** Implements `DaemonMap.writeBlock`. */
-export async function writeBlock(
+export async function writeIndependently(
   driver: CoreDriver,
-  requested: readonly Operation[],
+  operations: readonly Operation[],
   limits: WriteLimits,
-  waits: Waits,
+  waits: ReplicationWaiter,
   stream?: object,
 ): Promise<BlockWritten> {
-  const checked = requested.map(toCoreOperationOrError)
+  const checked = operations.map(toCoreOperationOrError)
   const local = checked.filter((one): one is LocalOperation => !(one instanceof HearsayError))
-  const block = new Block(local, limits)
+  const block = new IndependentWrites(local, limits)
   if (local.length > 0) {
     const options = { ...new OperationBatch(local).toWriteRequest(stream), isWhole: false }
     await waits.tokens.runAfterDependencies(local, stream, () =>
-      driver.submitCommand((txn) => block.run(txn), options),
+      driver.submitCommand((txn) => block.runUntilCommitFull(txn), options),
     )
   }
   let next = 0
@@ -45,7 +45,7 @@ export async function writeBlock(
     const outcome = block.outcomes[next++]!
     return typeof outcome === 'boolean' ? outcome : driver.toWriteError(outcome)
   })
-  const expires = requested.some((one, at) => typeof outcomes[at] === 'boolean' && hasTtl(one))
+  const expires = operations.some((one, at) => typeof outcomes[at] === 'boolean' && hasTtl(one))
   const clockDoubt = expires ? driver.view.clockObjection(readSystemClocks()) : undefined
   return { outcomes, ...(clockDoubt !== undefined && { clockDoubt }) }
 }
@@ -59,7 +59,7 @@ function toCoreOperationOrError(operation: Operation): LocalOperation | HearsayE
   }
 }
 
-class Block {
+class IndependentWrites {
   /** For each write that has ended: whether it has changed anything, or why it was refused. */
   readonly outcomes: (boolean | WriteRejection)[] = []
   readonly #all: readonly LocalOperation[]
@@ -73,9 +73,9 @@ class Block {
   }
 
   /** Runs as many writes as one commit allows. The core calls it again when that is on disk. */
-  run(txn: WriteTransaction): typeof UNFINISHED | undefined {
+  runUntilCommitFull(txn: WriteTransaction): typeof UNFINISHED | undefined {
     for (let isFirst = true; this.outcomes.length < this.#all.length; isFirst = false) {
-      const outcome = this.#runNext(txn, isFirst)
+      const outcome = this.#runNextWrite(txn, isFirst)
       if (outcome === UNFINISHED) return UNFINISHED
       this.outcomes.push(outcome)
       txn.step.allowSplit()
@@ -83,7 +83,10 @@ class Block {
     return undefined
   }
 
-  #runNext(txn: WriteTransaction, isFirst: boolean): boolean | WriteRejection | typeof UNFINISHED {
+  #runNextWrite(
+    txn: WriteTransaction,
+    isFirstInCommit: boolean,
+  ): boolean | WriteRejection | typeof UNFINISHED {
     const { write, dots } = this.#unfinished ?? {
       write: new OperationBatch([this.#all[this.outcomes.length]!]),
       dots: [],
@@ -94,7 +97,7 @@ class Block {
     const mark = txn.mutations.length
     try {
       const isDone = runStep(() => write.run(txn), txn) !== UNFINISHED
-      if (!isDone && !isFirst) return rollBackAndDefer(txn)
+      if (!isDone && !isFirstInCommit) return deferToNextCommit(txn)
       txn.savepoint()
       if (txn.mutations.length > mark) dots[0] = txn.mutations.at(-1)!.dot
       if (isDone) return write.results({ dots, removed: [] })[0]!.dot !== undefined
@@ -102,14 +105,14 @@ class Block {
       return UNFINISHED
     } catch (error) {
       if (!(error instanceof RefusedWrite)) throw error
-      if (error instanceof RequestMemoryExhausted && !isFirst) return rollBackAndDefer(txn)
+      if (error instanceof RequestMemoryExhausted && !isFirstInCommit) return deferToNextCommit(txn)
       txn.rollBack()
       return error.refusal
     }
   }
 }
 
-function rollBackAndDefer(txn: WriteTransaction): typeof UNFINISHED {
+function deferToNextCommit(txn: WriteTransaction): typeof UNFINISHED {
   txn.rollBack()
   return UNFINISHED
 }

@@ -18,12 +18,16 @@ import type { RawBatch } from '../../core/map/records/raw-batch.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
-import { deriveCluster, mapId } from './cluster.ts'
+import { deriveClusterIdentity, mapId } from './cluster.ts'
 import type { Cluster } from './cluster.ts'
 
 /** Hashes a local store again for a fleet. Does nothing if the store is not local. Throws STORE_DAMAGED. */
-export async function adoptStore(data: StoreDirectory, cluster: Cluster, log: Log): Promise<void> {
-  const { local, loader } = await loadAsLocalStore(data)
+export async function migrateStoreToFleet(
+  data: StoreDirectory,
+  cluster: Cluster,
+  log: Log,
+): Promise<void> {
+  const { local, loader } = await scanAsStandaloneStore(data)
   if (loader.map === undefined || Buffer.compare(loader.map, local.map) !== 0) return
   const damage = loader.check()
   if (damage.length > 0) throw corruptStoreError(data, damage)
@@ -37,12 +41,12 @@ export async function adoptStore(data: StoreDirectory, cluster: Cluster, log: Lo
 }
 
 /** Takes the store into the fleet if it is local and empty, and returns whether it was. */
-export async function adoptEmptyStore(
+export async function moveEmptyStoreToFleet(
   data: StoreDirectory,
   { map, hash }: Pick<Cluster, 'map' | 'hash'>,
   log: Log,
 ): Promise<boolean> {
-  const { local, loader } = await loadAsLocalStore(data)
+  const { local, loader } = await scanAsStandaloneStore(data)
   const isLocal = loader.map !== undefined && Buffer.compare(loader.map, local.map) === 0
   if (!isLocal || loader.summary().items > 0 || loader.check().length > 0) return false
   const rehash = new StoreRehasher(local.hash, hash)
@@ -62,7 +66,7 @@ export async function assertStoreCanJoin(
   clusterId: Uint8Array,
   { adopts, isLeaf }: { adopts: boolean; isLeaf: boolean },
 ): Promise<void> {
-  const { local, loader } = await loadAsLocalStore(data)
+  const { local, loader } = await scanAsStandaloneStore(data)
   const { map } = loader
   if (map === undefined || Buffer.compare(map, mapId(clusterId, 'default')) === 0) return
   const isLocal = Buffer.compare(map, local.map) === 0
@@ -79,10 +83,10 @@ export async function assertStoreCanJoin(
 }
 
 /** Reads the store with the hash of a daemon that has no network key, without keeping its items. */
-async function loadAsLocalStore({
+async function scanAsStandaloneStore({
   store,
 }: StoreDirectory): Promise<{ local: Cluster; loader: Loader }> {
-  const local = deriveCluster(undefined)
+  const local = deriveClusterIdentity(undefined)
   const loader = new Loader(local.hash, false)
   for await (const records of store.load((what) => loader.damaged(what))) loader.add(records)
   return { local, loader }

@@ -25,7 +25,7 @@ export interface Cluster {
   hash: Hash
 }
 
-export function deriveCluster(key: LeafKey | undefined): Cluster {
+export function deriveClusterIdentity(key: LeafKey | undefined): Cluster {
   const { clusterId, fingerprintKey } = key ?? LOCAL_CLUSTER
   return {
     id: clusterId,

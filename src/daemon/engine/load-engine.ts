@@ -15,11 +15,11 @@ import { IDENTITY_BYTES } from '../../core/self/map-identity.ts'
 import type { EngineOptions } from '../../core/settings.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
-import { removeImage } from '../../store/image-file.ts'
+import { removeSnapshotFile } from '../../store/image-file.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
-import { adoptEmptyStore } from './adoption.ts'
-import { deriveCluster } from './cluster.ts'
-import { loadWithImage } from './image.ts'
+import { moveEmptyStoreToFleet } from './adoption.ts'
+import { deriveClusterIdentity } from './cluster.ts'
+import { loadFromShutdownSnapshot } from './shutdown-snapshot.ts'
 import { LoadGuard } from '../memory/load-guard.ts'
 import { readSystemClocks } from '../now.ts'
 
@@ -54,7 +54,7 @@ export async function loadEngine(
   log: Log,
 ): Promise<LoadedEngine> {
   const loaded = await loadOrRecover(data, options, log)
-  await data.setNew(false)
+  await data.setAwaitsFirstCommit(false)
   return loaded
 }
 
@@ -64,18 +64,18 @@ async function loadOrRecover(
   log: Log,
 ): Promise<LoadedEngine> {
   const guard = new LoadGuard(data.path)
-  const withImage = await loadWithImage(data, options.hash, guard, log)
+  const withImage = await loadFromShutdownSnapshot(data, options.hash, guard, log)
   const loader = withImage ?? (await loadStore(data, options.hash, guard))
   const loaded = loader.finish(guard.check)
   const { replica, map } = loaded
   // Checked first: with the key of another fleet, everything else looks damaged.
   if (map !== undefined && Buffer.compare(map, options.map) !== 0) {
-    if (await adoptEmptyStore(data, options, log)) return loadOrRecover(data, options, log)
+    if (await moveEmptyStoreToFleet(data, options, log)) return loadOrRecover(data, options, log)
     throw wrongClusterError(data.path, map, options)
   }
   updateKeyIndexes(replica, Date.now(), guard.check)
   // The first commit outdates the image. If it stays all the same, its label tells.
-  await removeImage(data.path).catch(() => undefined)
+  await removeSnapshotFile(data.path).catch(() => undefined)
   const now = readSystemClocks()
   if (loaded.damage.length === 0) {
     await data.store.releaseMemory()
@@ -133,7 +133,7 @@ export function wrongClusterError(
     const message = `${path} has the map of a fleet with a network key, and this daemon has none: name the key file with --network-key, or use another data directory`
     return new HearsayError('STORE_OF_OTHER_CLUSTER', message)
   }
-  const local = Buffer.compare(map, deriveCluster(undefined).map) === 0
+  const local = Buffer.compare(map, deriveClusterIdentity(undefined).map) === 0
   const message = local
     ? `the map in ${path} was created without a network key: start once with --adopt to take it into the fleet of this key, ` +
       'or use another data directory'

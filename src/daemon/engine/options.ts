@@ -22,28 +22,31 @@ export interface EngineEnvironment {
 type Membership = Required<Pick<EngineOptions, 'hasPeers' | 'members' | 'isFormatFinal'>>
 
 /** The options of `default` on a member. */
-export function memberOptions(
+export function memberEngineOptions(
   config: EngineConfig,
   environment: EngineEnvironment,
   membership: Membership,
 ): EngineOptions {
-  return { ...commonOptions(config, environment), ...membership }
+  return { ...commonEngineOptions(config, environment), ...membership }
 }
 
 /** The options of `default` on a leaf, which can only read it. */
-export function leafOptions(config: EngineConfig, environment: EngineEnvironment): EngineOptions {
-  return { ...overrideOptionsForNamedMap(commonOptions(config, environment)), role: 'reader' }
+export function leafNodeEngineOptions(
+  config: EngineConfig,
+  environment: EngineEnvironment,
+): EngineOptions {
+  return { ...overrideOptionsForNamedMap(commonEngineOptions(config, environment)), role: 'reader' }
 }
 
 /** The options of a named map, from those of `default`. A reader has no member list. */
-export function namedMapOptions(
+export function namedMapEngineOptions(
   { members: _ofDefault, ...shared }: EngineOptions,
   { map, role, members }: { map: Uint8Array; role: MapRole; members: EngineOptions['members'] },
 ): EngineOptions {
   return overrideOptionsForNamedMap({ ...shared, map, role, ...(members && { members }) })
 }
 
-function commonOptions(
+function commonEngineOptions(
   config: EngineConfig,
   { cluster, peerId, peerHashOf, random }: EngineEnvironment,
 ): EngineOptions {

@@ -27,20 +27,20 @@ import type { FailedCommit } from './store-writer.ts'
 
 const OUTDATED = 'commits that were acknowledged are missing'
 
-interface Memory {
+interface InMemoryState {
   replica: Replica
   meta: ReplicaMeta
 }
 
 /** What the store has under the keys of a batch, by these keys. */
-type Stored = Map<string, { key: Uint8Array; value: Uint8Array | undefined }>
+type StoredRecords = Map<string, { key: Uint8Array; value: Uint8Array | undefined }>
 
 /** A store that is damaged, or lacks acknowledged writes, is written again. Throws STORE_OF_OTHER_CLUSTER. */
 export async function reopenEngine(
   data: StoreDirectory,
   options: EngineOptions,
   log: Log,
-  { failed, unsynced, ...memory }: Memory & FailedCommit,
+  { failed, unsynced, ...memory }: InMemoryState & FailedCommit,
 ): Promise<Engine> {
   const { loader, stored } = await readStore(data, options, failed)
   const { map } = loader
@@ -50,11 +50,11 @@ export async function reopenEngine(
   const { replica } = memory
   let { meta } = memory
   const commit = (batch: RawBatch): Promise<void> =>
-    data.writeInFormat(storeFormatOf(meta), () => data.store.commit(batch, { sync: true }))
+    data.withDataFormatRecorded(storeFormatOf(meta), () => data.store.commit(batch, { sync: true }))
   const damage = loader.check()
   const isIntact = damage.length === 0 && map !== undefined
   if (isIntact && failed.puts.every((record) => isStored(record, stored))) {
-    await commit(await buildUndoBatch(stored, memory, options))
+    await commit(await buildCommitRollbackBatch(stored, memory, options))
   } else if (isIntact && unsynced.length > 0) {
     await commit(mergeBatches(unsynced))
     return reopenEngine(data, options, log, { ...memory, failed, unsynced: [] })
@@ -73,9 +73,11 @@ async function readStore(
   { store }: StoreDirectory,
   { hash }: EngineOptions,
   { puts, deletes }: RawBatch,
-): Promise<{ loader: Loader; stored: Stored }> {
+): Promise<{ loader: Loader; stored: StoredRecords }> {
   const keys = [...puts.map(({ key }) => key), ...deletes]
-  const stored: Stored = new Map(keys.map((key) => [toBinary(key), { key, value: undefined }]))
+  const stored: StoredRecords = new Map(
+    keys.map((key) => [toBinary(key), { key, value: undefined }]),
+  )
   const loader = new Loader(hash, false)
   for await (const records of store.load((what) => loader.damaged(what))) {
     loader.add(records)
@@ -87,15 +89,15 @@ async function readStore(
   return { loader, stored }
 }
 
-function isStored({ key, value }: RawRecord, stored: Stored): boolean {
+function isStored({ key, value }: RawRecord, stored: StoredRecords): boolean {
   const found = stored.get(toBinary(key))?.value
   return found !== undefined && sameBytes(found, value)
 }
 
 /** The batch that gives these keys the values that memory has for them. */
-async function buildUndoBatch(
-  stored: Stored,
-  { replica, meta }: Memory,
+async function buildCommitRollbackBatch(
+  stored: StoredRecords,
+  { replica, meta }: InMemoryState,
   { map, hash }: EngineOptions,
 ): Promise<RawBatch> {
   const left = new Map(stored)

@@ -11,19 +11,19 @@ const SAMPLES_MAX = 360
 /** A change is everywhere within a second, unless something is wrong. */
 const ARRIVED_MS = 10_000
 
-export interface Facts extends Pick<Status, 'completeness' | 'quietMs' | 'peers'> {
+export interface FleetSyncStatus extends Pick<Status, 'completeness' | 'quietMs' | 'peers'> {
   members: readonly Member[]
   /** Since the start: changes that were seen, and values that repair brought or removed. */
   totals: Pick<HourSample, 'changes' | 'repaired'>
 }
 
-export class HourSampler {
+export class SyncHistoryRecorder {
   /** Within this time after the last change, all daemons have it and have been compared. */
   readonly #comparedMs: number
   readonly #samples: HourSample[] = []
-  #totals: Facts['totals'] | undefined
+  #totals: FleetSyncStatus['totals'] | undefined
   /** The greatest numbers since the latest sample. */
-  #most = NOTHING
+  #peaks = ZERO_PEAKS
   #sampledAt = 0
   #settled = false
   #since: number
@@ -33,56 +33,63 @@ export class HourSampler {
     this.#since = wall
   }
 
-  view(): LastHour {
+  lastHourHistory(): LastHour {
     const samples = [...this.#samples]
     return { intervalMs: SAMPLE_EVERY_MS, settled: this.#settled, since: this.#since, samples }
   }
 
   /** Call this every second or so. */
-  observe(facts: Facts, { wall, mono }: Now): void {
-    const settled = isFleetInSync(facts, this.#comparedMs)
+  recordStatus(status: FleetSyncStatus, { wall, mono }: Now): void {
+    const settled = isFleetInSync(status, this.#comparedMs)
     if (settled !== this.#settled) {
       this.#settled = settled
       this.#since = Math.floor(wall)
     }
-    this.#most = updateMaxima(this.#most, facts)
-    const { totals } = facts
+    this.#peaks = updateBacklogPeaks(this.#peaks, status)
+    const { totals } = status
     const before = this.#totals
     if (before !== undefined) {
       if (mono - this.#sampledAt < SAMPLE_EVERY_MS) return
-      this.#sample(totals, before, Math.floor(wall))
+      this.#appendSample(totals, before, Math.floor(wall))
     }
     this.#totals = totals
     this.#sampledAt = mono
   }
 
-  #sample(totals: Facts['totals'], before: Facts['totals'], at: number): void {
+  #appendSample(
+    totals: FleetSyncStatus['totals'],
+    previousTotals: FleetSyncStatus['totals'],
+    at: number,
+  ): void {
     this.#samples.push({
       at,
       // What a daemon has seen becomes less when its store is read again after a failure.
-      changes: Math.max(0, totals.changes - before.changes),
-      repaired: Math.max(0, totals.repaired - before.repaired),
-      ...this.#most,
+      changes: Math.max(0, totals.changes - previousTotals.changes),
+      repaired: Math.max(0, totals.repaired - previousTotals.repaired),
+      ...this.#peaks,
     })
     if (this.#samples.length > SAMPLES_MAX) this.#samples.shift()
-    this.#most = NOTHING
+    this.#peaks = ZERO_PEAKS
   }
 }
 
-const NOTHING = { lackedHere: 0, lackedElsewhere: 0, missing: 0 }
+const ZERO_PEAKS = { lackedHere: 0, lackedElsewhere: 0, missing: 0 }
 
-function updateMaxima(before: typeof NOTHING, { peers, members }: Facts): typeof NOTHING {
+function updateBacklogPeaks(
+  peaks: typeof ZERO_PEAKS,
+  { peers, members }: FleetSyncStatus,
+): typeof ZERO_PEAKS {
   const present = members.filter(({ state }) => state !== 'replaced')
   return {
-    lackedHere: Math.max(before.lackedHere, ...peers.map(({ dotsBehind = 0 }) => dotsBehind)),
-    lackedElsewhere: Math.max(before.lackedElsewhere, ...present.map(({ behind = 0 }) => behind)),
-    missing: Math.max(before.missing, present.filter(isMissing).length),
+    lackedHere: Math.max(peaks.lackedHere, ...peers.map(({ dotsBehind = 0 }) => dotsBehind)),
+    lackedElsewhere: Math.max(peaks.lackedElsewhere, ...present.map(({ behind = 0 }) => behind)),
+    missing: Math.max(peaks.missing, present.filter(isMissing).length),
   }
 }
 
 /** Nobody is missing, and all daemons have the same, or get what is being written within moments. */
 function isFleetInSync(
-  { completeness, quietMs, peers, members }: Facts,
+  { completeness, quietMs, peers, members }: FleetSyncStatus,
   comparedMs: number,
 ): boolean {
   if (completeness.state !== 'complete' || members.some(isMissing)) return false

@@ -3,7 +3,7 @@
  * whether this is the usual short delay or a problem.
  */
 import type { PeerStatus } from '../../api/daemon.ts'
-import { Arrivals } from './arrivals.ts'
+import { ChangeCountHistory } from './change-count-history.ts'
 
 /**
  * A connection has stalled if changes wait, and nothing moves for this long. With the default settings a pull shows its first
@@ -31,7 +31,7 @@ interface PeerHistory {
   stalledBefore: number
 }
 
-export type PeerTimes = Pick<
+export type PeerStateDurations = Pick<
   PeerStatus,
   'linkedMs' | 'behindMs' | 'stuckMs' | 'differsMs' | 'aheadMs' | 'aheadStuckMs' | 'stalledLinks'
 >
@@ -40,16 +40,16 @@ export class PeerMonitor {
   readonly #histories = new Map<string, PeerHistory>()
   /** For each peer whose last connection has ended stalled: how many did so in a row, and when. */
   readonly #stalls = new Map<string, { links: number; endedAt: number }>()
-  readonly #arrivals = new Arrivals()
+  readonly #changeCounts = new ChangeCountHistory()
 
   /** Milliseconds since the map last changed, at the latest reading. */
   msSinceMapChanged(mono: number): number {
-    return Math.max(0, Math.round(mono - this.#arrivals.changedAt))
+    return Math.max(0, Math.round(mono - this.#changeCounts.lastChangeAt))
   }
 
   /** Reads the state of all peers once. `dots` is the number of changes seen here. */
   observe(peers: readonly PeerStatus[], dots: number, mono: number): void {
-    this.#arrivals.note(dots, mono)
+    this.#changeCounts.recordSample(dots, mono)
     const linked = new Map(peers.map(({ peer, connectedAt }) => [peer, connectedAt]))
     for (const [id, { peer, isStalled, stalledBefore }] of this.#histories) {
       if (linked.get(id) === peer.connectedAt) continue
@@ -62,7 +62,7 @@ export class PeerMonitor {
     for (const peer of peers) this.#update(peer, mono)
   }
 
-  peerTimes({ peer }: Pick<PeerStatus, 'peer'>, mono: number): PeerTimes {
+  peerStateDurations({ peer }: Pick<PeerStatus, 'peer'>, mono: number): PeerStateDurations {
     const history = this.#histories.get(peer)
     if (history === undefined) return {}
     const { since, behindSince, progressAt, differsSince } = history
@@ -94,7 +94,7 @@ export class PeerMonitor {
     if (dotsAhead === 0) history.ahead = {}
     else if (known === undefined || lastDigest?.at !== before.lastDigest?.at) {
       history.ahead = {
-        aheadMs: Math.round(this.#arrivals.lagMs(dotsSeen, mono)),
+        aheadMs: Math.round(this.#changeCounts.replicationLagMs(dotsSeen, mono)),
         aheadStuckMs: Math.round(mono - history.peerProgressAt),
       }
     }

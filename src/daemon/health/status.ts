@@ -9,10 +9,10 @@ import type { PeerId, Transport } from '../../net/transport.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import { VERSION } from '../../version.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
-import type { Health } from './health.ts'
+import type { HealthMonitor } from './health-monitor.ts'
 import type { Cluster } from '../engine/cluster.ts'
 import type { Loss } from '../engine/load-engine.ts'
-import { toSuspectReportsView } from '../data/removals.ts'
+import { toSuspiciousUpdateCounts } from '../data/removals.ts'
 import type { StoreChecker } from '../engine/store-check.ts'
 
 export interface StatusSources {
@@ -21,7 +21,7 @@ export interface StatusSources {
   data: StoreDirectory
   transport: Transport
   driver: CoreDriver
-  health: Health
+  health: HealthMonitor
   checker: StoreChecker
   /** Wall-clock milliseconds. */
   startedAt: number
@@ -34,7 +34,7 @@ export async function buildStatus(sources: StatusSources): Promise<Status> {
   const disk = await health.diskSizes(data)
   const core = driver.status()
   const { digest } = core
-  const observed = health.view()
+  const observed = health.runtimeStats()
   return {
     version: VERSION,
     name: config.name,
@@ -69,22 +69,22 @@ export async function buildStatus(sources: StatusSources): Promise<Status> {
       ...(checker.latest === undefined ? {} : { check: checker.latest }),
       ...(core.rolledBack === undefined ? {} : { rolledBack: core.rolledBack }),
     },
-    peers: health.samplePeerTimes(peerStatuses(driver, transport)),
+    peers: health.samplePeerStatuses(peerStatuses(driver, transport)),
     counters: {
       ...core.counters,
       ...health.counters(),
       ...checker.counters(),
       watchers: sources.watchers,
     },
-    doubts: toSuspectReportsView(core.doubts),
+    doubts: toSuspiciousUpdateCounts(core.doubts),
     ...observed,
-    memory: { ...observed.memory, ...driver.memoryRoom },
+    memory: { ...observed.memory, ...driver.memoryUsage },
     transport: transport.counters(),
   }
 }
 
 export function storeState({
-  commitMs,
+  commitStalledMs: commitMs,
   view,
 }: CoreDriver): Pick<Status['store'], 'failing' | 'commitMs'> {
   const { storeFailed } = view
@@ -124,7 +124,9 @@ export function peerStatuses(driver: CoreDriver, transport: Transport): PeerStat
       ...(hello === undefined ? {} : { name: hello.name }),
       ...(lastDigest === undefined ? {} : { lastDigest }),
       ...(dotsBehind === undefined ? {} : { dotsBehind }),
-      ...(peer.dots === undefined ? {} : { dotsSeen: peer.dots.seen, dotsAhead: dotsAhead(peer) }),
+      ...(peer.dots === undefined
+        ? {}
+        : { dotsSeen: peer.dots.seen, dotsAhead: countDotsPeerLacks(peer) }),
       ...(clockOffsetMs === undefined ? {} : { clockOffsetMs }),
       ...(unansweredMs === undefined ? {} : { unansweredMs }),
       ...(lastReceipt === undefined
@@ -135,7 +137,7 @@ export function peerStatuses(driver: CoreDriver, transport: Transport): PeerStat
 }
 
 /** The changes that the peer lacks: the difference of the two totals, plus those that only the peer has. */
-export function dotsAhead({ dots, dotsBehind = 0, lastDigest }: PeerState): number {
+export function countDotsPeerLacks({ dots, dotsBehind = 0, lastDigest }: PeerState): number {
   if (dots === undefined || lastDigest?.agreed === true) return 0
   return Math.max(0, dots.behind + dotsBehind)
 }

@@ -7,14 +7,14 @@ import type { LeafNetwork } from '../../net/leaves/leaf-network.ts'
 import type { FleetRoster } from '../../roster/fleet-roster.ts'
 import { VERSION } from '../../version.ts'
 import type { Fleet, FleetHost } from '../fleet.ts'
-import { freeBytes } from '../health/health.ts'
+import { freeBytes } from '../health/health-monitor.ts'
 import type { HostedMaps } from '../maps/hosted-maps.ts'
 import type { RosterMaps } from '../maps/roster-maps.ts'
 import { summariseMembers } from '../members/member-states.ts'
-import { Reporter } from './reporter.ts'
-import { Resyncs } from './resyncs.ts'
+import { LeafHealthReporter } from './leaf-health-reporter.ts'
+import { ResyncScheduler } from './resync-scheduler.ts'
 
-export interface LeafFleetParts {
+export interface LeafNodeFleetParts {
   config: DaemonConfig
   network: LeafNetwork
   roster: FleetRoster
@@ -22,16 +22,16 @@ export interface LeafFleetParts {
   log: Log
 }
 
-export class LeafFleet implements Fleet {
+export class LeafNodeFleet implements Fleet {
   readonly self: PeerId
   readonly membership: Membership
   readonly maps: RosterMaps
-  readonly #parts: LeafFleetParts
-  #resyncs: Resyncs | undefined
-  #reporter: Reporter | undefined
+  readonly #parts: LeafNodeFleetParts
+  #resyncs: ResyncScheduler | undefined
+  #reporter: LeafHealthReporter | undefined
   #hosted: HostedMaps | undefined
 
-  constructor(parts: LeafFleetParts) {
+  constructor(parts: LeafNodeFleetParts) {
     const { roster } = parts
     const refuse = (): never => {
       throw roster.notAMemberError()
@@ -55,30 +55,34 @@ export class LeafFleet implements Fleet {
     const { config, network, roster, log } = this.#parts
     this.#hosted = maps
     this.maps.followRoster(maps)
-    const resyncs = new Resyncs(maps, (name) => this.maps.wantedMaps().get(name)?.resyncs ?? 0, log)
+    const resyncs = new ResyncScheduler(
+      maps,
+      (name) => this.maps.wantedMaps().get(name)?.resyncs ?? 0,
+      log,
+    )
     this.#resyncs = resyncs
-    roster.onChange(() => resyncs.check())
+    roster.onChange(() => resyncs.startDueResyncs())
     const recheckAllowed = (): PeerId[] => {
-      network.recheckGrants()
+      network.applyRosterPermissions()
       return []
     }
     await roster.start({
-      transport: { addresses: () => [], recheckAllowed },
+      transport: { addresses: () => [], disconnectDisallowedPeers: recheckAllowed },
       members: { all: () => this.#members() },
     })
     // The maps first: the member offers their channels as soon as the link is up.
-    await maps.reconcile()
-    const reporter = new Reporter({
+    await maps.reconcileWithRoster()
+    const reporter = new LeafHealthReporter({
       problems: () => survey.problems(),
       freeBytes: () => freeBytes(config.data).catch(() => undefined),
       send: () => network.sendHealthReport(),
     })
     this.#reporter = reporter
     await network.start({
-      report: () => reporter.report(),
+      report: () => reporter.buildReport(),
       duplicateIdentity: (member) => fatal(this.#duplicateIdentityError(member)),
     })
-    resyncs.check()
+    resyncs.startDueResyncs()
   }
 
   /** A leaf is never the first of its fleet. */
@@ -102,19 +106,19 @@ export class LeafFleet implements Fleet {
     return true
   }
 
-  leavesOf(map: string): NamedPeer[] {
-    return this.#parts.roster.leavesOf(map)
+  leafNodesWithAccessTo(map: string): NamedPeer[] {
+    return this.#parts.roster.leafNodesWithAccessTo(map)
   }
 
-  leaves(): never {
+  listLeafNodes(): never {
     throw new HearsayError('NOT_A_MEMBER', 'a leaf sees no other leaves: ask a member')
   }
 
-  askLeavesElsewhere(): Promise<never[]> {
+  queryRemoteLeafSyncStates(): Promise<never[]> {
     return Promise.resolve([])
   }
 
-  status(): Partial<Status> {
+  statusFields(): Partial<Status> {
     const roster = this.#parts.roster.summary()
     const members = summariseMembers(this.#members(), false)
     return { members, leaf: this.#linkStatus(), ...(roster && { roster }) }
@@ -139,8 +143,8 @@ export class LeafFleet implements Fleet {
   }
 
   /** A member says its release in the hello of each map. */
-  #releaseOf(member: PeerId): { release?: string } {
-    const release = this.#hosted?.held()[0]?.driver.peers().get(member)?.hello?.release
+  #memberVersionField(member: PeerId): { release?: string } {
+    const release = this.#hosted?.servedMaps()[0]?.driver.peers().get(member)?.hello?.release
     return release === undefined ? {} : { release }
   }
 
@@ -162,7 +166,7 @@ export class LeafFleet implements Fleet {
         ? [
             {
               ...listed,
-              ...this.#releaseOf(member.peer),
+              ...this.#memberVersionField(member.peer),
               addresses: [member.address],
               state: 'linked',
             },

@@ -32,7 +32,7 @@ export function listLeaves(sources: LeafSources, filter: LeafFilter = {}): LeafL
   const { silentMs, problems: hasProblem = false } = filter
   const members = new Map(sources.members.map((member) => [member.peer, member]))
   const all = sources.listed.map((listed) => {
-    const leaf = buildLeafStatus(listed, members, sources)
+    const leaf = buildLeafNodeStatus(listed, members, sources)
     if (!leaf.connected && leaf.silentMs >= (silentMs ?? SILENT_MS))
       leaf.problems.push({ kind: 'silent', detail: formatTimeSpan(leaf.silentMs) })
     return leaf
@@ -43,7 +43,7 @@ export function listLeaves(sources: LeafSources, filter: LeafFilter = {}): LeafL
     (member) =>
       member.state !== 'self' &&
       member.state !== 'replaced' &&
-      !canReceiveRecordsFrom(member, sources),
+      !receivesLeafStatusFrom(member, sources),
   )
   return {
     listed: all.length,
@@ -54,7 +54,9 @@ export function listLeaves(sources: LeafSources, filter: LeafFilter = {}): LeafL
 }
 
 /** For a status, whose size must not grow with the fleet. */
-export function summariseProblems(leaves: readonly Leaf[]): NonNullable<LeavesStatus['problems']> {
+export function summariseLeafProblems(
+  leaves: readonly Leaf[],
+): NonNullable<LeavesStatus['problems']> {
   const affected = leaves.filter(({ problems }) => problems.length > 0)
   return LEAF_PROBLEMS.flatMap((kind) => {
     const some = affected.filter(({ problems }) => problems.some((one) => one.kind === kind))
@@ -64,12 +66,15 @@ export function summariseProblems(leaves: readonly Leaf[]): NonNullable<LeavesSt
 }
 
 /** Whether the records of a member arrive here. Right after a start, `known` is only presumed. */
-function canReceiveRecordsFrom({ state, release = '' }: Member, { members }: LeafSources): boolean {
+function receivesLeafStatusFrom(
+  { state, release = '' }: Member,
+  { members }: LeafSources,
+): boolean {
   if (WITHOUT_REPORTS.test(release)) return false
   return state === 'linked' || (state === 'known' && members.some((one) => one.state === 'linked'))
 }
 
-function buildLeafStatus(
+function buildLeafNodeStatus(
   { peer, name, ownMap }: RosterLeaf,
   members: ReadonlyMap<PeerId | undefined, Member>,
   sources: LeafSources,
@@ -85,7 +90,7 @@ function buildLeafStatus(
   }
   const member = members.get(record.member)
   const isVouchedFor =
-    record.isConnected && member !== undefined && canReceiveRecordsFrom(member, sources)
+    record.isConnected && member !== undefined && receivesLeafStatusFrom(member, sources)
   const connected = isVouchedFor || sources.isConnectedHere(peer)
   // The leaves of a member that is away were last seen when that member was.
   const seenAt = Math.max(record.seenAt, record.isConnected ? (member?.lastSeen ?? 0) : 0)

@@ -26,7 +26,7 @@ const Content = z.object({
 })
 type Content = z.infer<typeof Content>
 
-export class LeafRecords {
+export class LeafStatusRecords {
   /** Grows with each change. */
   revision = 0
   /** Wall clock of the previous run's last save. */
@@ -43,10 +43,10 @@ export class LeafRecords {
     this.#saved = { revision: this.revision, mono: -Infinity }
   }
 
-  static async open(path: string, log: Log): Promise<LeafRecords> {
+  static async loadFromFile(path: string, log: Log): Promise<LeafStatusRecords> {
     const format = { decode: (json: unknown) => Content.parse(json), encode: JSON.stringify }
     const file = new CacheFile<Content>(path, 'the list of leaves', format, log)
-    return new LeafRecords(file, await file.load())
+    return new LeafStatusRecords(file, await file.load())
   }
 
   get(leaf: PeerId): LeafRecord | undefined {

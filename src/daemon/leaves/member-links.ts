@@ -1,7 +1,7 @@
 /** The links on which members exchange what they know of leaves. */
 import type { ReportSession } from '../../net/leaves/observer.ts'
 import type { PeerId } from '../../net/transport.ts'
-import type { LeafRecords } from './leaf-records.ts'
+import type { LeafStatusRecords } from './leaf-records.ts'
 import { decode, encode, MemberMessage } from './messages.ts'
 
 /** For each link in one second, about 100 kB: reports share the control lane with all maps. */
@@ -48,7 +48,7 @@ export class MemberLinks {
   }
 
   /** Sends each member the next records that it has not been sent. So they also cross a relay. */
-  replicate(records: LeafRecords): void {
+  broadcastChangedRecords(records: LeafStatusRecords): void {
     for (const link of this.#links.values()) {
       const batch = records.changedAfter(link.sentUpTo ?? 0).slice(0, RECORDS_PER_MESSAGE)
       if (batch.length === 0 && link.sentUpTo !== undefined) continue

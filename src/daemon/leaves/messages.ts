@@ -34,13 +34,13 @@ export const LeafRecord = z.object({
 })
 export type LeafRecord = z.infer<typeof LeafRecord>
 
-export const LeafStanding = z.object({
+export const LeafSyncState = z.object({
   peer: text,
   standing: text,
   lacking: count.exactOptional(),
   missingMs: count.exactOptional(),
 })
-export type LeafStanding = z.infer<typeof LeafStanding>
+export type LeafSyncState = z.infer<typeof LeafSyncState>
 
 export const MemberMessage = z.discriminatedUnion('type', [
   z.object({ type: z.literal('records'), records: z.array(LeafRecord) }),
@@ -57,7 +57,7 @@ export const MemberMessage = z.discriminatedUnion('type', [
     /** The members that have been sent this request. */
     asked: z.array(text),
   }),
-  z.object({ type: z.literal('convergeAnswer'), id: text, leaves: z.array(LeafStanding) }),
+  z.object({ type: z.literal('convergeAnswer'), id: text, leaves: z.array(LeafSyncState) }),
 ])
 export type MemberMessage = z.infer<typeof MemberMessage>
 

@@ -45,7 +45,10 @@ export function replicationStatusByLeaf(maps: readonly HostedMap[]): Map<PeerId,
       leaf.backlog.down += dotsBehind
       if (isDiverged) leaf.diverged.push(map.name)
     }
-    for (const { writer, count } of leavesWithExpiredArrivals(map.expiredOnArrival(), Date.now()))
+    for (const { writer, count } of leavesWithExpiredArrivals(
+      map.expiredWritesStatus(),
+      Date.now(),
+    ))
       of(writer).arrivedExpired += count
   }
   return all

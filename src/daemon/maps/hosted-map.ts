@@ -36,25 +36,25 @@ import type { Log } from '../../log.ts'
 import type { PeerId, Transport } from '../../net/transport.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import { VERSION } from '../../version.ts'
-import { toSuspectReportsView, toHeldRemovalsView } from '../data/removals.ts'
+import { toSuspiciousUpdateCounts, listQuarantinedRemovals } from '../data/removals.ts'
 import { resync, exportKeysToFile } from '../data/resync.ts'
 import type { ExportedLines } from '../data/resync.ts'
-import { KindsView } from '../data/views.ts'
-import type { Views } from '../data/views.ts'
-import { ReadViews } from '../data/read-views.ts'
-import { Waits } from '../data/waits.ts'
+import { CollectionReader } from '../data/entry-reader.ts'
+import type { EntryReader } from '../data/entry-reader.ts'
+import { PointInTimeViews } from '../data/point-in-time-views.ts'
+import { ReplicationWaiter } from '../data/replication-waiter.ts'
 import { Watchers } from '../data/watchers.ts'
-import { writeBlock } from '../data/write-block.ts'
+import { writeIndependently } from '../data/write-block.ts'
 import { writeAll } from '../data/writes.ts'
 import type { Cluster } from '../engine/cluster.ts'
 import { CoreDriver, stoppingError } from '../engine/core-driver.ts'
 import type { CoreDriverHost } from '../engine/core-driver.ts'
-import { writeShutdownImage } from '../engine/image.ts'
+import { writeShutdownSnapshot } from '../engine/shutdown-snapshot.ts'
 import type { LoadedEngine } from '../engine/load-engine.ts'
 import { streamSnapshot } from '../engine/snapshot.ts'
 import { StoreChecker } from '../engine/store-check.ts'
 import type { EventLoopMonitor } from '../health/event-loop-monitor.ts'
-import { Health } from '../health/health.ts'
+import { HealthMonitor } from '../health/health-monitor.ts'
 import {
   dataLossStatus,
   peerStatuses,
@@ -62,7 +62,7 @@ import {
   buildStatus,
   storeState,
 } from '../health/status.ts'
-import type { LeafStanding } from '../leaves/messages.ts'
+import type { LeafSyncState } from '../leaves/messages.ts'
 import type { MapMembership } from '../members/map-membership.ts'
 import type { MemoryBudget } from '../memory/memory-budget.ts'
 import { createTransportHandlers } from '../network-events.ts'
@@ -73,7 +73,7 @@ import { readSystemClocks } from '../now.ts'
 export interface MapHost {
   config: DaemonConfig
   cluster: Cluster
-  views: Views
+  entryReader: EntryReader
   memory: MemoryBudget
   loop: EventLoopMonitor
   /** Wall-clock milliseconds. */
@@ -81,9 +81,9 @@ export interface MapHost {
   exportedLines: ExportedLines
   isStopping(): boolean
   /** The leaves that hold a map, by the roster. */
-  leavesOf(map: string): NamedPeer[]
+  leafNodesWithMap(map: string): NamedPeer[]
   /** What the leaves of other members have of a map. */
-  askLeavesElsewhere(map: string, withinMs: number): Promise<LeafStanding[]>
+  queryRemoteLeafSyncStates(map: string, withinMs: number): Promise<LeafSyncState[]>
   /** The parts of a status that the daemon adds for this map. */
   daemonStatusFields(map: string): Partial<Status>
   /** Takes the Pub/Sub messages that travel with this map. */
@@ -108,10 +108,10 @@ type Failures = Pick<CoreDriverHost, 'fatal' | 'crashed'>
 export class HostedMap implements DaemonMap {
   readonly name: string
   readonly driver: CoreDriver
-  readonly health: Health
-  readonly waits: Waits
-  readonly kinds: KindsView
-  readonly views: ReadViews
+  readonly health: HealthMonitor
+  readonly waits: ReplicationWaiter
+  readonly kinds: CollectionReader
+  readonly views: PointInTimeViews
   readonly membership: MapMembership
   /** Where the latest resync of this run has saved what it dropped. */
   resyncFile: string | undefined
@@ -157,27 +157,27 @@ export class HostedMap implements DaemonMap {
       loaded,
     )
     this.driver = driver
-    this.waits = new Waits({
+    this.waits = new ReplicationWaiter({
       driver: () => driver,
       role: this.role,
-      leaves: () => host.leavesOf(this.name),
-      askLeavesElsewhere: (withinMs) => host.askLeavesElsewhere(this.name, withinMs),
+      leaves: () => host.leafNodesWithMap(this.name),
+      askLeavesElsewhere: (withinMs) => host.queryRemoteLeafSyncStates(this.name, withinMs),
       members: () => membership.members(),
       expectsPeers: () => membership.expectsPeers(),
-      silent: () => membership.silent(),
+      silent: () => membership.longAbsentMembers(),
     })
-    this.kinds = new KindsView(host.views, () => driver.read())
+    this.kinds = new CollectionReader(host.entryReader, () => driver.replicaForClientRead())
     this.#watchers = new Watchers(host.config.limits, {
       epoch: data.epoch.id,
-      read: (key) => host.views.get(driver.map, key, Date.now()),
+      read: (key) => host.entryReader.getEntry(driver.map, key, Date.now()),
       position: () => driver.view.watchPosition,
       missedSince: (position) => driver.view.missedSince(position),
       keysFrom: (key) => storedKeysFrom(driver.map, key),
       order: () => this.order(),
       heldBytesMax: () => driver.map.memory.oldValueBytesMax,
     })
-    this.views = new ReadViews(host.views, () => driver.read(), this)
-    this.health = new Health({ loop: host.loop, dots: () => driver.dotCount })
+    this.views = new PointInTimeViews(host.entryReader, () => driver.replicaForClientRead(), this)
+    this.health = new HealthMonitor({ loop: host.loop, dots: () => driver.dotCount })
     this.#checker = new StoreChecker({
       store: () => data.store,
       hash: options.hash,
@@ -187,7 +187,7 @@ export class HostedMap implements DaemonMap {
       isUnchecked: loaded.isFromImage === true,
       random: () => options.random.float(),
     })
-    host.views.registerPeerId(transport.self)
+    host.entryReader.registerPeerId(transport.self)
   }
 
   /** Connects the map with its peers. Throws LISTEN_FAILED. */
@@ -199,7 +199,7 @@ export class HostedMap implements DaemonMap {
         transport,
         hash: options.hash,
         isGossipEnabled: this.#host.config.gossip.enabled,
-        onPeerConnected: (peer) => this.#host.views.registerPeerId(peer),
+        onPeerConnected: (peer) => this.#host.entryReader.registerPeerId(peer),
         redis: () => this.#host.pubsubOf(this.name),
         fatal: this.#fatal,
       }),
@@ -211,7 +211,7 @@ export class HostedMap implements DaemonMap {
    * Broadcasts Pub/Sub messages. Undefined if they stay on this daemon, as on a leaf
    * (L2 no-secret-for-leaves).
    */
-  get publishPubsub(): ((bytes: Uint8Array) => void) | undefined {
+  get pubsubPublisher(): ((bytes: Uint8Array) => void) | undefined {
     if (this.role !== 'member' || !this.#host.config.gossip.enabled) return undefined
     return (bytes) => this.#parts.transport.publishPubsub?.(bytes)
   }
@@ -240,7 +240,7 @@ export class HostedMap implements DaemonMap {
   writeBlock(operations: readonly Operation[], stream?: object): Promise<BlockWritten> {
     if (this.#host.isStopping()) return Promise.reject(stoppingError())
     const { limits } = this.#parts.options.settings
-    return writeBlock(this.driver, operations, limits, this.waits, stream)
+    return writeIndependently(this.driver, operations, limits, this.waits, stream)
   }
 
   async put(key: Uint8Array, value: Uint8Array, options: WriteOptions = {}): Promise<Written> {
@@ -254,15 +254,19 @@ export class HostedMap implements DaemonMap {
   }
 
   get(key: Uint8Array): EntryView | undefined {
-    return this.#host.views.get(this.driver.read(), toBinary(key), Date.now())
+    return this.#host.entryReader.getEntry(
+      this.driver.replicaForClientRead(),
+      toBinary(key),
+      Date.now(),
+    )
   }
 
   scan(options: ScanOptions): EntryView[] {
-    return [...this.#host.views.scan(this.driver.read(), options, Date.now())]
+    return [...this.#host.entryReader.scan(this.driver.replicaForClientRead(), options, Date.now())]
   }
 
   quickCount(options: CountOptions): number | undefined {
-    return this.#host.views.count(this.driver.read(), options, Date.now())
+    return this.#host.entryReader.countKeys(this.driver.replicaForClientRead(), options, Date.now())
   }
 
   watch(
@@ -283,13 +287,13 @@ export class HostedMap implements DaemonMap {
   }
 
   room(): ReturnType<DaemonMap['room']> {
-    const { mapBytes, mapBytesMax, boundBy } = this.driver.memoryRoom
+    const { mapBytes, mapBytesMax, boundBy } = this.driver.memoryUsage
     const free = Math.max(0, mapBytesMax - mapBytes)
     return boundBy === 'size' ? { free, size: mapBytesMax } : { free }
   }
 
   summary(): HeldMap {
-    const { mapBytes: bytes, mapBytesMax: bytesMax } = this.driver.memoryRoom
+    const { mapBytes: bytes, mapBytesMax: bytesMax } = this.driver.memoryUsage
     const { keys, completeness } = this.driver.status()
     return { name: this.name, role: this.role, keys, bytes, bytesMax, completeness }
   }
@@ -301,7 +305,7 @@ export class HostedMap implements DaemonMap {
     const ofDaemon = this.#host.daemonStatusFields(this.name)
     const hasMaps = (ofDaemon.leaf ?? ofDaemon.leaves) !== undefined
     const map = hasMaps && { map: this.#mapStatus() }
-    return { ...status, ...this.expiredOnArrival(), ...ofDaemon, ...map }
+    return { ...status, ...this.expiredWritesStatus(), ...ofDaemon, ...map }
   }
 
   /** What the health model reads. It is cheap enough to ask it of a thousand maps. */
@@ -315,10 +319,10 @@ export class HostedMap implements DaemonMap {
       completeness: view.completeness(now),
       order: view.order(now),
       clock: view.clock(now),
-      doubts: toSuspectReportsView(view.doubts()),
+      doubts: toSuspiciousUpdateCounts(view.doubts()),
       counters: view.counters(),
       context: { dotsLost },
-      memory: driver.memoryRoom,
+      memory: driver.memoryUsage,
       store: {
         ...storeState(driver),
         ...dataLossStatus(driver.lastDataLoss, view.lossAt),
@@ -328,16 +332,16 @@ export class HostedMap implements DaemonMap {
       peers: this.peers(),
       quietMs: this.health.msSinceMapChanged,
       map: this.#mapStatus(),
-      ...this.expiredOnArrival(),
+      ...this.expiredWritesStatus(),
     }
   }
 
-  expiredOnArrival(): Pick<Status, 'expiredOnArrival'> {
+  expiredWritesStatus(): Pick<Status, 'expiredOnArrival'> {
     const arrivals = this.driver.view.expiredArrivals()
     if (arrivals.length === 0) return {}
     const members = this.#parts.options.members
     const expiredOnArrival = arrivals.map(({ peerHash, count, at }) => {
-      const writer = this.#host.views.peerIdOfHash(peerHash)
+      const writer = this.#host.entryReader.peerIdOfHash(peerHash)
       const { record, isLeaf = false } = members?.get(writer) ?? {}
       return { writer, ...(record?.name && { name: record.name }), isLeaf, count, at }
     })
@@ -356,7 +360,7 @@ export class HostedMap implements DaemonMap {
   }
 
   peers(): PeerStatus[] {
-    return this.health.samplePeerTimes(peerStatuses(this.driver, this.#parts.transport))
+    return this.health.samplePeerStatuses(peerStatuses(this.driver, this.#parts.transport))
   }
 
   async repair(peer?: PeerId): Promise<RepairReceipt[]> {
@@ -374,7 +378,7 @@ export class HostedMap implements DaemonMap {
   }
 
   removals(): HeldRemovals {
-    return toHeldRemovalsView(this.driver.view, readSystemClocks())
+    return listQuarantinedRemovals(this.driver.view, readSystemClocks())
   }
 
   decideRemovals(decision: RemovalDecision): number {
@@ -442,7 +446,7 @@ export class HostedMap implements DaemonMap {
    * Ends the watches, commits the work in progress, and closes the transport and the store. With a
    * `snapshotDeadline` (monotonic), it also writes a shutdown snapshot.
    */
-  async close(imageBy?: number): Promise<void> {
+  async close(snapshotDeadline?: number): Promise<void> {
     await this.stopStoreChecks()
     this.#watchers.close()
     this.views.closeAll()
@@ -450,7 +454,8 @@ export class HostedMap implements DaemonMap {
     await this.driver.stop()
     const { transport, data, log } = this.#parts
     await transport.close()
-    if (imageBy !== undefined) await writeShutdownImage(data, this.driver.map, imageBy, log)
+    if (snapshotDeadline !== undefined)
+      await writeShutdownSnapshot(data, this.driver.map, snapshotDeadline, log)
     await data.close()
   }
 }

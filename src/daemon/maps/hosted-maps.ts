@@ -11,7 +11,7 @@ import type { Log } from '../../log.ts'
 import { stoppingError } from '../engine/core-driver.ts'
 import { HostedMap } from './hosted-map.ts'
 import type { MapHost, MapParts } from './hosted-map.ts'
-import { ALL_MAPS, OpeningWaits } from './opening-waits.ts'
+import { ALL_MAPS, MapOpenWaiters } from './map-open-waiters.ts'
 
 const RETRY_MS = 60_000
 /** Maps that are opened or closed at a time. Each step waits for the disk several times. */
@@ -22,9 +22,9 @@ export interface MapSource {
   /** The maps that it must hold, with `default` if it is one of them. */
   wantedMaps(): ReadonlyMap<string, { role: MapRole }>
   /** The own map of a leaf. */
-  ownMap(): string | undefined
+  mapOwnedByThisLeaf(): string | undefined
   /** Why the daemon does not hold a map. */
-  whyNotHeld(name: string): string
+  explainMissingMap(name: string): string
   /** Reads a named map from its store, or creates it empty. */
   open(name: string, role: MapRole): Promise<MapParts>
   /** Deletes the stores of dropped maps. They are closed. */
@@ -40,7 +40,7 @@ export class HostedMaps {
   readonly #named = new Map<string, HostedMap>()
   readonly #failures = new Map<string, HearsayError>()
   readonly #listeners = new Set<(name: string) => void>()
-  readonly #waits = new OpeningWaits()
+  readonly #waits = new MapOpenWaiters()
   /** Whether each map of the start was opened, or has failed. */
   #hasStarted = false
   #holdsDefault: boolean
@@ -59,24 +59,26 @@ export class HostedMaps {
     this.#holdsDefault = source.wantedMaps().has(DEFAULT_MAP)
   }
 
-  find(asked: string): HostedMap | undefined {
-    if (asked === DEFAULT_MAP && this.#holdsDefault) return this.default
-    return this.#named.get(this.#resolveName(asked))
+  find(nameOrAlias: string): HostedMap | undefined {
+    if (nameOrAlias === DEFAULT_MAP && this.#holdsDefault) return this.default
+    return this.#named.get(this.#resolveName(nameOrAlias))
   }
 
-  #resolveName(asked: string): string {
-    return asked === OWN_MAP ? (this.#source.ownMap() ?? asked) : asked
+  #resolveName(nameOrAlias: string): string {
+    return nameOrAlias === OWN_MAP
+      ? (this.#source.mapOwnedByThisLeaf() ?? nameOrAlias)
+      : nameOrAlias
   }
 
   /** Throws NO_SUCH_MAP, or the reason why the map could not be opened. */
-  get(asked: string): HostedMap {
-    const map = this.find(asked)
+  get(nameOrAlias: string): HostedMap {
+    const map = this.find(nameOrAlias)
     if (map !== undefined) return map
-    throw this.#mapUnavailableError(this.#resolveName(asked))
+    throw this.#mapUnavailableError(this.#resolveName(nameOrAlias))
   }
 
   /** `default` first if it is held, the others in the order of their names. */
-  held(): HostedMap[] {
+  servedMaps(): HostedMap[] {
     const named = [...this.#named.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
     return this.#holdsDefault ? [this.default, ...named] : named
   }
@@ -86,7 +88,7 @@ export class HostedMaps {
   }
 
   /** Every map that runs, `default` first. */
-  all(): HostedMap[] {
+  runningMaps(): HostedMap[] {
     return [this.default, ...this.#named.values()]
   }
 
@@ -101,10 +103,10 @@ export class HostedMaps {
    * waits for all maps of the start. Undefined if there is nothing to wait for. Rejects with
    * STOPPING.
    */
-  opening(asked = ALL_MAPS): Promise<void> | undefined {
-    const name = this.#resolveName(asked)
+  waitWhileOpening(nameOrAlias = ALL_MAPS): Promise<void> | undefined {
+    const name = this.#resolveName(nameOrAlias)
     if (!this.#isOpening(name)) return undefined
-    return this.#isFrozen ? Promise.reject(stoppingError()) : this.#waits.waitFor(name)
+    return this.#isFrozen ? Promise.reject(stoppingError()) : this.#waits.waitUntilOpen(name)
   }
 
   #isOpening(name: string): boolean {
@@ -125,10 +127,10 @@ export class HostedMaps {
   }
 
   /** Resolves when the daemon holds what the source gives now. */
-  reconcile(): Promise<void> {
+  reconcileWithRoster(): Promise<void> {
     return (this.#nextUpdate ??= this.runExclusively(() => {
       this.#nextUpdate = undefined
-      return this.#reconcileMaps()
+      return this.#openAndCloseMaps()
     }))
   }
 
@@ -143,20 +145,22 @@ export class HostedMaps {
   async stopReconciling(): Promise<void> {
     this.#isFrozen = true
     clearTimeout(this.#retry)
-    for (const name of this.#waits.awaitedNames()) this.#waits.settle(name, stoppingError())
+    for (const name of this.#waits.awaitedMapNames()) this.#waits.wakeWaiters(name, stoppingError())
     await this.#steps
   }
 
   /** Call it after `stopReconciling`. */
-  async closeNamedMaps(imageBy?: number): Promise<void> {
-    await Promise.all([...this.#named.values()].map((map) => this.#closeOrLogError(map, imageBy)))
+  async closeNamedMaps(snapshotDeadline?: number): Promise<void> {
+    await Promise.all(
+      [...this.#named.values()].map((map) => this.#closeOrLogError(map, snapshotDeadline)),
+    )
   }
 
   /**
    * Makes this member's copy of a map complete, on disk. Its record is signed afterwards
    * (N1 map-creation).
    */
-  bootstrapMap(name: string): Promise<void> {
+  createFirstReplica(name: string): Promise<void> {
     return this.runExclusively(async () => {
       if (this.#isFrozen) throw stoppingError()
       const running = this.#named.get(name)
@@ -171,9 +175,9 @@ export class HostedMaps {
     })
   }
 
-  async #reconcileMaps(): Promise<void> {
+  async #openAndCloseMaps(): Promise<void> {
     const wanted = this.#source.wantedMaps()
-    this.#host.memory.resize()
+    this.#host.memory.applyMapSizeLimits()
     if (wanted.has(DEFAULT_MAP) !== this.#holdsDefault) {
       this.#holdsDefault = !this.#holdsDefault
       if (!this.#holdsDefault) this.default.endWatches(this.#mapUnavailableError(DEFAULT_MAP))
@@ -185,12 +189,12 @@ export class HostedMaps {
     )
     await this.#runInParallel(outdated.values(), (map) => this.#close(map))
     const missing = [...wanted].filter(([name]) => name !== DEFAULT_MAP && !this.#named.has(name))
-    await this.#runInParallel(this.#takeAwaitedMapsFirst(new Map(missing)), ([name, { role }]) =>
+    await this.#runInParallel(this.#prioritiseRequestedMaps(new Map(missing)), ([name, { role }]) =>
       this.#open(name, role),
     )
     this.#hasStarted ||= !this.#isFrozen
-    for (const name of this.#waits.awaitedNames())
-      if (!this.#isOpening(name)) this.#waits.settle(name)
+    for (const name of this.#waits.awaitedMapNames())
+      if (!this.#isOpening(name)) this.#waits.wakeWaiters(name)
     await this.#source.removeDroppedMaps().catch((err: unknown) => {
       this.#log.warn({ err }, 'the store of a dropped map could not be deleted')
     })
@@ -198,12 +202,13 @@ export class HostedMaps {
   }
 
   /** Takes the maps out of `mapsToOpen` one by one. Those that a request waits for come first. */
-  *#takeAwaitedMapsFirst<T>(missing: Map<string, T>): Generator<[string, T]> {
-    while (missing.size > 0) {
-      const [first] = missing.keys()
-      const name = this.#waits.awaitedNames().find((awaited) => missing.has(awaited)) ?? first!
-      const wanted = missing.get(name)!
-      missing.delete(name)
+  *#prioritiseRequestedMaps<T>(mapsToOpen: Map<string, T>): Generator<[string, T]> {
+    while (mapsToOpen.size > 0) {
+      const [first] = mapsToOpen.keys()
+      const name =
+        this.#waits.awaitedMapNames().find((awaited) => mapsToOpen.has(awaited)) ?? first!
+      const wanted = mapsToOpen.get(name)!
+      mapsToOpen.delete(name)
       yield [name, wanted]
     }
   }
@@ -232,7 +237,7 @@ export class HostedMaps {
         this.#log.error({ code, map: name }, message)
       this.#failures.set(name, new HearsayError('STORE_FAILED', message, { cause }))
     }
-    this.#waits.settle(name)
+    this.#waits.wakeWaiters(name)
   }
 
   async #close(map: HostedMap): Promise<void> {
@@ -242,8 +247,8 @@ export class HostedMaps {
     await this.#closeOrLogError(map)
   }
 
-  #closeOrLogError(map: HostedMap, imageBy?: number): Promise<void> {
-    return map.close(imageBy).catch((err: unknown) => {
+  #closeOrLogError(map: HostedMap, snapshotDeadline?: number): Promise<void> {
+    return map.close(snapshotDeadline).catch((err: unknown) => {
       this.#log.error({ err, map: map.name }, 'the map could not be closed')
     })
   }
@@ -272,12 +277,13 @@ export class HostedMaps {
   #retryLater(): void {
     clearTimeout(this.#retry)
     if (this.#failures.size > 0 && !this.#isFrozen)
-      this.#retry = setTimeout(() => void this.reconcile(), RETRY_MS)
+      this.#retry = setTimeout(() => void this.reconcileWithRoster(), RETRY_MS)
   }
 
   #mapUnavailableError(name: string): HearsayError {
     return (
-      this.#failures.get(name) ?? new HearsayError('NO_SUCH_MAP', this.#source.whyNotHeld(name))
+      this.#failures.get(name) ??
+      new HearsayError('NO_SUCH_MAP', this.#source.explainMissingMap(name))
     )
   }
 

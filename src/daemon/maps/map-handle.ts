@@ -29,46 +29,46 @@ import type { PeerId } from '../../net/transport.ts'
 
 export abstract class MapHandle implements DaemonMap {
   /** Throws NO_SUCH_MAP. */
-  protected abstract readonly held: () => DaemonMap
+  protected abstract readonly resolveMap: () => DaemonMap
 
   get waits(): DaemonMap['waits'] {
-    return this.held().waits
+    return this.resolveMap().waits
   }
 
   get views(): DaemonMap['views'] {
-    return this.held().views
+    return this.resolveMap().views
   }
 
   get kinds(): Kinds {
-    return this.held().kinds
+    return this.resolveMap().kinds
   }
 
   async write(operations: readonly Operation[], stream?: object): Promise<Written[]> {
-    return this.held().write(operations, stream)
+    return this.resolveMap().write(operations, stream)
   }
 
   async writeBlock(operations: readonly Operation[], stream?: object): Promise<BlockWritten> {
-    return this.held().writeBlock(operations, stream)
+    return this.resolveMap().writeBlock(operations, stream)
   }
 
   async put(key: Uint8Array, value: Uint8Array, options?: WriteOptions): Promise<Written> {
-    return this.held().put(key, value, options)
+    return this.resolveMap().put(key, value, options)
   }
 
   async delete(key: Uint8Array, options?: { token?: string }): Promise<Written> {
-    return this.held().delete(key, options)
+    return this.resolveMap().delete(key, options)
   }
 
   get(key: Uint8Array): EntryView | undefined {
-    return this.held().get(key)
+    return this.resolveMap().get(key)
   }
 
   scan(options: ScanOptions): EntryView[] {
-    return this.held().scan(options)
+    return this.resolveMap().scan(options)
   }
 
   quickCount(options: CountOptions): number | undefined {
-    return this.held().quickCount?.(options)
+    return this.resolveMap().quickCount?.(options)
   }
 
   watch(
@@ -77,59 +77,59 @@ export abstract class MapHandle implements DaemonMap {
     after?: string,
     notices?: WatchNotices,
   ): AsyncIterable<WatchEvent> {
-    return this.held().watch(prefix, signal, after, notices)
+    return this.resolveMap().watch(prefix, signal, after, notices)
   }
 
   completeness(): Completeness {
-    return this.held().completeness()
+    return this.resolveMap().completeness()
   }
 
   order(): OrderState {
-    return this.held().order()
+    return this.resolveMap().order()
   }
 
   room(): ReturnType<DaemonMap['room']> {
-    return this.held().room()
+    return this.resolveMap().room()
   }
 
   async status(): Promise<Status> {
-    return this.held().status()
+    return this.resolveMap().status()
   }
 
   peers(): PeerStatus[] {
-    return this.held().peers()
+    return this.resolveMap().peers()
   }
 
   async repair(peer?: PeerId): Promise<RepairReceipt[]> {
-    return this.held().repair(peer)
+    return this.resolveMap().repair(peer)
   }
 
   removals(): HeldRemovals {
-    return this.held().removals()
+    return this.resolveMap().removals()
   }
 
   decideRemovals(decision: RemovalDecision): number {
-    return this.held().decideRemovals(decision)
+    return this.resolveMap().decideRemovals(decision)
   }
 
   async resync(): Promise<Resynced> {
-    return this.held().resync()
+    return this.resolveMap().resync()
   }
 
   async verify(): Promise<StoreCheck> {
-    return this.held().verify()
+    return this.resolveMap().verify()
   }
 
   snapshot(): AsyncIterable<SnapshotPart> {
-    return this.held().snapshot()
+    return this.resolveMap().snapshot()
   }
 }
 
 export class NamedMapHandle extends MapHandle {
-  protected readonly held: () => DaemonMap
+  protected readonly resolveMap: () => DaemonMap
 
-  constructor(held: () => DaemonMap) {
+  constructor(resolveMap: () => DaemonMap) {
     super()
-    this.held = held
+    this.resolveMap = resolveMap
   }
 }

@@ -24,14 +24,14 @@ import {
   writeMapMetadata,
 } from '../../store/map-directory.ts'
 import { readRestoredAt } from '../../store/restored-at.ts'
-import { StoreBudget } from '../../store/store-budget.ts'
+import { StoreResourceBudget } from '../../store/store-budget.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
 import { VERSION } from '../../version.ts'
 import { mapId } from '../engine/cluster.ts'
 import type { Cluster } from '../engine/cluster.ts'
 import { loadEngine } from '../engine/load-engine.ts'
-import { namedMapOptions } from '../engine/options.ts'
+import { namedMapEngineOptions } from '../engine/options.ts'
 import { MapMembers } from '../members/map-members.ts'
 import { NO_MEMBERS } from '../members/map-membership.ts'
 import { memoryLimit } from '../memory/memory-monitor.ts'
@@ -54,7 +54,7 @@ export interface RosterMapsParts {
 
 export class RosterMaps implements MapSource {
   readonly #parts: RosterMapsParts
-  readonly #budget: StoreBudget
+  readonly #budget: StoreResourceBudget
   #maps: HostedMaps | undefined
   #wanted: { all: readonly WantedMap[]; byName: Map<string, WantedMap> } | undefined
   /** How many dropped maps were deleted here since the start. Undefined before the first sweep. */
@@ -62,7 +62,7 @@ export class RosterMaps implements MapSource {
 
   constructor(parts: RosterMapsParts) {
     this.#parts = parts
-    this.#budget = new StoreBudget(memoryLimit(parts.config.limits.memory))
+    this.#budget = new StoreResourceBudget(memoryLimit(parts.config.limits.memory))
   }
 
   /** From now on the maps follow the roster. */
@@ -71,14 +71,14 @@ export class RosterMaps implements MapSource {
     this.#parts.roster.onChange(() => {
       // The first leaf or map makes the format final (L3 leaf-prerequisites).
       maps.default.driver.handle({ type: 'tick' })
-      this.recheckHolders()
-      void maps.reconcile()
+      this.refreshMemberLists()
+      void maps.reconcileWithRoster()
     })
   }
 
   /** Call it when the roster has changed, or a member is gone (N3 holder-list). */
-  recheckHolders(): void {
-    for (const { membership } of this.#maps?.all() ?? []) membership.recheck?.()
+  refreshMemberLists(): void {
+    for (const { membership } of this.#maps?.runningMaps() ?? []) membership.recheck?.()
   }
 
   wantedMaps(): ReadonlyMap<string, WantedMap> {
@@ -89,15 +89,15 @@ export class RosterMaps implements MapSource {
   }
 
   /** The size limit of a named map. A map that is not in the roster is being created or dropped. */
-  sizeOf(name: string): number {
+  sizeLimitOf(name: string): number {
     return this.wantedMaps().get(name)?.bytesMax ?? MAP_BYTES.least
   }
 
-  ownMap(): string | undefined {
-    return this.#parts.roster.ownMap()
+  mapOwnedByThisLeaf(): string | undefined {
+    return this.#parts.roster.mapOwnedByThisLeaf()
   }
 
-  whyNotHeld(name: string): string {
+  explainMissingMap(name: string): string {
     const { roster } = this.#parts
     if (name === OWN_MAP && roster.isLeaf && roster.droppedMaps().has(this.#parts.config.name))
       return 'the own map of this leaf was dropped'
@@ -107,7 +107,8 @@ export class RosterMaps implements MapSource {
     if (roster.droppedMaps().has(name)) return `the map ${quoted} was dropped`
     if (this.wantedMaps().has(name)) return `the map ${quoted} is being opened: try again`
     if (!roster.isLeaf) return `there is no map ${quoted}: "hearsay map list" shows all`
-    const own = roster.ownMap() === undefined ? '' : `, and --map ${OWN_MAP} chooses its own`
+    const own =
+      roster.mapOwnedByThisLeaf() === undefined ? '' : `, and --map ${OWN_MAP} chooses its own`
     return `this leaf has no grant for the map ${quoted}: "hearsay map list" shows those that it holds${own}`
   }
 
@@ -115,15 +116,15 @@ export class RosterMaps implements MapSource {
     const { cluster, network } = this.#parts
     const log = this.#parts.log.child({ map: name })
     const map = mapId(cluster.id, name)
-    const bytesMax = (): number => this.sizeOf(name)
-    const takeShare = () => this.#budget.createShare(bytesMax)
+    const bytesMax = (): number => this.sizeLimitOf(name)
+    const takeShare = () => this.#budget.allocateToStore(bytesMax)
     const data = await openMapDirectory(mapPath(this.#parts.data, map), takeShare)
     const transport = network.transportOf(name)
     try {
       await this.applyRole(data, name, role)
       const members = role === 'reader' ? undefined : this.#createMapMembers(name, transport)
       const options = {
-        ...namedMapOptions(this.#parts.options, { map, role, members: members?.list }),
+        ...namedMapEngineOptions(this.#parts.options, { map, role, members: members?.list }),
         restoredAt: await readRestoredAt(data.path),
       }
       const loaded = await loadEngine(data, options, log)
@@ -143,7 +144,7 @@ export class RosterMaps implements MapSource {
   async applyRole(data: StoreDirectory, name: string, role: MapRole): Promise<void> {
     const before = await readMapMetadata(data.path)
     if (before?.role === role) return
-    if (before === undefined || before.role === 'reader') await data.setNew(true)
+    if (before === undefined || before.role === 'reader') await data.setAwaitsFirstCommit(true)
     if (before?.role === 'reader') await data.replaceStore([], 'store.replaced')
     const resyncs = before === undefined ? (this.wantedMaps().get(name)?.resyncs ?? 0) : -1
     await writeMapMetadata(data.path, { name, role, resyncs })
@@ -153,10 +154,10 @@ export class RosterMaps implements MapSource {
     const { roster, cluster, data } = this.#parts
     const dropped = [...roster.droppedMaps()]
     // A map that was dropped a moment ago is closed by the next update.
-    const running = new Set(this.#maps?.all().map(({ name }) => name))
+    const running = new Set(this.#maps?.runningMaps().map(({ name }) => name))
     const ids = dropped.filter((name) => !running.has(name)).map((name) => mapId(cluster.id, name))
     if (ids.length === this.#swept) return
-    await this.#warnOfUnservedRestoredMaps().catch((err: unknown) => {
+    await this.#warnOfOrphanedRestoredMaps().catch((err: unknown) => {
       this.#parts.log.warn({ err }, 'a map that is not served could not be examined')
     })
     await removeMapDirectories(data, ids)
@@ -164,16 +165,16 @@ export class RosterMaps implements MapSource {
   }
 
   /** The restored maps of this fleet that its roster does not know. */
-  async findUnlistedMaps(): Promise<RosterMap[]> {
+  async findRestoredMapsNotInRoster(): Promise<RosterMap[]> {
     const { roster, cluster, data } = this.#parts
-    return (await this.#findUnservedRestoredMaps())
+    return (await this.#findOrphanedRestoredMaps())
       .filter(({ at, name }) => at === mapPath(data, mapId(cluster.id, name)))
       .filter(({ name }) => !roster.droppedMaps().has(name))
       .map(({ name, bytesMax }) => ({ name, bytesMax }))
   }
 
   /** The maps restored from a backup that the roster does not assign to this daemon. */
-  #findUnservedRestoredMaps(): ReturnType<typeof findRestoredMaps> {
+  #findOrphanedRestoredMaps(): ReturnType<typeof findRestoredMaps> {
     const { cluster, data } = this.#parts
     return findRestoredMaps(
       data,
@@ -182,9 +183,9 @@ export class RosterMaps implements MapSource {
   }
 
   /** Whoever has restored a map expects it to be served. */
-  async #warnOfUnservedRestoredMaps(): Promise<void> {
+  async #warnOfOrphanedRestoredMaps(): Promise<void> {
     const { roster, log } = this.#parts
-    const names = (await this.#findUnservedRestoredMaps()).map(({ name }) => name).sort()
+    const names = (await this.#findOrphanedRestoredMaps()).map(({ name }) => name).sort()
     const dropped = names.filter((name) => roster.droppedMaps().has(name))
     const unlisted = names.filter((name) => !roster.droppedMaps().has(name))
     if (dropped.length > 0) {

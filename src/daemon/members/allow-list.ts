@@ -41,41 +41,41 @@ const AllowFile = z.strictObject({
 
 type AllowFileContent = Omit<z.infer<typeof AllowFile>, 'checksum'>
 
-interface Changes {
+interface Overrides {
   inForce: boolean
   added: ReadonlySet<PeerId>
   removed: ReadonlySet<PeerId>
 }
 
-const NO_CHANGES: Changes = { inForce: false, added: new Set(), removed: new Set() }
+const NO_OVERRIDES: Overrides = { inForce: false, added: new Set(), removed: new Set() }
 
 export class AllowList {
-  readonly #file: StateFile<Changes>
+  readonly #file: StateFile<Overrides>
   readonly #configured: ReadonlySet<PeerId> | undefined
-  #changes: Changes
+  #overrides: Overrides
   #writing: Promise<unknown> = Promise.resolve()
 
   private constructor(
-    file: StateFile<Changes>,
+    file: StateFile<Overrides>,
     configured: readonly PeerId[] | undefined,
-    changes: Changes,
+    overrides: Overrides,
   ) {
     this.#file = file
     this.#configured = configured === undefined ? undefined : new Set(configured)
-    this.#changes = changes
+    this.#overrides = overrides
   }
 
   /** `configured` is absent if the configuration has no list. Throws BAD_ALLOW_LIST. */
   static async open(path: string, configured: readonly PeerId[] | undefined): Promise<AllowList> {
     const file = new StateFile(path, { decode, encode })
-    const changes = await file.read((cause) => {
+    const overrides = await file.read((cause) => {
       throw badFileError(path, cause)
     })
-    return new AllowList(file, configured, changes ?? NO_CHANGES)
+    return new AllowList(file, configured, overrides ?? NO_OVERRIDES)
   }
 
   get isInForce(): boolean {
-    return this.#configured !== undefined || this.#changes.inForce
+    return this.#configured !== undefined || this.#overrides.inForce
   }
 
   allows(peer: PeerId): boolean {
@@ -83,13 +83,13 @@ export class AllowList {
   }
 
   #isListed(peer: PeerId): boolean {
-    const { added, removed } = this.#changes
+    const { added, removed } = this.#overrides
     if (removed.has(peer)) return false
     return added.has(peer) || this.#configured?.has(peer) === true
   }
 
-  view(): AllowView {
-    const { added, removed } = this.#changes
+  currentState(): AllowView {
+    const { added, removed } = this.#overrides
     const configured = [...(this.#configured ?? [])]
     const named = [...new Set([...configured, ...added])].filter((peer) => this.#isListed(peer))
     return {
@@ -113,21 +113,24 @@ export class AllowList {
   }
 
   async #apply(change: AllowChange, linked: readonly PeerId[]): Promise<void> {
-    const changes =
-      'off' in change ? this.#changesForTurningOff() : this.#computeChanges(change, linked)
-    if (changes.added.size + changes.removed.size > PEERS_MAX) {
+    const overrides =
+      'off' in change ? this.#overridesToDisableList() : this.#computeOverrides(change, linked)
+    if (overrides.added.size + overrides.removed.size > PEERS_MAX) {
       throw new HearsayError('BAD_ARGUMENT', `an allow list has at most ${PEERS_MAX} peers`)
     }
     try {
-      await this.#file.write(changes)
+      await this.#file.write(overrides)
     } catch (cause) {
       const message = `the allow list was not changed, because ${this.#file.path} cannot be written: ${(cause as Error).message}`
       throw new HearsayError('STORE_FAILED', message, { cause })
     }
-    this.#changes = changes
+    this.#overrides = overrides
   }
 
-  #computeChanges(change: Exclude<AllowChange, { off: true }>, linked: readonly PeerId[]): Changes {
+  #computeOverrides(
+    change: Exclude<AllowChange, { off: true }>,
+    linked: readonly PeerId[],
+  ): Overrides {
     const add = [...(change.add ?? []), ...(change.addLinked === true ? linked : [])]
     const remove = change.remove ?? []
     for (const peer of [...add, ...remove]) {
@@ -135,8 +138,8 @@ export class AllowList {
       const message = `${JSON.stringify(peer)} is not a peer id; "hearsay id" on that machine prints it`
       throw new HearsayError('BAD_ARGUMENT', message)
     }
-    const added = new Set([...this.#changes.added, ...add])
-    const removed = new Set(this.#changes.removed)
+    const added = new Set([...this.#overrides.added, ...add])
+    const removed = new Set(this.#overrides.removed)
     for (const peer of add) removed.delete(peer)
     for (const peer of remove) {
       added.delete(peer)
@@ -168,25 +171,25 @@ export class AllowList {
     )
   }
 
-  #changesForTurningOff(): Changes {
+  #overridesToDisableList(): Overrides {
     if (this.#configured !== undefined) {
       throw new HearsayError(
         'BAD_ARGUMENT',
         'the configuration has an allow list: remove "allow" from it, and restart the daemon',
       )
     }
-    return NO_CHANGES
+    return NO_OVERRIDES
   }
 }
 
-function decode(json: unknown): Changes {
+function decode(json: unknown): Overrides {
   const { checksum, ...content } = AllowFile.parse(json)
   if (checksum !== checksumOf(content)) throw new Error('its checksum is wrong')
   const { inForce, added, removed } = content
   return { inForce, added: new Set(added), removed: new Set(removed) }
 }
 
-function encode({ inForce, added, removed }: Changes): string {
+function encode({ inForce, added, removed }: Overrides): string {
   const content: AllowFileContent = {
     version: VERSION,
     inForce,

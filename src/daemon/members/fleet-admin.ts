@@ -20,9 +20,9 @@ import type { Neighbour, PeerId, Transport } from '../../net/transport.ts'
 import type { FleetRoster } from '../../roster/fleet-roster.ts'
 import type { AllowList } from './allow-list.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
-import type { Health } from '../health/health.ts'
-import type { PeerTimes } from '../health/peer-monitor.ts'
-import { dotsAhead } from '../health/status.ts'
+import type { HealthMonitor } from '../health/health-monitor.ts'
+import type { PeerStateDurations } from '../health/peer-monitor.ts'
+import { countDotsPeerLacks } from '../health/status.ts'
 import type { MapMembership } from './map-membership.ts'
 import { isHiddenFromLists } from './member-states.ts'
 import type { LinkedMember } from './member-states.ts'
@@ -54,7 +54,7 @@ export class FleetAdmin implements Membership, MapMembership {
 
   known(): KnownPeer[] {
     const linked = new Set(this.#linkedPeers())
-    return this.#parts.transport.known().map((entry) => ({
+    return this.#parts.transport.addressBookEntries().map((entry) => ({
       ...entry,
       linked: linked.has(entry.peer),
     }))
@@ -63,11 +63,11 @@ export class FleetAdmin implements Membership, MapMembership {
   /** Begins to track the members. The transport must run until `stop`. */
   start(
     driver: Pick<CoreDriver, 'peers' | 'dotCount' | 'handle'>,
-    health: Pick<Health, 'peerTimes'>,
+    health: Pick<HealthMonitor, 'peerStateDurations'>,
   ): void {
     const { members, allow, transport, bootstrap } = this.#parts
     this.#changed = () => driver.handle({ type: 'tick' })
-    members.list.describe({ secrets: transport.secretLabels() })
+    members.list.describe({ secrets: transport.acceptedSecretIds() })
     members.start({
       transport,
       bootstrap,
@@ -81,12 +81,12 @@ export class FleetAdmin implements Membership, MapMembership {
   }
 
   /** Called when the shutdown begins. With `isLeavingFleet`, announces a permanent departure. */
-  onStopping(leaves: boolean): void {
-    this.#parts.members.onStopping(leaves)
+  onStopping(isLeavingFleet: boolean): void {
+    this.#parts.members.onStopping(isLeavingFleet)
   }
 
-  silent(): Member[] {
-    return this.#parts.members.silent()
+  longAbsentMembers(): Member[] {
+    return this.#parts.members.longAbsentMembers()
   }
 
   expectsPeers(): boolean {
@@ -106,8 +106,8 @@ export class FleetAdmin implements Membership, MapMembership {
     return this.#parts.members.all()
   }
 
-  summary(hasKinds: boolean): MemberSummary {
-    return this.#parts.members.summary(hasKinds)
+  summariseMembers(hasNonStringTypes: boolean): MemberSummary {
+    return this.#parts.members.summarise(hasNonStringTypes)
   }
 
   forget(peer: PeerId, { fleet = false }: { fleet?: boolean } = {}): void {
@@ -122,7 +122,7 @@ export class FleetAdmin implements Membership, MapMembership {
     // What was forgotten here may still be missed elsewhere.
     const isListed =
       entry === undefined
-        ? members.silent().some((one) => one.peer === peer)
+        ? members.longAbsentMembers().some((one) => one.peer === peer)
         : fleet || !(entry.isForgotten || isHiddenFromLists(entry))
     if (!transport.forget(peer) && !isListed) {
       throw new HearsayError('UNKNOWN_PEER', `peer ${peer} is not known; \`members\` lists who is`)
@@ -132,14 +132,14 @@ export class FleetAdmin implements Membership, MapMembership {
   }
 
   allowList(): AllowView {
-    return this.#parts.allow.view()
+    return this.#parts.allow.currentState()
   }
 
   async changeAllowList(change: AllowChange): Promise<AllowView & HungUp> {
     const { allow, transport, log } = this.#parts
     await allow.change(change, () => this.#linkedPeers())
-    const hungUp = transport.recheckAllowed()
-    const view = allow.view()
+    const hungUp = transport.disconnectDisallowedPeers()
+    const view = allow.currentState()
     log.info({ inForce: view.inForce, peers: view.peers.length, hungUp }, 'allow list changed')
     return { ...view, hungUp }
   }
@@ -155,9 +155,9 @@ export class FleetAdmin implements Membership, MapMembership {
     })
     return {
       ...(others.length === 0 ? {} : { others }),
-      labels: transport.secretLabels(),
+      labels: transport.acceptedSecretIds(),
       peers: this.#linkedPeers().map((peer) => {
-        const labels = transport.secretLabelsOf(peer)
+        const labels = transport.secretIdsAcceptedBy(peer)
         return labels === undefined ? { peer } : { peer, labels }
       }),
     }
@@ -181,9 +181,9 @@ export class FleetAdmin implements Membership, MapMembership {
       )
     }
     const hungUp = transport.replaceSecrets(secrets)
-    members.list.describe({ secrets: transport.secretLabels() })
+    members.list.describe({ secrets: transport.acceptedSecretIds() })
     this.#changed()
-    log.info({ labels: transport.secretLabels(), hungUp }, 'network key reloaded')
+    log.info({ labels: transport.acceptedSecretIds(), hungUp }, 'network key reloaded')
     return { ...this.networkKey(), hungUp }
   }
 
@@ -195,26 +195,26 @@ export class FleetAdmin implements Membership, MapMembership {
 export function linkedMembers(
   transport: Pick<Transport, 'neighbours'>,
   driver: Pick<CoreDriver, 'peers'>,
-  health: Pick<Health, 'peerTimes'>,
+  health: Pick<HealthMonitor, 'peerStateDurations'>,
 ): LinkedMember[] {
   const peers = driver.peers()
   return transport
     .neighbours()
-    .flatMap((one) => toLinkedMember(one, peers.get(one.peer), health.peerTimes(one.peer)))
+    .flatMap((one) => toLinkedMember(one, peers.get(one.peer), health.peerStateDurations(one.peer)))
 }
 
 /** Empty unless the neighbour has said hello: until then it may still be refused. */
 function toLinkedMember(
   neighbour: Neighbour,
   peer: PeerState | undefined,
-  times: PeerTimes,
+  times: PeerStateDurations,
 ): LinkedMember[] {
   if (peer?.hello === undefined) return []
   const { dots, dotsBehind = 0 } = peer
   const { name, release } = peer.hello
   const member = { ...neighbour, name, ...(release === undefined ? {} : { release }) }
   if (dots === undefined) return [member]
-  const behind = dotsAhead(peer)
+  const behind = countDotsPeerLacks(peer)
   // The times are those of this daemon: it is ahead of a member that is behind.
   const lag = {
     behind,

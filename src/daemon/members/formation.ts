@@ -15,7 +15,7 @@ const CHECK_MS = 200
 const NAMED_MAX = 100
 
 /** What a new fleet still waits for. `entries` is the member list, with this daemon. */
-export function formationProgress(
+export function fleetBootstrapProgress(
   expected: number,
   entries: readonly MemberEntry[],
   endpoints: readonly Endpoint[],
@@ -49,15 +49,15 @@ function preexistingMemberNames(entries: readonly MemberEntry[]): string[] {
  * Calls `onFormed` at each poll at which the new fleet waits for nothing, until `getProgress`
  * returns undefined. Returns a function that stops the polling.
  */
-export function pollFleetFormation(
-  current: () => Formation | undefined,
-  formed: () => void,
+export function pollUntilFleetForms(
+  getProgress: () => Formation | undefined,
+  onFormed: () => void,
 ): () => void {
   const timer = setInterval(() => {
-    const formation = current()
+    const formation = getProgress()
     if (formation === undefined) return clearInterval(timer)
     const { expected, met, unanswered, existing } = formation
-    if (met >= expected && unanswered.length === 0 && existing.length === 0) formed()
+    if (met >= expected && unanswered.length === 0 && existing.length === 0) onFormed()
   }, CHECK_MS)
   return () => clearInterval(timer)
 }

@@ -9,7 +9,7 @@ import type { NamedPeer } from '../../api/roster.ts'
 import { MemberList } from '../../core/members/member-list.ts'
 import type { MemberListOptions } from '../../core/members/member-list.ts'
 import type { PeerId, Transport } from '../../net/transport.ts'
-import type { Health } from '../health/health.ts'
+import type { HealthMonitor } from '../health/health-monitor.ts'
 import { readSystemClocks } from '../now.ts'
 import { linkedMembers } from './fleet-admin.ts'
 import type { Driver, MapMembership } from './map-membership.ts'
@@ -28,7 +28,7 @@ export interface MapMembersOptions extends Omit<MemberListOptions, 'keeps'> {
 export class MapMembers implements MapMembership {
   readonly list: MemberList
   readonly #options: MapMembersOptions
-  #running: { driver: Driver; health: Pick<Health, 'peerTimes'> } | undefined
+  #running: { driver: Driver; health: Pick<HealthMonitor, 'peerStateDurations'> } | undefined
 
   constructor(options: MapMembersOptions) {
     this.#options = options
@@ -36,7 +36,7 @@ export class MapMembers implements MapMembership {
     this.recheck()
   }
 
-  start(driver: Driver, health: Pick<Health, 'peerTimes'>): void {
+  start(driver: Driver, health: Pick<HealthMonitor, 'peerStateDurations'>): void {
     this.#running = { driver, health }
     driver.handle({ type: 'tick' })
   }
@@ -73,7 +73,7 @@ export class MapMembers implements MapMembership {
   }
 
   /** Every holder is listed. */
-  silent(): Member[] {
+  longAbsentMembers(): Member[] {
     return []
   }
 
@@ -82,8 +82,8 @@ export class MapMembers implements MapMembership {
     return this.list.expectsMembers
   }
 
-  onStopping(leaves: boolean): void {
-    if (leaves) this.list.describe({ isGone: true })
+  onStopping(isLeavingFleet: boolean): void {
+    if (isLeavingFleet) this.list.describe({ isGone: true })
   }
 
   stop(): Promise<void> {

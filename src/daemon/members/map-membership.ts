@@ -1,23 +1,23 @@
 /** What a map needs of its member list. `default` has `fleet-admin.ts`, a named map `map-members.ts`, and a reader none. */
 import type { Member } from '../../api/membership.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
-import type { Health } from '../health/health.ts'
+import type { HealthMonitor } from '../health/health-monitor.ts'
 
 export type Driver = Pick<CoreDriver, 'peers' | 'dotCount' | 'handle'>
 
 /** Who else holds a map. */
 export interface MapMembership {
   /** Called when the transport runs. */
-  start(driver: Driver, health: Pick<Health, 'peerTimes'>): void
+  start(driver: Driver, health: Pick<HealthMonitor, 'peerStateDurations'>): void
   members(): Member[]
   /** Members that are not listed, although nobody has said that they are gone. */
-  silent(): Member[]
+  longAbsentMembers(): Member[]
   /** Whether having no peer means being cut off. */
   expectsPeers(): boolean
   /** The roster has changed, or a member is gone. */
   recheck?(): void
-  /** The drain begins. `leaves`: it announces that it leaves the fleet for good. */
-  onStopping(leaves: boolean): void
+  /** Called when the shutdown begins. With `isLeavingFleet`, announces a permanent departure. */
+  onStopping(isLeavingFleet: boolean): void
   stop(): Promise<void>
 }
 
@@ -25,7 +25,7 @@ export interface MapMembership {
 export const NO_MEMBERS: MapMembership = {
   start: () => undefined,
   members: () => [],
-  silent: () => [],
+  longAbsentMembers: () => [],
   expectsPeers: () => true,
   onStopping: () => undefined,
   stop: () => Promise.resolve(),

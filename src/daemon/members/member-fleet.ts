@@ -15,33 +15,33 @@ import { hasDeparted } from '../../core/members/member-list.ts'
 import type { MemberEntry } from '../../core/members/member-list.ts'
 import { HearsayError } from '../../errors.ts'
 import { parseToMultiaddr } from '../../net/address/address-text.ts'
-import type { Impairment } from '../../net/channels/messages.ts'
+import type { MemberImpairment } from '../../net/channels/messages.ts'
 import type { FleetTransport } from '../../net/fleet-transport.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
 import { runEverySecond } from '../every-second.ts'
 import type { Fleet, FleetHost } from '../fleet.ts'
-import { listLeaves, summariseProblems } from '../leaves/leaf-list.ts'
+import { listLeaves, summariseLeafProblems } from '../leaves/leaf-list.ts'
 import type { LeafSources } from '../leaves/leaf-list.ts'
-import type { LeafTracker } from '../leaves/leaf-tracker.ts'
-import type { LeafStanding } from '../leaves/messages.ts'
+import type { LeafNodeTracker } from '../leaves/leaf-node-tracker.ts'
+import type { LeafSyncState } from '../leaves/messages.ts'
 import type { HostedMap } from '../maps/hosted-map.ts'
 import type { MapSource } from '../maps/hosted-maps.ts'
 import type { RosterMaps } from '../maps/roster-maps.ts'
 import type { FleetAdmin } from './fleet-admin.ts'
-import { pollFleetFormation, formationProgress } from './formation.ts'
+import { pollUntilFleetForms, fleetBootstrapProgress } from './formation.ts'
 import { awaitHandshake } from './greet.ts'
 import { awaitBootstrapDials } from './search.ts'
 import { networkTuning } from '../network-tuning.ts'
 
 type FollowedMaps = MapSource &
-  Pick<RosterMaps, 'followRoster' | 'recheckHolders' | 'findUnlistedMaps'>
+  Pick<RosterMaps, 'followRoster' | 'refreshMemberLists' | 'findRestoredMapsNotInRoster'>
 
 export interface MemberFleetParts {
   config: DaemonConfig
   transport: FleetTransport
   membership: FleetAdmin
   maps: FollowedMaps
-  tracker: LeafTracker
+  tracker: LeafNodeTracker
 }
 
 export class MemberFleet implements Fleet {
@@ -52,7 +52,7 @@ export class MemberFleet implements Fleet {
   #stopPolling: () => void = () => undefined
   readonly #config: DaemonConfig
   readonly #transport: FleetTransport
-  readonly #tracker: LeafTracker
+  readonly #tracker: LeafNodeTracker
   #host: FleetHost | undefined
   #default!: HostedMap
 
@@ -71,14 +71,14 @@ export class MemberFleet implements Fleet {
     this.#tracker.start(maps)
     this.#default = maps.default
     this.maps.followRoster(maps)
-    this.#startPollingLeavesAndDepartures()
+    this.#startMembershipPolling()
     await this.membership.roster?.start({
       transport: this.#transport,
       members: { all: () => this.membership.members() },
-      createMap: (name) => maps.bootstrapMap(name),
-      restoredMaps: () => this.maps.findUnlistedMaps(),
+      createMap: (name) => maps.createFirstReplica(name),
+      restoredMaps: () => this.maps.findRestoredMapsNotInRoster(),
       leavesSeen: () => this.#leafPresence(),
-      applied: () => maps.reconcile(),
+      applied: () => maps.reconcileWithRoster(),
       assertMapsOffered: () => this.#assertMapSupport(),
     })
   }
@@ -94,27 +94,27 @@ export class MemberFleet implements Fleet {
   }
 
   /** Tracks the leaves. A member that has left `default` has left every map (N3 holder-list). */
-  #startPollingLeavesAndDepartures(): void {
+  #startMembershipPolling(): void {
     let known = ''
     this.#stopPolling = runEverySecond(() => {
       if (!this.hasMaps()) return
-      this.#tracker.poll()
+      this.#tracker.refreshAndShareStatus()
       const gone = this.membership.entries().filter(hasDeparted)
       const now = gone.map(({ record }) => record.peer).join()
-      if (now !== known) this.maps.recheckHolders()
+      if (now !== known) this.maps.refreshMemberLists()
       known = now
     })
   }
 
   #leafPresence(): Map<PeerId, Pick<RosterLeaf, 'connected' | 'lastSeen'>> {
-    const seen = this.leaves().leaves.map(({ peer, lastSeen }) => {
+    const seen = this.listLeafNodes().leaves.map(({ peer, lastSeen }) => {
       const here = this.#tracker.isConnectedHere(peer) && { connected: true }
       return [peer, here || (lastSeen === undefined ? {} : { lastSeen })] as const
     })
     return new Map(seen)
   }
 
-  leaves(filter?: LeafFilter): LeafList {
+  listLeafNodes(filter?: LeafFilter): LeafList {
     return this.#listLeaves(this.membership.roster?.leaves() ?? [], filter)
   }
 
@@ -125,29 +125,29 @@ export class MemberFleet implements Fleet {
       members: this.membership.members(),
       recordOf: (leaf) => tracker.records.get(leaf),
       isConnectedHere: (leaf) => tracker.isConnectedHere(leaf),
-      roomOf: (map) => this.#host?.maps.find(map)?.driver.memoryRoom,
+      roomOf: (map) => this.#host?.maps.find(map)?.driver.memoryUsage,
       skewMs: this.#config.expiry.skew,
       now: Date.now(),
     }
     return listLeaves(sources, filter)
   }
 
-  askLeavesElsewhere(map: string, withinMs: number): Promise<LeafStanding[]> {
-    return this.#tracker.convergence.queryMembers(map, withinMs)
+  queryRemoteLeafSyncStates(map: string, withinMs: number): Promise<LeafSyncState[]> {
+    return this.#tracker.convergence.queryLeafSyncStates(map, withinMs)
   }
 
   /** Why a leaf should prefer another member. */
-  reasonToAvoidThisMember(leaf: PeerId): Impairment | undefined {
+  leafFailoverReason(leaf: PeerId): MemberImpairment | undefined {
     const maps = this.membership.roster?.grants.mapsOf(leaf) ?? []
-    return this.#host?.survey.reasonToAvoidThisMember(maps)
+    return this.#host?.survey.leafFailoverReason(maps)
   }
 
   hasMaps(): boolean {
     return this.membership.roster?.hasMapsOrLeaves === true
   }
 
-  leavesOf(map: string): NamedPeer[] {
-    return this.membership.roster?.leavesOf(map) ?? []
+  leafNodesWithAccessTo(map: string): NamedPeer[] {
+    return this.membership.roster?.leafNodesWithAccessTo(map) ?? []
   }
 
   /** The listed members that have not offered maps, each with its record if one has arrived. */
@@ -180,7 +180,7 @@ export class MemberFleet implements Fleet {
     this.#endSearch =
       bootstrapExpect === undefined
         ? awaitBootstrapDials(this.#transport, bootstrap, searched)
-        : pollFleetFormation(() => this.#formationProgress(), searched)
+        : pollUntilFleetForms(() => this.#fleetBootstrapProgress(), searched)
   }
 
   async connect(address: string): Promise<PeerId> {
@@ -191,24 +191,26 @@ export class MemberFleet implements Fleet {
     return peer
   }
 
-  status(map: string): Partial<Status> {
-    const members = this.membership.summary(this.#default.driver.map.hasKinds)
-    const formation = this.#formationProgress()
+  statusFields(map: string): Partial<Status> {
+    const members = this.membership.summariseMembers(this.#default.driver.map.hasKinds)
+    const formation = this.#fleetBootstrapProgress()
     const roster = this.membership.roster?.summary()
-    const leaves = this.hasMaps() && { leaves: this.#leavesStatus(map) }
+    const leaves = this.hasMaps() && { leaves: this.#leafNodesStatus(map) }
     return { members, ...(formation && { formation }), ...(roster && { roster }), ...leaves }
   }
 
   /** `default` reports the problems of all leaves, a named map those of the leaves that hold it. */
-  #leavesStatus(map: string): LeavesStatus {
+  #leafNodesStatus(map: string): LeavesStatus {
     const all = this.membership.roster?.leaves() ?? []
     const peers =
-      map === DEFAULT_MAP ? undefined : new Set(this.leavesOf(map).map((one) => one.peer))
+      map === DEFAULT_MAP
+        ? undefined
+        : new Set(this.leafNodesWithAccessTo(map).map((one) => one.peer))
     const holders = all.filter(({ peer }) => peers?.has(peer) ?? true)
     return {
       listed: all.length,
-      problems: summariseProblems(this.#listLeaves(holders).leaves),
-      connected: this.#transport.leaves().length,
+      problems: summariseLeafProblems(this.#listLeaves(holders).leaves),
+      connected: this.#transport.connectedLeaves().length,
       connectedMax: networkTuning(this.#config).leavesMax,
       olderMembers: this.#membersWithoutMapSupport().flatMap(({ record, ...member }) =>
         record ? [member] : [],
@@ -216,11 +218,11 @@ export class MemberFleet implements Fleet {
     }
   }
 
-  #formationProgress(): Formation | undefined {
+  #fleetBootstrapProgress(): Formation | undefined {
     const { bootstrapExpect } = this.#config
     if (bootstrapExpect === undefined || this.#default.completeness().state !== 'syncing')
       return undefined
     const endpoints = this.#transport.bootstrapEndpoints()
-    return formationProgress(bootstrapExpect, this.membership.entries(), endpoints)
+    return fleetBootstrapProgress(bootstrapExpect, this.membership.entries(), endpoints)
   }
 }

@@ -11,12 +11,12 @@ import type { Member, MemberSummary } from '../../api/membership.ts'
 import type { BookEntry } from '../../net/address/address-book.ts'
 import { endpointOf, hostOf, isLoopback } from '../../net/address/addresses.ts'
 import type { Failure } from '../../net/dial/dial-failures.ts'
-import type { About } from '../../net/fleet-transport.ts'
+import type { PeerNameAndRelease } from '../../net/fleet-transport.ts'
 import type { Neighbour, PeerId } from '../../net/transport.ts'
 import type { LocalNotes } from './member-file.ts'
 
 /** A linked daemon that has said hello. */
-export interface LinkedMember extends Neighbour, About {
+export interface LinkedMember extends Neighbour, PeerNameAndRelease {
   /** How many changes it had seen at the last comparison. */
   dots?: number
   lag?: Pick<Member, 'behind' | 'behindMs' | 'ahead' | 'aheadMs'>
@@ -47,7 +47,7 @@ export function buildMemberList(sources: MemberSources): Member[] {
   const { self, linked, book, addresses } = sources
   const entries = new Map(sources.entries.map((entry) => [entry.record.peer, entry]))
   const failures = failuresByPeer(sources)
-  const hasBlindSpot = sources.entries.some(
+  const hasLegacyMember = sources.entries.some(
     ({ record, isReachable }) => isReachable && record.isProxy,
   )
   const ids = new Set([...linked.keys(), ...entries.keys(), ...book.keys()])
@@ -62,10 +62,10 @@ export function buildMemberList(sources: MemberSources): Member[] {
       buildMemberStatus(peer, sources, {
         entry: entries.get(peer),
         failure: failures.get(peer),
-        hasBlindSpot,
+        hasLegacyMember,
       }),
     ),
-    ...neverConnectedAddresses(sources, new Set([...shown, ...departedPeers(sources)])),
+    ...neverConnectedMembers(sources, new Set([...shown, ...departedPeers(sources)])),
   ]
   return markReplacedMembers(members, entries).sort(
     (a, b) => +isMissing(b) - +isMissing(a) || displayName(a).localeCompare(displayName(b)),
@@ -87,7 +87,9 @@ function departedPeers({ entries }: MemberSources): PeerId[] {
   return entries.flatMap(({ record }) => (record.isGone ? [record.peer] : []))
 }
 
-export function nameAndReleaseOf(entry: Pick<MemberEntry, 'record'> | undefined): About {
+export function nameAndReleaseOf(
+  entry: Pick<MemberEntry, 'record'> | undefined,
+): PeerNameAndRelease {
   const { name = '', release } = entry?.record ?? {}
   return { ...(name === '' ? {} : { name }), ...(release === undefined ? {} : { release }) }
 }
@@ -102,12 +104,12 @@ const NAMED_MAX = 100
 /** `hasNonStringTypes`: the map has counters, hashes or sets. */
 export function summariseMembers(
   members: readonly Member[],
-  hasKinds: boolean,
+  hasNonStringTypes: boolean,
   silent: readonly Member[] = [],
 ): MemberSummary {
   const missing = members.filter(isMissing)
   const known = members.filter(({ state }) => state !== 'replaced')
-  const tooOld = hasKinds ? known.filter(isRunningFirstRelease).slice(0, NAMED_MAX) : []
+  const tooOld = hasNonStringTypes ? known.filter(predatesVersionReporting).slice(0, NAMED_MAX) : []
   return {
     known: known.length,
     missing: missing.length,
@@ -118,21 +120,25 @@ export function summariseMembers(
 }
 
 /** Whether the member runs 0.1.0. Every later release reports its version with its name. */
-function isRunningFirstRelease({ name, release }: Member): boolean {
+function predatesVersionReporting({ name, release }: Member): boolean {
   return name !== undefined && release === undefined
 }
 
 const displayName = ({ name, peer, addresses }: Member): string =>
   name ?? peer ?? addresses[0] ?? ''
 
-interface Evidence {
+interface ReachabilityEvidence {
   /** Absent for a peer of which only the address is known. */
   entry: MemberEntry | undefined
   failure: Failure | undefined
-  hasBlindSpot: boolean
+  hasLegacyMember: boolean
 }
 
-function buildMemberStatus(peer: PeerId, sources: MemberSources, evidence: Evidence): Member {
+function buildMemberStatus(
+  peer: PeerId,
+  sources: MemberSources,
+  evidence: ReachabilityEvidence,
+): Member {
   const { notes, linked, book, dots } = sources
   const { entry } = evidence
   const link = linked.get(peer)
@@ -156,12 +162,12 @@ function buildMemberStatus(peer: PeerId, sources: MemberSources, evidence: Evide
     ...member,
     ...(lastSeen === undefined ? {} : { lastSeen }),
     ...(theirDots === undefined ? {} : { behind: Math.max(0, dots - theirDots) }),
-    ...classifyAbsence(evidence, sources.lost.has(peer), sources.now.mono),
+    ...classifyUnreachableMember(evidence, sources.lost.has(peer), sources.now.mono),
   }
 }
 
-function classifyAbsence(
-  { entry, failure, hasBlindSpot }: Evidence,
+function classifyUnreachableMember(
+  { entry, failure, hasLegacyMember }: ReachabilityEvidence,
   isLost: boolean,
   mono: number,
 ): Pick<Member, 'state' | 'reason' | 'cause' | 'stalled' | 'replacedBy'> {
@@ -177,7 +183,7 @@ function classifyAbsence(
     if (failure.kind !== 'unreachable') return { ...why, state: 'refused' }
     if (isRerouted) return { ...why, state: 'away' }
   }
-  const mayBeUnseen = entry === undefined || (entry.record.isProxy && hasBlindSpot)
+  const mayBeUnseen = entry === undefined || (entry.record.isProxy && hasLegacyMember)
   return { state: isRerouted && (isLost || !mayBeUnseen) ? 'away' : 'known' }
 }
 
@@ -197,7 +203,7 @@ function failuresByPeer({ failures, notes }: MemberSources): Map<PeerId, Failure
 }
 
 /** Configured addresses where no daemon was met yet, or only one that was forgotten. */
-function neverConnectedAddresses(
+function neverConnectedMembers(
   { failures, notes, book, linked }: MemberSources,
   members: ReadonlySet<PeerId>,
 ): Member[] {
@@ -238,7 +244,7 @@ function markReplacedMembers(
     if (!isMissing(member) || name === undefined || lastSeen === undefined) return member
     const namesakes = present.filter((other) => other.name === name)
     if (namesakes.length === 0) return member
-    const isShared = namesakes.length > 1 || hasUnreachableNamesake(member, entries)
+    const isShared = namesakes.length > 1 || sharesNameWithOfflinePeer(member, entries)
     const successor = namesakes.find(
       ({ peer = '', addresses }) =>
         (entries.get(peer)?.firstSeen ?? 0) > lastSeen &&
@@ -250,7 +256,7 @@ function markReplacedMembers(
 }
 
 /** Whether a daemon that is unreachable now had the name of this member, and was no predecessor of it. */
-function hasUnreachableNamesake(
+function sharesNameWithOfflinePeer(
   { peer = '', name }: Member,
   entries: ReadonlyMap<PeerId, MemberEntry>,
 ): boolean {

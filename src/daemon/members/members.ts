@@ -6,7 +6,7 @@ import { hasDeparted, MemberList } from '../../core/members/member-list.ts'
 import type { MemberEntry, MemberListOptions } from '../../core/members/member-list.ts'
 import type { Member, MemberSummary } from '../../api/membership.ts'
 import type { NamedPeer } from '../../api/roster.ts'
-import type { About, FleetTransport, MemberView } from '../../net/fleet-transport.ts'
+import type { PeerNameAndRelease, FleetTransport, MemberView } from '../../net/fleet-transport.ts'
 import type { Log } from '../../log.ts'
 import type { PeerId } from '../../net/transport.ts'
 import type { CacheFile } from '../../store/state-file.ts'
@@ -102,9 +102,9 @@ export class Members implements MemberView {
   }
 
   /** Called when the shutdown begins. With `isLeavingFleet`, announces a permanent departure. */
-  onStopping(leaves: boolean): void {
+  onStopping(isLeavingFleet: boolean): void {
     this.#isStopping = true
-    if (leaves) this.list.describe({ isGone: true })
+    if (isLeavingFleet) this.list.describe({ isGone: true })
   }
 
   /** Saves the list a last time. The transport must still be running. */
@@ -116,7 +116,7 @@ export class Members implements MemberView {
     await this.#file.flush()
   }
 
-  nameAndRelease(peer: PeerId): About {
+  getNameAndRelease(peer: PeerId): PeerNameAndRelease {
     const entry = this.list.get(peer)
     return entry === undefined ? {} : nameAndReleaseOf(entry)
   }
@@ -125,7 +125,7 @@ export class Members implements MemberView {
     return this.list.get(peer)?.isReachable === true
   }
 
-  isGone(peer: PeerId): boolean {
+  isPermanentlyGone(peer: PeerId): boolean {
     return this.list.get(peer)?.record.isGone === true
   }
 
@@ -138,8 +138,8 @@ export class Members implements MemberView {
   /** Whether some other member may have data. Only an operator or the member itself ends that, never silence. */
   mayOthersHaveData(): boolean {
     const isOther = (entry: MemberEntry): boolean =>
-      entry !== this.list.self && !hasDeparted(entry) && this.#allows(entry.record.peer)
-    return [...this.list.entries()].some(isOther) || this.silent().length > 0
+      entry !== this.list.self && !hasDeparted(entry) && this.#mayPeerConnect(entry.record.peer)
+    return [...this.list.entries()].some(isOther) || this.longAbsentMembers().length > 0
   }
 
   /** Whether other daemons may have data, or take this one's. If so, having no peer means being cut off. */
@@ -153,7 +153,7 @@ export class Members implements MemberView {
   }
 
   /** Members that are not listed, although nobody has said that they are gone. */
-  silent(): Member[] {
+  longAbsentMembers(): Member[] {
     const silent = new Map<PeerId, Pick<Member, 'name' | 'release' | 'lastSeen'>>()
     for (const { peer, name } of this.#roster?.listedMembers() ?? []) {
       if (this.list.get(peer) === undefined) silent.set(peer, { name })
@@ -162,11 +162,11 @@ export class Members implements MemberView {
       silent.set(one.record.peer, { ...nameAndReleaseOf(one), lastSeen: Math.round(one.lastSeen) })
     }
     return [...silent]
-      .filter(([peer]) => this.#allows(peer))
+      .filter(([peer]) => this.#mayPeerConnect(peer))
       .map(([peer, about]) => ({ peer, ...about, addresses: [], state: 'away' }))
   }
 
-  #allows(peer: PeerId): boolean {
+  #mayPeerConnect(peer: PeerId): boolean {
     return this.#host?.allows(peer) ?? true
   }
 
@@ -192,10 +192,10 @@ export class Members implements MemberView {
     if (host === undefined) return []
     const { transport } = host
     const linked = new Map(host.linked().map((member) => [member.peer, member]))
-    const legacy = transport.legacyReports()
+    const legacy = transport.livenessOfOldReleasePeers()
     this.list.reportLegacy(legacy.running)
     this.#recordPeerDetails(host, linked)
-    this.#retireRemovedMembers(host)
+    this.#announceRemovedMembers(host)
     this.#reportIfLastMember(host)
     this.#purgeAddresses(transport, linked)
     // After the purge: a member that was forgotten only here makes no survivor when its record expires.
@@ -210,12 +210,12 @@ export class Members implements MemberView {
       linked,
       lost: legacy.lost,
       failures: transport.dialFailures(),
-      book: new Map(transport.known().map((entry) => [entry.peer, entry])),
+      book: new Map(transport.addressBookEntries().map((entry) => [entry.peer, entry])),
       allows: (peer) => host.allows(peer),
     })
     // Announced to the fleet, so that it stays replaced when its successor is gone, too.
     for (const { peer = '', replacedBy } of members) {
-      if (replacedBy === undefined || this.isGone(peer)) continue
+      if (replacedBy === undefined || this.isPermanentlyGone(peer)) continue
       this.list.retire(peer, readSystemClocks(), replacedBy)
     }
     if (this.list.isUnsettled) host.changed()
@@ -224,11 +224,11 @@ export class Members implements MemberView {
     return members
   }
 
-  summary(hasKinds: boolean): MemberSummary {
+  summarise(hasNonStringTypes: boolean): MemberSummary {
     const members = this.all()
     const listed = new Set(members.map(({ peer }) => peer))
-    const silent = this.silent().filter(({ peer }) => !listed.has(peer))
-    return summariseMembers(members, hasKinds, silent)
+    const silent = this.longAbsentMembers().filter(({ peer }) => !listed.has(peer))
+    return summariseMembers(members, hasNonStringTypes, silent)
   }
 
   /** Forgets a member here, or in the whole fleet. Its configured addresses count as missing again only in the first case. */
@@ -261,7 +261,7 @@ export class Members implements MemberView {
    * Nothing waits for a removed member. While a daemon that has not heard of the removal still serves it, it would refute
    * that, so it is retired when no path leads to it.
    */
-  #retireRemovedMembers(host: MembersHost): void {
+  #announceRemovedMembers(host: MembersHost): void {
     for (const { record } of [...this.list.entries(), ...this.list.silent()]) {
       if (record.isGone || this.isReachable(record.peer) || host.isRemoved?.(record.peer) !== true)
         continue
@@ -284,7 +284,9 @@ export class Members implements MemberView {
       if (this.list.get(peer) === undefined && !linked.has(peer)) this.#notes.delete(peer)
     }
     if (this.#isStopping) return
-    const gone = transport.known().flatMap(({ peer }) => (this.isGone(peer) ? [peer] : []))
+    const gone = transport
+      .addressBookEntries()
+      .flatMap(({ peer }) => (this.isPermanentlyGone(peer) ? [peer] : []))
     const connected = new Set(transport.neighbours().map(({ peer }) => peer))
     for (const peer of [...old, ...gone]) {
       if (!connected.has(peer) && !this.isReachable(peer)) transport.forget(peer)

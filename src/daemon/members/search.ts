@@ -12,13 +12,13 @@ const SEARCH_MS_MAX = 30_000
 
 /** Calls `done` when every address was tried, or the time is over. The returned function cancels that. */
 export function awaitBootstrapDials(
-  transport: Pick<FleetTransport, 'known' | 'wasTried'>,
+  transport: Pick<FleetTransport, 'addressBookEntries' | 'wasTried'>,
   bootstrap: readonly string[],
   done: () => void,
 ): () => void {
   const until = performance.now() + SEARCH_MS_MAX
   const known = transport
-    .known()
+    .addressBookEntries()
     .flatMap(({ peer, addresses }) => addresses.slice(0, 1).map((one) => `${one}/p2p/${peer}`))
   const all = [...bootstrap, ...known]
   const timer = setInterval(() => {

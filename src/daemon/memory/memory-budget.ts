@@ -54,7 +54,7 @@ export class MemoryBudget {
   }
 
   /** Keeps the bounds of a map up to date, until `stop`. */
-  createShare(map: BudgetedMap): MemoryShare {
+  registerMap(map: BudgetedMap): MemoryShare {
     this.#maps.add(map)
     const monitor = (this.#monitor ??= this.#startMonitor())
     if (this.#maps.size > 1 && map.replica().bytes < SMALL_MAP_BYTES) this.#setBounds(map)
@@ -74,7 +74,12 @@ export class MemoryBudget {
           mapBytes >= (1 - NEARLY_FULL_SHARE) * mapBytesMax ||
           wasRefused() ||
           memory.isSkippingItems
-        return { mapBytes, mapBytesMax, nearlyFull, boundBy: isAtSize() ? 'size' : monitor.boundBy }
+        return {
+          mapBytes,
+          mapBytesMax,
+          nearlyFull,
+          boundBy: isAtSize() ? 'size' : monitor.limitingResource,
+        }
       },
       onWriteRefused: () => {
         refused = { at: performance.now(), size: map.bytesMax?.() }
@@ -89,7 +94,7 @@ export class MemoryBudget {
   }
 
   /** Applies the sizes that the maps have now, without waiting for the next measurement. */
-  resize(): void {
+  applyMapSizeLimits(): void {
     this.#maps.forEach(this.#setBounds)
   }
 

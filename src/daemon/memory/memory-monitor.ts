@@ -80,7 +80,7 @@ export class MemoryMonitor {
   /** What requests took at most, before the latest full collection. */
   #requestPeak = 0
   readonly #requestsHeapMin: number
-  #boundBy: MapRoom['boundBy'] = 'heap'
+  #limitingResource: MapRoom['boundBy'] = 'heap'
   #collectedAt = -Infinity
   #mapAtCollection = 0
   /** When young objects were last collected; Infinity if the daemon has had its idle collection since. */
@@ -108,8 +108,8 @@ export class MemoryMonitor {
   }
 
   /** What limits the maps. */
-  get boundBy(): MapRoom['boundBy'] {
-    return this.#boundBy
+  get limitingResource(): MapRoom['boundBy'] {
+    return this.#limitingResource
   }
 
   /** Measures now, for a map that was loaded. If there is no room, collects garbage. */
@@ -182,7 +182,7 @@ export class MemoryMonitor {
         all: next(this.#requestBounds.all, map + ofAll(REQUESTS_SHARE)),
       }
       const other = this.#host.limit === undefined ? 'machine' : 'limits.memory'
-      this.#boundBy = ofHeap(WRITES_SHARE) <= ofAll(WRITES_SHARE) ? 'heap' : other
+      this.#limitingResource = ofHeap(WRITES_SHARE) <= ofAll(WRITES_SHARE) ? 'heap' : other
     }
     this.#host.measured(this.#bounds, () => this.#memoryLeftForRequests())
   }

@@ -3,11 +3,11 @@ import { constants, PerformanceObserver } from 'node:perf_hooks'
 import type { PerformanceEntry } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { uncountedBytes } from '../../util/uncounted-memory.ts'
+import { bytesExcludedFromMemoryLimit } from '../../util/uncounted-memory.ts'
 import { cgroupLimit } from './cgroup-limit.ts'
 import { memorySeenByNode, oldGenerationLimit } from './heap-limit.ts'
 
-export type Collection = 'full' | 'young'
+export type GcKind = 'full' | 'young'
 
 export const processMemory = {
   heapLimit: oldGenerationLimit,
@@ -17,7 +17,7 @@ export const processMemory = {
   external: externalMemoryUsed,
   machineMemory,
   collect: collectGarbage,
-  onCollections,
+  onCollections: observeGarbageCollections,
 }
 
 export type ProcessMemory = typeof processMemory
@@ -47,7 +47,7 @@ function youngGenerationSize(): number {
 
 /** Memory outside of the heap that objects on it refer to. */
 function externalMemoryUsed(): number {
-  return getHeapStatistics().external_memory - uncountedBytes()
+  return getHeapStatistics().external_memory - bytesExcludedFromMemoryLimit()
 }
 
 /** Memory of the machine, or the least that a container, pod or slice allows. */
@@ -57,7 +57,7 @@ function machineMemory(): number {
 
 let collector: ((options?: { type: 'minor' }) => void) | undefined
 
-function collectGarbage(collection: Collection = 'full'): void {
+function collectGarbage(collection: GcKind = 'full'): void {
   if (collector === undefined) {
     // V8 offers the function only to contexts that are created after this call.
     setFlagsFromString('--expose-gc')
@@ -75,11 +75,11 @@ interface CollectionEntry extends PerformanceEntry {
  * Reports garbage collections soon after they ended, except the young ones that `collectGarbage` forced:
  * those are no sign of load. Returns a function that ends the reports.
  */
-function onCollections(report: (collections: Collection[]) => void): () => void {
+function observeGarbageCollections(report: (collections: GcKind[]) => void): () => void {
   const observer = new PerformanceObserver((list) => {
     const entries = list.getEntries() as CollectionEntry[]
     report(
-      entries.flatMap(({ detail }): Collection[] => {
+      entries.flatMap(({ detail }): GcKind[] => {
         if (detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR) return ['full']
         return detail.flags & constants.NODE_PERFORMANCE_GC_FLAGS_FORCED ? [] : ['young']
       }),

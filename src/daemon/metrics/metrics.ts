@@ -38,16 +38,16 @@ export class Metrics {
       ...this.#registerGauges(),
       ...this.#registerCounters(),
       ...MAP_METRICS.map((metric) =>
-        this.#registerHistogram({ ...metric, type: 'gauge' }, metric.read),
+        this.#registerCustomMetric({ ...metric, type: 'gauge' }, metric.read),
       ),
       ...REDIS_METRICS.map((metric) =>
-        this.#registerHistogram(metric, ({ redis }) =>
+        this.#registerCustomMetric(metric, ({ redis }) =>
           redis === undefined ? [] : metric.read(redis),
         ),
       ),
-      this.#registerHistogram(CERTIFICATE_METRIC, CERTIFICATE_METRIC.read),
+      this.#registerCustomMetric(CERTIFICATE_METRIC, CERTIFICATE_METRIC.read),
       ...HTTP_METRICS.map((metric) =>
-        this.#registerHistogram(metric, ({ http }) => {
+        this.#registerCustomMetric(metric, ({ http }) => {
           const value = http && metric.read(http)
           return value === undefined ? [] : [{ labels: {}, value }]
         }),
@@ -64,7 +64,7 @@ export class Metrics {
 
   #render(status: Status, leaves: readonly Leaf[]): Promise<string> {
     for (const set of this.#setters) set(status, leaves)
-    this.#setUndocumentedCounters(status)
+    this.#updateAutoNamedCounters(status)
     return this.#registry.metrics()
   }
 
@@ -133,7 +133,7 @@ export class Metrics {
   }
 
   /** The histogram of prom-client takes only single observations. Its registry takes whatever has `get`. */
-  #registerHistogram(
+  #registerCustomMetric(
     { name, help, type }: { name: string; help: string; type: string },
     read: (status: Status, leaves: readonly Leaf[]) => Sample[],
   ): Setter {
@@ -143,9 +143,9 @@ export class Metrics {
     return (status, leaves) => (values = read(status, leaves))
   }
 
-  #setUndocumentedCounters(status: Status): void {
+  #updateAutoNamedCounters(status: Status): void {
     for (const counter of this.#undescribed.values()) counter.reset()
-    const counts = counterPathsOf(status).filter((source) => !this.#described.has(source))
+    const counts = statusCounterNames(status).filter((source) => !this.#described.has(source))
     for (const source of counts) {
       if (source === 'counters.watchers') continue
       let counter = this.#undescribed.get(source)
@@ -165,7 +165,9 @@ function readCounter(status: Status, source: CounterSource): number {
   return (counts as Record<string, number>)[name.join('.')] ?? 0
 }
 
-export function counterPathsOf(status: Pick<Status, 'counters' | 'transport'>): CounterSource[] {
+export function statusCounterNames(
+  status: Pick<Status, 'counters' | 'transport'>,
+): CounterSource[] {
   return [
     ...Object.keys(status.counters).map((name): CounterSource => `counters.${name}`),
     ...Object.keys(status.transport).map((name): CounterSource => `transport.${name}`),

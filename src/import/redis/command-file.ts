@@ -10,8 +10,8 @@ import { ProtocolFault, RequestParser } from '../../redis/resp/parser.ts'
 import { Failure } from '../../redis/resp/reply.ts'
 import { BadLine } from '../file-key.ts'
 import type { Chunks } from '../text.ts'
-import { isRedisWrite, parseStep } from './steps.ts'
-import type { Step } from './steps.ts'
+import { isRedisWrite, parseReplayStep } from './steps.ts'
+import type { ReplayStep } from './steps.ts'
 
 export const IN_PROTOCOL = 'Redis commands in the Redis protocol'
 export const TYPED = 'typed Redis commands'
@@ -43,10 +43,10 @@ export function detectCommandFormat(line: string): CommandForm | undefined {
 export async function readCommands(
   chunks: Chunks,
   form: CommandForm,
-  run: (step: Step, line: number) => void,
+  run: (step: ReplayStep, line: number) => void,
 ): Promise<Unfinished | undefined> {
   const now = Date.now()
-  let transaction: { line: number; steps: { step: Step; line: number }[] } | undefined
+  let transaction: { line: number; steps: { step: ReplayStep; line: number }[] } | undefined
   const take = ({ line, words }: Command): void => {
     const name = latin1Of(words[0]!.subarray(0, 8)).toLowerCase()
     if (name === 'multi') transaction ??= { line, steps: [] }
@@ -55,7 +55,7 @@ export async function readCommands(
       transaction = undefined
       for (const one of steps) withLineInFailure(one.line, () => run(one.step, one.line))
     } else {
-      const step = withLineInFailure(line, () => parseStep(words, now))
+      const step = withLineInFailure(line, () => parseReplayStep(words, now))
       if (step === undefined) throw new BadLine(line, unknownCommandMessage(words, form))
       if (transaction === undefined) withLineInFailure(line, () => run(step, line))
       else transaction.steps.push({ step, line })

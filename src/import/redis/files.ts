@@ -8,7 +8,7 @@ import { describeFileError } from '../../config/yaml-file.ts'
 import { HearsayError } from '../../errors.ts'
 import { splitInline } from '../../redis/resp/inline.ts'
 import { badFileError } from '../file-key.ts'
-import type { FileKeys, LeftOut, ReadOptions } from '../file-key.ts'
+import type { FileKeys, SkipReport, ReadOptions } from '../file-key.ts'
 import type { Chunks } from '../text.ts'
 import { beginsWithRdb, loadFiles } from './load.ts'
 import type { RedisFile } from './load.ts'
@@ -19,11 +19,11 @@ const MANIFEST_BYTES_MAX = 1024 * 1024
 /** Undefined if the file does not begin with a snapshot. */
 export async function readSnapshot(
   file: string,
-  leftOut: LeftOut,
+  skipReport: SkipReport,
   options: ReadOptions,
 ): Promise<FileKeys | undefined> {
-  const opened = open(file)
-  if (beginsWithRdb(opened)) return load([opened], leftOut, options)
+  const opened = openRedisFile(file)
+  if (beginsWithRdb(opened)) return loadRedisFiles([opened], skipReport, options)
   closeSync(opened.fd)
   return undefined
 }
@@ -31,7 +31,7 @@ export async function readSnapshot(
 /** A snapshot is read more than once, so one from a pipe or from gzip is copied to a temporary file. */
 export async function readPipedSnapshot(
   chunks: Chunks,
-  leftOut: LeftOut,
+  skipReport: SkipReport,
   options: ReadOptions,
 ): Promise<FileKeys> {
   const file = { fd: withTempFileError(openUnlinkedTempFile), size: 0 }
@@ -46,7 +46,7 @@ export async function readPipedSnapshot(
     closeSync(file.fd)
     throw error
   }
-  return load([file], leftOut, options)
+  return loadRedisFiles([file], skipReport, options)
 }
 
 /** The file has no name, so nothing of it remains, however the process ends. */
@@ -81,31 +81,34 @@ export function findAofManifest(directory: string): string | undefined {
     const paths = choices.map((name) => path.join(directory, name))
     throw new HearsayError('BAD_REQUEST', `is a directory: import ${paths.join(' or ')}`)
   }
-  if (!names.some(isAppendOnlyPart)) return undefined
+  if (!names.some(isMultiPartAofFile)) return undefined
   throw badFileError('its manifest is missing, which says what the current files are')
 }
 
 /** Whether Redis gave it this name as one of several files. */
-export function isAppendOnlyPart(file: string): boolean {
+export function isMultiPartAofFile(file: string): boolean {
   return /\.\d+\.(?:base\.(?:aof|rdb)|incr\.aof)$/.test(file)
 }
 
 export async function readAppendOnlyDirectory(
   manifest: string,
-  leftOut: LeftOut,
+  skipReport: SkipReport,
   options: ReadOptions,
 ): Promise<FileKeys> {
   // All are opened first: a running server appends to the last one, and deletes them after a rewrite.
   const files: RedisFile[] = []
   for (const name of aofFilesInOrder(manifest)) {
     try {
-      files.push({ ...open(path.join(path.dirname(manifest), name)), name })
+      files.push({ ...openRedisFile(path.join(path.dirname(manifest), name)), name })
     } catch (error) {
-      close(files)
+      closeFiles(files)
       throw badFileError(`${name}, which the manifest lists: ${describeFileError(error)}`)
     }
   }
-  return { ...(await load(files, leftOut, options)), form: 'a Redis append-only directory' }
+  return {
+    ...(await loadRedisFiles(files, skipReport, options)),
+    form: 'a Redis append-only directory',
+  }
 }
 
 /** The base file, then the incremental ones. Files of the type `h` are history. */
@@ -137,20 +140,24 @@ function aofFilesInOrder(manifest: string): string[] {
   return [...files.b, ...files.i]
 }
 
-function open(file: string): RedisFile {
+function openRedisFile(file: string): RedisFile {
   const fd = openSync(file, 'r')
   return { fd, size: fstatSync(fd).size }
 }
 
-function close(files: readonly RedisFile[]): void {
+function closeFiles(files: readonly RedisFile[]): void {
   for (const { fd } of files) closeSync(fd)
 }
 
-async function load(files: RedisFile[], leftOut: LeftOut, options: ReadOptions): Promise<FileKeys> {
+async function loadRedisFiles(
+  files: RedisFile[],
+  skipReport: SkipReport,
+  options: ReadOptions,
+): Promise<FileKeys> {
   try {
-    return { ...(await loadFiles(files, leftOut, options)), close: () => close(files) }
+    return { ...(await loadFiles(files, skipReport, options)), close: () => closeFiles(files) }
   } catch (error) {
-    close(files)
+    closeFiles(files)
     throw error
   }
 }

@@ -1,6 +1,6 @@
 /** A key of Redis, whichever way it was read, and the part of it that hearsay can hold. */
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../api/limits.ts'
-import { makePart } from '../../control/format/parts.ts'
+import { makeCollectionElement } from '../../control/format/collection-json.ts'
 import { buildRestoreOperations } from '../../control/format/restore-operations.ts'
 import { isSubkey } from '../../core/data-types/keys/subkeys.ts'
 import { DATABASE_COUNT, databasePrefix } from '../../core/data-types/keys/databases.ts'
@@ -8,31 +8,31 @@ import { COLLECTIONS } from '../../api/data-types.ts'
 import type { Collection, CollectionType } from '../../api/data-types.ts'
 import { lengthWithoutDbPrefix } from '../../core/map/key-length.ts'
 import { bytesOfLatin1, latin1Of } from '../../util/latin1.ts'
-import type { FileKey, LeftOut, ReadOptions } from '../file-key.ts'
-import { partKeyOverheadBytes } from '../sizes.ts'
+import type { FileKey, SkipReport, ReadOptions } from '../file-key.ts'
+import { elementKeyOverheadBytes } from '../sizes.ts'
 
 /** Why a key is left out, in the words of `SkipReport`. */
-export interface Skipped {
+export interface SkipReason {
   type: 'skipped'
-  one: string
+  noun: string
   why: string
 }
 
-export function skippedValue(one: string, why = ''): Skipped {
-  return { type: 'skipped', one, why }
+export function makeSkipReason(noun: string, why = ''): SkipReason {
+  return { type: 'skipped', noun, why }
 }
 
 const LONG_NAME = ` with a name of more than ${KEY_BYTES_MAX} bytes`
 const LONG_ENTRY = `${LONG_NAME}, counting the key`
 const LARGE_VALUE = ` with a value of more than ${VALUE_BYTES_MAX} bytes`
 
-export const STREAM = skippedValue('stream')
-export const ARRAY = skippedValue('array')
-export const HYPERLOGLOG = skippedValue('HyperLogLog')
-export const MODULE_VALUE = skippedValue('module value')
-export const TOO_LARGE = skippedValue('key', LARGE_VALUE)
+export const STREAM = makeSkipReason('stream')
+export const ARRAY = makeSkipReason('array')
+export const HYPERLOGLOG = makeSkipReason('HyperLogLog')
+export const MODULE_VALUE = makeSkipReason('module value')
+export const TOO_LARGE = makeSkipReason('key', LARGE_VALUE)
 /** Imported without their TTLs, its fields would never expire. */
-export const FIELD_TTL = skippedValue('hash key', ' with a TTL on a field')
+export const FIELD_TTL = makeSkipReason('hash key', ' with a TTL on a field')
 
 /** A member of a set has no value, and an element of a list has an empty name. The value in a sorted set is the score as text. */
 export interface Entry {
@@ -40,13 +40,15 @@ export interface Entry {
   value?: Uint8Array
 }
 
-export function elementEntry(value: Uint8Array): Entry {
+export function listElementEntry(value: Uint8Array): Entry {
   return { name: NOTHING, value }
 }
 
 /** `entries` may read on in a file: take them before the next key, and only once. */
 export type RedisValue =
-  { type: 'string'; bytes: Uint8Array } | { type: Collection; entries: Iterable<Entry> } | Skipped
+  | { type: 'string'; bytes: Uint8Array }
+  | { type: Collection; entries: Iterable<Entry> }
+  | SkipReason
 
 export interface RedisKey {
   database: number
@@ -75,21 +77,21 @@ const NOTHING = new Uint8Array(0)
 
 /** Turns keys of Redis into keys to import, and counts the rest. */
 export class Converter {
-  readonly #leftOut: LeftOut
+  readonly #skipReport: SkipReport
   readonly #prefix: string
   readonly #isFormat1: boolean
 
   /** `prefix` is added to each key later. Here it only counts towards the length of names. */
-  constructor(leftOut: LeftOut, { prefix = NOTHING, isFormat1 = false }: ReadOptions) {
+  constructor(skipReport: SkipReport, { prefix = NOTHING, isFormat1 = false }: ReadOptions) {
     this.#isFormat1 = isFormat1
-    this.#leftOut = leftOut
+    this.#skipReport = skipReport
     this.#prefix = latin1Of(prefix)
   }
 
   *convert(redisKey: RedisKey, line: number): Generator<FileKey> {
     const { database, name, expiresAt } = redisKey
     const value = this.#reasonToSkip(redisKey) ?? redisKey.value
-    if (value.type === 'skipped') return this.#leftOut.add(value.one, value.why)
+    if (value.type === 'skipped') return this.#skipReport.add(value.noun, value.why)
     const key = bytesOfLatin1(databasePrefix(database) + name)
     const expiry = expiresAt === undefined ? {} : { expiresAt: Math.min(expiresAt, EXPIRES_AT_MAX) }
     if (value.type === 'string') {
@@ -99,7 +101,7 @@ export class Converter {
     let continued = false
     const type = COLLECTIONS[value.type]
     for (const part of this.#splitIntoBatches(this.#fullName(redisKey), type, value.entries)) {
-      const parts = part.map((entry) => makePart(type, entry.name, entry.value))
+      const parts = part.map((entry) => makeCollectionElement(type, entry.name, entry.value))
       const operations = buildRestoreOperations(key, {
         kind: value.type,
         ...sibling,
@@ -119,20 +121,20 @@ export class Converter {
     return databasePrefix(database) + this.#prefix + name
   }
 
-  #reasonToSkip(key: RedisKey): Skipped | undefined {
+  #reasonToSkip(key: RedisKey): SkipReason | undefined {
     const { database, name, value } = key
     if (value.type === 'skipped') return value
     if (this.#isFormat1 && value.type !== 'string' && COLLECTIONS[value.type].format > 1) {
-      return skippedValue(COLLECTIONS[value.type].label, ', because the fleet still has format 1')
+      return makeSkipReason(COLLECTIONS[value.type].label, ', because the fleet still has format 1')
     }
     if (database >= DATABASE_COUNT) {
-      return skippedValue('key', ` in a database above ${DATABASE_COUNT - 1}`)
+      return makeSkipReason('key', ` in a database above ${DATABASE_COUNT - 1}`)
     }
-    if (name === '') return skippedValue('key', ' without a name')
+    if (name === '') return makeSkipReason('key', ' without a name')
     if (database === 0 && isSubkey(name))
-      return skippedValue('key', ' beginning with the bytes 00 ff')
+      return makeSkipReason('key', ' beginning with the bytes 00 ff')
     if (lengthWithoutDbPrefix(this.#fullName(key)) > KEY_BYTES_MAX)
-      return skippedValue('key', LONG_NAME)
+      return makeSkipReason('key', LONG_NAME)
     return value.type === 'string' && value.bytes.length > VALUE_BYTES_MAX ? TOO_LARGE : undefined
   }
 
@@ -141,14 +143,14 @@ export class Converter {
     type: CollectionType,
     entries: Iterable<Entry>,
   ): Generator<Entry[]> {
-    const nameBytesMax = KEY_BYTES_MAX - partKeyOverheadBytes(key, type)
+    const nameBytesMax = KEY_BYTES_MAX - elementKeyOverheadBytes(key, type)
     let part: Entry[] = []
     let bytes = 0
     for (const entry of entries) {
       const { name, value } = entry
       const one = type.part
-      if (name.length > nameBytesMax) this.#leftOut.add(one, LONG_ENTRY)
-      else if ((value?.length ?? 0) > VALUE_BYTES_MAX) this.#leftOut.add(one, LARGE_VALUE)
+      if (name.length > nameBytesMax) this.#skipReport.add(one, LONG_ENTRY)
+      else if ((value?.length ?? 0) > VALUE_BYTES_MAX) this.#skipReport.add(one, LARGE_VALUE)
       else {
         part.push(entry)
         bytes += name.length + (value?.length ?? 0)

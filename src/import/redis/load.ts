@@ -15,7 +15,7 @@ import { HearsayError } from '../../errors.ts'
 import { latin1Of } from '../../util/latin1.ts'
 import { formatByteSize } from '../../text/quantities.ts'
 import { BadLine, badFileError } from '../file-key.ts'
-import type { FileKey, FileKeys, LeftOut, ReadOptions } from '../file-key.ts'
+import type { FileKey, FileKeys, SkipReport, ReadOptions } from '../file-key.ts'
 import type { Chunks } from '../text.ts'
 import { IN_PROTOCOL, readCommands } from './command-file.ts'
 import type { CommandForm, Unfinished } from './command-file.ts'
@@ -23,9 +23,9 @@ import { Converter } from './keys.ts'
 import type { RedisKey } from './keys.ts'
 import { isRdb, RDB_HEADER_BYTES, RdbParser } from './rdb.ts'
 import type { OpenFile } from './rdb-reader.ts'
-import { Replay } from './replay.ts'
+import { CommandReplay } from './command-replay.ts'
 import { keysOf } from './steps.ts'
-import type { Step } from './steps.ts'
+import type { ReplayStep } from './steps.ts'
 
 /** `name` is for messages, where there are several files. */
 export interface RedisFile extends OpenFile {
@@ -44,19 +44,19 @@ const HEAP_SHARE_MAX = 0.7
 export async function loadCommands(
   chunks: Chunks,
   form: CommandForm,
-  leftOut: LeftOut,
+  skipReport: SkipReport,
   options: ReadOptions,
 ): Promise<FileKeys> {
-  const replay = new Replay()
-  countTruncatedTail(
-    await readCommands(withMemoryCheck(chunks), form, createStepRunner(replay, leftOut)),
-    leftOut,
+  const replay = new CommandReplay()
+  reportTruncatedFileEnd(
+    await readCommands(withMemoryCheck(chunks), form, createCommandReplayer(replay, skipReport)),
+    skipReport,
   )
-  const converter = new Converter(leftOut, options)
-  function* keys(): Generator<FileKey> {
+  const converter = new Converter(skipReport, options)
+  function* generateKeysToImport(): Generator<FileKey> {
     for (const { key, line } of replay.keys()) yield* converter.convert(key, line)
   }
-  return { form, keys: keys() }
+  return { form, keys: generateKeysToImport() }
 }
 
 export function beginsWithRdb(file: OpenFile): boolean {
@@ -66,7 +66,7 @@ export function beginsWithRdb(file: OpenFile): boolean {
 /** Files in the order in which Redis loads them. The first may begin with a snapshot. */
 export async function loadFiles(
   files: readonly RedisFile[],
-  leftOut: LeftOut,
+  skipReport: SkipReport,
   options: ReadOptions,
 ): Promise<FileKeys> {
   const [first] = files
@@ -74,24 +74,27 @@ export async function loadFiles(
   const { size, commandsFrom } =
     snapshot === undefined
       ? { size: 0, commandsFrom: 0 }
-      : await withErrorLocation(snapshot, 0, () => verifySnapshot(snapshot, leftOut, options))
+      : await withErrorLocation(snapshot, 0, () => verifySnapshot(snapshot, skipReport, options))
   const logs = files.map((file, at) => ({ file, from: at === 0 ? commandsFrom : 0 }))
   const named = new Set<string>()
-  const replay = new Replay()
+  const replay = new CommandReplay()
   if (snapshot !== undefined) {
     await readAofFiles(logs, (step) => {
       for (const key of keysOf(step)) named.add(latin1Of(key))
     })
     if (named.size > 0) await restoreSnapshot(snapshot, named, replay)
   }
-  countTruncatedTail(await readAofFiles(logs, createStepRunner(replay, leftOut)), leftOut)
+  reportTruncatedFileEnd(
+    await readAofFiles(logs, createCommandReplayer(replay, skipReport)),
+    skipReport,
+  )
 
-  const converter = new Converter(leftOut, options)
-  async function* keys(): AsyncGenerator<FileKey> {
+  const converter = new Converter(skipReport, options)
+  async function* generateKeysToImport(): AsyncGenerator<FileKey> {
     let position = 0
     for (const key of snapshot === undefined ? [] : readSnapshotKeys(snapshot)) {
       if (++position % KEYS_PER_TURN === 0) await setImmediate()
-      const database = named.has(key.name) ? undefined : replay.currentDatabaseOf(key.database)
+      const database = named.has(key.name) ? undefined : replay.databaseAfterSwaps(key.database)
       if (database === undefined) continue
       for (const one of converter.convert({ ...key, database }, position)) yield one
     }
@@ -99,7 +102,7 @@ export async function loadFiles(
   }
   const isSnapshot = files.length === 1 && commandsFrom === snapshot?.size
   const form = isSnapshot ? 'a Redis snapshot (RDB)' : 'a Redis append-only file'
-  return { form, keys: keys(), positions: size + replay.size }
+  return { form, keys: generateKeysToImport(), positions: size + replay.maxKeyCount }
 }
 
 /** Reads a snapshot that has passed `verifySnapshot`, so the checksum is skipped. */
@@ -108,7 +111,7 @@ function readSnapshotKeys(file: OpenFile): Generator<RedisKey> {
 }
 
 /** Reads a whole snapshot. Returns its number of keys, and where the commands after it begin. */
-async function verifySnapshot(file: OpenFile, leftOut: LeftOut, { onChecked }: ReadOptions) {
+async function verifySnapshot(file: OpenFile, skipReport: SkipReport, { onChecked }: ReadOptions) {
   const parser = new RdbParser(file, { checksum: true })
   let size = 0
   for (const _ of parser.keys()) {
@@ -116,20 +119,20 @@ async function verifySnapshot(file: OpenFile, leftOut: LeftOut, { onChecked }: R
     onChecked?.(size)
     await setImmediate()
   }
-  if (parser.functions > 0) leftOut.add('script', '', parser.functions)
+  if (parser.functions > 0) skipReport.add('script', '', parser.functions)
   const end = parser.position
   const rest = readBytesAt(file, end, 41).toString('latin1')
   // `redis-cli --rdb -` cannot remove the mark that ends a transfer.
   if (/^(?:[0-9a-f]{40})?$/.test(rest)) return { size, commandsFrom: file.size }
   if (parser.isPreamble || /^[*#]/.test(rest)) return { size, commandsFrom: end }
-  leftOut.add('byte', ' after the end of the snapshot', file.size - end)
+  skipReport.add('byte', ' after the end of the snapshot', file.size - end)
   return { size, commandsFrom: file.size }
 }
 
 async function restoreSnapshot(
   file: OpenFile,
   named: ReadonlySet<string>,
-  replay: Replay,
+  replay: CommandReplay,
 ): Promise<void> {
   let position = 0
   for (const key of readSnapshotKeys(file)) {
@@ -140,9 +143,12 @@ async function restoreSnapshot(
   }
 }
 
-function createStepRunner(replay: Replay, leftOut: LeftOut): (step: Step, line: number) => void {
+function createCommandReplayer(
+  replay: CommandReplay,
+  skipReport: SkipReport,
+): (step: ReplayStep, line: number) => void {
   return (step, line) => {
-    if (step.is === 'skip' && step.isScript === true) leftOut.add('script')
+    if (step.is === 'skip' && step.isScript === true) skipReport.add('script')
     replay.run(step, line)
   }
 }
@@ -150,7 +156,7 @@ function createStepRunner(replay: Replay, leftOut: LeftOut): (step: Step, line: 
 /** Each file begins in database 0. Only the last one may end early. */
 async function readAofFiles(
   logs: readonly { file: RedisFile; from: number }[],
-  run: (step: Step, line: number) => void,
+  run: (step: ReplayStep, line: number) => void,
 ): Promise<Unfinished | undefined> {
   let unfinished: Unfinished | undefined
   for (const [at, { file, from }] of logs.entries()) {
@@ -165,9 +171,9 @@ async function readAofFiles(
   return unfinished
 }
 
-function countTruncatedTail(unfinished: Unfinished | undefined, leftOut: LeftOut): void {
+function reportTruncatedFileEnd(unfinished: Unfinished | undefined, skipReport: SkipReport): void {
   if (unfinished !== undefined)
-    leftOut.add(unfinished.what, ' that is truncated at the end of the file')
+    skipReport.add(unfinished.what, ' that is truncated at the end of the file')
 }
 
 /** Adds the place to an error. Lines count from the byte `from`. */

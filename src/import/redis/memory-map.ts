@@ -20,7 +20,7 @@ import type { ReadCommand, WriteCommand } from '../../redis/commands/command.ts'
 import { committedView } from '../../redis/db/read-view.ts'
 import type { Reply } from '../../redis/resp/reply.ts'
 import { bytesAt, expiryAt } from '../../redis/db/values.ts'
-import { entriesAt } from '../../redis/db/results.ts'
+import { readCollectionEntries } from '../../redis/db/results.ts'
 import type { Entry, RedisKey } from './keys.ts'
 
 /** Hashes are for anti-entropy, and this map has no peers. */
@@ -88,7 +88,7 @@ export class MemoryMap {
 
   *#entries(key: string, kind: Collection): Generator<Entry> {
     const type = COLLECTIONS[kind]
-    for (const { field, value: subkey } of entriesAt(this.#view, key, type.tag)) {
+    for (const { field, value: subkey } of readCollectionEntries(this.#view, key, type.tag)) {
       const name = bytesOfLatin1(type.name === undefined ? '' : field)
       const value = COLLECTION_MODULES[kind].merged?.(subkey) ?? mergedValueBytes(subkey)
       yield type.value === undefined ? { name } : { name, value }

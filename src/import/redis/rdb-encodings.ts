@@ -41,17 +41,17 @@ class Cursor {
     this.#what = what
   }
 
-  check(isValid: boolean): void {
+  requireWellFormed(isValid: boolean): void {
     if (!isValid) throw new Malformed(`${this.#what} is invalid`)
   }
 
   readBytes(count: number): Buffer {
-    this.check(this.at + count <= this.#bytes.length)
+    this.requireWellFormed(this.at + count <= this.#bytes.length)
     return this.#bytes.subarray(this.at, (this.at += count))
   }
 
   readByte(): number {
-    this.check(this.at < this.#bytes.length)
+    this.requireWellFormed(this.at < this.#bytes.length)
     return this.#bytes[this.at++]!
   }
 
@@ -79,8 +79,8 @@ export function decodeListpack(bytes: Buffer): Buffer[] {
     elements.push(readListpackElement(cursor, first))
     skipBackLength(cursor, cursor.at - start)
   }
-  cursor.check(header.readUInt32LE(0) === bytes.length && cursor.at === bytes.length)
-  cursor.check([UNCOUNTED, elements.length].includes(header.readUInt16LE(4)))
+  cursor.requireWellFormed(header.readUInt32LE(0) === bytes.length && cursor.at === bytes.length)
+  cursor.requireWellFormed([UNCOUNTED, elements.length].includes(header.readUInt16LE(4)))
   return elements
 }
 
@@ -94,7 +94,7 @@ function readListpackElement(cursor: Cursor, first: number): Buffer {
   if (first < 0xf0) return cursor.readBytes(((first & 0x0f) << 8) | cursor.readByte())
   if (first === 0xf0) return cursor.readBytes(cursor.readBytes(4).readUInt32LE())
   const width = LISTPACK_WIDTHS[first]
-  cursor.check(width !== undefined)
+  cursor.requireWellFormed(width !== undefined)
   return cursor.readInteger(width!)
 }
 
@@ -117,8 +117,8 @@ export function decodeZiplist(bytes: Buffer): Buffer[] {
     if (before === 0xfe) cursor.readBytes(4)
     elements.push(readZiplistElement(cursor, cursor.readByte()))
   }
-  cursor.check(header.readUInt32LE(0) === bytes.length && cursor.at === bytes.length)
-  cursor.check([UNCOUNTED, elements.length].includes(header.readUInt16LE(8)))
+  cursor.requireWellFormed(header.readUInt32LE(0) === bytes.length && cursor.at === bytes.length)
+  cursor.requireWellFormed([UNCOUNTED, elements.length].includes(header.readUInt16LE(8)))
   return elements
 }
 
@@ -136,7 +136,7 @@ function readZiplistElement(cursor: Cursor, first: number): Buffer {
   if (first === 0x80) return cursor.readBytes(cursor.readBytes(4).readUInt32BE())
   if (first >= 0xf1 && first <= 0xfd) return numberToBuffer(first - 0xf1)
   const width = ZIPLIST_WIDTHS[first]
-  cursor.check(width !== undefined)
+  cursor.requireWellFormed(width !== undefined)
   return cursor.readInteger(width!)
 }
 
@@ -144,6 +144,6 @@ export function decodeIntset(bytes: Buffer): Buffer[] {
   const cursor = new Cursor(bytes, 'an intset')
   const header = cursor.readBytes(8)
   const [width, length] = [header.readUInt32LE(0), header.readUInt32LE(4)]
-  cursor.check([2, 4, 8].includes(width) && 8 + width * length === bytes.length)
+  cursor.requireWellFormed([2, 4, 8].includes(width) && 8 + width * length === bytes.length)
   return Array.from({ length }, () => cursor.readInteger(width))
 }

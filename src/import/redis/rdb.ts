@@ -4,8 +4,8 @@
  */
 import { parseScoreText, formatScore } from '../../api/data-types.ts'
 import { badFileError } from '../file-key.ts'
-import { ARRAY, elementEntry, FIELD_TTL, MODULE_VALUE, STREAM, stringValue } from './keys.ts'
-import type { Entry, RedisKey, RedisValue, Skipped } from './keys.ts'
+import { ARRAY, listElementEntry, FIELD_TTL, MODULE_VALUE, STREAM, stringValue } from './keys.ts'
+import type { Entry, RedisKey, RedisValue, SkipReason } from './keys.ts'
 import { decodeIntset, decodeListpack, decodeZiplist } from './rdb-encodings.ts'
 import { RdbReader } from './rdb-reader.ts'
 import type { OpenFile } from './rdb-reader.ts'
@@ -133,7 +133,10 @@ const SHARED_TYPES: Types = {
   4: (reader) => ({ type: 'hash', entries: readPlainEntries(reader, 'hash') }),
   5: (reader) => ({ type: 'zset', entries: readScoredEntries(reader, readBinaryScore) }),
   7: createSkipper(MODULE_VALUE, skipModuleValue),
-  10: (reader) => ({ type: 'list', entries: reader.readPacked(decodeZiplist).map(elementEntry) }),
+  10: (reader) => ({
+    type: 'list',
+    entries: reader.readPacked(decodeZiplist).map(listElementEntry),
+  }),
   11: (reader) => setFromElements(reader.readPacked(decodeIntset)),
   12: (reader) => zsetFromElements(reader, reader.readPacked(decodeZiplist)),
   13: (reader) => hashFromElements(reader, reader.readPacked(decodeZiplist), 2),
@@ -211,7 +214,7 @@ const PLAIN_NODE = 1
 /** A count, then so many nodes with elements. */
 function readList(reader: RdbReader, node: () => Buffer[]): RedisValue {
   function* entries(): Generator<Entry> {
-    for (let left = reader.readCount(); left > 0; left--) yield* node().map(elementEntry)
+    for (let left = reader.readCount(); left > 0; left--) yield* node().map(listElementEntry)
   }
   return { type: 'list', entries: entries() }
 }
@@ -249,7 +252,7 @@ function readTextScore(reader: RdbReader): string {
   return ['nan', 'inf', '-inf'][length - 253] ?? String(reader.readBytes(length))
 }
 
-function createSkipper(value: Skipped, skip: (reader: RdbReader) => void): ReadValue {
+function createSkipper(value: SkipReason, skip: (reader: RdbReader) => void): ReadValue {
   return (reader) => {
     skip(reader)
     return value

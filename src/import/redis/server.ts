@@ -7,10 +7,10 @@ import { Redis } from 'ioredis'
 
 import { VALUE_BYTES_MAX } from '../../api/limits.ts'
 import { HearsayError } from '../../errors.ts'
-import type { FileKey, FileKeys, LeftOut, ReadOptions } from '../file-key.ts'
+import type { FileKey, FileKeys, SkipReport, ReadOptions } from '../file-key.ts'
 import { ARRAY, Converter, FIELD_TTL, MODULE_VALUE } from './keys.ts'
 import { STREAM, stringValue, TOO_LARGE } from './keys.ts'
-import { elementEntry } from './keys.ts'
+import { listElementEntry } from './keys.ts'
 import type { Entry, RedisKey, RedisValue } from './keys.ts'
 import type { ServerAddress } from './server-address.ts'
 
@@ -30,7 +30,7 @@ const OTHER_TYPES = new Map([
 
 export async function readServer(
   address: ServerAddress,
-  leftOut: LeftOut,
+  skipReport: SkipReport,
   options: ReadOptions,
 ): Promise<FileKeys> {
   const server = new Server(address)
@@ -38,18 +38,23 @@ export async function readServer(
     const sizes = await server.connect(options)
     for (const [database, size] of sizes) {
       if (address.database === undefined || address.database === database) continue
-      leftOut.add('key', ' in other databases than the URL names', size)
+      skipReport.add('key', ' in other databases than the URL names', size)
       sizes.delete(database)
     }
-    const converter = new Converter(leftOut, options)
-    async function* keys(): AsyncGenerator<FileKey> {
+    const converter = new Converter(skipReport, options)
+    async function* generateKeysToImport(): AsyncGenerator<FileKey> {
       let position = 0
       for (const database of sizes.keys()) {
         for await (const key of server.keys(database)) yield* converter.convert(key, ++position)
       }
     }
     const positions = [...sizes.values()].reduce((sum, size) => sum + size, 0)
-    return { form: 'a running Redis server', keys: keys(), positions, close: () => server.close() }
+    return {
+      form: 'a running Redis server',
+      keys: generateKeysToImport(),
+      positions,
+      close: () => server.close(),
+    }
   } catch (error) {
     server.close()
     throw error
@@ -154,7 +159,7 @@ class Server {
   /** Reads a list in one command: between two, a push would shift the indexes. */
   async #readList(key: Buffer): Promise<RedisValue> {
     const elements = (await this.#sendCommand('LRANGE', key, 0, -1)) as Buffer[]
-    return { type: 'list', entries: elements.map(elementEntry) }
+    return { type: 'list', entries: elements.map(listElementEntry) }
   }
 
   async #hasAnyFieldTtl(key: Buffer, fields: readonly Buffer[]): Promise<boolean> {

@@ -9,22 +9,22 @@ import { Failure } from '../../redis/resp/reply.ts'
 import type { Reply } from '../../redis/resp/reply.ts'
 import { COMMANDS, lookupCommand } from '../../redis/commands/table.ts'
 import { ARRAY, FIELD_TTL, HYPERLOGLOG, MODULE_VALUE } from './keys.ts'
-import { skippedValue, STREAM } from './keys.ts'
-import type { Skipped } from './keys.ts'
+import { makeSkipReason, STREAM } from './keys.ts'
+import type { SkipReason } from './keys.ts'
 
 /** A command of the daemon, with its name in lower case. */
-export interface Call {
+export interface CommandCall {
   name: string
   words: readonly Uint8Array[]
 }
 
 /** The writes happen only if the answer to a read passes a test. */
-export interface Condition extends Call {
+export interface Condition extends CommandCall {
   holds: (reply: Reply) => boolean
 }
 
-export type Step =
-  | { is: 'write'; calls: Call[]; condition?: Condition }
+export type ReplayStep =
+  | { is: 'write'; calls: CommandCall[]; condition?: Condition }
   /** RENAME, COPY and MOVE. Without `database`, the target is in the selected one. */
   | {
       is: 'transfer'
@@ -33,21 +33,21 @@ export type Step =
       replaces: boolean
       keepsSource: boolean
     }
-  | { is: 'skip'; keys: readonly Uint8Array[]; value: Skipped; isScript?: true }
+  | { is: 'skip'; keys: readonly Uint8Array[]; reason: SkipReason; isScript?: true }
   | { is: 'select'; database: number }
   | { is: 'swapdb'; databases: [number, number] }
   | { is: 'flushdb' | 'flushall' | 'nothing' }
 
-const NOTHING: Step = { is: 'nothing' }
+const NOTHING: ReplayStep = { is: 'nothing' }
 
-export function makeCall(name: string, ...words: (Uint8Array | string)[]): Call {
+export function makeCall(name: string, ...words: (Uint8Array | string)[]): CommandCall {
   const bytes = (word: Uint8Array | string) =>
     typeof word === 'string' ? bytesOfLatin1(word) : word
   return { name, words: [name, ...words].map(bytes) }
 }
 
 /** The positions of the keys among the words of a call. */
-export function keyPositions({ name, words }: Call): number[] {
+export function keyPositions({ name, words }: CommandCall): number[] {
   const [first, last, step] = COMMANDS[name]!.keys
   const positions: number[] = []
   for (let at = first; at <= (last < 0 ? words.length + last : last); at += step) positions.push(at)
@@ -55,7 +55,7 @@ export function keyPositions({ name, words }: Call): number[] {
 }
 
 /** Every key that a step reads or writes by name. */
-export function keysOf(step: Step): readonly Uint8Array[] {
+export function keysOf(step: ReplayStep): readonly Uint8Array[] {
   if (step.is !== 'write') return 'keys' in step ? step.keys : []
   return step.calls.flatMap((one) => keyPositions(one).map((at) => one.words[at]!))
 }
@@ -72,7 +72,7 @@ export function isRedisWrite(word: string): boolean {
  *
  * @param now relative TTLs count from here
  */
-export function parseStep(words: readonly Uint8Array[], now: number): Step | undefined {
+export function parseReplayStep(words: readonly Uint8Array[], now: number): ReplayStep | undefined {
   const args = new Arguments(words, 0)
   const name = args.text(0).toLowerCase()
   const rule = RULES.get(name)
@@ -87,14 +87,14 @@ export function parseStep(words: readonly Uint8Array[], now: number): Step | und
   }
   // Commands of modules have a dot in their names. They write only values of their own types.
   if (/^\w+\.\w+$/.test(name) && !Object.hasOwn(COMMANDS, name)) {
-    return makeSkipStep(MODULE_VALUE, words.slice(1, 2))
+    return makeSkipKeysStep(MODULE_VALUE, words.slice(1, 2))
   }
   const found = lookupCommand(words)
   if (found instanceof Failure) return undefined
   const { arity, does } = found.command
   if (words.length < Math.abs(arity)) throw wrongArityError(name)
   if (does === 'read' || does === 'scan') return NOTHING
-  if (does !== 'write') return leavesKeysUnchanged(name, args) ? NOTHING : undefined
+  if (does !== 'write') return isNonWritingCommand(name, args) ? NOTHING : undefined
   if (arity > 0 && words.length > arity) throw wrongArityError(name)
   return { is: 'write', calls: [withAbsoluteTtl({ name, words }, now)] }
 }
@@ -110,16 +110,16 @@ const HARMLESS_CLUSTER = /^(?:INFO|NODES|SLOTS|SHARDS|MYID|KEYSLOT)$/
 const HARMLESS_SEARCH =
   /^ft\._?(?:create|alter|alias|config|dict|syn|dropindex|dropifx|internal|search|aggregate|explain|info|list)/
 
-function leavesKeysUnchanged(name: string, args: Arguments): boolean {
+function isNonWritingCommand(name: string, args: Arguments): boolean {
   return name === 'cluster' ? HARMLESS_CLUSTER.test(args.upperCase(1)) : HARMLESS.has(name)
 }
 
-function makeSkipStep(value: Skipped, keys: readonly Uint8Array[]): Step {
-  return { is: 'skip', keys, value }
+function makeSkipKeysStep(reason: SkipReason, keys: readonly Uint8Array[]): ReplayStep {
+  return { is: 'skip', keys, reason }
 }
 
-function skipReasonForCommand(args: Arguments): Skipped {
-  return skippedValue('key', ` written by ${args.upperCase(0)}`)
+function skipReasonForCommand(args: Arguments): SkipReason {
+  return makeSkipReason('key', ` written by ${args.upperCase(0)}`)
 }
 
 const MS_PER_UNIT: Readonly<Record<string, bigint>> = {
@@ -132,7 +132,7 @@ const MS_PER_UNIT: Readonly<Record<string, bigint>> = {
 }
 
 /** The clock of the map is frozen, so a TTL becomes a point in time. A TTL of 0 or less is left to the command. */
-function withAbsoluteTtl(original: Call, now: number): Call {
+function withAbsoluteTtl(original: CommandCall, now: number): CommandCall {
   const { name, words } = original
   const args = new Arguments(words, 0)
   const moment = (at: number, unit: string): string | undefined => {
@@ -162,34 +162,35 @@ function findOptionIndex(args: Arguments, from: number, options: readonly string
 }
 
 /** Runs `write` if the key has this value (IFEQ) or another one (IFNE). Digests (IFDEQ, IFDNE) are not computed. */
-function withValueCondition(
+function makeConditionalWrite(
   args: Arguments,
   option: string,
   value: Uint8Array | undefined,
-  write: Call,
+  write: CommandCall,
 ) {
   const key = args.bytes(1)
   if (value === undefined) throw new Failure(SYNTAX)
-  if (option !== 'IFEQ' && option !== 'IFNE') return makeSkipStep(skipReasonForCommand(args), [key])
+  if (option !== 'IFEQ' && option !== 'IFNE')
+    return makeSkipKeysStep(skipReasonForCommand(args), [key])
   const holds = (reply: Reply): boolean =>
     (reply instanceof Uint8Array && Buffer.compare(reply, value) === 0) === (option === 'IFEQ')
   return {
     is: 'write',
     calls: [write],
     condition: { ...makeCall('get', key), holds },
-  } satisfies Step
+  } satisfies ReplayStep
 }
 
-function parseSetStep(args: Arguments, now: number): Step {
+function parseSetCommand(args: Arguments, now: number): ReplayStep {
   const at = findOptionIndex(args, 3, ['IFEQ', 'IFNE', 'IFDEQ', 'IFDNE'])
   const words = at === -1 ? args.all : args.all.toSpliced(at, 2)
   const write = withAbsoluteTtl({ name: 'set', words }, now)
   if (at === -1) return { is: 'write', calls: [write] }
-  return withValueCondition(args, args.upperCase(at), args.all[at + 1], write)
+  return makeConditionalWrite(args, args.upperCase(at), args.all[at + 1], write)
 }
 
 /** MSETEX count key value ... [NX | XX] [TTL] */
-function parseMsetexStep(args: Arguments, now: number): Step {
+function parseMsetexCommand(args: Arguments, now: number): ReplayStep {
   const count = args.integer(1)
   const end = 2 + 2 * count
   if (count < 1 || end > args.length) throw new Failure(SYNTAX)
@@ -206,7 +207,7 @@ function parseMsetexStep(args: Arguments, now: number): Step {
 }
 
 /** HSETEX key [options] FIELDS count field value ... Without a TTL it is an HSET: Redis 8 logs HINCRBYFLOAT this way. */
-function parseHsetexStep(args: Arguments): Step {
+function parseHsetexCommand(args: Arguments): ReplayStep {
   const key = args.bytes(1)
   const fieldsAt = findOptionIndex(args, 2, ['FIELDS'])
   if (fieldsAt === -1) throw new Failure(SYNTAX)
@@ -215,11 +216,13 @@ function parseHsetexStep(args: Arguments): Step {
   const options = [...args.all.slice(2, fieldsAt), ...args.all.slice(end)]
     .map((option) => latin1Of(option).toUpperCase())
     .filter((option) => option !== 'KEEPTTL')
-  if (options.some((option) => /^[EP]X(?:AT)?$/.test(option))) return makeSkipStep(FIELD_TTL, [key])
+  if (options.some((option) => /^[EP]X(?:AT)?$/.test(option)))
+    return makeSkipKeysStep(FIELD_TTL, [key])
   const calls = [{ name: 'hset', words: [args.bytes(0), key, ...pairs] }]
   const option = options.join(' ')
   if (option === '') return { is: 'write', calls }
-  if (option !== 'FNX' && option !== 'FXX') return makeSkipStep(skipReasonForCommand(args), [key])
+  if (option !== 'FNX' && option !== 'FXX')
+    return makeSkipKeysStep(skipReasonForCommand(args), [key])
   const words = [args.bytes(0), key, ...pairs.filter((_, at) => at % 2 === 0)]
   const holds = (values: Reply): boolean =>
     (values as Reply[]).every((value) => (value === null) === (option === 'FNX'))
@@ -232,23 +235,23 @@ function parseDatabaseIndex(args: Arguments, at: number): number {
   return database
 }
 
-function parseRenameStep(args: Arguments, replaces: boolean): Step & { is: 'transfer' } {
+function parseRenameCommand(args: Arguments, replaces: boolean): ReplayStep & { is: 'transfer' } {
   return { is: 'transfer', keys: [args.bytes(1), args.bytes(2)], replaces, keepsSource: false }
 }
 
-function parseCopyStep(args: Arguments): Step {
+function parseCopyCommand(args: Arguments): ReplayStep {
   let target = {}
   const { replaces } = parseCopyOptions(args, (at) => {
     target = { database: parseDatabaseIndex(args, at) }
     return 0
   })
-  return { ...parseRenameStep(args, replaces), ...target, keepsSource: true }
+  return { ...parseRenameCommand(args, replaces), ...target, keepsSource: true }
 }
 
 /** The keys that follow STORE. */
-function parseStoreOptionStep(args: Arguments): Step {
+function skipDestinationKeys(args: Arguments): ReplayStep {
   const isTarget = (at: number) => at > 2 && /^STORE(?:DIST)?$/.test(args.upperCase(at - 1))
-  return makeSkipStep(
+  return makeSkipKeysStep(
     skipReasonForCommand(args),
     args.all.filter((_, at) => isTarget(at)),
   )
@@ -257,19 +260,19 @@ function parseStoreOptionStep(args: Arguments): Step {
 /** The keys that follow their number, which is at this position. */
 function createNumkeysParser(at: number): Rule['step'] {
   return (args) =>
-    makeSkipStep(skipReasonForCommand(args), args.all.slice(at + 1, at + 1 + args.integer(at)))
+    makeSkipKeysStep(skipReasonForCommand(args), args.all.slice(at + 1, at + 1 + args.integer(at)))
 }
 
 /** The script is not run, so the keys that it declares are unknown afterwards. */
-function parseScriptStep(args: Arguments): Step {
+function parseScriptCommand(args: Arguments): ReplayStep {
   const declares = /^(?:EVAL|FCALL)/.test(args.upperCase(0)) && args.length > 2
   const keys = declares ? args.all.slice(3, 3 + args.integer(2)) : []
-  return { is: 'skip', keys, value: skippedValue('key', ' written by a script'), isScript: true }
+  return { is: 'skip', keys, reason: makeSkipReason('key', ' written by a script'), isScript: true }
 }
 
 interface Rule {
   wordsMin: number
-  step: (args: Arguments, now: number) => Step
+  step: (args: Arguments, now: number) => ReplayStep
 }
 
 function defineRules(names: string, wordsMin: number, step: Rule['step']): [string, Rule][] {
@@ -277,9 +280,13 @@ function defineRules(names: string, wordsMin: number, step: Rule['step']): [stri
 }
 
 /** The key at `keyPosition` is left out. Without `reason`, it is counted by the command's name. */
-function defineSkipRules(names: string, value?: Skipped, at = 1): [string, Rule][] {
-  return defineRules(names, at + 1, (args) =>
-    makeSkipStep(value ?? skipReasonForCommand(args), [args.bytes(at)]),
+function defineUnsupportedCommands(
+  names: string,
+  reason?: SkipReason,
+  keyPosition = 1,
+): [string, Rule][] {
+  return defineRules(names, keyPosition + 1, (args) =>
+    makeSkipKeysStep(reason ?? skipReasonForCommand(args), [args.bytes(keyPosition)]),
   )
 }
 
@@ -297,51 +304,55 @@ const RULES = new Map<string, Rule>([
   })),
   ...defineRules('flushdb', 1, () => ({ is: 'flushdb' })),
   ...defineRules('flushall', 1, () => ({ is: 'flushall' })),
-  ...defineRules('rename', 3, (args) => parseRenameStep(args, true)),
-  ...defineRules('renamenx', 3, (args) => parseRenameStep(args, false)),
-  ...defineRules('copy', 3, parseCopyStep),
+  ...defineRules('rename', 3, (args) => parseRenameCommand(args, true)),
+  ...defineRules('renamenx', 3, (args) => parseRenameCommand(args, false)),
+  ...defineRules('copy', 3, parseCopyCommand),
   ...defineRules('move', 3, (args) => ({
-    ...parseRenameStep(args, false),
+    ...parseRenameCommand(args, false),
     keys: [args.bytes(1), args.bytes(1)],
     database: parseDatabaseIndex(args, 2),
   })),
 
-  ...defineRules('set', 3, parseSetStep),
-  ...defineRules('msetex', 4, parseMsetexStep),
-  ...defineRules('hsetex', 6, parseHsetexStep),
+  ...defineRules('set', 3, parseSetCommand),
+  ...defineRules('msetex', 4, parseMsetexCommand),
+  ...defineRules('hsetex', 6, parseHsetexCommand),
   ...defineRules('hgetdel', 5, (args) => ({
     is: 'write',
     calls: [{ name: 'hdel', words: args.all.toSpliced(2, 2) }],
   })),
   ...defineRules('delifeq', 3, (args) =>
-    withValueCondition(args, 'IFEQ', args.all[2], makeCall('del', args.bytes(1))),
+    makeConditionalWrite(args, 'IFEQ', args.all[2], makeCall('del', args.bytes(1))),
   ),
   ...defineRules('delex', 2, (args) => {
     const del = makeCall('del', args.bytes(1))
     if (args.length === 2) return { is: 'write', calls: [del] }
-    return withValueCondition(args, args.upperCase(2), args.all[3], del)
+    return makeConditionalWrite(args, args.upperCase(2), args.all[3], del)
   }),
 
-  ...defineSkipRules('setbit bitfield incrbyfloat hincrbyfloat increx spop restore restore-asking'),
-  ...defineSkipRules('bitop', undefined, 2),
-  ...defineSkipRules('hexpire hexpireat hpexpire hpexpireat hgetex', FIELD_TTL),
-  ...defineSkipRules('lset linsert geoadd geosearchstore zunionstore zinterstore zdiffstore'),
+  ...defineUnsupportedCommands(
+    'setbit bitfield incrbyfloat hincrbyfloat increx spop restore restore-asking',
+  ),
+  ...defineUnsupportedCommands('bitop', undefined, 2),
+  ...defineUnsupportedCommands('hexpire hexpireat hpexpire hpexpireat hgetex', FIELD_TTL),
+  ...defineUnsupportedCommands(
+    'lset linsert geoadd geosearchstore zunionstore zinterstore zdiffstore',
+  ),
   ...defineRules('lmove blmove rpoplpush brpoplpush', 3, (args) =>
-    makeSkipStep(skipReasonForCommand(args), args.all.slice(1, 3)),
+    makeSkipKeysStep(skipReasonForCommand(args), args.all.slice(1, 3)),
   ),
   // Redis logs these as plain pops.
   ...defineRules('blpop brpop bzpopmin bzpopmax', 3, (args) =>
-    makeSkipStep(skipReasonForCommand(args), args.all.slice(1, -1)),
+    makeSkipKeysStep(skipReasonForCommand(args), args.all.slice(1, -1)),
   ),
   ...defineRules('lmpop zmpop', 4, createNumkeysParser(1)),
   ...defineRules('blmpop bzmpop', 5, createNumkeysParser(2)),
-  ...defineRules('sort georadius georadiusbymember', 2, parseStoreOptionStep),
-  ...defineSkipRules('xadd', STREAM),
-  ...defineSkipRules('xgroup', STREAM, 2),
-  ...defineSkipRules('pfadd pfmerge pfcount', HYPERLOGLOG),
-  ...defineSkipRules('arset armset arinsert arring', ARRAY),
-  ...defineSkipRules('vadd', MODULE_VALUE),
-  ...defineRules(SCRIPT_COMMANDS.join(' '), 2, parseScriptStep),
+  ...defineRules('sort georadius georadiusbymember', 2, skipDestinationKeys),
+  ...defineUnsupportedCommands('xadd', STREAM),
+  ...defineUnsupportedCommands('xgroup', STREAM, 2),
+  ...defineUnsupportedCommands('pfadd pfmerge pfcount', HYPERLOGLOG),
+  ...defineUnsupportedCommands('arset armset arinsert arring', ARRAY),
+  ...defineUnsupportedCommands('vadd', MODULE_VALUE),
+  ...defineRules(SCRIPT_COMMANDS.join(' '), 2, parseScriptCommand),
 
   // These change only keys that are left out already.
   ...defineRules(

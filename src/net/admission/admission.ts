@@ -74,20 +74,20 @@ export type HandshakeListener = (handshake: {
   direction: 'inbound' | 'outbound'
 }) => void
 
-export type HandshakeRoster = Pick<
+export type RosterHandshakeHooks = Pick<
   RosterPort,
-  'hasRoster' | 'exchangeInHandshake' | 'joinEncrypter'
+  'hasRoster' | 'exchangeInHandshake' | 'createJoinEncrypter'
 > & { leafEncrypter?: ((components: NoiseComponents) => ConnectionEncrypter) | undefined }
 
 interface Handshake {
   protocol: string
   prologue: Uint8Array
-  roster?: HandshakeRoster
+  roster?: RosterHandshakeHooks
 }
 
 export function handshakeParametersOf(secret: AdmissionSecret): Handshake {
   return {
-    protocol: PROTOCOL_PREFIX + secretLabelOf(secret),
+    protocol: PROTOCOL_PREFIX + publicIdOfSecret(secret),
     prologue: hmac(secret, 'hearsay/1 admission prologue'),
   }
 }
@@ -100,7 +100,7 @@ function hmac(secret: AdmissionSecret, purpose: string): Buffer {
 }
 
 /** The public id of a secret, its *label*: 16 hexadecimal digits that reveal nothing about it. */
-export function secretLabelOf(secret: AdmissionSecret): string {
+export function publicIdOfSecret(secret: AdmissionSecret): string {
   return hmac(secret, 'hearsay/1 admission label').subarray(0, LABEL_BYTES).toString('hex')
 }
 
@@ -109,7 +109,7 @@ export function admissionEncrypters(
   secrets: readonly AdmissionSecret[],
   nonce: Uint8Array,
   onHandshake: HandshakeListener,
-  roster?: HandshakeRoster,
+  roster?: RosterHandshakeHooks,
 ): ((components: NoiseComponents) => ConnectionEncrypter)[] {
   const admissions =
     secrets.length === 0
@@ -124,7 +124,7 @@ export function admissionEncrypters(
   ])
   return [
     ...both.map(encrypter),
-    (components) => roster.joinEncrypter(components),
+    (components) => roster.createJoinEncrypter(components),
     ...(roster.leafEncrypter === undefined ? [] : [roster.leafEncrypter]),
   ]
 }
@@ -133,7 +133,7 @@ export function admissionEncrypters(
 export class Admission {
   readonly #nonce: Uint8Array
   readonly #onHandshake: HandshakeListener
-  readonly #roster: HandshakeRoster | undefined
+  readonly #roster: RosterHandshakeHooks | undefined
   #secrets: readonly AdmissionSecret[]
   #protocols = new Set<string>()
   #components: NoiseComponents | undefined
@@ -142,7 +142,7 @@ export class Admission {
     secrets: readonly AdmissionSecret[],
     nonce: Uint8Array,
     onHandshake: HandshakeListener,
-    roster?: HandshakeRoster,
+    roster?: RosterHandshakeHooks,
   ) {
     this.#roster = roster
     this.#secrets = secrets
@@ -163,8 +163,8 @@ export class Admission {
   }
 
   /** The labels of the secrets, in their order; empty without a network key. */
-  secretLabels(): string[] {
-    return this.#secrets.map(secretLabelOf)
+  acceptedSecretIds(): string[] {
+    return this.#secrets.map(publicIdOfSecret)
   }
 
   /** Replaces the list for every handshake that begins from now on. */
@@ -183,7 +183,7 @@ export class Admission {
   }
 
   /** Begins to offer the handshake with a roster, if one has come into force. */
-  offerRosterHandshake(): void {
+  enableRosterExchange(): void {
     const isOffered = [...this.#protocols].some((protocol) => protocol.endsWith(ROSTER_SUFFIX))
     if (this.#roster?.hasRoster === true && !isOffered) this.replaceSecrets(this.#secrets)
   }
@@ -199,7 +199,7 @@ type SecureOptions = Parameters<ConnectionEncrypter['secureOutbound']>[1]
 class AdmissionEncrypter implements ConnectionEncrypter<NoiseExtensions> {
   readonly protocol: string
   readonly #noise: ConnectionEncrypter<NoiseExtensions>
-  readonly #roster: HandshakeRoster | undefined
+  readonly #roster: RosterHandshakeHooks | undefined
   readonly #onHandshake: HandshakeListener
 
   constructor(

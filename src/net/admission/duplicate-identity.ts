@@ -46,7 +46,7 @@ export interface DuplicateIdentityHost {
  */
 export class DuplicateIdentity {
   readonly #host: DuplicateIdentityHost
-  readonly #processes = new Processes()
+  readonly #processes = new PeerProcessTracker()
   /** Connections that are quarantined, with the function that takes the stream of the peer. */
   readonly #quarantined = new WeakMap<Connection, (stream: Stream) => void>()
 
@@ -61,8 +61,9 @@ export class DuplicateIdentity {
 
   onConnectionOpened(connection: Connection): void {
     const peer = connection.remotePeer.toString()
-    this.#processes.onConnectionOpened(connection)
-    if (this.#duplicateConnections(peer, connection).length === 0) this.#host.take(peer, connection)
+    this.#processes.recordProcessOfConnection(connection)
+    if (this.#connectionsToOtherProcesses(peer, connection).length === 0)
+      this.#host.take(peer, connection)
     else void this.#resolveDuplicate(peer, connection)
   }
 
@@ -78,7 +79,7 @@ export class DuplicateIdentity {
   }
 
   /** Open connections of other processes with this peer id. */
-  #duplicateConnections(peer: PeerId, connection: Connection): Connection[] {
+  #connectionsToOtherProcesses(peer: PeerId, connection: Connection): Connection[] {
     return this.#processes.connectionsToOtherProcesses(connection, this.#host.open(peer))
   }
 
@@ -87,7 +88,7 @@ export class DuplicateIdentity {
     let hold!: (stream: Stream) => void
     const stream = new Promise<Stream>((resolve) => (hold = resolve))
     for (;;) {
-      const linked = this.#duplicateConnections(peer, connection)
+      const linked = this.#connectionsToOtherProcesses(peer, connection)
       if (linked.length === 0) break
       this.#quarantined.set(connection, hold)
       const isCopy = await answersPing(linked)
@@ -95,7 +96,7 @@ export class DuplicateIdentity {
       if (isCopy) {
         const address = String(connection.remoteAddr)
         this.#host.log.warn({ peer, address }, 'two processes run with the identity of this peer')
-        if (this.#processes.wasStartedLater(connection, linked[0]!)) {
+        if (this.#processes.leadsToNewerProcess(connection, linked[0]!)) {
           return this.#rejectDuplicate(peer, connection, stream)
         }
         this.#host.send(peer, duplicateRejectionMessage(peer))
@@ -128,7 +129,7 @@ export class DuplicateIdentity {
 }
 
 /** Which process is at the other end of each connection. */
-class Processes {
+class PeerProcessTracker {
   /** Nonces by peer and address, until the connection is announced. */
   readonly #handshakes = new Map<string, string>()
   readonly #nonces = new WeakMap<Connection, string>()
@@ -141,7 +142,7 @@ class Processes {
     if (this.#handshakes.size > HANDSHAKES_MAX) this.#handshakes.delete(oldest.value ?? '')
   }
 
-  onConnectionOpened(connection: Connection): void {
+  recordProcessOfConnection(connection: Connection): void {
     const name = handshakeKey(connection.remotePeer.toString(), String(connection.remoteAddr))
     const nonce = this.#handshakes.get(name)
     this.#handshakes.delete(name)
@@ -156,7 +157,7 @@ class Processes {
   }
 
   /** Whether the process behind `connection` was started later than the one behind `other`. */
-  wasStartedLater(connection: Connection, other: Connection): boolean {
+  leadsToNewerProcess(connection: Connection, other: Connection): boolean {
     return (this.#nonces.get(connection) ?? '') > (this.#nonces.get(other) ?? '')
   }
 }

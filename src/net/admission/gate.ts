@@ -1,7 +1,7 @@
 /** Who may be connected: peers that have a secret of the fleet, and that the roster and the allow list allow. */
 import type { Connection } from '@libp2p/interface'
 import { Admission, assertListenAllowed } from './admission.ts'
-import type { AdmissionSecret, HandshakeListener, HandshakeRoster } from './admission.ts'
+import type { AdmissionSecret, HandshakeListener, RosterHandshakeHooks } from './admission.ts'
 import type { Libp2pTransportOptions } from '../fleet-transport.ts'
 import type { Log } from '../../log.ts'
 import type { PeerId, TransportCounters } from '../transport.ts'
@@ -16,9 +16,9 @@ export interface GateHost {
   nonce: Uint8Array
   connections(): Connection[]
   handshake: HandshakeListener
-  leafEncrypter?: HandshakeRoster['leafEncrypter']
+  leafEncrypter?: RosterHandshakeHooks['leafEncrypter']
   /** Awaits the exchange of rosters with a peer, and notes if it stalls. */
-  detectStall(peer: PeerId, step: Promise<void>): Promise<void>
+  detectHandshakeStall(peer: PeerId, step: Promise<void>): Promise<void>
   counters: TransportCounters
   log: Log
 }
@@ -33,7 +33,7 @@ export class FleetGate {
     assertListenAllowed(options.admission, options.listen)
     this.#options = options
     this.#host = host
-    const roster = options.roster && withStallDetection(options.roster, host)
+    const roster = options.roster && withHandshakeStallDetection(options.roster, host)
     this.#admission = new Admission(options.admission, host.nonce, host.handshake, roster)
   }
 
@@ -41,8 +41,8 @@ export class FleetGate {
     return this.#admission.encrypters()
   }
 
-  secretLabels(): string[] {
-    return this.#admission.secretLabels()
+  acceptedSecretIds(): string[] {
+    return this.#admission.acceptedSecretIds()
   }
 
   allows(peer: PeerId): boolean {
@@ -67,7 +67,7 @@ export class FleetGate {
     this.#host.counters.connectionsInbound++
   }
 
-  onRefused(peer: PeerId): void {
+  recordRejectedPeer(peer: PeerId): void {
     this.#host.counters.peersTurnedAway++
     this.#host.log.debug({ peer }, `refused: ${this.#rejectionReason(peer)}`)
   }
@@ -83,8 +83,8 @@ export class FleetGate {
   }
 
   /** Closes the connections of peers that are no longer allowed, and returns these peers. */
-  recheckAllowed(): PeerId[] {
-    this.#admission.offerRosterHandshake()
+  disconnectDisallowedPeers(): PeerId[] {
+    this.#admission.enableRosterExchange()
     const ending = (reason: string): PeerId[] =>
       this.#endConnections(
         ({ remotePeer }) => this.#rejectionReason(remotePeer.toString()) === reason,
@@ -106,14 +106,17 @@ export class FleetGate {
   }
 }
 
-function withStallDetection(roster: HandshakeRoster, host: GateHost): HandshakeRoster {
+function withHandshakeStallDetection(
+  roster: RosterHandshakeHooks,
+  host: GateHost,
+): RosterHandshakeHooks {
   return {
     get hasRoster() {
       return roster.hasRoster
     },
     exchangeInHandshake: (stream, peer, signal) =>
-      host.detectStall(peer, roster.exchangeInHandshake(stream, peer, signal)),
-    joinEncrypter: (components) => roster.joinEncrypter(components),
+      host.detectHandshakeStall(peer, roster.exchangeInHandshake(stream, peer, signal)),
+    createJoinEncrypter: (components) => roster.createJoinEncrypter(components),
     leafEncrypter: host.leafEncrypter,
   }
 }

@@ -22,7 +22,7 @@ import {
   encodeChannelMessage,
   ENVELOPE_BYTES_MAX,
 } from './messages.ts'
-import type { ChannelMessage, MemberStatus, Payload, Run } from './messages.ts'
+import type { ChannelMessage, MemberStatus, Payload, LeafProcessInfo } from './messages.ts'
 
 /** Offers that are kept: more than a roster has room for maps. */
 const CHANNELS_MAX = 65_536
@@ -46,13 +46,13 @@ export interface ChannelHost {
   /** The role with which this daemon wants a channel for the map on that link now, if it wants one. */
   wantedRole(link: ChannelLink, map: string): MapRole | undefined
   /** Bytes that a named map may hold. */
-  sizeOf(map: string): number
-  up(channel: Channel): void
+  mapBytesMax(map: string): number
+  onChannelUp(channel: Channel): void
   /** The channel has ended, or its offer. May be called during any call of the link. */
-  down(channel: Channel, reason: string, silentMs: number): void
-  message(channel: Channel, bytes: Uint8Array): void
+  onChannelDown(channel: Channel, reason: string, silentMs: number): void
+  onMessageReceived(channel: Channel, bytes: Uint8Array): void
   onGossip(channel: Channel, payload: Payload): void
-  onChannelEvent(channel: Channel, event: 'progress' | 'gossipSkipped'): void
+  notifyMapOfLinkEvent(channel: Channel, event: 'progress' | 'gossipSkipped'): void
 }
 
 export interface ChannelLinkOptions extends Pick<Neighbour, 'peer' | 'address' | 'direction'> {
@@ -65,7 +65,7 @@ export interface ChannelLinkOptions extends Pick<Neighbour, 'peer' | 'address' |
   roster?: (bytes: Uint8Array) => void
   status?: (status: MemberStatus) => void
   report?: (bytes: Uint8Array) => void
-  run?: (run: Run) => void
+  run?: (run: LeafProcessInfo) => void
   /** The last call. */
   down(reason: string, isViolation: boolean): void
 }
@@ -169,8 +169,8 @@ export class ChannelLink {
     this.#sendOrClose({ kind: 'status', channel: 0, ...status })
   }
 
-  sendProcessInfo(run: Run): void {
-    this.#sendOrClose({ kind: 'run', channel: 0, ...run })
+  sendLeafProcessInfo(info: LeafProcessInfo): void {
+    this.#sendOrClose({ kind: 'run', channel: 0, ...info })
   }
 
   /** False if the link has no room for it now. */
@@ -213,7 +213,7 @@ export class ChannelLink {
     const unexpected = (): never => {
       throw protocolViolationError(`a message of the kind "${message.kind}"`)
     }
-    if (message.kind === 'offer') return leads ? unexpected() : this.#onOffer(message)
+    if (message.kind === 'offer') return leads ? unexpected() : this.#onChannelOffered(message)
     if (message.kind === 'roster') return (roster ?? unexpected)(message.bytes)
     if (message.kind === 'report') return (report ?? unexpected)(message.bytes)
     if (message.kind === 'status') return (status ?? unexpected)(message)
@@ -231,10 +231,18 @@ export class ChannelLink {
     if (this.isPeerLeaf && bytes.byteLength > this.#messageBytesMax(channel)) {
       throw protocolViolationError('a message that is larger than its map')
     }
-    this.#host.message(channel, message.bytes)
+    this.#host.onMessageReceived(channel, message.bytes)
   }
 
-  #onOffer({ channel: id, map, role }: { channel: number; map: string; role: MapRole }): void {
+  #onChannelOffered({
+    channel: id,
+    map,
+    role,
+  }: {
+    channel: number
+    map: string
+    role: MapRole
+  }): void {
     if (this.#byId.has(id) || this.#byId.size >= CHANNELS_MAX)
       throw protocolViolationError('too many offers')
     // Channels take turns, so the end of the last one may still be on its way.
@@ -253,24 +261,24 @@ export class ChannelLink {
 
   #markChannelUp(channel: Channel): void {
     channel.connectedAt = Date.now()
-    this.#host.up(channel)
+    this.#host.onChannelUp(channel)
   }
 
   #messageBytesMax({ map, role }: Pick<Channel, 'map' | 'role'>): number {
-    return leafMessageBytesMax(role === 'writer' ? this.#host.sizeOf(map) : 0)
+    return leafMessageBytesMax(role === 'writer' ? this.#host.mapBytesMax(map) : 0)
   }
 
   #removeChannel(channel: Channel, reason: string, silentMs = 0): void {
     this.#byId.delete(channel.id)
     this.#byMap.delete(channel.map)
-    this.#host.down(channel, reason, silentMs)
+    this.#host.onChannelDown(channel, reason, silentMs)
   }
 
   #reportProgress(): void {
     const { arriving, leaving } = this.#link.inFlight()
     for (const id of new Set([...arriving.map(peekChannelId), ...leaving])) {
       const channel = this.#byId.get(id ?? 0)
-      if (channel !== undefined) this.#host.onChannelEvent(channel, 'progress')
+      if (channel !== undefined) this.#host.notifyMapOfLinkEvent(channel, 'progress')
     }
   }
 
@@ -278,7 +286,7 @@ export class ChannelLink {
     for (const channel of this.#byId.values()) {
       if (channel.unsent === 0) continue
       channel.unsent = 0
-      this.#host.onChannelEvent(channel, 'gossipSkipped')
+      this.#host.notifyMapOfLinkEvent(channel, 'gossipSkipped')
     }
   }
 

@@ -83,7 +83,7 @@ export class Channels implements ChannelHost {
   }
 
   /** Ends at once what the roster forbids now. What it allows opens a moment later, because that may call handlers. */
-  recheckGrants(): void {
+  applyRosterPermissions(): void {
     const links = [...this.#links.values()].filter(
       (link) => link.isPeerLeaf || this.#options.isLeaf,
     )
@@ -101,7 +101,7 @@ export class Channels implements ChannelHost {
   }
 
   wantedRole(link: ChannelLink, map: string): MapRole | undefined {
-    const own = this.#maps.get(map)?.roleTowards(link.peer)
+    const own = this.#maps.get(map)?.ownRoleForChannelTo(link.peer)
     if (own === undefined || this.#links.get(link.peer) !== link) return undefined
     if (link.isPeerLeaf) return this.#roleOf(link.peer, map)
     // Between members, `default` has the link of `link/links.ts`.
@@ -109,20 +109,20 @@ export class Channels implements ChannelHost {
     return own === this.#roleOf(this.#options.self, map) ? own : undefined
   }
 
-  sizeOf(map: string): number {
+  mapBytesMax(map: string): number {
     return this.#options.sizeOf?.(map) ?? MESSAGE_BYTES_MAX
   }
 
-  up(channel: Channel): void {
+  onChannelUp(channel: Channel): void {
     this.#maps.get(channel.map)?.onChannelUp(channel)
   }
 
-  down(channel: Channel, reason: string, silentMs: number): void {
+  onChannelDown(channel: Channel, reason: string, silentMs: number): void {
     if (this.#links.get(channel.link.peer) !== channel.link) return
     this.#maps.get(channel.map)?.onChannelDown(channel, reason, silentMs)
   }
 
-  message(channel: Channel, bytes: Uint8Array): void {
+  onMessageReceived(channel: Channel, bytes: Uint8Array): void {
     this.#maps.get(channel.map)?.onMessage(channel, bytes)
   }
 
@@ -130,8 +130,8 @@ export class Channels implements ChannelHost {
     this.#maps.get(channel.map)?.onGossip(channel, payload)
   }
 
-  onChannelEvent(channel: Channel, event: 'progress' | 'gossipSkipped'): void {
-    this.#maps.get(channel.map)?.onChannelEvent(channel, event)
+  notifyMapOfLinkEvent(channel: Channel, event: 'progress' | 'gossipSkipped'): void {
+    this.#maps.get(channel.map)?.onLinkEvent(channel, event)
   }
 
   /** No leaf writes `default`. */

@@ -41,7 +41,7 @@ export class MapTransport implements Transport {
   readonly #counters: TransportCounters
   readonly #channels = new Map<PeerId, Channel>()
   /** Peers that get no channel until their timer ends, even if they connect again. */
-  readonly #paused = new Map<PeerId, NodeJS.Timeout>()
+  readonly #blockedPeers = new Map<PeerId, NodeJS.Timeout>()
   /** From `start` to `close`. An engine has one role for its life. */
   #running: { handlers: TransportHandlers; role: MapRole } | undefined
   #wasStarted = false
@@ -104,13 +104,13 @@ export class MapTransport implements Transport {
 
   async connect(address: string): Promise<PeerId> {
     const peer = await this.#network.connect(address)
-    this.#resume(peer)
+    this.#unblockChannelTo(peer)
     return peer
   }
 
   disconnect(peer: PeerId, reason: string, retryAfterMs: number): void {
     if (this.#running === undefined) return
-    this.#pause(peer, retryAfterMs)
+    this.#blockChannelTo(peer, retryAfterMs)
     this.#network.linkTo(peer)?.close(this.#map, reason)
   }
 
@@ -130,15 +130,15 @@ export class MapTransport implements Transport {
     if (this.#isClosed) return Promise.resolve()
     this.#wasStarted = this.#isClosed = true
     this.#running = undefined
-    for (const timer of this.#paused.values()) clearTimeout(timer)
+    for (const timer of this.#blockedPeers.values()) clearTimeout(timer)
     this.#network.closed(this.#map)
     this.#channels.clear()
     return Promise.resolve()
   }
 
   /** The role of this daemon, if the map takes a channel to the peer now. */
-  roleTowards(peer: PeerId): MapRole | undefined {
-    return this.#paused.has(peer) ? undefined : this.#running?.role
+  ownRoleForChannelTo(peer: PeerId): MapRole | undefined {
+    return this.#blockedPeers.has(peer) ? undefined : this.#running?.role
   }
 
   onChannelUp(channel: Channel): void {
@@ -151,7 +151,7 @@ export class MapTransport implements Transport {
   onChannelDown(channel: Channel, reason: string, silentMs: number): void {
     const { peer } = channel.link
     // A peer that closes each channel at once must not keep both ends busy. The pause also puts `linkDown` before the next `linkUp`.
-    if (this.#running !== undefined && !this.#paused.has(peer)) this.#pause(peer, 0)
+    if (this.#running !== undefined && !this.#blockedPeers.has(peer)) this.#blockChannelTo(peer, 0)
     if (this.#channels.get(peer) !== channel) return
     this.#channels.delete(peer)
     // A channel may end during a call of `send` or `disconnect`. Handlers must not be called from there.
@@ -166,7 +166,7 @@ export class MapTransport implements Transport {
     this.#callHandler('message', (handlers) => handlers.message(link.peer, bytes))
   }
 
-  onChannelEvent(channel: Channel, event: 'progress' | 'gossipSkipped'): void {
+  onLinkEvent(channel: Channel, event: 'progress' | 'gossipSkipped'): void {
     const { peer } = channel.link
     if (this.#channels.get(peer) !== channel) return
     this.#callHandler(event, (handlers) => handlers[event]?.(peer))
@@ -174,7 +174,7 @@ export class MapTransport implements Transport {
 
   onGossip(channel: Channel, received: Payload): void {
     const { kind, bytes } = received
-    if (!carriesTopic(channel, kind)) return
+    if (!carriesPayloadKind(channel, kind)) return
     const { link, role } = channel
     const counters = this.#counters
     const { peer: from, isPeerLeaf } = link
@@ -204,7 +204,8 @@ export class MapTransport implements Transport {
   #forwardPayload(payload: Payload, from: PeerId, verdict: GossipVerdict): void {
     const sent = payload.author === this.self ? { ...payload, author: '' } : payload
     for (const [peer, channel] of this.#channels) {
-      if (peer === from || peer === payload.author || !carriesTopic(channel, payload.kind)) continue
+      if (peer === from || peer === payload.author || !carriesPayloadKind(channel, payload.kind))
+        continue
       if (channel.link.isPeerLeaf || verdict === 'forward') channel.link.sendGossip(channel, sent)
     }
   }
@@ -215,18 +216,18 @@ export class MapTransport implements Transport {
     return id
   }
 
-  #pause(peer: PeerId, ms: number): void {
-    clearTimeout(this.#paused.get(peer))
-    const waitMs = Math.min(Math.max(ms, this.#network.reopenMs), TIMER_MS_MAX)
-    this.#paused.set(
+  #blockChannelTo(peer: PeerId, durationMs: number): void {
+    clearTimeout(this.#blockedPeers.get(peer))
+    const waitMs = Math.min(Math.max(durationMs, this.#network.reopenMs), TIMER_MS_MAX)
+    this.#blockedPeers.set(
       peer,
-      setTimeout(() => this.#resume(peer), waitMs),
+      setTimeout(() => this.#unblockChannelTo(peer), waitMs),
     )
   }
 
-  #resume(peer: PeerId): void {
-    clearTimeout(this.#paused.get(peer))
-    if (this.#paused.delete(peer)) this.#network.linkTo(peer)?.openChannelIfWanted(this.#map)
+  #unblockChannelTo(peer: PeerId): void {
+    clearTimeout(this.#blockedPeers.get(peer))
+    if (this.#blockedPeers.delete(peer)) this.#network.linkTo(peer)?.openChannelIfWanted(this.#map)
   }
 
   #callHandler<T>(name: string, call: (handlers: TransportHandlers) => T): T | undefined {
@@ -236,6 +237,6 @@ export class MapTransport implements Transport {
 }
 
 /** Pub/Sub does not cross the link of a leaf (L2 no-secret-for-leaves). */
-function carriesTopic({ role }: Channel, kind: Payload['kind']): boolean {
+function carriesPayloadKind({ role }: Channel, kind: Payload['kind']): boolean {
   return kind === 'gossip' || role === 'member'
 }

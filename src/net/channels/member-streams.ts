@@ -56,7 +56,7 @@ export class MemberStreams {
     linked?.link?.end(reason, silentMs)
   }
 
-  openAll(): void {
+  openMissingStreams(): void {
     for (const peer of this.#linked.keys()) this.#openStream(peer)
   }
 

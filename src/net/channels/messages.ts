@@ -36,10 +36,10 @@ export interface Payload {
 
 /** Why a leaf should prefer another member, the mildest first (L4 single-uplink). */
 export const IMPAIRMENTS = ['cut-off', 'behind', 'store-failing'] as const
-export type Impairment = (typeof IMPAIRMENTS)[number]
+export type MemberImpairment = (typeof IMPAIRMENTS)[number]
 
 export interface MemberStatus {
-  impairment?: Impairment | undefined
+  impairment?: MemberImpairment | undefined
   /**
    * An older process has the identity of this leaf, so this one must stop (L11 younger-leaf-stops).
    */
@@ -47,7 +47,7 @@ export interface MemberStatus {
 }
 
 /** One process of a leaf. Its uptime orders two of them, because devices often have wrong clocks. */
-export interface Run {
+export interface LeafProcessInfo {
   id: Uint8Array
   upMs: number
 }
@@ -58,7 +58,7 @@ export type ChannelMessage = { channel: number } & (
   | { kind: 'message' | 'roster' | 'report'; bytes: Uint8Array }
   | Payload
   | ({ kind: 'status' } & MemberStatus)
-  | ({ kind: 'run' } & Run)
+  | ({ kind: 'run' } & LeafProcessInfo)
 )
 
 const KINDS = [
@@ -111,11 +111,11 @@ function encodeMessageBody(message: ChannelMessage): Uint8Array[] {
   }
   const { impairment, isDuplicate = false } = message
   const flags = (impairment === undefined ? 0 : IMPAIRED) | (isDuplicate ? DUPLICATE : 0)
-  return [Uint8Array.of(flags, impairmentRank(impairment))]
+  return [Uint8Array.of(flags, impairmentSeverity(impairment))]
 }
 
 /** 0 for a healthy member. */
-export function impairmentRank(impairment: Impairment | undefined): number {
+export function impairmentSeverity(impairment: MemberImpairment | undefined): number {
   return impairment === undefined ? 0 : IMPAIRMENTS.indexOf(impairment) + 1
 }
 
@@ -167,7 +167,7 @@ function decodeStatus([flags = 0, rank = 1]: Uint8Array): MemberStatus {
   return { impairment, isDuplicate: (flags & DUPLICATE) !== 0 }
 }
 
-function decodeProcessInfo(rest: Uint8Array): Run {
+function decodeProcessInfo(rest: Uint8Array): LeafProcessInfo {
   try {
     return { id: rest.subarray(0, RUN_ID_BYTES), upMs: varint.decode(rest, RUN_ID_BYTES) }
   } catch {

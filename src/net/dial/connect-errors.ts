@@ -16,7 +16,7 @@ export interface FailureCause {
   isStalled?: true
 }
 
-/** The message of an error that `DialFailures.detectStall` throws. */
+/** The message of an error that `DialFailures.detectHandshakeStall` throws. */
 export const HANDSHAKE_STALLED = 'the handshake stalled'
 const STALL_REASON =
   'it answered, and then the handshake stalled. Unless it is overloaded, large packets vanish on the way: check the MTU.'

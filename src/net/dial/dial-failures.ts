@@ -58,10 +58,14 @@ export class DialFailures {
    * Awaits a step of a handshake with a peer that has proved its identity. A peer refuses at once. So a failure after `stallMs`
    * is a stall, although it looks like a refusal if the peer gives up first and closes the connection.
    */
-  async detectStall(peer: PeerId, step: Promise<void>, stallMs: number): Promise<void> {
+  async detectHandshakeStall(
+    peer: PeerId,
+    handshakeStep: Promise<void>,
+    stallMs: number,
+  ): Promise<void> {
     const beganAt = performance.now()
     try {
-      await step
+      await handshakeStep
     } catch (cause) {
       if (performance.now() - beganAt < stallMs) throw cause
       const error = new Error(HANDSHAKE_STALLED, { cause })
@@ -76,7 +80,7 @@ export class DialFailures {
   }
 
   /** The link was pruned, or will be. Both daemons are healthy. */
-  recordPruned(peer: PeerId): void {
+  recordSurplusLinkClosed(peer: PeerId): void {
     this.#record(peer, { peer, kind: 'pruned', reason: 'there are enough links' })
   }
 

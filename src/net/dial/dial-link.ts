@@ -13,7 +13,7 @@ interface Parts {
   node: Node
   links: Links
   book: AddressBook
-  detectStall(peer: PeerId, step: Promise<void>): Promise<void>
+  detectHandshakeStall(peer: PeerId, step: Promise<void>): Promise<void>
 }
 
 /** Dials the addresses of one peer, waits for the link, and notes the address that worked. */
@@ -26,7 +26,7 @@ export async function dialLink(
   const { links } = parts
   const connection = await connect(parts, addresses, timeoutMs, closing)
   const peer = connection.remotePeer.toString()
-  await parts.detectStall(peer, links.whenUp(peer))
+  await parts.detectHandshakeStall(peer, links.whenUp(peer))
   const carrier = links.connectionTo(peer)
   if (carrier !== undefined && carrier !== connection) {
     // The address did not name the peer. It was linked already, or it dialled us in the meantime.

@@ -295,7 +295,7 @@ export class Dialler {
     const likely = unlinked.filter((peer) => this.#isLikelyReachable(peer))
     const unlikely = unlinked.filter((peer) => !this.#isLikelyReachable(peer))
     // A neighbour that is being dialled is still a neighbour. Without it, the next one would be dialled in its place.
-    const { ring, others } = selectPeersToDial(
+    const { hashRingPeers: ring, randomPeers: others } = selectPeersToDial(
       { self, linked: busy, likely, unlikely },
       Math.random,
     )

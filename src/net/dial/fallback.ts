@@ -13,7 +13,7 @@ const MEMBER_ADDRESSES_MAX = 4
 
 export interface FallbackHost {
   self: PeerId
-  roster: Pick<RosterPort, 'ticketAddresses' | 'memberAddresses'>
+  roster: Pick<RosterPort, 'addressesFromJoinTickets' | 'memberAddresses'>
   book: AddressBook
   /** Where this daemon listens. */
   addresses(): string[]
@@ -34,7 +34,9 @@ export function fallbackAddresses(host: FallbackHost, isAlone: boolean): string[
   const known = new Set([self, ...entries.map(({ peer }) => peer)])
   const own = host.addresses()
   const isLocal = own.length > 0 && own.every(isLoopback)
-  const ofTickets = roster.ticketAddresses().filter((one) => !inBook.has(one) && !host.isOwn(one))
+  const ofTickets = roster
+    .addressesFromJoinTickets()
+    .filter((one) => !inBook.has(one) && !host.isOwn(one))
   const ofMembers = roster
     .memberAddresses()
     .filter(({ peer }) => !known.has(peer) && !host.isAccountedFor(peer))

@@ -30,7 +30,7 @@ type Answer = { id: number } & (
   { found: LookupAddress[]; error: null } | { error: { message: string; code?: string } }
 )
 
-const resolveInProcess: Resolve = (name) => lookup(name, { all: true })
+const resolveInThisProcess: Resolve = (name) => lookup(name, { all: true })
 
 class LookupProcess {
   readonly #pending = new Map<number, (answer: Answer | undefined) => void>()
@@ -41,7 +41,7 @@ class LookupProcess {
   /** If the child cannot be started, or is killed, this process does the lookup. */
   readonly resolve: Resolve = async (name) => {
     const answer = await this.#requestLookup(name).catch(() => undefined)
-    if (answer === undefined) return resolveInProcess(name)
+    if (answer === undefined) return resolveInThisProcess(name)
     if (answer.error === null) return answer.found
     throw Object.assign(new Error(answer.error.message), answer.error)
   }
@@ -89,7 +89,7 @@ class LookupProcess {
   }
 }
 
-let resolver = resolveInProcess
+let resolver = resolveInThisProcess
 
 export const resolveName: Resolve = (name) => resolver(name)
 

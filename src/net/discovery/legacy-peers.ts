@@ -8,7 +8,7 @@
  * keep repeating to each other what was true once. Two steps reach everybody also in a fleet of hundreds.
  */
 import { isPeerId } from '../address/addresses.ts'
-import type { About, LegacyReports } from '../fleet-transport.ts'
+import type { PeerNameAndRelease, ReportedLiveness } from '../fleet-transport.ts'
 import type { PeerId } from '../transport.ts'
 
 /** Lost peers in one field of a message: the latest. */
@@ -25,7 +25,7 @@ export interface Report {
   at: number
 }
 
-export interface LegacyPeersHost {
+export interface OldReleaseLivenessHost {
   self: PeerId
   reports(): Report[]
   isInBook(peer: PeerId): boolean
@@ -33,25 +33,25 @@ export interface LegacyPeersHost {
   isReachable(peer: PeerId): boolean
 }
 
-export class LegacyPeers {
-  readonly #host: LegacyPeersHost
+export class OldReleaseLiveness {
+  readonly #host: OldReleaseLivenessHost
   /** When each peer's link with this daemon was lost; monotonic. */
   readonly #lostAt = new Map<PeerId, number>()
 
-  constructor(host: LegacyPeersHost) {
+  constructor(host: OldReleaseLivenessHost) {
     this.#host = host
   }
 
   /** A link has ended, and neither side has ended it on purpose. */
-  markLost(peer: PeerId): void {
+  recordLinkLoss(peer: PeerId): void {
     this.#lostAt.set(peer, performance.now())
   }
 
-  clearLost(peer: PeerId): void {
+  forgetLinkLoss(peer: PeerId): void {
     this.#lostAt.delete(peer)
   }
 
-  livenessReports(): LegacyReports {
+  livenessReportedByPeers(): ReportedLiveness {
     const lost = this.#host
       .reports()
       .flatMap((report) => [...(report.lost ?? []), ...(report.lostElsewhere ?? [])])
@@ -59,7 +59,10 @@ export class LegacyPeers {
   }
 
   /** The fields of the next message. */
-  lostPeersToAdvertise(neighbours: readonly PeerId[]): { lost: PeerId[]; lostElsewhere: PeerId[] } {
+  unreachablePeersToAdvertise(neighbours: readonly PeerId[]): {
+    lost: PeerId[]
+    lostElsewhere: PeerId[]
+  } {
     for (const peer of this.#lostAt.keys()) {
       if (!this.#host.isInBook(peer)) this.#lostAt.delete(peer)
     }
@@ -78,8 +81,8 @@ export class LegacyPeers {
   }
 
   /** The neighbours of legacy neighbours, each with the time of the latest report that names it. */
-  #peersReportedAlive(): Map<PeerId, About & { at: number }> {
-    const running = new Map<PeerId, About & { at: number }>()
+  #peersReportedAlive(): Map<PeerId, PeerNameAndRelease & { at: number }> {
+    const running = new Map<PeerId, PeerNameAndRelease & { at: number }>()
     for (const { peers, at, isDelta } of this.#host.reports()) {
       if (isDelta) continue
       for (const { peer, name, release } of peers) {

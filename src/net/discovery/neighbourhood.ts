@@ -64,7 +64,7 @@ export function ringNeighbours(self: PeerId, peers: Iterable<PeerId>): Set<PeerI
   ])
 }
 
-export interface Candidates {
+export interface DialCandidates {
   self: PeerId
   /** Peers that are linked, or being dialled. */
   linked: ReadonlySet<PeerId>
@@ -76,15 +76,15 @@ export interface Candidates {
 
 /** The peers to dial, the most urgent first. Those on the ring are always dialled, the others only while links are missing. */
 export function selectPeersToDial(
-  candidates: Candidates,
+  candidates: DialCandidates,
   random: () => number,
-): { ring: PeerId[]; others: PeerId[] } {
+): { hashRingPeers: PeerId[]; randomPeers: PeerId[] } {
   const { self, linked, likely, unlikely } = candidates
-  const ring = ringNeighbours(self, [...linked, ...likely])
-  const others = likely.filter((peer) => !ring.has(peer))
+  const hashRingPeers = ringNeighbours(self, [...linked, ...likely])
+  const randomPeers = likely.filter((peer) => !hashRingPeers.has(peer))
   return {
-    ring: likely.filter((peer) => ring.has(peer)),
-    others: [...shuffled(others, random), ...shuffled(unlikely, random)],
+    hashRingPeers: likely.filter((peer) => hashRingPeers.has(peer)),
+    randomPeers: [...shuffled(randomPeers, random), ...shuffled(unlikely, random)],
   }
 }
 

@@ -27,8 +27,8 @@ import {
   isSameMachine,
   isDialable,
 } from '../address/addresses.ts'
-import type { About, MemberView } from '../fleet-transport.ts'
-import { LegacyPeers, LOST_MAX } from './legacy-peers.ts'
+import type { PeerNameAndRelease, MemberView } from '../fleet-transport.ts'
+import { OldReleaseLiveness, LOST_MAX } from './legacy-peers.ts'
 import type { Report } from './legacy-peers.ts'
 import { shuffled } from './neighbourhood.ts'
 import { read, send } from '../libp2p/streams.ts'
@@ -84,7 +84,7 @@ export interface ExchangeDeps {
   /** Labels of the secrets that are accepted here. */
   accepts: () => string[]
   allows: (peer: PeerId) => boolean
-  nameAndRelease: (peer: PeerId) => About
+  nameAndRelease: (peer: PeerId) => PeerNameAndRelease
   members?: MemberView | undefined
   /** The book has new information about these peers. */
   learned: (peers: PeerId[]) => void
@@ -93,7 +93,7 @@ export interface ExchangeDeps {
 }
 
 export class PeerExchange {
-  readonly legacy: LegacyPeers
+  readonly legacy: OldReleaseLiveness
   readonly #deps: ExchangeDeps
   /** The latest message of each linked peer. */
   readonly #reports = new Map<PeerId, ExchangeMessage & Report>()
@@ -102,7 +102,7 @@ export class PeerExchange {
 
   constructor(deps: ExchangeDeps) {
     this.#deps = deps
-    this.legacy = new LegacyPeers({
+    this.legacy = new OldReleaseLiveness({
       self: deps.self,
       reports: () => [...this.#reports.values()],
       isInBook: (peer) => deps.book.get(peer) !== undefined,
@@ -115,19 +115,19 @@ export class PeerExchange {
   }
 
   /** The labels of the secrets that a peer accepts. Undefined until it has sent a message. */
-  secretLabelsOf(peer: PeerId): string[] | undefined {
+  secretIdsAcceptedBy(peer: PeerId): string[] | undefined {
     return this.#reports.get(peer)?.accepts
   }
 
   linkUp(peer: PeerId): void {
-    this.legacy.clearLost(peer)
+    this.legacy.forgetLinkLoss(peer)
   }
 
   /** `isLost`: neither side has ended the link on purpose. */
   linkDown(peer: PeerId, isLost: boolean): void {
     this.#reports.delete(peer)
     this.#sent.delete(peer)
-    if (isLost) this.legacy.markLost(peer)
+    if (isLost) this.legacy.recordLinkLoss(peer)
   }
 
   async sendPeerListTo(peer: PeerId, leaving = false): Promise<void> {
@@ -146,7 +146,7 @@ export class PeerExchange {
       links: neighbours.length,
       accepts: this.#deps.accepts(),
       ...(leaving ? { leaving } : {}),
-      ...this.legacy.lostPeersToAdvertise(neighbours),
+      ...this.legacy.unreachablePeersToAdvertise(neighbours),
       ...(this.#deps.members === undefined ? {} : { memberList: true }),
     }
     const fieldsText = JSON.stringify(fields)
@@ -210,7 +210,7 @@ export class PeerExchange {
     if (news.length > 0) this.#deps.learned(news)
     if (message.leaving !== true) return
     // The link may have ended before this was read.
-    this.legacy.clearLost(from)
+    this.legacy.forgetLinkLoss(from)
     this.#deps.leaving(from)
   }
 }
@@ -219,7 +219,7 @@ function joinSortedAddresses({ addresses }: ExchangeMessage['peers'][number]): s
   return addresses.toSorted().join()
 }
 
-function truncateNameAndRelease({ name, release }: About): About {
+function truncateNameAndRelease({ name, release }: PeerNameAndRelease): PeerNameAndRelease {
   return {
     ...(name === undefined ? {} : { name: name.slice(0, WORD_LENGTH_MAX) }),
     ...(release === undefined ? {} : { release: release.slice(0, WORD_LENGTH_MAX) }),

@@ -39,7 +39,7 @@ export class FailureDetector {
     this.#pingAfterMs = Math.max(this.#pingAfterMs, ms)
   }
 
-  heard(): void {
+  recordPeerActivity(): void {
     this.#unansweredMs = 0
   }
 

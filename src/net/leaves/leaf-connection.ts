@@ -2,7 +2,7 @@
 import type { MessageStream } from '@libp2p/interface'
 import { ChannelLink } from '../channels/channel-link.ts'
 import type { Channels } from '../channels/channels.ts'
-import type { Impairment } from '../channels/messages.ts'
+import type { MemberImpairment } from '../channels/messages.ts'
 import { setPauseAwareTimeout } from '../deadlines.ts'
 import { protocolViolationError } from '../link/frames.ts'
 import type { LeafRosterPort, RosterSession } from '../roster-port.ts'
@@ -34,7 +34,7 @@ export class LeafConnection implements LeafLink {
   #reports: ReportSession | undefined
   /** The report that has arrived before `startServingLeaf`. */
   #earlyReport: Uint8Array | undefined
-  #impairment: Impairment | undefined
+  #impairment: MemberImpairment | undefined
   #wake: () => void = () => undefined
 
   constructor(host: LeafConnectionHost, peer: PeerId, address: string, stream: MessageStream) {
@@ -79,10 +79,10 @@ export class LeafConnection implements LeafLink {
   }
 
   /** Begins to serve the leaf. An earlier connection with it must have ended. */
-  adopt(impairment: Impairment | undefined): void {
+  startServingLeaf(impairment: MemberImpairment | undefined): void {
     const { channels, roster, observer } = this.#host
     const { link } = this
-    this.#roster = roster.openSessionWithLeaf(link.peer, {
+    this.#roster = roster.openSessionWithLeafNode(link.peer, {
       stream: this.#stream,
       send: (bytes) => link.sendRoster(bytes),
       end: (reason) => link.end(reason),
@@ -95,7 +95,7 @@ export class LeafConnection implements LeafLink {
     if (link.isUp) channels.add(link)
   }
 
-  setImpairment(impairment: Impairment | undefined): void {
+  setImpairment(impairment: MemberImpairment | undefined): void {
     if (impairment !== this.#impairment) this.link.sendStatus({ impairment })
     this.#impairment = impairment
   }
@@ -106,13 +106,13 @@ export class LeafConnection implements LeafLink {
 
   /** Resolves when the leaf has named its process, or has had the time for that. */
   async awaitProcessInfo(): Promise<void> {
-    if (this.run === undefined) await this.#waitForLeafOrTimeout()
+    if (this.run === undefined) await this.#awaitProcessInfoOrClose()
   }
 
   /** The leaf hangs up when it has read the status. A reset from this side could destroy that. */
   async evictAsDuplicate(): Promise<void> {
     this.link.sendStatus({ impairment: 'cut-off', isDuplicate: true })
-    await this.#waitForLeafOrTimeout()
+    await this.#awaitProcessInfoOrClose()
     this.link.end('another process has its identity')
   }
 
@@ -120,7 +120,7 @@ export class LeafConnection implements LeafLink {
     return Math.min(PING_MS, this.#host.tuning.addressDialTimeoutMs / 4)
   }
 
-  async #waitForLeafOrTimeout(): Promise<void> {
+  async #awaitProcessInfoOrClose(): Promise<void> {
     if (!this.link.isUp) return
     let cancel = (): void => undefined
     await new Promise<void>((resolve) => {

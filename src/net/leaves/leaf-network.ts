@@ -17,8 +17,8 @@ import type { Log } from '../../log.ts'
 import { isDialable, parseAddress } from '../address/addresses.ts'
 import { ChannelLink } from '../channels/channel-link.ts'
 import { Channels } from '../channels/channels.ts'
-import { impairmentRank, RUN_ID_BYTES } from '../channels/messages.ts'
-import type { Impairment } from '../channels/messages.ts'
+import { impairmentSeverity, RUN_ID_BYTES } from '../channels/messages.ts'
+import type { MemberImpairment } from '../channels/messages.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import { classifyDialError } from '../dial/connect-errors.ts'
 import { dialAny } from '../dial/happy-eyeballs.ts'
@@ -56,7 +56,7 @@ export interface LeafNetworkOptions {
 
 export interface LeafLinkStatus {
   /** `connectedAt`: wall clock, milliseconds. */
-  member?: { peer: PeerId; address: string; connectedAt: number; impairment?: Impairment }
+  member?: { peer: PeerId; address: string; connectedAt: number; impairment?: MemberImpairment }
   /** Why there is no member; absent before the first attempt has ended. */
   failure?: string
   /** Whether a member has said that this leaf was removed from the fleet. */
@@ -85,12 +85,12 @@ export interface LeafNetwork extends MapNetwork {
 
 /** Throws BAD_ADDRESS. */
 export function createLeafNetwork(options: LeafNetworkOptions): LeafNetwork {
-  return new Leaf(options)
+  return new Libp2pLeafNetwork(options)
 }
 
 interface Uplink {
   link: ChannelLink
-  impairment: Impairment | undefined
+  impairment: MemberImpairment | undefined
   /** Monotonic. */
   upAt: number
 }
@@ -98,7 +98,7 @@ interface Uplink {
 /** An error whose message is the whole reason, for people. */
 class DialError extends Error {}
 
-class Leaf implements LeafNetwork {
+class Libp2pLeafNetwork implements LeafNetwork {
   readonly self: PeerId
   readonly #options: LeafNetworkOptions
   readonly #tuning: Libp2pTransportTuning
@@ -160,21 +160,21 @@ class Leaf implements LeafNetwork {
     this.#node = node
     const stepMs = pingAfterMs / CHECKS_PER_SILENCE
     this.#checkTimer = setInterval(() => this.#current?.link.checkLiveness(stepMs), stepMs)
-    this.#beginMemberSearch()
+    this.#startUpstreamSearch()
   }
 
   transportOf(map: string): Transport {
     return this.#channels.transportOf(map)
   }
 
-  recheckGrants(): void {
+  applyRosterPermissions(): void {
     const link = this.#current?.link
     if (link && !this.#options.roster.isMember(link.peer)) link.end('it is no longer a member')
-    this.#channels.recheckGrants()
+    this.#channels.applyRosterPermissions()
   }
 
   status(): LeafLinkStatus {
-    const { wasRemoved } = this.#options.roster
+    const { wasRemovedFromFleet: wasRemoved } = this.#options.roster
     if (this.#current === undefined) {
       return { wasRemoved, ...(this.#failure !== undefined && { failure: this.#failure }) }
     }
@@ -215,7 +215,7 @@ class Leaf implements LeafNetwork {
   }
 
   /** Sets the time of the next search. The jitter spreads the leaves of a member that has restarted. */
-  #scheduleMemberSearch(): void {
+  #scheduleUpstreamSearch(): void {
     clearTimeout(this.#searchTimer)
     if (this.#search !== undefined || this.#closing.signal.aborted) return
     const { dialBackoffMinMs, dialBackoffMaxMs, moveAfterMs } = this.#tuning
@@ -224,19 +224,19 @@ class Leaf implements LeafNetwork {
         ? moveAfterMs
         : Math.min(dialBackoffMinMs * 2 ** ++this.#attempts, dialBackoffMaxMs)
     this.#searchTimer = setTimeout(
-      () => this.#beginMemberSearch(),
+      () => this.#startUpstreamSearch(),
       longestMs * (1 - Math.random() / 2),
     )
   }
 
-  #beginMemberSearch(): void {
-    this.#search = this.#findMember().finally(() => {
+  #startUpstreamSearch(): void {
+    this.#search = this.#findUpstreamMember().finally(() => {
       this.#search = undefined
-      this.#scheduleMemberSearch()
+      this.#scheduleUpstreamSearch()
     })
   }
 
-  async #findMember(): Promise<void> {
+  async #findUpstreamMember(): Promise<void> {
     const failures = new Set<string>()
     for (const addresses of this.#candidateAddresses()) {
       if (this.#closing.signal.aborted) return
@@ -246,7 +246,7 @@ class Leaf implements LeafNetwork {
         const isBetter =
           current === undefined ||
           found.impairment === undefined ||
-          impairmentRank(found.impairment) < impairmentRank(current.impairment)
+          impairmentSeverity(found.impairment) < impairmentSeverity(current.impairment)
         if (isBetter && found.link.isUp && !this.#closing.signal.aborted)
           return this.#switchUplink(found)
         found.link.end('it is no better')
@@ -270,7 +270,9 @@ class Leaf implements LeafNetwork {
       .filter(({ peer }) => peer !== this.#current?.link.peer)
       .map(({ peer, addresses }) => addresses.map((one) => `${one}/p2p/${peer}`).filter(isDialable))
       .filter(({ length }) => length > 0)
-    const others = [...new Set([...bootstrap, ...roster.ticketAddresses()])].filter(isDialable)
+    const others = [...new Set([...bootstrap, ...roster.addressesFromJoinTickets()])].filter(
+      isDialable,
+    )
     return [members, others.map((address) => [address])].flatMap((all) =>
       shuffled(all, Math.random).slice(0, CANDIDATES_MAX),
     )
@@ -306,7 +308,7 @@ class Leaf implements LeafNetwork {
 
   #openUplink(peer: PeerId, address: string, stream: MessageStream): Promise<Uplink> {
     return new Promise((resolve, reject) => {
-      const roster = this.#options.roster.openSessionWithMember(peer, {
+      const roster = this.#options.roster.openSessionWithUpstream(peer, {
         stream,
         send: (bytes) => link.sendRoster(bytes),
         end: (reason) => link.end(reason),
@@ -341,7 +343,7 @@ class Leaf implements LeafNetwork {
         },
       })
       const uplink: Uplink = { link, impairment: undefined, upAt: performance.now() }
-      link.sendProcessInfo({
+      link.sendLeafProcessInfo({
         id: this.#run.id,
         upMs: Math.round(uplink.upAt - this.#run.startedAt),
       })
@@ -367,7 +369,7 @@ class Leaf implements LeafNetwork {
 
   #onUplinkChanged({ upAt }: Uplink): void {
     if (performance.now() - upAt >= LINK_STABLE_MS) this.#attempts = 0
-    this.#scheduleMemberSearch()
+    this.#scheduleUpstreamSearch()
   }
 }
 

@@ -14,11 +14,11 @@ export function takeOverConnection(connection: MessageStream): Error {
   return new Error('the connection was handed over')
 }
 
-export function withConnectionTakeover<Components>(
-  make: (components: Components) => Transport,
-): typeof make {
+export function withTakeoverByEncrypter<Components>(
+  createTransport: (components: Components) => Transport,
+): typeof createTransport {
   return (components) => {
-    const transport = make(components)
+    const transport = createTransport(components)
     const create = transport.createListener.bind(transport)
     transport.createListener = ({ upgrader, ...options }) => {
       const upgradeInbound: Upgrader['upgradeInbound'] = (connection, upgradeOptions) =>

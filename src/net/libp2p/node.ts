@@ -12,7 +12,7 @@ import { gossipService } from '../gossip/gossip.ts'
 import type { GossipService, GossipTuning } from '../gossip/gossip.ts'
 import { webSockets } from '../websocket/transport.ts'
 import type { WebSocketTls } from '../websocket/settings.ts'
-import { withConnectionTakeover } from './hand-over.ts'
+import { withTakeoverByEncrypter } from './hand-over.ts'
 import { identifyPeers } from './identify.ts'
 import { withLastPortReuse } from './patches/last-ports.ts'
 import type { LastPorts } from './patches/last-ports.ts'
@@ -51,14 +51,14 @@ export interface Gate {
   allows(peer: string): boolean
   mayDial(peer: string): boolean
   /** A peer with the secret was refused. */
-  onRefused(peer: string): void
+  recordRejectedPeer(peer: string): void
 }
 
 /** libp2p asks the gater when the handshake has proved which peer it is, before a muxer or a stream exists. */
 function createConnectionGater(gate: Gate): ConnectionGater {
   const denies = (peer: { toString(): string }): boolean => {
     const allowed = gate.allows(peer.toString())
-    if (!allowed) gate.onRefused(peer.toString())
+    if (!allowed) gate.recordRejectedPeer(peer.toString())
     return !allowed
   }
   return {
@@ -117,7 +117,7 @@ export async function createNode(options: {
       // libp2p does not announce a public address or name until a third party has confirmed it, and there is none.
       announceFilter: (confirmed) => (announce.length > 0 ? confirmed : advertisedAddresses(node)),
     },
-    transports: [withConnectionTakeover(sockets), withConnectionTakeover(overHttp)].map((make) =>
+    transports: [withTakeoverByEncrypter(sockets), withTakeoverByEncrypter(overHttp)].map((make) =>
       ports === undefined ? make : withLastPortReuse(make, ports),
     ),
     connectionEncrypters: options.encrypters,

@@ -26,7 +26,7 @@ const BACKOFF_MAX = 16
 /** The numbers of flows are never reused, so their history is cleared at this size. */
 const FLOWS_MAX = 4096
 
-export interface Piece {
+export interface MessagePiece {
   /** As on the wire. */
   bytes: Uint8Array
   /** The offset in the message at which the next piece begins. */
@@ -35,7 +35,7 @@ export interface Piece {
 }
 
 /** How the latest pieces of a flow compressed. */
-interface History {
+interface CompressionStats {
   ratio: number
   /** Doubles with each piece in a row that did not compress. */
   backoff: number
@@ -43,7 +43,11 @@ interface History {
   skipBytes: number
 }
 
-export function uncompressedPiece(message: Uint8Array, offset: number, pieceBytes: number): Piece {
+export function sliceUncompressedPiece(
+  message: Uint8Array,
+  offset: number,
+  pieceBytes: number,
+): MessagePiece {
   const end = Math.min(offset + pieceBytes, message.byteLength)
   return { bytes: message.subarray(offset, end), end, isDeflated: false }
 }
@@ -53,7 +57,7 @@ export class Compressor {
   /** The input of zlib so far. */
   processedBytes = 0
   readonly #inflatedBytesMax: number
-  readonly #flows = new Map<number, History>()
+  readonly #flows = new Map<number, CompressionStats>()
 
   /** @param inflatedBytesMax the largest piece that the peer accepts */
   constructor(inflatedBytesMax: number) {
@@ -61,10 +65,15 @@ export class Compressor {
   }
 
   /** The piece that begins at `offset`. It has about `pieceBytes` on the wire. */
-  compressPiece(flow: number, message: Uint8Array, offset: number, pieceBytes: number): Piece {
-    const plain = uncompressedPiece(message, offset, pieceBytes)
+  compressPiece(
+    flow: number,
+    message: Uint8Array,
+    offset: number,
+    pieceBytes: number,
+  ): MessagePiece {
+    const plain = sliceUncompressedPiece(message, offset, pieceBytes)
     if (message.byteLength < MESSAGE_BYTES_MIN) return plain
-    const history = this.#historyOf(flow)
+    const history = this.#recentStatsOf(flow)
     if (history.skipBytes > 0) {
       history.skipBytes -= plain.bytes.byteLength
       return plain
@@ -84,21 +93,21 @@ export class Compressor {
     return plain
   }
 
-  #historyOf(flow: number): History {
+  #recentStatsOf(flowId: number): CompressionStats {
     if (this.#flows.size > FLOWS_MAX) this.#flows.clear()
-    return this.#flows.get(flow) ?? { ratio: 1, backoff: 0, skipBytes: 0 }
+    return this.#flows.get(flowId) ?? { ratio: 1, backoff: 0, skipBytes: 0 }
   }
 }
 
 /** Inflates the piece that follows the `earlier` ones of its message. It stops as soon as the output exceeds `bytesMax`. */
-export function inflatePiece(
+export function inflateMessagePiece(
   deflated: Uint8Array,
-  earlier: readonly Uint8Array[],
+  precedingPieces: readonly Uint8Array[],
   bytesMax: number,
 ): Uint8Array | 'too-large' | 'malformed' {
   const tail: Uint8Array[] = []
-  for (let at = earlier.length - 1, room = DICTIONARY_BYTES; at >= 0 && room > 0; at--) {
-    tail.unshift(earlier[at]!.subarray(-room))
+  for (let at = precedingPieces.length - 1, room = DICTIONARY_BYTES; at >= 0 && room > 0; at--) {
+    tail.unshift(precedingPieces[at]!.subarray(-room))
     room -= tail[0]!.byteLength
   }
   try {

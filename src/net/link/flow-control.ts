@@ -25,9 +25,9 @@ const IDLE_MS = 30_000
 const MARKS_MAX = 4096
 
 export class FlowControl {
-  #sent = 0
-  #acked = 0
-  #received = 0
+  #sentBytes = 0
+  #ackedBytes = 0
+  #receivedBytes = 0
   /** The position that was last acknowledged to the peer. */
   #ackedToPeer = 0
   #window = WINDOW_BYTES_FIRST
@@ -36,44 +36,44 @@ export class FlowControl {
   /** When the unacknowledged bytes up to each position were sent. */
   readonly #marks: { end: number; at: number }[] = []
 
-  get sent(): number {
-    return this.#sent
+  get sentBytes(): number {
+    return this.#sentBytes
   }
 
-  get acked(): number {
-    return this.#acked
+  get ackedBytes(): number {
+    return this.#ackedBytes
   }
 
   /** Whether the window is open, and the size of the next piece of a large message. */
   sendAllowance(now: number): { isOpen: boolean; pieceBytes: number } {
     if (now - this.#windowUsedAt > IDLE_MS) this.#window = WINDOW_BYTES_FIRST
     return {
-      isOpen: this.#sent - this.#acked < this.#window,
+      isOpen: this.#sentBytes - this.#ackedBytes < this.#window,
       pieceBytes: Math.min(Math.floor(this.#window / PIECES_PER_WINDOW), PIECE_BYTES),
     }
   }
 
   recordSent(bytes: number, now: number): void {
-    this.#sent += bytes
-    if (this.#marks.length < MARKS_MAX) this.#marks.push({ end: this.#sent, at: now })
-    else this.#marks.at(-1)!.end = this.#sent
+    this.#sentBytes += bytes
+    if (this.#marks.length < MARKS_MAX) this.#marks.push({ end: this.#sentBytes, at: now })
+    else this.#marks.at(-1)!.end = this.#sentBytes
   }
 
   /** The peer has received everything up to `position`. False if that was never sent. */
   onAck(position: number, now: number): boolean {
-    if (position > this.#sent) return false
-    if (position <= this.#acked) return true
+    if (position > this.#sentBytes) return false
+    if (position <= this.#ackedBytes) return true
     const at = this.#marks.findIndex(({ end }) => end >= position)
     const delayMs = now - this.#marks[at]!.at
     this.#marks.splice(0, at)
-    this.#adaptWindow(position - this.#acked, delayMs, now)
-    this.#acked = position
+    this.#adaptWindow(position - this.#ackedBytes, delayMs, now)
+    this.#ackedBytes = position
     return true
   }
 
   #adaptWindow(bytes: number, delayMs: number, now: number): void {
     this.#roundTripMs = Math.min(this.#roundTripMs, delayMs)
-    const inFlight = this.#sent - this.#acked
+    const inFlight = this.#sentBytes - this.#ackedBytes
     if (inFlight >= WINDOW_BYTES_MIN) this.#windowUsedAt = now
     if (delayMs > this.#roundTripMs + QUEUE_MS) {
       this.#window = Math.max(Math.min(this.#window, inFlight) - bytes / 2, WINDOW_BYTES_MIN)
@@ -84,13 +84,13 @@ export class FlowControl {
   }
 
   /** Returns whether an acknowledgement is due. */
-  recordReceived(bytes: number): boolean {
-    this.#received += bytes
-    return this.#received - this.#ackedToPeer >= ACK_EVERY_BYTES
+  recordReceivedAndCheckAckDue(bytes: number): boolean {
+    this.#receivedBytes += bytes
+    return this.#receivedBytes - this.#ackedToPeer >= ACK_EVERY_BYTES
   }
 
   /** The position for an acknowledgement that is sent now. */
   takeAckPosition(): number {
-    return (this.#ackedToPeer = this.#received)
+    return (this.#ackedToPeer = this.#receivedBytes)
   }
 }

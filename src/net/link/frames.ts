@@ -29,7 +29,7 @@ import { Uint8ArrayList } from 'uint8arraylist'
 import { HearsayError } from '../../errors.ts'
 import { MESSAGE_BYTES_MAX } from '../transport.ts'
 import type { Lane } from '../transport.ts'
-import { inflatePiece } from './compression.ts'
+import { inflateMessagePiece } from './compression.ts'
 
 /**
  * Largest frame without its length prefix, bytes. Small enough that a control message waits only some milliseconds behind a
@@ -173,7 +173,7 @@ export class FrameAssembler {
   }
 
   #inflate(deflated: Uint8Array, earlier: readonly Uint8Array[]): Uint8Array {
-    const piece = inflatePiece(deflated, earlier, PIECE_BYTES)
+    const piece = inflateMessagePiece(deflated, earlier, PIECE_BYTES)
     if (piece === 'malformed') throw protocolViolationError('a piece that cannot be inflated')
     if (piece === 'too-large')
       throw protocolViolationError(`a piece that inflates to more than ${PIECE_BYTES} bytes`)

@@ -129,7 +129,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   #deflatedAtYield = 0
   #writing = false
   #queuedThisTick = false
-  #upAt = 0
+  #establishedAt = 0
   #connectedAt = 0
   /** Monotonic times of the last frame, and of the last frame or gossip. */
   #frameAt = -Infinity
@@ -166,8 +166,8 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   /** Monotonic time when it came up. */
-  get upAt(): number {
-    return this.#upAt
+  get establishedAt(): number {
+    return this.#establishedAt
   }
 
   /** Wall-clock time when it came up, for display. */
@@ -181,7 +181,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   /** Whether something was queued in this turn of the event loop, so that it cannot have been sent yet. */
-  get hasQueuedThisTick(): boolean {
+  get hasQueuedMessageThisTick(): boolean {
     return this.#state === 'up' && this.#queuedThisTick
   }
 
@@ -261,7 +261,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#cancelWait()
     this.#state = 'up'
     if (isAcked) this.#initAckTracking()
-    this.#upAt = performance.now()
+    this.#establishedAt = performance.now()
     this.#connectedAt = Date.now()
     this.#events.up()
     this.#receive(received).catch((error: unknown) => {
@@ -283,7 +283,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     const gossip = new GossipWindow(
       {
         ping: () => this.#sendAck(flow, pingAfterMs),
-        isIdle: () => this.#queue.messages === 0,
+        isIdle: () => this.#queue.messageCount === 0,
         isQueued: () => this.#carriesGossip && this.#queue.controlBytes > QUEUED_GOSSIP_BYTES_MAX,
         dropped: (payloads) =>
           (this.#counters.gossipSkipped = (this.#counters.gossipSkipped ?? 0) + payloads),
@@ -323,7 +323,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   #onFrame(frame: Uint8ArrayList, assembler: FrameAssembler): void {
-    this.heard()
+    this.recordPeerActivity()
     this.#frameAt = this.#receivedAt
     const ack = this.#acks && decodeAck(frame)
     if (this.#acks !== undefined) this.#trackAcks(frame, ack, this.#acks)
@@ -337,11 +337,12 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   #trackAcks(frame: Uint8ArrayList, ack: Ack | undefined, { flow, detector, gossip }: Acks): void {
-    if (flow.recordReceived(frame.byteLength) || (ack?.pingAfterMs ?? 0) > 0) this.#sendAck(flow, 0)
+    if (flow.recordReceivedAndCheckAckDue(frame.byteLength) || (ack?.pingAfterMs ?? 0) > 0)
+      this.#sendAck(flow, 0)
     if (ack === undefined) return
     if (ack.inflates === true && this.#offersCompression)
       this.#compressor ??= new Compressor(PIECE_BYTES)
-    const hasAdvanced = ack.position > flow.acked
+    const hasAdvanced = ack.position > flow.ackedBytes
     if (!flow.onAck(ack.position, this.#frameAt)) {
       throw badFrame('an acknowledgement of more than was sent')
     }
@@ -349,7 +350,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     detector.onAck(ack.position)
     gossip.onAck(ack.position)
     for (const ping of this.#pings) if (ping.position <= ack.position) ping.settle(true)
-    if (!hasAdvanced || this.#queue.messages === 0) return
+    if (!hasAdvanced || this.#queue.messageCount === 0) return
     this.#reportProgress()
     this.#startWriting()
   }
@@ -357,12 +358,12 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   /** Sends an acknowledgement, which is also a ping unless `pingAfterMs` is 0. Returns the position after it. */
   #sendAck(flow: FlowControl, pingAfterMs: number, inflates = false): number {
     const stream = this.#outbound
-    if (stream?.writeStatus !== 'writable') return flow.sent
+    if (stream?.writeStatus !== 'writable') return flow.sentBytes
     const { bytes, size } = encodeAck({ position: flow.takeAckPosition(), pingAfterMs, inflates })
     flow.recordSent(size, performance.now())
     stream.send(bytes)
     if (stream.writeBufferLength > this.#limits.unreadBytesMax) this.end('the peer reads nothing')
-    return flow.sent
+    return flow.sentBytes
   }
 
   #reportProgress(): void {
@@ -375,14 +376,14 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   inFlight(): { arriving: Uint8Array[]; leaving: number[] } {
     return {
       arriving: this.#assembler?.firstPendingFragments() ?? [],
-      leaving: this.#queue.flows(),
+      leaving: this.#queue.queuedFlowIds(),
     }
   }
 
   /** Notes that something has arrived from the peer, on any stream. */
-  heard(): void {
+  recordPeerActivity(): void {
     this.#receivedAt = performance.now()
-    this.#acks?.detector.heard()
+    this.#acks?.detector.recordPeerActivity()
   }
 
   checkLiveness(stepMs: number): void {
@@ -390,7 +391,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   /** Checks the link soon, because gossip was published that the peer should have got. */
-  probe(): void {
+  probeLiveness(): void {
     this.#acks?.detector.probe()
   }
 
@@ -442,7 +443,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     while (this.#state !== 'down') {
       const now = performance.now()
       const allowance = this.#isLeaving() ? undefined : flow?.sendAllowance(now)
-      const chunk = this.#queue.take(allowance, this.#compressor)
+      const chunk = this.#queue.takeFramesToSend(allowance, this.#compressor)
       if (chunk === undefined) break
       flow?.recordSent(chunk.frameBytes, now)
       await send(stream, chunk.bytes, stallMs)
@@ -483,7 +484,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     const wasLeaving = this.#isLeaving()
     this.#state = 'down'
     for (const ping of this.#pings) ping.settle(false)
-    this.#counters.messagesDropped += this.#queue.messages
+    this.#counters.messagesDropped += this.#queue.messageCount
     const error = new Error(reason)
     this.#outbound?.abort(error)
     this.#inbound?.abort(error)

@@ -39,10 +39,10 @@ const LEAVE_MS = 5_000
 const KEPT_PROTOCOLS = new Set([...LINK_PROTOCOLS, PING_PROTOCOL, ''])
 
 export interface LinksEvents {
-  up(peer: PeerId, connection: Connection): void
+  onLinkUp(peer: PeerId, connection: Connection): void
   /** `stable`: it lasted longer than LINK_STABLE_MS. `silentMs`: see `Link`. */
-  down(peer: PeerId, reason: string, stable: boolean, silentMs: number): void
-  message(peer: PeerId, bytes: Uint8Array): void
+  onLinkDown(peer: PeerId, reason: string, stable: boolean, silentMs: number): void
+  onMessageReceived(peer: PeerId, bytes: Uint8Array): void
   progress?(peer: PeerId): void
   gossipSkipped?(peer: PeerId): void
   suspect?(peer: PeerId, isSuspect: boolean): void
@@ -133,8 +133,8 @@ export class Links {
   }
 
   /** Gossip has arrived from the peer. */
-  heard(peer: PeerId): void {
-    this.#peers.get(peer)?.link?.heard()
+  recordPeerActivity(peer: PeerId): void {
+    this.#peers.get(peer)?.link?.recordPeerActivity()
   }
 
   /** Whether a gossip payload may be sent to a peer now (`GossipWindow`). */
@@ -147,8 +147,8 @@ export class Links {
   }
 
   /** Checks all links after gossip was published, so that it can be routed around a broken one. With a single link there is no other route. */
-  probe(): void {
-    if (this.#peers.size > 1) for (const [, link] of this.entries()) link.probe()
+  probeLivenessAfterPublish(): void {
+    if (this.#peers.size > 1) for (const [, link] of this.entries()) link.probeLiveness()
   }
 
   send(peer: PeerId, lane: Lane, bytes: Uint8Array): boolean {
@@ -193,10 +193,10 @@ export class Links {
   #useConnection(peer: PeerId, connection: Connection): void {
     const state = this.#stateOf(peer)
     if (state.link === undefined) {
-      if (this.#isLeaderFor(peer)) this.#createLink(peer, state, connection).open()
-      else this.#startLeaderTimeout(peer, state)
+      if (this.#shouldInitiateLinkTo(peer)) this.#createLink(peer, state, connection).open()
+      else this.#disconnectIfNoLinkOpens(peer, state)
     }
-    if (this.#isLeaderFor(peer) && this.#openConnectionsOf(peer).length > 1) {
+    if (this.#shouldInitiateLinkTo(peer) && this.#openConnectionsOf(peer).length > 1) {
       state.settleTimer ??= setTimeout(() => {
         state.settleTimer = undefined
         this.#closeSurplusConnections(peer, state)
@@ -223,7 +223,7 @@ export class Links {
     }
     const peer = connection.remotePeer.toString()
     const state = this.#stateOf(peer)
-    if (this.#isLeaderFor(peer)) {
+    if (this.#shouldInitiateLinkTo(peer)) {
       const { link } = state
       if (link?.connection === connection && !link.hasInboundStream) link.accept(stream)
       else stream.abort(new Error('not the stream that was waited for'))
@@ -250,7 +250,11 @@ export class Links {
   #closeGracefully(peer: PeerId, connections: readonly Connection[], reason: string): void {
     const link = this.#peers.get(peer)?.link
     const error = new Error(reason)
-    if (link === undefined || !link.hasQueuedThisTick || !connections.includes(link.connection)) {
+    if (
+      link === undefined ||
+      !link.hasQueuedMessageThisTick ||
+      !connections.includes(link.connection)
+    ) {
       if (link !== undefined && connections.includes(link.connection)) link.end(reason)
       for (const connection of connections) connection.abort(error)
       return
@@ -279,7 +283,7 @@ export class Links {
     }
   }
 
-  #isLeaderFor(peer: PeerId): boolean {
+  #shouldInitiateLinkTo(peer: PeerId): boolean {
     return this.#self < peer
   }
 
@@ -318,11 +322,11 @@ export class Links {
     state.cancelWait()
     const link: Link = new Link(connection, this.#tuning, this.#counters, {
       up: () => {
-        this.#events.up(peer, connection)
+        this.#events.onLinkUp(peer, connection)
         for (const waiter of state.waiters) waiter.resolve()
         state.waiters.clear()
       },
-      message: (bytes) => this.#events.message(peer, bytes),
+      message: (bytes) => this.#events.onMessageReceived(peer, bytes),
       progress: () => this.#events.progress?.(peer),
       gossipSkipped: () => this.#events.gossipSkipped?.(peer),
       suspect: (isSuspect) => this.#events.suspect?.(peer, isSuspect),
@@ -341,18 +345,18 @@ export class Links {
   ): void {
     if (state.link !== link) return
     state.link = undefined
-    const wasUp = link.upAt > 0
-    const stable = wasUp && performance.now() - link.upAt >= LINK_STABLE_MS
+    const wasUp = link.establishedAt > 0
+    const stable = wasUp && performance.now() - link.establishedAt >= LINK_STABLE_MS
     state.failures = stable ? 0 : state.failures + 1
     if (violation) {
       this.#counters.protocolViolations++
       this.#log.warn({ peer, address: String(link.connection.remoteAddr), reason }, 'bad frame')
     }
     if (this.#closed) return
-    if (wasUp) this.#events.down(peer, reason, stable, link.silentMs)
+    if (wasUp) this.#events.onLinkDown(peer, reason, stable, link.silentMs)
     else this.#log.debug({ peer, reason }, 'link not opened')
-    if (this.#isLeaderFor(peer)) this.#reopenLater(peer, state)
-    else this.#startLeaderTimeout(peer, state)
+    if (this.#shouldInitiateLinkTo(peer)) this.#reopenLater(peer, state)
+    else this.#disconnectIfNoLinkOpens(peer, state)
     // A link that is left ends its connection itself, when the peer has read why. This comes last: the state of a peer
     // without a connection is forgotten at once, with what it waits for.
     if (violation || (state.failures > REOPEN_ATTEMPTS_MAX && link.state !== 'leaving')) {
@@ -373,7 +377,7 @@ export class Links {
     state.cancelWait = () => clearTimeout(timer)
   }
 
-  #startLeaderTimeout(peer: PeerId, state: PeerState): void {
+  #disconnectIfNoLinkOpens(peer: PeerId, state: PeerState): void {
     state.cancelWait()
     // Longer than the leader's last backoff.
     const delayMs = this.#tuning.linkSetupMs + this.#tuning.reopenMs * 2 ** REOPEN_ATTEMPTS_MAX

@@ -10,7 +10,7 @@
  * must not wait for zlib, and a hub would compress one gossip payload again for each of its leaves.
  */
 import { Uint8ArrayList } from 'uint8arraylist'
-import { uncompressedPiece } from './compression.ts'
+import { sliceUncompressedPiece } from './compression.ts'
 import type { Compressor } from './compression.ts'
 import { encodeFrame, FRAME_BYTES_MAX, HEADER_BYTES, PIECE_BYTES } from './frames.ts'
 import { SEND_QUEUE_BYTES_MAX } from '../transport.ts'
@@ -31,7 +31,7 @@ const OVERHEAD_BYTES = 128
 const CHUNK_BYTES = FRAME_BYTES_MAX / 2
 
 /** One or more frames. */
-export interface Chunk {
+export interface FrameChunk {
   bytes: Uint8ArrayList
   /** Payload bytes in it, before compression. */
   payloadBytes: number
@@ -42,7 +42,10 @@ export interface Chunk {
 }
 
 export class SendQueue {
-  readonly #lanes: Record<Lane, Flows> = { control: new Flows(), bulk: new Flows() }
+  readonly #lanes: Record<Lane, RoundRobinQueue> = {
+    control: new RoundRobinQueue(),
+    bulk: new RoundRobinQueue(),
+  }
   readonly #backlogBytesMax: number
 
   /**
@@ -63,13 +66,13 @@ export class SendQueue {
   }
 
   /** Messages of which at least one piece has not been taken yet. */
-  get messages(): number {
+  get messageCount(): number {
     return this.#lanes.control.length + this.#lanes.bulk.length
   }
 
   /** The flows that have a message here. */
-  flows(): number[] {
-    return [...this.#lanes.control.keys(), ...this.#lanes.bulk.keys()]
+  queuedFlowIds(): number[] {
+    return [...this.#lanes.control.queuedFlowIds(), ...this.#lanes.bulk.queuedFlowIds()]
   }
 
   /** Takes a message, or refuses it if there is no room. Its bytes must not change until they are sent. */
@@ -87,39 +90,41 @@ export class SendQueue {
    * The next chunk to send. A message counts towards the limit until its last piece is taken. While the window is not open,
    * only control messages of one piece are taken.
    */
-  take(
+  takeFramesToSend(
     { isOpen = true, pieceBytes = PIECE_BYTES } = {},
     compressor?: Compressor,
-  ): Chunk | undefined {
-    const chunk: Chunk = {
+  ): FrameChunk | undefined {
+    const chunk: FrameChunk = {
       bytes: new Uint8ArrayList(),
       payloadBytes: 0,
       frameBytes: 0,
       messages: 0,
     }
     const maySendFrame = (): boolean =>
-      isOpen ? this.messages > 0 : (this.#lanes.control.first?.byteLength ?? Infinity) <= pieceBytes
+      isOpen
+        ? this.messageCount > 0
+        : (this.#lanes.control.nextMessage?.byteLength ?? Infinity) <= pieceBytes
     const hasRoom = (): boolean =>
       chunk.bytes.byteLength < Math.min(CHUNK_BYTES, pieceBytes) && chunk.payloadBytes < PIECE_BYTES
     while (hasRoom() && maySendFrame()) this.#takeFrame(chunk, pieceBytes, compressor)
     return chunk.frameBytes === 0 ? undefined : chunk
   }
 
-  #takeFrame(chunk: Chunk, pieceBytes: number, compressor: Compressor | undefined): void {
+  #takeFrame(chunk: FrameChunk, pieceBytes: number, compressor: Compressor | undefined): void {
     const lane: Lane = this.#lanes.control.length > 0 ? 'control' : 'bulk'
     const flows = this.#lanes[lane]
-    const message = flows.first
+    const message = flows.nextMessage
     if (message === undefined) return
     const { bytes, end, isDeflated } =
       lane === 'bulk' && compressor !== undefined
-        ? compressor.compressPiece(flows.firstFlow, message, flows.offset, pieceBytes)
-        : uncompressedPiece(message, flows.offset, pieceBytes)
+        ? compressor.compressPiece(flows.nextMessageFlowId, message, flows.offset, pieceBytes)
+        : sliceUncompressedPiece(message, flows.offset, pieceBytes)
     const last = end === message.byteLength
     chunk.bytes.append(encodeFrame(lane, last, bytes, isDeflated))
     chunk.payloadBytes += end - flows.offset
     chunk.frameBytes += HEADER_BYTES + bytes.byteLength
     if (last) {
-      flows.shift()
+      flows.removeNextMessage()
       chunk.messages++
     } else {
       flows.offset = end
@@ -128,7 +133,7 @@ export class SendQueue {
 }
 
 /** The messages of one lane, in one queue per flow. The flows take turns. */
-class Flows {
+class RoundRobinQueue {
   /** The flow whose turn it is comes first. None is empty. */
   readonly #flows = new Map<number, Fifo>()
   length = 0
@@ -138,15 +143,15 @@ class Flows {
   /** How much of the first message has been taken. */
   offset = 0
 
-  get first(): Uint8Array | undefined {
+  get nextMessage(): Uint8Array | undefined {
     return this.#flows.values().next().value?.first
   }
 
-  get firstFlow(): number {
+  get nextMessageFlowId(): number {
     return this.#flows.keys().next().value ?? 0
   }
 
-  keys(): Iterable<number> {
+  queuedFlowIds(): Iterable<number> {
     return this.#flows.keys()
   }
 
@@ -160,7 +165,7 @@ class Flows {
     this.largest = Math.max(this.largest, cost)
   }
 
-  shift(): void {
+  removeNextMessage(): void {
     const [flow, fifo] = this.#flows.entries().next().value!
     this.length--
     const cost = fifo.first!.byteLength + OVERHEAD_BYTES

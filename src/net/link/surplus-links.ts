@@ -25,7 +25,7 @@ export function pruneSurplusLinks(
   { links, dialler, exchange, exchangeSchedule, dialFailures }: SurplusParts,
   { linksWanted: wanted, linksMax: max, linkGraceMs: graceMs }: Libp2pTransportTuning,
 ): number {
-  const views = [...links.entries()].map(([peer, { upAt }]) => ({
+  const views = [...links.entries()].map(([peer, { establishedAt: upAt }]) => ({
     peer,
     upAt,
     links: exchange.linkCountOf(peer),
@@ -35,7 +35,7 @@ export function pruneSurplusLinks(
   for (const peer of pruned) {
     dialler.pause(peer, PRUNE_BACKOFF_MS)
     void exchangeSchedule.sendPeerListTo(peer, true).then(() => {
-      dialFailures.recordPruned(peer)
+      dialFailures.recordSurplusLinkClosed(peer)
       links.disconnect(peer, 'there are enough links')
     })
   }

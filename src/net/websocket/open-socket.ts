@@ -25,10 +25,10 @@ export function openSocket(
   settings: SocketSettings,
   signal: AbortSignal,
 ): Promise<Socket> {
-  return new Opening(settings, signal).open(url)
+  return new SocketOpener(settings, signal).open(url)
 }
 
-class Opening {
+class SocketOpener {
   readonly #settings: SocketSettings
   readonly #signal: AbortSignal
   readonly #sockets: Socket[] = []
@@ -53,14 +53,16 @@ class Opening {
   }
 
   /** Between two steps nothing else listens for the errors of a socket. The next step then fails. */
-  #trackSocket<T extends Socket>(socket: T): T {
+  #trackSocketForCleanup<T extends Socket>(socket: T): T {
     this.#sockets.push(socket)
     return socket.on('error', () => undefined)
   }
 
   async #connect(url: URL): Promise<Socket> {
     const attempt = async (host: string, until: AbortSignal): Promise<Socket> => {
-      const socket = this.#trackSocket(connect({ host, port: portOf(url), noDelay: true }))
+      const socket = this.#trackSocketForCleanup(
+        connect({ host, port: portOf(url), noDelay: true }),
+      )
       const { signal, clear } = timeoutSignal(this.#settings.connectTimeoutMs, until)
       try {
         await once(socket, 'connect', { signal })
@@ -95,7 +97,7 @@ class Opening {
     const host = hostOf(url)
     const trust = trustAnchorOptions(this.#settings.readCa?.())
     // SNI has names only.
-    const secure = this.#trackSocket(
+    const secure = this.#trackSocketForCleanup(
       connectTls({ socket, host, servername: isIP(host) ? '' : host, ...trust }),
     )
     await once(secure, 'secureConnect', { signal: this.#signal })

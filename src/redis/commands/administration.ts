@@ -1,7 +1,7 @@
 /** Commands for operators and monitors: CONFIG, SLOWLOG, LATENCY and MODULE LIST. */
 import { DATABASE_COUNT } from '../../core/data-types/index.ts'
 import { Arguments, wrongArityError } from './arguments.ts'
-import { connectionCommand } from './command.ts'
+import { defineConnectionCommand } from './command.ts'
 import type { Caller, Commands, Shared } from './command.ts'
 import { compileGlob } from '../resp/glob.ts'
 import { EVICTION_POLICY } from './info.ts'
@@ -36,9 +36,9 @@ const SETTINGS: Readonly<Record<string, Setting>> = {
   maxmemory: { get: ({ memoryBytes }) => memoryBytes },
   'latency-monitor-threshold': { get: () => 0 },
   'notify-keyspace-events': {
-    get: ({ events }) => events.setting,
+    get: ({ events }) => events.enabledEventFlags,
     set: ({ events, accessEvents }, value) => {
-      events.setting = value
+      events.enabledEventFlags = value
       accessEvents.letters = value
     },
   },
@@ -119,11 +119,15 @@ function latencyHistogram({ shared }: Caller, args: Arguments): Reply {
 const WAITS = { waitsForWrites: true }
 
 export const ADMINISTRATION: Commands = {
-  'config|get': connectionCommand(-3, configGet),
-  'config|set': connectionCommand(-4, configSet),
-  'slowlog|get': connectionCommand(-2, slowlogGet, WAITS),
-  'slowlog|len': connectionCommand(2, ({ shared }) => shared.stats.byCommand.slowLog.length, WAITS),
-  'slowlog|reset': connectionCommand(
+  'config|get': defineConnectionCommand(-3, configGet),
+  'config|set': defineConnectionCommand(-4, configSet),
+  'slowlog|get': defineConnectionCommand(-2, slowlogGet, WAITS),
+  'slowlog|len': defineConnectionCommand(
+    2,
+    ({ shared }) => shared.stats.byCommand.slowLog.length,
+    WAITS,
+  ),
+  'slowlog|reset': defineConnectionCommand(
     2,
     ({ shared }) => {
       shared.stats.byCommand.slowLog.length = 0
@@ -131,8 +135,8 @@ export const ADMINISTRATION: Commands = {
     },
     WAITS,
   ),
-  'latency|histogram': connectionCommand(-2, latencyHistogram, WAITS),
-  'module|list': connectionCommand(2, () => []),
+  'latency|histogram': defineConnectionCommand(-2, latencyHistogram, WAITS),
+  'module|list': defineConnectionCommand(2, () => []),
   // There is no latency monitor. Redis answers so while its own is off, which is its default.
-  'latency|latest': connectionCommand(2, () => []),
+  'latency|latest': defineConnectionCommand(2, () => []),
 }

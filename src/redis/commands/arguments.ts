@@ -1,7 +1,7 @@
 /** The arguments of a command, and the errors for wrong ones. */
 import { DATABASE_COUNT } from '../../core/data-types/index.ts'
 import { latin1Of } from '../../util/latin1.ts'
-import { coreKey } from '../db/databases.ts'
+import { withDatabasePrefix } from '../db/databases.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import { Failure } from '../resp/reply.ts'
 
@@ -50,11 +50,11 @@ export class Arguments {
 
   /** A key argument with its database prefix, as the core stores it. */
   key(at: number): string {
-    return coreKey(this.database, this.text(at))
+    return withDatabasePrefix(this.database, this.text(at))
   }
 
   /** Like `key`, but rejects an empty key. Write commands must use this one. */
-  keyToWrite(at: number): string {
+  nonEmptyKey(at: number): string {
     if (this.all[at]!.length === 0)
       throw new Refusal('ERR the key is empty: give at least one byte')
     return this.key(at)
@@ -64,8 +64,8 @@ export class Arguments {
     return this.#mapArgumentsFrom(from, (at) => this.key(at))
   }
 
-  keysToWrite(from = 1): string[] {
-    return this.#mapArgumentsFrom(from, (at) => this.keyToWrite(at))
+  nonEmptyKeys(from = 1): string[] {
+    return this.#mapArgumentsFrom(from, (at) => this.nonEmptyKey(at))
   }
 
   texts(from: number): string[] {

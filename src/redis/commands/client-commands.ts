@@ -1,7 +1,7 @@
 /** CLIENT: a client's own connection, and those of the others at this daemon. */
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
-import { connectionCommand } from './command.ts'
+import { defineConnectionCommand } from './command.ts'
 import type { Caller, Commands } from './command.ts'
 import { Failure, OK, aggregateReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
@@ -127,18 +127,20 @@ function setReplyMode(client: Caller, args: Arguments): Reply {
 }
 
 export const CLIENT_COMMANDS: Commands = {
-  'client|id': connectionCommand(2, (client) => client.id),
-  'client|getname': connectionCommand(2, (client) => (client.name === '' ? null : client.name)),
-  'client|setname': connectionCommand(3, (client, args) => {
+  'client|id': defineConnectionCommand(2, (client) => client.id),
+  'client|getname': defineConnectionCommand(2, (client) =>
+    client.name === '' ? null : client.name,
+  ),
+  'client|setname': defineConnectionCommand(3, (client, args) => {
     client.name = validateClientName(args.text(2))
     return OK
   }),
-  'client|setinfo': connectionCommand(4, setInfo),
-  'client|info': connectionCommand(2, (client) =>
+  'client|setinfo': defineConnectionCommand(4, setInfo),
+  'client|info': defineConnectionCommand(2, (client) =>
     aggregateReply('text', [formatClientInfo(client)]),
   ),
-  'client|list': connectionCommand(-2, listClients),
-  'client|kill': connectionCommand(-3, killClients),
+  'client|list': defineConnectionCommand(-2, listClients),
+  'client|kill': defineConnectionCommand(-3, killClients),
   // In a transaction it would leave a hole in the reply to EXEC.
-  'client|reply': connectionCommand(3, setReplyMode, { isRefusedInMulti: true }),
+  'client|reply': defineConnectionCommand(3, setReplyMode, { isRefusedInMulti: true }),
 }

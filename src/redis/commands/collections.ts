@@ -4,11 +4,11 @@ import type { PartTag } from '../../api/data-types.ts'
 import { removeCollectionElement } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { NOT_AN_INTEGER, SYNTAX } from './arguments.ts'
-import { readCommand, writeCommand } from './command.ts'
+import { defineReadCommand, defineWriteCommand } from './command.ts'
 import type { ReadCommand, WriteCommand } from './command.ts'
 import { countElements } from '../db/read-view.ts'
 import type { ReadView } from '../db/read-view.ts'
-import type { Cursors } from '../db/cursors.ts'
+import type { ScanCursors } from '../db/scan-cursors.ts'
 import { compileGlob } from '../resp/glob.ts'
 import { Failure } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
@@ -23,9 +23,9 @@ export function collectionSizeAt(view: ReadView, key: string, tag: PartTag): num
 }
 
 /** HDEL and SREM. */
-export function removeElementsCommand(tag: PartTag, event: string): WriteCommand {
-  return writeCommand(-3, (args, notify) => {
-    const key = args.keyToWrite(1)
+export function defineRemoveElementsCommand(tag: PartTag, event: string): WriteCommand {
+  return defineWriteCommand(-3, (args, notify) => {
+    const key = args.nonEmptyKey(1)
     const fields = args.texts(2)
     return (txn) => {
       // Only for WRONGTYPE: a key that has expired here may have been extended elsewhere.
@@ -78,7 +78,7 @@ export function parseCursorArgument(args: Arguments, at: number): string {
 export function scanEntries(
   view: ReadView,
   args: Arguments,
-  cursors: Cursors,
+  cursors: ScanCursors,
   tag: PartTag,
   show: (entry: Entry) => Reply[],
 ): Reply {
@@ -87,18 +87,18 @@ export function scanEntries(
   const cursor = parseCursorArgument(args, 2)
   const { count, matches } = parseScanOptions(args, 3)
   if (!existsWithType(view, key, BY_TAG[tag].kind)) return ['0', []]
-  const after = cursors.after(cursor, of)
+  const after = cursors.lastScannedName(cursor, of)
   const { found, last } = pageOfEntries(view, key, tag, { after, count }, matches)
-  return [last === undefined ? '0' : cursors.add(of, last), found.flatMap(show)]
+  return [last === undefined ? '0' : cursors.createCursor(of, last), found.flatMap(show)]
 }
 
 /** HRANDFIELD and SRANDMEMBER: one entry; some different ones; or, with a negative count, some that may repeat. */
-export function randomElementCommand(
+export function defineRandomElementCommand(
   tag: PartTag,
   show: (chosen: Entry[], args: Arguments) => Reply,
   countsMax: number,
 ): ReadCommand {
-  return readCommand(-2, (view, args) => {
+  return defineReadCommand(-2, (view, args) => {
     if (args.length === 2) {
       const [one] = randomEntries(view, args.key(1), tag, 1)
       return one?.field ?? null

@@ -4,13 +4,13 @@ import type { Daemon } from '../../api/daemon.ts'
 import type { AccessEvents } from '../pubsub/access-events.ts'
 import type { Arguments } from './arguments.ts'
 import type { KeySpec } from './keys.ts'
-import type { Cursors } from '../db/cursors.ts'
+import type { ScanCursors } from '../db/scan-cursors.ts'
 import type { KeyspaceEvents, Notify } from '../pubsub/keyspace-events.ts'
 import type { IndexedView } from '../db/read-view.ts'
 import type { ByteBudget } from '../resp/parser.ts'
 import type { Password } from '../connection/password.ts'
 import type { MapPort } from '../db/port.ts'
-import type { FleetMessages } from '../pubsub/messages.ts'
+import type { PubsubGossip } from '../pubsub/messages.ts'
 import type { Protocol, Reply } from '../resp/reply.ts'
 import type { Scripts } from '../scripts/scripts.ts'
 import type { Stats } from '../monitoring/stats.ts'
@@ -32,11 +32,11 @@ export interface Shared {
   readonly commands: Commands
   readonly clients: ReadonlyMap<number, Caller>
   readonly subscriptions: Subscriptions
-  readonly messages: FleetMessages
+  readonly messages: PubsubGossip
   readonly events: KeyspaceEvents
   readonly accessEvents: AccessEvents
   /** Detects concurrent values of keys that SET NX created. */
-  readonly claims: { add(key: string, value: Uint8Array): void }
+  readonly claims: { trackWrittenValue(key: string, value: Uint8Array): void }
   /** For a write that depends on something being absent, which it may only seem to be. */
   warnIfSyncing(command: string): void
   readonly driver: Pick<MapPort, 'map'>
@@ -67,14 +67,14 @@ export interface Caller {
   /** Whether it is in a command that waits for other daemons. */
   readonly isBlocked: boolean
   /** False while EXEC runs its commands. */
-  readonly mayWait: boolean
+  readonly isBlockingAllowed: boolean
   name: string
   database: number
   protocol: Protocol
   /** Whether it has authenticated, or needs no password. */
   isAuthenticated: boolean
   sendReply(reply: Reply): void
-  push(words: readonly Reply[]): void
+  sendPushMessage(elements: readonly Reply[]): void
   unsubscribe(kind: SubscriptionKind, name: string): void
   watch(keys: readonly string[]): void
   unwatch(): void
@@ -107,7 +107,7 @@ export interface ReadCommand extends Common {
 /** A command that reads many keys in steps. Other clients get their turn at each `yield`. */
 export interface ScanCommand extends Common {
   readonly does: 'scan'
-  readonly run: (view: IndexedView, args: Arguments, cursors: Cursors) => Generator<void, Reply>
+  readonly run: (view: IndexedView, args: Arguments, cursors: ScanCursors) => Generator<void, Reply>
 }
 
 export interface WriteCommand extends Common {
@@ -142,8 +142,8 @@ export interface ScriptCommand extends Common {
 export type Command = ReadCommand | ScanCommand | WriteCommand | ConnectionCommand | ScriptCommand
 export type Commands = Readonly<Record<string, Command>>
 
-export function hasArity({ arity }: Command, words: number): boolean {
-  return arity > 0 ? words === arity : words >= -arity
+export function hasArity({ arity }: Command, argumentCount: number): boolean {
+  return arity > 0 ? argumentCount === arity : argumentCount >= -arity
 }
 
 const ONE_KEY = [1, 1, 1] as const
@@ -151,11 +151,11 @@ export const ALL_KEYS = [1, -1, 1] as const
 export const NO_KEYS = [0, 0, 0] as const
 
 /** For a command such as ZUNION, whose `numkeys` argument is at position `keyCountAt`. */
-export function withKeyCount<T extends Command>(keyCountAt: number, command: T): T {
+export function withNumkeysPosition<T extends Command>(keyCountAt: number, command: T): T {
   return { ...command, keyCountAt }
 }
 
-export function readCommand(
+export function defineReadCommand(
   arity: number,
   run: ReadCommand['run'],
   keys: Common['keys'] = ONE_KEY,
@@ -163,7 +163,7 @@ export function readCommand(
   return { does: 'read', arity, keys, run }
 }
 
-export function scanCommand(
+export function defineScanCommand(
   arity: number,
   run: ScanCommand['run'],
   keys: Common['keys'] = ONE_KEY,
@@ -171,7 +171,7 @@ export function scanCommand(
   return { does: 'scan', arity, keys, run }
 }
 
-export function writeCommand(
+export function defineWriteCommand(
   arity: number,
   prepare: WriteCommand['prepare'],
   keys: Common['keys'] = ONE_KEY,
@@ -186,7 +186,7 @@ type ConnectionCommandOptions = Pick<
 
 export const IN_SCRIPT = { inScript: true }
 
-export function connectionCommand(
+export function defineConnectionCommand(
   arity: number,
   run: ConnectionCommand['run'],
   {

@@ -3,16 +3,16 @@ import { makeReplaceCommand, makeCopyOrRenameCommand } from '../../core/data-typ
 import type { Command, NewCollection } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
-import { writeCommand } from './command.ts'
+import { defineWriteCommand } from './command.ts'
 import type { Commands, Write } from './command.ts'
-import { coreKey } from '../db/databases.ts'
+import { withDatabasePrefix } from '../db/databases.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import { Failure, OK } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { keyExists } from '../db/values.ts'
 
 /** Replaces a key by the result of a STORE command, and replies with its size. */
-export function storeResultWrite<T>(
+export function prepareStoreCommand<T>(
   key: string,
   result: NewCollection<T>,
   event: string,
@@ -26,20 +26,25 @@ export function storeResultWrite<T>(
   }
 }
 
-function renameWrite(args: Arguments, notify: Notify, isRenamed: Reply, needsNew: boolean): Write {
-  const [from, to] = [args.keyToWrite(1), args.keyToWrite(2)]
+function prepareRename(
+  args: Arguments,
+  notify: Notify,
+  successReply: Reply,
+  onlyIfAbsent: boolean,
+): Write {
+  const [from, to] = [args.nonEmptyKey(1), args.nonEmptyKey(2)]
   let transfer: Command<void> | undefined
   return (txn) => {
     if (transfer === undefined) {
       if (!keyExists(txn, from)) throw new Failure('ERR no such key')
-      if (needsNew && keyExists(txn, to)) return 0
-      if (from === to) return isRenamed
+      if (onlyIfAbsent && keyExists(txn, to)) return 0
+      if (from === to) return successReply
       transfer = makeCopyOrRenameCommand({ from, to, isMove: true })
     }
     transfer(txn)
     notify('rename_from', from)
     notify('rename_to', to)
-    return isRenamed
+    return successReply
   }
 }
 
@@ -59,10 +64,10 @@ export function parseCopyOptions(
   return { database, replaces }
 }
 
-function copyWrite(args: Arguments, notify: Notify): Write {
+function prepareCopy(args: Arguments, notify: Notify): Write {
   const { database, replaces } = parseCopyOptions(args, (at) => args.databaseAt(at))
-  args.keyToWrite(2)
-  const [from, to] = [args.keyToWrite(1), coreKey(database, args.text(2))]
+  args.nonEmptyKey(2)
+  const [from, to] = [args.nonEmptyKey(1), withDatabasePrefix(database, args.text(2))]
   if (from === to) throw new Failure('ERR source and destination objects are the same')
   let transfer: Command<void> | undefined
   return (txn) => {
@@ -79,7 +84,7 @@ function copyWrite(args: Arguments, notify: Notify): Write {
 const BOTH = [1, 2, 1] as const
 
 export const COPYING: Commands = {
-  rename: writeCommand(3, (args, notify) => renameWrite(args, notify, OK, false), BOTH),
-  renamenx: writeCommand(3, (args, notify) => renameWrite(args, notify, 1, true), BOTH),
-  copy: writeCommand(-3, copyWrite, BOTH),
+  rename: defineWriteCommand(3, (args, notify) => prepareRename(args, notify, OK, false), BOTH),
+  renamenx: defineWriteCommand(3, (args, notify) => prepareRename(args, notify, 1, true), BOTH),
+  copy: defineWriteCommand(-3, prepareCopy, BOTH),
 }

@@ -2,7 +2,7 @@
 import { removeKey, setExpiry } from '../../core/data-types/index.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
-import { readCommand, writeCommand } from './command.ts'
+import { defineReadCommand, defineWriteCommand } from './command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
@@ -106,9 +106,9 @@ export function parseExpireArguments(
   }
 }
 
-function expireCommand(name: string, unit: Unit): WriteCommand {
-  return writeCommand(-3, (args, notify) => {
-    const key = args.keyToWrite(1)
+function defineExpireCommand(name: string, unit: Unit): WriteCommand {
+  return defineWriteCommand(-3, (args, notify) => {
+    const key = args.nonEmptyKey(1)
     const expiryFor = parseExpireArguments(args, name, unit)
     let continuation: Write | undefined
     return (txn) => {
@@ -121,13 +121,13 @@ function expireCommand(name: string, unit: Unit): WriteCommand {
         return 0
       }
       continuation =
-        end <= txn.wall ? deleteKeyWrite(key, notify) : setExpiryWrite(key, end, notify)
+        end <= txn.wall ? prepareKeyDeletion(key, notify) : prepareExpiryUpdate(key, end, notify)
       return continuation(txn)
     }
   })
 }
 
-function deleteKeyWrite(key: string, notify: Notify): Write {
+function prepareKeyDeletion(key: string, notify: Notify): Write {
   return (txn) => {
     removeKey(txn, key)
     notify('del', key)
@@ -135,32 +135,38 @@ function deleteKeyWrite(key: string, notify: Notify): Write {
   }
 }
 
-function setExpiryWrite(key: string, end: number, notify: Notify): Write {
+function prepareExpiryUpdate(key: string, expiresAt: number, notify: Notify): Write {
   const progress = {}
   return (txn) => {
-    setExpiry(txn, key, end, progress)
-    notify(end === 0 ? 'persist' : 'expire', key)
+    setExpiry(txn, key, expiresAt, progress)
+    notify(expiresAt === 0 ? 'persist' : 'expire', key)
     return 1
   }
 }
 
 /** EXPIRE, PERSIST as part of another command. */
-export function changeExpiryWrite(key: string, end: Deadline | undefined, notify: Notify): Write {
+export function prepareExpireOrPersist(
+  key: string,
+  deadline: Deadline | undefined,
+  notify: Notify,
+): Write {
   let continuation: Write | undefined
   return (txn) => {
     if (continuation === undefined) {
-      const until = end?.(txn.wall) ?? 0
+      const until = deadline?.(txn.wall) ?? 0
       if (until === 0 && expiryAt(txn, key) === 0) return 0
       const isOver = until !== 0 && until <= txn.wall
-      continuation = isOver ? deleteKeyWrite(key, notify) : setExpiryWrite(key, until, notify)
+      continuation = isOver
+        ? prepareKeyDeletion(key, notify)
+        : prepareExpiryUpdate(key, until, notify)
     }
     return continuation(txn)
   }
 }
 
 /** TTL and similar commands: -2 if the key does not exist, -1 if it has no expiry. */
-function ttlCommand(show: (end: number, wall: number) => number): ReadCommand {
-  return readCommand(2, (view: ReadView, args) => {
+function defineTtlCommand(show: (end: number, wall: number) => number): ReadCommand {
+  return defineReadCommand(2, (view: ReadView, args) => {
     const key = args.key(1)
     if (!keyExists(view, key)) return -2
     const end = expiryAt(view, key)
@@ -169,17 +175,17 @@ function ttlCommand(show: (end: number, wall: number) => number): ReadCommand {
 }
 
 export const EXPIRY: Commands = {
-  expire: expireCommand('expire', UNITS['EX']!),
-  pexpire: expireCommand('pexpire', UNITS['PX']!),
-  expireat: expireCommand('expireat', UNITS['EXAT']!),
-  pexpireat: expireCommand('pexpireat', UNITS['PXAT']!),
-  ttl: ttlCommand((end, wall) => Math.floor((end - Math.floor(wall) + 500) / 1000)),
-  pttl: ttlCommand((end, wall) => end - Math.floor(wall)),
-  expiretime: ttlCommand((end) => Math.floor((end + 500) / 1000)),
-  pexpiretime: ttlCommand((end) => end),
-  persist: writeCommand(2, (args, notify) => {
-    const key = args.keyToWrite(1)
-    const persist = changeExpiryWrite(key, undefined, notify)
+  expire: defineExpireCommand('expire', UNITS['EX']!),
+  pexpire: defineExpireCommand('pexpire', UNITS['PX']!),
+  expireat: defineExpireCommand('expireat', UNITS['EXAT']!),
+  pexpireat: defineExpireCommand('pexpireat', UNITS['PXAT']!),
+  ttl: defineTtlCommand((end, wall) => Math.floor((end - Math.floor(wall) + 500) / 1000)),
+  pttl: defineTtlCommand((end, wall) => end - Math.floor(wall)),
+  expiretime: defineTtlCommand((end) => Math.floor((end + 500) / 1000)),
+  pexpiretime: defineTtlCommand((end) => end),
+  persist: defineWriteCommand(2, (args, notify) => {
+    const key = args.nonEmptyKey(1)
+    const persist = prepareExpireOrPersist(key, undefined, notify)
     return (txn: WriteTransaction) => (keyExists(txn, key) ? persist(txn) : 0)
   }),
 }

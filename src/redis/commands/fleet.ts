@@ -4,7 +4,7 @@ import { encodeSubkey, visibleValuesOfSiblings } from '../../core/data-types/ind
 import { unexpiredSiblings } from '../../core/expiry/item-expiry.ts'
 import { pollUntilConverged } from '../../api/ask-until.ts'
 import type { Arguments } from './arguments.ts'
-import { readCommand, connectionCommand } from './command.ts'
+import { defineReadCommand, defineConnectionCommand } from './command.ts'
 import type { Caller, Commands } from './command.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, aggregateReply } from '../resp/reply.ts'
@@ -53,10 +53,10 @@ function siblingsReply(view: ReadView, args: Arguments): Reply {
 }
 
 export const FLEET: Commands = {
-  'hearsay.status': connectionCommand(1, statusReply, { isRefusedInMulti: true }),
-  'hearsay.converged': connectionCommand(-1, convergedReply, {
+  'hearsay.status': defineConnectionCommand(1, statusReply, { isRefusedInMulti: true }),
+  'hearsay.converged': defineConnectionCommand(-1, convergedReply, {
     isRefusedInMulti: true,
     waitsForWrites: true,
   }),
-  'hearsay.siblings': readCommand(-2, siblingsReply),
+  'hearsay.siblings': defineReadCommand(-2, siblingsReply),
 }

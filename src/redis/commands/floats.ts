@@ -4,7 +4,7 @@ import type { WriteTransaction } from '../../core/data-types/index.ts'
 import { stringAt } from '../db/values.ts'
 import { Failure } from '../resp/reply.ts'
 import { NOT_A_FLOAT } from './arguments.ts'
-import { writeCommand } from './command.ts'
+import { defineWriteCommand } from './command.ts'
 import type { Commands } from './command.ts'
 
 const INFINITE = /^[+-]?inf(?:inity)?$/i
@@ -27,8 +27,8 @@ function incrementFloatOrFail(
 }
 
 export const FLOATS: Commands = {
-  incrbyfloat: writeCommand(3, (args, notify) => {
-    const [key, by] = [args.keyToWrite(1), args.text(2)]
+  incrbyfloat: defineWriteCommand(3, (args, notify) => {
+    const [key, by] = [args.nonEmptyKey(1), args.text(2)]
     return (txn) => {
       if (INFINITE.test(by)) {
         // Only for WRONGTYPE, which Redis reports first.
@@ -40,8 +40,8 @@ export const FLOATS: Commands = {
       return sum
     }
   }),
-  hincrbyfloat: writeCommand(4, (args, notify) => {
-    const [key, field, by] = [args.keyToWrite(1), args.text(2), args.text(3)]
+  hincrbyfloat: defineWriteCommand(4, (args, notify) => {
+    const [key, field, by] = [args.nonEmptyKey(1), args.text(2), args.text(3)]
     if (INFINITE.test(by)) throw new Failure('ERR value is NaN or Infinity')
     if (parseDecimal(by) === undefined) throw new Failure(NOT_A_FLOAT)
     return (txn) => {

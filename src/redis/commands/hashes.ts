@@ -11,20 +11,20 @@ import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX, wrongArityError } from './arguments.ts'
 import {
-  randomElementCommand,
-  removeElementsCommand,
+  defineRandomElementCommand,
+  defineRemoveElementsCommand,
   scanEntries,
   collectionSizeAt,
 } from './collections.ts'
 import type { Entry } from './collections.ts'
-import { readCommand, scanCommand, writeCommand } from './command.ts'
+import { defineReadCommand, defineScanCommand, defineWriteCommand } from './command.ts'
 import type { Commands, Write } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, OK, aggregateReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { existsWithType } from '../db/values.ts'
-import { entriesAt, elementNamesAt } from '../db/results.ts'
+import { readCollectionEntries, readElementNames } from '../db/results.ts'
 
 function readHashField(view: ReadView, key: string, field: string): Uint8Array | null {
   if (!existsWithType(view, key, 'hash')) return null
@@ -32,9 +32,9 @@ function readHashField(view: ReadView, key: string, field: string): Uint8Array |
   return value === undefined ? null : mergedValueBytes(value)
 }
 
-function setFieldsWrite(args: Arguments, notify: Notify, name: string, reply?: Reply): Write {
-  if (args.length % 2 !== 0) throw wrongArityError(name)
-  const key = args.keyToWrite(1)
+function prepareHset(args: Arguments, notify: Notify, commandName: string, reply?: Reply): Write {
+  if (args.length % 2 !== 0) throw wrongArityError(commandName)
+  const key = args.nonEmptyKey(1)
   let at = 2
   let added = 0
   return (txn) => {
@@ -58,10 +58,10 @@ function incrementField(txn: WriteTransaction, key: string, by: bigint, field: s
 const fieldValueReply = ({ field, value }: Entry): Reply[] => [field, mergedValueBytes(value)]
 
 export const HASHES: Commands = {
-  hset: writeCommand(-4, (args, notify) => setFieldsWrite(args, notify, 'hset')),
-  hmset: writeCommand(-4, (args, notify) => setFieldsWrite(args, notify, 'hmset', OK)),
-  hsetnx: writeCommand(4, (args, notify) => {
-    const [key, field, value] = [args.keyToWrite(1), args.text(2), args.bytes(3)]
+  hset: defineWriteCommand(-4, (args, notify) => prepareHset(args, notify, 'hset')),
+  hmset: defineWriteCommand(-4, (args, notify) => prepareHset(args, notify, 'hmset', OK)),
+  hsetnx: defineWriteCommand(4, (args, notify) => {
+    const [key, field, value] = [args.nonEmptyKey(1), args.text(2), args.bytes(3)]
     return (txn) => {
       if (readHashField(txn, key, field) !== null) return 0
       setField(txn, key, field, value)
@@ -69,40 +69,45 @@ export const HASHES: Commands = {
       return 1
     }
   }),
-  hincrby: writeCommand(4, (args, notify) => {
-    const [key, field, by] = [args.keyToWrite(1), args.text(2), args.bigint(3)]
+  hincrby: defineWriteCommand(4, (args, notify) => {
+    const [key, field, by] = [args.nonEmptyKey(1), args.text(2), args.bigint(3)]
     return (txn) => {
       const sum = incrementField(txn, key, by, field)
       notify('hincrby', key)
       return sum
     }
   }),
-  hdel: removeElementsCommand('f', 'hdel'),
-  hget: readCommand(3, (view, args) => readHashField(view, args.key(1), args.text(2))),
-  hmget: readCommand(-3, (view, args) => {
+  hdel: defineRemoveElementsCommand('f', 'hdel'),
+  hget: defineReadCommand(3, (view, args) => readHashField(view, args.key(1), args.text(2))),
+  hmget: defineReadCommand(-3, (view, args) => {
     const key = args.key(1)
     return args.texts(2).map((field) => readHashField(view, key, field))
   }),
-  hexists: readCommand(3, (view, args) =>
+  hexists: defineReadCommand(3, (view, args) =>
     readHashField(view, args.key(1), args.text(2)) === null ? 0 : 1,
   ),
-  hstrlen: readCommand(
+  hstrlen: defineReadCommand(
     3,
     (view, args) => readHashField(view, args.key(1), args.text(2))?.length ?? 0,
   ),
-  hlen: readCommand(2, (view, args) => collectionSizeAt(view, args.key(1), 'f')),
-  hgetall: readCommand(2, (view, args) =>
-    aggregateReply('map', Array.from(entriesAt(view, args.key(1), 'f'), fieldValueReply).flat()),
+  hlen: defineReadCommand(2, (view, args) => collectionSizeAt(view, args.key(1), 'f')),
+  hgetall: defineReadCommand(2, (view, args) =>
+    aggregateReply(
+      'map',
+      Array.from(readCollectionEntries(view, args.key(1), 'f'), fieldValueReply).flat(),
+    ),
   ),
-  hkeys: readCommand(2, (view, args) => elementNamesAt(view, args.key(1), 'f')),
-  hvals: readCommand(2, (view, args) =>
-    Array.from(entriesAt(view, args.key(1), 'f'), ({ value }) => mergedValueBytes(value)),
+  hkeys: defineReadCommand(2, (view, args) => readElementNames(view, args.key(1), 'f')),
+  hvals: defineReadCommand(2, (view, args) =>
+    Array.from(readCollectionEntries(view, args.key(1), 'f'), ({ value }) =>
+      mergedValueBytes(value),
+    ),
   ),
   // oxlint-disable-next-line require-yield -- one page is one step
-  hscan: scanCommand(-3, function* (view, args, cursors) {
+  hscan: defineScanCommand(-3, function* (view, args, cursors) {
     return scanEntries(view, args, cursors, 'f', fieldValueReply)
   }),
-  hrandfield: randomElementCommand(
+  hrandfield: defineRandomElementCommand(
     'f',
     (chosen, args) => {
       if (args.length === 3) return chosen.map(({ field }) => field)

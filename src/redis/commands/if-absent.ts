@@ -7,7 +7,7 @@ import { HASHES } from './hashes.ts'
 import { parseZaddFlags, SORTED_SETS } from './ordered/sorted-sets.ts'
 import { STRINGS } from './strings.ts'
 
-type Condition = (args: Arguments) => boolean
+type ArgumentsPredicate = (args: Arguments) => boolean
 
 /** The options of SET, COPY and EXPIRE follow two operands. */
 function hasOption(args: Arguments, option: string): boolean {
@@ -15,20 +15,20 @@ function hasOption(args: Arguments, option: string): boolean {
   return false
 }
 
-const always: Condition = () => true
-const hasNxOption: Condition = (args) => hasOption(args, 'NX')
+const alwaysTrue: ArgumentsPredicate = () => true
+const hasNxOption: ArgumentsPredicate = (args) => hasOption(args, 'NX')
 
-const OF_STRINGS = new Map<Command | undefined, Condition>([
+const OF_STRINGS = new Map<Command | undefined, ArgumentsPredicate>([
   [STRINGS['set'], hasNxOption],
-  [STRINGS['setnx'], always],
-  [STRINGS['msetnx'], always],
+  [STRINGS['setnx'], alwaysTrue],
+  [STRINGS['msetnx'], alwaysTrue],
 ])
 
-const ALL = new Map<Command | undefined, Condition>([
+const ALL = new Map<Command | undefined, ArgumentsPredicate>([
   ...OF_STRINGS,
-  [HASHES['hsetnx'], always],
+  [HASHES['hsetnx'], alwaysTrue],
   [SORTED_SETS['zadd'], (args) => parseZaddFlags(args).includes('NX')],
-  [COPYING['renamenx'], always],
+  [COPYING['renamenx'], alwaysTrue],
   [COPYING['copy'], (args) => !hasOption(args, 'REPLACE')],
   ...Object.values(EXPIRY).map((command) => [command, hasNxOption] as const),
 ])

@@ -37,11 +37,14 @@ const SECTIONS: Readonly<Record<string, Section>> = {
   Memory: ({ memoryBytes, driver, backlogs, scripts }) => {
     const rss = process.memoryUsage.rss()
     return {
-      ...sizeFields('used_memory', rss),
-      ...sizeFields('used_memory_rss', rss),
-      ...sizeFields('used_memory_peak', Math.max(rss, process.resourceUsage().maxRSS * 1024)),
+      ...formatMemoryFields('used_memory', rss),
+      ...formatMemoryFields('used_memory_rss', rss),
+      ...formatMemoryFields(
+        'used_memory_peak',
+        Math.max(rss, process.resourceUsage().maxRSS * 1024),
+      ),
       used_memory_dataset: driver.map.bytes,
-      ...sizeFields('maxmemory', memoryBytes),
+      ...formatMemoryFields('maxmemory', memoryBytes),
       maxmemory_policy: EVICTION_POLICY,
       number_of_cached_scripts: scripts.count,
       mem_clients_normal: backlogs.replies.taken + backlogs.commands.taken,
@@ -100,7 +103,7 @@ const SECTIONS: Readonly<Record<string, Section>> = {
 const UNITS = ['B', 'K', 'M', 'G', 'T']
 
 /** Two INFO fields for a memory size: in bytes, and human-readable (`1.50M`). */
-function sizeFields(name: string, bytes: number): Fields {
+function formatMemoryFields(name: string, bytes: number): Fields {
   const power = Math.min(Math.floor(Math.log2(bytes) / 10), UNITS.length - 1)
   return {
     [name]: bytes,

@@ -14,11 +14,17 @@ import type { Replica } from '../../core/map/replica.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
 import { parseCursorArgument, parseScanOptions } from './collections.ts'
-import { ALL_KEYS, NO_KEYS, readCommand, scanCommand, writeCommand } from './command.ts'
+import {
+  ALL_KEYS,
+  NO_KEYS,
+  defineReadCommand,
+  defineScanCommand,
+  defineWriteCommand,
+} from './command.ts'
 import type { Commands, Write } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView, IndexedView } from '../db/read-view.ts'
-import { userKey } from '../db/databases.ts'
+import { withoutDatabasePrefix } from '../db/databases.ts'
 import { compileGlob, literalPrefix } from '../resp/glob.ts'
 import { countElements, transactionView } from '../db/read-view.ts'
 import { Failure, OK, Status } from '../resp/reply.ts'
@@ -26,7 +32,7 @@ import type { Reply } from '../resp/reply.ts'
 import { sampleKey } from '../db/sampling.ts'
 import { keyExists, stringAt } from '../db/values.ts'
 import { matchingKeys, pageOfKeys } from '../db/results.ts'
-import type { Cursors } from '../db/cursors.ts'
+import type { ScanCursors } from '../db/scan-cursors.ts'
 
 /** Elements that MEMORY USAGE reads. */
 const SAMPLES_MAX = 100
@@ -36,8 +42,8 @@ function typeAt(view: ReadView, key: string): string {
   return kind === 'counter' ? 'string' : (kind ?? 'none')
 }
 
-function deleteKeysWrite(args: Arguments, notify: Notify): Write {
-  const keys = args.keysToWrite()
+function prepareDel(args: Arguments, notify: Notify): Write {
+  const keys = args.nonEmptyKeys()
   let at = 0
   let removed = 0
   let wasThere = false
@@ -64,28 +70,28 @@ function keys(view: IndexedView, args: Arguments): Generator<void, Reply> {
 }
 
 // oxlint-disable-next-line require-yield -- one page is one step
-function* scan(view: IndexedView, args: Arguments, cursors: Cursors): Generator<void, Reply> {
+function* scan(view: IndexedView, args: Arguments, cursors: ScanCursors): Generator<void, Reply> {
   const cursor = parseCursorArgument(args, 1)
   const { pattern, matches, count, type } = parseScanOptions(args, 2, { hasType: true })
   const of = `k${args.database}`
-  const range = { start: literalPrefix(pattern), after: cursors.after(cursor, of), count }
+  const range = { start: literalPrefix(pattern), after: cursors.lastScannedName(cursor, of), count }
   const { found, last } = pageOfKeys(view, args.database, range, (name, key) => {
     const shown = typeAt(view, key)
     return (type === undefined ? shown !== 'none' : shown === type) && matches(name)
   })
-  return [last === undefined ? '0' : cursors.add(of, last), found]
+  return [last === undefined ? '0' : cursors.createCursor(of, last), found]
 }
 
 function randomKey(view: IndexedView, { database }: Arguments): string | null {
   if (view.keyCount(database) === 0) return null
   const drawn = sampleKey(view, database)
-  if (drawn !== undefined) return userKey(database, drawn)
-  for (const key of view.keysAdded(database))
-    if (keyExists(view, key)) return userKey(database, key)
+  if (drawn !== undefined) return withoutDatabasePrefix(database, drawn)
+  for (const key of view.uncommittedNewKeys(database))
+    if (keyExists(view, key)) return withoutDatabasePrefix(database, key)
   const { committed, wall } = view
   for (const key of view.keysFrom(database)) {
     if (isDeleted(committed, key) || committed.keyCounts.hasEnded(key, wall)) continue
-    if (keyExists(view, key)) return userKey(database, key)
+    if (keyExists(view, key)) return withoutDatabasePrefix(database, key)
   }
   return null
 }
@@ -109,7 +115,7 @@ function createKeyCollector(
     const view = transactionView(txn)
     let read = 0
     for (; at < databases.length; at++, from = '') {
-      const added = new Set(view.keysAdded(databases[at]!))
+      const added = new Set(view.uncommittedNewKeys(databases[at]!))
       for (const key of view.keysFrom(databases[at]!, from)) {
         from = key
         if (++read > txn.step.singleCommitMutationsMax) txn.step.yieldNow()
@@ -121,7 +127,7 @@ function createKeyCollector(
 
 const DATABASES = Array.from({ length: DATABASE_COUNT }, (_, database) => database)
 
-function flushDatabasesWrite(args: Arguments, notify: Notify, databases = [args.database]): Write {
+function prepareDatabaseFlush(args: Arguments, notify: Notify, databases = [args.database]): Write {
   const mode = args.length === 1 ? 'SYNC' : args.upperCase(1)
   if (args.length > 2 || (mode !== 'SYNC' && mode !== 'ASYNC')) throw new Failure(SYNTAX)
   const found: string[] = []
@@ -167,21 +173,25 @@ function estimateKeyMemory(view: ReadView, key: string): number | null {
 }
 
 export const KEYSPACE: Commands = {
-  del: writeCommand(-2, deleteKeysWrite, ALL_KEYS),
-  unlink: writeCommand(-2, deleteKeysWrite, ALL_KEYS),
-  exists: readCommand(-2, countExistingKeys, ALL_KEYS),
-  touch: readCommand(-2, countExistingKeys, ALL_KEYS),
-  type: readCommand(2, (view, args) => new Status(typeAt(view, args.key(1)))),
-  randomkey: readCommand(1, randomKey, NO_KEYS),
-  keys: scanCommand(2, keys, NO_KEYS),
-  dbsize: readCommand(1, (view, { database }) => view.keyCount(database), NO_KEYS),
-  scan: scanCommand(-2, scan, NO_KEYS),
-  flushdb: writeCommand(-1, flushDatabasesWrite, NO_KEYS),
-  flushall: writeCommand(
+  del: defineWriteCommand(-2, prepareDel, ALL_KEYS),
+  unlink: defineWriteCommand(-2, prepareDel, ALL_KEYS),
+  exists: defineReadCommand(-2, countExistingKeys, ALL_KEYS),
+  touch: defineReadCommand(-2, countExistingKeys, ALL_KEYS),
+  type: defineReadCommand(2, (view, args) => new Status(typeAt(view, args.key(1)))),
+  randomkey: defineReadCommand(1, randomKey, NO_KEYS),
+  keys: defineScanCommand(2, keys, NO_KEYS),
+  dbsize: defineReadCommand(1, (view, { database }) => view.keyCount(database), NO_KEYS),
+  scan: defineScanCommand(-2, scan, NO_KEYS),
+  flushdb: defineWriteCommand(-1, prepareDatabaseFlush, NO_KEYS),
+  flushall: defineWriteCommand(
     -1,
-    (args, notify) => flushDatabasesWrite(args, notify, DATABASES),
+    (args, notify) => prepareDatabaseFlush(args, notify, DATABASES),
     NO_KEYS,
   ),
-  'object|encoding': readCommand(3, (view, args) => encodingAt(view, args.key(2)), [2, 2, 1]),
-  'memory|usage': readCommand(-3, (view, args) => estimateKeyMemory(view, args.key(2)), [2, 2, 1]),
+  'object|encoding': defineReadCommand(3, (view, args) => encodingAt(view, args.key(2)), [2, 2, 1]),
+  'memory|usage': defineReadCommand(
+    -3,
+    (view, args) => estimateKeyMemory(view, args.key(2)),
+    [2, 2, 1],
+  ),
 }

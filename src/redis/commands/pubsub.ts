@@ -1,6 +1,6 @@
 /** Pub/Sub: messages go to all subscribers, on all machines, and are not stored. */
 import type { Arguments } from './arguments.ts'
-import { IN_SCRIPT, connectionCommand } from './command.ts'
+import { IN_SCRIPT, defineConnectionCommand } from './command.ts'
 import type { Caller, ConnectionCommand, Commands } from './command.ts'
 import { compileGlob } from '../resp/glob.ts'
 import { CHANNEL_BYTES_MAX, MESSAGE_BYTES_MAX } from '../pubsub/messages.ts'
@@ -16,27 +16,27 @@ function subscriptionCount({ subscribedTo }: Caller, kind: SubscriptionKind): nu
 }
 
 /** A SUBSCRIBE command. Each name gets a reply of its own. */
-function subscribeCommand(word: string, kind: SubscriptionKind): ConnectionCommand {
-  return connectionCommand(-2, (client, args) => {
+function defineSubscribeCommand(word: string, kind: SubscriptionKind): ConnectionCommand {
+  return defineConnectionCommand(-2, (client, args) => {
     const { subscriptions } = client.shared
     for (const name of args.texts(1)) {
       client.subscribedTo[kind].add(name)
       if (kind === 'patterns') subscriptions.addPattern(name, client)
       else subscriptions.addChannel(name, client, kind)
-      client.push([word, name, subscriptionCount(client, kind)])
+      client.sendPushMessage([word, name, subscriptionCount(client, kind)])
     }
     return undefined
   })
 }
 
-function unsubscribeCommand(word: string, kind: SubscriptionKind): ConnectionCommand {
-  return connectionCommand(-1, (client, args) => {
+function defineUnsubscribeCommand(word: string, kind: SubscriptionKind): ConnectionCommand {
+  return defineConnectionCommand(-1, (client, args) => {
     const names = args.length > 1 ? args.texts(1) : [...client.subscribedTo[kind]]
     for (const name of names) {
       client.unsubscribe(kind, name)
-      client.push([word, name, subscriptionCount(client, kind)])
+      client.sendPushMessage([word, name, subscriptionCount(client, kind)])
     }
-    if (names.length === 0) client.push([word, null, subscriptionCount(client, kind)])
+    if (names.length === 0) client.sendPushMessage([word, null, subscriptionCount(client, kind)])
     return undefined
   })
 }
@@ -48,7 +48,7 @@ function checkSize(what: string, { length }: Uint8Array, bytesMax: number): void
   )
 }
 
-function publishCommand(kind: ChannelKind): ConnectionCommand {
+function definePublishCommand(kind: ChannelKind): ConnectionCommand {
   const previewReply = ({ shared }: Caller, args: Arguments): number => {
     checkSize('channel', args.bytes(1), CHANNEL_BYTES_MAX)
     checkSize('message', args.bytes(2), MESSAGE_BYTES_MAX)
@@ -66,48 +66,48 @@ function publishCommand(kind: ChannelKind): ConnectionCommand {
     return receiverCount
   }
   // Whoever receives it reads what was written before it.
-  return connectionCommand(3, publish, { waitsForWrites: true, inScript: true, previewReply })
+  return defineConnectionCommand(3, publish, { waitsForWrites: true, inScript: true, previewReply })
 }
 
-function fleetSubscriptionCounts({ shared }: Caller, of: SubscriptionKind): Map<string, number> {
-  const all = new Map(shared.subscriptions[of])
-  for (const [name, count] of shared.messages.remoteSubscriberCounts(of))
+function clusterSubscriberCounts({ shared }: Caller, kind: SubscriptionKind): Map<string, number> {
+  const all = new Map(shared.subscriptions[kind])
+  for (const [name, count] of shared.messages.remoteSubscriberCounts(kind))
     all.set(name, (all.get(name) ?? 0) + count)
   return all
 }
 
-function listChannelsCommand(kind: ChannelKind): ConnectionCommand {
+function defineChannelListCommand(kind: ChannelKind): ConnectionCommand {
   const list = (client: Caller, args: Arguments): Reply => {
     const matches = args.length > 2 ? compileGlob(args.text(2)) : () => true
-    return [...fleetSubscriptionCounts(client, kind).keys()].filter(matches)
+    return [...clusterSubscriberCounts(client, kind).keys()].filter(matches)
   }
-  return connectionCommand(-2, list, IN_SCRIPT)
+  return defineConnectionCommand(-2, list, IN_SCRIPT)
 }
 
-function countSubscribersCommand(kind: ChannelKind): ConnectionCommand {
+function defineNumsubCommand(kind: ChannelKind): ConnectionCommand {
   const count = (client: Caller, args: Arguments): Reply => {
-    const counts = fleetSubscriptionCounts(client, kind)
+    const counts = clusterSubscriberCounts(client, kind)
     return args.texts(2).flatMap((channel) => [channel, counts.get(channel) ?? 0])
   }
-  return connectionCommand(-2, count, IN_SCRIPT)
+  return defineConnectionCommand(-2, count, IN_SCRIPT)
 }
 
 export const PUBSUB: Commands = {
-  subscribe: subscribeCommand('subscribe', 'channels'),
-  psubscribe: subscribeCommand('psubscribe', 'patterns'),
-  ssubscribe: subscribeCommand('ssubscribe', 'shards'),
-  unsubscribe: unsubscribeCommand('unsubscribe', 'channels'),
-  punsubscribe: unsubscribeCommand('punsubscribe', 'patterns'),
-  sunsubscribe: unsubscribeCommand('sunsubscribe', 'shards'),
-  publish: publishCommand('channels'),
-  spublish: publishCommand('shards'),
-  'pubsub|channels': listChannelsCommand('channels'),
-  'pubsub|shardchannels': listChannelsCommand('shards'),
-  'pubsub|numsub': countSubscribersCommand('channels'),
-  'pubsub|shardnumsub': countSubscribersCommand('shards'),
-  'pubsub|numpat': connectionCommand(
+  subscribe: defineSubscribeCommand('subscribe', 'channels'),
+  psubscribe: defineSubscribeCommand('psubscribe', 'patterns'),
+  ssubscribe: defineSubscribeCommand('ssubscribe', 'shards'),
+  unsubscribe: defineUnsubscribeCommand('unsubscribe', 'channels'),
+  punsubscribe: defineUnsubscribeCommand('punsubscribe', 'patterns'),
+  sunsubscribe: defineUnsubscribeCommand('sunsubscribe', 'shards'),
+  publish: definePublishCommand('channels'),
+  spublish: definePublishCommand('shards'),
+  'pubsub|channels': defineChannelListCommand('channels'),
+  'pubsub|shardchannels': defineChannelListCommand('shards'),
+  'pubsub|numsub': defineNumsubCommand('channels'),
+  'pubsub|shardnumsub': defineNumsubCommand('shards'),
+  'pubsub|numpat': defineConnectionCommand(
     2,
-    (client) => fleetSubscriptionCounts(client, 'patterns').size,
+    (client) => clusterSubscriberCounts(client, 'patterns').size,
     IN_SCRIPT,
   ),
 }

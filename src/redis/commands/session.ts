@@ -2,7 +2,7 @@
 import type { Arguments } from './arguments.ts'
 import { SYNTAX, wrongArityError } from './arguments.ts'
 import { validateClientName } from './client-commands.ts'
-import { ALL_KEYS, IN_SCRIPT, connectionCommand } from './command.ts'
+import { ALL_KEYS, IN_SCRIPT, defineConnectionCommand } from './command.ts'
 import type { Caller, Command, Commands } from './command.ts'
 import { info, REDIS_VERSION } from './info.ts'
 import { Refusal } from '../monitoring/refusals.ts'
@@ -107,7 +107,7 @@ const commandNames = ({ shared }: Caller): string[] =>
   Object.keys(shared.commands).filter((name) => !name.includes('|'))
 
 export const SESSION: Commands = {
-  ping: connectionCommand(
+  ping: defineConnectionCommand(
     -1,
     (client, args) => {
       if (args.length > 2) throw wrongArityError('ping')
@@ -118,43 +118,43 @@ export const SESSION: Commands = {
     },
     IN_SCRIPT,
   ),
-  echo: connectionCommand(2, (_client, args) => args.bytes(1), IN_SCRIPT),
-  auth: connectionCommand(-2, auth),
-  hello: connectionCommand(-1, hello),
-  select: connectionCommand(2, select, { runsInWrite: true, inScript: true }),
-  quit: connectionCommand(-1, (client) => {
+  echo: defineConnectionCommand(2, (_client, args) => args.bytes(1), IN_SCRIPT),
+  auth: defineConnectionCommand(-2, auth),
+  hello: defineConnectionCommand(-1, hello),
+  select: defineConnectionCommand(2, select, { runsInWrite: true, inScript: true }),
+  quit: defineConnectionCommand(-1, (client) => {
     client.end()
     return OK
   }),
-  reset: connectionCommand(1, reset),
-  time: connectionCommand(1, timeReply, IN_SCRIPT),
-  wait: connectionCommand(3, wait, { waitsForWrites: true }),
-  info: connectionCommand(-1, info, { waitsForWrites: true, inScript: true }),
-  command: connectionCommand(-1, (client) => commandInfo(client, commandNames(client))),
-  'command|count': connectionCommand(2, (client) => commandNames(client).length),
-  'command|info': connectionCommand(-2, (client, args) =>
+  reset: defineConnectionCommand(1, reset),
+  time: defineConnectionCommand(1, timeReply, IN_SCRIPT),
+  wait: defineConnectionCommand(3, wait, { waitsForWrites: true }),
+  info: defineConnectionCommand(-1, info, { waitsForWrites: true, inScript: true }),
+  command: defineConnectionCommand(-1, (client) => commandInfo(client, commandNames(client))),
+  'command|count': defineConnectionCommand(2, (client) => commandNames(client).length),
+  'command|info': defineConnectionCommand(-2, (client, args) =>
     commandInfo(client, args.length === 2 ? commandNames(client) : args.texts(2)),
   ),
-  'command|docs': connectionCommand(-2, () => aggregateReply('map', [])),
+  'command|docs': defineConnectionCommand(-2, () => aggregateReply('map', [])),
   // Clients for clusters ask, and give up when they read this.
-  cluster: connectionCommand(
+  cluster: defineConnectionCommand(
     -2,
     () => new Refusal('ERR This instance has cluster support disabled'),
   ),
-  multi: connectionCommand(1, (client) => {
+  multi: defineConnectionCommand(1, (client) => {
     if (client.queuedCommandCount !== undefined)
       throw new Failure('ERR MULTI calls can not be nested')
     client.multi()
     return OK
   }),
-  exec: connectionCommand(1, (client) => client.exec()),
-  discard: connectionCommand(1, (client) => {
+  exec: defineConnectionCommand(1, (client) => client.exec()),
+  discard: defineConnectionCommand(1, (client) => {
     if (client.queuedCommandCount === undefined) throw new Failure('ERR DISCARD without MULTI')
     client.discard()
     return OK
   }),
   watch: {
-    ...connectionCommand(
+    ...defineConnectionCommand(
       -2,
       (client, args) => {
         if (client.queuedCommandCount !== undefined) {
@@ -167,7 +167,7 @@ export const SESSION: Commands = {
     ),
     keys: ALL_KEYS,
   },
-  unwatch: connectionCommand(1, (client) => {
+  unwatch: defineConnectionCommand(1, (client) => {
     client.unwatch()
     return OK
   }),

@@ -10,43 +10,48 @@ import type { NewCollection } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
 import {
-  randomElementCommand,
-  removeElementsCommand,
+  defineRandomElementCommand,
+  defineRemoveElementsCommand,
   scanEntries,
   collectionSizeAt,
 } from './collections.ts'
 import {
   ALL_KEYS,
   NO_KEYS,
-  readCommand,
-  scanCommand,
-  withKeyCount,
-  writeCommand,
+  defineReadCommand,
+  defineScanCommand,
+  withNumkeysPosition,
+  defineWriteCommand,
 } from './command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
-import { storeResultWrite } from './copying.ts'
+import { prepareStoreCommand } from './copying.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, aggregateReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { existsWithType, keyExists } from '../db/values.ts'
-import { collectMembers, elementNamesAt, randomEntries, snapshotOfMembers } from '../db/results.ts'
+import {
+  collectMembers,
+  readElementNames,
+  randomEntries,
+  snapshotOfMembers,
+} from '../db/results.ts'
 
 function hasMember(view: ReadView, key: string, member: string): number {
   return readMergedValue(view, key, encodeSubkey(key, 'm', member), view.wall) === undefined ? 0 : 1
 }
 
 /** Makes one set of several. Later writes do not change the result. */
-type Combine = (view: ReadView, sets: readonly Members[]) => Iterable<string>
+type SetOperation = (view: ReadView, sets: readonly LazySet[]) => Iterable<string>
 
 /** A set that is read only as far as needed. */
-interface Members extends Iterable<string> {
+interface LazySet extends Iterable<string> {
   readonly size: number
   has(member: string): boolean
   snapshot(): Iterable<string>
 }
 
-function setsAt(view: ReadView, keys: readonly string[]): Members[] {
+function readSetsLazily(view: ReadView, keys: readonly string[]): LazySet[] {
   return keys.map((key) => {
     const size = collectionSizeAt(view, key, 'm')
     return {
@@ -60,36 +65,36 @@ function setsAt(view: ReadView, keys: readonly string[]): Members[] {
   })
 }
 
-function combineCommand(combine: Combine): ReadCommand {
-  return readCommand(
+function defineSetOperationCommand(combine: SetOperation): ReadCommand {
+  return defineReadCommand(
     -2,
-    (view, args) => aggregateReply('set', [...combine(view, setsAt(view, args.keys()))]),
+    (view, args) => aggregateReply('set', [...combine(view, readSetsLazily(view, args.keys()))]),
     ALL_KEYS,
   )
 }
 
-function combineAndStoreCommand(combine: Combine, event: string): WriteCommand {
-  return writeCommand(
+function defineSetStoreCommand(combine: SetOperation, event: string): WriteCommand {
+  return defineWriteCommand(
     -3,
     (args, notify) => {
-      const [target, keys] = [args.keyToWrite(1), args.keys(2)]
+      const [target, keys] = [args.nonEmptyKey(1), args.keys(2)]
       const result: NewCollection<string> = {
-        read: (txn) => combine(txn, setsAt(txn, keys)),
+        read: (txn) => combine(txn, readSetsLazily(txn, keys)),
         tag: 'm',
         name: (member) => member,
       }
-      return storeResultWrite(target, result, event, notify)
+      return prepareStoreCommand(target, result, event, notify)
     },
     ALL_KEYS,
   )
 }
 
-function* intersectSets(sets: readonly Members[]): Generator<string> {
+function* intersectSets(sets: readonly LazySet[]): Generator<string> {
   const [smallest = [], ...others] = sets.toSorted((a, b) => a.size - b.size)
   for (const member of smallest) if (others.every((set) => set.has(member))) yield member
 }
 
-function* subtractSets([first, ...others]: readonly Members[]): Generator<string> {
+function* subtractSets([first, ...others]: readonly LazySet[]): Generator<string> {
   for (const member of first!) if (!others.some((set) => set.has(member))) yield member
 }
 
@@ -100,9 +105,9 @@ function* uniteSets(sets: readonly Iterable<string>[]): Generator<string> {
   }
 }
 
-const intersection: Combine = (view, sets) => collectMembers(view, intersectSets(sets))
-const difference: Combine = (view, sets) => collectMembers(view, subtractSets(sets))
-const union: Combine = (_view, sets) => uniteSets(sets.map((set) => set.snapshot()))
+const intersection: SetOperation = (view, sets) => collectMembers(view, intersectSets(sets))
+const difference: SetOperation = (view, sets) => collectMembers(view, subtractSets(sets))
+const union: SetOperation = (_view, sets) => uniteSets(sets.map((set) => set.snapshot()))
 
 /** SINTERCARD. */
 function sintercard(view: ReadView, args: Arguments): Reply {
@@ -118,13 +123,13 @@ function sintercard(view: ReadView, args: Arguments): Reply {
     if (limit < 0) throw new Failure("ERR LIMIT can't be negative")
   }
   let common = 0
-  for (const _ of intersectSets(setsAt(view, args.keys(2).slice(0, count))))
+  for (const _ of intersectSets(readSetsLazily(view, args.keys(2).slice(0, count))))
     if (++common === limit) break
   return common
 }
 
 function smove(args: Arguments, notify: Notify): Write {
-  const [from, to, member] = [args.keyToWrite(1), args.keyToWrite(2), args.text(3)]
+  const [from, to, member] = [args.nonEmptyKey(1), args.nonEmptyKey(2), args.text(3)]
   return (txn) => {
     if (!keyExists(txn, from)) return 0
     for (const key of [from, to]) existsWithType(txn, key, 'set')
@@ -144,7 +149,7 @@ const POSITIVE = 'ERR value is out of range, must be positive'
 
 function spop(args: Arguments, notify: Notify): Write {
   if (args.length > 3) throw new Failure(SYNTAX)
-  const key = args.keyToWrite(1)
+  const key = args.nonEmptyKey(1)
   const count = args.length === 3 ? args.integer(2, POSITIVE) : undefined
   if (count !== undefined && count < 0) throw new Failure(POSITIVE)
   return (txn) => {
@@ -158,8 +163,8 @@ function spop(args: Arguments, notify: Notify): Write {
 }
 
 export const SETS: Commands = {
-  sadd: writeCommand(-3, (args, notify) => {
-    const key = args.keyToWrite(1)
+  sadd: defineWriteCommand(-3, (args, notify) => {
+    const key = args.nonEmptyKey(1)
     const members = args.texts(2)
     let at = 0
     let added = 0
@@ -169,32 +174,32 @@ export const SETS: Commands = {
       return added
     }
   }),
-  srem: removeElementsCommand('m', 'srem'),
-  spop: writeCommand(-2, spop),
-  smembers: readCommand(2, (view, args) =>
-    aggregateReply('set', elementNamesAt(view, args.key(1), 'm')),
+  srem: defineRemoveElementsCommand('m', 'srem'),
+  spop: defineWriteCommand(-2, spop),
+  smembers: defineReadCommand(2, (view, args) =>
+    aggregateReply('set', readElementNames(view, args.key(1), 'm')),
   ),
-  sismember: readCommand(3, (view, args) => {
+  sismember: defineReadCommand(3, (view, args) => {
     const key = args.key(1)
     return existsWithType(view, key, 'set') ? hasMember(view, key, args.text(2)) : 0
   }),
-  smismember: readCommand(-3, (view, args) => {
+  smismember: defineReadCommand(-3, (view, args) => {
     const key = args.key(1)
     const isSet = existsWithType(view, key, 'set')
     return args.texts(2).map((member) => (isSet ? hasMember(view, key, member) : 0))
   }),
-  scard: readCommand(2, (view, args) => collectionSizeAt(view, args.key(1), 'm')),
+  scard: defineReadCommand(2, (view, args) => collectionSizeAt(view, args.key(1), 'm')),
   // oxlint-disable-next-line require-yield -- one page is one step
-  sscan: scanCommand(-3, function* (view, args, cursors) {
+  sscan: defineScanCommand(-3, function* (view, args, cursors) {
     return scanEntries(view, args, cursors, 'm', ({ field }) => [field])
   }),
-  srandmember: randomElementCommand('m', (chosen) => chosen.map(({ field }) => field), 3),
-  smove: writeCommand(4, smove, [1, 2, 1]),
-  sinter: combineCommand(intersection),
-  sdiff: combineCommand(difference),
-  sunion: combineCommand(union),
-  sinterstore: combineAndStoreCommand(intersection, 'sinterstore'),
-  sdiffstore: combineAndStoreCommand(difference, 'sdiffstore'),
-  sunionstore: combineAndStoreCommand(union, 'sunionstore'),
-  sintercard: withKeyCount(1, readCommand(-3, sintercard, NO_KEYS)),
+  srandmember: defineRandomElementCommand('m', (chosen) => chosen.map(({ field }) => field), 3),
+  smove: defineWriteCommand(4, smove, [1, 2, 1]),
+  sinter: defineSetOperationCommand(intersection),
+  sdiff: defineSetOperationCommand(difference),
+  sunion: defineSetOperationCommand(union),
+  sinterstore: defineSetStoreCommand(intersection, 'sinterstore'),
+  sdiffstore: defineSetStoreCommand(difference, 'sdiffstore'),
+  sunionstore: defineSetStoreCommand(union, 'sunionstore'),
+  sintercard: withNumkeysPosition(1, defineReadCommand(-3, sintercard, NO_KEYS)),
 }

@@ -4,10 +4,10 @@ import type { WriteTransaction } from '../../core/data-types/index.ts'
 import { VALUE_BYTES_MAX } from '../../api/limits.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX, wrongArityError } from './arguments.ts'
-import { ALL_KEYS, readCommand, writeCommand } from './command.ts'
+import { ALL_KEYS, defineReadCommand, defineWriteCommand } from './command.ts'
 import type { Commands, Write, WriteCommand } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
-import { changeExpiryWrite, parseDeadline, UNITS } from './expiry.ts'
+import { prepareExpireOrPersist, parseDeadline, UNITS } from './expiry.ts'
 import type { Deadline, ExpiryOption } from './expiry.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Refusal } from '../monitoring/refusals.ts'
@@ -49,7 +49,7 @@ export function parseSetOptions(args: Arguments): SetOptions {
 }
 
 /** Prepares SET and its variants. NX, XX, GET and the deadline are evaluated only in the first step. */
-function setStringWrite(
+function prepareSetCommand(
   key: string,
   value: Uint8Array,
   { deadline, keepsTtl, onlyIf, returnsOld }: SetOptions,
@@ -74,10 +74,10 @@ function setStringWrite(
   }
 }
 
-function setexCommand(name: string, unit: 'EX' | 'PX'): WriteCommand {
-  return writeCommand(4, (args, notify) => {
+function defineSetexCommand(name: string, unit: 'EX' | 'PX'): WriteCommand {
+  return defineWriteCommand(4, (args, notify) => {
     const deadline = parseDeadline(args, { unit: UNITS[unit]!, at: 2 }, name)
-    return setStringWrite(args.keyToWrite(1), args.bytes(3), { deadline }, notify)
+    return prepareSetCommand(args.nonEmptyKey(1), args.bytes(3), { deadline }, notify)
   })
 }
 
@@ -87,9 +87,9 @@ function incrementAndNotify(txn: WriteTransaction, key: string, by: bigint, noti
   return sum
 }
 
-function incrCommand(by: (args: Arguments) => bigint, arity: number): WriteCommand {
-  return writeCommand(arity, (args, notify) => {
-    const key = args.keyToWrite(1)
+function defineIncrCommand(by: (args: Arguments) => bigint, arity: number): WriteCommand {
+  return defineWriteCommand(arity, (args, notify) => {
+    const key = args.nonEmptyKey(1)
     const step = by(args)
     return (txn) => incrementAndNotify(txn, key, step, notify)
   })
@@ -119,7 +119,7 @@ function mset(args: Arguments, notify: Notify, name = 'mset'): Write {
   if (args.length % 2 === 0) throw wrongArityError(name)
   const writes: Write[] = []
   for (let at = 1; at < args.length; at += 2) {
-    writes.push(setStringWrite(args.keyToWrite(at), args.bytes(at + 1), {}, notify))
+    writes.push(prepareSetCommand(args.nonEmptyKey(at), args.bytes(at + 1), {}, notify))
   }
   let at = 0
   return (txn) => {
@@ -156,7 +156,7 @@ export function overwriteRange(old: Uint8Array, from: number, part: Uint8Array):
 }
 
 /** Replaces a string by what is made of it, unless that is the string itself. Keeps its TTL. */
-function editStringWrite(
+function prepareStringEdit(
   key: string,
   change: (old: Uint8Array) => Uint8Array,
   event: string,
@@ -178,12 +178,12 @@ function editStringWrite(
 }
 
 function setrange(args: Arguments, notify: Notify): Write {
-  const [key, from, part] = [args.keyToWrite(1), parseOffsetArgument(args, 2), args.bytes(3)]
-  return editStringWrite(key, (old) => overwriteRange(old, from, part), 'setrange', notify)
+  const [key, from, part] = [args.nonEmptyKey(1), parseOffsetArgument(args, 2), args.bytes(3)]
+  return prepareStringEdit(key, (old) => overwriteRange(old, from, part), 'setrange', notify)
 }
 
 function getex(args: Arguments, notify: Notify): Write {
-  const key = args.keyToWrite(1)
+  const key = args.nonEmptyKey(1)
   const word = args.length > 2 ? args.upperCase(2) : undefined
   const unit = word === undefined ? undefined : UNITS[word]
   const [option, words] = unit === undefined ? ['PERSIST', 1] : [word, 2]
@@ -196,7 +196,7 @@ function getex(args: Arguments, notify: Notify): Write {
     value ??= bytesAt(txn, key)
     if (value === null || word === undefined) return value
     // Redis looks at the number only if there is a value.
-    change ??= changeExpiryWrite(
+    change ??= prepareExpireOrPersist(
       key,
       unit && parseDeadline(args, { unit, at: args.length - 1 }, 'getex'),
       notify,
@@ -207,8 +207,8 @@ function getex(args: Arguments, notify: Notify): Write {
 }
 
 export const STRINGS: Commands = {
-  get: readCommand(2, (view, args) => bytesAt(view, args.key(1))),
-  mget: readCommand(
+  get: defineReadCommand(2, (view, args) => bytesAt(view, args.key(1))),
+  mget: defineReadCommand(
     -2,
     (view, args) =>
       args.keys().map((key) => {
@@ -221,23 +221,23 @@ export const STRINGS: Commands = {
       }),
     ALL_KEYS,
   ),
-  strlen: readCommand(2, (view, args) => bytesAt(view, args.key(1))?.length ?? 0),
-  getrange: readCommand(4, getrange),
-  substr: readCommand(4, getrange),
-  set: writeCommand(-3, (args, notify) =>
-    setStringWrite(args.keyToWrite(1), args.bytes(2), parseSetOptions(args), notify),
+  strlen: defineReadCommand(2, (view, args) => bytesAt(view, args.key(1))?.length ?? 0),
+  getrange: defineReadCommand(4, getrange),
+  substr: defineReadCommand(4, getrange),
+  set: defineWriteCommand(-3, (args, notify) =>
+    prepareSetCommand(args.nonEmptyKey(1), args.bytes(2), parseSetOptions(args), notify),
   ),
-  setex: setexCommand('setex', 'EX'),
-  psetex: setexCommand('psetex', 'PX'),
-  setnx: writeCommand(3, (args, notify) => {
-    const set = setStringWrite(args.keyToWrite(1), args.bytes(2), { onlyIf: 'no key' }, notify)
+  setex: defineSetexCommand('setex', 'EX'),
+  psetex: defineSetexCommand('psetex', 'PX'),
+  setnx: defineWriteCommand(3, (args, notify) => {
+    const set = prepareSetCommand(args.nonEmptyKey(1), args.bytes(2), { onlyIf: 'no key' }, notify)
     return (txn) => (set(txn) === OK ? 1 : 0)
   }),
-  getset: writeCommand(3, (args, notify) =>
-    setStringWrite(args.keyToWrite(1), args.bytes(2), { returnsOld: true }, notify),
+  getset: defineWriteCommand(3, (args, notify) =>
+    prepareSetCommand(args.nonEmptyKey(1), args.bytes(2), { returnsOld: true }, notify),
   ),
-  getdel: writeCommand(2, (args, notify) => {
-    const key = args.keyToWrite(1)
+  getdel: defineWriteCommand(2, (args, notify) => {
+    const key = args.nonEmptyKey(1)
     let value: Uint8Array | null | undefined
     return (txn) => {
       value ??= bytesAt(txn, key)
@@ -248,21 +248,21 @@ export const STRINGS: Commands = {
       return value
     }
   }),
-  getex: writeCommand(-2, getex),
-  mset: writeCommand(-3, mset, [1, -1, 2]),
-  msetnx: writeCommand(-3, msetnx, [1, -1, 2]),
-  append: writeCommand(3, (args, notify) => {
+  getex: defineWriteCommand(-2, getex),
+  mset: defineWriteCommand(-3, mset, [1, -1, 2]),
+  msetnx: defineWriteCommand(-3, msetnx, [1, -1, 2]),
+  append: defineWriteCommand(3, (args, notify) => {
     const more = args.bytes(2)
-    return editStringWrite(
-      args.keyToWrite(1),
+    return prepareStringEdit(
+      args.nonEmptyKey(1),
       (old) => Buffer.concat([old, more]),
       'append',
       notify,
     )
   }),
-  setrange: writeCommand(4, setrange),
-  incr: incrCommand(() => 1n, 2),
-  decr: incrCommand(() => -1n, 2),
-  incrby: incrCommand((args) => args.bigint(2), 3),
-  decrby: incrCommand(parseDecrement, 3),
+  setrange: defineWriteCommand(4, setrange),
+  incr: defineIncrCommand(() => 1n, 2),
+  decr: defineIncrCommand(() => -1n, 2),
+  incrby: defineIncrCommand((args) => args.bigint(2), 3),
+  decrby: defineIncrCommand(parseDecrement, 3),
 }

@@ -17,7 +17,7 @@ import { transactionView } from '../db/read-view.ts'
 import type { IndexedView } from '../db/read-view.ts'
 import type { Reply } from '../resp/reply.ts'
 import type { TimeBudget } from '../scripts/lua.ts'
-import { Lookups } from '../monitoring/stats.ts'
+import { KeyspaceHitStats } from '../monitoring/stats.ts'
 
 export class AtomicWrite {
   readonly client: Client
@@ -30,7 +30,7 @@ export class AtomicWrite {
   readonly #createdKeys: CreatedKeys
   readonly #view: IndexedView
   readonly #notify: Notify
-  readonly #lookups = new Lookups()
+  readonly #lookups = new KeyspaceHitStats()
   /** A pull in the same group commit can change the verdict, before this write or after it. */
   readonly #order: OrderState
 
@@ -47,7 +47,8 @@ export class AtomicWrite {
   /** Runs one command. Throws `RefusedWrite` if nothing may be written; other errors are replies. */
   run(command: ReadCommand | ScanCommand | WriteCommand, args: Arguments): Reply {
     return catchAsErrorReply(() => {
-      if (command.does === 'read') return this.#lookups.read(command, this.#view, args)
+      if (command.does === 'read')
+        return this.#lookups.runReadAndCountHits(command, this.#view, args)
       if (command.does === 'scan')
         return runAllSteps(command.run(this.#view, args, this.client.shared.cursors))
       this.txn.checkWritable()
@@ -69,8 +70,8 @@ export class AtomicWrite {
     const { stats } = this.client.shared
     stats.commands += this.commands.length
     for (const name of this.commands) stats.byCommand.getOrCreate(name).calls++
-    this.#createdKeys.emitCreated()
-    stats.lookups.add(this.#lookups)
+    this.#createdKeys.emitNewKeyEvents()
+    stats.lookups.merge(this.#lookups)
   }
 }
 

@@ -36,7 +36,7 @@ export class Backlog {
 
   /** Adds the bytes without a copy. */
   pushWithoutCopy(bytes: Uint8Array): void {
-    this.#endPiece()
+    this.#enqueueBufferedBytes()
     this.#append(bytes)
     this.#adjustBytes(bytes.length)
   }
@@ -45,7 +45,7 @@ export class Backlog {
   pushCopy(bytes: Uint8Array): void {
     for (let at = 0; at < bytes.length;) {
       if (this.#end === this.#block.length) {
-        this.#endPiece()
+        this.#enqueueBufferedBytes()
         this.#switchToBlock(Buffer.allocUnsafeSlow(BLOCK_BYTES))
       }
       const part = bytes.subarray(at, at + this.#block.length - this.#end)
@@ -58,7 +58,7 @@ export class Backlog {
 
   /** Removes the oldest piece. */
   shift(): Uint8Array | undefined {
-    if (this.#first === undefined) this.#endPiece()
+    if (this.#first === undefined) this.#enqueueBufferedBytes()
     const piece = this.#first
     if (piece === undefined) return undefined
     this.#first = piece.next
@@ -82,7 +82,7 @@ export class Backlog {
     this.#end = 0
   }
 
-  #endPiece(): void {
+  #enqueueBufferedBytes(): void {
     if (this.#end > this.#start) this.#append(this.#block.subarray(this.#start, this.#end))
     this.#start = this.#end
   }

@@ -3,7 +3,7 @@ import { Arguments } from '../commands/arguments.ts'
 import type { Client } from './client.ts'
 import { keysOf } from '../commands/keys.ts'
 import type { ScriptCommand } from '../commands/command.ts'
-import { reserveReply } from '../resp/footprints.ts'
+import { reserveReplyMemory } from '../resp/footprints.ts'
 import { Failure, aggregateReply, multiReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
@@ -16,12 +16,12 @@ export function exec(client: Client): Reply | Promise<Reply> {
   const { transaction, database } = client
   if (transaction === undefined) return new Failure('ERR EXEC without MULTI')
   client.transaction = undefined
-  const isTouched = client.watches.take()
+  const isTouched = client.watches.takeModificationCheck()
   const { queue, bytes, isAborted } = transaction
   if (isAborted) {
     return new Failure('EXECABORT Transaction discarded because of previous errors.')
   }
-  const events = client.shared.events.begin()
+  const events = client.shared.events.createEventBuffer()
   let write: AtomicWrite
   /** For each command, the messages of its script. */
   const effects: (() => unknown)[][] = []
@@ -29,7 +29,7 @@ export function exec(client: Client): Reply | Promise<Reply> {
     write = new AtomicWrite(client, txn, events.notify)
     if (isTouched(txn)) return aggregateReply('none', [])
     return queue.map((one, at) => {
-      const reply = reserveReply(txn, runQueuedCommand(write, one))
+      const reply = reserveReplyMemory(txn, runQueuedCommand(write, one))
       effects[at] = write.afterCommit.splice(0)
       return reply
     })
@@ -55,12 +55,12 @@ export async function runScript(
   command: ScriptCommand,
   args: Arguments,
 ): Promise<Reply> {
-  const events = client.shared.events.begin()
+  const events = client.shared.events.createEventBuffer()
   let write: AtomicWrite
   let reply: Reply = null
   const run = (txn: WriteTransaction): null => {
     write = new AtomicWrite(client, txn, events.notify)
-    reply = catchAsErrorReply(() => reserveReply(txn, evaluate(write, command, args)))
+    reply = catchAsErrorReply(() => reserveReplyMemory(txn, evaluate(write, command, args)))
     return null
   }
   const refusal = await client.writes.runAtomically(run, args.byteLength, () =>

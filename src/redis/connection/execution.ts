@@ -19,8 +19,8 @@ import type { ServerState } from '../server-state.ts'
 import { toFailureOrRethrow } from './failures.ts'
 import { committedView } from '../db/read-view.ts'
 import type { CommittedReadView } from '../db/read-view.ts'
-import { commandFootprint, reserveReply } from '../resp/footprints.ts'
-import { coreKey } from '../db/databases.ts'
+import { commandFootprint, reserveReplyMemory } from '../resp/footprints.ts'
+import { withDatabasePrefix } from '../db/databases.ts'
 import type { PlainGet, Request } from '../resp/parser.ts'
 import { PendingRead, PendingWrite } from './pending.ts'
 import { checkFlushAllowed, Refusal, UnknownCommand } from '../monitoring/refusals.ts'
@@ -135,7 +135,9 @@ export class Execution {
       requests.push(request)
       client.beginCommand(began)
       try {
-        client.sendReply(stats.lookups.get(view, coreKey(client.database, request.key)))
+        client.sendReply(
+          stats.lookups.runGetAndCountHit(view, withDatabasePrefix(client.database, request.key)),
+        )
       } catch (error) {
         client.sendReply(toFailureOrRethrow(error))
       }
@@ -234,7 +236,9 @@ export class Execution {
         const { lookups } = this.#serverState.stats
         if (isIdle) {
           const view = this.#readView()
-          return client.sendReply(this.#reserveReply(view, lookups.read(command, view, args)))
+          return client.sendReply(
+            this.#reserveReplyMemory(view, lookups.runReadAndCountHits(command, view, args)),
+          )
         }
         return client.writes.add(new PendingRead(command, args, lookups, this.#deferReply()))
       }
@@ -306,23 +310,23 @@ export class Execution {
   }
 
   #readView(): CommittedReadView {
-    this.#view ??= committedView(this.#serverState.driver.read(), Date.now())
-    return this.#view.resetBudget()
+    this.#view ??= committedView(this.#serverState.driver.replicaForClientRead(), Date.now())
+    return this.#view.resetMemoryBudget()
   }
 
   /** Returns the reply, or throws a `Refusal` if memory has no room to send it. */
-  #reserveReply(view: CommittedReadView, reply: Reply): Reply {
+  #reserveReplyMemory(view: CommittedReadView, reply: Reply): Reply {
     if (typeof reply !== 'object' || reply instanceof Uint8Array) return reply
-    return reserveReply(view, reply, this.#serverState.backlogs.replies.taken)
+    return reserveReplyMemory(view, reply, this.#serverState.backlogs.replies.taken)
   }
 
   /** Runs a scan. It returns a promise if it has more than one step. */
   #scan(command: ScanCommand, args: Arguments): Reply | Promise<Reply> {
-    const view = committedView(this.#serverState.driver.read(), Date.now())
+    const view = committedView(this.#serverState.driver.replicaForClientRead(), Date.now())
     const steps = command.run(view, args, this.#serverState.cursors)
     const first = steps.next()
-    if (first.done === true) return this.#reserveReply(view, first.value)
-    return runScanIncrementally(steps, view).then((reply) => this.#reserveReply(view, reply))
+    if (first.done === true) return this.#reserveReplyMemory(view, first.value)
+    return runScanIncrementally(steps, view).then((reply) => this.#reserveReplyMemory(view, reply))
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
-import { isPrivate, privacyAdvice, processCredentials } from '../../config/secret-file.ts'
+import { isPrivate, privacyAdvice, currentUserAndGroups } from '../../config/secret-file.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import { ThrottledLog } from '../../util/throttled-log.ts'
@@ -59,7 +59,7 @@ function readPassword(file: string): string {
   } catch (error) {
     throw fault((error as Error).message)
   }
-  if (!isPrivate(stat, processCredentials()))
+  if (!isPrivate(stat, currentUserAndGroups()))
     throw fault(`others can read it; ${privacyAdvice(file, stat)}`)
   if (password === '' || /[\r\n]/.test(password)) throw fault('expected one line with the password')
   return password

@@ -7,10 +7,10 @@ import type { ReadCommand, Shared, Write, WriteCommand } from '../commands/comma
 import { CreatedKeys } from '../pubsub/created-keys.ts'
 import type { PendingEvents } from '../pubsub/keyspace-events.ts'
 import { committedView, transactionView } from '../db/read-view.ts'
-import { reserveReply } from '../resp/footprints.ts'
+import { reserveReplyMemory } from '../resp/footprints.ts'
 import { Failure } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
-import { Lookups } from '../monitoring/stats.ts'
+import { KeyspaceHitStats } from '../monitoring/stats.ts'
 import { toFailureOrRethrow } from './failures.ts'
 import type { Pending } from './writes.ts'
 
@@ -30,11 +30,11 @@ export class PendingWrite implements Pending {
     this.#command = command
     this.#args = args
     this.#shared = shared
-    this.#prepare()
+    this.#buildWriteFromArguments()
   }
 
-  #prepare(): void {
-    this.#events = this.#shared.events.begin()
+  #buildWriteFromArguments(): void {
+    this.#events = this.#shared.events.createEventBuffer()
     this.#createdKeys = new CreatedKeys(this.#shared)
     const write = this.#command.prepare(this.#args, this.#events.notify)
     this.run = this.#createdKeys.trackCreatedKeys(this.#command, this.#args, write)
@@ -56,12 +56,12 @@ export class PendingWrite implements Pending {
 
   reset(): void {
     this.#events.end(false)
-    this.#prepare()
+    this.#buildWriteFromArguments()
   }
 
   answer(reply: Reply): void {
     const isDone = !(reply instanceof Failure)
-    if (isDone) this.#createdKeys.emitCreated()
+    if (isDone) this.#createdKeys.emitNewKeyEvents()
     this.#events.end(isDone)
     this.#answer(reply)
   }
@@ -70,11 +70,11 @@ export class PendingWrite implements Pending {
 export class PendingRead implements Pending {
   readonly #command: ReadCommand
   readonly #args: Arguments
-  readonly #total: Lookups
+  readonly #total: KeyspaceHitStats
   readonly #answer: Answer
-  #lookups = new Lookups()
+  #lookups = new KeyspaceHitStats()
 
-  constructor(command: ReadCommand, args: Arguments, total: Lookups, answer: Answer) {
+  constructor(command: ReadCommand, args: Arguments, total: KeyspaceHitStats, answer: Answer) {
     this.#command = command
     this.#args = args
     this.#total = total
@@ -90,24 +90,30 @@ export class PendingRead implements Pending {
   }
 
   readonly run = (txn: WriteTransaction): Reply =>
-    reserveReply(txn, this.#lookups.read(this.#command, transactionView(txn), this.#args))
+    reserveReplyMemory(
+      txn,
+      this.#lookups.runReadAndCountHits(this.#command, transactionView(txn), this.#args),
+    )
 
   readCommitted(map: Replica): Reply {
     this.reset()
     const view = committedView(map, Date.now())
     try {
-      return reserveReply(view, this.#lookups.read(this.#command, view, this.#args))
+      return reserveReplyMemory(
+        view,
+        this.#lookups.runReadAndCountHits(this.#command, view, this.#args),
+      )
     } catch (error) {
       return toFailureOrRethrow(error)
     }
   }
 
   reset(): void {
-    this.#lookups = new Lookups()
+    this.#lookups = new KeyspaceHitStats()
   }
 
   answer(reply: Reply): void {
-    this.#total.add(this.#lookups)
+    this.#total.merge(this.#lookups)
     this.#answer(reply)
   }
 }

@@ -52,7 +52,7 @@ class Watch {
   }
 }
 
-export class Watches {
+export class WatchedKeys {
   #watches: Watch[] = []
 
   add(keys: readonly string[], replica: Replica, view: ReadView): void {
@@ -64,7 +64,7 @@ export class Watches {
   }
 
   /** Ends the watches. Returns the test whether one of their keys has changed, for EXEC. */
-  take(): (txn: WriteTransaction) => boolean {
+  takeModificationCheck(): (txn: WriteTransaction) => boolean {
     const watches = this.#watches
     this.#watches = []
     return (txn) => watches.some((watch) => watch.isTouched(txn))

@@ -73,7 +73,7 @@ export class Writes {
     void outcome.then((refusal) => {
       if (refusal === undefined) return batch.sendReplies()
       const { map } = this.#port
-      if (batch.keepDurableReplies(map) > 0) this.#acks.addUntrackedWrites()
+      if (batch.truncateToDurableReplies(map) > 0) this.#acks.recordWritesWithUnknownDots()
       // A read must not see a later write of its client.
       return batch.rejectRemaining(refusal, this.#begun > number ? undefined : map)
     })
@@ -92,7 +92,7 @@ export class Writes {
     }
     const outcome = this.#port.submitCommand(begin, { bytes, isWhole, keys, stream: this }).then(
       ({ dots, removed }) => {
-        this.#acks.add(dots, removed)
+        this.#acks.recordWrites(dots, removed)
         return undefined
       },
       async (error: unknown) => {
@@ -174,7 +174,7 @@ class WriteBatch {
   }
 
   /** After a refusal, drops the replies of the step that is not on the disk. Returns how many stay. */
-  keepDurableReplies({ context }: Replica): number {
+  truncateToDurableReplies({ context }: Replica): number {
     const step = this.#unfinished
     // Another commit may have failed between two steps.
     const isCommitted = step !== undefined && context.covers(step.dot.actor, step.dot.counter)

@@ -4,12 +4,12 @@ import { Refusal } from '../monitoring/refusals.ts'
 
 export { databaseOf, belongsToDatabase, databasePrefix } from '../../core/data-types/index.ts'
 
-export function coreKey(database: number, key: string): string {
+export function withDatabasePrefix(database: number, key: string): string {
   if (database !== 0) return databasePrefix(database) + key
   if (isSubkey(key)) throw new Refusal('ERR keys that begin with the bytes 00 ff are reserved')
   return key
 }
 
-export function userKey(database: number, key: string): string {
+export function withoutDatabasePrefix(database: number, key: string): string {
   return key.slice(databasePrefix(database).length)
 }

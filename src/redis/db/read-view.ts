@@ -30,7 +30,7 @@ export interface IndexedView extends ReadView {
   /** The keys of one database, in the order of their bytes; some may have nothing to show. `from` is a key of the core. */
   keysFrom(database: number, from?: string): Iterable<string>
   /** The keys of one database that the current transaction has created. None in a committed view. */
-  keysAdded(database: number): Iterable<string>
+  uncommittedNewKeys(database: number): Iterable<string>
   /** How many keys of one database are visible. */
   keyCount(database: number): number
 }
@@ -41,19 +41,19 @@ export function committedView(replica: Replica, wall: number): CommittedReadView
 
 export class CommittedReadView extends CommittedView implements IndexedView {
   readonly wall: number
-  readonly budget: ReadBudget
+  readonly budget: ReadMemoryBudget
 
   constructor(replica: Replica, wall: number) {
     super(replica)
     this.wall = wall
-    this.budget = new ReadBudget(replica.memory.requests)
+    this.budget = new ReadMemoryBudget(replica.memory.requests)
   }
 
   keysFrom(database: number, from?: string): Iterable<string> {
     return keysInDatabase(this.committed, database, from)
   }
 
-  keysAdded(): Iterable<string> {
+  uncommittedNewKeys(): Iterable<string> {
     return []
   }
 
@@ -61,7 +61,7 @@ export class CommittedReadView extends CommittedView implements IndexedView {
     return this.committed.keyCounts.visible(database, this.wall)
   }
 
-  resetBudget(): this {
+  resetMemoryBudget(): this {
     this.budget.heap = 0
     this.budget.external = 0
     return this
@@ -69,7 +69,7 @@ export class CommittedReadView extends CommittedView implements IndexedView {
 }
 
 /** The footprint of one command that reads the committed map. */
-class ReadBudget implements MemoryFootprint {
+class ReadMemoryBudget implements MemoryFootprint {
   heap = 0
   external = 0
   readonly #memory: RequestMemoryBudget
@@ -118,7 +118,7 @@ function createTransactionView(txn: WriteTransaction): IndexedView {
         keysInDatabase(committed, database, from),
         uncommitted(database).addedKeysFrom(from),
       ),
-    keysAdded: (database) => uncommitted(database).addedKeysFrom(''),
+    uncommittedNewKeys: (database) => uncommitted(database).addedKeysFrom(''),
     keyCount: (database) =>
       committed.keyCounts.visible(database, wall) + uncommitted(database).keyCountDelta,
   }

@@ -9,7 +9,7 @@ import type { RankedElement, ReadonlyRankIndex } from '../../core/data-types/ind
 import { BY_TAG } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
 import { Failure } from '../resp/reply.ts'
-import { databasePrefix, userKey } from './databases.ts'
+import { databasePrefix, withoutDatabasePrefix } from './databases.ts'
 import { countElements } from './read-view.ts'
 import type { IndexedView, ReadView } from './read-view.ts'
 import {
@@ -74,7 +74,7 @@ export function pageOfKeys(
   let seen = 0
   for (const key of view.keysFrom(database, next > prefix ? next : prefix)) {
     if (!key.startsWith(prefix)) break
-    const name = userKey(database, key)
+    const name = withoutDatabasePrefix(database, key)
     if (isWanted(name, key)) {
       view.budget.reserve(KEY_BYTES)
       found.push(name)
@@ -105,24 +105,28 @@ export function pageOfEntries(
 }
 
 /** The elements of a collection in the order of their names. Throws WRONGTYPE for a key of another type. */
-export function entriesAt(view: ReadView, key: string, tag: PartTag): Generator<Entry> {
-  return entriesWithBudget(view, key, tag, replyBytesPerEntry(tag))
+export function readCollectionEntries(
+  view: ReadView,
+  key: string,
+  typeTag: PartTag,
+): Generator<Entry> {
+  return readEntriesReservingMemory(view, key, typeTag, replyBytesPerEntry(typeTag))
 }
 
 /** The names of the elements of a collection, in their order. Throws WRONGTYPE for a key of another type. */
-export function elementNamesAt(view: ReadView, key: string, tag: PartTag): string[] {
-  return Array.from(entriesWithBudget(view, key, tag, NAME_BYTES), ({ field }) => field)
+export function readElementNames(view: ReadView, key: string, tag: PartTag): string[] {
+  return Array.from(readEntriesReservingMemory(view, key, tag, NAME_BYTES), ({ field }) => field)
 }
 
-function* entriesWithBudget(
+function* readEntriesReservingMemory(
   view: ReadView,
   key: string,
-  tag: PartTag,
-  bytes: number,
+  typeTag: PartTag,
+  bytesPerEntry: number,
 ): Generator<Entry> {
-  if (!existsWithType(view, key, BY_TAG[tag].kind)) return
-  for (const entry of visibleElementsSorted(view, key, tag, view.wall)) {
-    view.budget.reserve(bytes)
+  if (!existsWithType(view, key, BY_TAG[typeTag].kind)) return
+  for (const entry of visibleElementsSorted(view, key, typeTag, view.wall)) {
+    view.budget.reserve(bytesPerEntry)
     yield entry
   }
 }
@@ -142,7 +146,7 @@ export function snapshotOfMembers(view: ReadView, key: string): Iterable<string>
 }
 
 /** A set as a sorted set whose scores are 1. Later writes do not change the result. */
-export function snapshotAsRanked(view: ReadView, key: string): Iterable<RankedElement> {
+export function snapshotSetAsSortedSet(view: ReadView, key: string): Iterable<RankedElement> {
   view.budget.reserve(PAIR_BYTES * countElements(view, key, 'm'))
   return withDefaultScore(snapshotSetMembers(view, key, view.wall))
 }
@@ -152,12 +156,16 @@ function* withDefaultScore(members: Iterable<string>): Generator<RankedElement> 
 }
 
 /** A set as a sorted set whose scores are 1, read only as far as it is consumed. */
-export function* membersAsRanked(view: ReadView, key: string): Generator<RankedElement> {
-  for (const { field } of entriesWithBudget(view, key, 'm', PAIR_BYTES)) yield { field, score: 1 }
+export function* iterateSetAsSortedSet(view: ReadView, key: string): Generator<RankedElement> {
+  for (const { field } of readEntriesReservingMemory(view, key, 'm', PAIR_BYTES))
+    yield { field, score: 1 }
 }
 
 /** The elements of a sorted set or a list by rank, read only as far as they are consumed. */
-export function* partsByRank(view: ReadView, ranks: ReadonlyRankIndex): Generator<RankedElement> {
+export function* iterateElementsByRank(
+  view: ReadView,
+  ranks: ReadonlyRankIndex,
+): Generator<RankedElement> {
   for (let rank = 0; rank < ranks.size; rank++) {
     view.budget.reserve(PAIR_BYTES)
     yield ranks.at(rank)!
@@ -179,29 +187,29 @@ export function readRankRange(
 export function randomEntries(view: ReadView, key: string, tag: PartTag, count: number): Entry[] {
   if (!existsWithType(view, key, BY_TAG[tag].kind)) return []
   const size = view.committed.subkeyCounts.of(key)?.[tag] ?? 0
-  view.budget.reserve(sampleSize(count, size) * replyBytesPerEntry(tag))
+  view.budget.reserve(randomReplyLength(count, size) * replyBytesPerEntry(tag))
   const wanted = Math.abs(count)
   if (isWorthSampling(view, key, tag, wanted)) {
     view.budget.reserve(wanted * ENTRY_BYTES)
     const sample = sampleEntries(view, key, tag, { count: wanted, mayRepeat: count < 0 })
     if (sample !== undefined) return sample
   }
-  const all = [...entriesWithBudget(view, key, tag, replyBytesPerEntry(tag) + ENTRY_BYTES)]
+  const all = [...readEntriesReservingMemory(view, key, tag, replyBytesPerEntry(tag) + ENTRY_BYTES)]
   return count < 0 ? sampleWithRepeats(all, wanted) : partialShuffle(all, wanted)
 }
 
 /** Different members of a sorted set at random; with a negative count, ones that may repeat. */
-export function randomRanked(
+export function randomSortedSetMembers(
   view: ReadView,
   ranks: ReadonlyRankIndex,
   count: number,
 ): RankedElement[] {
   if (ranks.size === 0) return []
-  view.budget.reserve(sampleSize(count, ranks.size) * PAIR_BYTES)
+  view.budget.reserve(randomReplyLength(count, ranks.size) * PAIR_BYTES)
   return sampleRanks(ranks.size, count).map((rank) => ranks.at(rank)!)
 }
 
-function sampleSize(count: number, size: number): number {
-  if (-count > REPEATS_MAX) throw new Failure(COUNT_OUT_OF_RANGE)
-  return count < 0 ? -count : Math.min(count, size)
+function randomReplyLength(requestedCount: number, collectionSize: number): number {
+  if (-requestedCount > REPEATS_MAX) throw new Failure(COUNT_OUT_OF_RANGE)
+  return requestedCount < 0 ? -requestedCount : Math.min(requestedCount, collectionSize)
 }

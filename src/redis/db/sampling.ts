@@ -20,7 +20,7 @@ export interface Entry {
 }
 
 /** The stored items whose names share a prefix, by their ranks. */
-interface Ranks {
+interface RankRange {
   first: number
   count: number
 }
@@ -44,7 +44,7 @@ export function sampleEntries(
   const entries: Entry[] = []
   const drawn = new Set<string>()
   for (let misses = 0; entries.length < count;) {
-    const name = sampleInternalKey(view, ranks, view.changed(key, tag))
+    const name = sampleElementSubkey(view, ranks, view.changed(key, tag))
     const value =
       name === undefined || drawn.has(name)
         ? undefined
@@ -60,23 +60,23 @@ export function sampleEntries(
 }
 
 /** Draws a committed or an uncommitted subkey. Undefined for a repeated occurrence of a subkey, so that each has the same chance. */
-function sampleInternalKey(
+function sampleElementSubkey(
   { committed }: ReadView,
-  { first, count }: Ranks,
-  changed: readonly ReadonlySet<string>[],
+  { first, count }: RankRange,
+  uncommittedSubkeys: readonly ReadonlySet<string>[],
 ): string | undefined {
-  let at = randomIndex(changed.reduce((sum, { size }) => sum + size, count))
+  let at = randomIndex(uncommittedSubkeys.reduce((sum, { size }) => sum + size, count))
   if (at < count) {
     const name = committed.nameAtRank(first + at)
     return at > 0 && name === committed.nameAtRank(first + at - 1) ? undefined : name
   }
   at -= count
-  for (const [index, names] of changed.entries()) {
+  for (const [index, names] of uncommittedSubkeys.entries()) {
     for (const name of names) {
       if (at-- > 0) continue
       const isRepeat =
         committed.siblings(name).length > 0 ||
-        changed.slice(0, index).some((earlier) => earlier.has(name))
+        uncommittedSubkeys.slice(0, index).some((earlier) => earlier.has(name))
       return isRepeat ? undefined : name
     }
   }

@@ -14,12 +14,12 @@ import { RangeIndex } from '../../core/map/range-index.ts'
 import { belongsToDatabase } from './databases.ts'
 
 /** Sums the keys or subkeys that are visible only in the transaction (1) or only in the committed map (-1). */
-class Differences {
+class VisibleCountDelta {
   sum = 0
   readonly #byName = new Map<string, number>()
 
-  set(name: string, isNow: boolean, wasBefore: boolean): void {
-    const difference = Number(isNow) - Number(wasBefore)
+  recordVisibility(name: string, isVisible: boolean, wasVisible: boolean): void {
+    const difference = Number(isVisible) - Number(wasVisible)
     this.sum += difference - (this.#byName.get(name) ?? 0)
     this.#byName.set(name, difference)
   }
@@ -29,7 +29,7 @@ class Differences {
 export class UncommittedKeys {
   readonly #txn: WriteTransaction
   readonly #database: number
-  readonly #differences = new Differences()
+  readonly #differences = new VisibleCountDelta()
   /** Keys that the committed map does not show. */
   readonly #added = new RangeIndex<{ key: string }>({
     compare: (a, b) => (a.key === b.key ? 0 : a.key < b.key ? -1 : 1),
@@ -65,7 +65,11 @@ export class UncommittedKeys {
     for (const key of new Set(Array.from(names, userKeyOf))) {
       if (!belongsToDatabase(this.#database, key)) continue
       const wasThere = visibleKeyType(before, key, txn.wall) !== undefined
-      this.#differences.set(key, visibleKeyType(txn, key, txn.wall) !== undefined, wasThere)
+      this.#differences.recordVisibility(
+        key,
+        visibleKeyType(txn, key, txn.wall) !== undefined,
+        wasThere,
+      )
       if (wasThere || this.#isAdded.has(key)) continue
       this.#isAdded.add(key)
       this.#added.insert({ key })
@@ -74,27 +78,27 @@ export class UncommittedKeys {
   }
 }
 
-interface Parts {
-  differences: Differences
+interface ElementCountState {
+  differences: VisibleCountDelta
   /** How much of each log is in them. */
   read: Map<readonly string[], number>
 }
 
 /** What `elementCountDelta` has counted: by view, then by tag and key. */
-const PARTS = new WeakMap<MapView, Map<string, Parts>>()
+const ELEMENT_COUNT_STATES = new WeakMap<MapView, Map<string, ElementCountState>>()
 
 /** How many more elements a collection shows than the committed one, if no TTL hides or shows any. */
 export function elementCountDelta(view: MapView, key: string, tag: PartTag, wall: number): number {
   const logs = view.logs(key, tag)
   if (logs.length === 0) return 0
-  const all = PARTS.get(view) ?? new Map<string, Parts>()
-  const parts = all.get(tag + key) ?? { differences: new Differences(), read: new Map() }
-  PARTS.set(view, all.set(tag + key, parts))
+  const all = ELEMENT_COUNT_STATES.get(view) ?? new Map<string, ElementCountState>()
+  const parts = all.get(tag + key) ?? { differences: new VisibleCountDelta(), read: new Map() }
+  ELEMENT_COUNT_STATES.set(view, all.set(tag + key, parts))
   const before = createCommittedView(view.committed)
   for (const log of logs) {
     for (const name of log.slice(parts.read.get(log))) {
       const shows = (one: MapView): boolean => readMergedValue(one, key, name, wall) !== undefined
-      parts.differences.set(name, shows(view), shows(before))
+      parts.differences.recordVisibility(name, shows(view), shows(before))
     }
     parts.read.set(log, log.length)
   }

@@ -13,7 +13,7 @@ interface Read extends KeySpec {
 }
 
 /** Keys that reading commands found, and did not find. */
-export class Lookups {
+export class KeyspaceHitStats {
   hits = 0
   misses = 0
   readonly #onMiss: ((key: string) => void) | undefined
@@ -25,7 +25,7 @@ export class Lookups {
   }
 
   /** Runs the command, and counts its keys. */
-  read(command: Read, view: IndexedView, args: Arguments): Reply {
+  runReadAndCountHits(command: Read, view: IndexedView, args: Arguments): Reply {
     let reply: Reply = null
     try {
       reply = command.run(view, args)
@@ -38,7 +38,7 @@ export class Lookups {
   }
 
   /** The fast path of `runReadAndCountHits` for GET. */
-  get(view: IndexedView, key: string): Uint8Array | null {
+  runGetAndCountHit(view: IndexedView, key: string): Uint8Array | null {
     let value: Uint8Array | null | undefined
     try {
       return (value = bytesAt(view, key))
@@ -50,7 +50,7 @@ export class Lookups {
   }
 
   /** Adds the lookups of a read inside a write. It may be run again, so they count only when the write is done. */
-  add(other: Lookups): void {
+  merge(other: KeyspaceHitStats): void {
     this.hits += other.hits
     for (const key of other.#missed) this.#recordMiss(key)
   }
@@ -78,10 +78,10 @@ export class Stats {
   errorReplies = 0
   inputBytes = 0
   outputBytes = 0
-  readonly lookups: Lookups
+  readonly lookups: KeyspaceHitStats
   readonly byCommand = new CommandStats()
 
   constructor(onMiss: (key: string) => void) {
-    this.lookups = new Lookups(onMiss)
+    this.lookups = new KeyspaceHitStats(onMiss)
   }
 }

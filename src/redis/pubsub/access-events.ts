@@ -1,5 +1,5 @@
 /** The keyspace events `new` and `keymiss`, for commands of this daemon's clients. `keyspace-events.ts` has those of changes. */
-import { databaseOf, userKey } from '../db/databases.ts'
+import { databaseOf, withoutDatabasePrefix } from '../db/databases.ts'
 
 export class AccessEvents {
   /** The letters of `notify-keyspace-events`. `A` does not include these two events. */
@@ -18,7 +18,7 @@ export class AccessEvents {
   emit(event: 'new' | 'keymiss', name: string): void {
     if (!this.isEnabled(event)) return
     const database = databaseOf(name)
-    const key = userKey(database, name)
+    const key = withoutDatabasePrefix(database, name)
     if (this.letters.includes('K')) this.#deliver(`__keyspace@${database}__:${key}`, event)
     if (this.letters.includes('E')) this.#deliver(`__keyevent@${database}__:${event}`, key)
   }

@@ -35,10 +35,10 @@ export class CreatedKeys {
   }
 
   /** Announces the created keys, when the writes are on the disk. */
-  emitCreated(): void {
+  emitNewKeyEvents(): void {
     for (const { key, claimed } of this.#created) {
       this.#host.accessEvents.emit('new', key)
-      if (claimed !== undefined) this.#host.claims.add(key, claimed)
+      if (claimed !== undefined) this.#host.claims.trackWrittenValue(key, claimed)
     }
   }
 }

@@ -21,7 +21,7 @@ import type { ParsedSubkey } from '../../core/data-types/index.ts'
 import { unexpiredSiblings } from '../../core/expiry/item-expiry.ts'
 import type { KeyGeneration } from '../../core/expiry/key-generation-index.ts'
 import type { Item } from '../../core/map/item.ts'
-import { databaseOf, userKey } from '../db/databases.ts'
+import { databaseOf, withoutDatabasePrefix } from '../db/databases.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure } from '../resp/reply.ts'
 import { expiryAt, keyExists } from '../db/values.ts'
@@ -71,7 +71,7 @@ export class KeyspaceEvents {
   }
 
   /** The value of `notify-keyspace-events`, as CONFIG GET shows it. */
-  get setting(): string {
+  get enabledEventFlags(): string {
     const shown = (of: string): string =>
       Array.from(of)
         .filter((letter) => this.#letters.has(letter))
@@ -79,7 +79,7 @@ export class KeyspaceEvents {
     return (shown(ALL) === ALL ? 'A' : shown(ALL)) + shown(OTHERS)
   }
 
-  set setting(text: string) {
+  set enabledEventFlags(text: string) {
     const letters = new Set(text.replaceAll('A', ALL))
     for (const letter of letters) {
       if (!(ALL + OTHERS).includes(letter)) throw new Failure(BAD_LETTER)
@@ -91,7 +91,7 @@ export class KeyspaceEvents {
     return this.#letters.has('K') || this.#letters.has('E')
   }
 
-  begin(): PendingEvents {
+  createEventBuffer(): PendingEvents {
     if (!this.#isEnabled) return NOBODY
     const events: [event: string | undefined, key: string][] = []
     return {
@@ -128,7 +128,9 @@ export class KeyspaceEvents {
       }
       if (this.#notifyExpired(now, key, subkey)) continue
       const event =
-        subkey === undefined ? eventOfString(now, key) : eventOfSubkey(now, name, subkey)
+        subkey === undefined
+          ? inferStringChangeEvent(now, key)
+          : inferSubkeyChangeEvent(now, name, subkey)
       if (event === undefined || emitted.has(event + key)) continue
       emitted.add(event + key)
       this.#emit(event, key)
@@ -151,7 +153,7 @@ export class KeyspaceEvents {
   #emit(event: string, name: string): void {
     if (!this.#letters.has(LETTERS[event] ?? GENERAL)) return
     const database = databaseOf(name)
-    const key = userKey(database, name)
+    const key = withoutDatabasePrefix(database, name)
     if (this.#letters.has('K')) this.#deliver(`__keyspace@${database}__:${key}`, event)
     if (this.#letters.has('E')) this.#deliver(`__keyevent@${database}__:${event}`, key)
   }
@@ -179,33 +181,34 @@ function causeOfExpiry(
   return strings.sort((a, b) => b.expiry - a.expiry)[0]
 }
 
-function eventOfString(view: ReadView, key: string): string | undefined {
+function inferStringChangeEvent(view: ReadView, key: string): string | undefined {
   const value = readMergedValue(view, key, key, view.wall)
   if (typeof value?.number === 'string') return 'incrbyfloat'
   if (value !== undefined) return value.number === undefined ? 'set' : 'incrby'
   return keyExists(view, key) ? undefined : 'del'
 }
 
-function eventOfSubkey(
+function inferSubkeyChangeEvent(
   view: ReadView,
-  name: string,
+  internalKey: string,
   { key, tag, field }: ParsedSubkey,
 ): string | undefined {
   if (tag === 't' || tag === 'e') {
     if (!keyExists(view, key)) return undefined
     return expiryAt(view, key) === 0 ? 'persist' : 'expire'
   }
-  const isHere = readMergedValue(view, key, name, view.wall) !== undefined
-  if (!isHere && wasAlreadyHidden(view, key, name)) return undefined
+  const isHere = readMergedValue(view, key, internalKey, view.wall) !== undefined
+  if (!isHere && wasElementAlreadyExpired(view, key, internalKey)) return undefined
   if (isHere && tag === 'list' && pushSideOfElement(field) === 'left') return 'lpush'
   const { add, remove } = BY_TAG[tag]
   return isHere ? add : (remove ?? 'lrem')
 }
 
 /** Whether a changed subkey had already expired, so that readers see no change. */
-function wasAlreadyHidden(view: ReadView, key: string, name: string): boolean {
-  const items = view.siblings(name)
-  if (items.length > 0 && unexpiredSiblings(view, key, name, view.wall).length === 0) return true
+function wasElementAlreadyExpired(view: ReadView, key: string, elementSubkey: string): boolean {
+  const items = view.siblings(elementSubkey)
+  if (items.length > 0 && unexpiredSiblings(view, key, elementSubkey, view.wall).length === 0)
+    return true
   const wasHidden = (item: Item): boolean =>
     !isVisible(item, view.wall) &&
     isInKeyGenerations(item, keyTtlState(view, key, item.expiry - 1).expiredGenerationIds)

@@ -9,10 +9,10 @@ import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { Post } from '../../core/wire/messages.ts'
 import type { Audience, Fragment, Said } from '../../core/wire/messages.ts'
 import { compileGlob } from '../resp/glob.ts'
-import type { ChannelKind, Counts, SubscriptionKind } from './subscriptions.ts'
+import type { ChannelKind, SubscriberCountsByChannel, SubscriptionKind } from './subscriptions.ts'
 import { splitIntoFragments, isWellFormed, Reassembly } from './fragments.ts'
-import { PostQueue } from './post-queue.ts'
-import type { WriteOrder } from './post-queue.ts'
+import { CausalDeliveryQueue } from './causal-delivery-queue.ts'
+import type { WriteOrder } from './causal-delivery-queue.ts'
 import { ACTOR_BYTES, isValidCounter } from '../../core/dots/dot.ts'
 
 export const MESSAGE_BYTES_MAX = 1024 * 1024
@@ -30,26 +30,26 @@ const FORGOTTEN_MS = 3.5 * ANNOUNCE_INTERVAL_MS
 const DAEMONS_MAX = 10_000
 
 interface Listeners {
-  channels: Counts
-  shards: Counts
+  channels: SubscriberCountsByChannel
+  shards: SubscriberCountsByChannel
   patterns: Map<string, { matches: (channel: string) => boolean; count: number }>
   /** Monotonic time. */
   at: number
 }
 
-export interface FleetMessagesHost {
+export interface PubsubGossipHost {
   /** Sends to all other daemons. Absent where there is no gossip. */
   send: ((bytes: Uint8Array) => void) | undefined
   order: WriteOrder
-  channels(): Counts
-  patterns(): Counts
-  shards(): Counts
+  channels(): SubscriberCountsByChannel
+  patterns(): SubscriberCountsByChannel
+  shards(): SubscriberCountsByChannel
   deliver(channel: string, text: string, kind: ChannelKind): void
 }
 
-export class FleetMessages {
-  readonly #host: FleetMessagesHost
-  readonly #queue: PostQueue
+export class PubsubGossip {
+  readonly #host: PubsubGossipHost
+  readonly #queue: CausalDeliveryQueue
   readonly #reassembly = new Reassembly(() => this.counters.dropped++)
   readonly #daemons = new Map<string, Listeners>()
   #waiting: { channel: string; text: string; kind: ChannelKind }[] = []
@@ -62,9 +62,9 @@ export class FleetMessages {
   #isRemembered = true
   readonly counters = { sent: 0, received: 0, dropped: 0 }
 
-  constructor(host: FleetMessagesHost) {
+  constructor(host: PubsubGossipHost) {
     this.#host = host
-    this.#queue = new PostQueue(host.order)
+    this.#queue = new CausalDeliveryQueue(host.order)
   }
 
   /** Sends a message to the other daemons, together with the others of this turn. */
@@ -104,7 +104,7 @@ export class FleetMessages {
   }
 
   /** Announces the subscriptions here, which a new peer may not know yet. */
-  peerConnected(): void {
+  reannounceSubscriptionsSoon(): void {
     this.onSubscriptionsChanged(GOSSIP_SETTLE_MS)
   }
 
@@ -129,37 +129,37 @@ export class FleetMessages {
 
   /** A pub/sub payload of another daemon. False if it is malformed. */
   receive(author: string, bytes: Uint8Array): boolean {
-    const post = decodePost(bytes)
-    if (post?.fragment !== undefined) return this.#receiveFragment(author, post.fragment)
-    return post !== undefined && this.#receivePost(author, post, bytes.length)
+    const post = decodePubsubPayload(bytes)
+    if (post?.fragment !== undefined) return this.#acceptFragmentIfValid(author, post.fragment)
+    return post !== undefined && this.#acceptPayloadIfValid(author, post, bytes.length)
   }
 
-  #receiveFragment(author: string, fragment: Fragment): boolean {
+  #acceptFragmentIfValid(author: string, fragment: Fragment): boolean {
     if (!isWellFormed(fragment)) return false
     const payload = this.#reassembly.add(author, fragment)
     if (payload === undefined) return true
-    const post = decodePost(payload)
-    return post !== undefined && this.#receivePost(author, post, payload.length)
+    const post = decodePubsubPayload(payload)
+    return post !== undefined && this.#acceptPayloadIfValid(author, post, payload.length)
   }
 
-  #receivePost(author: string, post: Post, bytes: number): boolean {
-    const { actor, counter = 0, said, sharded } = post
+  #acceptPayloadIfValid(author: string, payload: Post, bytes: number): boolean {
+    const { actor, counter = 0, said, sharded } = payload
     if (actor !== undefined && (actor.length !== ACTOR_BYTES || !isValidCounter(counter)))
       return false
-    if (post.audience !== undefined) this.#recordSubscriptions(author, post.audience)
+    if (payload.audience !== undefined) this.#recordSubscriptions(author, payload.audience)
     if (said.length + sharded.length === 0) return true
     this.#queue.add(author, {
       dot: actor && { actor: toBinary(actor), counter },
       bytes,
-      deliver: () => this.#deliver(post),
+      deliver: () => this.#deliver(payload),
       drop: () => void (this.counters.dropped += said.length + sharded.length),
     })
     return true
   }
 
-  #deliver(post: Post): void {
+  #deliver(payload: Post): void {
     for (const kind of ['channels', 'shards'] as const) {
-      for (const { channel, text } of kind === 'shards' ? post.sharded : post.said) {
+      for (const { channel, text } of kind === 'shards' ? payload.sharded : payload.said) {
         this.counters.received++
         this.#host.deliver(toBinary(channel), toBinary(text), kind)
       }
@@ -204,12 +204,12 @@ export class FleetMessages {
   }
 
   /** Clients of other daemons by the channel, or the pattern, that they have subscribed to. */
-  remoteSubscriberCounts(of: SubscriptionKind): Counts {
+  remoteSubscriberCounts(kind: SubscriptionKind): SubscriberCountsByChannel {
     const all = new Map<string, number>()
     const add = (name: string, count: number): unknown =>
       all.set(name, (all.get(name) ?? 0) + count)
     for (const listeners of this.#activeListeners()) {
-      if (of !== 'patterns') for (const [name, count] of listeners[of]) add(name, count)
+      if (kind !== 'patterns') for (const [name, count] of listeners[kind]) add(name, count)
       else for (const [name, { count }] of listeners.patterns) add(name, count)
     }
     return all
@@ -225,7 +225,7 @@ export class FleetMessages {
   }
 }
 
-function decodePost(bytes: Uint8Array): Post | undefined {
+function decodePubsubPayload(bytes: Uint8Array): Post | undefined {
   try {
     return Post.decode(bytes)
   } catch {
@@ -239,9 +239,9 @@ function hasNoSubscribers({ channels, patterns, shards }: Audience): boolean {
   return channels.length + patterns.length + shards.length === 0
 }
 
-function localSubscriptionSummary(host: FleetMessagesHost): Audience {
+function localSubscriptionSummary(host: PubsubGossipHost): Audience {
   let room = PAYLOAD_BYTES_MAX
-  const listed = (counts: Counts): Audience['channels'] => {
+  const listed = (counts: SubscriberCountsByChannel): Audience['channels'] => {
     const all: Audience['channels'] = []
     for (const [name, count] of counts) {
       room -= name.length + 16
@@ -257,6 +257,6 @@ function localSubscriptionSummary(host: FleetMessagesHost): Audience {
   }
 }
 
-function subscriberCounts(listeners: Audience['channels']): Counts {
+function subscriberCounts(listeners: Audience['channels']): SubscriberCountsByChannel {
   return new Map(listeners.map(({ name, count }) => [toBinary(name), count]))
 }

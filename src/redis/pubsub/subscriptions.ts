@@ -3,11 +3,11 @@ import { compileGlob } from '../resp/glob.ts'
 
 interface Listener {
   /** Sends a Pub/Sub message to the client. */
-  push(words: readonly string[]): void
+  sendPushMessage(elements: readonly string[]): void
 }
 
 /** Number of subscribers, by channel or pattern. */
-export type Counts = ReadonlyMap<string, number>
+export type SubscriberCountsByChannel = ReadonlyMap<string, number>
 
 /** Shard channels are a namespace of their own, which no pattern matches. */
 export const SUBSCRIPTION_KINDS = ['channels', 'patterns', 'shards'] as const
@@ -66,16 +66,16 @@ export class Subscriptions {
     return this.#patterns.size
   }
 
-  get channels(): Counts {
+  get channels(): SubscriberCountsByChannel {
     return new Map(Array.from(this.#named.channels, ([name, clients]) => [name, clients.size]))
   }
 
   /** Subscribers of each shard channel (SSUBSCRIBE). The getters are named after `SubscriptionKind`. */
-  get shards(): Counts {
+  get shards(): SubscriberCountsByChannel {
     return new Map(Array.from(this.#named.shards, ([name, clients]) => [name, clients.size]))
   }
 
-  get patterns(): Counts {
+  get patterns(): SubscriberCountsByChannel {
     return new Map(Array.from(this.#patterns, ([name, { clients }]) => [name, clients.size]))
   }
 
@@ -91,13 +91,13 @@ export class Subscriptions {
 
   deliver(channel: string, text: string, kind: ChannelKind = 'channels'): void {
     for (const client of this.#named[kind].get(channel) ?? []) {
-      client.push([kind === 'shards' ? 'smessage' : 'message', channel, text])
+      client.sendPushMessage([kind === 'shards' ? 'smessage' : 'message', channel, text])
     }
     if (kind === 'shards') return
     for (const [pattern, { matches, clients }] of this.#patterns) {
       if (!matches(channel)) continue
       for (const client of clients) {
-        client.push(['pmessage', pattern, channel, text])
+        client.sendPushMessage(['pmessage', pattern, channel, text])
       }
     }
   }

@@ -45,7 +45,7 @@ function replyFootprint(reply: Reply): MemoryFootprint {
 }
 
 /** Charges a reply before it is encoded, and throws if memory has no room. A large one counts beside all unread replies. */
-export function reserveReply({ budget }: ReadView, reply: Reply, unreadBytes = 0): Reply {
+export function reserveReplyMemory({ budget }: ReadView, reply: Reply, unreadBytes = 0): Reply {
   const { heap, external } = replyFootprint(reply)
   budget.reserve(heap, external > LARGE_REPLY_BYTES ? external + unreadBytes : external)
   return reply

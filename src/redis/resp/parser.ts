@@ -144,7 +144,7 @@ export class RequestParser {
       }
       while (this.#argumentsLeft > 0) {
         if (this.#readArgument()) continue
-        this.#reserve()
+        this.#tryReserveArgumentMemory()
         return undefined
       }
       const request = this.#request
@@ -155,7 +155,7 @@ export class RequestParser {
   }
 
   /** The next command, if it is a GET that has arrived whole and is near no limit. Everything else is left to `next`. */
-  nextGet(): PlainGet | undefined {
+  tryParseGetCommand(): PlainGet | undefined {
     const chunk = this.#chunk
     let at = this.#at
     if (this.#request !== undefined || at + GET_NAME_AT >= chunk.length) return undefined
@@ -228,7 +228,10 @@ export class RequestParser {
       const unreserved = this.#unreserved
       unreserved.heap += heap
       unreserved.external += external
-      if (unreserved.heap + unreserved.external > SMALL_REQUEST_BYTES && !this.#reserve())
+      if (
+        unreserved.heap + unreserved.external > SMALL_REQUEST_BYTES &&
+        !this.#tryReserveArgumentMemory()
+      )
         return false
     }
     const taken = ARGUMENT_BYTES + (isKept ? length : 0)
@@ -238,7 +241,7 @@ export class RequestParser {
   }
 
   /** Reserves memory for the arguments so far. If there is none, it drops them and returns false. */
-  #reserve(): boolean {
+  #tryReserveArgumentMemory(): boolean {
     const unreserved = this.#unreserved
     const fits = this.#memory?.grow(unreserved) !== false
     unreserved.heap = unreserved.external = 0

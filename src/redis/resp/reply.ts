@@ -92,7 +92,7 @@ export class Output {
 
   /** Removes and returns all bytes, in pieces. */
   take(): Uint8Array[] {
-    if (owner === this) this.#endPiece()
+    if (owner === this) this.#enqueuePooledBytes()
     const pieces = this.#pieces
     this.#pieces = []
     this.#bytes = 0
@@ -153,52 +153,52 @@ export class Output {
     const { length } = bytes
     if (length > COPIED_BYTES_MAX) {
       this.#writeText(`$${length}\r\n`)
-      this.#endPiece()
+      this.#enqueuePooledBytes()
       this.#push(bytes)
       return this.#writeText('\r\n')
     }
     this.#ensureSpace(length + HEAD_BYTES_MAX + 2)
-    putBulkHeader(length)
+    writeBulkHeaderToPool(length)
     pool.set(bytes, used)
     used += length
-    putLineEnd()
+    writeCrlfToPool()
   }
 
   #writeBulkText(text: string): void {
     const { length } = text
     if (length > SHORT_TEXT_MAX) return this.#writeText(`$${length}\r\n${text}\r\n`)
     this.#ensureSpace(length + HEAD_BYTES_MAX + 2)
-    putBulkHeader(length)
-    putText(text)
-    putLineEnd()
+    writeBulkHeaderToPool(length)
+    writeTextToPool(text)
+    writeCrlfToPool()
   }
 
   #writeText(text: string): void {
     if (text.length > COPIED_BYTES_MAX) {
       this.#ensureSpace(0)
-      this.#endPiece()
+      this.#enqueuePooledBytes()
       return this.#push(Buffer.from(text, 'latin1'))
     }
     this.#ensureSpace(text.length)
-    putText(text)
+    writeTextToPool(text)
   }
 
   /** Takes the pool over from another connection, and gets a new one if it is full. */
   #ensureSpace(bytes: number): void {
     if (owner !== this) {
-      if (owner !== undefined) owner.#endPiece()
+      if (owner !== undefined) owner.#enqueuePooledBytes()
       // oxlint-disable-next-line typescript/no-this-alias -- it is remembered, not used in its place
       owner = this
     }
     if (used + bytes <= POOL_BYTES) return
-    this.#endPiece()
+    this.#enqueuePooledBytes()
     pool = Buffer.allocUnsafeSlow(POOL_BYTES)
     used = 0
     start = 0
   }
 
   /** Queues the bytes that were written to the pool since the last call. */
-  #endPiece(): void {
+  #enqueuePooledBytes(): void {
     if (used > start) this.#push(pool.subarray(start, used))
     start = used
   }
@@ -210,7 +210,7 @@ export class Output {
 }
 
 /** Writes a header such as `$256` digit by digit. To write it as text takes as long as all the rest of a reply. */
-function putBulkHeader(length: number): void {
+function writeBulkHeaderToPool(length: number): void {
   pool[used++] = 0x24
   let unit = 1
   while (unit * 10 <= length) unit *= 10
@@ -219,15 +219,15 @@ function putBulkHeader(length: number): void {
     pool[used++] = 0x30 + digit
     rest -= digit * unit
   }
-  putLineEnd()
+  writeCrlfToPool()
 }
 
-function putText(text: string): void {
+function writeTextToPool(text: string): void {
   if (text.length > SHORT_TEXT_MAX) used += pool.write(text, used, 'latin1')
   else for (let at = 0; at < text.length; at++) pool[used++] = text.charCodeAt(at)
 }
 
-function putLineEnd(): void {
+function writeCrlfToPool(): void {
   pool[used++] = 0x0d
   pool[used++] = 0x0a
 }

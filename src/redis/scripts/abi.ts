@@ -59,14 +59,14 @@ export function encodeItems(tag: number, items: readonly string[]): string {
 }
 
 /** KEYS and ARGV: their count, and each argument after its length. */
-export function encodeWords(words: readonly string[]): string {
+export function encodeArguments(words: readonly string[]): string {
   let text = encodeUint32(words.length)
   for (const word of words) text += encodeUint32(word.length) + word
   return text
 }
 
 /** The arguments of `redis.call`, as views of `bytes`. */
-export function decodeWords(bytes: Buffer): Buffer[] {
+export function decodeArguments(bytes: Buffer): Buffer[] {
   const words: Buffer[] = []
   for (let at = 4; words.length < bytes.readUInt32LE(0);) {
     const from = at + 4

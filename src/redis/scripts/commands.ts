@@ -1,12 +1,22 @@
 /** EVAL and SCRIPT. `evaluation.ts` runs a script. */
 import type { Arguments } from '../commands/arguments.ts'
-import { connectionCommand } from '../commands/command.ts'
+import { defineConnectionCommand } from '../commands/command.ts'
 import type { Caller, Commands, ScriptCommand } from '../commands/command.ts'
 import { Failure, OK } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 
-function scriptCommand(given: ScriptCommand['given'], { isReadOnly = false } = {}): ScriptCommand {
-  return { does: 'script', arity: -3, keys: [0, 0, 0], keyCountAt: 2, given, isReadOnly }
+function defineEvalCommand(
+  scriptGivenAs: ScriptCommand['given'],
+  { isReadOnly = false } = {},
+): ScriptCommand {
+  return {
+    does: 'script',
+    arity: -3,
+    keys: [0, 0, 0],
+    keyCountAt: 2,
+    given: scriptGivenAs,
+    isReadOnly,
+  }
 }
 
 function flush({ shared }: Caller, args: Arguments): Reply {
@@ -22,24 +32,24 @@ function flush({ shared }: Caller, args: Arguments): Reply {
 const IN_ORDER = { waitsForWrites: true, runsInWrite: true }
 
 export const SCRIPTING: Commands = {
-  eval: scriptCommand('source'),
-  evalsha: scriptCommand('sha'),
-  eval_ro: scriptCommand('source', { isReadOnly: true }),
-  evalsha_ro: scriptCommand('sha', { isReadOnly: true }),
-  'script|load': connectionCommand(
+  eval: defineEvalCommand('source'),
+  evalsha: defineEvalCommand('sha'),
+  eval_ro: defineEvalCommand('source', { isReadOnly: true }),
+  evalsha_ro: defineEvalCommand('sha', { isReadOnly: true }),
+  'script|load': defineConnectionCommand(
     3,
     ({ shared }, args) => shared.scripts.add(args.bytes(2), 'load').sha,
     IN_ORDER,
   ),
-  'script|exists': connectionCommand(
+  'script|exists': defineConnectionCommand(
     -3,
     ({ shared }, args) =>
       args.texts(2).map((sha) => (shared.scripts.find(sha.toLowerCase()) ? 1 : 0)),
     IN_ORDER,
   ),
-  'script|flush': connectionCommand(-2, flush, IN_ORDER),
+  'script|flush': defineConnectionCommand(-2, flush, IN_ORDER),
   // The daemon reads no command while a script runs. The budget ends it instead.
-  'script|kill': connectionCommand(
+  'script|kill': defineConnectionCommand(
     2,
     () => new Failure('NOTBUSY No scripts in execution right now.'),
   ),

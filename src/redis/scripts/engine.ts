@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { excludeFromMemoryLimit } from '../../util/uncounted-memory.ts'
-import { decodeTokens, decodeWords, encodeWords } from './abi.ts'
+import { decodeTokens, decodeArguments, encodeArguments } from './abi.ts'
 import type { Tokens } from './abi.ts'
 import { injectMetering } from './metering.ts'
 import { PRELUDE } from './prelude.ts'
@@ -68,12 +68,12 @@ const NO_HOST: EngineHost = { call: () => '', log: () => undefined, tick: () => 
 
 let compiled: object | undefined
 
-function compile(): object {
+function compileLuaWasmModule(): object {
   const file = new URL('redis_lua.wasm', import.meta.resolve('lua-redis-wasm'))
   return new WebAssembly.Module(injectMetering(readFileSync(file), TICK_IMPORT))
 }
 
-export class Engine {
+export class LuaEngine {
   readonly #exports: Exports
   readonly #memory: Buffer
   readonly #stackEnd: Buffer
@@ -81,7 +81,7 @@ export class Engine {
   #protocol: 2 | 3 = 2
 
   constructor() {
-    compiled ??= compile()
+    compiled ??= compileLuaWasmModule()
     const provided = this.#imports()
     // The others are for files, clocks and `abort`, which no script reaches.
     for (const { name } of WebAssembly.Module.imports(compiled)) {
@@ -117,7 +117,7 @@ export class Engine {
 
   #evaluate(source: string, words: readonly string[], keyCount: number): Tokens {
     const exports = this.#exports
-    const encoded = encodeWords(words)
+    const encoded = encodeArguments(words)
     const result = exports.alloc(8)
     const [sourceAt, wordsAt] = [this.#copyIntoEngine(source), this.#copyIntoEngine(encoded)]
     exports.eval_with_args(result, sourceAt, source.length, wordsAt, encoded.length, keyCount)
@@ -131,8 +131,8 @@ export class Engine {
   #imports(): Record<string, (...args: number[]) => void> {
     const call = (result: number, at: number, length: number): void => {
       this.#checkStack()
-      const words = (): Buffer[] => decodeWords(Buffer.from(this.#memorySlice(at, length)))
-      this.#returnToEngine(result, this.#host.call(words, length, this.#protocol))
+      const words = (): Buffer[] => decodeArguments(Buffer.from(this.#memorySlice(at, length)))
+      this.#writeHostCallResult(result, this.#host.call(words, length, this.#protocol))
     }
     return {
       host_redis_call: call,
@@ -145,7 +145,7 @@ export class Engine {
         this.#host.log(level, this.#memorySlice(at, length).toString('utf8', 0, LOG_BYTES_MAX))
       },
       host_sha1hex: (result, at, length) => {
-        this.#returnToEngine(
+        this.#writeHostCallResult(
           result,
           createHash('sha1').update(this.#memorySlice(at, length)).digest('hex'),
         )
@@ -163,16 +163,16 @@ export class Engine {
       _emscripten_throw_longjmp: () => {
         throw LONGJMP
       },
-      invoke_vii: (index, a, b) => this.#invoke(index, a, b),
+      invoke_vii: (index, a, b) => this.#callCatchingLongjmp(index, a, b),
     }
   }
 
   /** Calls a function of C on behalf of one that has called `setjmp`. */
-  #invoke(index: number, a: number, b: number): void {
+  #callCatchingLongjmp(functionIndex: number, firstArgument: number, secondArgument: number): void {
     const exports = this.#exports
     const stack = exports.emscripten_stack_get_current()
     try {
-      exports.__indirect_function_table.get(index)(a, b)
+      exports.__indirect_function_table.get(functionIndex)(firstArgument, secondArgument)
     } catch (error) {
       if (error !== LONGJMP) throw error
       exports._emscripten_stack_restore(stack)
@@ -196,9 +196,9 @@ export class Engine {
   }
 
   /** Gives the engine the result of an import. The engine frees it. */
-  #returnToEngine(result: number, text: string): void {
-    this.#memory.writeUInt32LE(this.#copyIntoEngine(text), result)
-    this.#memory.writeUInt32LE(text.length, result + 4)
+  #writeHostCallResult(resultAddress: number, text: string): void {
+    this.#memory.writeUInt32LE(this.#copyIntoEngine(text), resultAddress)
+    this.#memory.writeUInt32LE(text.length, resultAddress + 4)
   }
 }
 

@@ -9,7 +9,7 @@ import { outOfMemoryMessage } from '../../core/map/request-memory.ts'
 import type { Reply } from '../resp/reply.ts'
 import type { Tokens } from './abi.ts'
 import { encodeReplyForLua } from './conversions.ts'
-import { Engine, Stopped } from './engine.ts'
+import { LuaEngine, Stopped } from './engine.ts'
 import type { EngineHost } from './engine.ts'
 import { ENTRY } from './prelude.ts'
 
@@ -38,7 +38,7 @@ export interface LuaHost {
 }
 
 export class Lua {
-  #engine: Engine | undefined
+  #engine: LuaEngine | undefined
 
   /** Throws `Stopped`. */
   run({ source, keys, args, runs, bytesMax }: Job, budget: TimeBudget, host: LuaHost): Tokens {
@@ -67,9 +67,9 @@ export class Lua {
   }
 }
 
-function startEngine(): Engine {
+function startEngine(): LuaEngine {
   try {
-    return new Engine()
+    return new LuaEngine()
   } catch (error) {
     // For example, a limit of the address space leaves no room for its memory.
     throw new Stopped(`the Lua engine did not start: ${(error as Error).message}`)

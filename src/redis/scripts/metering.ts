@@ -58,29 +58,29 @@ const INTEGERS_AFTER = Array.from(
 )
 
 /** The instructions that are added. */
-interface Probes {
+interface MeteringInstructions {
   inLoop: Uint8Array
   beforeCopy: Uint8Array
 }
 
 /** The interrupt function is an import that takes one i32, and returns nothing. It is called with 0. */
-export function injectMetering(wasm: Uint8Array, tick: number): Uint8Array {
+export function injectMetering(wasm: Uint8Array, interruptFunctionIndex: number): Uint8Array {
   const reader = new Reader(wasm)
   const parts = [reader.readBytes(HEADER_BYTES)]
-  let probes: Probes | undefined
+  let instructions: MeteringInstructions | undefined
   while (!reader.isAtEnd) {
     const id = reader.readByte()
     const section = new Reader(reader.readBytes(reader.readLeb128()))
     let content: Uint8Array[]
     if (id === GLOBAL_SECTION) {
       const count = section.readLeb128()
-      probes = buildMeteringProbes(count, count + 1, tick)
+      instructions = buildMeteringInstructions(count, count + 1, interruptFunctionIndex)
       const added = Uint8Array.of(...MUTABLE_I32, ...MUTABLE_I32)
       content = [encodeLeb128(count + 2), section.remainingBytes(), added]
     } else if (id === CODE_SECTION) {
       const count = section.readLeb128()
       const next = (): Uint8Array =>
-        instrumentFunction(section.readBytes(section.readLeb128()), probes!)
+        instrumentFunction(section.readBytes(section.readLeb128()), instructions!)
       content = [encodeLeb128(count), ...Array.from({ length: count }, next)]
     } else content = [section.remainingBytes()]
     parts.push(Uint8Array.of(id), withLengthPrefix(content))
@@ -89,27 +89,49 @@ export function injectMetering(wasm: Uint8Array, tick: number): Uint8Array {
 }
 
 /** Uses two new globals: the fuel (iterations until the next interrupt call), and a temporary. */
-function buildMeteringProbes(left: number, length: number, tick: number): Probes {
+function buildMeteringInstructions(
+  fuelGlobalIndex: number,
+  scratchGlobalIndex: number,
+  interruptFunctionIndex: number,
+): MeteringInstructions {
   const get = (index: number): number[] => [GLOBAL_GET, ...encodeLeb128(index)]
   const set = (index: number): number[] => [GLOBAL_SET, ...encodeLeb128(index)]
   const constant = (value: number): number[] => [I32_CONST, ...encodeLeb128(value)]
-  const charge = (amount: number[]): number[] => [...get(left), ...amount, I32_SUB, ...set(left)]
-  const isDue = [...get(left), ...constant(0), I32_LT_S]
-  const callTick = [...constant(PERIOD), ...set(left), ...constant(0), CALL, ...encodeLeb128(tick)]
-  const copied = [...get(length), ...constant(BYTES_SHIFT), I32_SHR_U]
+  const charge = (amount: number[]): number[] => [
+    ...get(fuelGlobalIndex),
+    ...amount,
+    I32_SUB,
+    ...set(fuelGlobalIndex),
+  ]
+  const isDue = [...get(fuelGlobalIndex), ...constant(0), I32_LT_S]
+  const callInterrupt = [
+    ...constant(PERIOD),
+    ...set(fuelGlobalIndex),
+    ...constant(0),
+    CALL,
+    ...encodeLeb128(interruptFunctionIndex),
+  ]
+  const copied = [...get(scratchGlobalIndex), ...constant(BYTES_SHIFT), I32_SHR_U]
   return {
-    inLoop: Uint8Array.of(...charge(constant(1)), ...isDue, IF, NO_RESULT, ...callTick, END),
+    inLoop: Uint8Array.of(...charge(constant(1)), ...isDue, IF, NO_RESULT, ...callInterrupt, END),
     // The length is the topmost operand.
-    beforeCopy: Uint8Array.of(...set(length), ...charge(copied), ...get(length)),
+    beforeCopy: Uint8Array.of(
+      ...set(scratchGlobalIndex),
+      ...charge(copied),
+      ...get(scratchGlobalIndex),
+    ),
   }
 }
 
-function instrumentFunction(body: Uint8Array, { inLoop, beforeCopy }: Probes): Uint8Array {
+function instrumentFunction(
+  body: Uint8Array,
+  { inLoop, beforeCopy }: MeteringInstructions,
+): Uint8Array {
   const reader = new Reader(body)
   const parts: Uint8Array[] = []
   let copied = 0
-  const insert = (at: number, probe: Uint8Array): void => {
-    parts.push(body.subarray(copied, at), probe)
+  const insert = (at: number, instructions: Uint8Array): void => {
+    parts.push(body.subarray(copied, at), instructions)
     copied = at
   }
   // Each group of locals has a count and a type.

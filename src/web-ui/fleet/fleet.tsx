@@ -10,9 +10,9 @@ import { Roster } from './roster.tsx'
 import { fetchJson } from '../server.ts'
 import { Sign } from '../signs.tsx'
 import { Time } from '../time.tsx'
-import { verdictStartTime, verdictOf } from './verdict.ts'
+import { convergenceChangedAt, convergenceVerdictOf } from './verdict.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
-import { describeLeaves } from '../../text/roster.ts'
+import { describeLeafNodeCounts } from '../../text/roster.ts'
 
 const FLEET_EVERY_MS = 3_000
 const HOUR_EVERY_MS = 2_000
@@ -34,7 +34,7 @@ export function FleetView({ status, members, isOld }: Seen & { isOld: boolean })
   const lastHour = hasHour ? hour.value : undefined
   const now = useNow()
   const nameOf = createNameResolver(members)
-  const verdict = verdictOf(status, members, fleet.value, nameOf)
+  const verdict = convergenceVerdictOf(status, members, fleet.value, nameOf)
   return (
     <>
       <section class={`verdict ${verdict.level}`} aria-live="polite">
@@ -48,7 +48,7 @@ export function FleetView({ status, members, isOld }: Seen & { isOld: boolean })
             {verdict.detail} <Since hour={lastHour} level={verdict.level} now={now} />
           </p>
           {status.leaves !== undefined && status.leaves.listed > 0 && (
-            <p>Leaves, which this does not cover: {describeLeaves(status.leaves)}.</p>
+            <p>Leaves, which this does not cover: {describeLeafNodeCounts(status.leaves)}.</p>
           )}
         </div>
         <Figures status={status} hour={lastHour} />
@@ -71,7 +71,7 @@ function Since({ hour, level, now }: { hour: LastHour | undefined; level: string
   if (hour === undefined || hour.settled !== (level === 'good')) return null
   return (
     <span class="since">
-      Since <Time at={verdictStartTime(hour)} now={now} />.
+      Since <Time at={convergenceChangedAt(hour)} now={now} />.
     </span>
   )
 }

@@ -1,7 +1,7 @@
 /** Every leaf of the fleet, those with problems first. */
 import { useMemo, useState } from 'preact/hooks'
 import type { Leaf, LeafList } from '../../api/daemon.ts'
-import { formatLeafRow, formatLeafProblem, describeLeafProblem } from '../../text/leaves.ts'
+import { formatLeafRow, formatLeafProblem, describeLeafNodeProblem } from '../../text/leaves.ts'
 import { formatNumber } from '../../text/quantities.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
 import { usePolling } from '../hooks.ts'
@@ -102,7 +102,7 @@ function Row({ leaf }: { leaf: Leaf }) {
         {leaf.problems.map((problem) => (
           <div key={problem.kind}>
             <strong>{problem.kind}</strong>: {formatLeafProblem(problem)}
-            <small>{describeLeafProblem(problem.kind).advice}</small>
+            <small>{describeLeafNodeProblem(problem.kind).advice}</small>
           </div>
         ))}
       </td>

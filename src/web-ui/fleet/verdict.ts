@@ -2,7 +2,7 @@
 import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import type { ConvergedFleet, LastHour, Member, Status } from '../../api/daemon.ts'
 
-export interface Verdict {
+export interface ConvergenceVerdict {
   /** `busy`: in progress, nobody has to do anything. */
   level: 'good' | 'busy' | 'bad'
   title: string
@@ -14,13 +14,13 @@ export function isMissing({ state }: Member): boolean {
 }
 
 /** `fleet` is absent until the daemons have answered for the first time. */
-export function verdictOf(
+export function convergenceVerdictOf(
   status: Status,
   members: readonly Member[],
   fleet: ConvergedFleet | undefined,
   nameOf: (member: Pick<Member, 'peer' | 'name' | 'addresses'>) => string,
-): Verdict {
-  if (status.leaf !== undefined) return leafVerdict(status)
+): ConvergenceVerdict {
+  if (status.leaf !== undefined) return leafNodeSyncVerdict(status)
   const present = members.filter(({ state }) => state !== 'replaced')
   const missing = present.filter(isMissing)
   const all = formatCount(present.length, 'daemon')
@@ -65,7 +65,7 @@ export function verdictOf(
 }
 
 /** A leaf sees only its member. */
-function leafVerdict({ leaf, map, completeness, roster }: Status): Verdict {
+function leafNodeSyncVerdict({ leaf, map, completeness, roster }: Status): ConvergenceVerdict {
   const name = leaf?.member?.name
   if (name === undefined) {
     const title = roster?.wasRemoved === true ? 'Removed from the fleet' : 'Offline'
@@ -81,7 +81,7 @@ function leafVerdict({ leaf, map, completeness, roster }: Status): Verdict {
  * Since when the verdict has held. A daemon calls a fleet settled while changes arrive within moments, but "the same data"
  * cannot be older than the latest lag in the chart.
  */
-export function verdictStartTime({ settled, since, samples }: LastHour): number {
+export function convergenceChangedAt({ settled, since, samples }: LastHour): number {
   if (!settled) return since
   const lag = samples.findLast((one) => one.lackedHere + one.lackedElsewhere + one.missing > 0)
   return Math.max(since, lag?.at ?? 0)

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { statSync } from 'node:fs'
 import path from 'node:path'
-import { buildKeyCommandProgram } from '../../../src/cli/key-program.ts'
+import { buildSingleCommandCli } from '../../../src/cli/key-program.ts'
 import { runProgram } from '../../../src/cli/program.ts'
 import { run } from '../../../src/cli/run.ts'
 import { PROJECT_ROOT } from '../../harness/daemons.ts'
@@ -34,7 +34,7 @@ describe('CLI startup', () => {
   ] as const) {
     it(`gives the same output for "hearsay ${line}" whether or not all subcommands are loaded`, async () => {
       const args = line.split(' ')
-      assert.equal(buildKeyCommandProgram(args) !== undefined, isShort)
+      assert.equal(buildSingleCommandCli(args) !== undefined, isShort)
       assert.deepEqual(await shownBy(() => run(args)), await shownBy(() => runProgram(args)))
     })
   }

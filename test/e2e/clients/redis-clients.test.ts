@@ -143,7 +143,7 @@ describe('Redis clients on three machines (after a partition and a daemon kill):
     assert.equal((JSON.parse(await text(answer)) as { key: string }).key, 'by 0')
   })
 
-  it("an example application keeps its data when it moves from redis-server to hearsay", async function () {
+  it('an example application keeps its data when it moves from redis-server to hearsay', async function () {
     const redis = await world.redisServer()
     if (redis === undefined) skipBecause(this, 'redis-server is not installed')
     const shop = async (REDIS: string, ...args: string[]): Promise<string> => {

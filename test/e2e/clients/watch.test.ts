@@ -4,12 +4,12 @@ import { cpSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { createInterface } from 'node:readline'
 
-import type { FollowEvent } from '../../../src/control/client/client.ts'
+import type { ReconnectingWatchEvent } from '../../../src/control/client/client.ts'
 import { Home } from '../../harness/cli.ts'
 import { bytes, useFleet } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 
-const textOf = ({ key, entry, notice }: FollowEvent): string => {
+const textOf = ({ key, entry, notice }: ReconnectingWatchEvent): string => {
   const value = entry === undefined ? '' : `=${Buffer.from(entry.siblings[0]!.value).toString()}`
   return notice ?? Buffer.from(key).toString() + value
 }

@@ -1,7 +1,7 @@
 /** Sorted sets, lists and float counters of real daemons, through every interface but that of Redis. */
 import assert from 'node:assert/strict'
 import path from 'node:path'
-import type { Forecast } from '../../../src/cli/restore/forecast.ts'
+import type { RestoreDryRunReport } from '../../../src/cli/restore/dry-run.ts'
 import { connect } from '../../../src/client/index.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { until, useFleet } from '../../harness/daemons.ts'
@@ -77,7 +77,7 @@ describe('sorted sets, lists and float counters', function () {
     await ok(a, 'backup', backup)
     for (const key of ['float', 'counter', 'scores']) await here.delete(key)
     await here.incr('kept')
-    const found = JSON.parse(await ok(a, 'restore --dry-run --json', backup)) as Forecast
+    const found = JSON.parse(await ok(a, 'restore --dry-run --json', backup)) as RestoreDryRunReport
     assert.deepEqual(new Set(found.deleted), new Set(['counter', 'float', 'scores']))
   })
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { BackupManifest } from '../../../src/api/daemon.ts'
-import type { Forecast } from '../../../src/cli/restore/forecast.ts'
+import type { RestoreDryRunReport } from '../../../src/cli/restore/dry-run.ts'
 import { InProcessHome } from '../../harness/in-process.ts'
 import { bytes, contents, converged, until, useFleet } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
@@ -27,9 +27,9 @@ describe('backup and restore', function () {
     return { dir, manifest: JSON.parse(out) as BackupManifest }
   }
 
-  async function dryRun(daemon: TestDaemon, dir: string): Promise<Forecast> {
+  async function dryRun(daemon: TestDaemon, dir: string): Promise<RestoreDryRunReport> {
     const args = ['--socket', daemon.socket, '--json', 'restore', dir, '--dry-run']
-    return JSON.parse(await home.ok(...args)) as Forecast
+    return JSON.parse(await home.ok(...args)) as RestoreDryRunReport
   }
 
   /** The daemon must not be running. */

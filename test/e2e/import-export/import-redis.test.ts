@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { LeftOut } from '../../../src/import/file-key.ts'
+import { SkipReport } from '../../../src/import/file-key.ts'
 import { readServer } from '../../../src/import/redis/server.ts'
 import { freePort, PROJECT_ROOT, skipBecause, useFleet } from '../../harness/daemons.ts'
 import { compareImports, startRedis } from '../../harness/redis-source.ts'
@@ -83,7 +83,7 @@ describe('import from redis-server', function () {
     needs(this, 'redis-server')
     const redis = await startRedis(fleet())
     await redis.client.all(Array.from({ length: 1000 }, (_, n) => ['SET', n, n]))
-    const { keys, close } = await readServer({ path: redis.socket }, new LeftOut(), {})
+    const { keys, close } = await readServer({ path: redis.socket }, new SkipReport(), {})
     await assert.rejects(async () => {
       for await (const _ of keys) {
         redis.kill()

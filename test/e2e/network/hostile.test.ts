@@ -12,7 +12,7 @@ import { toHex, toBinary } from '../../../src/core/dots/bytes.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
 import { encodeGossip } from '../../../src/core/gossip/codec.ts'
 import { encodeLinkMessage } from '../../../src/core/wire/link.ts'
-import { deriveCluster } from '../../../src/daemon/engine/cluster.ts'
+import { deriveClusterIdentity } from '../../../src/daemon/engine/cluster.ts'
 import { admissionEncrypters } from '../../../src/net/admission/admission.ts'
 import { encodeFrame, PIECE_BYTES } from '../../../src/net/link/frames.ts'
 import { createNode } from '../../../src/net/libp2p/node.ts'
@@ -32,7 +32,7 @@ const RSS_GROWTH_BYTES_MAX = 256 * 1024 * 1024
 describe('a peer of the fleet that sends garbage', function () {
   this.timeout(120_000 * SCALE)
   const fleet = useFleet()
-  const { map, hash } = deriveCluster(undefined)
+  const { map, hash } = deriveClusterIdentity(undefined)
   const encrypters = () => admissionEncrypters([], randomBytes(16), () => undefined)
 
   async function rawPeer(): Promise<RawPeer> {

@@ -14,8 +14,8 @@ import { generateKeyPair } from '@libp2p/crypto/keys'
 import { multiaddr } from '@multiformats/multiaddr'
 import { formatNetworkKey, newNetworkKey } from '../../../src/config/key-file.ts'
 import type { NetworkKey } from '../../../src/config/key-file.ts'
-import { deriveCluster } from '../../../src/daemon/engine/cluster.ts'
-import { secretLabelOf } from '../../../src/net/admission/admission.ts'
+import { deriveClusterIdentity } from '../../../src/daemon/engine/cluster.ts'
+import { publicIdOfSecret } from '../../../src/net/admission/admission.ts'
 import { createNode } from '../../../src/net/libp2p/node.ts'
 import { TUNING_DEFAULTS } from '../../../src/net/tuning.ts'
 import { bytes, linked, until, useFleet, within } from '../../harness/daemons.ts'
@@ -55,7 +55,7 @@ describe('unauthenticated clients', function () {
     })
     await linked([daemon, member])
     await daemon.client.put(bytes('a-key-of-the-map'), bytes('a-value-of-the-map'))
-    const { map, id } = deriveCluster(key)
+    const { map, id } = deriveClusterIdentity(key)
     const { digest } = await daemon.client.status()
     secrets = [
       ['the key', Buffer.from('a-key-of-the-map')],
@@ -115,7 +115,7 @@ describe('unauthenticated clients', function () {
   }
 
   it('learn at most the public identifier of the network key, and nothing about the data', async () => {
-    const label = `/noise/hearsay/${secretLabelOf(key.secrets[0])}`
+    const label = `/noise/hearsay/${publicIdOfSecret(key.secrets[0])}`
     const asked = [
       '/noise',
       '/tls/1.0.0',
@@ -152,7 +152,7 @@ describe('unauthenticated clients', function () {
       encrypters: [
         (components) =>
           Object.assign(noise({ prologueBytes: randomBytes(32) })(components), {
-            protocol: `/noise/hearsay/${secretLabelOf(key.secrets[0])}`,
+            protocol: `/noise/hearsay/${publicIdOfSecret(key.secrets[0])}`,
           }),
       ],
       tuning: TUNING_DEFAULTS,

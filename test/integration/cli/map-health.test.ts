@@ -4,7 +4,7 @@ import { mock } from 'node:test'
 import { LASTING_MS } from '../../../src/api/map-health.ts'
 import { evaluateChecks } from '../../../src/cli/health/checks.ts'
 import { startWeb } from '../../../src/cli/web/server.ts'
-import { MapSurvey } from '../../../src/daemon/health/map-survey.ts'
+import { MapHealthChecker } from '../../../src/daemon/health/map-health-checker.ts'
 import type { HostedMaps } from '../../../src/daemon/maps/hosted-maps.ts'
 import { defaultConfig } from '../../../src/index.ts'
 import type { Status } from '../../../src/index.ts'
@@ -153,10 +153,16 @@ describe('health reporting', () => {
     })
     const all = Array.from({ length: 1_000 }, (_, at) => mapOf(`m${at}`, at % 2 === 0))
     const failures = new Map([['bad', new Error('no disk')]])
-    const survey = new MapSurvey({ held: () => all, failures } as unknown as HostedMaps)
+    const survey = new MapHealthChecker({
+      servedMaps: () => all,
+      failures,
+    } as unknown as HostedMaps)
     const problemsOf = () =>
       evaluateChecks(
-        { ...plain, maps: { ...survey.status(0), openFiles: { needed: 5_000, limit: 1_024 } } },
+        {
+          ...plain,
+          maps: { ...survey.buildMapsStatus(0), openFiles: { needed: 5_000, limit: 1_024 } },
+        },
         0,
       )
         .problems.slice(-4)

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { pino } from 'pino'
 
 import { evaluateChecks } from '../../../src/cli/health/checks.ts'
-import { adaptAdviceToService } from '../../../src/cli/output/service-advice.ts'
+import { appendSystemdHints } from '../../../src/cli/output/systemd-advice.ts'
 import { formatNetworkKey, newNetworkKey } from '../../../src/config/key-file.ts'
 import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { printed, typingAt } from '../../harness/typing.ts'
@@ -36,11 +36,8 @@ describe('operator advice for a daemon that runs as a service', function () {
 
   it('suggests a "hearsayd --service" command only under systemd, and only for known flags', () => {
     const advice = 'start once with --join and a new ticket'
-    assert.match(adaptAdviceToService(advice, launch), /"hearsayd --join TICKET --service"$/)
-    assert.equal(adaptAdviceToService(advice, { systemd: false }), advice)
-    assert.equal(
-      adaptAdviceToService('raise --bootstrap-expect', launch),
-      'raise --bootstrap-expect',
-    )
+    assert.match(appendSystemdHints(advice, launch), /"hearsayd --join TICKET --service"$/)
+    assert.equal(appendSystemdHints(advice, { systemd: false }), advice)
+    assert.equal(appendSystemdHints('raise --bootstrap-expect', launch), 'raise --bootstrap-expect')
   })
 })

@@ -87,7 +87,7 @@ describeEachMap('Node client', (world) => {
       })
     }
 
-    it("rejects arguments of the wrong shape for connect(), list() and lrange()", async () => {
+    it('rejects arguments of the wrong shape for connect(), list() and lrange()', async () => {
       await assert.rejects(connect(world.socketPath as never), TypeError)
       await assert.rejects(collect(map.list('', 10 as never)), TypeError)
       await assert.rejects(collect(map.list('', { where: { a: 1 } } as object)), TypeError)

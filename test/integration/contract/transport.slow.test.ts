@@ -4,4 +4,6 @@ import { transportContract } from './transport.ts'
 import { namedMapWorld } from './named-map-world.ts'
 
 transportContract('libp2p', libp2pWorld)
-transportContract('per-map channel multiplexed over a shared connection', namedMapWorld, { hasChannels: true })
+transportContract('per-map channel multiplexed over a shared connection', namedMapWorld, {
+  hasChannels: true,
+})

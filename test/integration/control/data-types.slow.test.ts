@@ -1,8 +1,8 @@
 /** Counters, hashes and sets over the control socket, also when they are too large for one piece of an answer. */
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
-import { Import } from '../../../src/import/import-run.ts'
-import { LeftOut } from '../../../src/import/file-key.ts'
+import { ImportRun } from '../../../src/import/import-run.ts'
+import { SkipReport } from '../../../src/import/file-key.ts'
 import { readKeys } from '../../../src/import/read-file.ts'
 import { ControlClient } from '../../../src/control/client/client.ts'
 import type { Operation } from '../../../src/api/daemon.ts'
@@ -102,8 +102,8 @@ describeEachMap('control API: a large hash and a large set', (world) => {
     const before = await exported()
     const file = Buffer.from((await collect(await client.export())).join('\n'))
     for (const { key } of await collect(await client.list())) await client.delete(key)
-    const { keys } = await readKeys(Readable.from([file]), new LeftOut())
-    await new Import(client, 'x', { lines: true }).run(keys, () => undefined)
+    const { keys } = await readKeys(Readable.from([file]), new SkipReport())
+    await new ImportRun(client, 'x', { lines: true }).run(keys, () => undefined)
     const after = await exported()
     const changed = after
       .filter((line, at) => line !== before[at])

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 
-import { Import } from '../../../src/import/import-run.ts'
-import { LeftOut } from '../../../src/import/file-key.ts'
+import { ImportRun } from '../../../src/import/import-run.ts'
+import { SkipReport } from '../../../src/import/file-key.ts'
 import { readKeys } from '../../../src/import/read-file.ts'
 import type { Mutation } from '../../../src/api/daemon.ts'
 import { collect } from '../../harness/control.ts'
@@ -54,9 +54,9 @@ describeEachMap('export, then import', (served) => {
           for (let at = 0; at < text.length; at += size) yield text.subarray(at, at + size)
         }
         await clear(served)
-        const leftOut = new LeftOut()
+        const leftOut = new SkipReport()
         const { keys } = await readKeys(file(), leftOut)
-        const written = await new Import(client, 'x', { lines: true }).run(keys, () => undefined)
+        const written = await new ImportRun(client, 'x', { lines: true }).run(keys, () => undefined)
         assert.equal(written, entries.length)
         assert.deepEqual([...leftOut.counts], [])
         assert.deepEqual(await exported(), lines)

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { Operation, ScanOptions } from '../../../src/api/daemon.ts'
 import { COLLECTIONS } from '../../../src/api/data-types.ts'
-import { Requests } from '../../../src/control/client/requests.ts'
+import { RequestSender } from '../../../src/control/client/requests.ts'
 import { formatQueryString } from '../../../src/control/format/percent.ts'
 import { DATABASES_PREFIX, databasePrefix } from '../../../src/core/data-types/index.ts'
 import { fromBinary as bytes, toBinary } from '../../../src/core/dots/bytes.ts'
@@ -125,7 +125,9 @@ function plainLine(line: Record<string, unknown>): object {
 }
 
 async function ask({ socketPath }: ServedMap, path: string): Promise<Record<string, unknown>[]> {
-  return objectsOf(String(await new Requests({ socketPath }).fetchBody({ method: 'GET', path })))
+  return objectsOf(
+    String(await new RequestSender({ socketPath }).fetchBody({ method: 'GET', path })),
+  )
 }
 
 /** A test moves the clock, so each has daemons of its own. */

@@ -5,8 +5,15 @@ import { stoppingError } from '../../../src/control/server/context.ts'
 import { formatExportLines, isLargeCollection } from '../../../src/control/format/export-lines.ts'
 import { CHUNK_BYTES, SCAN_KEYS_MAX } from '../../../src/control/format/limits.ts'
 import { COLLECTIONS } from '../../../src/api/data-types.ts'
-import { paginateParts, streamPartLines } from '../../../src/control/format/parts.ts'
-import { streamListings, WatchBody, type Pages } from '../../../src/control/server/streams.ts'
+import {
+  paginateElements,
+  streamElementLines,
+} from '../../../src/control/format/collection-json.ts'
+import {
+  streamListings,
+  WatchBody,
+  type KeyListingOptions,
+} from '../../../src/control/server/streams.ts'
 import type {
   DaemonMap,
   EntryView,
@@ -39,7 +46,10 @@ describeOneMap('control API: a streamed key listing', (served) => {
   beforeEach(() => clear(served))
 
   /** Each line has the key, and is as long as the value. `limits`: how many keys each step asked for. */
-  async function list(sizes: Record<string, number>, pages = (): Partial<Pages> => ({})) {
+  async function list(
+    sizes: Record<string, number>,
+    pages = (): Partial<KeyListingOptions> => ({}),
+  ) {
     const { map } = served
     for (const [key, size] of Object.entries(sizes)) await map.put(utf8(key), Buffer.alloc(size))
     const scan = map.scan.bind(map)
@@ -110,7 +120,7 @@ describe('control API: a streamed response with the members of a set', () => {
   const type = COLLECTIONS.set
   const chunksOf = (members: string[], stop = signal): Promise<string[]> =>
     collect(
-      streamPartLines(paginateParts(withMembers(members).kinds, utf8('k'), type), {
+      streamElementLines(paginateElements(withMembers(members).kinds, utf8('k'), type), {
         type,
         all: false,
         signal: stop,

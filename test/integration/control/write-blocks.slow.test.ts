@@ -6,7 +6,7 @@ import fc from 'fast-check'
 import type { DaemonMap, Operation } from '../../../src/api/daemon.ts'
 import { MAP_BYTES } from '../../../src/api/limits.ts'
 import { ControlClient } from '../../../src/control/client/client.ts'
-import type { BlockAnswer } from '../../../src/control/client/streaming-writes.ts'
+import type { GroupedWriteResult } from '../../../src/control/client/streaming-writes.ts'
 import { TRANSACTION_BYTES_MAX } from '../../../src/control/format/limits.ts'
 import { collect, rawRequest, utf8 } from '../../harness/control.ts'
 import { describeEachMap } from '../../harness/each-map.ts'
@@ -26,7 +26,7 @@ const times = <T>(length: number, make: (n: number) => T): T[] =>
   Array.from({ length }, (_, n) => make(n))
 
 /** How many writes changed something, and the line and code of each refusal. */
-async function summary(answers: AsyncIterable<BlockAnswer>) {
+async function summary(answers: AsyncIterable<GroupedWriteResult>) {
   const all = { lines: 0, changed: 0, refused: [] as string[] }
   for await (const answer of answers) {
     if ('error' in answer) all.refused.push(`${answer.line} ${answer.error.code}`)

@@ -6,7 +6,7 @@ import type { ServerResponse } from 'node:http'
 import { VALUE_BYTES_MAX } from '../../../src/api/limits.ts'
 import { connect } from '../../../src/client/index.ts'
 import type { Client } from '../../../src/client/index.ts'
-import { staleReceipts } from '../../../src/control/server/append-receipts.ts'
+import { findEvictableReceipts } from '../../../src/control/server/idempotency-receipts.ts'
 import { defaultConfig } from '../../../src/index.ts'
 import type { ControlClient, Daemon } from '../../../src/index.ts'
 import { appended, numbered, receiptsIn, valuesIn } from '../../harness/appended.ts'
@@ -256,7 +256,7 @@ describe('append', () => {
     it('expires deduplication records after an hour, except the most recent ones', async () => {
       await client.put('.append/by-hand', 'stays')
       for (let n = 0; n < 30; n++) await send(`p${n}`, 1)
-      const stale = staleReceipts(hub.map(name), Date.now() + 3_600_001)
+      const stale = findEvictableReceipts(hub.map(name), Date.now() + 3_600_001)
       const names = stale.map(({ key }) => Buffer.from(key).toString()).reverse()
       assert.deepEqual(names, numbered(15, 0, '.append/p'))
       await assert.rejects(send('by-hand', 1), /holds no receipt/)

@@ -100,11 +100,11 @@ describe('a daemon with one connected peer', () => {
       self: 'me',
       addresses: () => [],
       neighbours: () => [{ ...linkedPeer, peer: 'b' }],
-      known: () => ['b', 'c'].map((peer) => ({ peer, addresses: [], lastSeen: 7 })),
+      addressBookEntries: () => ['b', 'c'].map((peer) => ({ peer, addresses: [], lastSeen: 7 })),
       forget: (peer) => peer === 'c',
-      secretLabels: () => ['old', 'new'],
-      secretLabelsOf: () => ['old'],
-      legacyReports: () => ({ running: new Map(), lost: new Set() }),
+      acceptedSecretIds: () => ['old', 'new'],
+      secretIdsAcceptedBy: () => ['old'],
+      livenessOfOldReleasePeers: () => ({ running: new Map(), lost: new Set() }),
       dialFailures: () => [],
       bootstrapEndpoints: () => [],
     }
@@ -123,7 +123,7 @@ describe('a daemon with one connected peer', () => {
         peers: () => new Map([['b', state as PeerState]]),
         dotCount: 10,
       },
-      { peerTimes: () => ({ aheadMs: 9_000, behindMs: 4_000 }) },
+      { peerStateDurations: () => ({ aheadMs: 9_000, behindMs: 4_000 }) },
     )
   })
   afterEach(async () => {

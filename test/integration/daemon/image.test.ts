@@ -6,9 +6,9 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { ITEM_RECORD } from '../../../src/core/map/records/record-layout.ts'
-import { IMAGE_ITEMS_MIN } from '../../../src/daemon/engine/image.ts'
+import { IMAGE_ITEMS_MIN } from '../../../src/daemon/engine/shutdown-snapshot.ts'
 import type { Daemon, DaemonConfig } from '../../../src/index.ts'
-import { writeImage } from '../../../src/store/image-file.ts'
+import { writeSnapshotFile } from '../../../src/store/image-file.ts'
 import { openLevelStore } from '../../../src/store/level-store.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
 import { EmbeddedCluster } from '../../harness/embedded.ts'
@@ -118,7 +118,10 @@ describe('the shutdown image (snapshot file) of a map', () => {
 
   it('is not written if disk space is low, or the map is small', async () => {
     const limits = { bytes: 2 ** 60, deadline: Infinity }
-    await assert.rejects(writeImage(daemons.path('copy'), [key('block')], limits), /little room/)
+    await assert.rejects(
+      writeSnapshotFile(daemons.path('copy'), [key('block')], limits),
+      /little room/,
+    )
     await (await daemons.start('small')).put(key('a'), key('b'))
     await daemons.stop()
     for (const name of ['copy', 'small']) {

@@ -47,7 +47,7 @@ describe('the start of a daemon with named maps', () => {
       return open.call(this, name, role)
     }
     mock.method(RosterMaps.prototype, 'open', openSlowly)
-    const asked = mock.method(HostedMaps.prototype, 'opening').mock
+    const asked = mock.method(HostedMaps.prototype, 'waitWhileOpening').mock
     ;[begun, isSlow] = [[], true]
     starting = fleet.restart('hub', { networkKey: fleet.path('fleet.key') })
     await until('the socket is open', () => existsSync(fleet.path('hub', 'hearsay.sock')))

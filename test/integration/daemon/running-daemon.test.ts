@@ -7,7 +7,7 @@ import { mock } from 'node:test'
 import { defaultConfig } from '../../../src/config/config.ts'
 import type { DaemonConfig } from '../../../src/config/config.ts'
 import { AllowList } from '../../../src/daemon/members/allow-list.ts'
-import { deriveCluster, peerHash } from '../../../src/daemon/engine/cluster.ts'
+import { deriveClusterIdentity, peerHash } from '../../../src/daemon/engine/cluster.ts'
 import { loadEngine } from '../../../src/daemon/engine/load-engine.ts'
 import { Members } from '../../../src/daemon/members/members.ts'
 import { FleetAdmin } from '../../../src/daemon/members/fleet-admin.ts'
@@ -25,21 +25,21 @@ import { WireClient } from '../../harness/redis.ts'
 import { liveNetwork } from '../../harness/sim-transport.ts'
 import { useStoppedTime } from '../../harness/stopped-time.ts'
 import { soon, turns } from '../../harness/turns.ts'
-import { LeafRecords } from '../../../src/daemon/leaves/leaf-records.ts'
-import { LeafTracker } from '../../../src/daemon/leaves/leaf-tracker.ts'
+import { LeafStatusRecords } from '../../../src/daemon/leaves/leaf-records.ts'
+import { LeafNodeTracker } from '../../../src/daemon/leaves/leaf-node-tracker.ts'
 import { MemberFleet } from '../../../src/daemon/members/member-fleet.ts'
 
 const [KEY, VALUE] = [utf8('k'), utf8('v')]
 
 const ONLY_DEFAULT = {
   wantedMaps: () => new Map([['default', { role: 'member' as const }]]),
-  ownMap: () => undefined,
-  whyNotHeld: () => 'there is no such map',
+  mapOwnedByThisLeaf: () => undefined,
+  explainMissingMap: () => 'there is no such map',
   open: () => assert.fail('there is no named map'),
   removeDroppedMaps: () => Promise.resolve(),
   followRoster: () => undefined,
-  recheckHolders: () => undefined,
-  findUnlistedMaps: () => Promise.resolve([]),
+  refreshMemberLists: () => undefined,
+  findRestoredMapsNotInRoster: () => Promise.resolve([]),
 }
 
 describe('a running daemon on an in-memory store', () => {
@@ -62,11 +62,11 @@ describe('a running daemon on an in-memory store', () => {
       start: (handlers) => Promise.resolve(void (network.handlers = handlers)),
       close: () => turns().then(() => void (network.isClosed = true)),
       publishPubsub: (bytes) => void pubsubPayloads.push(Buffer.from(bytes).toString()),
-      known: () => [],
+      addressBookEntries: () => [],
       dialFailures: () => [],
-      legacyReports: () => ({ running: new Map(), lost: new Set() }),
+      livenessOfOldReleasePeers: () => ({ running: new Map(), lost: new Set() }),
       bootstrapEndpoints: () => [],
-      secretLabels: () => [],
+      acceptedSecretIds: () => [],
       wasTried: () => false,
     }
     const transport = Object.assign(liveNetwork().transport('a'), additions) as FleetTransport
@@ -84,9 +84,12 @@ describe('a running daemon on an in-memory store', () => {
       key: undefined,
       log: log.logger,
     })
-    const tracker = new LeafTracker({
+    const tracker = new LeafNodeTracker({
       self: 'a',
-      records: await LeafRecords.open(path.join(directory, 'leaves.json'), log.logger),
+      records: await LeafStatusRecords.loadFromFile(
+        path.join(directory, 'leaves.json'),
+        log.logger,
+      ),
       listed: () => [],
       isLeaf: () => false,
       isReachable: () => false,
@@ -100,7 +103,7 @@ describe('a running daemon on an in-memory store', () => {
       servers: SERVERS,
       config,
       options,
-      cluster: deriveCluster(undefined),
+      cluster: deriveClusterIdentity(undefined),
       fleet: new MemberFleet({ config, transport, membership, maps: ONLY_DEFAULT, tracker }),
     })
     const map = { name: 'default', data, options: engineOptions, loaded, log: log.logger }

@@ -4,7 +4,7 @@ import { renameSync } from 'node:fs'
 import { emptyRepairResult } from '../../../src/core/anti-entropy/repair-result.ts'
 import type { RepairResult } from '../../../src/core/anti-entropy/repair-result.ts'
 import type { CoreStatus, PeerState } from '../../../src/core/status.ts'
-import { deriveCluster } from '../../../src/daemon/engine/cluster.ts'
+import { deriveClusterIdentity } from '../../../src/daemon/engine/cluster.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { buildStatus } from '../../../src/daemon/health/status.ts'
 import type { StatusSources } from '../../../src/daemon/health/status.ts'
@@ -129,7 +129,7 @@ describe('the status of a daemon', () => {
 describe('the status of an unhealthy daemon', () => {
   const { peerId, transport: counters } = daemonThatIsWell
   const config = { ...defaultConfig('/data'), name: 'sick' }
-  const cluster = deriveCluster(undefined)
+  const cluster = deriveClusterIdentity(undefined)
   const receipt: RepairResult = { ...emptyRepairResult(), outcome: 'postponed', rounds: 3 }
   const state: PeerState = {
     hello: undefined,
@@ -179,7 +179,7 @@ describe('the status of an unhealthy daemon', () => {
 
   /** From parts that say this about themselves. */
   function statusFrom(
-    parts: Partial<Pick<CoreDriver, 'lastDataLoss' | 'commitMs'>>,
+    parts: Partial<Pick<CoreDriver, 'lastDataLoss' | 'commitStalledMs'>>,
     lossAt: number,
   ) {
     const driver = {
@@ -187,7 +187,7 @@ describe('the status of an unhealthy daemon', () => {
       status: () => ({ ...core, lossAt }),
       view: { storeFailed: 'no space' },
       peers: () => new Map([['known', state]]),
-      memoryRoom: { mapBytes: 16, mapBytesMax: 17, nearlyFull: true, boundBy: 'heap' },
+      memoryUsage: { mapBytes: 16, mapBytesMax: 17, nearlyFull: true, boundBy: 'heap' },
     }
     const { address, direction, connectedAt, gossip } = linkedPeer
     const link = { address, direction, connectedAt, gossip }
@@ -198,10 +198,15 @@ describe('the status of an unhealthy daemon', () => {
       counters: () => counters,
     }
     const health = {
-      view: () => ({ upMs: 18, quietMs: 19, memory: { rssBytes: 20 }, eventLoop: { stalls: 21 } }),
+      runtimeStats: () => ({
+        upMs: 18,
+        quietMs: 19,
+        memory: { rssBytes: 20 },
+        eventLoop: { stalls: 21 },
+      }),
       counters: () => ({ eventLoopStalls: 21 }),
       diskSizes: () => Promise.resolve({ sizeBytes: 23, freeBytes: 28 }),
-      samplePeerTimes: (peers: PeerStatus[]) => peers.map((peer) => ({ ...peer, linkedMs: 22 })),
+      samplePeerStatuses: (peers: PeerStatus[]) => peers.map((peer) => ({ ...peer, linkedMs: 22 })),
     }
     const sources = {
       config,
@@ -219,7 +224,7 @@ describe('the status of an unhealthy daemon', () => {
 
   it('includes every field that its subsystems report', async () => {
     const loss = { at: 10, items: 26, damage: ['a record'] }
-    const { link, status } = statusFrom({ lastDataLoss: loss, commitMs: 27 }, 10)
+    const { link, status } = statusFrom({ lastDataLoss: loss, commitStalledMs: 27 }, 10)
     const { store, ...rest } = await status
     assert.deepEqual(store, {
       sizeBytes: 23,

@@ -10,7 +10,7 @@ import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
 import { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { loadEngine } from '../../../src/daemon/engine/load-engine.ts'
 import { createDaemon } from '../../../src/daemon.ts'
-import { deriveCluster, peerHash } from '../../../src/daemon/engine/cluster.ts'
+import { deriveClusterIdentity, peerHash } from '../../../src/daemon/engine/cluster.ts'
 import { createPacer, StoreChecker } from '../../../src/daemon/engine/store-check.ts'
 import type { Transport } from '../../../src/net/transport.ts'
 import { openDataDirectory } from '../../../src/store/data-dir.ts'
@@ -25,7 +25,7 @@ const silent = pino({ level: 'silent' })
 const alone = { neighbours: () => [] } as unknown as Transport
 
 function options() {
-  const { map, hash } = deriveCluster(undefined)
+  const { map, hash } = deriveClusterIdentity(undefined)
   return {
     settings: defaultConfig(),
     sizes: SIZES,

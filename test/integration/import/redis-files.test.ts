@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { gzipSync } from 'node:zlib'
-import { LeftOut } from '../../../src/import/file-key.ts'
+import { SkipReport } from '../../../src/import/file-key.ts'
 import { readKeys } from '../../../src/import/read-file.ts'
 import { readAppendOnlyDirectory } from '../../../src/import/redis/files.ts'
 import { HearsayError } from '../../../src/errors.ts'
@@ -21,7 +21,7 @@ const commands = (...lines: string[]): Buffer =>
 const withoutChecksum = (bytes: Buffer): Buffer => Buffer.from(bytes).fill(0, bytes.length - 8)
 
 async function read(...parts: Buffer[]) {
-  const leftOut = new LeftOut()
+  const leftOut = new SkipReport()
   return readRedis(await readKeys(pieces(Buffer.concat(parts), 500), leftOut), leftOut)
 }
 
@@ -58,7 +58,7 @@ describe('import of Redis RDB files', () => {
   }
 
   it('skips sorted sets and lists if the cluster uses data format 1', async () => {
-    const leftOut = new LeftOut()
+    const leftOut = new SkipReport()
     const keys = await readKeys(pieces(snapshot('redis-7.0'), 500), leftOut, { isFormat1: true })
     const all = await readRedis(keys, leftOut)
     const why = ', because the fleet still has format 1'
@@ -235,7 +235,7 @@ describeEachMap('import of a Redis AOF directory', (served) => {
 
   it('reads the files as they were when the import began', async () => {
     directory()
-    const leftOut = new LeftOut()
+    const leftOut = new SkipReport()
     const reading = readAppendOnlyDirectory(disk.at('dir/a.aof.manifest'), leftOut, {})
     writeFileSync(disk.at('dir/a.3.incr.aof'), commands('INCR b'), { flag: 'a' })
     assert.deepEqual((await readRedis(await reading, leftOut)).found, { a: '102', b: '1' })

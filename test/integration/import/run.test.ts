@@ -1,6 +1,6 @@
 /** How an import sends its keys, and how it counts them when something fails. */
 import assert from 'node:assert/strict'
-import { Import } from '../../../src/import/import-run.ts'
+import { ImportRun } from '../../../src/import/import-run.ts'
 import { BadLine } from '../../../src/import/file-key.ts'
 import type { FileKey } from '../../../src/import/file-key.ts'
 import { ControlClient } from '../../../src/control/client/client.ts'
@@ -44,7 +44,7 @@ describeEachMap('an import', (served) => {
         else yield one
       }
     }
-    return new Import(served.client, 'file', { lines: true }).run(keys(), () => onAnswer())
+    return new ImportRun(served.client, 'file', { lines: true }).run(keys(), () => onAnswer())
   }
 
   it('restores all siblings (concurrent values) of a key, and preserves which sibling wins', async () => {
@@ -137,7 +137,7 @@ describeEachMap('an import', (served) => {
   it('does not report an internal error or an unreachable daemon as an error in the file', async () => {
     const defect = new TypeError('a defect')
     await assert.rejects(run(defect), defect)
-    const alone = new Import(new ControlClient({ socketPath: disk.at('nobody') }), 'file', {
+    const alone = new ImportRun(new ControlClient({ socketPath: disk.at('nobody') }), 'file', {
       lines: true,
     })
     await assert.rejects(

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { ControlClient } from '../../../src/control/client/client.ts'
 import type { PortLimits } from '../../../src/control/port/limits.ts'
-import { halfMemoryShare } from '../../../src/control/port/memory-share.ts'
+import { createPortMemoryBudget } from '../../../src/control/port/port-memory-budget.ts'
 import { startHttpPort } from '../../../src/control/port/port.ts'
 import type { HttpPort } from '../../../src/control/port/port.ts'
 import { RequestMemoryBudget, MemoryReservation } from '../../../src/core/map/request-memory.ts'
@@ -157,7 +157,7 @@ describeOneMap('the limits of the HTTP port', (served) => {
   it('reserve half of the request memory for the unix sockets', () => {
     const whole = new RequestMemoryBudget()
     whole.setFreeMemoryProbe(() => ({ heap: 100 * MiB, all: 100 * MiB }))
-    const half = halfMemoryShare(() => whole)
+    const half = createPortMemoryBudget(() => whole)
     const footprint = (size: number) => ({ heap: size * MiB, external: 0 })
     const first = new MemoryReservation(half)
     assert.ok(first.grow(footprint(40)))

@@ -126,7 +126,7 @@ describe('peers over WebSockets', function () {
       const status = await device.status()
       const findings = diagnose(
         status,
-        { reach: await probeBootstrapAddresses(status), crowded: [] },
+        { reach: await probeBootstrapAddresses(status), keysNearSiblingLimit: [] },
         Date.now(),
       )
       return findings.some(({ text }) => /404 Not Found.*502 Bad Gateway/.test(text))

@@ -1,6 +1,6 @@
 /** The commands for keys of any type. */
 import assert from 'node:assert/strict'
-import { Cursors } from '../../../src/redis/db/cursors.ts'
+import { ScanCursors } from '../../../src/redis/db/scan-cursors.ts'
 import { describeAsInRedis, dialogues } from '../../harness/redis-dialogues.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 
@@ -119,12 +119,15 @@ describe('Redis keys', () => {
   })
 
   it('can be scanned only with the 10,000 latest SCAN cursors, and none from before a restart', () => {
-    const cursors = new Cursors()
-    const given = Array.from({ length: 10_001 }, (_, at) => cursors.add('keys', `k${at}`))
-    assert.throws(() => cursors.after(given[0]!, 'keys'), /invalid cursor/)
-    assert.equal(cursors.after(given[1]!, 'keys'), 'k1')
-    assert.throws(() => cursors.after(given[1]!, 'a hash'), /invalid cursor/)
+    const cursors = new ScanCursors()
+    const given = Array.from({ length: 10_001 }, (_, at) => cursors.createCursor('keys', `k${at}`))
+    assert.throws(() => cursors.lastScannedName(given[0]!, 'keys'), /invalid cursor/)
+    assert.equal(cursors.lastScannedName(given[1]!, 'keys'), 'k1')
+    assert.throws(() => cursors.lastScannedName(given[1]!, 'a hash'), /invalid cursor/)
     redis.clock.tick(1000)
-    assert.ok(!given.includes(new Cursors().add('keys', 'k')), 'two runs gave the same cursor')
+    assert.ok(
+      !given.includes(new ScanCursors().createCursor('keys', 'k')),
+      'two runs gave the same cursor',
+    )
   })
 })

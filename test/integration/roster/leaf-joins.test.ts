@@ -96,7 +96,7 @@ describe('a cluster', function () {
     rmSync(daemons.path('pump', 'leaf.key'))
     await assert.rejects(open('pump'), /is a leaf, .* "hearsay fleet invite pump --leaf"/)
     const repaired = await open('pump', { join: await ticket('pump --leaf') })
-    assert.equal(repaired.roster.ownMap(), 'pump')
+    assert.equal(repaired.roster.mapOwnedByThisLeaf(), 'pump')
     assert.equal(
       printed(await hearsay('remove --revoke pump')),
       'removed pump; every member has confirmed\n',

@@ -13,7 +13,7 @@ export const FALSE_CLAIMS: Regression[] = [
     ]),
   ],
   [
-    'a flipped bit in a peer’s causal context does not delete a write that its origin node has already announced',
+    'a flipped bit in a peer’s causal context does not delete a write that replicates only through anti-entropy',
     scenario(693, { nodes: 4, endMs: 40_000, faults: { linkDelay: [1, 1_000], gossipLoss: 1 } }, [
       [8, 264, write(0, put(1, 4))],
       [9, 12_636, { do: 'flipContext', node: 1, bit: 40, ms: 271_241 }],
@@ -84,7 +84,7 @@ export const FALSE_CLAIMS: Regression[] = [
     ),
   ],
   [
-    'set reconciliation removes no write that the peer first saw after the sync began (R15)',
+    'set reconciliation does not delete a write that reaches the peer in the middle of the session (R15)',
     scenario(
       609_736,
       {

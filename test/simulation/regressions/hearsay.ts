@@ -5,7 +5,7 @@ import type { Regression } from './history.ts'
 
 export const HEARSAY: Regression[] = [
   [
-    'a daemon eventually stops waiting for changes lost with a disk, and then forwards removals learned from peers (R5, R16)',
+    'removals still reach every node if a disk restored from a backup has lost some writes for good (R5, R16)',
     scenario(
       9_060_571,
       {
@@ -72,7 +72,7 @@ export const HEARSAY: Regression[] = [
     ),
   ],
   [
-    'a daemon that restarts during a sync does not forward unverified removals learned from peers (R5)',
+    'a node that restarts during a sync does not pass on removals whose replacement values it may still lack (R5)',
     scenario(
       12_035_920,
       {
@@ -128,7 +128,7 @@ export const HEARSAY: Regression[] = [
     ),
   ],
   [
-    'an undecodable item does not block removals in an anti-entropy session of several pulls (R16)',
+    'an undecodable item does not stop anti-entropy from replicating removals, even if the session takes several requests (R16)',
     scenario(
       10_003_735,
       {

@@ -5,14 +5,14 @@ import type { Regression } from './history.ts'
 
 export const ONE_DOT: Regression[] = [
   [
-    'a rolled-back daemon detects that it reused a change id, even if the other value has expired (R14)',
+    'a rolled-back node detects that it reused a dot, even if the value first written with that dot has expired (R14)',
     scenario(5125, { nodes: 3, endMs: 120_000 }, [
       [2, 1, write(2, { op: 'put', key: 1, bytes: 4, ttl: 4_951 })],
       [6, 45_651, { do: 'putBack', node: 2, downMs: 1 }],
     ]),
   ],
   [
-    'a value is not treated as removed because another value with the same change id expired (R14)',
+    'when a rolled-back node reuses a dot, the expiry of one value does not remove the other value with that dot (R14)',
     scenario(
       754_533,
       {
@@ -28,7 +28,7 @@ export const ONE_DOT: Regression[] = [
     ),
   ],
   [
-    'nodes in a ring do not endlessly exchange and remove two values that share a change id (R14)',
+    'nodes in a ring do not endlessly exchange and remove two values that share a dot (R14)',
     scenario(
       600_666,
       {
@@ -48,7 +48,7 @@ export const ONE_DOT: Regression[] = [
     ),
   ],
   [
-    'an overwritten value reappears only if its change id was reused, which is reported (R14)',
+    'an overwritten value reappears only if a rolled-back node reused a dot, and the reuse raises an alarm (R14)',
     scenario(
       13_044_197,
       {
@@ -68,7 +68,7 @@ export const ONE_DOT: Regression[] = [
     ),
   ],
   [
-    'a daemon whose value loses a change id conflict detects the conflict, even if the winning value was removed (R14)',
+    'a node detects that two values share one dot, even if the value that won the conflict was already removed (R14)',
     scenario(
       21_040_504,
       {

@@ -5,7 +5,7 @@ import type { Regression } from './history.ts'
 
 export const REMOVALS: Regression[] = [
   [
-    'anti-entropy does not report a value as removed if it was overwritten after the request (R5)',
+    'anti-entropy does not report a value as removed if the value is overwritten while the session runs (R5)',
     scenario(
       600_376,
       {
@@ -21,7 +21,7 @@ export const REMOVALS: Regression[] = [
     ),
   ],
   [
-    'a peer does not report a value as removed if it may lack the replacing value (R5)',
+    'a node does not tell peers that an overwritten value is gone until it has received the new value (R5)',
     scenario(
       611_745,
       {
@@ -57,7 +57,7 @@ export const REMOVALS: Regression[] = [
     ),
   ],
   [
-    'a peer with a corrupt causal context cannot remove a value whose replacement may still arrive (R15; also seeds 700099 and 789641)',
+    'a peer with a corrupt causal context cannot make a key disappear while an overwrite is still in transit (R15; also seeds 700099 and 789641)',
     scenario(
       792_574,
       {
@@ -78,7 +78,7 @@ export const REMOVALS: Regression[] = [
     ),
   ],
   [
-    'a daemon does not remove the last value of a key based on a peer that still holds an obsolete value of that key (R5)',
+    'syncing with a peer that has an outdated value of a key does not make the key disappear (R5)',
     scenario(
       788_028,
       {
@@ -106,7 +106,7 @@ export const REMOVALS: Regression[] = [
     ),
   ],
   [
-    'a daemon does not remove the last value of a key while a postponed sync may still bring the replacement (R5)',
+    'an overwritten key does not disappear while the sync that carries its new value is postponed (R5)',
     scenario(
       24044968,
       {

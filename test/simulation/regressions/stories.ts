@@ -43,17 +43,17 @@ export const STORIES: readonly Story[] = [
     steps: `${ROUND} | 0: SET k 1 PX 5000 | pass 500 | split 0 1 | 2: PERSIST k | pass 120000 | heal | expect k 1`,
   },
   {
-    name: 'a quorum delays garbage collection for an absent member until expiry.hold has passed',
+    name: 'a PERSIST on a partitioned node survives if the partition heals within the garbage collection grace period',
     nodes: 3,
     steps: `${ROUND} | 0: SET k 1 PX 5000 | pass 500 | split 2 | 2: PERSIST k | sleep ${DAY_MS - 3_600_000} | pass 60000 | heal | expect k 1`,
   },
   {
-    name: 'a TTL extension known only to an absent member is lost after expiry.hold',
+    name: 'a key expires despite a PERSIST on a partitioned node if the partition outlasts the garbage collection grace period',
     nodes: 3,
     steps: `${ROUND} | 0: SET k 1 PX 5000 | pass 500 | split 2 | 2: PERSIST k | sleep ${DAY_MS + 60_000} | pass 60000 | heal | expect k nil`,
   },
   {
-    name: 'garbage collection waits for an absent member that briefly reconnected and saw the key',
+    name: 'an expired key is not garbage-collected while a node that briefly reconnected and received the key is offline again',
     nodes: 3,
     steps: `split 2 | ${ROUND} | 0: SET k 1 PX 9000 | pass 100 | heal | pass 2500 | split 2 | 2: PERSIST k | pass 60000 | heal | expect k 1`,
   },
@@ -87,7 +87,7 @@ export const STORIES: readonly Story[] = [
     steps: 'leave 1 | crash 0',
   },
   {
-    name: 'a counter holds the value 2^30',
+    name: 'a counter incremented by 2^30 reads back exactly that value',
     nodes: 1,
     steps: '0: INCRBY k 1073741824 | pass 100 | expect k 1073741824',
   },
@@ -97,7 +97,7 @@ export const STORIES: readonly Story[] = [
     steps: '0: SET k 1 PX 1000 | pass 100 | leave 1 | crash 0 | start 0 | forget 1',
   },
   {
-    name: 'DEL of a partly expired counter leaves only the concurrent increment',
+    name: 'DEL of a counter removes both expired and live increments, but not a concurrent increment',
     nodes: 2,
     steps:
       'split 0 | 0: INCRBY k 1; PEXPIRE k 20000 | 1: INCRBY k 4; PEXPIRE k 60000 | pass 100 | heal | expect k 5 | split 0 | 0: INCRBY k 16 | pass 21000 | 1: DEL k | pass 100 | heal | expect k 16',
@@ -122,7 +122,7 @@ export const STORIES: readonly Story[] = [
       '0: SET a 1 PX 1000; SET b 1 PX 1000; SET c 1 PX 1000; SET d 1 PX 1000 | pass 1100 | memory 1000 | 0: SET k 1 | pass 6000 | expect k 1',
   },
   {
-    name: 'watchers are notified when a key disappears because the record of its TTL change is removed',
+    name: 'watchers are notified when a key disappears because the metadata of a PEXPIRE is removed',
     seed: 301,
     nodes: 3,
     steps:
@@ -179,7 +179,7 @@ export const STORIES: readonly Story[] = [
     steps: 'crash 2 | upgrade 0 | pass 5000 | upgrade 1 | pass 120000',
   },
   {
-    name: 'garbage collection keeps the TTL record of a key that is deleted during the collection',
+    name: 'garbage collection keeps the TTL metadata of a key that is deleted while the collection runs',
     nodes: 2,
     steps:
       '0: HSET k a 1; PEXPIRE k 600000 | pass 500 | gossip 1 | delay 1500 | 0: SET early 1 PX 100 | pass 20000 | 0: PEXPIRE k 60000; DEL k | pass 10 | 1: HSET k b 4 | pass 20000',
@@ -199,13 +199,13 @@ export const STORIES: readonly Story[] = [
       '0: SET k 1 PX 3000 | pass 500 | only 0 | pass 30000 | only 0 1 | pass 15000 | only 0 2 | pass 15000 | freed 0',
   },
   {
-    name: 'a member that agreed to garbage collection has not agreed for a key whose TTL was shortened without its knowledge',
+    name: "a node's consent to garbage collection does not cover a key whose shortened TTL the node has not seen",
     nodes: 3,
     steps:
       '0: SET k 1 PX 600000; SET warm 1 PX 1000 | pass 500 | only 0 | 1: PEXPIRE k 2000 | pass 15000 | only 0 2 | pass 5000 | only 0 | pass 15000 | only 0 1 | pass 5000 | 2: PERSIST k | pass 100 | heal | expect k 1',
   },
   {
-    name: 'a member that agreed to garbage collection has not agreed for keys that expire later',
+    name: "a node's consent to garbage collection does not cover keys that expire after the consent was given",
     nodes: 3,
     steps:
       '0: SET k 1 PX 40000; SET warm 1 PX 1000 | pass 500 | only 0 | pass 15000 | only 0 2 | pass 5000 | only 0 | 2: PERSIST k | pass 30000 | only 0 1 | pass 5000 | heal | expect k 1',
@@ -217,41 +217,41 @@ export const STORIES: readonly Story[] = [
       '0: SET k 1 PX 60000; SET warm 1 PX 1000 | pass 500 | clock 2 3600000 | only 0 | pass 15000 | only 0 2 | pass 5000 | only 0 | clock 2 0 | 2: PERSIST k | pass 60000 | only 0 1 | pass 5000 | heal | expect k 1',
   },
   {
-    name: 'garbage collection waits for an absent member that only some members have forgotten',
+    name: 'garbage collection waits for an offline node as long as any other node still lists it as a member',
     nodes: 3,
     steps: `${EXTENDED_BY_1} | pass 3000 | ignore 1 0 | pass 60000 | heal | expect k 1`,
   },
   {
-    name: 'a TTL extension handed over by a leaving member survives, even if the recipient had agreed to garbage-collect the key',
+    name: 'a PERSIST that a leaving node replicates to one peer survives, even if that peer already considered the key expired',
     nodes: 3,
     steps: `${EXTENDED_BY_1} | only 0 | pass 15000 | only 0 2 | pass 5000 | only 1 2 | pass 5000 | leave 1 | pass 3000 | forget 1 | pass 60000 | heal | expect k 1`,
   },
   {
-    name: 'a forgotten member that returns reports its lost TTL extension',
+    name: 'a node that rejoins after being forgotten raises an alarm if a key expired despite its offline PERSIST',
     nodes: 3,
     steps: `${EXTENDED_BY_1} | pass 3000 | ignore 1 0 2 | pass 60000 | heal | expect k nil`,
   },
   {
-    name: 'a member reports the loss of a TTL extension that it replicated from another',
+    name: 'a node raises an alarm when a key expires despite a PERSIST that it received from a node that has left',
     nodes: 5,
     ...HOLD,
     steps:
       '0: SET k 1 PX 5000 | pass 500 | split 3 4 | 4: PERSIST k | pass 500 | leave 4 | pass 60000 | heal | expect k nil',
   },
   {
-    name: 'a lost TTL extension is still reported after the other members restart',
+    name: 'an alarm is raised when a key expired despite a PERSIST on a partitioned node, even if the other nodes restarted',
     nodes: 3,
     ...HOLD,
     steps: `${EXTENDED_BY_1} | pass 60000 | crash 0 | crash 2 | start 0 | start 2 | heal | expect k nil`,
   },
   {
-    name: 'the loss of a TTL extension is reported when a peer evicts the key and gossips the eviction',
+    name: 'an alarm is raised when a gossiped eviction deletes a key despite a concurrent PERSIST',
     seed: 6,
     nodes: 2,
     steps: `${EXTENDED_BY_1} | pass 6000 | crash 0 | start 0 | delay 3000 | heal | pass 1000 | room 0 800 | 0: SET other 1 | pass 20000`,
   },
   {
-    name: 'an isolated daemon at its memory limit evicts its own expired key, and the lost TTL extension is reported',
+    name: "a partitioned node at its memory limit evicts an expired key that it wrote, and a peer's concurrent PERSIST raises an alarm",
     nodes: 2,
     steps: `${EXTENDED_BY_1} | pass 6000 | crash 0 | start 0 | room 0 800 | 0: SET other 1 | pass 6000 | heal | expect other 1 | expect k nil`,
   },
@@ -345,7 +345,7 @@ export const STORIES: readonly Story[] = [
     steps: '0: RPUSH k # # # | 1: RPUSH k # # # | pass 500',
   },
   {
-    name: 'in the old data format, a string sibling may expire earlier than the TTL reported for its key',
+    name: "in data format 1, one of a key's concurrent values may expire before the TTL that the key reports",
     seed: 4894,
     nodes: 3,
     isOld: true,
@@ -362,20 +362,20 @@ export const STORIES: readonly Story[] = [
       '1: INCRBYFLOAT balance *.5 | pass 50 | 1: PEXPIRE balance 8000 | pass 100 | only 0 2 | 1: PERSIST balance | pass 12000 | 1: INCRBYFLOAT balance *.5 | 0: SET balance *.5 PX 51000 | pass 30000',
   },
   {
-    name: 'the lost TTL extension of a hash field is reported despite a concurrent counter tombstone',
+    name: 'an alarm is raised when a hash expires despite a concurrent PEXPIRE, even if the field also has a tombstone',
     seed: 16410,
     nodes: 2,
     steps:
       '1: HINCRBY profile b * | 0: HSET profile b * | pass 6 | 1: HDEL profile b | 0: PEXPIRE profile 4000 | pass 50 | split 0 | 0: PEXPIRE profile 300000 | ignore 0 0 1 | pass 40000',
   },
   {
-    name: 'an RPUSH concurrent with LTRIM survives, and is visible once a conflicting hash is emptied',
+    name: 'an RPUSH survives a concurrent LTRIM, even while a concurrent HSET on the same key hides the list',
     nodes: 3,
     steps:
       'split 2 | 2: HSET k a 1 | 0: RPUSH k # # | pass 500 | split 0 | 0: LTRIM k 1 0 | 1: RPUSH k # | pass 500 | heal | expect k a=1 | 0: HDEL k a | pass 500 | expect k e3',
   },
   {
-    name: 'a read-only leaf notifies watchers when dropping the record of a TTL change makes a value visible again',
+    name: 'a read-only replica notifies watchers when a value reappears because the metadata of a PEXPIRE is removed',
     seed: 2131,
     nodes: 3,
     isStar: true,
@@ -385,7 +385,7 @@ export const STORIES: readonly Story[] = [
       'split 1 0 | 2: SET sensor * KEEPTTL | heal | gossip 1 | pass 475 | 0: PEXPIRE sensor 8000 | move 4 0 | pass 50 | split 0 | 0: SET sensor * PX 6000 | pass 1838 | 2: SET sensor * KEEPTTL | pass 12000 | only 0 1 | pass 3000',
   },
   {
-    name: 'a read-only leaf keeps a counter tombstone that a member dropped to free memory',
+    name: 'a read-only replica keeps a counter tombstone that an upstream node dropped to free memory',
     seed: 3303,
     nodes: 3,
     isStar: true,
@@ -405,7 +405,7 @@ export const STORIES: readonly Story[] = [
       'only 0 4 | 0: INCRBY limiter *; PEXPIRE limiter 1000 NX | pass 12000 | 4: SET sensor2 * PX 2000 | pass 12 | 3: SET sensor2 * PX 5000',
   },
   {
-    name: 'a quorum garbage-collects an old TTL record as soon as the values that it applies to are overwritten',
+    name: "a majority of nodes can garbage-collect a key's old TTL metadata as soon as the key is overwritten",
     seed: 2309,
     nodes: 3,
     writers: 1,
@@ -415,7 +415,7 @@ export const STORIES: readonly Story[] = [
       'split 2 | sleep 172800000 | pass 20321 | heal | 0: INCRBYFLOAT balance *.5 | pass 45 | pass 407 | pass 50 | 2: PEXPIRE balance 2000 | pass 50 | split 2 | 0: PERSIST balance | pass 500 | 0: DEL balance | pass 2291 | gossip 1 | 1: INCRBY balance * | pass 6119 | 0: INCRBYFLOAT balance *.1; PEXPIRE balance 199780000 NX | heal | 1: PEXPIRE balance 2000 | pass 372 | 2: SET balance *.5 PX 494199000 | crash 0 | 1: INCRBYFLOAT balance *.5 | sleep 172800000 | pass 29231 | start 0 | pass 814',
   },
   {
-    name: 'PERSIST after a value was garbage-collected does not count as a lost TTL extension',
+    name: 'a PERSIST issued after the value was already garbage-collected raises no data-loss alarm',
     seed: 4377,
     nodes: 3,
     writers: 2,
@@ -425,7 +425,7 @@ export const STORIES: readonly Story[] = [
       '1: ZREMRANGEBYSCORE window 0 5000; ZADD window * b; PEXPIRE window 175000 | pass 355 | move 1 - | 1: ZREMRANGEBYSCORE window 0 5000; ZADD window * b; PEXPIRE window 116000 | 0: ZREMRANGEBYSCORE window 0 5000; ZADD window * a; PEXPIRE window 173000 | pass 15152 | 0: PEXPIRE window 4000 | pass 30000 | move 1 0 | pass 5464 | 1: PERSIST window',
   },
   {
-    name: 'a read-only leaf may see a key disappear before the loss of its TTL extension is reported',
+    name: 'when a key expires despite a concurrent PERSIST, a read-only replica may drop the key before the alarm is raised',
     seed: 7935,
     nodes: 2,
     readers: 1,
@@ -434,7 +434,7 @@ export const STORIES: readonly Story[] = [
       '0: HINCRBYFLOAT totals b *.5 | 1: HINCRBY totals a * | move 2 1 | pass 13 | 0: HSET totals c *.5 | pass 50 | 0: PEXPIRE totals 2000 | pass 50 | split 0 | 1: PERSIST totals | pass 2500 | room 0 4000 | 0: HINCRBYFLOAT totals c *.5 | pass 450 | 0: HINCRBYFLOAT totals c *.5 | pass 273 | move 2 0',
   },
   {
-    name: 'a sole member may purge expired keys later than its read-only leaves',
+    name: 'a single node and its read-only replicas stay consistent if the replicas purge expired keys first',
     seed: 8810,
     nodes: 1,
     readers: 2,

@@ -31,42 +31,42 @@ export const VERDICTS: readonly Story[] = [
     steps: `${BACKLOG} | line 1 15000 | start 1 | pass 20000 | split 1 | sleep 7200000`,
   },
   {
-    name: 'the founding node with a wiped disk reports "syncing" throughout a long initial sync',
+    name: 'the node that bootstrapped the cluster reports "syncing" throughout a long initial sync after a disk wipe',
     nodes: 2,
     steps: 'put 1 1 60 8000 | pass 2000 | wipe 0 | line 0 1500 | pass 200000',
   },
   {
-    name: 'the founding node does not report itself synced after restarting empty in a partition',
+    name: 'the node that bootstrapped the cluster does not report itself synced after restarting empty in a partition',
     nodes: 2,
     steps: 'split 0 | stop 0 | start 0 | put 1 1 1 4 | pass 120000',
   },
   {
-    name: 'a replica that lost its logs does not acknowledge a write before it has the earlier ones (O10)',
+    name: 'a replica that restarts without its change log acknowledges a write only after applying all earlier writes (O10)',
     nodes: 2,
     repair: { bytesPerSecond: 2_000, windowBytes: 1 },
     steps:
       'put 0 1 1 4 | pass 500 | split 1 | put 0 100 60 8000 | pass 50 | nologs 1 | heal | pass 8000 | put 0 2 1 4 | pass 50 | ask 0 wait | pass 5000',
   },
   {
-    name: 'a read-only leaf does not report fresher data than the partitioned member that it replicates from (L10)',
+    name: 'a read-only replica never claims to be more up to date than its partitioned upstream node (L10)',
     nodes: 2,
     readers: 1,
     steps: 'split 1 | 1: SET price 4 | pass 240000',
   },
   {
-    name: 'a partitioned member and a writable leaf connected to it do not confirm each other as up to date (L10)',
+    name: 'a partitioned member and its writable leaf node do not report themselves fully synced just because they agree (L10)',
     nodes: 3,
     writers: 1,
     steps: 'split 1 | 1: SET price 4 | pass 420000',
   },
   {
-    name: 'a read-only leaf that is ahead of a partitioned member reports no divergence (L8)',
+    name: 'a read-only replica does not report divergence just because it has newer data than its partitioned upstream node (L8)',
     nodes: 2,
     readers: 1,
     steps: 'only 0 2 | 0: SET price 4 | pass 500 | crash 0 | heal | move 2 1 | pass 720000',
   },
   {
-    name: 'a replica reports a loss of write order if it has no memory for the SET of a SET-and-DEL transaction (O6)',
+    name: 'a replica too full to apply a whole transaction reports that it no longer guarantees write order (O6)',
     nodes: 2,
     steps: `0: SET k 1 | pass 500 | room 1 600 | 0: SET k ${'4'.repeat(2_000)}; DEL k | pass 500`,
   },
@@ -76,13 +76,13 @@ export const VERDICTS: readonly Story[] = [
     steps: 'room 1 4000 | put 0 1 60 8000 | pass 500',
   },
   {
-    name: 'a sole replica that has just lost its change logs still counts a new write as applied in order (O9)',
+    name: 'a single node that restarts without its change log still guarantees write order for new writes (O9)',
     nodes: 1,
     writers: 0,
     steps: '0: SET k 1 | pass 500 | nologs 0 | 0: SET k 4',
   },
   {
-    name: 'the only member of a map keeps reporting itself synced while it pulls from its leaf (L10)',
+    name: 'the only full member keeps reporting itself synced while it pulls writes from a leaf node (L10)',
     nodes: 2,
     writers: 1,
     steps: 'pass 70000 | room 0 600 | put 1 1 4 20000 | pass 200000',
@@ -96,14 +96,14 @@ export const VERDICTS: readonly Story[] = [
       'put 1 1 1 4 | pass 5000 | gossip 1 | put 1 1 1 4 | pass 50 | ask 1 wait | pass 500 | gossip 0 | del 0 1 1 | pass 500',
   },
   {
-    name: 'the first write after a restart does not overtake the writes before the restart (O3)',
+    name: "peers apply a node's first write after a restart only after that node's earlier writes (O3)",
     nodes: 3,
     isStar: true,
     steps:
       'pass 5000 | gossip 1 | put 1 1 1 4 | pass 50 | stop 1 | start 1 | pass 3000 | gossip 0 | put 1 2 1 4 | pass 500',
   },
   {
-    name: 'peers stop waiting for a lost write once the daemon that made it is removed (O9)',
+    name: "peers stop waiting for a node's unreplicated writes once that node has left the cluster for good (O9)",
     nodes: 2,
     steps: 'line 0 1500 | put 1 1 60 20000 | pass 40000 | leave 1',
   },
@@ -116,7 +116,7 @@ export const VERDICTS: readonly Story[] = [
       'put 0 1 30 4 | pass 50 | put 0 100 60 8000 | pass 500 | line 1 15000 | start 1 | pass 10000 | split 1 | del 0 1 30 | pass 50 | put 0 200 1 4 | pass 500',
   },
   {
-    name: 'an atomic sync does not omit a key that is overwritten while it runs (O4)',
+    name: 'an anti-entropy pull that is applied atomically does not omit a key overwritten during the transfer (O4)',
     nodes: 2,
     isPatient: true,
     steps:
@@ -129,7 +129,7 @@ export const VERDICTS: readonly Story[] = [
     steps: `gossip 1 | delay 100 | put 0 1 4 4 | pass 50 | ask 1 converged | ${'put 0 1 4 4 | pass 30 | '.repeat(40)}pass 500`,
   },
   {
-    name: 'a read-only leaf keeps the TTL record of a hash if anti-entropy removes that record before the fields (L6, L7)',
+    name: 'an expired hash does not reappear on a read-only replica when anti-entropy removes the TTL before the fields (L6, L7)',
     nodes: 2,
     readers: 1,
     world: { logBytes: 0, sizes: { ...SIZES, candidates: 1 } },
@@ -142,7 +142,7 @@ export const VERDICTS: readonly Story[] = [
     steps: 'put 0 1 1 4 | pass 500 | room 1 600 | put 0 1 1 20000 | pass 500',
   },
   {
-    name: 'a daemon with no memory for a value does not repeatedly garbage-collect the TTL record of that value (E11)',
+    name: "a node too full to store a key does not endlessly garbage-collect and refetch the key's TTL metadata (E11)",
     nodes: 2,
     repair: { interval: 5_000 },
     steps: 'put 0 1 2 4000 | pass 500 | room 0 600 | 1: HSET k a 1; PEXPIRE k 9000000 | pass 500',
@@ -156,14 +156,14 @@ export const VERDICTS: readonly Story[] = [
       '0: SET k 1 PX 600000 | pass 500 | split 0 | 0: DEL k | pass 50 | put 0 1 1 4 | pass 50 | stop 0 | clock 0 86400000 | start 0 | heal | pass 20000',
   },
   {
-    name: 'a hub keeps unexpired keys that an offline leaf evicted, if the leaf reconnects with its clock still fast (E19)',
+    name: 'keys that an offline leaf node expired early because of a fast clock survive upstream (clock still fast on reconnecting) (E19)',
     nodes: 2,
     writers: 1,
     steps:
       '1: SET k 1 PX 7200000 | pass 500 | split 1 | crash 1 | clock 1 86400000 | start 1 | room 1 100 | 1: SET other 1 | pass 6000 | heal | pass 60000 | clock 1 0 | room 1 0 | expect k 1',
   },
   {
-    name: 'a hub keeps unexpired keys that an offline leaf evicted, if the leaf reconnects with its fast clock corrected (E19)',
+    name: 'keys that an offline leaf node expired early because of a fast clock survive upstream (clock corrected before reconnecting) (E19)',
     nodes: 2,
     writers: 1,
     steps:

@@ -1,13 +1,16 @@
 /** What `hearsay converged` prints about each daemon. */
 import assert from 'node:assert/strict'
-import { formatConvergedFleet, formatConverged } from '../../../src/cli/output/converged-text.ts'
+import {
+  formatFleetConvergenceReport,
+  formatConvergenceReport,
+} from '../../../src/cli/output/converged-text.ts'
 import type { Converged, ConvergedFleet, ConvergedSide } from '../../../src/api/daemon.ts'
 
 const nameOf = (peer: string): string => peer
 
 function said(here: ConvergedSide, there: ConvergedSide): string[] {
   const answer = { converged: false, asOf: 0, peers: [{ peer: 'b', here, there }], unlinked: [] }
-  return formatConverged(answer as unknown as Converged, nameOf).slice(1)
+  return formatConvergenceReport(answer as unknown as Converged, nameOf).slice(1)
 }
 
 describe('the output of "hearsay converged"', () => {
@@ -54,7 +57,7 @@ describe('the output of "hearsay converged"', () => {
       laggards: [{ peer: 'c', name: 'far', why: 'store-failed', lacking: 5 }],
       unreached: ['d'],
     }
-    assert.deepEqual(formatConvergedFleet(answer as unknown as ConvergedFleet, nameOf), [
+    assert.deepEqual(formatFleetConvergenceReport(answer as unknown as ConvergedFleet, nameOf), [
       'no, as of 1970-01-01T00:00:00.000Z; 3 daemons answered',
       '  far (c): its store has failed; 5 changes',
       'not checked: not reached: d',
@@ -65,14 +68,14 @@ describe('the output of "hearsay converged"', () => {
   const yes = { converged: true, asOf: 0, durationMs: 1 }
   const alone = '  no peer is connected, although some are configured or known'
   const ofFleet = (answer: Partial<ConvergedFleet>): string[] =>
-    formatConvergedFleet(
+    formatFleetConvergenceReport(
       { ...yes, count: 1, members: [], laggards: [], unreached: [], ...answer },
       (peer) => (peer === 'b' ? 'near' : peer),
     )
 
   it('says which peers were checked on success, and gives the reason on failure', () => {
     const of = (answer: Partial<Converged>) =>
-      formatConverged({ ...yes, peers: [], unlinked: [], ...answer }, nameOf)
+      formatConvergenceReport({ ...yes, peers: [], unlinked: [], ...answer }, nameOf)
     assert.deepEqual(of({}), [`yes: no other daemon is known (as of ${moment})`])
     assert.deepEqual(of({ peers: [{ peer: 'b', here: all, there: all }], unlinked: ['c', 'd'] }), [
       `yes: everything written before ${moment} is on this daemon and 1 connected peer`,

@@ -51,7 +51,11 @@ describe('the table of peers', () => {
 describe('the state column in the table of peers', () => {
   const cases: [Partial<PeerStatus>, words: string, when: string][] = [
     [{}, 'agrees', 'the digests match'],
-    [{ complete: false }, 'agrees, syncing itself', 'the digests match but the peer is still in its own initial sync'],
+    [
+      { complete: false },
+      'agrees, syncing itself',
+      'the digests match but the peer is still in its own initial sync',
+    ],
     [{ repairing: true }, 'repairing', 'anti-entropy is running'],
     [
       { repairing: true, dotsBehind: 1 },

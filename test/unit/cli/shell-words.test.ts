@@ -1,6 +1,6 @@
 /** A command in a hint can be pasted into a shell. */
 import assert from 'node:assert/strict'
-import { invocationOf } from '../../../src/cli/output/shell-words.ts'
+import { shellCommandFor } from '../../../src/cli/output/shell-words.ts'
 import { useReplacements } from '../../harness/replacements.ts'
 
 describe('a hint printed in the directory /app', () => {
@@ -17,7 +17,7 @@ describe('a hint printed in the directory /app', () => {
       replace(process, 'argv', ['node', `${directory}/hearsay`])
       replace(process, 'env', { PATH: '/bin:/usr/bin' })
       replace(process, 'cwd', () => '/app')
-      assert.equal(invocationOf('hearsayd'), word)
+      assert.equal(shellCommandFor('hearsayd'), word)
     })
   }
 })

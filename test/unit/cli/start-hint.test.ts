@@ -10,7 +10,7 @@ import path from 'node:path'
 import { startHint } from '../../../src/cli/output/start-hint.ts'
 import { findSocket } from '../../../src/config/find-socket.ts'
 import { systemSocket } from '../../../src/config/config.ts'
-import type { Surroundings } from '../../../src/config/config.ts'
+import type { HostEnvironment } from '../../../src/config/config.ts'
 import { pretendFiles, useReplacements } from '../../harness/replacements.ts'
 
 describe('the hint when no daemon answers', () => {
@@ -23,7 +23,7 @@ describe('the hint when no daemon answers', () => {
 
   afterEach(() => rmSync(home, { recursive: true }))
 
-  const at = (env: Record<string, string> = {}): Surroundings => ({
+  const at = (env: Record<string, string> = {}): HostEnvironment => ({
     env,
     root: false,
     home,

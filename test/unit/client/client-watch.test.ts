@@ -6,8 +6,8 @@ import { Client, type WatchOptions } from '../../../src/client/client.ts'
 import { watchKeyChanges, type KeyChange } from '../../../src/client/watch.ts'
 import type {
   ControlClient,
-  FollowEvent,
-  FollowOptions,
+  ReconnectingWatchEvent,
+  ReconnectingWatchOptions,
 } from '../../../src/control/client/client.ts'
 import { HearsayError } from '../../../src/errors.ts'
 import { utf8 } from '../../harness/control.ts'
@@ -31,8 +31,8 @@ describe('Node client: watch', () => {
       { notice: 'caught-up' },
       entry('later', '2'),
     ]
-    async function* events(): AsyncGenerator<FollowEvent> {
-      for (const event of told) yield event as FollowEvent
+    async function* events(): AsyncGenerator<ReconnectingWatchEvent> {
+      for (const event of told) yield event as ReconnectingWatchEvent
     }
     const control = { follow: () => Promise.resolve(events()) } as unknown as ControlClient
     const seen: string[] = []
@@ -47,13 +47,13 @@ describe('Node client: watch', () => {
     const sibling = { value: utf8('v'), kind: 'register' }
     const there = (key: string) => ({ key: utf8(key), entry: { siblings: [sibling] } })
     const notice = (name: string) => ({ notice: name })
-    async function* events(): AsyncGenerator<FollowEvent> {
+    async function* events(): AsyncGenerator<ReconnectingWatchEvent> {
       for (const event of [there('a'), there('b'), notice('caught-up'), notice('anew')]) {
-        yield event as FollowEvent
+        yield event as ReconnectingWatchEvent
       }
       // It takes a moment until the next daemon has named its keys.
       for (let turn = 0; turn < 10; turn++) await setImmediate()
-      for (const event of [there('a'), notice('caught-up')]) yield event as FollowEvent
+      for (const event of [there('a'), notice('caught-up')]) yield event as ReconnectingWatchEvent
       await new Promise(() => undefined)
     }
     const asked: string[] = []
@@ -114,7 +114,7 @@ function eventOf(word: string): object {
 function watching(options: Pick<WatchOptions, 'changesOnly' | 'signal'> = {}) {
   const events = new PassThrough({ objectMode: true })
   const daemon = {
-    follow: async (_prefix: Uint8Array, { signal }: FollowOptions) =>
+    follow: async (_prefix: Uint8Array, { signal }: ReconnectingWatchOptions) =>
       addAbortSignal(signal!, events),
     get: async (_key: Uint8Array) => ABSENT,
   }
@@ -155,7 +155,11 @@ describe('Node client: iterating a watch', () => {
       'a=1 b=1 caught-up anew b=2 caught-up',
       'a=1 b=1 b=2 -a',
     ],
-    ['yields no deletes if the daemon is interrupted while resending all keys', 'a=1 caught-up anew waiting', 'a=1'],
+    [
+      'yields no deletes if the daemon is interrupted while resending all keys',
+      'a=1 caught-up anew waiting',
+      'a=1',
+    ],
   ] as const) {
     it(title, async () => assert.equal(await watching().send(`anew ${sent}`), seen))
   }

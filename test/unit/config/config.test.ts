@@ -6,7 +6,7 @@ import * as fc from 'fast-check'
 import { parse } from 'yaml'
 
 import { defaultConfig, defaultDataDir, defaultSocket } from '../../../src/config/config.ts'
-import type { Surroundings } from '../../../src/config/config.ts'
+import type { HostEnvironment } from '../../../src/config/config.ts'
 import { resolveConfig, envVariableName } from '../../../src/config/resolve.ts'
 import type { Assignment } from '../../../src/config/resolve.ts'
 import { settingPaths } from '../../../src/config/schema.ts'
@@ -14,15 +14,15 @@ import { formatDuration, formatSize, parseDuration, parseSize } from '../../../s
 import { HearsayError } from '../../../src/errors.ts'
 import { SCALE } from '../../harness/scale.ts'
 
-const user: Surroundings = {
+const user: HostEnvironment = {
   env: {},
   root: false,
   home: '/home/ann',
   hostname: 'edge-7',
   platform: 'linux',
 }
-const withEnv = (env: Record<string, string>): Surroundings => ({ ...user, env })
-const root: Surroundings = { ...user, root: true, home: '/root' }
+const withEnv = (env: Record<string, string>): HostEnvironment => ({ ...user, env })
+const root: HostEnvironment = { ...user, root: true, home: '/root' }
 
 /** The message of the error that `attempt` throws. */
 function messageOf(attempt: () => unknown, code = 'BAD_CONFIG'): string {

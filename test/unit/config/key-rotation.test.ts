@@ -22,7 +22,7 @@ import {
   readKeyFile,
 } from '../../../src/config/key-file.ts'
 import { rotateKeyFile } from '../../../src/config/key-rotation.ts'
-import { secretLabelOf } from '../../../src/net/admission/admission.ts'
+import { publicIdOfSecret } from '../../../src/net/admission/admission.ts'
 
 describe('rotation of a key file', () => {
   let dir: string
@@ -43,8 +43,8 @@ describe('rotation of a key file', () => {
     for (let step = 1; step <= 3; step++) {
       const taken = await rotateKeyFile(file)
       assert.equal(taken.step, step)
-      assert.equal(taken.old, secretLabelOf(old))
-      assert.deepEqual(taken.labels, readKeyFile(file).secrets.map(secretLabelOf))
+      assert.equal(taken.old, publicIdOfSecret(old))
+      assert.deepEqual(taken.labels, readKeyFile(file).secrets.map(publicIdOfSecret))
       files.push(secrets())
     }
     const [a, b] = files[1]!

@@ -4,10 +4,10 @@ import { readFileSync } from 'node:fs'
 import { parse } from 'yaml'
 
 import { defaultConfig } from '../../../src/config/config.ts'
-import type { Surroundings } from '../../../src/config/config.ts'
+import type { HostEnvironment } from '../../../src/config/config.ts'
 import { resolveConfig } from '../../../src/config/resolve.ts'
 
-const user: Surroundings = {
+const user: HostEnvironment = {
   env: {},
   root: false,
   home: '/home/ann',

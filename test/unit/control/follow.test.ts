@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 
 import type { Stream } from '../../../src/control/client/client.ts'
-import { follow } from '../../../src/control/client/follow.ts'
-import type { FollowEvent } from '../../../src/control/client/follow.ts'
+import { watchWithReconnect } from '../../../src/control/client/reconnecting-watch.ts'
+import type { ReconnectingWatchEvent } from '../../../src/control/client/reconnecting-watch.ts'
 import type { WatchEvent } from '../../../src/api/daemon.ts'
 import { HearsayError } from '../../../src/errors.ts'
 import { useStoppedTime } from '../../harness/stopped-time.ts'
@@ -43,10 +43,14 @@ function daemons(...answers: Answer[]) {
   return { asked, watch }
 }
 
-const textOf = ({ key, notice: name }: FollowEvent): string => name ?? Buffer.from(key).toString()
+const textOf = ({ key, notice: name }: ReconnectingWatchEvent): string =>
+  name ?? Buffer.from(key).toString()
 
 /** All events up to the first with this text. */
-async function readUntil(last: string, events: AsyncIterable<FollowEvent>): Promise<string[]> {
+async function readUntil(
+  last: string,
+  events: AsyncIterable<ReconnectingWatchEvent>,
+): Promise<string[]> {
   const texts: string[] = []
   for await (const event of events) {
     texts.push(textOf(event))
@@ -64,7 +68,7 @@ describe('a reconnecting watch', () => {
       [change('b', '3'), notice('caught-up', '3'), ended],
       [change('end', '4')],
     )
-    const events = await follow(watch, {})
+    const events = await watchWithReconnect(watch, {})
     const expected = ['caught-up', 'a', 'waiting', 'b', 'caught-up', 'waiting', 'end']
     assert.deepEqual(await readUntil('end', events), expected)
     assert.deepEqual(asked, ['now', '2', '2', '2', '3'])
@@ -75,41 +79,50 @@ describe('a reconnecting watch', () => {
       [notice('anew'), change('a'), ended],
       [notice('anew'), change('end')],
     )
-    await readUntil('end', await follow(watch, { after: 'old' }))
+    await readUntil('end', await watchWithReconnect(watch, { after: 'old' }))
     assert.deepEqual(asked, ['old', ''])
   })
 
   it('throws the disconnect reason if the daemon is not back in time', async () => {
     const many = Array.from({ length: 100 }, () => gone)
     const { watch } = daemons([notice('caught-up', '1'), ended], ...many)
-    await assert.rejects(readUntil('-', await follow(watch, { retryTimeoutMs: 300 })), ended)
+    await assert.rejects(
+      readUntil('-', await watchWithReconnect(watch, { retryTimeoutMs: 300 })),
+      ended,
+    )
     const { watch: noRetry } = daemons([notice('caught-up', '1'), ended])
-    await assert.rejects(readUntil('-', await follow(noRetry, { patienceMs: 0 })), ended)
+    await assert.rejects(
+      readUntil('-', await watchWithReconnect(noRetry, { patienceMs: 0 })),
+      ended,
+    )
   })
 
   it('throws without retrying if the first connection fails, or on an error other than a disconnect', async () => {
-    await assert.rejects(follow(daemons(gone).watch, {}), gone)
+    await assert.rejects(watchWithReconnect(daemons(gone).watch, {}), gone)
     const broken = new HearsayError('BAD_TOKEN', 'no')
-    await assert.rejects(readUntil('-', await follow(daemons([broken]).watch, {})), broken)
+    await assert.rejects(
+      readUntil('-', await watchWithReconnect(daemons([broken]).watch, {})),
+      broken,
+    )
   })
 
   it('works with a daemon that does not support cursors, and refetches all keys once that daemon is upgraded', async () => {
     const { watch, asked } = daemons(unknown, [change('a'), ended], [change('end')])
-    const texts = await readUntil('end', await follow(watch, {}))
+    const texts = await readUntil('end', await watchWithReconnect(watch, {}))
     assert.deepEqual(texts, ['caught-up', 'a', 'waiting', 'end'])
     assert.deepEqual(asked, ['now', undefined, ''])
     const { watch: both } = daemons(unknown, [ended], unknown)
-    await assert.rejects(readUntil('-', await follow(both, {})), ended)
+    await assert.rejects(readUntil('-', await watchWithReconnect(both, {})), ended)
   })
 
   it('throws if the daemon rejects its cursor, instead of retrying without the cursor', async () => {
-    await assert.rejects(follow(daemons(unknown, []).watch, { after: 'C' }), unknown)
+    await assert.rejects(watchWithReconnect(daemons(unknown, []).watch, { after: 'C' }), unknown)
   })
 
   it('aborts its request when the consumer stops', async () => {
     const { watch } = daemons(unknown, [change('a')])
     let request: AbortSignal | undefined
-    const events = await follow((after, signal) => {
+    const events = await watchWithReconnect((after, signal) => {
       request = signal
       return watch(after)
     }, {})
@@ -121,7 +134,7 @@ describe('a reconnecting watch', () => {
     const stop = new AbortController()
     const { watch } = daemons([ended], ...Array.from({ length: 100 }, () => gone))
     const texts: string[] = []
-    for await (const event of await follow(watch, { signal: stop.signal })) {
+    for await (const event of await watchWithReconnect(watch, { signal: stop.signal })) {
       texts.push(textOf(event))
       setImmediate(() => stop.abort())
     }
@@ -159,7 +172,7 @@ describe('a watch that has lost its daemon', () => {
       const { watch, asked } = daemons(...answers)
       const seen: string[] = []
       const read = async (): Promise<void> => {
-        for await (const event of await follow(watch, { after: 'C', patienceMs }))
+        for await (const event of await watchWithReconnect(watch, { after: 'C', patienceMs }))
           seen.push(textOf(event))
       }
       await Promise.all([read().catch((error: Error) => seen.push(error.message)), time.passAll()])

@@ -1,8 +1,8 @@
 /** The values of headers, and the parts of a URL. */
 import assert from 'node:assert/strict'
 import {
-  formatCompletenessHeader,
-  parseCompletenessHeader,
+  formatSyncStateHeader,
+  parseSyncStateHeader,
   parseIfMatch,
 } from '../../../src/control/format/headers.ts'
 import { stripOrigin } from '../../../src/control/server/key-path.ts'
@@ -19,16 +19,13 @@ describe('control API: headers', () => {
       ['syncing', { state: 'syncing' }],
       ['complete-as-of=17', { state: 'complete-as-of', asOf: 17 }],
     ] as const) {
-      assert.deepEqual(
-        [formatCompletenessHeader(state), parseCompletenessHeader(text)],
-        [text, state],
-      )
+      assert.deepEqual([formatSyncStateHeader(state), parseSyncStateHeader(text)], [text, state])
     }
   })
 
   it('yield no replica state if the completeness header is missing or malformed', () => {
     for (const text of [undefined, 'partial', 'complete-as-of=soon']) {
-      assert.equal(parseCompletenessHeader(text), undefined, text)
+      assert.equal(parseSyncStateHeader(text), undefined, text)
     }
   })
 

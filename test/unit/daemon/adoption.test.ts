@@ -9,9 +9,9 @@ import type { Engine } from '../../../src/core/engine.ts'
 import type { CoreEvent } from '../../../src/core/events.ts'
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
 import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
-import { adoptStore } from '../../../src/daemon/engine/adoption.ts'
+import { migrateStoreToFleet } from '../../../src/daemon/engine/adoption.ts'
 import { loadEngine } from '../../../src/daemon/engine/load-engine.ts'
-import { deriveCluster, peerHash } from '../../../src/daemon/engine/cluster.ts'
+import { deriveClusterIdentity, peerHash } from '../../../src/daemon/engine/cluster.ts'
 import type { Cluster } from '../../../src/daemon/engine/cluster.ts'
 import { openDataDirectory } from '../../../src/store/data-dir.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
@@ -22,8 +22,8 @@ const LOG = pino({ level: 'silent' })
 const NOW = { wall: 1, mono: 1 }
 
 describe('a store created without a network key (cluster secret)', () => {
-  const local = deriveCluster(undefined)
-  const keyed = deriveCluster(newNetworkKey())
+  const local = deriveClusterIdentity(undefined)
+  const keyed = deriveClusterIdentity(newNetworkKey())
   let directory: string
 
   beforeEach(async () => {
@@ -75,7 +75,9 @@ describe('a store created without a network key (cluster secret)', () => {
     assert.equal(after.meta.identity, undefined)
     await run(keyed)
     await assert.rejects(run(local), { code: 'STORE_OF_OTHER_CLUSTER' })
-    await assert.rejects(run(deriveCluster(newNetworkKey())), { code: 'STORE_OF_OTHER_CLUSTER' })
+    await assert.rejects(run(deriveClusterIdentity(newNetworkKey())), {
+      code: 'STORE_OF_OTHER_CLUSTER',
+    })
   })
 
   it('keeps the causal context of its deletes when it is converted for a cluster', async () => {
@@ -90,7 +92,7 @@ describe('a store created without a network key (cluster secret)', () => {
   async function adopt(log: CollectedLog): Promise<void> {
     const data = await openDataDirectory(directory)
     try {
-      await adoptStore(data, keyed, log.logger)
+      await migrateStoreToFleet(data, keyed, log.logger)
     } finally {
       await data.close()
     }

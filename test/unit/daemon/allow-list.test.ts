@@ -84,11 +84,11 @@ describe('an allow list', () => {
       ],
       removed: [B],
     }
-    assert.deepEqual(list.view(), view)
-    assert.deepEqual((await AllowList.open(file, [A, B])).view(), view)
+    assert.deepEqual(list.currentState(), view)
+    assert.deepEqual((await AllowList.open(file, [A, B])).currentState(), view)
     assert.deepEqual(allowed(list), [A, C])
     await list.change({ add: [B], remove: [C] }, nobody)
-    assert.deepEqual([allowed(list), list.view().removed], [[A, B], []])
+    assert.deepEqual([allowed(list), list.currentState().removed], [[A, B], []])
     // It stays removed if a later configuration names it.
     assert.deepEqual(allowed(await AllowList.open(file, [A, B, C])), [A, B])
     await assert.rejects(list.change({ off: true }, nobody), {

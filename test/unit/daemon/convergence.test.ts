@@ -1,7 +1,10 @@
 /** How the response of `converged` reports the daemons that were not queried. */
 import assert from 'node:assert/strict'
 import type { ConvergenceResult, FleetConvergenceResult } from '../../../src/core/query-results.ts'
-import { toConvergedFleetView, toConvergedView } from '../../../src/daemon/data/convergence.ts'
+import {
+  toFleetConvergenceReport,
+  toPeerConvergenceReport,
+} from '../../../src/daemon/data/convergence.ts'
 import type { KnownPeer } from '../../../src/api/membership.ts'
 
 const known = (peer: string, linked: boolean): KnownPeer => ({
@@ -23,12 +26,12 @@ describe('the response to a convergence check of connected peers', () => {
   it("contains the engine's result, and lists known daemons that are not connected", () => {
     const found = { ...alone, peers: [peer] }
     const expected = { converged: true, asOf: 5, durationMs: 7, peers: [peer] }
-    assert.deepEqual(toConvergedView(found, [known('b', true), known('c', false)], true), {
+    assert.deepEqual(toPeerConvergenceReport(found, [known('b', true), known('c', false)], true), {
       ...expected,
       unlinked: ['c'],
     })
     const slow = { ...found, converged: false, reason: 'busy' } as ConvergenceResult
-    assert.deepEqual(toConvergedView(slow, [], false), {
+    assert.deepEqual(toPeerConvergenceReport(slow, [], false), {
       ...expected,
       converged: false,
       unlinked: [],
@@ -37,11 +40,11 @@ describe('the response to a convergence check of connected peers', () => {
   })
 
   it('is "converged" for a standalone daemon, but "not converged" for one that is cut off from its cluster', () => {
-    const { converged, reason } = toConvergedView(alone, [], false)
+    const { converged, reason } = toPeerConvergenceReport(alone, [], false)
     assert.deepEqual([converged, reason], [true, undefined])
     const views = [
-      toConvergedView(alone, [], true),
-      toConvergedView(alone, [known('b', false)], false),
+      toPeerConvergenceReport(alone, [], true),
+      toPeerConvergenceReport(alone, [known('b', false)], false),
     ]
     for (const view of views) assert.deepEqual([view.converged, view.reason], [false, 'alone'])
   })
@@ -63,7 +66,7 @@ describe('the response to a cluster-wide convergence check', () => {
       { peer: 'c', why: 'late', missing: 3 },
     ] as unknown as FleetConvergenceResult['laggards']
     const found = { ...alone, converged: false, count: 2, members: ['a', 'b'], laggards: late }
-    assert.deepEqual(toConvergedFleetView(found, fleet, true), {
+    assert.deepEqual(toFleetConvergenceReport(found, fleet, true), {
       ...found,
       asOf: 5,
       unreached: ['d'],
@@ -72,13 +75,16 @@ describe('the response to a cluster-wide convergence check', () => {
 
   it('does not report a daemon as unreached merely because a truncated list of responders omits it', () => {
     const found = { ...alone, count: 3, members: ['a', 'b'] }
-    assert.deepEqual(toConvergedFleetView(found, fleet, true).unreached, [])
+    assert.deepEqual(toFleetConvergenceReport(found, fleet, true).unreached, [])
   })
 
   it('is "converged" for a standalone daemon, but "not converged" for one that is cut off from its cluster', () => {
-    const { converged, reason } = toConvergedFleetView(alone, [], false)
+    const { converged, reason } = toFleetConvergenceReport(alone, [], false)
     assert.deepEqual([converged, reason], [true, undefined])
-    const views = [toConvergedFleetView(alone, [], true), toConvergedFleetView(alone, fleet, false)]
+    const views = [
+      toFleetConvergenceReport(alone, [], true),
+      toFleetConvergenceReport(alone, fleet, false),
+    ]
     for (const view of views) assert.deepEqual([view.converged, view.reason], [false, 'alone'])
   })
 })

@@ -149,13 +149,13 @@ describe('the engine driver (fake clock)', () => {
     mock.method(processMemory, 'collect', () => undefined)
     const driver = await drivers.open()
     await assert.rejects(put(driver, 'k'.repeat(2_000)), { code: 'KEY_TOO_LARGE' })
-    assert.ok(!driver.memoryRoom.nearlyFull)
+    assert.ok(!driver.memoryUsage.nearlyFull)
     await assert.rejects(
       writeTo(driver, [{ op: 'put', key: 'k', value: new Uint8Array(10_000) }]),
       {
         code: 'MEMORY_FULL',
       },
     )
-    assert.ok(driver.memoryRoom.nearlyFull)
+    assert.ok(driver.memoryUsage.nearlyFull)
   })
 })

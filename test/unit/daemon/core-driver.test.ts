@@ -49,7 +49,7 @@ describe('the I/O driver of the replication engine', () => {
     assert.equal(commits() - before, 1)
     const last = [write(10)]
     // Begins a commit, so the next write has to wait for another one.
-    driver.read()
+    driver.replicaForClientRead()
     last.push(write(11))
     await driver.stop()
     await Promise.all(last)
@@ -122,11 +122,11 @@ describe('the I/O driver of the replication engine', () => {
       handle(event)
     }
     const reads = (): number => told.filter((type) => type === 'read').length
-    for (let i = 0; i < 1_000; i++) driver.read()
+    for (let i = 0; i < 1_000; i++) driver.replicaForClientRead()
     const first = reads()
     assert.ok(first > 0 && first < 1_000, `${first} of 1,000 reads`)
     await until('it is told again', () => {
-      driver.read()
+      driver.replicaForClientRead()
       return reads() > first
     })
   })

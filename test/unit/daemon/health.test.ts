@@ -4,7 +4,7 @@ import files from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { mock } from 'node:test'
 import { storeProblem } from '../../../src/api/map-health.ts'
-import { freeBytes, Health } from '../../../src/daemon/health/health.ts'
+import { freeBytes, HealthMonitor } from '../../../src/daemon/health/health-monitor.ts'
 import { PeerMonitor } from '../../../src/daemon/health/peer-monitor.ts'
 import type { PeerStatus } from '../../../src/api/daemon.ts'
 import { peer } from '../../harness/status-fixture.ts'
@@ -19,7 +19,7 @@ describe('the health of a daemon', () => {
   /** The watch looks so often. A stall is the time by which a look is late. */
   const POLL_MS = 400
   let log: CollectedLog
-  let health: Health
+  let health: HealthMonitor
   let loop: EventLoopMonitor
   let usedMs: number
 
@@ -28,7 +28,7 @@ describe('the health of a daemon', () => {
     mock.method(process, 'cpuUsage', () => ({ user: 750 * usedMs, system: 250 * usedMs }))
     log = new CollectedLog()
     loop = new EventLoopMonitor(log.logger)
-    health = new Health({ loop, dots: () => 0 })
+    health = new HealthMonitor({ loop, dots: () => 0 })
   })
   afterEach(() => {
     mock.reset()
@@ -48,7 +48,7 @@ describe('the health of a daemon', () => {
       // Earlier work does not count.
       stall(0, 300)
       stall(1_000, cpuTimeMs)
-      assert.deepEqual(health.view().eventLoop, {
+      assert.deepEqual(health.runtimeStats().eventLoop, {
         stalls: 1,
         stalledMs: 1_000,
         recent: { stalls: 1, stalledMs: 1_000 },
@@ -61,7 +61,7 @@ describe('the health of a daemon', () => {
 
   it('ignores stalls of less than a second', () => {
     for (let i = 0; i < 5; i++) stall(999)
-    assert.deepEqual(health.view().eventLoop, {
+    assert.deepEqual(health.runtimeStats().eventLoop, {
       stalls: 0,
       stalledMs: 0,
       recent: { stalls: 0, stalledMs: 0 },
@@ -80,17 +80,17 @@ describe('the health of a daemon', () => {
       [1, 0, 0],
     ] as const) {
       time.tick(ms)
-      assert.deepEqual(health.view().eventLoop.recent, { stalls, stalledMs })
+      assert.deepEqual(health.runtimeStats().eventLoop.recent, { stalls, stalledMs })
     }
     assert.deepEqual(health.counters(), { eventLoopStalls: 2, eventLoopStalledSeconds: 3.5 })
   })
 
   it('reports the uptime, the time since the last change, and the age of a connection', () => {
     time.tick(100)
-    health.samplePeerTimes([peer])
+    health.samplePeerStatuses([peer])
     time.tick(20)
-    assert.deepEqual(health.samplePeerTimes([peer]), [{ ...peer, linkedMs: 20 }])
-    const { upMs, quietMs } = health.view()
+    assert.deepEqual(health.samplePeerStatuses([peer]), [{ ...peer, linkedMs: 20 }])
+    const { upMs, quietMs } = health.runtimeStats()
     assert.deepEqual({ upMs, quietMs }, { upMs: 120, quietMs: 20 })
   })
 
@@ -120,7 +120,7 @@ describe('the peer monitor', () => {
     const watch = new PeerMonitor()
     const observe = (one: PeerStatus, mono: number) => {
       watch.observe([one], 1, mono)
-      const { linkedMs, ...times } = watch.peerTimes(one, mono)
+      const { linkedMs, ...times } = watch.peerStateDurations(one, mono)
       assert.equal(linkedMs, mono)
       return times
     }
@@ -147,7 +147,7 @@ describe('the peer monitor', () => {
     const watch = new PeerMonitor()
     for (const [second, dots] of [10, 500, 400].entries())
       watch.observe([behind(dots)], 1, second * 1_000)
-    assert.equal(watch.peerTimes(peer, 2_000).stuckMs, 0)
+    assert.equal(watch.peerStateDurations(peer, 2_000).stuckMs, 0)
   })
 
   const compared = (mono: number, dotsSeen: number, dotsAhead: number) =>
@@ -157,7 +157,7 @@ describe('the peer monitor', () => {
     const watch = new PeerMonitor()
     const lagOf = (one: PeerStatus, second: number) => {
       watch.observe([one], 100, second * 1_000)
-      const { aheadMs, aheadStuckMs } = watch.peerTimes(one, second * 1_000)
+      const { aheadMs, aheadStuckMs } = watch.peerStateDurations(one, second * 1_000)
       return [aheadMs, aheadStuckMs]
     }
     watch.observe([], 39, 0)
@@ -176,7 +176,7 @@ describe('the peer monitor', () => {
     for (let second = 0; second < end; second++) watch.observe([], second, second * 1_000)
     const lagOf = (lacks: number) => {
       watch.observe([compared(lacks, end - lacks, lacks)], end, end * 1_000)
-      return watch.peerTimes(peer, end * 1_000).aheadMs! / 1_000
+      return watch.peerStateDurations(peer, end * 1_000).aheadMs! / 1_000
     }
     assert.equal(lagOf(1), 0)
     for (const lacks of [60, 3_600, 18_000]) {
@@ -193,7 +193,7 @@ describe('the peer monitor', () => {
       const stalls = (connectedAt: number, one: PeerStatus) => {
         for (const mono of [0, 22_000])
           watch.observe([{ ...one, connectedAt }], 6, connectedAt + mono)
-        return watch.peerTimes(one, connectedAt + 22_000).stalledLinks
+        return watch.peerStateDurations(one, connectedAt + 22_000).stalledLinks
       }
       assert.deepEqual([stalls(0, waiting), stalls(30_000, waiting)], [1, 2])
       watch.observe([], 6, 55_000)
@@ -209,9 +209,9 @@ describe('the peer monitor', () => {
     watch.observe([behind(1)], 1, 0)
     const again = { ...behind(1), connectedAt: peer.connectedAt + 1 }
     watch.observe([again], 1, 5_000)
-    assert.equal(watch.peerTimes(again, 6_000).behindMs, 1_000)
+    assert.equal(watch.peerStateDurations(again, 6_000).behindMs, 1_000)
     watch.observe([], 1, 7_000)
-    assert.deepEqual(watch.peerTimes(again, 8_000), {})
+    assert.deepEqual(watch.peerStateDurations(again, 8_000), {})
   })
 
   it('reports for how long the map has not changed', () => {

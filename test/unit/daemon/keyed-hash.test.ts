@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { deriveCluster } from '../../../src/daemon/engine/cluster.ts'
+import { deriveClusterIdentity } from '../../../src/daemon/engine/cluster.ts'
 
 describe('the keyed hash function of a cluster', () => {
   const key = new Uint8Array(32).map((_, i) => 7 * i)
-  const { hash } = deriveCluster({ clusterId: new Uint8Array(16), fingerprintKey: key })
+  const { hash } = deriveClusterIdentity({ clusterId: new Uint8Array(16), fingerprintKey: key })
 
   /** The data on disks and in messages depends on it: it may never change. */
   const expected = (bytes: Uint8Array): Buffer =>

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { cpSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { LeafRecords } from '../../../src/daemon/leaves/leaf-records.ts'
-import { LeafTracker } from '../../../src/daemon/leaves/leaf-tracker.ts'
+import { LeafStatusRecords } from '../../../src/daemon/leaves/leaf-records.ts'
+import { LeafNodeTracker } from '../../../src/daemon/leaves/leaf-node-tracker.ts'
 import { encode } from '../../../src/daemon/leaves/messages.ts'
 import type { ReportSession } from '../../../src/net/leaves/observer.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
@@ -18,14 +18,14 @@ describe('the tracker of leaf nodes (edge replicas)', () => {
   const time = useStoppedTime()
   let directory: string
   let log: CollectedLog
-  let running: LeafTracker[]
-  let a: LeafTracker, b: LeafTracker, c: LeafTracker
+  let running: LeafNodeTracker[]
+  let a: LeafNodeTracker, b: LeafNodeTracker, c: LeafNodeTracker
   let messages: number
 
-  async function member(self: string, file = self): Promise<LeafTracker> {
-    const tracker = new LeafTracker({
+  async function member(self: string, file = self): Promise<LeafNodeTracker> {
+    const tracker = new LeafNodeTracker({
       self,
-      records: await LeafRecords.open(path.join(directory, file), log.logger),
+      records: await LeafStatusRecords.loadFromFile(path.join(directory, file), log.logger),
       listed: () => [PUMP],
       isLeaf: () => true,
       isReachable: () => true,
@@ -36,8 +36,8 @@ describe('the tracker of leaf nodes (edge replicas)', () => {
   }
 
   function link(
-    [oneId, one]: [string, LeafTracker],
-    [otherId, other]: [string, LeafTracker],
+    [oneId, one]: [string, LeafNodeTracker],
+    [otherId, other]: [string, LeafNodeTracker],
   ): void {
     const deliver = (to: () => ReportSession) => (bytes: Uint8Array) => {
       messages++
@@ -55,7 +55,7 @@ describe('the tracker of leaf nodes (edge replicas)', () => {
   }
 
   /** A process of the pump connects, and sends its report. */
-  function connect(tracker: LeafTracker, id: string, upMs: number) {
+  function connect(tracker: LeafNodeTracker, id: string, upMs: number) {
     const process = { isAlive: true, isExpelled: false, close: () => session.close() }
     const neighbour = { ...PUMP, address: id, connectedAt: Date.now(), gossip: true }
     const session = tracker.onLeafConnected({
@@ -72,7 +72,7 @@ describe('the tracker of leaf nodes (edge replicas)', () => {
   async function pass(seconds: number): Promise<void> {
     for (let second = 0; second < seconds; second++) {
       time.tick(1_000)
-      for (const tracker of running) tracker.poll()
+      for (const tracker of running) tracker.refreshAndShareStatus()
       await turns()
     }
   }
@@ -172,7 +172,7 @@ describe('the tracker of leaf nodes (edge replicas)', () => {
     cpSync(path.join(directory, 'a'), path.join(directory, 'crashed'))
     time.tick(60 * MINUTE_MS)
     const again = await member('a', 'crashed')
-    again.poll()
+    again.refreshAndShareStatus()
     const { isConnected, seenAt, release } = again.records.get('p')!
     assert.deepEqual([isConnected, seenAt, release], [false, savedAt, '9.9.9'])
   })

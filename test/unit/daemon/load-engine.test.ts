@@ -8,7 +8,7 @@ import {
   EMPTY_META,
 } from '../../../src/core/map/records/record-layout.ts'
 import type { EngineOptions } from '../../../src/core/settings.ts'
-import { deriveCluster } from '../../../src/daemon/engine/cluster.ts'
+import { deriveClusterIdentity } from '../../../src/daemon/engine/cluster.ts'
 import type { Cluster } from '../../../src/daemon/engine/cluster.ts'
 import { loadEngine } from '../../../src/daemon/engine/load-engine.ts'
 import { processMemory } from '../../../src/daemon/memory/process-memory.ts'
@@ -24,8 +24,8 @@ function optionsOf({ map, hash, local }: Cluster): EngineOptions {
 }
 
 describe('loading the map from its store', () => {
-  const local = optionsOf(deriveCluster(undefined))
-  const keyed = optionsOf(deriveCluster(newNetworkKey()))
+  const local = optionsOf(deriveClusterIdentity(undefined))
+  const keyed = optionsOf(deriveClusterIdentity(newNetworkKey()))
   let log: CollectedLog
   useStoppedTime()
   beforeEach(() => (log = new CollectedLog()))

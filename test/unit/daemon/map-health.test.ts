@@ -7,7 +7,7 @@ import { MAP_PROBLEMS } from '../../../src/api/problems.ts'
 import type { MapProblemKind } from '../../../src/api/problems.ts'
 import { evaluateChecks } from '../../../src/cli/health/checks.ts'
 import { diagnose } from '../../../src/cli/health/doctor.ts'
-import { MapSurvey } from '../../../src/daemon/health/map-survey.ts'
+import { MapHealthChecker } from '../../../src/daemon/health/map-health-checker.ts'
 import type { HostedMaps } from '../../../src/daemon/maps/hosted-maps.ts'
 import type { PeerStatus, Status } from '../../../src/index.ts'
 import { HOUR_MS, NOW, peer, status as well } from '../../harness/status-fixture.ts'
@@ -24,19 +24,47 @@ const CASES: [kind: MapProblemKind, description: string, changes: Partial<Status
   ['store-damaged', 'a damaged store', store({ loss: { at: NOW, madeUp: false } })],
   ['dot-conflict', 'two different writes with the same dot', { counters: { dotConflicts: 1 } }],
   ['rolled-back', 'a store that was rolled back', store({ rolledBack: { at: NOW, dots: 1 } })],
-  ['removals-held', 'a quarantined mass removal', { doubts: { removalsHeld: 1, actorsDoubted: 0 } }],
-  ['diverged', 'that this read-only replica has diverged from its upstream', { leaf: {}, map: { name: 'm', role: 'reader', divergence } }],
-  ['readers-diverged', 'diverged read-only replicas downstream', { leaves, map: { name: 'm', role: 'member', readers } }],
+  [
+    'removals-held',
+    'a quarantined mass removal',
+    { doubts: { removalsHeld: 1, actorsDoubted: 0 } },
+  ],
+  [
+    'diverged',
+    'that this read-only replica has diverged from its upstream',
+    { leaf: {}, map: { name: 'm', role: 'reader', divergence } },
+  ],
+  [
+    'readers-diverged',
+    'diverged read-only replicas downstream',
+    { leaves, map: { name: 'm', role: 'member', readers } },
+  ],
   ['full', 'nearly full memory', { memory: { ...well.memory, nearlyFull: true } }],
   ['stuck', 'replication that makes no progress', withPeer({ stuckMs: HOUR_MS })],
-  ['changes-lost', 'missing changes that no connected peer has', { context: { ...well.context, dotsLost: 1 } }],
-  ['writers-doubted', 'implausible writes that only one peer claims to have seen', { doubts: { removalsHeld: 0, actorsDoubted: 1 } }],
+  [
+    'changes-lost',
+    'missing changes that no connected peer has',
+    { context: { ...well.context, dotsLost: 1 } },
+  ],
+  [
+    'writers-doubted',
+    'implausible writes that only one peer claims to have seen',
+    { doubts: { removalsHeld: 0, actorsDoubted: 1 } },
+  ],
   ['differs', 'a lasting digest mismatch with a peer', withPeer({ differsMs: HOUR_MS })],
   ['incomplete', 'an unfinished initial sync', { completeness: { state: 'syncing' } }],
   ['behind', 'lasting replication lag', withPeer({ dotsBehind: 1, behindMs: LASTING_MS })],
   ['clock-in-doubt', 'an untrusted clock', { clock: { doubt: true } }],
-  ['extensions-lost', 'TTL extensions that came too late to save their keys', { counters: { extensionsLost: 1 } }],
-  ['arrived-expired', 'values that had expired before they arrived', { expiredOnArrival: [{ writer: 'p', isLeaf: true, count: 1, at: NOW }] }],
+  [
+    'extensions-lost',
+    'TTL extensions that came too late to save their keys',
+    { counters: { extensionsLost: 1 } },
+  ],
+  [
+    'arrived-expired',
+    'values that had expired before they arrived',
+    { expiredOnArrival: [{ writer: 'p', isLeaf: true, count: 1, at: NOW }] },
+  ],
   ['overloaded', 'writes rejected because of overload', { counters: { writesRefused: 1 } }],
   ['out-of-order', 'writes applied out of causal order', { counters: { orderWrittenOff: 1 } }],
 ]
@@ -44,11 +72,14 @@ const CASES: [kind: MapProblemKind, description: string, changes: Partial<Status
 describe('the health monitoring of a replica', () => {
   const time = useStoppedTime()
 
-  function surveyOf(changes: Partial<Status>, reopenedAt = -Infinity): MapSurvey {
+  function surveyOf(changes: Partial<Status>, reopenedAt = -Infinity): MapHealthChecker {
     const map = { name: 'm', reopenedAt, healthSnapshot: () => ({ ...well, ...changes }) }
-    return new MapSurvey({ held: () => [map], failures: new Map() } as unknown as HostedMaps)
+    return new MapHealthChecker({
+      servedMaps: () => [map],
+      failures: new Map(),
+    } as unknown as HostedMaps)
   }
-  const kindsOf = (survey: MapSurvey): string[] => survey.problems().map(({ kind }) => kind)
+  const kindsOf = (survey: MapHealthChecker): string[] => survey.problems().map(({ kind }) => kind)
 
   it('has a test case for each detection rule', () => {
     const detected = MAP_PROBLEMS.filter((kind) => 'detect' in MAP_RULES[kind])
@@ -60,10 +91,10 @@ describe('the health monitoring of a replica', () => {
 
   for (const [kind, description, changes] of CASES) {
     it(`reports ${description}, both in the doctor command and in the daemon's health checks`, () => {
-      const own = diagnose({ ...well, ...changes }, { reach: [], crowded: [] }, NOW)
+      const own = diagnose({ ...well, ...changes }, { reach: [], keysNearSiblingLimit: [] }, NOW)
       assert.ok(own.some(({ level, check }) => level !== 'ok' && check !== 'version'))
       const survey = surveyOf(changes)
-      survey.poll()
+      survey.checkMapsIfDue()
       time.tick(HOUR_MS)
       assert.deepEqual(kindsOf(survey), [kind])
       const maps = { held: 2, problems: survey.problems() }
@@ -75,8 +106,8 @@ describe('the health monitoring of a replica', () => {
   it('tells downstream leaf nodes to fail over while the replica lags far behind another cluster member, and ignores lag behind leaf nodes', () => {
     const impairmentOf = (changes: Partial<PeerStatus>) => {
       const survey = surveyOf(withPeer({ behindMs: 30_000, ...changes }))
-      survey.poll()
-      return [survey.reasonToAvoidThisMember(['m']), survey.reasonToAvoidThisMember(['other'])]
+      survey.checkMapsIfDue()
+      return [survey.leafFailoverReason(['m']), survey.leafFailoverReason(['other'])]
     }
     assert.deepEqual(impairmentOf({}), ['behind', undefined])
     assert.deepEqual(impairmentOf({ role: 'writer' }), [undefined, undefined])
@@ -86,8 +117,8 @@ describe('the health monitoring of a replica', () => {
     const survey = surveyOf({}, performance.now())
     const after = (ms: number) => {
       time.tick(ms)
-      survey.poll()
-      return survey.reasonToAvoidThisMember(['m'])
+      survey.checkMapsIfDue()
+      return survey.leafFailoverReason(['m'])
     }
     assert.deepEqual([after(50_000), after(10_000)], ['store-failing', undefined])
   })

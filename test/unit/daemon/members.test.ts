@@ -9,7 +9,7 @@ import type { LinkedMember } from '../../../src/daemon/members/member-states.ts'
 import { Members } from '../../../src/daemon/members/members.ts'
 import type { MembersOptions } from '../../../src/daemon/members/members.ts'
 import { readSystemClocks } from '../../../src/daemon/now.ts'
-import type { About, FleetTransport } from '../../../src/net/fleet-transport.ts'
+import type { PeerNameAndRelease, FleetTransport } from '../../../src/net/fleet-transport.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
 import { listOptions } from '../../harness/member-lists.ts'
 import { NOW, peer as linkedPeer } from '../../harness/status-fixture.ts'
@@ -26,7 +26,7 @@ describe('the persisted member list', () => {
   let log: CollectedLog
   let world: {
     linked: LinkedMember[]
-    reported: Map<string, About>
+    reported: Map<string, PeerNameAndRelease>
     book: Set<string>
     atAddress: string | undefined
     removed?: string
@@ -62,9 +62,10 @@ describe('the persisted member list', () => {
       self: 'me',
       addresses: () => [],
       neighbours: () => world.linked,
-      legacyReports: () => ({ running: world.reported, lost: new Set(['old']) }),
+      livenessOfOldReleasePeers: () => ({ running: world.reported, lost: new Set(['old']) }),
       dialFailures: () => [],
-      known: () => [...world.book].map((peer) => ({ peer, addresses: [ADDRESS], lastSeen: 0 })),
+      addressBookEntries: () =>
+        [...world.book].map((peer) => ({ peer, addresses: [ADDRESS], lastSeen: 0 })),
       forget: (peer) => world.book.delete(peer),
       bootstrapEndpoints: () =>
         world.atAddress === undefined
@@ -98,8 +99,8 @@ describe('the persisted member list', () => {
     link({ name: 'edge-2', release: '0.2.0', dots: 7 })
     world.reported.set('c', { name: 'edge-3', release: '0.2.1' })
     assert.deepEqual(look(before), ['b linked', 'c known', 'me self'])
-    assert.deepEqual(before.nameAndRelease('c'), { name: 'edge-3', release: '0.2.1' })
-    assert.deepEqual(before.nameAndRelease('nobody'), {})
+    assert.deepEqual(before.getNameAndRelease('c'), { name: 'edge-3', release: '0.2.1' })
+    assert.deepEqual(before.getNameAndRelease('nobody'), {})
     // What it learns last is kept, too.
     link({ name: 'edge-2', release: '0.2.0', dots: 8 })
     await before.stop()
@@ -136,7 +137,7 @@ describe('the persisted member list', () => {
       stored.members.map(({ peer }) => peer),
       ['d'],
     )
-    assert.equal((await start()).isGone('b'), true)
+    assert.equal((await start()).isPermanentlyGone('b'), true)
   })
 
   const events: [string, (members: Members) => unknown, boolean][] = [
@@ -223,7 +224,7 @@ describe('the persisted member list', () => {
         assert.deepEqual([members.list.expected(), members.list.size], [[], 1])
         link()
         assert.deepEqual(look(members), ['b linked', 'me self'])
-        assert.deepEqual([members.list.expected().length, members.silent()], [1, []])
+        assert.deepEqual([members.list.expected().length, members.longAbsentMembers()], [1, []])
         await members.stop()
       })
 
@@ -261,7 +262,7 @@ describe('the persisted member list', () => {
     it('is rebuilt from the roster if the file is lost', async () => {
       const members = await start([], { roster, keepsRoster: true })
       assert.deepEqual(
-        members.summary(false).silent?.map(({ name }) => name),
+        members.summarise(false).silent?.map(({ name }) => name),
         ['b'],
       )
       members.forget('b', false)

@@ -7,7 +7,7 @@ import { MemoryBudget } from '../../../src/daemon/memory/memory-budget.ts'
 import type { MemoryShare } from '../../../src/daemon/memory/memory-budget.ts'
 import { memoryLimit } from '../../../src/daemon/memory/memory-monitor.ts'
 import { LoadGuard } from '../../../src/daemon/memory/load-guard.ts'
-import type { Collection, ProcessMemory } from '../../../src/daemon/memory/process-memory.ts'
+import type { GcKind, ProcessMemory } from '../../../src/daemon/memory/process-memory.ts'
 import { useStoppedTime } from '../../harness/stopped-time.ts'
 
 const KEY_BYTES = 10
@@ -22,7 +22,7 @@ class Memory implements ProcessMemory {
   unswept = 0
   machine = 1_000_000
   collections = 0
-  report: ((collections: Collection[]) => void) | undefined
+  report: ((collections: GcKind[]) => void) | undefined
 
   heapLimit = () => this.limit
   heapUsed = () => this.live + this.garbage
@@ -30,7 +30,7 @@ class Memory implements ProcessMemory {
   youngSize = () => this.young
   external = () => 500 + this.unswept
   machineMemory = () => this.machine
-  collect = (collection: Collection = 'full') => {
+  collect = (collection: GcKind = 'full') => {
     this.unswept = 0
     if (collection === 'young') return
     this.collections++
@@ -59,7 +59,7 @@ describe('the memory monitor', () => {
 
   function start(limit?: number): void {
     budget = new MemoryBudget(limit, memory)
-    watch = budget.createShare({ replica: () => map })
+    watch = budget.registerMap({ replica: () => map })
   }
 
   const boundOf = (from: keyof MapSizeLimits, of = map): number =>
@@ -78,9 +78,30 @@ describe('the memory monitor', () => {
   // `fatal`: the memory in use at which V8 aborts, or the kernel kills the process.
   // `least`: the share of that which writes may use. A machine this small keeps half in reserve.
   for (const { resource, boundBy, limit, machine, fatal, least } of [
-    { resource: 'V8 heap', boundBy: 'heap', limit: 9_000, machine: 1_000_000, fatal: 8_500, least: 0.7 },
-    { resource: 'configured memory (limits.memory)', boundBy: 'limits.memory', limit: 3_500, machine: 1_000_000, fatal: 4_000, least: 0.7 },
-    { resource: 'physical memory', boundBy: 'machine', limit: undefined, machine: 4_200, fatal: 4_200, least: 0.45 },
+    {
+      resource: 'V8 heap',
+      boundBy: 'heap',
+      limit: 9_000,
+      machine: 1_000_000,
+      fatal: 8_500,
+      least: 0.7,
+    },
+    {
+      resource: 'configured memory (limits.memory)',
+      boundBy: 'limits.memory',
+      limit: 3_500,
+      machine: 1_000_000,
+      fatal: 4_000,
+      least: 0.7,
+    },
+    {
+      resource: 'physical memory',
+      boundBy: 'machine',
+      limit: undefined,
+      machine: 4_200,
+      fatal: 4_200,
+      least: 0.45,
+    },
   ]) {
     it(`rejects local writes first, then replicated ones, before it runs out of ${resource}`, () => {
       memory.machine = machine
@@ -103,7 +124,7 @@ describe('the memory monitor', () => {
     start()
     let size = 1_000
     const named = { bytes: 0, memory: new MemoryLimiter() }
-    const share = budget.createShare({ replica: () => named, bytesMax: () => size })
+    const share = budget.registerMap({ replica: () => named, bytesMax: () => size })
     assert.deepEqual([share.room().mapBytesMax, share.room().boundBy], [1_000, 'size'])
     assert.ok(boundOf('peers', named) > 1_000, 'concurrent writes would never converge')
     size = 1_000_000
@@ -125,7 +146,7 @@ describe('the memory monitor', () => {
         visits++
         return named
       }
-      return budget.createShare({ replica, bytesMax: () => 100 })
+      return budget.registerMap({ replica, bytesMax: () => 100 })
     })
     assert.ok(visits < 10_000, `${visits} visits`)
     assert.equal(shares.at(-1)!.room().mapBytesMax, 100)
@@ -180,13 +201,13 @@ describe('the memory monitor', () => {
     memory.limit = memory.machine = 1_000 * MIB
     start()
     const named = { bytes: 0, memory: new MemoryLimiter() }
-    const share = budget.createShare({ replica: () => named, bytesMax: () => MIB })
+    const share = budget.registerMap({ replica: () => named, bytesMax: () => MIB })
     const large = { heap: 0.75 * requests.freeHeap, external: 0 }
     assert.equal(named.memory.requests.fits(large), true)
     requests.hold(large)
     assert.equal(named.memory.requests.fits(large), false)
     memory.report?.(['full'])
-    budget.resize()
+    budget.applyMapSizeLimits()
     assert.equal(named.memory.requests.fits(large), false, 'after a measurement')
     requests.release(large)
     assert.equal(named.memory.requests.fits(large), true)

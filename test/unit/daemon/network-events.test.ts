@@ -38,7 +38,7 @@ describe("the daemon's network event handlers", () => {
       transport: { self: 'me', neighbours: () => [{ ...linkedPeer, peer: 'b' }] },
       onPeerConnected: (peer: string) => void told.push(`met ${peer}`),
       redis: () => ({
-        peerConnected: () => void told.push('Redis met one'),
+        reannounceSubscriptionsSoon: () => void told.push('Redis met one'),
         receive: (author: string, bytes: Uint8Array) => {
           told.push(`Redis got a post of ${author}`)
           return bytes !== NO_GOSSIP

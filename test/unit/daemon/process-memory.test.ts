@@ -6,7 +6,7 @@ import { totalmem } from 'node:os'
 import { mock } from 'node:test'
 import v8 from 'node:v8'
 import { processMemory } from '../../../src/daemon/memory/process-memory.ts'
-import type { Collection } from '../../../src/daemon/memory/process-memory.ts'
+import type { GcKind } from '../../../src/daemon/memory/process-memory.ts'
 import { until } from '../../harness/control.ts'
 
 const MiB = 1024 * 1024
@@ -62,7 +62,7 @@ describe('the reader of process memory statistics', () => {
   })
 
   it('notifies its listener of minor GCs and of a forced major GC', async () => {
-    const seen: Collection[] = []
+    const seen: GcKind[] = []
     const end = processMemory.onCollections((collections) => seen.push(...collections))
     try {
       processMemory.collect()
@@ -78,7 +78,7 @@ describe('the reader of process memory statistics', () => {
 
   it('does not notify its listener of a minor GC that the daemon itself forced', async () => {
     processMemory.collect('young')
-    const seen: Collection[] = []
+    const seen: GcKind[] = []
     const end = processMemory.onCollections((collections) => seen.push(...collections))
     try {
       processMemory.collect('young')

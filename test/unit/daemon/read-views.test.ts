@@ -1,8 +1,8 @@
 /** A read view is a snapshot of the map at the time of opening, within limits. */
 import assert from 'node:assert/strict'
 import type { MapReader } from '../../../src/api/daemon.ts'
-import { ReadViews } from '../../../src/daemon/data/read-views.ts'
-import { KindsView, Views } from '../../../src/daemon/data/views.ts'
+import { PointInTimeViews } from '../../../src/daemon/data/point-in-time-views.ts'
+import { CollectionReader, EntryReader } from '../../../src/daemon/data/entry-reader.ts'
 import { utf8 } from '../../harness/control.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 import { Seeded } from '../../harness/seeded.ts'
@@ -33,8 +33,8 @@ function contents({ scan, kinds }: Pick<MapReader, 'scan' | 'kinds'>): unknown {
   ]
 }
 
-function viewsOf({ driver }: MemoryRedis): ReadViews {
-  return new ReadViews(new Views(), () => driver.map, {
+function viewsOf({ driver }: MemoryRedis): PointInTimeViews {
+  return new PointInTimeViews(new EntryReader(), () => driver.map, {
     completeness: () => ({ state: 'complete' }),
     order: () => 'kept',
   })
@@ -48,8 +48,8 @@ for (const format of [1, 2] as const) {
       const [random, client, views] = [new Seeded(format), redis.client(), viewsOf(redis)]
       const current = (): unknown =>
         contents({
-          scan: (options) => [...new Views().scan(redis.driver.map, options, Date.now())],
-          kinds: new KindsView(new Views(), () => redis.driver.map),
+          scan: (options) => [...new EntryReader().scan(redis.driver.map, options, Date.now())],
+          kinds: new CollectionReader(new EntryReader(), () => redis.driver.map),
         })
       for (let round = 0; round < 60; round++) {
         const [expected, view] = [current(), views.open()]

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { fromBinary } from '../../../src/core/dots/bytes.ts'
 import { encodeSubkey } from '../../../src/core/data-types/keys/subkeys.ts'
 import type { EngineView } from '../../../src/core/view.ts'
-import { toHeldRemovalsView } from '../../../src/daemon/data/removals.ts'
+import { listQuarantinedRemovals } from '../../../src/daemon/data/removals.ts'
 
 describe('the list of removals that are held back', () => {
   it('groups the fields of a hash under its key, with wall-clock times', () => {
@@ -14,7 +14,7 @@ describe('the list of removals that are held back', () => {
     ]
     const view = { removalsHeld: () => held, doubts: () => ({ removals: 7 }) }
     assert.deepEqual(
-      toHeldRemovalsView(view as unknown as EngineView, { mono: 500, wall: 9_500 }),
+      listQuarantinedRemovals(view as unknown as EngineView, { mono: 500, wall: 9_500 }),
       {
         held: 7,
         keys: [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { CoreResponse } from '../../../src/core/core-requests.ts'
 import type { CommandOutcome, CoreEvent } from '../../../src/core/events.ts'
-import { Requests } from '../../../src/daemon/engine/requests.ts'
+import { PendingCoreRequests } from '../../../src/daemon/engine/pending-core-requests.ts'
 import { HearsayError } from '../../../src/errors.ts'
 import { Yield } from '../../../src/core/data-types/write/commit-work-limit.ts'
 import { RefusedWrite } from '../../../src/core/data-types/write/refusals.ts'
@@ -9,10 +9,10 @@ import { Seeded } from '../../harness/seeded.ts'
 
 type Asked = Extract<CoreEvent, { type: 'command' }>
 
-function world(): { requests: Requests; asked: Asked[]; questions: CoreEvent[] } {
+function world(): { requests: PendingCoreRequests; asked: Asked[]; questions: CoreEvent[] } {
   const asked: Asked[] = []
   const questions: CoreEvent[] = []
-  const requests = new Requests({
+  const requests = new PendingCoreRequests({
     handle: (event) => void questions.push(event),
     queue: (event) => void asked.push(event as Asked),
     refused: ({ code, message }) => new HearsayError(code, message),
@@ -20,7 +20,7 @@ function world(): { requests: Requests; asked: Asked[]; questions: CoreEvent[] }
   return { requests, asked, questions }
 }
 
-function answer(requests: Requests, id: number, value: unknown): void {
+function answer(requests: PendingCoreRequests, id: number, value: unknown): void {
   const outcome: CommandOutcome = { ok: true, value, dots: [], removed: [] }
   requests.settleWrite({ type: 'commanded', id, outcome })
 }
@@ -90,7 +90,7 @@ describe('pending requests to the replication engine', () => {
     )
   })
 
-  it("do not catch the exceptions with which a command yields or rejects a write", () => {
+  it('do not catch the exceptions with which a command yields or rejects a write', () => {
     for (const signal of [new Yield(), new RefusedWrite('WRONG_KIND', 'refused')]) {
       const { requests, asked } = world()
       void requests.submitCommand(() => {

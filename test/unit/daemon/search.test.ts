@@ -10,7 +10,7 @@ describe('the search for other daemons at the start', () => {
   function begin() {
     const tried = new Set<string>()
     const transport = {
-      known: () => [{ peer: 'b', addresses: [KNOWN], lastSeen: 0 }],
+      addressBookEntries: () => [{ peer: 'b', addresses: [KNOWN], lastSeen: 0 }],
       wasTried: (address: string) => tried.has(address),
     }
     const began = Date.now()

@@ -174,7 +174,11 @@ describe('the store checker', () => {
 
   for (const [title, sizeBytes, mibMs] of [
     ['at 4 MiB a second', MiB, 250],
-    ['faster than its usual rate if a scrub would otherwise take over half of the time between scrubs', 18_000 * MiB, 100],
+    [
+      'faster than its usual rate if a scrub would otherwise take over half of the time between scrubs',
+      18_000 * MiB,
+      100,
+    ],
   ] as const) {
     it(`scrubs ${title}`, async () => {
       let loadedAt = 0

@@ -50,8 +50,8 @@ class Failing implements DataDirectory {
     return this.#data.isNew
   }
 
-  setNew(isNew: boolean): Promise<void> {
-    return this.#data.setNew(isNew)
+  setAwaitsFirstCommit(isNew: boolean): Promise<void> {
+    return this.#data.setAwaitsFirstCommit(isNew)
   }
 
   get identity(): DataDirectory['identity'] {
@@ -77,7 +77,7 @@ class Failing implements DataDirectory {
     }
   }
 
-  writeInFormat<T>(_format: number, write: () => Promise<T>): Promise<T> {
+  withDataFormatRecorded<T>(_format: number, write: () => Promise<T>): Promise<T> {
     return write()
   }
 

@@ -25,9 +25,9 @@ describe('the store writer', () => {
           return data.store
         },
         epoch: data.epoch,
-        writeInFormat: (format, write) => {
+        withDataFormatRecorded: (format, write) => {
           events.push('given')
-          return data.writeInFormat(format, write)
+          return data.withDataFormatRecorded(format, write)
         },
       },
       committed: () => void events.push('committed'),
@@ -37,15 +37,15 @@ describe('the store writer', () => {
 
   for (const outcome of ['committed', 'failed']) {
     it(`reports the duration of a pending commit, until it has ${outcome}`, async () => {
-      assert.equal(writer.commitMs, undefined)
+      assert.equal(writer.commitStalledMs, undefined)
       data.disk.full = outcome === 'failed'
       const release = data.hold()
       writer.commit(BATCH, true, 1)
       await time.pass(100)
-      assert.equal(writer.commitMs, 100)
+      assert.equal(writer.commitStalledMs, 100)
       release()
       await turns()
-      assert.deepEqual([events, writer.commitMs], [['given', outcome], undefined])
+      assert.deepEqual([events, writer.commitStalledMs], [['given', outcome], undefined])
     })
   }
 

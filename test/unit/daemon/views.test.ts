@@ -4,7 +4,7 @@ import { toBinary, toHex } from '../../../src/core/dots/bytes.ts'
 import { addMember, setExpiry, setField } from '../../../src/core/data-types/index.ts'
 import { peerHash } from '../../../src/daemon/engine/cluster.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
-import { KindsView, Views } from '../../../src/daemon/data/views.ts'
+import { CollectionReader, EntryReader } from '../../../src/daemon/data/entry-reader.ts'
 import type { PartView, ScanOptions } from '../../../src/api/daemon.ts'
 import { utf8 } from '../../harness/control.ts'
 import { Drivers, engineOptions } from '../../harness/driver.ts'
@@ -19,7 +19,7 @@ const text = ({ name, siblings }: PartView): string =>
 describe('the read API of the map', () => {
   const drivers = new Drivers()
   let driver: CoreDriver
-  const kinds = new KindsView(new Views(), () => driver.map)
+  const kinds = new CollectionReader(new EntryReader(), () => driver.map)
   afterEach(() => drivers.end())
   const time = useStoppedTime()
 
@@ -40,7 +40,7 @@ describe('the read API of the map', () => {
 
   it('paginates keys', () => {
     const scan = (options: ScanOptions): string[] =>
-      Array.from(new Views().scan(driver.map, options, NOW), ({ key }) => toBinary(key))
+      Array.from(new EntryReader().scan(driver.map, options, NOW), ({ key }) => toBinary(key))
     const prefix = utf8('k')
     assert.deepEqual(scan({ limit: 2 }), ['hash', 'k'])
     assert.deepEqual(scan({ limit: 9, prefix, after: prefix }), ['k1', 'k2'])
@@ -54,7 +54,11 @@ describe('the read API of the map', () => {
   })
 
   it('reports the expiry on a hash, and not on its fields', () => {
-    const [{ kind, size, expiresAt } = {}] = new Views().get(driver.map, 'hash', NOW)!.siblings
+    const [{ kind, size, expiresAt } = {}] = new EntryReader().getEntry(
+      driver.map,
+      'hash',
+      NOW,
+    )!.siblings
     assert.deepEqual([kind, size, expiresAt], ['hash', 3, NOW + 100])
     assert.ok(!('expiresAt' in kinds.field(HASH, utf8('x'))!.siblings[0]!))
   })
@@ -66,8 +70,8 @@ describe('the read API of the map', () => {
   })
 
   it("shows the peer id of a value's writer, or its hash once the id is evicted from a 4,096-entry cache", () => {
-    const views = new Views()
-    const writer = () => views.get(driver.map, 'k', NOW)?.siblings[0]?.writer
+    const views = new EntryReader()
+    const writer = () => views.getEntry(driver.map, 'k', NOW)?.siblings[0]?.writer
     views.registerPeerId('a')
     for (let i = 1; i < 4_096; i++) views.registerPeerId(`peer ${i}`)
     assert.equal(writer(), 'a')

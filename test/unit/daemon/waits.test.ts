@@ -5,7 +5,7 @@ import type { CoreResponse, CoreRequest } from '../../../src/core/core-requests.
 import { AWAITED_DOTS_MAX } from '../../../src/core/convergence/write-confirmations.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { encodeToken } from '../../../src/daemon/data/token.ts'
-import { Waits } from '../../../src/daemon/data/waits.ts'
+import { ReplicationWaiter } from '../../../src/daemon/data/replication-waiter.ts'
 import type { DotView, Member, Written } from '../../../src/api/daemon.ts'
 import { toHex } from '../../../src/core/dots/bytes.ts'
 import { utf8 } from '../../harness/control.ts'
@@ -19,7 +19,7 @@ const view = (counter: number): DotView => ({ actor: toHex(ACTOR), counter })
 const member = (peer: string, state: Member['state']): Member => ({ peer, state, addresses: [] })
 
 interface WaitsFixture {
-  waits: Waits
+  waits: ReplicationWaiter
   asked: CoreRequest[]
 }
 
@@ -37,7 +37,7 @@ function world(
     asked.push(question)
     return Promise.resolve(answer(question) as CoreResponse)
   }
-  const waits = new Waits({
+  const waits = new ReplicationWaiter({
     driver: () => ({ submitQuery }) as unknown as CoreDriver,
     members: () => [
       ...away.map((peer) => member(peer, 'away')),
@@ -202,7 +202,7 @@ describe('a write that waits for replication', () => {
       const isFirst = question.target.dots[0]?.counter === 1
       return { peers: (isFirst ? ['b', 'c'] : ['c', 'b']).slice(0, question.peers) }
     })
-    waits.rememberCommitDots(written, { dots, gone: [] })
+    waits.rememberDotsToConfirm(written, { dots, gone: [] })
     assert.deepEqual((await waits.confirm(KEY, written, options)).sort(), ['b', 'c'])
     const limits = asked.map((question) => 'withinMs' in question && question.withinMs)
     assert.deepEqual(limits, [1_000, 1_000, 800, 800], 'later questions get the rest of the time')
@@ -229,7 +229,7 @@ describe('a write that waits for replication', () => {
       token: encodeToken('k', [], { made: dot(300), gone }),
       superseded: 257,
     }
-    waits.rememberCommitDots(written, { dots: [dot(300)], gone })
+    waits.rememberDotsToConfirm(written, { dots: [dot(300)], gone })
     await waits.confirm(KEY, written, options)
     assert.deepEqual(
       targetsOf(asked).flatMap((target) => target.gone),

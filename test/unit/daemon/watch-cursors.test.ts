@@ -5,7 +5,7 @@ import { toBinary } from '../../../src/core/dots/bytes.ts'
 import { storedKeysFrom } from '../../../src/core/data-types/keys/user-keys.ts'
 import { Watchers } from '../../../src/daemon/data/watchers.ts'
 import type { WatchEvent } from '../../../src/api/daemon.ts'
-import { Views } from '../../../src/daemon/data/views.ts'
+import { EntryReader } from '../../../src/daemon/data/entry-reader.ts'
 import { rangeBoundAtTime } from '../../../src/core/map/replica.ts'
 import { decodeCursor, encodeCursor } from '../../../src/daemon/data/watch-cursor.ts'
 import { binary, SimCluster, SETTINGS } from '../../harness/fleet.ts'
@@ -21,7 +21,7 @@ const KEYS = ['a/1', 'a/2', 'a/3', 'b/1', 'b/2', 'c'].map(binary)
 class Watched {
   readonly fleet: SimCluster
   readonly node: SimNode
-  readonly #views = new Views()
+  readonly #views = new EntryReader()
   watchers!: Watchers
   /** Whether the next start is in the same process, which reads its store again. */
   isReread = false
@@ -39,7 +39,7 @@ class Watched {
             epoch: EPOCH,
             order: () => node.live.replica.watermarks.verdict,
             heldBytesMax: () => 4_000,
-            read: (key) => this.#views.get(node.live.replica, key, fleet.now(node).wall),
+            read: (key) => this.#views.getEntry(node.live.replica, key, fleet.now(node).wall),
             position: () => node.live.watchPosition,
             missedSince: (position) => node.live.missedSince(position),
             keysFrom: (key) => storedKeysFrom(node.live.replica, key),

@@ -4,8 +4,8 @@ import { mock } from 'node:test'
 import type { CoreRequest } from '../../../src/core/core-requests.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { encodeToken, parseToken } from '../../../src/daemon/data/token.ts'
-import { toDotView, Views } from '../../../src/daemon/data/views.ts'
-import { Waits } from '../../../src/daemon/data/waits.ts'
+import { toDotView, EntryReader } from '../../../src/daemon/data/entry-reader.ts'
+import { ReplicationWaiter } from '../../../src/daemon/data/replication-waiter.ts'
 import { writeAll } from '../../../src/daemon/data/writes.ts'
 import type { Operation, Written } from '../../../src/api/daemon.ts'
 import { utf8 } from '../../harness/control.ts'
@@ -24,7 +24,7 @@ const add = (member: string): Operation => ({ op: 'sadd', key, member: utf8(memb
 
 describe('client writes', () => {
   const drivers = new Drivers()
-  const views = new Views()
+  const views = new EntryReader()
   let driver: CoreDriver
   afterEach(() => {
     mock.reset()
@@ -33,7 +33,7 @@ describe('client writes', () => {
   const time = useStoppedTime()
   beforeEach(async () => (driver = await drivers.open()))
 
-  const waits = new Waits({
+  const waits = new ReplicationWaiter({
     driver: () => driver,
     members: () => [],
     expectsPeers: () => false,
@@ -43,8 +43,8 @@ describe('client writes', () => {
     writeAll(driver, operations, { ...SETTINGS.limits, valueBytes: 100 }, waits)
   /** The answer to the first one. */
   const write = async (...operations: Operation[]) => (await batch(...operations))[0]!
-  const entry = () => views.get(driver.map, 'k', Date.now())
-  const fieldValues = () => views.field(driver.map, 'k', 'f', NOW)?.siblings.length
+  const entry = () => views.getEntry(driver.map, 'k', Date.now())
+  const fieldValues = () => views.getHashField(driver.map, 'k', 'f', NOW)?.siblings.length
 
   it('on one stream are applied in order, even after a write that takes several commits', async () => {
     const stream = {}
@@ -53,7 +53,7 @@ describe('client writes', () => {
     await batch(...many('old'))
     const lines = [DELETE, ...many('new'), PUT, DELETE, add('a'), add('z')]
     await Promise.all(lines.map((line) => writeAll(driver, [line], SETTINGS.limits, waits, stream)))
-    const members = views.parts(driver.map, { key: 'k', kind: 'set', limit: 9 }, NOW)
+    const members = views.listElements(driver.map, { key: 'k', kind: 'set', limit: 9 }, NOW)
     assert.deepEqual(
       members.map(({ name }) => Buffer.from(name).toString()),
       ['a', 'z'],
@@ -142,7 +142,7 @@ describe('client writes', () => {
       await write({ ...HSET, value: utf8(text), beside: true })
       await time.pass(1_000)
     }
-    const { siblings } = views.field(driver.map, 'k', 'f', Date.now())!
+    const { siblings } = views.getHashField(driver.map, 'k', 'f', Date.now())!
     assert.equal(siblings.map((one) => Buffer.from(one.value).toString()).join(''), 'cba')
   })
 

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 
 import { readCsv } from '../../../src/import/csv.ts'
-import { LeftOut } from '../../../src/import/file-key.ts'
+import { SkipReport } from '../../../src/import/file-key.ts'
 import { readKeys } from '../../../src/import/read-file.ts'
 import { pieces, read, readRedis, refusal as refusalOf } from './reading.ts'
 
 const pairs = (text: string) =>
-  readCsv(text, new LeftOut()).keys.map(({ key }) =>
+  readCsv(text, new SkipReport()).keys.map(({ key }) =>
     [key.key, key.siblings[0]!.value].map((bytes) => Buffer.from(bytes).toString()),
   )
 
@@ -34,12 +34,12 @@ describe('import: the CSV reader', () => {
     async function* file() {
       yield Buffer.from('sep=,\r\nkey,value\r\na,b\r\n')
     }
-    assert.equal((await readKeys(file(), new LeftOut())).form, 'CSV')
+    assert.equal((await readKeys(file(), new SkipReport())).form, 'CSV')
   })
 
   it('warns if two stray quotes in a TSV file join several rows into one cell', async () => {
     const warningOf = async (rows: string) =>
-      (await readKeys(pieces(Buffer.from(`key\tvalue\n${rows}`), 1000), new LeftOut())).warning
+      (await readKeys(pieces(Buffer.from(`key\tvalue\n${rows}`), 1000), new SkipReport())).warning
     assert.match((await warningOf('a\t1\nb\t"open\nc\t2\nd\t27"\n')) ?? '', /begin on line 3 /)
     assert.equal(await warningOf('a\t"two\nlines"\nb\t27"\n'), undefined)
   })
@@ -95,7 +95,7 @@ describe('import: reading records by a key column (--key)', () => {
     't-2': ['price=', 'sku=t-2', `title=${Buffer.from('Tee €').toString('latin1')}`],
   }
   async function hashes(content: string | Buffer, options = {}) {
-    const leftOut = new LeftOut()
+    const leftOut = new SkipReport()
     const keys = await readKeys(pieces(Buffer.from(content), 7), leftOut, {
       key: 'SKU',
       ...options,

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 
-import { LeftOut } from '../../../src/import/file-key.ts'
+import { SkipReport } from '../../../src/import/file-key.ts'
 import { hearsay } from '../../../src/import/hearsay.ts'
-import { readLongLine } from '../../../src/import/long-line.ts'
+import { parseOversizedExportLine } from '../../../src/import/long-line.ts'
 import { formatEntryJsonChunks } from '../../../src/control/format/entry-json.ts'
 import { parseJson } from '../../../src/control/format/json.ts'
 import type { JsonObject } from '../../../src/control/format/json.ts'
@@ -47,8 +47,11 @@ describe('import: a very long JSON line', () => {
     fc.assert(
       fc.property(entry, (one) => {
         const line = lineOf(one)
-        const expected = hearsay.read(parseJson(line) as JsonObject, new LeftOut())
-        assert.deepEqual(readLongLine(Buffer.from(line), hearsay, new LeftOut()), expected)
+        const expected = hearsay.read(parseJson(line) as JsonObject, new SkipReport())
+        assert.deepEqual(
+          parseOversizedExportLine(Buffer.from(line), hearsay, new SkipReport()),
+          expected,
+        )
       }),
       { seed: 26, numRuns: 300 },
     )
@@ -57,7 +60,10 @@ describe('import: a very long JSON line', () => {
   it('is split between its sibling values, never at a brace inside a value', () => {
     const siblings = ['"},{', '\\', ''].map((text) => ({ value: Buffer.from(text) }))
     const one = { key: Buffer.from('k'), siblings }
-    assert.deepEqual(readLongLine(Buffer.from(lineOf(one)), hearsay, new LeftOut()), one)
+    assert.deepEqual(
+      parseOversizedExportLine(Buffer.from(lineOf(one)), hearsay, new SkipReport()),
+      one,
+    )
   })
 
   it('is rejected if it is corrupt, and is not quoted in the error', () => {
@@ -67,7 +73,8 @@ describe('import: a very long JSON line', () => {
       gone: fc.nat(3),
       put: fc.constantFrom('', '"', '{', '}', ']', ',', '\\'),
     })
-    const read = (text: string) => readLongLine(Buffer.from(text), hearsay, new LeftOut())
+    const read = (text: string) =>
+      parseOversizedExportLine(Buffer.from(text), hearsay, new SkipReport())
     fc.assert(
       fc.property(spoilt, ({ at, gone, put }) => {
         const text = line.slice(0, at) + put + line.slice(at + gone)
@@ -116,7 +123,7 @@ describe('import: a very long JSON line', () => {
   ] as const) {
     it(`is rejected if it has ${name}`, () => {
       const line = Buffer.from(`{"key":"k","siblings":[${values}`, 'latin1')
-      assert.throws(() => readLongLine(line, hearsay, new LeftOut()), message)
+      assert.throws(() => parseOversizedExportLine(line, hearsay, new SkipReport()), message)
     })
   }
 })

@@ -4,7 +4,7 @@ import { parseEnv } from 'node:util'
 import { gzipSync } from 'node:zlib'
 import * as fc from 'fast-check'
 
-import { BadLine, LeftOut } from '../../../src/import/file-key.ts'
+import { BadLine, SkipReport } from '../../../src/import/file-key.ts'
 import { readKeys } from '../../../src/import/read-file.ts'
 import { HearsayError } from '../../../src/errors.ts'
 import { read, refusal } from './reading.ts'
@@ -155,7 +155,7 @@ describe('import: the file reader', () => {
         yield Buffer.from('\n')
         assert.fail('it waits for the rest')
       }
-      for await (const { key } of (await readKeys(file(), new LeftOut())).keys) {
+      for await (const { key } of (await readKeys(file(), new SkipReport())).keys) {
         assert.equal(Buffer.from(key.key).toString(), 'color')
         break
       }
@@ -176,7 +176,7 @@ describe('import: the file reader', () => {
       for (let i = 0; i < 256; i++) yield mebibyte
       assert.fail('it reads on')
     }
-    await assert.rejects(readKeys(file(), new LeftOut()), /larger than 268435456 bytes.*jq -c/)
+    await assert.rejects(readKeys(file(), new SkipReport()), /larger than 268435456 bytes.*jq -c/)
   })
 
   it('reads multi-line CSV cells and .env values, and values that resemble another format', async () => {
@@ -359,7 +359,12 @@ describe('import: the file reader', () => {
       undefined,
       /gzip file is incomplete or damaged/,
     ],
-    ['a JSON {name, value} object that is not inside an array', `{"name":"a","value":"${SECRET}"}`, 1, /unknown field "name"/],
+    [
+      'a JSON {name, value} object that is not inside an array',
+      `{"name":"a","value":"${SECRET}"}`,
+      1,
+      /unknown field "name"/,
+    ],
     [
       'a name/value list with an extra field',
       json([{ name: 'a', value: SECRET, type: 1 }]),

@@ -1,6 +1,6 @@
 /** Reads a file as `import` does, and returns its keys or its refusal as text. */
 import assert from 'node:assert/strict'
-import { BadLine, LeftOut } from '../../../src/import/file-key.ts'
+import { BadLine, SkipReport } from '../../../src/import/file-key.ts'
 import type { FileKeys, ReadOptions } from '../../../src/import/file-key.ts'
 import { readKeys } from '../../../src/import/read-file.ts'
 import { HearsayError } from '../../../src/errors.ts'
@@ -23,7 +23,7 @@ export async function read(
   options: ReadOptions = {},
 ): Promise<Read> {
   const bytes = typeof content === 'string' ? Buffer.from(content) : content
-  const leftOut = new LeftOut()
+  const leftOut = new SkipReport()
   const { form, keys } = await readKeys(pieces(bytes, size), leftOut, options)
   const found: Read = { form, keys: {}, lines: [], leftOut: [] }
   for await (const { line, key } of keys) {
@@ -31,7 +31,7 @@ export async function read(
     found.keys[Buffer.from(key.key).toString()] = values.join('|')
     found.lines.push(line)
   }
-  found.leftOut = Array.from(leftOut.counts, ({ one, count }) => `${count} ${one}`)
+  found.leftOut = Array.from(leftOut.counts, ({ noun: one, count }) => `${count} ${one}`)
   return found
 }
 
@@ -50,7 +50,7 @@ export async function refusal(
 }
 
 /** Strings as Latin-1, collections as sorted lists; with an expiry, the pair of value and expiry. */
-export async function readRedis({ form, keys, close }: FileKeys, leftOut: LeftOut) {
+export async function readRedis({ form, keys, close }: FileKeys, leftOut: SkipReport) {
   const found: Record<string, unknown> = {}
   const lines: number[] = []
   const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
@@ -72,6 +72,6 @@ export async function readRedis({ form, keys, close }: FileKeys, leftOut: LeftOu
   } finally {
     close?.()
   }
-  const missing = Array.from(leftOut.counts, ({ one, why, count }) => `${count} ${one}${why}`)
+  const missing = Array.from(leftOut.counts, ({ noun: one, why, count }) => `${count} ${one}${why}`)
   return { form, found, lines, leftOut: missing }
 }

@@ -1,14 +1,14 @@
 /** What `import` makes of Redis commands: the keys that they leave behind, and what it says about the others. */
 import assert from 'node:assert/strict'
 import { gzipSync } from 'node:zlib'
-import { BadLine, LeftOut } from '../../../src/import/file-key.ts'
+import { BadLine, SkipReport } from '../../../src/import/file-key.ts'
 import { readKeys } from '../../../src/import/read-file.ts'
 import { HearsayError } from '../../../src/errors.ts'
 import { encodeCommand } from '../../harness/redis.ts'
 import { pieces, readRedis } from './reading.ts'
 
 async function read(content: string | Uint8Array, size = 1000) {
-  const leftOut = new LeftOut()
+  const leftOut = new SkipReport()
   return readRedis(await readKeys(pieces(Buffer.from(content), size), leftOut), leftOut)
 }
 
@@ -477,7 +477,7 @@ describe('import of Redis commands', () => {
   it('imports the TTL of a hash', async () => {
     const file = pieces(Buffer.from(`HSET h f 1\nPEXPIREAT h ${far}`), 100)
     const ends = []
-    for await (const { key } of (await readKeys(file, new LeftOut())).keys) {
+    for await (const { key } of (await readKeys(file, new SkipReport())).keys) {
       for (const one of key.operations ?? []) if (one.op === 'expire') ends.push(one.expiresAt)
     }
     assert.deepEqual(ends, [far])

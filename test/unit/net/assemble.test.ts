@@ -9,7 +9,7 @@ import type { Libp2pTransportOptions } from '../../../src/net/fleet-transport.ts
 import { encodeFrame } from '../../../src/net/link/frames.ts'
 import { FleetGate } from '../../../src/net/admission/gate.ts'
 import { LINK_PROTOCOL } from '../../../src/net/link/link.ts'
-import { OwnHandshakes } from '../../../src/net/admission/own-handshakes.ts'
+import { SelfConnectionDetector } from '../../../src/net/admission/self-connection-detector.ts'
 import { decodeExchangeMessage, PEERS_PROTOCOL } from '../../../src/net/discovery/peer-exchange.ts'
 import type { Running, TransportHost } from '../../../src/net/running.ts'
 import { zeroCounters } from '../../../src/net/transport.ts'
@@ -79,7 +79,7 @@ describe('the peer-to-peer transport', () => {
       log,
       tuning: { ...TUNING_DEFAULTS, ...RARELY, ...more.tuning },
       gate: new FleetGate(options, {
-        detectStall: (_peer, step) => step,
+        detectHandshakeStall: (_peer, step) => step,
         self: SELF,
         nonce: Buffer.of(1),
         connections,
@@ -87,7 +87,7 @@ describe('the peer-to-peer transport', () => {
         counters,
         log,
       }),
-      own: new OwnHandshakes({ nonce: '01', log, duplicate() {} }),
+      own: new SelfConnectionDetector({ nonce: '01', log, duplicate() {} }),
       dialFailures: new DialFailures([], () => true),
       channels: new Channels({
         self: SELF,
@@ -175,9 +175,9 @@ describe('the peer-to-peer transport', () => {
   it('sends its peer list to a new peer at once, and to the other peers after a one-second delay', async () => {
     await start({
       members: {
-        nameAndRelease: () => ({ name: 'db' }),
+        getNameAndRelease: () => ({ name: 'db' }),
         isReachable: () => false,
-        isGone: () => false,
+        isPermanentlyGone: () => false,
       },
     })
     const b = await link(B)
@@ -309,7 +309,7 @@ describe('the peer-to-peer transport', () => {
       await start({ allows: (peer) => allowed.has(peer) })
       for (const peer of [B, C]) await link(peer)
       allowed.delete(C)
-      assert.deepEqual(host.gate.recheckAllowed(), [C])
+      assert.deepEqual(host.gate.disconnectDisallowedPeers(), [C])
       connect(C)
       assert.deepEqual(
         lines.map(({ fate }) => fate),
@@ -328,7 +328,7 @@ describe('the peer-to-peer transport', () => {
         lines.map(({ fate }) => fate),
         ['its admission secret is no longer accepted', 'it is no longer admitted'],
       )
-      assert.match(host.gate.secretLabels().join(), /^[0-9a-f]{16}$/)
+      assert.match(host.gate.acceptedSecretIds().join(), /^[0-9a-f]{16}$/)
     })
 
     it('requires a network key to listen on a non-loopback address, both at startup and when keys are replaced', async () => {
@@ -342,7 +342,10 @@ describe('the peer-to-peer transport', () => {
   describe('(dialling)', () => {
     function dial(address: string): ReturnType<typeof follow> {
       running.node.services.rawTransport.dial = () => Promise.resolve(connect(B).connection)
-      const parts = { ...running, detectStall: (_peer: string, step: Promise<void>) => step }
+      const parts = {
+        ...running,
+        detectHandshakeStall: (_peer: string, step: Promise<void>) => step,
+      }
       return follow(dialLink(parts, [address], 1_000, new AbortController().signal))
     }
 

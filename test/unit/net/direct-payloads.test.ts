@@ -143,7 +143,9 @@ describe('the receive fast path for unrelayed gossip', () => {
       const taken: string[] = []
       direct.take = (_author, { data }) => taken.push(decode(data!)) > 0
       const stream = new EventTarget() as unknown as Stream
-      await direct.wrapHandler(() => undefined)(stream, { remotePeer: author } as Connection)
+      await direct.interceptBeforeGossipsub(() => undefined)(stream, {
+        remotePeer: author,
+      } as Connection)
       const passed: Uint8Array[] = []
       stream.addEventListener('message', ({ data }) => passed.push(data.subarray()))
 
@@ -202,7 +204,7 @@ describe('the receive fast path for unrelayed gossip', () => {
       direct.take = () => takes
       const passed: unknown[] = []
       const stream = new EventTarget() as unknown as Stream
-      const handler = direct.wrapHandler(() =>
+      const handler = direct.interceptBeforeGossipsub(() =>
         stream.addEventListener('message', ({ data }) => passed.push(data)),
       )
       void handler(stream, { remotePeer: author } as Connection)
@@ -211,7 +213,9 @@ describe('the receive fast path for unrelayed gossip', () => {
     }
 
     const left: Record<string, Uint8Array[]> = {
-      'a message relayed from another publisher': [framed(rpc({ ...own(), from: Uint8Array.of(1) }))],
+      'a message relayed from another publisher': [
+        framed(rpc({ ...own(), from: Uint8Array.of(1) })),
+      ],
       'a message bundled with gossipsub control data': [framed({ ...rpc(own()), control })],
       'two messages in one frame': [framed(rpc(own(), own()))],
       'two frames in one packet': [Buffer.concat([whole, whole])],
@@ -225,7 +229,10 @@ describe('the receive fast path for unrelayed gossip', () => {
         Buffer.concat([whole, long]),
         whole.length + 1,
       ),
-      'a frame body that itself looks like a complete frame': cut(frame.single(whole).subarray(), 1),
+      'a frame body that itself looks like a complete frame': cut(
+        frame.single(whole).subarray(),
+        1,
+      ),
     }
     for (const [what, packets] of Object.entries(left)) {
       it(`for ${what}, and then resumes`, () => {

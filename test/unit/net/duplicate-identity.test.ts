@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { decodeLinkMessage } from '../../../src/core/wire/link.ts'
 import { LINK_PROTOCOL } from '../../../src/net/link/link.ts'
-import { OwnHandshakes } from '../../../src/net/admission/own-handshakes.ts'
+import { SelfConnectionDetector } from '../../../src/net/admission/self-connection-detector.ts'
 import { createStartNonce } from '../../../src/net/admission/start-nonce.ts'
 import { notingLog } from '../../integration/contract/libp2p-world.ts'
 import type { LogLine } from '../../integration/contract/libp2p-world.ts'
@@ -166,7 +166,7 @@ describe("a handshake with this daemon's own peer id", () => {
     it(title, async () => {
       const log: LogLine[] = []
       const reported: object[] = []
-      const own = new OwnHandshakes({
+      const own = new SelfConnectionDetector({
         nonce: '02',
         log: notingLog(log),
         duplicate: (address, startedLater) => reported.push({ address, startedLater }),

@@ -22,7 +22,11 @@ const messages = fc.array(fc.record({ lane, size, start: fc.integer({ min: 1, ma
 
 function framed(queue: SendQueue): Uint8Array {
   const chunks: Uint8Array[] = []
-  for (let chunk = queue.take(); chunk !== undefined; chunk = queue.take()) {
+  for (
+    let chunk = queue.takeFramesToSend();
+    chunk !== undefined;
+    chunk = queue.takeFramesToSend()
+  ) {
     chunks.push(chunk.bytes.slice())
   }
   return Buffer.concat(chunks)
@@ -165,16 +169,16 @@ describe('send queue', () => {
     while (queue.push('control', empty)) taken++
     assert.ok(taken < 1_000_000)
     assert.ok(queue.bytes <= SEND_QUEUE_BYTES_MAX)
-    assert.equal(queue.messages, taken)
+    assert.equal(queue.messageCount, taken)
     assert.equal(assembled([framed(queue)]).length, taken)
     assert.equal(queue.bytes, 0)
-    assert.equal(queue.messages, 0)
+    assert.equal(queue.messageCount, 0)
   })
 
   it('interleaves a control message with the fragments of a bulk message', () => {
     const queue = new SendQueue()
     queue.push('bulk', pattern(10 * PIECE_BYTES))
-    const first = queue.take()
+    const first = queue.takeFramesToSend()
     queue.push('control', pattern(10))
     const chunks = [first?.bytes.slice() ?? new Uint8Array(), framed(queue)]
     assert.deepEqual(
@@ -199,7 +203,7 @@ describe('send queue', () => {
     const all = Array.from({ length: 320 }, (_, i) => pattern(1_021, i))
     for (const bytes of all.slice(0, 64)) queue.push('bulk', bytes)
     for (let at = 0; at < all.length; at += 32) {
-      const { bytes, ...counts } = queue.take()!
+      const { bytes, ...counts } = queue.takeFramesToSend()!
       assert.deepEqual(counts, { messages: 32, frameBytes: 32 * 1_022, payloadBytes: 32 * 1_021 })
       const got = Buffer.concat(assembled([bytes.slice()]).map((message) => message.bytes))
       assert.ok(
@@ -208,13 +212,16 @@ describe('send queue', () => {
       )
       for (const next of all.slice(at + 64, at + 96)) queue.push('bulk', next)
     }
-    assert.deepEqual([queue.bytes, queue.messages], [0, 0])
+    assert.deepEqual([queue.bytes, queue.messageCount], [0, 0])
   })
 
   it('includes a fragmented message in the queue length until the last fragment is dequeued', () => {
     const queue = new SendQueue()
     for (const size of [2 * PIECE_BYTES, 10]) queue.push('bulk', pattern(size))
-    const steps = Array.from({ length: 3 }, () => [queue.messages, queue.take()?.payloadBytes])
+    const steps = Array.from({ length: 3 }, () => [
+      queue.messageCount,
+      queue.takeFramesToSend()?.payloadBytes,
+    ])
     assert.deepEqual(steps, [
       [2, PIECE_BYTES],
       [2, PIECE_BYTES],

@@ -47,7 +47,7 @@ describe('gossip after a clock was set back', () => {
     Date.now = () => now() - 3_600_000
     await until('it to be forgotten', () => gossipsub.seenCache.size === 0)
     pruned.set('after', Date.now() + 60_000)
-    gossip.watch(new Map())
+    gossip.repairClosedStreams(new Map())
     assert.deepEqual([...pruned.keys()], ['after'])
   })
 })

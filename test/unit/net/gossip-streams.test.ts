@@ -4,7 +4,7 @@ import type { PeerId, Stream } from '@libp2p/interface'
 import { GossipStreams } from '../../../src/net/libp2p/patches/gossip-streams.ts'
 import type {
   GossipSubStreams,
-  StreamsWatched,
+  StreamRepairResult,
 } from '../../../src/net/libp2p/patches/gossip-streams.ts'
 import { LINK_PROTOCOL } from '../../../src/net/link/link.ts'
 import { MemoryConnection } from './memory-connection.ts'
@@ -17,7 +17,8 @@ describe('the watchdog of the gossip streams', () => {
   let streams: GossipStreams
   let outbound: Stream
   let opened: number
-  const watch = (): StreamsWatched => streams.watch(new Map([['b', [line.connection]]]))
+  const watch = (): StreamRepairResult =>
+    streams.repairClosedStreams(new Map([['b', [line.connection]]]))
 
   beforeEach(async () => {
     line = new MemoryConnection()

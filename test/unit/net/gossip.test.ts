@@ -71,16 +71,17 @@ describe('gossip', () => {
   it('requests a new connection if streams cannot be reopened, and forgets departed peers', () => {
     const { gossip, service } = gossipsub(0)
     const linked = new Map([['b', []]])
-    const looks = Array.from({ length: 5 }, () => gossip.watch(linked))
+    const looks = Array.from({ length: 5 }, () => gossip.repairClosedStreams(linked))
     assert.deepEqual(
       looks.map(({ reopened, peersToReconnect }) => [reopened, ...peersToReconnect]),
       [[1], [1], [1], [0, 'b'], [1]],
     )
-    gossip.watch(new Map())
+    gossip.repairClosedStreams(new Map())
     assert.deepEqual([...service.directPayloads.authors], [])
-    assert.deepEqual(gossip.watch(linked), { reopened: 1, peersToReconnect: [] })
+    assert.deepEqual(gossip.repairClosedStreams(linked), { reopened: 1, peersToReconnect: [] })
     assert.equal(
-      gossip.watch(linked).peersToReconnect.length + gossip.watch(linked).peersToReconnect.length,
+      gossip.repairClosedStreams(linked).peersToReconnect.length +
+        gossip.repairClosedStreams(linked).peersToReconnect.length,
       0,
     )
   })

@@ -6,7 +6,7 @@ import { createLibp2p } from 'libp2p'
 import type { MapAccess, MapRole } from '../../../src/api/maps.ts'
 import { endpointOf } from '../../../src/net/address/addresses.ts'
 import { decodeChannelMessage, encodeChannelMessage } from '../../../src/net/channels/messages.ts'
-import type { ChannelMessage, Impairment } from '../../../src/net/channels/messages.ts'
+import type { ChannelMessage, MemberImpairment } from '../../../src/net/channels/messages.ts'
 import type { FleetTransport, Libp2pTransportOptions } from '../../../src/net/fleet-transport.ts'
 import { createLeafEncrypter } from '../../../src/net/leaves/handshake.ts'
 import { createLeafNetwork } from '../../../src/net/leaves/leaf-network.ts'
@@ -76,7 +76,7 @@ interface Daemon<Network> {
 export type Member = Daemon<FleetTransport> & {
   main: Noted
   address: string
-  impairment?: Impairment | undefined
+  impairment?: MemberImpairment | undefined
 }
 export type Leaf = Daemon<LeafNetwork>
 
@@ -111,7 +111,7 @@ export class LeafFleet {
   grant({ peer }: { peer: PeerId }, map: string, access: MapAccess | undefined): void {
     if (access === undefined) this.#access.delete(`${peer} ${map}`)
     else this.#access.set(`${peer} ${map}`, access)
-    for (const network of this.#networks) network.recheckGrants()
+    for (const network of this.#networks) network.applyRosterPermissions()
   }
 
   async member(machine = this.admin, more: Partial<Libp2pTransportOptions> = {}): Promise<Member> {
@@ -139,9 +139,9 @@ export class LeafFleet {
     const address = network.addresses()[0]!
     const { peer, identity } = machine
     const member: Member = { peer, machine, network, log: lines, main, address }
-    const version = (machine.roster.receiptOf(peer)?.version ?? 0) + 1
+    const version = (machine.roster.removalReceiptOf(peer)?.version ?? 0) + 1
     const receipt = { peer, removals: 0, latest: [], addresses: [endpointOf(address)], version }
-    await machine.roster.mergeReceipt(await sign(identity, 'receipt', receipt))
+    await machine.roster.mergeRemovalReceipt(await sign(identity, 'receipt', receipt))
     return member
   }
 
@@ -227,7 +227,7 @@ export class LeafFleet {
     const roster = new RosterNetwork({
       self: machine.peer,
       roster: () => machine.roster,
-      ticketAddresses: () => tickets,
+      addressesFromJoinTickets: () => tickets,
       inviter: { secretOf: () => undefined, redeem: () => Promise.reject(new Error('no ticket')) },
       log,
     })
@@ -243,7 +243,7 @@ export class LeafFleet {
   #run(machine: Machine, roster: RosterNetwork, network: FleetTransport | LeafNetwork): void {
     this.#networks.push(network)
     machine.roster.onChange = () => {
-      network.recheckGrants()
+      network.applyRosterPermissions()
       roster.broadcastUpdates()
     }
     this.#ends.push(() => {

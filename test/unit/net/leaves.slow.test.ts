@@ -25,7 +25,7 @@ describe('leaf node networking:', () => {
   async function twoMembers(more: Parameters<LeafFleet['member']>[1] = {}): Promise<Member[]> {
     const a = await fleet().member(undefined, more)
     const b = await fleet().member(await a.machine.add('b'), { ...more, bootstrap: [a.address] })
-    await until('the receipt of b', () => a.machine.roster.receiptOf(b.peer) !== undefined)
+    await until('the receipt of b', () => a.machine.roster.removalReceiptOf(b.peer) !== undefined)
     await until('gossip', () => [a, b].every(({ network }) => network.neighbours()[0]?.gossip))
     return [a, b]
   }
@@ -33,7 +33,7 @@ describe('leaf node networking:', () => {
   /** A leaf that is linked to this member, whichever it would have chosen. */
   async function leafAt(member: Member, maps: Parameters<LeafFleet['listLeaf']>[0]): Promise<Leaf> {
     const machine = await fleet().listLeaf(maps)
-    machine.roster.receiptOf = () => undefined
+    machine.roster.removalReceiptOf = () => undefined
     const leaf = await fleet().leaf(machine, [member.address])
     await until('the link', () => memberOf(leaf) === member.peer)
     return leaf
@@ -47,8 +47,8 @@ describe('leaf node networking:', () => {
       await Promise.all([reader.linksTo(member), member.main.linksTo(leaf)])
       assert.equal(member.main.links.get(leaf.peer), 'reader')
       assert.equal(member.main.transport.neighbours()[0]?.role, 'reader')
-      assert.deepEqual([member.network.neighbours(), member.network.known()], [[], []])
-      assert.equal(member.network.leaves().length, 1)
+      assert.deepEqual([member.network.neighbours(), member.network.addressBookEntries()], [[], []])
+      assert.equal(member.network.connectedLeaves().length, 1)
       reader.transport.send(member.peer, 'control', text('question'))
       member.main.transport.send(leaf.peer, 'bulk', pattern(3 * MiB))
       member.network.publishPubsub(text('post'))
@@ -147,7 +147,7 @@ describe('leaf node networking:', () => {
       const leaf = await leafAt(member, {})
       const { size } = leaf.machine.roster
       await member.machine.remove(leaf.machine)
-      assert.deepEqual(member.network.leaves(), [])
+      assert.deepEqual(member.network.connectedLeaves(), [])
       await fails(leaf, /was removed from the fleet/)
       assert.deepEqual([leaf.network.status().wasRemoved, leaf.machine.roster.size], [true, size])
     })
@@ -156,7 +156,7 @@ describe('leaf node networking:', () => {
       const member = await fleet().member()
       const leaf = await fleet().leaf(await member.machine.outsider(), [member.address])
       await fails(leaf, /no member of this fleet/)
-      assert.deepEqual([member.network.leaves(), leaf.machine.roster.size], [[], 0])
+      assert.deepEqual([member.network.connectedLeaves(), leaf.machine.roster.size], [[], 0])
     })
 
     it('rejects a leaf node that has the wrong handshake key (L2)', async () => {
@@ -181,7 +181,7 @@ describe('leaf node networking:', () => {
       const leaf = await fleet().leaf(await fleet().listLeaf())
       await until('the link', () => memberOf(leaf) === a.peer)
       const b = await fleet().member(await a.machine.add('b'), { bootstrap: [a.address] })
-      await until('its address', () => leaf.machine.roster.receiptOf(b.peer) !== undefined)
+      await until('its address', () => leaf.machine.roster.removalReceiptOf(b.peer) !== undefined)
       await a.network.close()
       await until('the move', () => memberOf(leaf) === b.peer)
       await b.network.close()
@@ -219,12 +219,12 @@ describe('leaf node networking:', () => {
       const proxy = await Proxy.start(member.address)
       try {
         const machine = await fleet().listLeaf()
-        machine.roster.receiptOf = () => undefined
+        machine.roster.removalReceiptOf = () => undefined
         const leaf = await fleet().leaf(machine, [proxy.address], { tuning })
         await until('the link', () => memberOf(leaf) === member.peer)
         proxy.stop()
         await fails(leaf, /no answer in time/)
-        await until('its end', () => member.network.leaves().length === 0)
+        await until('its end', () => member.network.connectedLeaves().length === 0)
       } finally {
         await proxy.close()
       }
@@ -257,7 +257,10 @@ describe('leaf node networking:', () => {
         // The younger one is not closed. Had it dialled again, it would be expelled before this one.
         await processOf('youngest').start()
         await until('another to stop', () => stopped.length > 1)
-        assert.deepEqual([stopped, member.network.leaves().length], [['younger', 'youngest'], 1])
+        assert.deepEqual(
+          [stopped, member.network.connectedLeaves().length],
+          [['younger', 'youngest'], 1],
+        )
       })
     }
 
@@ -266,7 +269,7 @@ describe('leaf node networking:', () => {
       const proxy = await Proxy.start(member.address)
       try {
         const machine = await fleet().listLeaf()
-        machine.roster.receiptOf = () => undefined
+        machine.roster.removalReceiptOf = () => undefined
         const crashed = await fleet().leaf(machine, [proxy.address])
         await until('the link', () => memberOf(crashed) === member.peer)
         proxy.stop()
@@ -323,8 +326,15 @@ describe('leaf node networking:', () => {
         role: 'member',
         map: 'secret',
       }),
-      'a status message, which only cluster members may send': () => ({ kind: 'status', channel: 0 }),
-      'a membership roster that was not requested': () => ({ kind: 'roster', channel: 0, bytes: text('{}') }),
+      'a status message, which only cluster members may send': () => ({
+        kind: 'status',
+        channel: 0,
+      }),
+      'a membership roster that was not requested': () => ({
+        kind: 'roster',
+        channel: 0,
+        bytes: text('{}'),
+      }),
       'a message above the size limit of its keyspace': (channel) => ({
         kind: 'message',
         channel,
@@ -335,7 +345,7 @@ describe('leaf node networking:', () => {
       it(`is disconnected for sending ${name} (N4)`, async () => {
         const { member, map, rogue, channel } = await rogueWriter()
         rogue.send(messageOn(channel))
-        await until('its end', () => member.network.leaves().length === 0)
+        await until('its end', () => member.network.connectedLeaves().length === 0)
         assert.deepEqual([member.network.counters().protocolViolations, map.messages], [1, []])
       })
     }
@@ -348,7 +358,7 @@ describe('leaf node networking:', () => {
       }
       const tag = handshake.encrypt(new Uint8Array(0)).subarray()
       stream.send(Buffer.concat([Uint8Array.of(0, tag.length), tag]))
-      await until('its end', () => member.network.leaves().length === 0)
+      await until('its end', () => member.network.connectedLeaves().length === 0)
       assert.match(JSON.stringify(member.log), /an empty packet/)
     })
 
@@ -399,7 +409,7 @@ describe('leaf node networking:', () => {
           rogue.stream.send(mutateBytes(random.pick(frames), random.pick(frames), random))
         }
         await rogue.stream.close().catch(() => undefined)
-        await until('its end', () => member.network.leaves().length === 0)
+        await until('its end', () => member.network.connectedLeaves().length === 0)
       }
       assert.ok(member.network.counters().protocolViolations > 0)
       assert.ok(map.gossip.every((one) => one.startsWith(machine.peer)))

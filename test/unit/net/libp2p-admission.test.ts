@@ -5,7 +5,7 @@ import { noise } from '@chainsafe/libp2p-noise'
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { ConnectionEncrypter } from '@libp2p/interface'
-import { secretLabelOf } from '../../../src/net/admission/admission.ts'
+import { publicIdOfSecret } from '../../../src/net/admission/admission.ts'
 import { encode, linked, refused, useLibp2p } from './libp2p-fixture.ts'
 import { SECRET, until } from '../../integration/contract/libp2p-world.ts'
 import { isUp } from '../../integration/contract/transport.ts'
@@ -115,7 +115,7 @@ describe('libp2p transport: admission', () => {
         )
       }
       await linked(a, b)
-      assert.equal(a.transport.secretLabels()[0], secretLabelOf(list[0]!))
+      assert.equal(a.transport.acceptedSecretIds()[0], publicIdOfSecret(list[0]!))
     }
     assert.deepEqual(a.transport.replaceSecrets([SECRET]), [b.self])
     await until('the loss', () => !isUp(b, a.self))
@@ -142,11 +142,11 @@ describe('libp2p transport: admission', () => {
     })
     assert.deepEqual(a.gossip, [])
     allowed.clear()
-    assert.deepEqual(a.transport.recheckAllowed(), [b.self])
+    assert.deepEqual(a.transport.disconnectDisallowedPeers(), [b.self])
     await until('the loss', () => !isUp(a, b.self) && !isUp(b, a.self))
     // Its address is remembered for the day when it is allowed again.
     allowed.add(b.self)
-    assert.deepEqual(a.transport.recheckAllowed(), [])
+    assert.deepEqual(a.transport.disconnectDisallowedPeers(), [])
     await linked(a, b)
   })
 

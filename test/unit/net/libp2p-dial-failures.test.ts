@@ -14,15 +14,15 @@ const LARGE_ROSTER: RosterPort = {
   hasRoster: true,
   admits: () => true,
   isRemoved: () => false,
-  ticketAddresses: () => [],
+  addressesFromJoinTickets: () => [],
   memberAddresses: () => [],
   exchangeInHandshake: async (stream, _peer, signal) => {
     const channel = new StreamChannel(stream, signal)
     channel.send({ records: 'x'.repeat(4_000) })
     await channel.receive()
-    channel.release()
+    channel.detachFromStream()
   },
-  joinEncrypter: (components) =>
+  createJoinEncrypter: (components) =>
     createJoinEncrypter({ secretOf: () => undefined, redeem: () => assert.fail() }, components),
   attach: () => Promise.resolve(),
 }
@@ -91,8 +91,8 @@ describe('the libp2p transport', () => {
 
   it('learns the ids and names of indirectly connected peers through peer exchange', async () => {
     const tuning = { exchangePeers: true, linksWanted: 1 }
-    const nameAndRelease = () => ({ name: 'n'.repeat(300), release: '9.9.9' })
-    const members = { nameAndRelease, isReachable: () => false, isGone: () => false }
+    const getNameAndRelease = () => ({ name: 'n'.repeat(300), release: '9.9.9' })
+    const members = { getNameAndRelease, isReachable: () => false, isPermanentlyGone: () => false }
     const hub = await net.fleetPeer('hub', { tuning, members })
     const a = await net.fleetPeer('a', { tuning, bootstrap: [hub.address] })
     const b = await net.fleetPeer('b', {
@@ -102,12 +102,15 @@ describe('the libp2p transport', () => {
     })
     await linked(hub, a)
     await linked(hub, b)
-    await until('a to hear of b', () => a.transport.legacyReports().running.has(b.self))
-    const { name, release } = a.transport.legacyReports().running.get(b.self)!
+    await until('a to hear of b', () => a.transport.livenessOfOldReleasePeers().running.has(b.self))
+    const { name, release } = a.transport.livenessOfOldReleasePeers().running.get(b.self)!
     assert.deepEqual([name, release], ['n'.repeat(100), '9.9.9'])
-    assert.equal(a.transport.legacyReports().running.has(a.self), false)
+    assert.equal(a.transport.livenessOfOldReleasePeers().running.has(a.self), false)
     await b.transport.close()
-    await until('nobody to tell of b', () => !a.transport.legacyReports().running.has(b.self))
+    await until(
+      'nobody to tell of b',
+      () => !a.transport.livenessOfOldReleasePeers().running.has(b.self),
+    )
     assert.ok(isUp(a, hub.self))
   })
 
@@ -129,16 +132,18 @@ describe('the libp2p transport', () => {
     for (const at of names.keys()) await start(at)
     const [near, middle, , last] = line as [FleetPeer, FleetPeer, FleetPeer, FleetPeer]
     const isLostFor = ({ transport }: FleetPeer): boolean =>
-      transport.legacyReports().lost.has(last.self) &&
-      !transport.legacyReports().running.has(last.self)
+      transport.livenessOfOldReleasePeers().lost.has(last.self) &&
+      !transport.livenessOfOldReleasePeers().running.has(last.self)
     await until('middle to hear of it', () =>
-      middle.transport.legacyReports().running.has(last.self),
+      middle.transport.livenessOfOldReleasePeers().running.has(last.self),
     )
     await last.transport.close()
     await until('both to miss it', () => isLostFor(middle) && isLostFor(near))
     await start(3)
     await until('both to hear that it is back', () =>
-      [near, middle].every(({ transport }) => !transport.legacyReports().lost.has(last.self)),
+      [near, middle].every(
+        ({ transport }) => !transport.livenessOfOldReleasePeers().lost.has(last.self),
+      ),
     )
   })
 })

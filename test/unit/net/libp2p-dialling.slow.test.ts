@@ -67,7 +67,8 @@ describe('libp2p transport', () => {
       const a = await net.fleetPeer('a')
       const b = await net.fleetPeer('b', { listen, announce: [...nowhere, ...listen] })
       await b.transport.connect(a.address)
-      const known = (): string[] => a.transport.known().flatMap(({ addresses }) => addresses)
+      const known = (): string[] =>
+        a.transport.addressBookEntries().flatMap(({ addresses }) => addresses)
       await until('its addresses', () => known().length > 0)
       assert.deepEqual(known(), [...listen, ...nowhere])
     })
@@ -89,7 +90,7 @@ describe('libp2p transport', () => {
       await raw.link(await raw.dial(a.address))
       const listens = endpointOf(raw.address)
       await until('the answer', () =>
-        a.transport.known().some(({ addresses }) => addresses.includes(listens)),
+        a.transport.addressBookEntries().some(({ addresses }) => addresses.includes(listens)),
       )
       assert.equal(asked, 3)
     })
@@ -361,7 +362,7 @@ describe('libp2p transport', () => {
       assert.deepEqual(a.events, [`up ${raw.self}`])
       assert.equal(a.transport.counters().dialsFailed, 0)
       assert.deepEqual(
-        (a.transport as FleetTransport).known().map(({ peer }) => peer),
+        (a.transport as FleetTransport).addressBookEntries().map(({ peer }) => peer),
         [raw.self],
       )
     })
@@ -379,11 +380,13 @@ describe('libp2p transport', () => {
       const [a, b] = [await net.fleetPeer('a'), await net.fleetPeer('b')]
       await a.transport.connect(b.address)
       await linked(a, b)
-      await until('its address', () => a.transport.known().some(({ addresses }) => addresses[0]))
+      await until('its address', () =>
+        a.transport.addressBookEntries().some(({ addresses }) => addresses[0]),
+      )
       // Otherwise it would connect again by itself.
       b.transport.disconnect(a.self, 'enough', 3_600_000)
       assert.equal(a.transport.forget(b.self), true)
-      assert.deepEqual([a.transport.known(), a.transport.neighbours()], [[], []])
+      assert.deepEqual([a.transport.addressBookEntries(), a.transport.neighbours()], [[], []])
       assert.equal(a.transport.forget(b.self), false, 'it was forgotten already')
       await until('the end of the link', () => !isUp(a, b.self) && !isUp(b, a.self))
       assert.deepEqual(a.transport.dialFailures(), [])

@@ -7,7 +7,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import { endpointOf } from '../../../src/net/address/addresses.ts'
-import { secretLabelOf } from '../../../src/net/admission/admission.ts'
+import { publicIdOfSecret } from '../../../src/net/admission/admission.ts'
 import type { FleetTransport, Libp2pTransportOptions } from '../../../src/net/fleet-transport.ts'
 import { createLibp2pTransport } from '../../../src/net/libp2p-transport.ts'
 import { PEERS_PROTOCOL } from '../../../src/net/discovery/peer-exchange.ts'
@@ -84,7 +84,7 @@ describe('the libp2p transport with no connected peers', () => {
   it('forgets a peer and its dial failure, and saves the address book without that peer on close', async () => {
     const transport = await start()
     const listed = (): unknown[] =>
-      [...transport.known(), ...transport.dialFailures()].map(({ peer }) => peer)
+      [...transport.addressBookEntries(), ...transport.dialFailures()].map(({ peer }) => peer)
     transport.disconnect(P, 'enough', 0)
     assert.deepEqual(listed(), [P, P])
     assert.deepEqual([transport.forget(P), listed()], [true, []])
@@ -107,7 +107,7 @@ describe('the libp2p transport with no connected peers', () => {
 
   const changes: Record<string, (transport: FleetTransport) => unknown> = {
     'network keys': (transport) => transport.replaceSecrets([SECRET]),
-    'allow list': (transport) => transport.recheckAllowed(),
+    'allow list': (transport) => transport.disconnectDisallowedPeers(),
   }
   for (const [what, change] of Object.entries(changes)) {
     it(`resets its dial backoff after a change of its ${what}`, async () => {
@@ -180,7 +180,7 @@ describe('a transport on loopback', () => {
     const b = await net.fleetPeer('b', { listen: [old, other] })
     const a = await net.fleetPeer('a', { listen: [], bootstrap: [old] })
     await linked(a, b)
-    await until('both addresses', () => a.transport.known()[0]?.addresses.length === 2)
+    await until('both addresses', () => a.transport.addressBookEntries()[0]?.addresses.length === 2)
     await b.transport.close()
     const moved = await net.fleetPeer('b', { listen: [other] })
     await linked(a, moved)
@@ -246,8 +246,8 @@ describe('a transport on loopback', () => {
     await linked(a, b)
     const secrets = [SECRET, new Uint8Array(32)]
     a.transport.replaceSecrets(secrets)
-    await until('both labels', () => b.transport.secretLabelsOf(a.self)?.length === 2)
-    assert.deepEqual(b.transport.secretLabelsOf(a.self), secrets.map(secretLabelOf))
+    await until('both labels', () => b.transport.secretIdsAcceptedBy(a.self)?.length === 2)
+    assert.deepEqual(b.transport.secretIdsAcceptedBy(a.self), secrets.map(publicIdOfSecret))
   })
 
   it('uses the nonce to decide which of two processes with one peer id started later', async () => {

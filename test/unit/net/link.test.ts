@@ -47,7 +47,7 @@ describe('a link', () => {
       )
       link.accept((await line.peerOpens(LINK_PROTOCOL)).near)
       assert.deepEqual([events, link.hasInboundStream, link.state], [['up'], true, 'up'])
-      assert.deepEqual([link.upAt, link.connectedAt], [performance.now(), Date.now()])
+      assert.deepEqual([link.establishedAt, link.connectedAt], [performance.now(), Date.now()])
       time.assertNoTimers()
     })
 
@@ -99,9 +99,9 @@ describe('a link', () => {
     it('carries messages both ways, and counts them', async () => {
       for (const text of ['one', 'three']) {
         assert.ok(link.send('control', Buffer.from(text)))
-        assert.ok(link.hasQueuedThisTick)
+        assert.ok(link.hasQueuedMessageThisTick)
         await time.pass(10)
-        assert.ok(!link.hasQueuedThisTick)
+        assert.ok(!link.hasQueuedMessageThisTick)
       }
       theirs.far.send(frame('back'))
       await turns()
@@ -182,7 +182,7 @@ describe('a link', () => {
     it('is reported down at once on a graceful close, and closes fully once the peer has read all data', async () => {
       link.send('control', Buffer.from('why'))
       link.closeGracefully('enough', 1_000, () => events.push('left'))
-      assert.ok(!link.hasQueuedThisTick)
+      assert.ok(!link.hasQueuedMessageThisTick)
       theirs.far.send(frame('late'))
       await turns()
       assert.deepEqual(events, ['down: enough'])

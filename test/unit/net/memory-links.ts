@@ -32,10 +32,11 @@ export class MemoryLinks {
       tuning: TUNING,
       counters: this.counters,
       events: {
-        up: () => this.events.push('up'),
-        down: (_peer, reason, stable) =>
+        onLinkUp: () => this.events.push('up'),
+        onLinkDown: (_peer, reason, stable) =>
           this.events.push(`down${stable ? ', was stable' : ''}: ${reason}`),
-        message: (peer, bytes) => this.events.push(`${peer} says ${String(Buffer.from(bytes))}`),
+        onMessageReceived: (peer, bytes) =>
+          this.events.push(`${peer} says ${String(Buffer.from(bytes))}`),
         onConnectionsChanged: () => this.events.push('connections changed'),
       },
       log: notingLog(this.log),

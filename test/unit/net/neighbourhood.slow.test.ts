@@ -86,7 +86,7 @@ class Model {
     const reachable = (peer: string): boolean => this.alive.has(peer) && !this.partition(name, peer)
     const unlinked = [...this.known.get(name)!].filter((peer) => !this.links.get(name)!.has(peer))
     const linked = new Set(this.linksOf(name))
-    const { ring, others } = selectPeersToDial(
+    const { hashRingPeers: ring, randomPeers: others } = selectPeersToDial(
       {
         self: name,
         linked,

@@ -151,7 +151,7 @@ describe('a gossip message', () => {
     for (const [answer, from, direct, declinedFromBytes] of steps) {
       verdict = answer
       arrive('map', AUTHOR, from)
-      gossip.watch(new Map([[AUTHOR, []]]))
+      gossip.repairClosedStreams(new Map([[AUTHOR, []]]))
       assert.deepEqual(
         [[...pubsub.directPayloads.authors], pubsub.opts.idontwantMinDataSize],
         [direct, declinedFromBytes],

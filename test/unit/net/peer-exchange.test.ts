@@ -199,7 +199,7 @@ describe('the peer-exchange protocol', () => {
   it('keeps a received message only while its sender is connected', async () => {
     const known = (peer: string): unknown[] => [
       exchange.linkCountOf(peer),
-      exchange.secretLabelsOf(peer),
+      exchange.secretIdsAcceptedBy(peer),
     ]
     for (const from of [A, B, X]) await hear(from, {})
     exchange.linkDown(B, true)
@@ -216,14 +216,14 @@ describe('the peer-exchange protocol', () => {
     await time.pass(1_000)
     await hear(A, { peers: [entry(X, { name: 'db' })] })
     assert.deepEqual(
-      [...exchange.legacy.livenessReports().running],
+      [...exchange.legacy.livenessReportedByPeers().running],
       [[X, { name: 'db', release: '1.0.0', at: performance.now() }]],
     )
   })
 
   it('relays only first-hand reports that a peer is unreachable, and only if that peer is not known to be up', async () => {
     await hear(A, { lost: [X, B], lostElsewhere: [Y] })
-    assert.deepEqual(exchange.legacy.livenessReports().lost, new Set([X, B, Y]))
+    assert.deepEqual(exchange.legacy.livenessReportedByPeers().lost, new Set([X, B, Y]))
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [X] })
     await hear(B, { peers: [entry(X)] })
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [] })
@@ -265,7 +265,11 @@ describe('the peer-exchange protocol', () => {
       close: () => Promise.resolve(),
     }) as unknown as Stream
     line.newStream = () => Promise.resolve(stream)
-    const members = { nameAndRelease: () => ({}), isReachable: () => true, isGone: () => false }
+    const members = {
+      getNameAndRelease: () => ({}),
+      isReachable: () => true,
+      isPermanentlyGone: () => false,
+    }
     exchange = new PeerExchange({ ...deps, neighbours: () => [A, B, X], members })
     for (const peer of [A, B, X]) book.markSeen(peer, [FAR])
     await hear(A, { memberList: true })

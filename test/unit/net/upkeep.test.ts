@@ -34,7 +34,7 @@ describe('the periodic maintenance of a transport', () => {
     const stored = new Set([here, gone])
     const done = { reported: 0, hungUp: [] as string[] }
     const connectionsTo = (peer: PeerId): object[] => (peer.equals(here) ? [{}] : [])
-    const linked = new Map([[String(here), { upAt: 0 }]])
+    const linked = new Map([[String(here), { establishedAt: 0 }]])
     const running = {
       book,
       node: {
@@ -50,7 +50,7 @@ describe('the periodic maintenance of a transport', () => {
         disconnect: (peer: string) => done.hungUp.push(peer),
       },
       gossip: {
-        watch: (peers: Map<string, object[]>) => {
+        repairClosedStreams: (peers: Map<string, object[]>) => {
           assert.deepEqual([...peers], [[String(here), [{}]]], 'it watches the linked peers')
           return { reopened: 2, peersToReconnect: done.hungUp.length === 0 ? [String(here)] : [] }
         },

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { Clock } from '@sinonjs/fake-timers'
 import { Post } from '../../../src/core/wire/messages.ts'
-import { FleetMessages } from '../../../src/redis/pubsub/messages.ts'
+import { PubsubGossip } from '../../../src/redis/pubsub/messages.ts'
 import { GOSSIP_BYTES_MAX } from '../../../src/net/transport.ts'
 import type { RedisServer } from '../../../src/redis/server.ts'
 import { until } from '../../harness/control.ts'
@@ -89,7 +89,7 @@ describe('Pub/Sub messages between daemons', () => {
 
   it('are rate-limited, to leave bandwidth for replication', () => {
     let bytes = 0
-    const messages = new FleetMessages({ ...nobody, send: (payload) => (bytes += payload.length) })
+    const messages = new PubsubGossip({ ...nobody, send: (payload) => (bytes += payload.length) })
     // The limit is for each second, and another second may begin meanwhile.
     for (let count = 0; count < 500; count++) messages.publish('news', 'x'.repeat(60_000))
     messages.stop()
@@ -99,7 +99,7 @@ describe('Pub/Sub messages between daemons', () => {
   })
 
   it('do not count remote subscribers as receivers if these were last announced a minute ago', () => {
-    const messages = new FleetMessages({ ...nobody, send: () => undefined })
+    const messages = new PubsubGossip({ ...nobody, send: () => undefined })
     const audience = {
       channels: [{ name: Buffer.from('news'), count: 2 }],
       patterns: [],
@@ -117,8 +117,8 @@ describe('Pub/Sub messages between daemons', () => {
 
   it('include an empty subscriber list at startup, which clears the counts that peers kept from before a crash', async () => {
     const sent: Uint8Array[] = []
-    const messages = new FleetMessages({ ...nobody, send: (bytes) => sent.push(bytes) })
-    const other = new FleetMessages({ ...nobody, send: () => undefined })
+    const messages = new PubsubGossip({ ...nobody, send: (bytes) => sent.push(bytes) })
+    const other = new PubsubGossip({ ...nobody, send: () => undefined })
     const before = { channels: [{ name: Buffer.from('news'), count: 2 }], patterns: [], shards: [] }
     other.receive('a', Post.encode({ said: [], audience: before }))
     assert.equal(other.receiverCount('news'), 2)
@@ -156,7 +156,7 @@ describe('the Pub/Sub relay of a daemon', () => {
       )
     }
     return {
-      messages: new FleetMessages({
+      messages: new PubsubGossip({
         ...nobody,
         channels: () => channels,
         patterns: () => patterns,

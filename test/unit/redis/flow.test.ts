@@ -141,7 +141,7 @@ describe('the Redis connection handler', () => {
       // A new port is another map to `ServedMaps`.
       const newPort = (): MapPort => ({
         map: driver.map,
-        read: () => driver.read(),
+        replicaForClientRead: () => driver.replicaForClientRead(),
         submitQuery: (question) => driver.submitQuery(question),
         submitCommand: (run, options) => driver.submitCommand(run, options),
       })
@@ -154,7 +154,7 @@ describe('the Redis connection handler', () => {
         valueBytesMax: MIB,
         log: log.logger,
       })
-      const clients = ['a', 'b', 'c'].map((name) => redis.client(maps.stateOf(name)))
+      const clients = ['a', 'b', 'c'].map((name) => redis.client(maps.getOrCreateServerState(name)))
       for (const client of clients) {
         client.socket.block()
         await flood(client)

@@ -4,14 +4,14 @@ import { randomBytes } from 'node:crypto'
 import type { Clock } from '@sinonjs/fake-timers'
 import { Post } from '../../../src/core/wire/messages.ts'
 import { GOSSIP_BYTES_MAX } from '../../../src/net/transport.ts'
-import { FleetMessages } from '../../../src/redis/pubsub/messages.ts'
+import { PubsubGossip } from '../../../src/redis/pubsub/messages.ts'
 import { stoppedClock } from '../../harness/redis-memory.ts'
 
 const MIB = 1024 * 1024
 
 function daemon() {
   const [sent, delivered]: [Uint8Array[], string[]] = [[], []]
-  const messages = new FleetMessages({
+  const messages = new PubsubGossip({
     order: { lastDot: () => undefined, isApplied: () => true, follow: () => Promise.resolve(true) },
     channels: () => new Map(),
     patterns: () => new Map(),

@@ -108,7 +108,7 @@ describe('the server for Redis clients', () => {
     const open = await start(await world.withPassword('secret'), { publishPubsub: () => undefined })
     const clients = [world.client(open.socket!), world.client(open.port!)]
     for (const client of clients) await client.say('AUTH secret')
-    open.pubsubOf('default')!.peerConnected()
+    open.pubsubOf('default')!.reannounceSubscriptionsSoon()
     await open.close()
     assert.equal(existsSync(open.socket!), false, 'the socket is left')
     assert.equal(memory.clock.countTimers(), timers, 'timers')

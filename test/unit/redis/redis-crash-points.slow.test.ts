@@ -12,6 +12,7 @@ import {
   UNFINISHED,
   createCommittedView,
 } from '../../../src/core/data-types/index.ts'
+import { databasePrefix } from '../../../src/core/data-types/keys/databases.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 import { Arguments } from '../../../src/redis/commands/arguments.ts'
 import type { WriteCommand } from '../../../src/redis/commands/command.ts'
@@ -98,7 +99,9 @@ for (const [format, cases] of [
     }
 
     async function check(command: string): Promise<void> {
-      const groups = command.startsWith('RENAME') ? [['a', 'b']] : [['a'], ['b']]
+      const groups = command.startsWith('RENAME')
+        ? [['a', 'b']]
+        : [['a'], ['b'], [`${databasePrefix(1)}b`]]
       const client = redis.client()
       const states = [groups.map(partsOf)]
       redis.holdDisk()

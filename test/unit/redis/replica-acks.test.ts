@@ -40,7 +40,7 @@ describe('WAIT for the writes of a Redis client', () => {
   it('pauses between polls, because each poll costs a commit', async () => {
     const { core, driver } = peerThatHasAllFrom(Infinity)
     const saved = new ReplicaAcks()
-    saved.add(dots, [])
+    saved.recordWrites(dots, [])
     clock.tick(1000)
     assert.deepEqual(await outcomeOf(saved.waitFor(driver, 1, 700, () => false)), {
       peers: 0,
@@ -55,7 +55,7 @@ describe('WAIT for the writes of a Redis client', () => {
   it('polls until a peer has the writes', async () => {
     const { core, driver } = peerThatHasAllFrom(2)
     const saved = new ReplicaAcks()
-    saved.add(dots, [])
+    saved.recordWrites(dots, [])
     assert.deepEqual(await outcomeOf(saved.waitFor(driver, 1, 60_000, () => false)), {
       peers: 1,
       ms: 500,
@@ -75,11 +75,11 @@ describe('WAIT for the writes of a Redis client', () => {
     const { core, driver } = peerThatHasAllFrom(1)
     const saved = new ReplicaAcks()
     const wait = () => outcomeOf(saved.waitFor(driver, 1, Infinity, () => false))
-    saved.add(dots.slice(0, 500), dots.slice(1000, 1010))
-    saved.add(dots.slice(500, 1000), dots.slice(1010, 1024))
+    saved.recordWrites(dots.slice(0, 500), dots.slice(1000, 1010))
+    saved.recordWrites(dots.slice(500, 1000), dots.slice(1010, 1024))
     await wait()
     for (const counter of [2000, 2001]) {
-      saved.add([{ actor: 'a', counter }], [])
+      saved.recordWrites([{ actor: 'a', counter }], [])
       await wait()
     }
     const target = { dots: dots.slice(0, 1000), gone: dots.slice(1000, 1024) }
@@ -95,9 +95,9 @@ describe('WAIT for the writes of a Redis client', () => {
     const { core, driver } = peerThatHasAllFrom(1)
     const saved = new ReplicaAcks()
     const wait = () => outcomeOf(saved.waitFor(driver, 1, 100, () => false))
-    saved.add(dots.slice(0, 1), dots.slice(1))
+    saved.recordWrites(dots.slice(0, 1), dots.slice(1))
     await wait()
-    saved.add([], [])
+    saved.recordWrites([], [])
     assert.deepEqual(await wait(), { peers: 1, ms: 0 })
     assert.deepEqual(core.questions, [{ type: 'converged', withinMs: 100 }])
   })

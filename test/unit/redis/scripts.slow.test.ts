@@ -78,7 +78,10 @@ describe('a Lua script', function () {
       'loops for ever in a coroutine',
       'coroutine.resume(coroutine.create(function() repeat until false end))',
     ],
-    ['backtracks excessively in a pattern match', "return ('a'):rep(99):find(('a*'):rep(30) .. 'b')"],
+    [
+      'backtracks excessively in a pattern match',
+      "return ('a'):rep(99):find(('a*'):rep(30) .. 'b')",
+    ],
   ] as const) {
     it(`times out and writes nothing if it ${what}`, async () => {
       const [client, listener] = [redis.client(), await listening()]

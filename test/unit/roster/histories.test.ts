@@ -1,6 +1,6 @@
 /** Random histories with partitions, broken links, two admin machines, and removed members that keep trying. */
 import assert from 'node:assert/strict'
-import { removalConfirmationsOf } from '../../../src/roster/views.ts'
+import { peerRemovalConfirmations } from '../../../src/roster/views.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { Machine, meet } from './machines.ts'
 import { SCALE } from '../../harness/scale.ts'
@@ -91,7 +91,7 @@ class History {
       )
       assert.deepEqual(one.names(), members[0]!.names())
       assert.ok(
-        removalConfirmationsOf(one.roster).removed.every(({ unconfirmed }) => unconfirmed === 0),
+        peerRemovalConfirmations(one.roster).removed.every(({ unconfirmed }) => unconfirmed === 0),
       )
     }
   }

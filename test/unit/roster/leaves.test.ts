@@ -3,18 +3,18 @@ import assert from 'node:assert/strict'
 import type { GrantRequest } from '../../../src/api/requests.ts'
 import { decodeMessage, exchangeRoster } from '../../../src/roster/exchange.ts'
 import {
-  grantOutcome,
-  planCreateMap,
-  planDropMap,
-  planGrant,
-  planResyncMap,
+  summariseMapAccess,
+  statementsToCreateMap,
+  statementsToDropMap,
+  statementsToGrantAccess,
+  statementsToResyncMap,
 } from '../../../src/roster/map-changes.ts'
 import type { Statement } from '../../../src/roster/records.ts'
 import { Roster } from '../../../src/roster/roster.ts'
 import { sign } from '../../../src/roster/signed.ts'
 import type { Signed } from '../../../src/roster/signed.ts'
 import { formatTicket, parseTicket } from '../../../src/roster/ticket.ts'
-import { removalConfirmationsOf, mapsViewOf } from '../../../src/roster/views.ts'
+import { peerRemovalConfirmations, mapsViewOf } from '../../../src/roster/views.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { Machine, meet } from './machines.ts'
 
@@ -25,8 +25,12 @@ async function append({ roster, admin }: Machine, statements: Iterable<Statement
   for (const one of statements) await roster.append(admin, one)
 }
 const create = (on: Machine, name: string, bytesMax?: number) =>
-  append(on, planCreateMap(on.roster, { name, ...(bytesMax !== undefined && { bytesMax }) }))
-const grant = (on: Machine, request: GrantRequest) => append(on, planGrant(on.roster, request))
+  append(
+    on,
+    statementsToCreateMap(on.roster, { name, ...(bytesMax !== undefined && { bytesMax }) }),
+  )
+const grant = (on: Machine, request: GrantRequest) =>
+  append(on, statementsToGrantAccess(on.roster, request))
 const accessOf = (on: Machine, leaf: Machine) =>
   Object.fromEntries(on.roster.maps.accessOf(leaf.peer))
 const allOf = ({ roster }: Machine) => roster.recordsMissingFrom([]).map(({ signed }) => signed)
@@ -59,14 +63,14 @@ describe('the signed membership roster', function () {
     for (const { roster } of [first, second]) {
       assert.equal(roster.membershipOf(both.peer), 'leaf')
       assert.equal(roster.members().length, 2)
-      assert.equal(roster.receiptOf(both.peer), undefined)
+      assert.equal(roster.removalReceiptOf(both.peer), undefined)
     }
   })
 
   it('needs no acknowledgement from leaf nodes to confirm the removal of a peer (L1)', async () => {
     await first.confirm()
     const [shop, other] = [await first.add('shop', LEAF), await first.add('other', LEAF)]
-    assert.notEqual(shop.roster.receiptOf(first.peer), undefined)
+    assert.notEqual(shop.roster.removalReceiptOf(first.peer), undefined)
     await first.remove(other)
     await first.confirm()
     await shop.confirm()
@@ -75,7 +79,7 @@ describe('the signed membership roster', function () {
       ofShop.flatMap((one) => decodeMessage(one).receipts),
       [],
     )
-    assert.deepEqual(removalConfirmationsOf(first.roster).missingFor(other.peer), [])
+    assert.deepEqual(peerRemovalConfirmations(first.roster).missingFor(other.peer), [])
     const [toRemoved = []] = await meet(first, other)
     assert.deepEqual(
       toRemoved.flatMap((one) => decodeMessage(one).records),
@@ -108,7 +112,11 @@ describe('the signed membership roster', function () {
     )
     assert.deepEqual(first.roster.maps.writersOf('orders'), [{ peer: one.peer, name: 'shop-1' }])
     await grant(first, { ...all, undo: true })
-    assert.deepEqual(grantOutcome(first.roster, all), { leaves: 2, withAccess: 1, grants: [exact] })
+    assert.deepEqual(summariseMapAccess(first.roster, all), {
+      leaves: 2,
+      withAccess: 1,
+      grants: [exact],
+    })
     await first.remove(one)
     assert.deepEqual([accessOf(first, one), first.roster.maps.writersOf('orders')], [{}, []])
   })
@@ -116,7 +124,7 @@ describe('the signed membership roster', function () {
   it('lets no leaf node write the default map, even with a signed access grant', async () => {
     const shop = await first.add('shop', LEAF)
     const request = { pattern: '*', map: 'default', access: 'write' } as const
-    assert.throws(() => planGrant(first.roster, request), /only members write/)
+    assert.throws(() => statementsToGrantAccess(first.roster, request), /only members write/)
     await append(first, [{ type: 'grant', ...request }])
     await append(first, [{ type: 'leaf', peer: shop.peer, name: 'default', ownMapBytes: 1 }])
     assert.deepEqual(accessOf(first, shop), {})
@@ -137,13 +145,13 @@ describe('the signed membership roster', function () {
   it('never allows the name of a dropped map to be reused (N1)', async () => {
     const second = await first.add('second')
     const pump = await first.add('pump', OWN)
-    await append(first, planDropMap(first.roster, 'pump'))
+    await append(first, statementsToDropMap(first.roster, 'pump'))
     await create(second, 'pump')
     await meet(first, second)
     assert.deepEqual([second.roster.maps.has('pump'), accessOf(second, pump)], [false, {}])
-    assert.throws(() => planCreateMap(first.roster, { name: 'pump' }), /never used again/)
+    assert.throws(() => statementsToCreateMap(first.roster, { name: 'pump' }), /never used again/)
     await assert.rejects(first.ticket('pump', OWN), /never used again/)
-    assert.throws(() => planResyncMap(first.roster, 'pump'), { code: 'NO_SUCH_MAP' })
+    assert.throws(() => statementsToResyncMap(first.roster, 'pump'), { code: 'NO_SUCH_MAP' })
   })
 
   it('gives the map of a removed leaf node to a replacement that joins under the same name (N1)', async () => {
@@ -198,9 +206,9 @@ describe('the signed membership roster', function () {
   it('reaches the same state for any order of its records, and when rebuilt for a new admin key', () => {
     const stateOf = (roster: Roster) => ({
       ...mapsViewOf(roster),
-      leaves: new Set(roster.maps.leaves().map((leaf) => ({ ...leaf, joined: false }))),
+      leaves: new Set(roster.maps.leafNodes().map((leaf) => ({ ...leaf, joined: false }))),
       access: ['p', 'q', 'r'].map((peer) => roster.maps.accessOf(peer)),
-      resyncs: ['a', 'b', 'c'].map((map) => roster.maps.resyncCount(map)),
+      resyncs: ['a', 'b', 'c'].map((map) => roster.maps.resyncRequestCount(map)),
     })
     const load = (records: Signed[]) => new Roster(first.admin.publicKey, { records, receipts: [] })
     for (let seed = 1; seed <= 200; seed++) {

@@ -9,7 +9,7 @@ import type { RosterState } from '../../../src/roster/files.ts'
 import { Roster } from '../../../src/roster/roster.ts'
 import { sign } from '../../../src/roster/signed.ts'
 import type { Signed } from '../../../src/roster/signed.ts'
-import { issueTicket, redeemTicket } from '../../../src/roster/tickets.ts'
+import { issueTicket, admitPeerWithTicket } from '../../../src/roster/tickets.ts'
 
 export class Machine {
   readonly peer: string
@@ -57,7 +57,7 @@ export class Machine {
       adminKey: () => Promise.resolve(this.admin),
       createMap: (name: string) => Promise.resolve(void this.created.push(name)),
     }
-    await redeemTicket(this.roster, host, { ticket, peer: other.peer }, now)
+    await admitPeerWithTicket(this.roster, host, { ticket, peer: other.peer }, now)
     await meet(this, other)
     return other
   }
@@ -73,9 +73,9 @@ export class Machine {
 
   async confirm(): Promise<void> {
     const { roster, peer } = this
-    const saved = { removals: roster.removals.size, latest: roster.latestRemovals() }
+    const saved = { removals: roster.removals.size, latest: roster.latestPeerRemovalHashes() }
     const body = { peer, ...saved, addresses: [], version: 1 }
-    await roster.mergeReceipt(await sign(this.identity, 'receipt', body))
+    await roster.mergeRemovalReceipt(await sign(this.identity, 'receipt', body))
   }
 
   admits({ peer }: Machine): boolean {

@@ -5,8 +5,8 @@ import { decodeMessage, exchangeRoster } from '../../../src/roster/exchange.ts'
 import { MESSAGE_BYTES_MAX } from '../../../src/roster/limits.ts'
 import { sign } from '../../../src/roster/signed.ts'
 import { formatTicket, parseTicket } from '../../../src/roster/ticket.ts'
-import { redeemableTickets, takeOverTickets } from '../../../src/roster/tickets.ts'
-import { removalConfirmationsOf } from '../../../src/roster/views.ts'
+import { redeemableTickets, becomeInviterOfTickets } from '../../../src/roster/tickets.ts'
+import { peerRemovalConfirmations } from '../../../src/roster/views.ts'
 import { mutateText } from '../../tools/fuzz/mutate.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { Machine, meet, MemoryChannel } from './machines.ts'
@@ -172,7 +172,7 @@ describe('the signed membership roster', function () {
     const redeemers = ({ roster }: Machine) =>
       [first, b, c].filter(({ peer }) => roster.mayRedeem(peer, ticket))
     const take = ({ state, roster, peer, admin }: Machine) =>
-      takeOverTickets(state, { peer, key: admin }, redeemableTickets(roster, 0))
+      becomeInviterOfTickets(state, { peer, key: admin }, redeemableTickets(roster, 0))
     assert.deepEqual(redeemers(c), [first])
     await Promise.all([take(b), take(c)])
     assert.equal(b.state.secrets.get(ticket), first.state.secrets.get(ticket))
@@ -220,7 +220,7 @@ describe('the signed membership roster', function () {
   it('counts a member as having seen a removal only if that member signed the acknowledgement', async () => {
     const [b, c, x] = [await first.add('b'), await first.add('c'), await first.add('x')]
     const missing = () =>
-      removalConfirmationsOf(first.roster)
+      peerRemovalConfirmations(first.roster)
         .missingFor(x.peer)
         .map(({ name }) => name)
     await c.confirm()
@@ -231,9 +231,9 @@ describe('the signed membership roster', function () {
     await meet(b, c)
     await meet(first, c)
     assert.deepEqual(missing(), ['c'])
-    const body = { ...b.roster.receiptOf(b.peer), signed: undefined, peer: c.peer }
+    const body = { ...b.roster.removalReceiptOf(b.peer), signed: undefined, peer: c.peer }
     await assert.rejects(
-      first.roster.mergeReceipt(await sign(b.identity, 'receipt', body)),
+      first.roster.mergeRemovalReceipt(await sign(b.identity, 'receipt', body)),
       /wrong signature/,
     )
     await c.confirm()

@@ -54,7 +54,7 @@ describe('a data directory', () => {
     const data = await openDataDirectory(directory)
     await data.store.commit(put(['a', '1']), { sync: true })
     const first = data.isNew
-    await data.setNew(false)
+    await data.setAwaitsFirstCommit(false)
     await data.close()
     await data.close()
     assert.equal(await modeOf(), '700')

@@ -5,7 +5,7 @@ import { cp, mkdir, open, readFile, readdir, rm, writeFile } from 'node:fs/promi
 import path from 'node:path'
 import { openLevel } from '../../../src/store/level-open.ts'
 import type { Level } from '../../../src/store/level-open.ts'
-import { commitChainKey } from '../../../src/store/level-records.ts'
+import { commitMarkerKey } from '../../../src/store/level-records.ts'
 import { openLevelStore } from '../../../src/store/level-store.ts'
 import {
   contentOf,
@@ -127,7 +127,7 @@ describe('a damaged LevelDB store', () => {
     await store.commit(put(...names.map((name): [string, string] => [name, value])), { sync: true })
     await store.close()
     await (await openLevelStore(directory)).close()
-    // The first table has the first link of the chain, and is small.
+    // The first table has the first commit marker, and is small.
     const table = (await readdir(directory)).filter((name) => name.endsWith('.ldb')).at(-1)!
     const handle = await open(path.join(directory, table), 'r+')
     // The beginning of a block is the length that its decompression must give.
@@ -274,9 +274,9 @@ describe('a damaged LevelDB store', () => {
   })
 
   const links: Record<string, (level: Level) => Promise<void>> = {
-    'is missing': (level) => level.del(commitChainKey(1)),
+    'is missing': (level) => level.del(commitMarkerKey(1)),
     'cannot be read': (level) =>
-      level.batch().del(commitChainKey(1)).put(Uint8Array.of(0, 1), Uint8Array.of(0)).write(),
+      level.batch().del(commitMarkerKey(1)).put(Uint8Array.of(0, 1), Uint8Array.of(0)).write(),
   }
   for (const [what, harm] of Object.entries(links)) {
     it(`salvages its records if the record that identifies the latest commit ${what}, and reports the damage`, async () => {

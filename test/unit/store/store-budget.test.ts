@@ -10,8 +10,8 @@ import type { StoreWriterHost } from '../../../src/daemon/engine/store-writer.ts
 import { queueIo } from '../../../src/store/io-threads.ts'
 import { openLevelStore } from '../../../src/store/level-store.ts'
 import { FILES_PER_STORE, FILES_RESERVED } from '../../../src/store/open-files.ts'
-import { StoreBudget } from '../../../src/store/store-budget.ts'
-import type { StoreShare } from '../../../src/store/store-budget.ts'
+import { StoreResourceBudget } from '../../../src/store/store-budget.ts'
+import type { StoreResourceShare } from '../../../src/store/store-budget.ts'
 import type { Store } from '../../../src/store/store.ts'
 import { until } from '../../harness/control.ts'
 import { turns } from '../../harness/turns.ts'
@@ -28,7 +28,7 @@ describe('the resource budget that LevelDB stores share', () => {
     rmSync(directory, { recursive: true })
   })
 
-  async function open(name: string, share?: StoreShare): Promise<Store> {
+  async function open(name: string, share?: StoreResourceShare): Promise<Store> {
     const store = await openLevelStore(path.join(directory, name), share)
     stores.push(store)
     return store
@@ -51,12 +51,12 @@ describe('the resource budget that LevelDB stores share', () => {
   }
 
   it('caps the total size of all memtables, and loses no record', async () => {
-    const budget = new StoreBudget(8 * MiB)
+    const budget = new StoreResourceBudget(8 * MiB)
     const names = ['a', 'b', 'c', 'd']
     for (const name of names)
       await open(
         name,
-        budget.createShare(() => 64 * MiB),
+        budget.allocateToStore(() => 64 * MiB),
       )
     await Promise.all(
       stores.map(async (store) => {
@@ -75,7 +75,7 @@ describe('the resource budget that LevelDB stores share', () => {
     let size = MiB
     const store = await open(
       'a',
-      new StoreBudget(Infinity).createShare(() => size),
+      new StoreResourceBudget(Infinity).allocateToStore(() => size),
     )
     await put(store, 0, 128 * KiB)
     await until('the memtable is flushed', () => logBytes('a') === 0)
@@ -86,8 +86,11 @@ describe('the resource budget that LevelDB stores share', () => {
   })
 
   it('stalls commits while the memtables exceed the budget, until a flush succeeds or fails', async () => {
-    const budget = new StoreBudget(8 * MiB)
-    const [full, other] = [budget.createShare(() => 64 * MiB), budget.createShare(() => 64 * MiB)]
+    const budget = new StoreResourceBudget(8 * MiB)
+    const [full, other] = [
+      budget.allocateToStore(() => 64 * MiB),
+      budget.allocateToStore(() => 64 * MiB),
+    ]
     const disk = new EventEmitter()
     let writes = 0
     const write = (): Promise<void> => Promise.resolve(void writes++)
@@ -104,7 +107,7 @@ describe('the resource budget that LevelDB stores share', () => {
     const unshared = await open('default')
     const named = await open(
       'named',
-      new StoreBudget(Infinity).createShare(() => MiB),
+      new StoreResourceBudget(Infinity).allocateToStore(() => MiB),
     )
     const disk = new EventEmitter()
     const synced = once(disk, 'synced')
@@ -122,9 +125,12 @@ describe('the resource budget that LevelDB stores share', () => {
   it('restarts the disk-stall timer of a queued commit whenever the I/O queue advances', async () => {
     const store = await open(
       'named',
-      new StoreBudget(Infinity).createShare(() => MiB),
+      new StoreResourceBudget(Infinity).allocateToStore(() => MiB),
     )
-    const data = { store, writeInFormat: <T>(_: number, write: () => Promise<T>) => write() }
+    const data = {
+      store,
+      withDataFormatRecorded: <T>(_: number, write: () => Promise<T>) => write(),
+    }
     const done = new EventEmitter()
     const writer = new StoreWriter({
       data: data as StoreWriterHost['data'],
@@ -140,11 +146,11 @@ describe('the resource budget that LevelDB stores share', () => {
       writer.commit({ puts: [], deletes: [Uint8Array.of(1)] }, true, 2)
       await turns()
       now += 60_000
-      assert.equal(writer.commitMs, 60_000)
+      assert.equal(writer.commitStalledMs, 60_000)
       disk.emit('first')
       await turns()
       now += 7
-      assert.equal(writer.commitMs, 7)
+      assert.equal(writer.commitStalledMs, 7)
     } finally {
       clock.mock.restore()
       disk.emit('first')
@@ -154,8 +160,8 @@ describe('the resource budget that LevelDB stores share', () => {
   })
 
   it('rejects a store that would exhaust the file descriptors, until another is closed', async () => {
-    const budget = new StoreBudget(Infinity, FILES_RESERVED + FILES_PER_STORE)
-    const share = (): StoreShare => budget.createShare(() => MiB)
+    const budget = new StoreResourceBudget(Infinity, FILES_RESERVED + FILES_PER_STORE)
+    const share = (): StoreResourceShare => budget.allocateToStore(() => MiB)
     await assert.rejects(openLevelStore('/proc/nowhere', share()), { code: 'DATA_DIR_UNUSABLE' })
     const store = await open('a', share())
     assert.throws(share, { code: 'STORE_FAILED', message: /open files/ })

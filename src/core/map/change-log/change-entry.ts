@@ -62,7 +62,9 @@ export function encodeChangeLogEntry(
     encodeLogEntrySections([[ZERO_ACTOR + toBinary(change.watermarks.supersededLogEntry)]])
   const { added, gone } = listChangesInWriteOrder(change)
   const encodeRewrittenDots = (items: ReadonlySet<Item>): string[] =>
-    noOpRewrittenKeys?.size ? encodeDotsPerActor([...items].filter(({ key }) => noOpRewrittenKeys.has(key))) : []
+    noOpRewrittenKeys?.size
+      ? encodeDotsPerActor([...items].filter(({ key }) => noOpRewrittenKeys.has(key)))
+      : []
   const deletePositions = [...gone.values()].filter((place) => place < added.length)
   const sections = [
     encodeDotsPerActor(added),
@@ -88,7 +90,8 @@ function listChangesInWriteOrder(change: LoggedChange): {
   // Removing an expiry record (the item that EXPIRE writes) is invisible to clients, because the
   // values that it applied to were deleted earlier. So such a removal is not logged.
   for (const item of change.removed) {
-    if (!isExpiryRecord(item) && noOpRewrittenKeys?.has(item.key) !== true) deletedKeys.add(item.key)
+    if (!isExpiryRecord(item) && noOpRewrittenKeys?.has(item.key) !== true)
+      deletedKeys.add(item.key)
   }
   if (deletedKeys.size > 0) for (const { key } of change.added) deletedKeys.delete(key)
   const added: KeyMutation[] = []

@@ -18,7 +18,7 @@ export interface GossipSubStreams {
   connect(peer: string): Promise<void>
 }
 
-export interface StreamsWatched {
+export interface StreamRepairResult {
   /** How many of this daemon's streams were opened again. */
   reopened: number
   /** Peers whose streams stay closed, so that only a new connection helps. */
@@ -74,7 +74,7 @@ export class GossipStreams {
   /**
    * Checks the peers that have been linked for a while, with their connections. Repairs what it can.
    */
-  watch(linked: ReadonlyMap<string, readonly Connection[]>): StreamsWatched {
+  repairClosedStreams(linked: ReadonlyMap<string, readonly Connection[]>): StreamRepairResult {
     let reopened = 0
     const peersToReconnect: string[] = []
     for (const peer of this.#strikes.keys()) if (!linked.has(peer)) this.#strikes.delete(peer)

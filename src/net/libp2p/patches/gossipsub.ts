@@ -84,7 +84,7 @@ export class PatchedGossipsub {
     this.#internals = internals
   }
 
-  gatePayloads(gate: PayloadGate): void {
+  filterOutgoingPayloads(gate: PayloadGate): void {
     const internals = this.#internals
     const sendRpc = internals.sendRpc.bind(internals)
     const sendRpcInBatch = internals.sendRpcInBatch.bind(internals)

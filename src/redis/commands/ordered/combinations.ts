@@ -7,18 +7,23 @@ import {
 } from '../../../core/data-types/index.ts'
 import type { RankedElement } from '../../../core/data-types/index.ts'
 import type { ReadView } from '../../db/read-view.ts'
-import { membersAsRanked, partsByRank, readRankRange, snapshotAsRanked } from '../../db/results.ts'
+import {
+  iterateSetAsSortedSet,
+  iterateElementsByRank,
+  readRankRange,
+  snapshotSetAsSortedSet,
+} from '../../db/results.ts'
 import { Failure } from '../../resp/reply.ts'
 import { SYNTAX } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
 import { collectionSizeAt } from '../collections.ts'
-import { NO_KEYS, readCommand, withKeyCount, writeCommand } from '../command.ts'
+import { NO_KEYS, defineReadCommand, withNumkeysPosition, defineWriteCommand } from '../command.ts'
 import type { Commands } from '../command.ts'
-import { rankIndexAt } from './ranks.ts'
-import { membersReply, parseScoreArgument, storeSortedSetWrite } from './scores.ts'
+import { rankIndexOfKey } from './ranks.ts'
+import { membersReply, parseScoreArgument, prepareSortedSetStore } from './scores.ts'
 
 /** A key that is read only as far as needed. */
-interface Input {
+interface SetOperand {
   readonly size: number
   weight: number
   scoreOf(member: string): number | undefined
@@ -27,23 +32,23 @@ interface Input {
   snapshot(): Iterable<RankedElement>
 }
 
-function readCombinationInput(view: ReadView, key: string): Input {
+function readSetOperand(view: ReadView, key: string): SetOperand {
   if (visibleKeyType(view, key, view.wall) === 'set') {
     return {
       size: collectionSizeAt(view, key, 'm'),
       weight: 1,
       scoreOf: (member) =>
         readMergedValue(view, key, encodeSubkey(key, 'm', member), view.wall) && 1,
-      members: () => membersAsRanked(view, key),
-      snapshot: () => snapshotAsRanked(view, key),
+      members: () => iterateSetAsSortedSet(view, key),
+      snapshot: () => snapshotSetAsSortedSet(view, key),
     }
   }
-  const ranks = rankIndexAt(view, key, 'zset')
+  const ranks = rankIndexOfKey(view, key, 'zset')
   return {
     size: ranks.size,
     weight: 1,
     scoreOf: (member) => ranks.get(member)?.score,
-    members: () => partsByRank(view, ranks),
+    members: () => iterateElementsByRank(view, ranks),
     snapshot: () => readRankRange(view, ranks, 0, ranks.size),
   }
 }
@@ -59,24 +64,25 @@ const AGGREGATES = new Map<string, Aggregate>([
   ['MAX', (total, score) => (score > total ? score : total)],
 ])
 
-interface Combination {
-  inputs: readonly Input[]
+interface SetOperationArguments {
+  inputs: readonly SetOperand[]
   aggregate: Aggregate
   /** 0 for none. */
   limit: number
 }
 
 /** Makes one result of the inputs. Later writes do not change it. */
-type Combine = (combination: Combination) => Iterable<RankedElement>
+type SetOperation = (combination: SetOperationArguments) => Iterable<RankedElement>
 
 /** Redis adds in this order, too, and a sum of doubles depends on it. */
-const sortBySize = (inputs: readonly Input[]): Input[] => inputs.toSorted((a, b) => a.size - b.size)
+const sortBySize = (inputs: readonly SetOperand[]): SetOperand[] =>
+  inputs.toSorted((a, b) => a.size - b.size)
 
-function union({ inputs, aggregate }: Combination): Iterable<RankedElement> {
+function union({ inputs, aggregate }: SetOperationArguments): Iterable<RankedElement> {
   const others = sortBySize(inputs)
   const largest = others.pop()!
   const totals = new Map<string, number>()
-  const totalWith = ({ field, score }: RankedElement, { weight }: Input): number => {
+  const totalWith = ({ field, score }: RankedElement, { weight }: SetOperand): number => {
     const [total, weighted] = [totals.get(field), nanToZero(score * weight)]
     return total === undefined ? weighted : aggregate(total, weighted)
   }
@@ -94,8 +100,8 @@ function union({ inputs, aggregate }: Combination): Iterable<RankedElement> {
   return generateUnion(largest.snapshot())
 }
 
-function intersection({ inputs, aggregate, limit }: Combination): RankedElement[] {
-  const [smallest, ...others] = sortBySize(inputs) as [Input, ...Input[]]
+function intersection({ inputs, aggregate, limit }: SetOperationArguments): RankedElement[] {
+  const [smallest, ...others] = sortBySize(inputs) as [SetOperand, ...SetOperand[]]
   const found: RankedElement[] = []
   for (const { field, score } of smallest.members()) {
     let total = nanToZero(score * smallest.weight)
@@ -109,7 +115,7 @@ function intersection({ inputs, aggregate, limit }: Combination): RankedElement[
   return found
 }
 
-function difference({ inputs: [first, ...others] }: Combination): RankedElement[] {
+function difference({ inputs: [first, ...others] }: SetOperationArguments): RankedElement[] {
   return [...first!.members()].filter(({ field }) =>
     others.every((input) => input.scoreOf(field) === undefined),
   )
@@ -117,25 +123,25 @@ function difference({ inputs: [first, ...others] }: Combination): RankedElement[
 
 type Option = 'WEIGHTS' | 'AGGREGATE' | 'WITHSCORES' | 'LIMIT'
 
-interface Form {
+interface SetOperationSpec {
   name: string
-  combine: Combine
+  combine: SetOperation
   /** The position of the number of keys. */
   countAt: number
   options: readonly Option[]
 }
 
 /** Parses the keys and the options, in any order, and combines. As in Redis, a key of a wrong type is reported before a wrong option. */
-function parseAndCombine(
+function evaluateSetOperation(
   view: ReadView,
   args: Arguments,
-  { name, combine, countAt, options }: Form,
+  { name, combine, countAt, options }: SetOperationSpec,
 ): { members: Iterable<RankedElement>; withScores: boolean } {
   const count = args.integer(countAt)
   if (count < 1) throw new Failure(`ERR at least 1 input key is needed for '${name}' command`)
   if (countAt + count >= args.length) throw new Failure(SYNTAX)
   const inputs = Array.from({ length: count }, (_, at) =>
-    readCombinationInput(view, args.key(countAt + 1 + at)),
+    readSetOperand(view, args.key(countAt + 1 + at)),
   )
   let aggregate: Aggregate | undefined = sum
   let withScores = false
@@ -157,39 +163,56 @@ function parseAndCombine(
 }
 
 /** The command that replies with the result, and the one that stores it. */
-function combinationCommands(name: string, combine: Combine, options: readonly Option[]): Commands {
-  const replied: Form = { name, combine, countAt: 1, options: [...options, 'WITHSCORES'] }
-  const stored: Form = { name: `${name}store`, combine, countAt: 2, options }
-  const replying = readCommand(
+function defineSetOperationCommands(
+  name: string,
+  combine: SetOperation,
+  options: readonly Option[],
+): Commands {
+  const replied: SetOperationSpec = {
+    name,
+    combine,
+    countAt: 1,
+    options: [...options, 'WITHSCORES'],
+  }
+  const stored: SetOperationSpec = { name: `${name}store`, combine, countAt: 2, options }
+  const replying = defineReadCommand(
     -3,
     (view, args) => {
-      const { members, withScores } = parseAndCombine(view, args, replied)
+      const { members, withScores } = evaluateSetOperation(view, args, replied)
       return membersReply([...members].sort(compareByScoreThenField), withScores)
     },
     NO_KEYS,
   )
-  const storing = writeCommand(-4, (args, notify) =>
-    storeSortedSetWrite(
-      args.keyToWrite(1),
-      (txn) => parseAndCombine(txn, args, stored).members,
+  const storing = defineWriteCommand(-4, (args, notify) =>
+    prepareSortedSetStore(
+      args.nonEmptyKey(1),
+      (txn) => evaluateSetOperation(txn, args, stored).members,
       stored.name,
       notify,
     ),
   )
-  return { [name]: withKeyCount(1, replying), [stored.name]: withKeyCount(2, storing) }
+  return {
+    [name]: withNumkeysPosition(1, replying),
+    [stored.name]: withNumkeysPosition(2, storing),
+  }
 }
 
-const COUNTED: Form = { name: 'zintercard', combine: intersection, countAt: 1, options: ['LIMIT'] }
+const COUNTED: SetOperationSpec = {
+  name: 'zintercard',
+  combine: intersection,
+  countAt: 1,
+  options: ['LIMIT'],
+}
 
 export const COMBINATIONS: Commands = {
-  ...combinationCommands('zunion', union, ['WEIGHTS', 'AGGREGATE']),
-  ...combinationCommands('zinter', intersection, ['WEIGHTS', 'AGGREGATE']),
-  ...combinationCommands('zdiff', difference, []),
-  zintercard: withKeyCount(
+  ...defineSetOperationCommands('zunion', union, ['WEIGHTS', 'AGGREGATE']),
+  ...defineSetOperationCommands('zinter', intersection, ['WEIGHTS', 'AGGREGATE']),
+  ...defineSetOperationCommands('zdiff', difference, []),
+  zintercard: withNumkeysPosition(
     1,
-    readCommand(
+    defineReadCommand(
       -3,
-      (view, args) => [...parseAndCombine(view, args, COUNTED).members].length,
+      (view, args) => [...evaluateSetOperation(view, args, COUNTED).members].length,
       NO_KEYS,
     ),
   ),

@@ -15,14 +15,14 @@ import { aggregateReply, Failure, OK } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
 import { SYNTAX, wrongArityError } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
-import { readCommand, writeCommand } from '../command.ts'
+import { defineReadCommand, defineWriteCommand } from '../command.ts'
 import type { Commands, WriteCommand } from '../command.ts'
 import {
   notifyRemoval,
   parsePopCount,
-  createPopStep,
-  multiPopCommand,
-  rankIndexAt,
+  preparePop,
+  defineMultiPopCommand,
+  rankIndexOfKey,
 } from './ranks.ts'
 import type { PopEnd } from './ranks.ts'
 
@@ -42,9 +42,9 @@ const TAIL: PopEnd<Uint8Array> = {
   read: readListElement,
 }
 
-function pushCommand(end: ListEnd, { needsKey = false } = {}): WriteCommand {
-  return writeCommand(-3, (args, notify) => {
-    const key = args.keyToWrite(1)
+function defineListPushCommand(end: ListEnd, { needsKey = false } = {}): WriteCommand {
+  return defineWriteCommand(-3, (args, notify) => {
+    const key = args.nonEmptyKey(1)
     return (txn) => {
       if (needsKey && !existsWithType(txn, key, 'list')) return 0
       const length = pushElements(txn, key, end, args.all.slice(2))
@@ -54,11 +54,11 @@ function pushCommand(end: ListEnd, { needsKey = false } = {}): WriteCommand {
   })
 }
 
-function popCommand(end: PopEnd<Uint8Array>): WriteCommand {
-  return writeCommand(-2, (args, notify) => {
+function defineListPopCommand(end: PopEnd<Uint8Array>): WriteCommand {
+  return defineWriteCommand(-2, (args, notify) => {
     if (args.length > 3) throw wrongArityError(end.event)
-    const [key, count] = [args.keyToWrite(1), parsePopCount(args)]
-    const take = createPopStep(end, key, count ?? 1, notify)
+    const [key, count] = [args.nonEmptyKey(1), parsePopCount(args)]
+    const take = preparePop(end, key, count ?? 1, notify)
     return (txn) => {
       const values = take(txn)
       if (count === undefined) return values[0] ?? null
@@ -90,7 +90,7 @@ function parseLposOptions(args: Arguments): { rank: number; count?: number; maxL
 function lpos(view: ReadView, args: Arguments): Reply {
   const { rank, count, maxLength } = parseLposOptions(args)
   const key = args.key(1)
-  const ranks = rankIndexAt(view, key, 'list')
+  const ranks = rankIndexOfKey(view, key, 'list')
   const wanted = (count ?? 1) || Infinity
   const searched = Math.min(ranks.size, maxLength || Infinity)
   const found: number[] = []
@@ -103,33 +103,33 @@ function lpos(view: ReadView, args: Arguments): Reply {
 }
 
 export const LISTS: Commands = {
-  lpush: pushCommand('left'),
-  rpush: pushCommand('right'),
-  lpushx: pushCommand('left', { needsKey: true }),
-  rpushx: pushCommand('right', { needsKey: true }),
-  lpop: popCommand(HEAD),
-  rpop: popCommand(TAIL),
-  lmpop: multiPopCommand(new Map(Object.entries({ LEFT: HEAD, RIGHT: TAIL }))),
-  llen: readCommand(2, (view, args) => rankIndexAt(view, args.key(1), 'list').size),
-  lpos: readCommand(-3, lpos),
-  lrange: readCommand(4, (view, args) => {
+  lpush: defineListPushCommand('left'),
+  rpush: defineListPushCommand('right'),
+  lpushx: defineListPushCommand('left', { needsKey: true }),
+  rpushx: defineListPushCommand('right', { needsKey: true }),
+  lpop: defineListPopCommand(HEAD),
+  rpop: defineListPopCommand(TAIL),
+  lmpop: defineMultiPopCommand(new Map(Object.entries({ LEFT: HEAD, RIGHT: TAIL }))),
+  llen: defineReadCommand(2, (view, args) => rankIndexOfKey(view, args.key(1), 'list').size),
+  lpos: defineReadCommand(-3, lpos),
+  lrange: defineReadCommand(4, (view, args) => {
     const [key, start, stop] = [args.key(1), args.integer(2), args.integer(3)]
-    const ranks = rankIndexAt(view, key, 'list')
+    const ranks = rankIndexOfKey(view, key, 'list')
     return readRankRange(view, ranks, ...normalizeRankRange(ranks.size, start, stop)).map((part) =>
       readListElement(view, key, part),
     )
   }),
-  lindex: readCommand(3, (view, args) => {
+  lindex: defineReadCommand(3, (view, args) => {
     const key = args.key(1)
-    const ranks = rankIndexAt(view, key, 'list')
+    const ranks = rankIndexOfKey(view, key, 'list')
     // Redis looks at the number only if there is a list.
     if (ranks.size === 0) return null
     const index = args.integer(2)
     const rank = index < 0 ? ranks.size + index : index
     return rank >= 0 && rank < ranks.size ? readListElement(view, key, ranks.at(rank)!) : null
   }),
-  ltrim: writeCommand(4, (args, notify) => {
-    const [key, start, stop] = [args.keyToWrite(1), args.integer(2), args.integer(3)]
+  ltrim: defineWriteCommand(4, (args, notify) => {
+    const [key, start, stop] = [args.nonEmptyKey(1), args.integer(2), args.integer(3)]
     const progress = {}
     let wasThere: boolean | undefined
     return (txn) => {
@@ -139,8 +139,8 @@ export const LISTS: Commands = {
       return OK
     }
   }),
-  lrem: writeCommand(4, (args, notify) => {
-    const [key, count] = [args.keyToWrite(1), args.integer(2)]
+  lrem: defineWriteCommand(4, (args, notify) => {
+    const [key, count] = [args.nonEmptyKey(1), args.integer(2)]
     const progress = {}
     return (txn) => {
       const removed = removeElements(txn, key, args.bytes(3), count, progress)

@@ -7,12 +7,12 @@ import { readRankRange } from '../../db/results.ts'
 import { Failure } from '../../resp/reply.ts'
 import { SYNTAX } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
-import { readCommand, writeCommand } from '../command.ts'
+import { defineReadCommand, defineWriteCommand } from '../command.ts'
 import type { Commands, ReadCommand, WriteCommand } from '../command.ts'
-import { notifyRemoval, rankIndexAt } from './ranks.ts'
-import { membersReply, storeSortedSetWrite } from './scores.ts'
+import { notifyRemoval, rankIndexOfKey } from './ranks.ts'
+import { membersReply, prepareSortedSetStore } from './scores.ts'
 
-type By = 'rank' | 'score' | 'lex'
+type RangeType = 'rank' | 'score' | 'lex'
 /** Finds the ranks of a range, as `slice` takes them. */
 type Range = (ranks: ReadonlyRankIndex) => [start: number, end: number]
 /** Whether a member comes before a bound. */
@@ -37,7 +37,7 @@ function parseLexBound(text: string, isUpper: boolean): Bound {
 }
 
 /** The two words from `at` on. In reverse, ranks count from the greatest score, and the upper bound comes first. */
-function parseRangeAt(args: Arguments, at: number, by: By, isReverse = false): Range {
+function parseRangeAt(args: Arguments, at: number, by: RangeType, isReverse = false): Range {
   if (by === 'rank') {
     const [start, stop] = [args.integer(at), args.integer(at + 1)]
     return ({ size }) => {
@@ -55,8 +55,8 @@ function parseRangeAt(args: Arguments, at: number, by: By, isReverse = false): R
 }
 
 /** What the name of a command fixes. The rest is left to its options. */
-interface Form {
-  by?: By
+interface RangeCommandSpec {
+  by?: RangeType
   isReverse?: boolean
   stores?: boolean
 }
@@ -66,7 +66,10 @@ interface Query {
   members: (view: ReadView) => RankedElement[]
 }
 
-function parseRangeQuery(args: Arguments, { by, isReverse, stores = false }: Form): Query {
+function parseRangeQuery(
+  args: Arguments,
+  { by, isReverse, stores = false }: RangeCommandSpec,
+): Query {
   const keyAt = stores ? 2 : 1
   let withScores = false
   let [offset, limit] = [0, -1]
@@ -93,7 +96,7 @@ function parseRangeQuery(args: Arguments, { by, isReverse, stores = false }: For
   const range = parseRangeAt(args, keyAt + 1, by, isReverse)
   const skipped = by === 'rank' ? 0 : offset
   const members = (view: ReadView): RankedElement[] => {
-    const ranks = rankIndexAt(view, args.key(keyAt), 'zset')
+    const ranks = rankIndexOfKey(view, args.key(keyAt), 'zset')
     const [start, end] = range(ranks)
     const count = Math.min(end - start - skipped, limit < 0 ? Infinity : limit)
     if (skipped < 0 || count <= 0) return []
@@ -104,24 +107,24 @@ function parseRangeQuery(args: Arguments, { by, isReverse, stores = false }: For
   return { withScores, members }
 }
 
-function rangeReadCommand(form: Form): ReadCommand {
-  return readCommand(-4, (view, args) => {
+function defineZrangeCommand(form: RangeCommandSpec): ReadCommand {
+  return defineReadCommand(-4, (view, args) => {
     const { members, withScores } = parseRangeQuery(args, form)
     return membersReply(members(view), withScores)
   })
 }
 
-function rangeCountCommand(by: By): ReadCommand {
-  return readCommand(4, (view, args) => {
+function defineZcountCommand(by: RangeType): ReadCommand {
+  return defineReadCommand(4, (view, args) => {
     const range = parseRangeAt(args, 2, by)
-    const [start, end] = range(rankIndexAt(view, args.key(1), 'zset'))
+    const [start, end] = range(rankIndexOfKey(view, args.key(1), 'zset'))
     return end - start
   })
 }
 
-function rangeRemoveCommand(by: By): WriteCommand {
-  return writeCommand(4, (args, notify) => {
-    const [key, range] = [args.keyToWrite(1), parseRangeAt(args, 2, by)]
+function defineZremrangeCommand(by: RangeType): WriteCommand {
+  return defineWriteCommand(4, (args, notify) => {
+    const [key, range] = [args.nonEmptyKey(1), parseRangeAt(args, 2, by)]
     const progress = {}
     return (txn) => {
       const removed = removeElementsByRank(txn, key, 'score', progress, (ranks) =>
@@ -134,26 +137,26 @@ function rangeRemoveCommand(by: By): WriteCommand {
 }
 
 export const RANGES: Commands = {
-  zrange: rangeReadCommand({}),
-  zrevrange: rangeReadCommand({ by: 'rank', isReverse: true }),
-  zrangebyscore: rangeReadCommand({ by: 'score', isReverse: false }),
-  zrevrangebyscore: rangeReadCommand({ by: 'score', isReverse: true }),
-  zrangebylex: rangeReadCommand({ by: 'lex', isReverse: false }),
-  zrevrangebylex: rangeReadCommand({ by: 'lex', isReverse: true }),
-  zrangestore: writeCommand(
+  zrange: defineZrangeCommand({}),
+  zrevrange: defineZrangeCommand({ by: 'rank', isReverse: true }),
+  zrangebyscore: defineZrangeCommand({ by: 'score', isReverse: false }),
+  zrevrangebyscore: defineZrangeCommand({ by: 'score', isReverse: true }),
+  zrangebylex: defineZrangeCommand({ by: 'lex', isReverse: false }),
+  zrevrangebylex: defineZrangeCommand({ by: 'lex', isReverse: true }),
+  zrangestore: defineWriteCommand(
     -5,
     (args, notify) =>
-      storeSortedSetWrite(
-        args.keyToWrite(1),
+      prepareSortedSetStore(
+        args.nonEmptyKey(1),
         parseRangeQuery(args, { stores: true }).members,
         'zrangestore',
         notify,
       ),
     [1, 2, 1],
   ),
-  zcount: rangeCountCommand('score'),
-  zlexcount: rangeCountCommand('lex'),
-  zremrangebyrank: rangeRemoveCommand('rank'),
-  zremrangebyscore: rangeRemoveCommand('score'),
-  zremrangebylex: rangeRemoveCommand('lex'),
+  zcount: defineZcountCommand('score'),
+  zlexcount: defineZcountCommand('lex'),
+  zremrangebyrank: defineZremrangeCommand('rank'),
+  zremrangebyscore: defineZremrangeCommand('score'),
+  zremrangebylex: defineZremrangeCommand('lex'),
 }

@@ -20,10 +20,10 @@ import { aggregateReply, Failure } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
 import { SYNTAX } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
-import { NO_KEYS, withKeyCount, writeCommand } from '../command.ts'
+import { NO_KEYS, withNumkeysPosition, defineWriteCommand } from '../command.ts'
 import type { WriteCommand } from '../command.ts'
 
-type Ordered = 'zset' | 'list'
+type OrderedType = 'zset' | 'list'
 
 /** A command with no more elements than this is atomic, however full the commit is that it shares with others. */
 const STEP = STEP_MUTATIONS_MAX
@@ -41,7 +41,7 @@ const EMPTY: ReadonlyRankIndex = {
 }
 
 /** Empty if the key does not exist. Throws WRONGTYPE for a key of another type. */
-export function rankIndexAt(view: ReadView, key: string, kind: Ordered): ReadonlyRankIndex {
+export function rankIndexOfKey(view: ReadView, key: string, kind: OrderedType): ReadonlyRankIndex {
   return existsWithType(view, key, kind)
     ? getRankIndex(view, key, COLLECTIONS[kind].tag, view.wall)
     : EMPTY
@@ -55,7 +55,7 @@ export function notifyRemoval(txn: ReadView, notify: Notify, event: string, key:
 
 /** One end of a sorted set or a list. */
 export interface PopEnd<T> {
-  kind: Ordered
+  kind: OrderedType
   isLast: boolean
   event: string
   /** What the client gets for an element. */
@@ -63,7 +63,7 @@ export interface PopEnd<T> {
 }
 
 /** Pops up to `count` elements. Each step takes what is at the end then, so two clients of one daemon never get the same element. */
-export function createPopStep<T>(
+export function preparePop<T>(
   { kind, isLast, event, read }: PopEnd<T>,
   key: string,
   count: number,
@@ -74,7 +74,7 @@ export function createPopStep<T>(
   return (txn) => {
     // An error in a later step would lose what was taken.
     while (popped.length === 0 || visibleKeyType(txn, key, txn.wall) === kind) {
-      const ranks = rankIndexAt(txn, key, kind)
+      const ranks = rankIndexOfKey(txn, key, kind)
       const { size } = ranks
       const left = Math.min(count - popped.length, size)
       isLarge ||= left > STEP
@@ -102,8 +102,8 @@ export function parsePopCount(args: Arguments): number | undefined {
 }
 
 /** ZMPOP and LMPOP: from the first key that exists. `ends` has them by their words. */
-export function multiPopCommand(ends: ReadonlyMap<string, PopEnd<Reply>>): WriteCommand {
-  const command = writeCommand(
+export function defineMultiPopCommand(ends: ReadonlyMap<string, PopEnd<Reply>>): WriteCommand {
+  const command = defineWriteCommand(
     -4,
     (args, notify) => {
       const endAt = 2 + args.integerAtLeast(1, 1, 'ERR numkeys should be greater than 0')
@@ -120,12 +120,12 @@ export function multiPopCommand(ends: ReadonlyMap<string, PopEnd<Reply>>): Write
         if (pop === undefined) {
           while (at < endAt && !existsWithType(txn, args.key(at), end.kind)) at++
           if (at === endAt) return aggregateReply('none', [])
-          pop = createPopStep(end, args.key(at), count, notify)
+          pop = preparePop(end, args.key(at), count, notify)
         }
         return [args.bytes(at), pop(txn)]
       }
     },
     NO_KEYS,
   )
-  return withKeyCount(1, command)
+  return withNumkeysPosition(1, command)
 }

@@ -8,7 +8,7 @@ import type { Reply } from '../../resp/reply.ts'
 import { NOT_A_FLOAT } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
 import type { Write } from '../command.ts'
-import { storeResultWrite } from '../copying.ts'
+import { prepareStoreCommand } from '../copying.ts'
 
 export function parseScoreArgument(args: Arguments, at: number, message = NOT_A_FLOAT): number {
   const score = parseScoreText(args.text(at))
@@ -32,17 +32,17 @@ export function membersReply(members: readonly RankedElement[], withScores: bool
 }
 
 /** Replaces a key by the members that `choose` gives at the start. Replies with their number. */
-export function storeSortedSetWrite(
+export function prepareSortedSetStore(
   key: string,
-  choose: NewCollection<RankedElement>['read'],
+  readMembers: NewCollection<RankedElement>['read'],
   event: string,
   notify: Notify,
 ): Write {
   const result: NewCollection<RankedElement> = {
-    read: choose,
+    read: readMembers,
     tag: 'score',
     name: ({ field }) => field,
     value: ({ score }) => encodeScore(score),
   }
-  return storeResultWrite(key, result, event, notify)
+  return prepareStoreCommand(key, result, event, notify)
 }

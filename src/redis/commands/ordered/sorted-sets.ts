@@ -10,28 +10,28 @@ import type { RankedElement } from '../../../core/data-types/index.ts'
 import { formatScore } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { existsWithType } from '../../db/values.ts'
-import { randomRanked } from '../../db/results.ts'
+import { randomSortedSetMembers } from '../../db/results.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
 import { aggregateReply, Failure } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
 import { SYNTAX } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
 import { scanEntries } from '../collections.ts'
-import { readCommand, scanCommand, writeCommand } from '../command.ts'
+import { defineReadCommand, defineScanCommand, defineWriteCommand } from '../command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from '../command.ts'
 import {
   notifyRemoval,
   parsePopCount,
-  createPopStep,
-  multiPopCommand,
-  rankIndexAt,
+  preparePop,
+  defineMultiPopCommand,
+  rankIndexOfKey,
 } from './ranks.ts'
 import type { PopEnd } from './ranks.ts'
 import { membersReply, memberScoreReply, parseScoreArgument, scoreReply } from './scores.ts'
 
 const FLAGS = new Set(['NX', 'XX', 'GT', 'LT', 'CH', 'INCR'])
 
-interface Addition {
+interface ZaddArguments {
   flags: ReadonlySet<string>
   members: RankedElement[]
 }
@@ -44,9 +44,9 @@ export function parseZaddFlags(args: Arguments): string[] {
   return flags
 }
 
-function parseZaddArguments(args: Arguments, ...implied: string[]): Addition {
+function parseZaddArguments(args: Arguments, ...impliedFlags: string[]): ZaddArguments {
   const given = parseZaddFlags(args)
-  const flags = new Set([...implied, ...given])
+  const flags = new Set([...impliedFlags, ...given])
   let at = 2 + given.length
   const words = args.length - at
   if (words === 0 || words % 2 !== 0) throw new Failure(SYNTAX)
@@ -72,7 +72,7 @@ function readScore(view: ReadView, key: string, member: string): number | undefi
     : undefined
 }
 
-function addMembersWrite(key: string, { flags, members }: Addition, notify: Notify): Write {
+function prepareZadd(key: string, { flags, members }: ZaddArguments, notify: Notify): Write {
   const keep = flags.has('GT') ? 'greater' : flags.has('LT') ? 'less' : undefined
   const isConditional = flags.has('NX') || flags.has('XX')
   return (txn) => {
@@ -89,7 +89,11 @@ function addMembersWrite(key: string, { flags, members }: Addition, notify: Noti
   }
 }
 
-function incrementScoreWrite(key: string, { flags, members }: Addition, notify: Notify): Write {
+function prepareScoreIncrement(
+  key: string,
+  { flags, members }: ZaddArguments,
+  notify: Notify,
+): Write {
   const { field, score: by } = members[0]!
   return (txn) => {
     const before = readScore(txn, key, field)
@@ -105,19 +109,15 @@ function incrementScoreWrite(key: string, { flags, members }: Addition, notify: 
   }
 }
 
-function zadd(arity: number, ...implied: string[]): WriteCommand {
-  return writeCommand(arity, (args, notify) => {
-    const [key, addition] = [args.keyToWrite(1), parseZaddArguments(args, ...implied)]
-    return (addition.flags.has('INCR') ? incrementScoreWrite : addMembersWrite)(
-      key,
-      addition,
-      notify,
-    )
+function defineZaddCommand(arity: number, ...impliedFlags: string[]): WriteCommand {
+  return defineWriteCommand(arity, (args, notify) => {
+    const [key, addition] = [args.nonEmptyKey(1), parseZaddArguments(args, ...impliedFlags)]
+    return (addition.flags.has('INCR') ? prepareScoreIncrement : prepareZadd)(key, addition, notify)
   })
 }
 
 function zrem(args: Arguments, notify: Notify): Write {
-  const key = args.keyToWrite(1)
+  const key = args.nonEmptyKey(1)
   const members = args.texts(2)
   return (txn) => {
     let removed = 0
@@ -127,9 +127,9 @@ function zrem(args: Arguments, notify: Notify): Write {
   }
 }
 
-function rankCommand({ isReverse }: { isReverse: boolean }): ReadCommand {
-  return readCommand(3, (view, args) => {
-    const ranks = rankIndexAt(view, args.key(1), 'zset')
+function defineZrankCommand({ isReverse }: { isReverse: boolean }): ReadCommand {
+  return defineReadCommand(3, (view, args) => {
+    const ranks = rankIndexOfKey(view, args.key(1), 'zset')
     const found = ranks.rankOf(args.text(2))
     if (found === undefined) return null
     return isReverse ? ranks.size - 1 - found : found
@@ -151,11 +151,11 @@ const MAX: PopEnd<Reply[]> = {
   read: readMemberAndScore,
 }
 
-function popCommand(end: PopEnd<Reply[]>): WriteCommand {
-  return writeCommand(-2, (args, notify) => {
+function defineZpopCommand(end: PopEnd<Reply[]>): WriteCommand {
+  return defineWriteCommand(-2, (args, notify) => {
     if (args.length > 3) throw new Failure(SYNTAX)
-    const [key, count] = [args.keyToWrite(1), parsePopCount(args)]
-    const take = createPopStep(end, key, count ?? 1, notify)
+    const [key, count] = [args.nonEmptyKey(1), parsePopCount(args)]
+    const take = preparePop(end, key, count ?? 1, notify)
     return (txn) => {
       // `flat` takes several times as long.
       const items: Reply[] = []
@@ -170,28 +170,30 @@ function zrandmember(view: ReadView, args: Arguments): Reply {
   const withScores = args.length > 3
   if (args.length > 4 || (withScores && args.upperCase(3) !== 'WITHSCORES'))
     throw new Failure(SYNTAX)
-  const chosen = randomRanked(view, rankIndexAt(view, args.key(1), 'zset'), count ?? 1)
+  const chosen = randomSortedSetMembers(view, rankIndexOfKey(view, args.key(1), 'zset'), count ?? 1)
   return count === undefined ? (chosen[0]?.field ?? null) : membersReply(chosen, withScores)
 }
 
 export const SORTED_SETS: Commands = {
-  zadd: zadd(-4),
-  zincrby: zadd(4, 'INCR'),
-  zrem: writeCommand(-3, zrem),
-  zcard: readCommand(2, (view, args) => rankIndexAt(view, args.key(1), 'zset').size),
-  zscore: readCommand(3, (view, args) => scoreReply(readScore(view, args.key(1), args.text(2)))),
-  zmscore: readCommand(-3, (view, args) => {
-    const ranks = rankIndexAt(view, args.key(1), 'zset')
+  zadd: defineZaddCommand(-4),
+  zincrby: defineZaddCommand(4, 'INCR'),
+  zrem: defineWriteCommand(-3, zrem),
+  zcard: defineReadCommand(2, (view, args) => rankIndexOfKey(view, args.key(1), 'zset').size),
+  zscore: defineReadCommand(3, (view, args) =>
+    scoreReply(readScore(view, args.key(1), args.text(2))),
+  ),
+  zmscore: defineReadCommand(-3, (view, args) => {
+    const ranks = rankIndexOfKey(view, args.key(1), 'zset')
     return args.texts(2).map((member) => scoreReply(ranks.get(member)?.score))
   }),
-  zrank: rankCommand({ isReverse: false }),
-  zrevrank: rankCommand({ isReverse: true }),
-  zpopmin: popCommand(MIN),
-  zpopmax: popCommand(MAX),
-  zmpop: multiPopCommand(new Map(Object.entries({ MIN, MAX }))),
-  zrandmember: readCommand(-2, zrandmember),
+  zrank: defineZrankCommand({ isReverse: false }),
+  zrevrank: defineZrankCommand({ isReverse: true }),
+  zpopmin: defineZpopCommand(MIN),
+  zpopmax: defineZpopCommand(MAX),
+  zmpop: defineMultiPopCommand(new Map(Object.entries({ MIN, MAX }))),
+  zrandmember: defineReadCommand(-2, zrandmember),
   // oxlint-disable-next-line require-yield -- one page is one step
-  zscan: scanCommand(-3, function* (view, args, cursors) {
+  zscan: defineScanCommand(-3, function* (view, args, cursors) {
     return scanEntries(view, args, cursors, 'score', ({ field, value }) => [
       field,
       formatScore(mergeScores(value)),

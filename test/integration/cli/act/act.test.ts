@@ -5,10 +5,10 @@ import { setTimeout } from 'node:timers/promises'
 import FakeTimers from '@sinonjs/fake-timers'
 
 import { runStep } from '../../../../src/cli/act/child.ts'
-import { CompleteReader } from '../../../../src/cli/act/complete-reader.ts'
+import { SyncedMapReader } from '../../../../src/cli/act/synced-map-reader.ts'
 import { runOnChanges } from '../../../../src/cli/act/react.ts'
 import { loadTemplate } from '../../../../src/cli/act/template.ts'
-import { View } from '../../../../src/cli/act/view.ts'
+import { TrackedMapView } from '../../../../src/cli/act/tracked-map-view.ts'
 import { ControlClient } from '../../../../src/control/client/client.ts'
 import { bytes } from '../../../harness/daemons.ts'
 import { EmbeddedCluster } from '../../../harness/embedded.ts'
@@ -49,7 +49,7 @@ describe('CLI templates and on-change commands:', function () {
 
   async function rendered(source: string): Promise<string | Error> {
     writeFileSync(daemons.path('t'), source)
-    return (await loadTemplate(daemons.path('t')))(new View(client))
+    return (await loadTemplate(daemons.path('t')))(new TrackedMapView(client))
   }
 
   it('a template reads every type of key, and never evaluates values as template code', async () => {
@@ -203,7 +203,7 @@ describe('CLI templates and on-change commands:', function () {
   })
 
   it('a key that a template has already listed is read without another request', async () => {
-    const view = new View(client)
+    const view = new TrackedMapView(client)
     await view.list(bytes('s/'))
     replace(client, 'getAll', () => Promise.reject(new Error('asked the daemon')))
     assert.equal(Buffer.from((await view.get(bytes('s/a')))!.value).toString(), '{"port":80}')
@@ -212,7 +212,7 @@ describe('CLI templates and on-change commands:', function () {
   })
 
   it('the keys that a template has read become stale when a value changes, but not when a TTL is renewed', async () => {
-    const view = new View(client)
+    const view = new TrackedMapView(client)
     await put('v/a', '1')
     await view.list(bytes('v/'))
     const isOutdated = async (key: string, value: string): Promise<boolean> => {
@@ -237,7 +237,7 @@ describe('CLI templates and on-change commands:', function () {
         ++asked < completeAt ? { state: 'complete-as-of', asOf: 1 } : { state: 'complete' },
     }))
     const askedBeforeReading = (timeoutMs: number) =>
-      new CompleteReader(client, timeoutMs).read(async () => asked)
+      new SyncedMapReader(client, timeoutMs).readWhenSynced(async () => asked)
     assert.equal(await askedBeforeReading(Infinity), 3)
     completeAt = Infinity
     assert.equal(await askedBeforeReading(0), 4)
@@ -245,7 +245,7 @@ describe('CLI templates and on-change commands:', function () {
 
   it('a template reads all keys from one snapshot, despite concurrent writes and deletes', async () => {
     await Promise.all([put('site/v1', 'one'), put('site/current', 'site/v1')])
-    const page = await new CompleteReader(client, 0).read(async (view) => {
+    const page = await new SyncedMapReader(client, 0).readWhenSynced(async (view) => {
       const pointer = await view.get(bytes('site/current'))
       await Promise.all([put('site/v2', 'two'), put('site/current', 'site/v2')])
       await client.delete(bytes('site/v1'))
@@ -258,13 +258,13 @@ describe('CLI templates and on-change commands:', function () {
   it('rendering warns if causal order is not guaranteed, or if its snapshot closes early', async () => {
     writeFileSync(daemons.path('t'), '{{ "one" | get }}')
     const template = await loadTemplate(daemons.path('t'))
-    const reader = new CompleteReader(client, 0)
+    const reader = new SyncedMapReader(client, 0)
     const open = client.openView.bind(client)
     async function said(openView: typeof open): Promise<string> {
       let text = ''
       replace(process.stderr, 'write', (line: unknown) => (text += String(line)) !== '')
       replace(client, 'openView', openView)
-      assert.equal(await reader.read(template), '1')
+      assert.equal(await reader.readWhenSynced(template), '1')
       return text
     }
     const unordered: typeof open = async () => ({ ...(await open()), order: 'catching-up' })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { cheaperThan, update } from '../../../../docs/examples/catalogue.ts'
 import { loadTemplate } from '../../../../src/cli/act/template.ts'
-import { View } from '../../../../src/cli/act/view.ts'
+import { TrackedMapView } from '../../../../src/cli/act/tracked-map-view.ts'
 import { connect } from '../../../../src/client/index.ts'
 import type { Client } from '../../../../src/client/index.ts'
 import { ControlClient } from '../../../../src/control/client/client.ts'
@@ -100,7 +100,7 @@ describeEachMap('the --where-json filter', (served) => {
     const items = [...first.items, ...(await page(first.next)).items]
     assert.equal(items.map(({ key }) => key).join(' '), 'cap mongo')
     writeFileSync(file('template'), '{{ "" | list: where_json: "tags=sale" | map: "key" | join }}')
-    const view = new View(new ControlClient({ socketPath: served.socketPath }))
+    const view = new TrackedMapView(new ControlClient({ socketPath: served.socketPath }))
     assert.equal(await (await loadTemplate(file('template')))(view), 'boot cap')
   })
 

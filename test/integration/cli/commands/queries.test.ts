@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { loadTemplate } from '../../../../src/cli/act/template.ts'
-import { View } from '../../../../src/cli/act/view.ts'
+import { TrackedMapView } from '../../../../src/cli/act/tracked-map-view.ts'
 import { connect } from '../../../../src/client/index.ts'
 import type { Client } from '../../../../src/client/index.ts'
 import { ControlClient } from '../../../../src/control/client/client.ts'
@@ -97,7 +97,7 @@ describeEachMap('key queries', (served) => {
       ['"absent" | zrange | size', '0', 'absent'],
     ] as const) {
       writeFileSync(file('template'), `{{ ${source} }}`)
-      const view = new View(new ControlClient({ socketPath: served.socketPath }))
+      const view = new TrackedMapView(new ControlClient({ socketPath: served.socketPath }))
       assert.equal(await (await loadTemplate(file('template')))(view), expected)
       assert.ok(view.isOutdatedBy({ key: utf8(changed) }), source)
     }

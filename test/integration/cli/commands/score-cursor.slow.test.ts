@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { loadTemplate } from '../../../../src/cli/act/template.ts'
-import { View } from '../../../../src/cli/act/view.ts'
+import { TrackedMapView } from '../../../../src/cli/act/tracked-map-view.ts'
 import { connect } from '../../../../src/client/index.ts'
 import type { Client, Scored } from '../../../../src/client/index.ts'
 import { ControlClient } from '../../../../src/control/client/client.ts'
@@ -109,7 +109,7 @@ describeEachMap('the paging cursor of a sorted set', (served) => {
     const cursor = { score: 2, member: Uint8Array.of(0x63, 0xff) }
     assert.deepEqual(await map.zrange('z', { cursor, stop: 0 }), [{ member: 'd', score: 2 }])
     writeFileSync(file('template'), '{{ "z" | zrange: cursor: "2:c" | map: "member" | join }}')
-    const view = new View(new ControlClient({ socketPath: served.socketPath }))
+    const view = new TrackedMapView(new ControlClient({ socketPath: served.socketPath }))
     assert.equal(await (await loadTemplate(file('template')))(view), 'd e')
   })
 

@@ -1,7 +1,7 @@
 /** What the commands that write do to the map of a real daemon, and what they tell people. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
-import { clockDoubtMessage } from '../../../../src/control/format/clock-doubt.ts'
+import { formatClockWarning } from '../../../../src/control/format/clock-warning.ts'
 import { LINE_BYTES_MAX } from '../../../../src/control/format/limits.ts'
 import { VALUE_BYTES_MAX } from '../../../../src/api/limits.ts'
 import type { Written } from '../../../../src/api/daemon.ts'
@@ -222,7 +222,7 @@ describeEachMap('CLI writes', (served) => {
 
   describe('on a daemon with suspected clock skew', () => {
     const clockDoubt = 'peers are 1h ahead'
-    const warning = { err: said(`warning: ${clockDoubtMessage(clockDoubt)}`) }
+    const warning = { err: said(`warning: ${formatClockWarning(clockDoubt)}`) }
 
     beforeEach(async () => {
       const written = { ...(await put('k')), clockDoubt }

@@ -4,7 +4,7 @@ import { Readable } from 'node:stream'
 import { setImmediate as turn } from 'node:timers/promises'
 
 import { Forwarder } from '../../../../src/cli/forward/forwarder.ts'
-import { Outbox, Pass } from '../../../../src/cli/forward/outbox.ts'
+import { Outbox, OutboxScan } from '../../../../src/cli/forward/outbox.ts'
 import { TargetError } from '../../../../src/cli/forward/target.ts'
 import type { Value } from '../../../../src/cli/forward/target.ts'
 import { defaultConfig } from '../../../../src/index.ts'
@@ -273,7 +273,7 @@ describe('the outbox scan of "hearsay forward"', () => {
     let read = 0
     const events = Readable.from(numbered('out/', 5000).map((key) => ({ key: bytes(key) })))
     const version = { token: '', undelivered: 1 }
-    const pass = new Pass(
+    const pass = new OutboxScan(
       events,
       ({ key }) => [
         { id: String(read++), map: 'm', key, value: key, timeMs: 0, writer: '', version },
@@ -281,7 +281,7 @@ describe('the outbox scan of "hearsay forward"', () => {
       new AbortController(),
     )
     for (const total of [1000, 2000]) {
-      assert.equal((await pass.take(Infinity))!.values.length, 1000)
+      assert.equal((await pass.nextBatch(Infinity))!.values.length, 1000)
       await turn()
       assert.equal(read, total)
     }

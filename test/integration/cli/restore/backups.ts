@@ -8,7 +8,7 @@ import {
   encodeItemValue,
   MAP_ID_RECORD,
 } from '../../../../src/core/map/records/record-layout.ts'
-import { deriveCluster } from '../../../../src/daemon/engine/cluster.ts'
+import { deriveClusterIdentity } from '../../../../src/daemon/engine/cluster.ts'
 import type { BackupManifest, DaemonMap, SnapshotPart } from '../../../../src/api/daemon.ts'
 import type { StoreRecord } from '../../../../src/store/store.ts'
 import { manifestOf, sent } from '../../../unit/store/snapshots.ts'
@@ -24,7 +24,7 @@ export function snapshotOf(
   writes: Write[],
   manifest: Partial<BackupManifest> = {},
 ): AsyncGenerator<SnapshotPart> {
-  const { hash } = deriveCluster(undefined)
+  const { hash } = deriveClusterIdentity(undefined)
   const records: StoreRecord[] = [
     { key: encodeActorKey(CONTEXT_RECORD, ACTOR), value: encodeIntervals([1, writes.length]) },
   ]

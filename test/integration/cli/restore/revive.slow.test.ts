@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs'
 import FakeTimers from '@sinonjs/fake-timers'
 import { formatNetworkKey, newNetworkKey } from '../../../../src/config/key-file.ts'
 import { HearsayError } from '../../../../src/errors.ts'
-import { coreKey } from '../../../../src/redis/db/databases.ts'
+import { withDatabasePrefix } from '../../../../src/redis/db/databases.ts'
 import { writeBackup } from '../../../../src/store/backup-writer.ts'
 import { until, utf8 } from '../../../harness/control.ts'
 import { EmbeddedCluster } from '../../../harness/embedded.ts'
@@ -97,7 +97,7 @@ describeEachMap('hearsay restore --revive', (served) => {
   it('restores counters, hashes, sets and the keys of other Redis databases unchanged', async () => {
     const type = async (line: string): Promise<string> => printed(await hearsay(line))
     const [counter, hash, set, field] = [utf8('counter'), utf8('hash'), utf8('set'), utf8('f')]
-    const elsewhere = Buffer.from(coreKey(3, 'k'), 'latin1')
+    const elsewhere = Buffer.from(withDatabasePrefix(3, 'k'), 'latin1')
     await served.map.write([
       { op: 'incr', key: counter, by: 5n },
       { op: 'hset', key: hash, field, value: utf8('1') },

@@ -9,7 +9,7 @@
  */
 import { toBinary } from '../../../../src/core/dots/bytes.ts'
 import { parseToken } from '../../../../src/daemon/data/token.ts'
-import { toDotView } from '../../../../src/daemon/data/views.ts'
+import { toDotView } from '../../../../src/daemon/data/entry-reader.ts'
 import type { DotView, Operation, Written } from '../../../../src/api/daemon.ts'
 import { HearsayError } from '../../../../src/errors.ts'
 import type { TestDaemon } from '../../../harness/daemons.ts'

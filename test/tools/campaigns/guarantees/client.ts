@@ -3,7 +3,7 @@ import path from 'node:path'
 import type { Completeness, OrderState, Status } from '../../../../src/api/daemon.ts'
 import type { ControlClient } from '../../../../src/control/client/client.ts'
 import { readBodyLines, readBody } from '../../../../src/control/client/http.ts'
-import { parseCompleteness, Requests } from '../../../../src/control/client/requests.ts'
+import { readSyncStateHeader, RequestSender } from '../../../../src/control/client/requests.ts'
 import { formatQueryString } from '../../../../src/control/format/percent.ts'
 import { HearsayError } from '../../../../src/errors.ts'
 import { within } from '../../../harness/daemons.ts'
@@ -37,7 +37,7 @@ export class Client {
   token: Token | undefined
   readonly #cluster: Cluster
   readonly #history: History
-  readonly #requests: Requests
+  readonly #requests: RequestSender
   readonly #redisSocket: string
   readonly #idle: WireClient[] = []
 
@@ -47,7 +47,11 @@ export class Client {
     this.http = client.map(replica.map)
     this.#cluster = cluster
     this.#history = history
-    this.#requests = new Requests({ socketPath: socket, map: replica.map, timeoutMs: TIMEOUT_MS })
+    this.#requests = new RequestSender({
+      socketPath: socket,
+      map: replica.map,
+      timeoutMs: TIMEOUT_MS,
+    })
     this.#redisSocket = path.join(dir, `${replica.map}.sock`)
   }
 
@@ -138,7 +142,7 @@ export class Client {
       via: 'HTTP',
       view: { places: { zset } },
       order: answer.header('hearsay-order') as OrderState,
-      completeness: onHistoryClock(parseCompleteness(answer)),
+      completeness: onHistoryClock(readSyncStateHeader(answer)),
     }
     this.#history.add('read', read, start)
   }

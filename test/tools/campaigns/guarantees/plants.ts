@@ -4,7 +4,7 @@ import { Change } from '../../../../src/core/map/change.ts'
 import { WriteOrderWatermarks } from '../../../../src/core/order/watermarks.ts'
 import { RollbackDetector } from '../../../../src/core/self/rollback.ts'
 import { EngineView } from '../../../../src/core/view.ts'
-import { Waits } from '../../../../src/daemon/data/waits.ts'
+import { ReplicationWaiter } from '../../../../src/daemon/data/replication-waiter.ts'
 import { Watchers } from '../../../../src/daemon/data/watchers.ts'
 import { StoreWriter } from '../../../../src/daemon/engine/store-writer.ts'
 import type { CheckerName } from './checkers/all.ts'
@@ -68,8 +68,8 @@ export const PLANTS: Record<string, { foundBy: CheckerName; install(): void }> =
   'reused-confirmation': {
     foundBy: 'confirmations',
     install() {
-      const latest = new WeakMap<Waits, string[]>()
-      wrap(Waits, 'confirm', (confirm, waits) => async (key, written, options) => {
+      const latest = new WeakMap<ReplicationWaiter, string[]>()
+      wrap(ReplicationWaiter, 'confirm', (confirm, waits) => async (key, written, options) => {
         const peers = await confirm(key, written, options)
         if (peers.length >= options.peers) latest.set(waits, peers)
         return latest.get(waits) ?? peers
@@ -79,7 +79,7 @@ export const PLANTS: Record<string, { foundBy: CheckerName; install(): void }> =
   'always-converged': {
     foundBy: 'converged',
     install: () =>
-      wrap(Waits, 'converged', (converged) => async (options) => {
+      wrap(ReplicationWaiter, 'converged', (converged) => async (options) => {
         return { ...(await converged(options)), converged: true }
       }),
   },

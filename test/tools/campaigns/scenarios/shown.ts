@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { WAIT_MS_MAX } from '../../../../src/api/limits.ts'
-import type { FollowEvent } from '../../../../src/control/client/client.ts'
+import type { ReconnectingWatchEvent } from '../../../../src/control/client/client.ts'
 import { bytes, converged, linked } from '../../../harness/daemons.ts'
 import type { TestDaemon } from '../../../harness/daemons.ts'
 import { TIMEOUT_MS } from '../timeouts.ts'
@@ -26,7 +26,10 @@ class Copy {
   cursor = ''
 
   /** Reads a watch until `isDone`. */
-  async read(events: AsyncIterator<FollowEvent>, isDone: (event: FollowEvent) => boolean) {
+  async read(
+    events: AsyncIterator<ReconnectingWatchEvent>,
+    isDone: (event: ReconnectingWatchEvent) => boolean,
+  ) {
     for (;;) {
       const next = await events.next()
       assert.ok(next.done !== true, 'the watch has ended')
@@ -40,7 +43,10 @@ class Copy {
   }
 
   /** Continues from the cursor until it has caught up, and returns the open watch. */
-  async resume({ client }: TestDaemon, prefix: string): Promise<AsyncIterator<FollowEvent>> {
+  async resume(
+    { client }: TestDaemon,
+    prefix: string,
+  ): Promise<AsyncIterator<ReconnectingWatchEvent>> {
     const events = await client.watch(bytes(prefix), { after: this.cursor })
     const iterator = events[Symbol.asyncIterator]()
     await this.read(iterator, ({ notice }) => notice === 'caught-up')

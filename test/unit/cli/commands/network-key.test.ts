@@ -4,7 +4,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 
 import { formatNetworkKey, newNetworkKey, readKeyFile } from '../../../../src/config/key-file.ts'
-import { secretLabelOf } from '../../../../src/net/admission/admission.ts'
+import { publicIdOfSecret } from '../../../../src/net/admission/admission.ts'
 import { useCannedDaemon } from '../../../harness/canned-daemon.ts'
 import { PretendedProcess } from '../../../harness/pretended-process.ts'
 import { useReplacements } from '../../../harness/replacements.ts'
@@ -25,7 +25,7 @@ describe('hearsay network-key', () => {
     daemon.answers['/v1/network-key'] = same
   })
 
-  const labels = () => readKeyFile(file).secrets.map(secretLabelOf)
+  const labels = () => readKeyFile(file).secrets.map(publicIdOfSecret)
 
   /** Standard output has the descriptor of `target`. */
   async function newKey(target: string, mode: string, own = new PretendedProcess('pipes')) {

@@ -71,8 +71,18 @@ describe('hearsay doctor, probing a bootstrap address,', () => {
     ['skips', 'has the peer id that the address contains', `${here}/p2p/${peer.peer}`, {}],
     ['skips', 'was reached at that same address', here, { address: here }],
     ['skips', "came in from the address's host", peer.address, from('/ip4/10.0.0.8')],
-    ['tries', 'came in from 127.0.0.1, which several local daemons may share', here, from('/ip4/127.0.0.1')],
-    ['tries', 'came in from ::1, which several local daemons may share', '/ip6/::1/tcp/9', from('/ip6/::1')],
+    [
+      'tries',
+      'came in from 127.0.0.1, which several local daemons may share',
+      here,
+      from('/ip4/127.0.0.1'),
+    ],
+    [
+      'tries',
+      'came in from ::1, which several local daemons may share',
+      '/ip6/::1/tcp/9',
+      from('/ip6/::1'),
+    ],
     ['tries', 'has the same port on a different host', '/ip4/10.0.0.9/tcp/4001', {}],
     ['tries', 'was reached at a different port of the same host', '/ip4/10.0.0.8/tcp/4002', {}],
   ]

@@ -10,7 +10,7 @@ import { VERSION } from '../../../../src/version.ts'
 import { NOW, peer, status } from '../../../harness/status-fixture.ts'
 
 const MINUTE_MS = 60_000
-const NOTHING: Probes = { reach: [], crowded: [] }
+const NOTHING: Probes = { reach: [], keysNearSiblingLimit: [] }
 const well: Status = { ...status, version: VERSION }
 
 const examine = (changes: Partial<Status> = {}, around: Partial<Probes> = {}): Finding[] =>
@@ -276,7 +276,7 @@ describe('hearsay doctor', () => {
 
   it('reports keys near the sibling limit', () => {
     const crowded = Array.from({ length: 7 }, (_, i) => ({ key: `k${i}`, siblings: 64 - i }))
-    const text = problem('siblings', {}, { crowded })
+    const text = problem('siblings', {}, { keysNearSiblingLimit: crowded })
     assert.match(
       text,
       /^7 keys .* 64 concurrent values: k0 \(64\), .*k4 \(60\), and 2 more\..*--all/,
@@ -308,7 +308,7 @@ describe('hearsay doctor', () => {
   })
 
   it('lists all keys near the sibling limit if they are few', () => {
-    const text = problem('siblings', {}, { crowded: [{ key: 'k', siblings: 60 }] })
+    const text = problem('siblings', {}, { keysNearSiblingLimit: [{ key: 'k', siblings: 60 }] })
     assert.match(text, /^1 key near the limit of 64 concurrent values: k \(60\)\. At the limit/)
   })
 

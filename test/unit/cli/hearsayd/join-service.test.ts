@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 
-import { joinService } from '../../../../src/cli/hearsayd/join-service.ts'
+import { joinFleetViaSystemd } from '../../../../src/cli/hearsayd/join-service.ts'
 import { formatTicket } from '../../../../src/roster/ticket.ts'
 
 const ticket = formatTicket({
@@ -35,7 +35,7 @@ describe('hearsayd --join --service', function () {
 
   function join(state: NodeJS.ProcessEnv, request = { ticket, adopt: false }): void {
     const env = { PATH: dir, DIR: dir, LOADED: 'loaded', ...state }
-    joinService(request, { runtimeUnits: path.join(dir, 'units'), env })
+    joinFleetViaSystemd(request, { runtimeUnits: path.join(dir, 'units'), env })
   }
   const calls = (): string[] =>
     readFileSync(path.join(dir, 'calls'), 'utf8').split(/ ?\n/).slice(0, -1)
@@ -71,7 +71,10 @@ describe('hearsayd --join --service', function () {
     assert.throws(() => join({ LOADED: 'not-found' }), /is not installed/)
     assert.throws(
       () =>
-        joinService({ ticket, adopt: false }, { runtimeUnits: `${dir}/none`, env: { PATH: dir } }),
+        joinFleetViaSystemd(
+          { ticket, adopt: false },
+          { runtimeUnits: `${dir}/none`, env: { PATH: dir } },
+        ),
       /systemd does not/,
     )
     assert.deepEqual(calls(), [])

@@ -47,7 +47,12 @@ describe('systemd notifications', () => {
   const cases: [what: string, NodeJS.ProcessEnv, everyMs: number, message: string][] = [
     ['a watchdog', WATCHED, 1_000, ALIVE],
     ['a watchdog and an empty WATCHDOG_PID', { ...WATCHED, WATCHDOG_PID: '' }, 1_000, ALIVE],
-    ['a watchdog whose WATCHDOG_PID is this process', { ...WATCHED, WATCHDOG_PID: `${process.pid}` }, 1_000, ALIVE],
+    [
+      'a watchdog whose WATCHDOG_PID is this process',
+      { ...WATCHED, WATCHDOG_PID: `${process.pid}` },
+      1_000,
+      ALIVE,
+    ],
     [
       'a watchdog whose WATCHDOG_PID is another process',
       { ...WATCHED, WATCHDOG_PID: `${process.pid + 1}` },

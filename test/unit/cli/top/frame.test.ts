@@ -175,7 +175,11 @@ describe('a frame of "hearsay top"', () => {
 
   const receipt = { ...emptyRepairResult(), peer: peer.peer, keysChanged: 2, messageBytes: 2048 }
   const rows: [what: string, PeerStatus, row: string][] = [
-    ['has not exchanged digests yet', { ...newPeer, gossip: false }, '<yellow edge-8|new|?|-|never|?|none|->'],
+    [
+      'has not exchanged digests yet',
+      { ...newPeer, gossip: false },
+      '<yellow edge-8|new|?|-|never|?|none|->',
+    ],
     [
       'is only comparing digests (state "agrees", not "repairing")',
       { ...peer, repairing: true },

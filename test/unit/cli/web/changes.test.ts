@@ -4,7 +4,10 @@ import { PassThrough } from 'node:stream'
 
 import type { Changes } from '../../../../src/api/web-ui.ts'
 import { streamChanges } from '../../../../src/cli/web/changes.ts'
-import type { ControlClient, FollowOptions } from '../../../../src/control/client/client.ts'
+import type {
+  ControlClient,
+  ReconnectingWatchOptions,
+} from '../../../../src/control/client/client.ts'
 import { useStoppedTime } from '../../../harness/stopped-time.ts'
 
 describe('the change feed of the web UI', () => {
@@ -16,7 +19,7 @@ describe('the change feed of the web UI', () => {
   function begin(): AsyncGenerator<string> {
     const events = (watch = new PassThrough({ objectMode: true }))
     page = new AbortController()
-    const follow = (_prefix: Uint8Array, { signal }: FollowOptions) => {
+    const follow = (_prefix: Uint8Array, { signal }: ReconnectingWatchOptions) => {
       signal?.addEventListener('abort', () => events.end())
       return Promise.resolve(events)
     }

@@ -251,7 +251,10 @@ describe('causal write order', () => {
   })
 
   for (const isMember of [false, true]) {
-    it(`${isMember ? 'is reported as "catching-up" while the author of a skipped write is offline' : 'is reported as broken, and the wait ends, once the author of a skipped write is removed from the fleet'}`, () => {
+    const title = isMember
+      ? 'is reported as "catching-up" while the author of a skipped write is offline'
+      : 'is reported as broken, and the wait ends, once the author of a skipped write is removed from the fleet'
+    it(title, () => {
       const world = new OrderCluster({ nodes: 3 }, ({ settings }) => (settings.order = { wait: 0 }))
       const { a, b } = world
       world.lose(a, put('data'))

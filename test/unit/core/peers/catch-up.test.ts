@@ -87,7 +87,7 @@ describe('core: the catch-up phase of a replica', () => {
     assert.equal(catchUp.isCatchingUp(context, LINKED_AT), false)
   })
 
-  it('is assumed to continue after startup if the replica may lack the replacements of overwritten values (R5, seed 12035920)', () => {
+  it('is assumed to continue after startup if the replica may lack the replacements of overwritten values (R5)', () => {
     const context = new CausalContext(hash)
     const begun = new CatchUpTracker(new Map(), LINKED_AT)
     assert.equal(begun.mayLackReplacementValues(context, LINKED_AT + MINUTE_MS), true)
@@ -105,14 +105,6 @@ describe('core: the catch-up phase of a replica', () => {
     peers.delete(peer.id)
     catchUp.onPeerDisconnected(peer, context)
     assert.equal(catchUp.isCatchingUp(context, later), false)
-  })
-
-  it('is assumed to be unfinished after a restart, but only until a timeout', () => {
-    const { catchUp, context } = { ...start(), catchUp: new CatchUpTracker(new Map(), LINKED_AT) }
-    assert.equal(catchUp.mayLackReplacementValues(context, LINKED_AT + MINUTE_MS), true)
-    assert.equal(catchUp.mayLackReplacementValues(context, LINKED_AT + 3 * MINUTE_MS), false)
-    const heardNothing = new CatchUpTracker(new Map(), undefined)
-    assert.equal(heardNothing.mayLackReplacementValues(context, LINKED_AT), false)
   })
 
   it('does not happen without peers', () => {

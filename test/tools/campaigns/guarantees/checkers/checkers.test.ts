@@ -114,7 +114,11 @@ describe('the consistency check of a recorded cluster history', () => {
   for (const [name, message, wrong] of [
     ['a lost write', /ends at write 0/, () => final(at(0))],
     ['a write that nobody sent', /ends at write 3/, () => final(at(3))],
-    ['replicas whose exported data differs', /differs/, () => final(at(1), { exportHash: 'other' })],
+    [
+      'replicas whose exported data differs',
+      /differs/,
+      () => final(at(1), { exportHash: 'other' }),
+    ],
   ] as const) {
     it(`flags ${name} at the end of the run`, () => {
       write(1)

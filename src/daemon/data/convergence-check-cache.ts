@@ -1,0 +1,60 @@
+/**
+ * Bounds how stale the local data is, compared to members that are not directly connected. A
+ * fleet-wide convergence check (`core/convergence/fleet-convergence-check.ts`) holds for the moment
+ * when it began. Reads share checks, and only one check runs at a time.
+ */
+import type { FleetConvergenceResult } from '../../core/query-results.ts'
+import type { Now } from '../../core/now.ts'
+import { settlesWithin } from '../../util/settles-within.ts'
+import { readSystemClocks } from '../now.ts'
+
+export interface TimedConvergenceCheck {
+  began: Now
+  result: FleetConvergenceResult
+}
+
+export class ConvergenceCheckCache {
+  readonly #runCheck: (withinMs: number) => Promise<FleetConvergenceResult>
+  #latest: TimedConvergenceCheck | undefined
+  #running: Promise<TimedConvergenceCheck> | undefined
+
+  constructor(runCheck: (withinMs: number) => Promise<FleetConvergenceResult>) {
+    this.#runCheck = runCheck
+  }
+
+  /**
+   * A check that began at `requestedAt` or later, or one at most `staleMs` older whose result
+   * `suffices`. Undefined if the time runs out while the check of another read is running.
+   */
+  async getOrRunCheck(
+    requestedAt: Now,
+    { staleMs, timeoutMs }: { staleMs: number; timeoutMs: number },
+    suffices: (result: FleetConvergenceResult) => boolean,
+  ): Promise<TimedConvergenceCheck | undefined> {
+    for (;;) {
+      const latest = this.#latest
+      if (latest !== undefined) {
+        if (latest.began.mono >= requestedAt.mono) return latest
+        if (convergenceCheckAgeMs(latest, requestedAt) <= staleMs && suffices(latest.result))
+          return latest
+      }
+      const leftMs = requestedAt.mono + timeoutMs - performance.now()
+      if (this.#running === undefined) return this.#startConvergenceCheck(Math.max(0, leftMs))
+      if (!(await settlesWithin(this.#running, leftMs))) return undefined
+    }
+  }
+
+  async #startConvergenceCheck(withinMs: number): Promise<TimedConvergenceCheck> {
+    const began = readSystemClocks()
+    this.#running = this.#runCheck(withinMs)
+      .then((result) => (this.#latest = { began, result }))
+      .finally(() => (this.#running = undefined))
+    return this.#running
+  }
+}
+
+/** Uses both clocks, because the monotonic one stops while the machine sleeps. */
+export function convergenceCheckAgeMs({ began }: TimedConvergenceCheck, requestedAt: Now): number {
+  if (began.mono >= requestedAt.mono) return 0
+  return Math.max(requestedAt.mono - began.mono, Math.abs(requestedAt.wall - began.wall))
+}

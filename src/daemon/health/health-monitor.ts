@@ -1,0 +1,101 @@
+/** What a daemon measures about itself besides the map: stalls, lasting differences, memory, the disk. */
+import { statfs } from 'node:fs/promises'
+import { getHeapStatistics } from 'node:v8'
+import type { PeerStatus, Status } from '../../api/daemon.ts'
+import type { StoreDirectory } from '../../store/store-directory.ts'
+import type { EventLoopMonitor } from './event-loop-monitor.ts'
+import { PeerMonitor } from './peer-monitor.ts'
+import type { PeerStateDurations } from './peer-monitor.ts'
+
+/** How long a status waits for the sizes on the disk. */
+const SIZES_TIMEOUT_MS = 1_000
+
+type DiskSizes = Pick<Status['store'], 'sizeBytes' | 'freeBytes'>
+
+export interface HealthSources {
+  /** Shared by all maps of the daemon. */
+  loop: EventLoopMonitor
+  /** Number of changes seen. */
+  dots(): number
+}
+
+export class HealthMonitor {
+  readonly #sources: HealthSources
+  readonly #loop: EventLoopMonitor
+  readonly #peers = new PeerMonitor()
+  #disk = { sizeBytes: 0, freeBytes: 0 }
+  #reading: Promise<void> | undefined
+
+  constructor(sources: HealthSources) {
+    this.#sources = sources
+    this.#loop = sources.loop
+  }
+
+  /** Adds to each peer for how long it has been linked, behind or different. It also samples them, so call it every second or so. */
+  samplePeerStatuses(peers: PeerStatus[]): PeerStatus[] {
+    const mono = performance.now()
+    this.#peers.observe(peers, this.#sources.dots(), mono)
+    return peers.map((peer) => ({ ...peer, ...this.#peers.peerStateDurations(peer, mono) }))
+  }
+
+  /** For how long a peer has been linked, behind or different, by the last `samplePeerStatuses`. */
+  peerStateDurations(peer: string): PeerStateDurations {
+    return this.#peers.peerStateDurations({ peer }, performance.now())
+  }
+
+  /** Time since the map last changed, by the samples of `samplePeerStatuses`. */
+  get msSinceMapChanged(): number {
+    return this.#peers.msSinceMapChanged(performance.now())
+  }
+
+  /**
+   * The size of the store, and the free space beside it. While the disk cannot be read or does not answer, they are as before:
+   * whoever asks then has to learn what else is wrong.
+   */
+  async diskSizes(data: Pick<StoreDirectory, 'store' | 'path'>): Promise<DiskSizes> {
+    this.#reading ??= this.#readDiskSizes(data).finally(() => (this.#reading = undefined))
+    const reading = this.#reading
+    await new Promise<void>((resolve) => {
+      const timer = setTimeout(resolve, SIZES_TIMEOUT_MS)
+      void reading.finally(() => {
+        clearTimeout(timer)
+        resolve()
+      })
+    })
+    return this.#disk
+  }
+
+  async #readDiskSizes({ store, path }: Pick<StoreDirectory, 'store' | 'path'>): Promise<void> {
+    try {
+      this.#disk = { sizeBytes: await store.sizeBytes(), freeBytes: await freeBytes(path) }
+    } catch {}
+  }
+
+  runtimeStats(): Pick<Status, 'upMs' | 'quietMs' | 'memory' | 'eventLoop'> {
+    const { count, totalMs, recent, last } = this.#loop.stalls()
+    const { used_heap_size: heapUsedBytes, heap_size_limit: heapLimitBytes } = getHeapStatistics()
+    return {
+      upMs: this.#loop.upMs,
+      quietMs: this.msSinceMapChanged,
+      memory: { rssBytes: process.memoryUsage.rss(), heapUsedBytes, heapLimitBytes },
+      eventLoop: {
+        stalls: count,
+        stalledMs: totalMs,
+        recent,
+        ...(last === undefined ? {} : { last }),
+      },
+    }
+  }
+
+  /** The stalls of the event loop, as counters for metrics. */
+  counters(): Record<string, number> {
+    const { count, totalMs } = this.#loop.stalls()
+    return { eventLoopStalls: count, eventLoopStalledSeconds: totalMs / 1_000 }
+  }
+}
+
+/** Bytes that a normal process may still use on the file system of `dir`. */
+export async function freeBytes(dir: string): Promise<number> {
+  const { bavail, bsize } = await statfs(dir)
+  return bavail * bsize
+}

@@ -1,0 +1,75 @@
+/** Reports the health of a leaf to its member. It sends only changes, so an idle link stays idle. */
+import type { LeafProblem, MapProblem } from '../../api/daemon.ts'
+import { freeBytesNeeded } from '../../api/map-health.ts'
+import { REPORTED_MAP_PROBLEMS } from '../../api/problems.ts'
+import { formatByteSize } from '../../text/quantities.ts'
+import { VERSION } from '../../version.ts'
+import { runEverySecond } from '../every-second.ts'
+import { truncateText, encode } from '../leaves/messages.ts'
+import { readSystemClocks } from '../now.ts'
+
+const DISK_EVERY_MS = 10_000
+/** A step of the wall clock, such as that of NTP after booting. */
+const CLOCK_STEP_MS = 2_000
+
+export interface LeafHealthReporterHost {
+  problems(): readonly MapProblem[]
+  /** Undefined if the disk does not tell. */
+  freeBytes(): Promise<number | undefined>
+  /** Sends `buildReport()`. False if that must be tried again. */
+  send(): boolean
+}
+
+export class LeafHealthReporter {
+  readonly stop: () => void
+  readonly #host: LeafHealthReporterHost
+  #sent = { kinds: '', clockBase: 0 }
+  #freeBytes = Infinity
+  /** Monotonic; Infinity while the disk is being asked. */
+  #diskDueAt = 0
+
+  constructor(host: LeafHealthReporterHost) {
+    this.#host = host
+    this.stop = runEverySecond(() => this.#sendReportIfChanged())
+  }
+
+  buildReport(): Uint8Array {
+    const { wall, mono } = readSystemClocks()
+    const problems = this.#collectProblems()
+    this.#sent = { kinds: joinProblemKinds(problems), clockBase: wall - mono }
+    return encode({ release: VERSION, clock: Math.round(wall), problems })
+  }
+
+  #sendReportIfChanged(): void {
+    const { wall, mono } = readSystemClocks()
+    if (mono >= this.#diskDueAt) void this.#refreshFreeBytes()
+    const sent = this.#sent
+    const hasStepped = Math.abs(wall - mono - sent.clockBase) >= CLOCK_STEP_MS
+    if (!hasStepped && joinProblemKinds(this.#collectProblems()) === sent.kinds) return
+    if (!this.#host.send()) this.#sent = sent
+  }
+
+  async #refreshFreeBytes(): Promise<void> {
+    this.#diskDueAt = Infinity
+    this.#freeBytes = (await this.#host.freeBytes()) ?? this.#freeBytes
+    this.#diskDueAt = performance.now() + DISK_EVERY_MS
+  }
+
+  #collectProblems(): LeafProblem[] {
+    const ofMaps = this.#host
+      .problems()
+      .filter(({ kind }) => REPORTED_MAP_PROBLEMS.some((reported) => reported === kind))
+      .map(({ kind, names, reason }) => {
+        return {
+          kind,
+          detail: truncateText(`map ${names.join(', ')}${reason ? `: ${reason}` : ''}`),
+        }
+      })
+    if (this.#freeBytes >= freeBytesNeeded(0)) return ofMaps
+    return [...ofMaps, { kind: 'disk-low', detail: `${formatByteSize(this.#freeBytes)} free` }]
+  }
+}
+
+function joinProblemKinds(problems: readonly LeafProblem[]): string {
+  return problems.map(({ kind }) => kind).join()
+}

@@ -1,0 +1,166 @@
+/**
+ * The leaves that are connected to a member. libp2p never has their connections (`libp2p/hand-over.ts`). So there is no gossipsub,
+ * peer exchange or Pub/Sub for them, and they count towards no limit of the members
+ * (L2 no-secret-for-leaves).
+ */
+import type { NoiseComponents } from '@chainsafe/libp2p-noise'
+import type { ConnectionEncrypter, MessageStream } from '@libp2p/interface'
+import type { Log } from '../../log.ts'
+import type { Channels } from '../channels/channels.ts'
+import { timeoutSignal } from '../deadlines.ts'
+import type { LeavesOptions } from '../fleet-transport.ts'
+import { takeOverConnection } from '../libp2p/hand-over.ts'
+import { refuseEmptyPackets } from '../libp2p/patches/empty-packets.ts'
+import type { Neighbour, PeerId, TransportCounters } from '../transport.ts'
+import type { Libp2pTransportTuning } from '../tuning.ts'
+import { createLeafEncrypter } from './handshake.ts'
+import { LeafConnection } from './leaf-connection.ts'
+import type { LeafConnectionHost } from './leaf-connection.ts'
+
+/** Handshakes of leaves at one time. They have this limit to themselves, so a member gets in while a thousand leaves return. */
+export const LEAF_HANDSHAKES_MAX = 128
+
+export interface LeafServerHost {
+  channels: Channels
+  /** The allow list. */
+  allows(peer: PeerId): boolean
+  tuning: Libp2pTransportTuning
+  counters: TransportCounters
+  log: Log
+}
+
+export class LeafServer {
+  readonly #host: LeafServerHost
+  readonly #options: LeavesOptions
+  readonly #connectionHost: LeafConnectionHost
+  readonly #connections = new Map<PeerId, LeafConnection>()
+  readonly #handshakes = new Set<MessageStream>()
+  #hasLoggedFull = false
+  #isClosed = false
+
+  constructor(host: LeafServerHost, options: LeavesOptions) {
+    this.#host = host
+    this.#options = options
+    const { channels, tuning, counters, log } = host
+    const down: LeafConnectionHost['down'] = (connection, reason, isViolation) => {
+      const { peer } = connection.link
+      if (this.#connections.get(peer) === connection) this.#connections.delete(peer)
+      if (isViolation) counters.protocolViolations++
+      // A leaf can repeat that at will, so it is no warning.
+      log.debug({ peer, reason }, 'leaf disconnected')
+    }
+    const { roster, observer } = options
+    this.#connectionHost = { channels, tuning, roster, observer, down }
+  }
+
+  createEncrypter(components: NoiseComponents): ConnectionEncrypter {
+    const encrypter = createLeafEncrypter(this.#options.fingerprintKey, components)
+    return {
+      protocol: encrypter.protocol,
+      secureInbound: (connection) => {
+        if (this.#handshakes.size >= LEAF_HANDSHAKES_MAX || this.#isClosed) {
+          return Promise.reject(new Error('no leaf is accepted now'))
+        }
+        void this.#admit(connection, encrypter)
+        return Promise.reject(takeOverConnection(connection))
+      },
+      // A member offers this last, to a peer that has none of its secrets.
+      secureOutbound: () => Promise.reject(new Error('could not negotiate /noise')),
+    }
+  }
+
+  has(peer: PeerId): boolean {
+    return this.#connections.has(peer)
+  }
+
+  connectedLeaves(): Neighbour[] {
+    return Array.from(this.#connections.values(), ({ neighbour }) => neighbour)
+  }
+
+  /** Ends the connections of those that are no longer allowed, and returns them. */
+  disconnectDisallowedLeaves(): PeerId[] {
+    const links = Array.from(this.#connections.values(), ({ link }) => link)
+    const ended = links.filter(({ peer }) => !this.#isAllowed(peer))
+    for (const link of ended) link.end('it is no longer admitted')
+    return ended.map(({ peer }) => peer)
+  }
+
+  /** Called every `stepMs`. */
+  sendStatusAndCheckLiveness(stepMs: number): void {
+    if (this.#connections.size === 0) return
+    const impairmentOf = this.#options.impairments?.()
+    for (const [peer, connection] of this.#connections) {
+      connection.setImpairment(impairmentOf?.(peer))
+      connection.link.checkLiveness(stepMs)
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const connection of this.#handshakes) connection.abort(new Error('closing'))
+    for (const { link } of this.#connections.values()) link.end('closing')
+  }
+
+  async #admit(connection: MessageStream, encrypter: ConnectionEncrypter): Promise<void> {
+    const { tuning, counters, log } = this.#host
+    const address = 'remoteAddr' in connection ? String(connection.remoteAddr) : 'unknown'
+    const { signal, clear } = timeoutSignal(tuning.addressDialTimeoutMs)
+    this.#handshakes.add(connection)
+    try {
+      const secured = await encrypter.secureInbound(connection, { signal })
+      refuseEmptyPackets(secured.connection)
+      const peer = secured.remotePeer.toString()
+      counters.handshakesInbound++
+      const { roster, impairments } = this.#options
+      const incumbent = this.#connections.get(peer)
+      const isContested = incumbent !== undefined && (await incumbent.ping())
+      const accepts = (): boolean => this.#checkAdmission(peer)
+      const isAccepted = await roster.exchangeInHandshake(secured.connection, peer, accepts, signal)
+      if (!isAccepted) throw new Error(`${peer} is refused`)
+      const newcomer = new LeafConnection(this.#connectionHost, peer, address, secured.connection)
+      if (isContested) await this.#evictDuplicateProcess(incumbent, newcomer)
+      if (!newcomer.link.isUp || this.#isClosed || !accepts()) throw new Error(`${peer} is refused`)
+      this.#connections.get(peer)?.link.end('the leaf connected again')
+      this.#connections.set(peer, newcomer)
+      log.debug({ peer, address }, 'leaf connected')
+      newcomer.startServingLeaf(impairments?.()(peer))
+    } catch (error) {
+      log.debug({ address, err: error }, 'leaf not admitted')
+      connection.abort(error as Error)
+    } finally {
+      clear()
+      this.#handshakes.delete(connection)
+    }
+  }
+
+  #isAllowed(peer: PeerId): boolean {
+    return this.#options.grants.isLeaf(peer) && this.#host.allows(peer)
+  }
+
+  /** Counts a refusal. */
+  #checkAdmission(peer: PeerId): boolean {
+    const { tuning, counters, log } = this.#host
+    const hasRoom = this.#connections.has(peer) || this.#connections.size < tuning.leavesMax
+    if (hasRoom && this.#isAllowed(peer)) return true
+    counters.peersTurnedAway++
+    if (!hasRoom && !this.#hasLoggedFull) {
+      this.#hasLoggedFull = true
+      log.warn({ max: tuning.leavesMax }, 'leaves are refused: raise connections.leaves')
+    }
+    return false
+  }
+
+  /**
+   * Two processes have one identity. The younger one must stop; in doubt, the newcomer
+   * (L11 younger-leaf-stops).
+   */
+  async #evictDuplicateProcess(incumbent: LeafConnection, newcomer: LeafConnection): Promise<void> {
+    await newcomer.awaitProcessInfo()
+    const [held, offered] = [incumbent.run, newcomer.run]
+    const isSameProcess = held !== undefined && held.id === offered?.id
+    if (isSameProcess || !incumbent.link.isUp || !newcomer.link.isUp) return
+    const copy = held && offered && offered.startedAt < held.startedAt ? incumbent : newcomer
+    this.#options.observer?.onDuplicateLeaf(copy.link.peer, copy.neighbour.address)
+    await copy.evictAsDuplicate()
+  }
+}

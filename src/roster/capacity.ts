@@ -1,0 +1,54 @@
+/** Whether the roster has room for one more record. Each admin machine checks alone, so a merge may exceed a limit. */
+import { HearsayError } from '../errors.ts'
+import { GRANTS_MAX, LEAVES_MAX, MAP_LINKS_MAX, MEMBERS_MAX, ROSTER_BYTES_MAX } from './limits.ts'
+import type { Statement } from './records.ts'
+import type { Roster } from './roster.ts'
+import { toAsciiJson } from './signed.ts'
+
+/** What a record has besides its statement, at most: the hash of its predecessor, and its signature. */
+const RECORD_OVERHEAD_BYTES = 150
+
+type RosterAdditions = Partial<Record<'member' | 'leaf' | 'map' | 'grant', boolean>>
+
+const rosterFullError = (why: string): HearsayError =>
+  new HearsayError('ROSTER_FULL', `the roster is full: ${why}`)
+
+/** For a record that gives something. Throws ROSTER_FULL. */
+export function assertRosterCanGrow(roster: Roster, adds: RosterAdditions = {}): void {
+  const { maps: table } = roster
+  const members = roster.members().length + Number(adds.member === true)
+  const maps = table.sizes.size + Number(adds.map === true)
+  if (adds.member === true && members > MEMBERS_MAX)
+    throw rosterFullError(`it has at most ${MEMBERS_MAX} members`)
+  if (adds.leaf === true && table.leafCount >= LEAVES_MAX)
+    throw rosterFullError(`it has at most ${LEAVES_MAX} leaves`)
+  if (adds.grant === true && table.grantRecords.size >= GRANTS_MAX)
+    throw rosterFullError(
+      `it has at most ${GRANTS_MAX} grants; one grant for a prefix serves many leaves`,
+    )
+  const mapsMax = Math.floor(MAP_LINKS_MAX / Math.max(1, members - 1))
+  if ((adds.member === true || adds.map === true) && maps > mapsMax)
+    throw rosterFullError(`a fleet of ${members} members has at most ${mapsMax} named maps`)
+  assertRosterBytesBelow(roster, ROSTER_BYTES_MAX.invite)
+}
+
+/** For many records at once, which must leave the room for removals free. Throws ROSTER_FULL. */
+export function assertRecordsFitRoster(roster: Roster, statements: readonly Statement[]): void {
+  const bytes = statements.reduce(
+    (sum, one) => sum + toAsciiJson(one).length + RECORD_OVERHEAD_BYTES,
+    roster.bytes,
+  )
+  assertRosterBytesBelow({ bytes }, ROSTER_BYTES_MAX.invite)
+}
+
+/** For a record that takes something away. Throws ROSTER_FULL. */
+export function assertRemovalFitsRoster(roster: Roster): void {
+  assertRosterBytesBelow(roster, ROSTER_BYTES_MAX.remove)
+}
+
+function assertRosterBytesBelow({ bytes }: Pick<Roster, 'bytes'>, bytesMax: number): void {
+  if (bytes < bytesMax) return
+  throw rosterFullError(
+    `its history has ${bytesMax / 2 ** 20} MiB. "hearsay fleet init --new-key" creates one without history`,
+  )
+}

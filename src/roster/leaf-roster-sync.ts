@@ -1,0 +1,217 @@
+/**
+ * The roster on the link between a leaf and its member. Both exchange it in the handshake (F4). Later, only the member begins an
+ * exchange, so a leaf cannot keep it busy with that.
+ */
+import type { MessageStream } from '@libp2p/interface'
+import { setPauseAwareTimeout } from '../net/deadlines.ts'
+import type { LeafRosterPort, RosterLink, RosterSession } from '../net/roster-port.ts'
+import type { PeerId } from '../net/transport.ts'
+import { StreamChannel } from './channel.ts'
+import type { Channel } from './channel.ts'
+import { exchangeRoster } from './exchange.ts'
+import { MESSAGE_BYTES_MAX, MESSAGE_MS } from './limits.ts'
+import type { Roster } from './roster.ts'
+import { protocolViolationError } from './signed.ts'
+
+/** A member updates 100 leaves a second, so a change of the roster does not keep it from its clients. */
+const STEP_MS = 50
+const LEAVES_PER_STEP = 5
+/** The two sides take turns, so a peer is at most one message ahead. */
+const UNREAD_MAX = 2
+
+export interface LeafRosterSyncHost extends Pick<
+  LeafRosterPort,
+  'addressesFromJoinTickets' | 'memberAddresses'
+> {
+  self: PeerId
+  roster(): Roster | undefined
+  wasRemovedFromFleet(): boolean
+  /** A member says that this daemon was removed. */
+  removed(member: PeerId): void
+}
+
+/** What a peer has of a roster. Revisions of a roster that was replaced mean nothing. */
+interface Sent {
+  roster: Roster
+  revision: number
+  /** `Roster.revisionForLeaves` when the exchange began. */
+  revisionForLeaves: number
+}
+
+export class LeafRosterSync implements LeafRosterPort {
+  readonly #host: LeafRosterSyncHost
+  /** The leaves of this member. The one that was updated last comes last. */
+  readonly #leaves = new Set<RosterSyncSession>()
+  readonly #sentInHandshake = new WeakMap<MessageStream, Sent>()
+  #isScheduled = false
+
+  constructor(host: LeafRosterSyncHost) {
+    this.#host = host
+  }
+
+  get wasRemovedFromFleet(): boolean {
+    return this.#host.wasRemovedFromFleet()
+  }
+
+  isMember(peer: PeerId): boolean {
+    return this.#host.roster()?.membershipOf(peer) === 'member'
+  }
+
+  addressesFromJoinTickets(): readonly string[] {
+    return this.#host.addressesFromJoinTickets()
+  }
+
+  memberAddresses(): ReturnType<LeafRosterPort['memberAddresses']> {
+    return this.#host.memberAddresses()
+  }
+
+  async exchangeInHandshake(
+    stream: MessageStream,
+    peer: PeerId,
+    accepts: () => boolean,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const roster = this.#host.roster()
+    if (roster === undefined) return false
+    const channel = new StreamChannel(stream, signal)
+    const { revisionForLeaves } = roster
+    const proof = roster.membershipRecordOf(this.#host.self)
+    const { standing, revision } = await exchangeRoster(roster, peer, channel, 'no receipts', proof)
+    if (!accepts()) {
+      await channel.waitForPeerClose()
+      return false
+    }
+    if (standing === 'removed' && this.isMember(peer)) this.#host.removed(peer)
+    if (standing === 'removed' || standing === 'unlisted') {
+      throw new Error(`its roster says ${standing}`)
+    }
+    // The revision is 0 if the peer lacks receipts.
+    if (revision > 0) this.#sentInHandshake.set(stream, { roster, revision, revisionForLeaves })
+    channel.detachFromStream()
+    return true
+  }
+
+  openSessionWithLeafNode(leaf: PeerId, link: RosterLink): RosterSession {
+    const session = new RosterSyncSession(leaf, link, this.#sentInHandshake.get(link.stream))
+    this.#leaves.add(session)
+    this.broadcastUpdates()
+    return {
+      receive: (bytes) => {
+        if (!session.isExchanging)
+          throw protocolViolationError('a roster message that was not asked for')
+        session.enqueueReceived(bytes)
+      },
+      close: () => {
+        this.#leaves.delete(session)
+        session.close()
+      },
+    }
+  }
+
+  openSessionWithUpstream(member: PeerId, link: RosterLink): RosterSession {
+    const session = new RosterSyncSession(member, link, undefined)
+    const answer = async (): Promise<void> => {
+      while (session.hasUnreadMessages && !session.isExchanging) {
+        await session.syncRoster(this.#host.roster()!)
+      }
+    }
+    return {
+      receive: (bytes) => {
+        session.enqueueReceived(bytes)
+        void answer()
+      },
+      close: () => session.close(),
+    }
+  }
+
+  /** Sends each connected leaf what it has not been sent yet. */
+  broadcastUpdates(): void {
+    if (this.#leaves.size === 0 || this.#isScheduled) return
+    this.#isScheduled = true
+    setTimeout(() => this.#syncOutdatedLeafNodes(), STEP_MS).unref()
+  }
+
+  #syncOutdatedLeafNodes(): void {
+    this.#isScheduled = false
+    const roster = this.#host.roster()
+    if (roster === undefined) return
+    const due = [...this.#leaves].filter(
+      (session) => !session.isExchanging && session.hasUnsentUpdates(roster),
+    )
+    for (const session of due.slice(0, LEAVES_PER_STEP)) {
+      this.#leaves.delete(session)
+      this.#leaves.add(session)
+      void session.syncRoster(roster).then(() => this.broadcastUpdates())
+    }
+    if (due.length > LEAVES_PER_STEP) this.broadcastUpdates()
+  }
+}
+
+/** The exchanges on one link, one at a time. One that fails ends the link. */
+class RosterSyncSession implements Channel {
+  isExchanging = false
+  readonly #peer: PeerId
+  readonly #link: RosterLink
+  readonly #unread: Uint8Array[] = []
+  #sent: Sent | undefined
+  #wake: (() => void) | undefined
+
+  constructor(peer: PeerId, link: RosterLink, sent: Sent | undefined) {
+    this.#peer = peer
+    this.#link = link
+    this.#sent = sent
+  }
+
+  get hasUnreadMessages(): boolean {
+    return this.#unread.length > 0
+  }
+
+  hasUnsentUpdates(roster: Roster): boolean {
+    return (
+      this.#sent?.roster !== roster || this.#sent.revisionForLeaves !== roster.revisionForLeaves
+    )
+  }
+
+  async syncRoster(roster: Roster): Promise<void> {
+    const since = this.#sent?.roster === roster ? this.#sent.revision : 0
+    const { revisionForLeaves } = roster
+    this.isExchanging = true
+    try {
+      const { revision } = await exchangeRoster(roster, this.#peer, this, since)
+      this.#sent = { roster, revision, revisionForLeaves }
+    } catch (error) {
+      this.#link.end(`the roster was not exchanged: ${(error as Error).message}`)
+    } finally {
+      this.isExchanging = false
+    }
+  }
+
+  /** Throws PROTOCOL_VIOLATION. */
+  enqueueReceived(bytes: Uint8Array): void {
+    if (bytes.byteLength > MESSAGE_BYTES_MAX || this.#unread.length >= UNREAD_MAX) {
+      throw protocolViolationError('too much of a roster')
+    }
+    this.#unread.push(bytes)
+    this.#wake?.()
+  }
+
+  send(message: object): void {
+    this.#link.send(Buffer.from(JSON.stringify(message)))
+  }
+
+  async receive(): Promise<Uint8Array> {
+    if (!this.hasUnreadMessages && this.#link.stream.status === 'open') {
+      const cancel = setPauseAwareTimeout(MESSAGE_MS, () => this.#wake?.())
+      await new Promise<void>((resolve) => (this.#wake = resolve))
+      cancel()
+    }
+    const bytes = this.#unread.shift()
+    if (bytes === undefined) throw new Error('no answer in time')
+    return bytes
+  }
+
+  close(): void {
+    this.#unread.length = 0
+    this.#wake?.()
+  }
+}

@@ -1,0 +1,183 @@
+/**
+ * What the roster says of leaves, grants and maps (L1 new-record-types, N1 map-creation). Like the
+ * roster, it depends only on the set of records.
+ * Rules: docs/internals/maps.md#the-roster
+ */
+import { DEFAULT_MAP, matchesMapPattern } from '../api/maps.ts'
+import type { MapAccess } from '../api/maps.ts'
+import type { Grant, NamedPeer, RosterLeaf } from '../api/roster.ts'
+import type { PeerId } from '../net/transport.ts'
+import type { MapStatement, StatementOf } from './records.ts'
+
+interface Leaf {
+  name: string
+  hasOwnMap: boolean
+  /** False: `fleet init --new-key` has copied it, and it has used no ticket of this roster. */
+  joined: boolean
+}
+
+export class MapAccessTable {
+  /** Whether there is any record of these types, in force or not. */
+  isUsed = false
+  /** Without the removed ones. */
+  readonly #leaves = new Map<PeerId, Leaf>()
+  /** The named maps, without the dropped ones. */
+  readonly #sizes = new Map<string, number>()
+  readonly #dropped = new Set<string>()
+  readonly #resyncs = new Map<string, number>()
+  /** The grants in force, by the hash of their records. */
+  readonly #grants = new Map<string, Grant>()
+  readonly #undone = new Set<string>()
+  /** Caches. Each record empties them. */
+  readonly #access = new Map<PeerId, Map<string, MapAccess>>()
+  #writers: Map<string, NamedPeer[]> | undefined
+
+  /** The size of each named map, bytes. */
+  get sizes(): ReadonlyMap<string, number> {
+    return this.#sizes
+  }
+
+  get droppedMaps(): ReadonlySet<string> {
+    return this.#dropped
+  }
+
+  /** By the hash of their records. Two admin machines may have signed the same grant. */
+  get grantRecords(): ReadonlyMap<string, Grant> {
+    return this.#grants
+  }
+
+  get leafCount(): number {
+    return this.#leaves.size
+  }
+
+  has(map: string): boolean {
+    return map === DEFAULT_MAP || this.#sizes.has(map)
+  }
+
+  resyncRequestCount(map: string): number {
+    return this.#resyncs.get(map) ?? 0
+  }
+
+  leaf(peer: PeerId): RosterLeaf | undefined {
+    const leaf = this.#leaves.get(peer)
+    if (leaf === undefined) return undefined
+    const { name, joined, hasOwnMap } = leaf
+    return { peer, name, joined, ownMap: hasOwnMap && this.#sizes.has(name) }
+  }
+
+  leafNodes(): RosterLeaf[] {
+    return [...this.#leaves.keys()].map((peer) => this.leaf(peer)!)
+  }
+
+  grants(): Grant[] {
+    const textOf = ({ map, pattern, access }: Grant): string => `${map} ${pattern} ${access}`
+    const distinct = new Map([...this.#grants.values()].map((one) => [textOf(one), one]))
+    return [...distinct.keys()].sort().map((text) => distinct.get(text)!)
+  }
+
+  /** The maps that a leaf may hold. Empty for any other peer. */
+  accessOf(peer: PeerId): ReadonlyMap<string, MapAccess> {
+    const cached = this.#access.get(peer)
+    if (cached !== undefined) return cached
+    const held = new Map<string, MapAccess>()
+    const leaf = this.leaf(peer)
+    if (leaf === undefined) return held
+    if (leaf.ownMap) held.set(leaf.name, 'write')
+    for (const { pattern, map, access } of this.#grants.values()) {
+      if (matchesMapPattern(pattern, leaf.name) && this.has(map) && held.get(map) !== 'write')
+        held.set(map, access)
+    }
+    this.#access.set(peer, held)
+    return held
+  }
+
+  writersOf(map: string): readonly NamedPeer[] {
+    if (this.#writers === undefined) {
+      this.#writers = new Map([...this.#sizes.keys()].map((name) => [name, []]))
+      for (const [peer, { name }] of this.#leaves) {
+        for (const [held, access] of this.accessOf(peer))
+          if (access === 'write') this.#writers.get(held)!.push({ peer, name })
+      }
+    }
+    return this.#writers.get(map) ?? []
+  }
+
+  /** Whether a leaf of this name may write a map that other leaves may write too. */
+  hasWriteGrant(name: string): boolean {
+    return [...this.#grants.values()].some(
+      ({ pattern, access }) => access === 'write' && matchesMapPattern(pattern, name),
+    )
+  }
+
+  /** Records that say the same without the history, for a new admin key. */
+  *statements(): Generator<MapStatement> {
+    const unowned = new Map(this.#sizes)
+    for (const { peer, name, ownMap } of this.leafNodes()) {
+      yield { type: 'leaf', peer, name, ...(ownMap && { ownMapBytes: this.#sizes.get(name)! }) }
+      if (ownMap) unowned.delete(name)
+    }
+    for (const [map, bytesMax] of unowned) yield { type: 'map', map, bytesMax }
+    for (const map of this.#dropped) yield { type: 'drop', map }
+    for (const grant of this.grants()) yield { type: 'grant', ...grant }
+    // A reader remembers how many it has obeyed.
+    for (const [map, times] of this.#resyncs)
+      for (let time = 0; time < times; time++) yield { type: 'resync', map }
+  }
+
+  apply(hash: string, statement: MapStatement): void {
+    this.isUsed = true
+    this.#clearCaches()
+    switch (statement.type) {
+      case 'inviteLeaf':
+        return
+      case 'leaf':
+        return this.#addLeaf(statement)
+      case 'map':
+        return this.#addMap(statement.map, statement.bytesMax)
+      case 'drop':
+        return this.#dropMap(statement.map)
+      case 'resync':
+        this.#resyncs.set(statement.map, this.resyncRequestCount(statement.map) + 1)
+        return
+      case 'grant': {
+        const { pattern, map, access } = statement
+        if (!this.#undone.has(hash) && !this.#dropped.has(map))
+          this.#grants.set(hash, { pattern, map, access })
+        return
+      }
+      case 'ungrant':
+        this.#undone.add(statement.grant)
+        this.#grants.delete(statement.grant)
+    }
+  }
+
+  /** Its own map stays, for the device that replaces it. */
+  removeLeafNode(peer: PeerId): void {
+    if (this.#leaves.delete(peer)) this.#clearCaches()
+  }
+
+  #addLeaf({ peer, name, ticket, ownMapBytes }: StatementOf<'leaf'>): void {
+    if (ownMapBytes !== undefined) this.#addMap(name, ownMapBytes)
+    const leaf = this.#leaves.get(peer) ?? { name, hasOwnMap: false, joined: false }
+    // Two admin machines may have named the peer at the same time. It has only the map of the name that counts.
+    if (name < leaf.name) Object.assign(leaf, { name, hasOwnMap: false })
+    leaf.hasOwnMap ||= name === leaf.name && ownMapBytes !== undefined
+    leaf.joined ||= ticket !== undefined
+    this.#leaves.set(peer, leaf)
+  }
+
+  #addMap(map: string, bytesMax: number): void {
+    if (!this.#dropped.has(map)) this.#sizes.set(map, Math.max(bytesMax, this.#sizes.get(map) ?? 0))
+  }
+
+  #dropMap(map: string): void {
+    this.#dropped.add(map)
+    this.#sizes.delete(map)
+    for (const [hash, grant] of this.#grants) if (grant.map === map) this.#grants.delete(hash)
+  }
+
+  #clearCaches(): void {
+    this.#access.clear()
+    this.#writers = undefined
+  }
+}

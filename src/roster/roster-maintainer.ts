@@ -1,0 +1,156 @@
+/** Keeps the roster of a running daemon: each change is enforced at once, saved, confirmed by a receipt, and passed on. */
+import type { PrivateKey } from '@libp2p/interface'
+import { peerIdFromPrivateKey } from '@libp2p/peer-id'
+import type { Log } from '../log.ts'
+import type { PeerId } from '../net/transport.ts'
+import type { RosterFiles, RosterState } from './files.ts'
+import type { ReceiptBody } from './records.ts'
+import { sign } from './signed.ts'
+
+/** Receipts alone are saved only periodically: members send them again. */
+const SAVE_INTERVAL_MS = 5_000
+
+export interface RosterMaintainerHost {
+  /** There are new records: close what they forbid. */
+  disconnectUnlistedPeers(): void
+  /** There is something that peers may lack. */
+  broadcastUpdates(): void
+  /** New records are on disk. */
+  onRecordsSaved(): void
+  /** Where this daemon can be dialled. */
+  addresses(): string[]
+}
+
+export class RosterMaintainer {
+  readonly self: PeerId
+  readonly files: RosterFiles
+  readonly #identity: PrivateKey
+  readonly #log: Log
+  #state: RosterState | undefined
+  #host: RosterMaintainerHost | undefined
+  #timer: NodeJS.Timeout | undefined
+  #queue: Promise<unknown> = Promise.resolve()
+  #isScheduled = false
+  #recheckedAtSize = -1
+  #saved = { size: -1, revision: -1 }
+  /** The addresses of the latest receipt of this run. */
+  #announcedAddresses: string | undefined
+
+  constructor(files: RosterFiles, identity: PrivateKey, state: RosterState | undefined, log: Log) {
+    this.files = files
+    this.#identity = identity
+    this.self = peerIdFromPrivateKey(identity).toString()
+    this.#log = log
+    if (state !== undefined) this.#setState(state)
+  }
+
+  get state(): RosterState | undefined {
+    return this.#state
+  }
+
+  async start(host: RosterMaintainerHost): Promise<void> {
+    this.#host = host
+    await this.#tryApplyAndSave()
+  }
+
+  async stop(): Promise<void> {
+    clearTimeout(this.#timer)
+    this.#host = undefined
+    await this.#tryApplyAndSave()
+  }
+
+  /** Runs a task after all earlier ones, and before any later one. Every change of the roster goes through here. */
+  runExclusively<T>(task: () => Promise<T>): Promise<T> {
+    const done = this.#queue.then(task)
+    this.#queue = done.catch(() => undefined)
+    return done
+  }
+
+  /** Puts another roster in force, which must be on disk already. Call it inside `runExclusively`. */
+  async replaceRoster(state: RosterState): Promise<void> {
+    this.#setState(state)
+    this.#host?.onRecordsSaved()
+    await this.applyAndSave()
+  }
+
+  /** Enforces and saves the state, and signs a receipt for it. Call it inside `runExclusively`. Throws STORE_FAILED. */
+  async applyAndSave(): Promise<void> {
+    const state = this.#state
+    if (state === undefined) return
+    this.#recheckPeersIfChanged()
+    this.#scheduleBroadcastAndSave()
+    const { roster } = state
+    const { size, revision } = roster
+    // A receipt promises that a removal survives a crash, so it names only what this write has.
+    const saved = { removals: roster.removals.size, latest: roster.latestPeerRemovalHashes() }
+    if (revision !== this.#saved.revision) await this.files.write(state)
+    const hasNewRecords = size !== this.#saved.size
+    this.#saved = { size, revision }
+    if (hasNewRecords) this.#host?.onRecordsSaved()
+    await this.#signRemovalReceipt(state, saved)
+  }
+
+  #setState(state: RosterState): void {
+    const { size, revision } = state.roster
+    this.#state = state
+    this.#saved = { size, revision }
+    this.#recheckedAtSize = -1
+    this.#announcedAddresses = undefined
+    state.roster.onChange = () => this.#scheduleApplyAndBroadcast()
+  }
+
+  /** Reacts in the next turn of the event loop, so once for all records of a message. */
+  #scheduleApplyAndBroadcast(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    setImmediate(() => {
+      this.#isScheduled = false
+      if (this.#host === undefined) return
+      this.#recheckPeersIfChanged()
+      this.#host.broadcastUpdates()
+      if (this.#state?.roster.size !== this.#saved.size) void this.#tryApplyAndSave()
+    })
+  }
+
+  #recheckPeersIfChanged(): void {
+    const size = this.#state?.roster.size ?? -1
+    if (this.#host === undefined || size === this.#recheckedAtSize) return
+    this.#recheckedAtSize = size
+    this.#host.disconnectUnlistedPeers()
+  }
+
+  #scheduleBroadcastAndSave(): void {
+    clearTimeout(this.#timer)
+    if (this.#host === undefined) return
+    this.#timer = setTimeout(() => {
+      this.#host?.broadcastUpdates()
+      void this.#tryApplyAndSave()
+    }, SAVE_INTERVAL_MS)
+  }
+
+  #tryApplyAndSave(): Promise<void> {
+    return this.runExclusively(() => this.applyAndSave()).catch((err: unknown) =>
+      this.#log.error(
+        { err },
+        'the roster was not saved; it is in force, and saved when the disk works',
+      ),
+    )
+  }
+
+  async #signRemovalReceipt(
+    { roster }: RosterState,
+    saved: Pick<ReceiptBody, 'removals' | 'latest'>,
+  ) {
+    if (roster.membershipOf(this.self) !== 'member') return
+    const addresses = this.#host?.addresses()
+    if (addresses === undefined) return
+    const before = roster.removalReceiptOf(this.self)
+    // Only a change here counts: two copies of one daemon must not outbid each other forever.
+    const isMoved = addresses.join() !== (this.#announcedAddresses ?? before?.addresses.join())
+    if (before !== undefined && before.removals >= saved.removals && !isMoved) return
+    this.#announcedAddresses = addresses.join()
+    const version = (before?.version ?? 0) + 1
+    const body: ReceiptBody = { peer: this.self, ...saved, addresses, version }
+    await roster.mergeRemovalReceipt(await sign(this.#identity, 'receipt', body))
+  }
+}
