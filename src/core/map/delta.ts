@@ -35,8 +35,8 @@ export interface Delta {
 }
 
 /**
- * Applies the deltas of one write. Memory is checked for the write as a whole, so that a full
- * replica can still accept a RENAME.
+ * Applies the deltas of one write. The memory check uses the net growth of the whole write. So a
+ * full replica still accepts a RENAME, whose delete frees the memory that its put needs.
  */
 export function applyDeltas(
   change: Change,
@@ -64,10 +64,12 @@ export function applyDeltas(
 /**
  * Merges a delta received by gossip. The merge is commutative and idempotent.
  *
- * Returns the change in the number of missed writes: those whose dot is seen, but whose delta was
- * never applied. The mass-removal guard allows for them, because each may have removed an item that
- * is still stored here (R13 removal-guard). The number rises by one for each unseen dot that this
- * delta supersedes. It falls by one if this delta is itself a missed write that arrives late.
+ * Returns how much to add to the count of missed writes. A write is missed if its dot is seen but
+ * its delta was never applied. Each unseen dot that this delta supersedes adds 1. If this delta is
+ * itself a missed write, it subtracts 1.
+ *
+ * A missed write may have removed an item that is still stored here. So the count tells the
+ * mass-removal guard how many removals to expect (R13 removal-guard).
  */
 export function applyDelta(change: Change, delta: Delta): number {
   // A delta that only announces a large item is not applied: otherwise the superseded values would

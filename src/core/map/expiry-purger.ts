@@ -17,18 +17,19 @@ import type { CommitWork } from '../work.ts'
 /** Maximum items per purge pass. A pass blocks the event loop for a few milliseconds. */
 const ITEMS_PER_PASS = 250
 /**
- * Pause after a pass that reached `ITEMS_PER_PASS`, in milliseconds. This allows more than 20,000
- * purges a second, which keeps up with the maximum write rate, so expired items do not pile up.
+ * Pause after a full purge pass, in milliseconds. Purging must keep up with the maximum write rate,
+ * so the pause is short: more than 20,000 items can still be purged per second.
  */
 const PAUSE_MS = 5
-/** In the replica's index by expiry time, the position just before the earliest item. */
+/** The start of the index of items by expiry time. */
 const EXPIRY_INDEX_START = rangeBoundAtTime(1, 0)
 /**
- * The grace period before purging an item whose TTL can never be extended (E18 fixed-ttl). Digests
- * leave out expired items only by whole minutes, so an expired item must stay for a minute.
+ * The grace period before an item with a fixed TTL is purged (E18 fixed-ttl). Digests include an
+ * expired item until the next full minute. An earlier purge would make the replicas' digests
+ * differ.
  */
 const FIXED_TTL_GRACE_MS = 60_000
-/** Maximum number of expired keys that one call of `advanceExpiryCursor` collects for watchers. */
+/** Maximum number of expired keys that are reported to watchers at a time. */
 const EXPIRIES_PER_CALL = 10_000
 
 interface ExpiryPurgerHost {
@@ -84,7 +85,8 @@ export class ExpiryPurger {
   /** Monotonic time when the next item expires or the next purge is due. */
   nextWakeupAt(now: Now): number {
     if (this.#hasClockGoneBack(now)) return now.mono
-    // An idle named map needs no timer: there may be a thousand of them.
+    // No item can expire. A named map (`hasHardLimits`) then sets no timer, because a daemon may
+    // have a thousand such maps.
     if (!this.#replica.expires)
       return this.#replica.memory.hasHardLimits ? Infinity : this.#nextPurgeAt
     const [next] = this.#replica.fromBound(this.#notifiedBefore)
@@ -165,9 +167,7 @@ export class ExpiryPurger {
     return skew + (hasFixedTtl ? Math.min(grace, FIXED_TTL_GRACE_MS) : grace)
   }
 
-  /**
-   * Whether the clock was set back to before the time up to which watchers were told of expiries.
-   */
+  /** Whether the clock was set back, so that expiries already reported are in the future again. */
   #hasClockGoneBack(now: Now): boolean {
     return compareBounds(this.#notifiedBefore, indexPositionAfterExpired(now.wall)) > 0
   }

@@ -8,10 +8,7 @@ import type { Item } from './item.ts'
 
 type Slots = (Item | undefined)[]
 
-/**
- * The slot count is a power of two that grows with the number of items, until the table takes 4
- * MiB.
- */
+/** Bounds on the cache's slot count, which is a power of two. `SLOTS_MAX` slots take 4 MiB. */
 const SLOTS_MIN = 64
 const SLOTS_MAX = 512 * 1024
 /** With fewer slots per item, collisions would evict many entries. */

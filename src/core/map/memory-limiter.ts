@@ -14,10 +14,10 @@
  * removed, and anti-entropy fetches the item when there is room (R19 skip-when-full). Removals are
  * always accepted.
  *
- * A leaf (an untrusted daemon with access to only some named maps) can make any item look exempt
- * from these limits, or like an overwrite. So a named map also has hard limits: above twice the
- * higher limit it accepts no item at all, and its buffers are bounded in proportion to its size
- * (N4 map-isolation).
+ * Overwrites and some internal items, such as TTL changes, bypass these limits. A leaf (an
+ * untrusted daemon) could abuse that in the named maps that it may write. So a named map also has
+ * hard limits, without exceptions. Above twice the higher limit, the map accepts no item at all.
+ * Its buffers are bounded in proportion to its size (N4 map-isolation).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -70,8 +70,8 @@ const RETRY_GROWTH_FACTOR = 1.25
  */
 const BUFFER_BYTES_MIN = 1024 * 1024
 /**
- * The maximum number of siblings of a key in a map that untrusted daemons may write: one for each
- * possible member of the cluster. Updating a key costs time for each sibling.
+ * The maximum number of siblings per key, because each sibling slows down updates of the key. The
+ * limit allows one sibling for each possible member. It applies only if `hasHardLimits` is set.
  */
 const SIBLINGS_HARD_MAX = 4096
 
@@ -120,8 +120,8 @@ export class MemoryLimiter {
   }
 
   /**
-   * In a map that untrusted daemons may write, the size limit of each of these: the causal context,
-   * the queue of received messages, and the changes that cannot be applied yet. Otherwise Infinity.
+   * The size limit that applies separately to the causal context, the queue of received messages
+   * and the hold-back queue. Infinity if the map has no hard limits.
    */
   get bufferBytesMax(): number {
     return this.hasHardLimits ? Math.max(this.#limits.writes, BUFFER_BYTES_MIN) : Infinity
@@ -181,8 +181,10 @@ export class MemoryLimiter {
 
   /**
    * Returns whether a peer's item fits the memory limit. If not, records the item as skipped.
-   * `superseded` returns the local items that the new item is known to supersede. `maybeSuperseded`
-   * returns those that it might supersede, which only a later pull can tell.
+   *
+   * `superseded` returns the local items that the new item replaces. Their memory counts as free.
+   * `maybeSuperseded` returns the local items that it may replace. They only serve to estimate how
+   * much memory a retry needs.
    */
   admitOrSkipItem(
     change: PendingChangeSize,
@@ -202,9 +204,9 @@ export class MemoryLimiter {
   }
 
   /**
-   * Whether a peer's item would exceed twice the map's size limit, or the sibling limit. If so,
-   * records the item as skipped. This check also applies to items that are exempt from the normal
-   * memory limit. `siblingCount` is the number of items that the key already has.
+   * Whether accepting a peer's item would break a hard limit: the key would have too many siblings,
+   * or the map would grow beyond twice its size limit. If so, records the item as skipped. No item
+   * is exempt from this check. `siblingCount` is the number of items that the key already has.
    */
   exceedsHardLimit(change: PendingChangeSize, item: Item, siblingCount: number): boolean {
     const ceiling = 2 * Math.max(this.#limits.peers, BUFFER_BYTES_MIN)

@@ -63,7 +63,8 @@ class Aggregate implements HasHashWords {
 /** A tree node. The inherited totals cover all items in its subtree. */
 class Node<T> extends Aggregate {
   /**
-   * Items of a leaf, or the least items of an inner node's children. The first `length` are in use.
+   * In a leaf: the items. In an inner node: the first item of each child. Slots from index `length`
+   * on are unused.
    */
   slots: T[]
   /** Undefined in a leaf. */

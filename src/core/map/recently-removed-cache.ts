@@ -1,10 +1,14 @@
 /**
- * A cache of items that were recently removed without a known delete. Either they expired, or a
- * peer had seen their dot but had no such item under their key.
+ * A cache of recently removed items. It detects a dot that was issued twice, for different keys
+ * (R14 dot-conflict).
  *
- * The cache detects a dot that was issued twice, for different keys (R14 dot-conflict).
- * Anti-entropy compares key by key, so each side would silently take its own item as removed. While
- * the removed item is cached, the conflict is detected as soon as the other item arrives.
+ * Suppose that replica A has the dot under key x, and replica B has it under key y. Anti-entropy
+ * compares key by key. A finds that B has seen the dot but lacks the item of x, so A removes that
+ * item. B likewise removes the item of y, and both writes would be lost silently. With this cache,
+ * A notices the conflict when the item of y arrives.
+ *
+ * Only items that were removed without a known delete are cached: expired items, and items removed
+ * as in this example.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -57,10 +61,10 @@ export class RecentlyRemovedCache {
 }
 
 /**
- * Resolves a conflict between two different items with the same dot, one of them already removed
- * here. The greater hash wins, as it does between stored items. Otherwise replicas could replace
- * the two with each other forever. A removed item with an expiry always loses: it disappears
- * anyway.
+ * Resolves a conflict between a removed item and a peer's different item with the same dot. The
+ * greater hash wins, as between stored items. All replicas must pick the same winner, or they could
+ * swap the two items forever. Exception: if the removed item has an expiry, it loses, because
+ * restoring it would not last.
  */
 export function removedItemWinsDotConflict(removedItem: Item, otherHashPrefix: string): boolean {
   return removedItem.expiry === 0 && hashPrefix(removedItem) > otherHashPrefix

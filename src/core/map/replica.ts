@@ -111,12 +111,15 @@ const BY_TIME: RangeIndexOptions<Item> = {
 }
 
 /**
- * The size limit of the cache of recently removed items, as a fraction of the map's capacity. It
- * applies to all maps but `default`. Without this limit and `SLAB_SHARE`, a thousand small maps
- * that purge items would retain gigabytes.
+ * The size limit of the cache of recently removed items, as a fraction of the map's capacity. A
+ * daemon may have a thousand small maps, and 8 MiB of cache for each would add up to gigabytes. The
+ * map `default` has only the 8 MiB limit.
  */
 const REMOVED_CACHE_SHARE = 1 / 64
-/** The size limit of a slab, as a fraction of the map's capacity. Not for the map `default`. */
+/**
+ * The size limit of a slab, as a fraction of the map's capacity, so that small maps do not retain
+ * large slabs. It does not apply to the map `default`.
+ */
 const SLAB_SHARE = 1 / 128
 
 export interface ItemChanges {
@@ -138,8 +141,9 @@ export class Replica {
     () => this.memory.bufferBytesMax * REMOVED_CACHE_SHARE,
   )
   /**
-   * Expiry records and counter tombstones that a peer has removed, but that this read-only replica
-   * keeps until the values that depend on them are gone too (L7 defer-early-removals).
+   * Items that a peer has removed, but that this read-only replica still needs
+   * (L7 defer-early-removals). Each is a key's TTL or a counter's tombstone, and hides values that
+   * are still stored here. Removing the item now would make those values reappear.
    */
   readonly kept = new Set<Item>()
   readonly changes = new ChangeLog(undefined, () => this.memory.logBytesMax)
@@ -349,7 +353,7 @@ export class Replica {
     )
   }
 
-  /** The number of stored items that sort before `bound`. */
+  /** The number of stored items before `bound`, in the order that `RangeBound` describes. */
   rank(bound: RangeBound): number {
     return this.#byTime.rank(comparatorFor(bound))
   }

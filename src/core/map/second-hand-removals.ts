@@ -1,14 +1,16 @@
 /**
- * Second-hand removals: the dots whose removal this replica knows only from a peer's report. It saw
- * neither their items nor the mutations that removed them. So when another replica doubts such a
- * removal and asks for confirmation, this replica cannot confirm it independently: its own
- * knowledge may come from the very peer that is in doubt (R13 removal-guard).
+ * Second-hand removals: dots that this replica considers removed only because a peer said so. This
+ * replica saw neither the item nor the delete.
  *
- * Every replica has very many such dots, since they include everything removed before it joined. So
- * the set is approximate, with false positives but no false negatives. Each actor has a bounded
- * number of intervals, and the smallest gaps are merged first. Beyond `ACTORS_MAX`, the oldest
- * actors move to a bitmap indexed by an id prefix, and all their dots count as second-hand. A false
- * positive only discards a valid confirmation.
+ * A replica that doubts a removal asks its other peers to confirm the removal (R13 removal-guard).
+ * A second-hand removal does not count as a confirmation, because the report may have come from the
+ * peer that is in doubt.
+ *
+ * There are very many such dots: they include everything removed before this replica joined. So the
+ * set is approximate. It has no false negatives, and a false positive only discards a valid
+ * confirmation. Each actor has a bounded number of intervals, and the smallest gaps are merged
+ * first. Beyond `ACTORS_MAX`, the oldest actors move to a bitmap indexed by an id prefix, and all
+ * their dots count as second-hand.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

@@ -30,8 +30,8 @@ export interface SkipDetails {
   /** The free memory that the item needs in order to be accepted. */
   freeBytesNeeded: number
   /**
-   * Whether the item hit the map's hard limit (N4 map-isolation). The normal memory limit always
-   * admits the items that EXPIRE and PERSIST write, but the hard limit admits nothing.
+   * Whether the item hit the map's hard limit (N4 map-isolation). Only this limit can cause a TTL
+   * change to be skipped, because TTL changes are exempt from the normal memory limit.
    */
   isOverHardLimit: boolean
 }
@@ -63,7 +63,10 @@ class SkippedItemGroup implements SkipDetails {
 
 export class SkippedItems {
   #groups: SkippedItemGroup[] = []
-  /** The union of all groups. Its totals also count items whose dots did not fit in this cache. */
+  /**
+   * All groups combined. If the cache is full, a skipped item still counts in `bytes` and
+   * `freeBytesNeeded`, but its dot is not recorded.
+   */
   #union = new SkippedItemGroup()
   /**
    * Whether this cache had no room for some skipped dots, so that every pull resends their items.
@@ -113,8 +116,8 @@ export class SkippedItems {
   }
 
   /**
-   * Forgets about as many skipped items as fit into `freeBytes`, so that the next pull fetches
-   * them. Also clears `hasOverflowed`.
+   * Removes skipped items from this cache, so that the next pull fetches them. Their total size is
+   * roughly `freeBytes` at most. Also clears `hasOverflowed`.
    */
   allowRefetch(freeBytes: number): void {
     let left = freeBytes

@@ -82,8 +82,8 @@ export class SlabAllocator {
   /** The slabs that lost an item since the latest `compact` call, and are less than half full. */
   #newlySparseSlabs = new Set<Slab>()
   /**
-   * The slabs that were less than half full at the latest `compact` call. The next call empties
-   * them.
+   * The slabs that were less than half full at the latest `compact` call. The next call moves their
+   * items to other slabs.
    */
   #slabsDueForCompaction = new Set<Slab>()
 

@@ -17,16 +17,17 @@ import { encodeNumberedRecord, decodeNumberedRecord } from './change-log/change-
 import type { RawBatch, RawRecord } from './records/raw-batch.ts'
 
 /**
- * This log shares the store's numbered records with the change log (`encodeNumberedRecord`). The
- * change log uses the low numbers, so this log starts far above them.
+ * This log and the change log store their entries under the same key prefix, followed by a record
+ * number (`encodeNumberedRecord`). This log starts at a high number, so that the keys never
+ * collide.
  */
 const FIRST_RECORD_NUMBER = 2 ** 31
 /**
- * No more dots are appended to an entry of this size, because each append rewrites the entry on
- * disk.
+ * An entry is full once it reaches this size. Entries must stay small, because each append rewrites
+ * the whole entry on disk.
  */
 const ENTRY_BYTES = 2048
-/** Bounds on the number of entries, which otherwise scales with the map's capacity. */
+/** The log's entry limit scales with the map's capacity, within these bounds. */
 const ENTRIES_MIN = 32
 const ENTRIES_MAX = 2048
 
@@ -107,8 +108,11 @@ export class TentativeRemovalLogUpdate {
   }
 
   /**
-   * Logs the dots of purged items, which had all expired by the time `expiredBy`. If the log is
-   * full, they are not logged: peers are more likely to still store the items of earlier entries.
+   * Logs the dots of purged items, which had all expired by the time `expiredBy`.
+   *
+   * If the log is full, the dots are not logged, and their purge is final. The older entries are
+   * worth more: a purge can be undone only if a peer still has the items, and older items are more
+   * likely to have reached a peer.
    */
   logPurgedDots(purgedDots: readonly Dot[], expiredBy: number): void {
     const recordNumber = purgedDots.length === 0 ? undefined : this.#findRecordWithRoom()

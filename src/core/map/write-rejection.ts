@@ -32,7 +32,7 @@ export interface WriteLimits {
   siblings: number
   /**
    * The maximum number of mutations that a command makes in one commit. A larger command is split
-   * over several commits. Defaults to the limit of an atomic write.
+   * over several commits. Defaults to `ATOMIC_MUTATIONS_MAX` (10,000).
    */
   wholeMutations?: number
 }

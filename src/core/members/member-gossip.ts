@@ -117,9 +117,9 @@ export class MemberGossip {
       if (kept === undefined) continue
       if (!isNewer(kept, record)) known.push(record.peer)
       else if (this.#list.hasHolders && record.version === 0) {
-        // Version 0 is a placeholder, so the peer lacks the real record. The peer ignores records
-        // of daemons that it does not know as writers of this map, so an earlier copy may have been
-        // dropped. Send the record again.
+        // The peer has only a placeholder (version 0) for this member, so send the real record
+        // again. The peer may have ignored the record earlier, before it knew that the member may
+        // write this map. The placeholder shows that the peer knows now.
         exchange.unsent.add(record.peer)
         this.#list.isUnsettled = true
       }
@@ -156,7 +156,8 @@ export class MemberGossip {
     const now = this.#host.now()
     const isNew = this.#host.isNew()
     if (this.#list.self.record.isNew !== isNew) this.#list.describe({ isNew })
-    // The daemon expires members only in the list of the map `default`. Other maps do so here.
+    // Expire unreachable members of a named map. For the map `default`, `daemon/members/members.ts`
+    // does this.
     if (this.#list.hasHolders && now.mono >= this.#expiredAt + EXPIRE_EVERY_MS) {
       this.#expiredAt = now.mono
       this.#list.expire(now)

@@ -3,20 +3,22 @@
  * The list survives an engine restart. The daemon persists it, and `member-gossip.ts` replicates
  * it.
  *
- * There are no heartbeats. As in link-state routing, each record lists neighbours of its member,
- * and a member is reachable if these links form a path to it. So a daemon behind a failed hub or a
- * partition becomes unreachable without any message about it.
+ * There are no heartbeats. As in link-state routing, each record lists neighbours of its member. A
+ * member is reachable if these links form a path to it. So when a hub fails, each daemon can work
+ * out that the members behind the hub are unreachable too. A leaf (a restricted daemon) can only be
+ * the end of a path.
  *
  * A daemon advertises a link only if the advertised links do not reach that neighbour yet, and
  * withdraws the link when it closes. So every real link is covered by a path of advertised links,
  * and every advertised link is real. In a large fleet most links never change a record.
  *
- * A member that is unreachable for `forgetAfterMs` is dropped, unless the `keeps` callback retains
- * it. Dropped members are remembered locally, because silence does not prove that they are gone.
+ * A member that is unreachable for `forgetAfterMs` is dropped from the list, unless the `keeps`
+ * callback retains it. A dropped member may still be running, so this daemon notes it in a
+ * separate, local list.
  *
  * In a map other than `default`, the list has exactly the daemons that the roster (the signed
  * access list) allows to write the map (N3 holder-list). The roster recreates these entries, so
- * such a list need not be persisted. No path leads through a leaf (a restricted daemon).
+ * such a list need not be persisted.
  */
 import { evictOldest } from '../evict-oldest.ts'
 import type { Hash } from '../map/item.ts'
@@ -34,17 +36,17 @@ import type { MemberFields, MemberRecord } from './record.ts'
 /** All members detect a daemon's failure within this time after the first one does. */
 const NOTICED_WITHIN_MS = 60_000
 /**
- * How many of the members that were dropped as unreachable are remembered. The latest are kept.
- * While this daemon remembers any, it does not assume that it is the whole fleet.
+ * The size limit of the list of members that were dropped as unreachable. The oldest entry is
+ * evicted first. While that list is not empty, this daemon does not assume that it is alone.
  */
 export const DROPPED_MEMBERS_MAX = 100
 
-/** A daemon with write access to a map: any full member, or a leaf that was granted access. */
+/** A member or a leaf that may write a map. */
 export interface MapWriter {
   peer: string
   name: string
   isLeaf: boolean
-  /** Whether this daemon has left the fleet, according to the fleet-wide member list. */
+  /** Whether the writer has left the fleet, according to the member list of the map `default`. */
   isGone: boolean
 }
 
@@ -90,8 +92,8 @@ export interface NameAndRelease {
 }
 
 /**
- * How long the sender of a record has known the member, and how long it has not seen it. These are
- * durations, so clocks need not be synchronized.
+ * Sent with a member's record. `knownMs` is the time since the sender first saw the member, and
+ * `silentMs` the time since the sender last saw the member. Durations need no synchronized clocks.
  */
 export interface MemberAges {
   knownMs: number
@@ -111,8 +113,9 @@ export interface MemberListOptions {
   /** How long a member may be unreachable before this daemon stops waiting for it to return. */
   forgetAfterMs: number
   /**
-   * Whether a member stays in the list after `forgetAfterMs`. `hasDeparted`: the member is gone, or
-   * an operator has forgotten it.
+   * Returns true to keep a member in the list although it has been unreachable for `forgetAfterMs`.
+   * `hasDeparted` is true if the member has left the fleet, or an operator has forgotten the
+   * member.
    */
   keeps?: (peer: string, hasDeparted: boolean) => boolean
 }
@@ -121,13 +124,13 @@ export type DroppedMember = Pick<MemberEntry, 'record' | 'firstSeen' | 'lastSeen
 
 interface Entry extends MemberEntry {
   /**
-   * Set if the member's link to this daemon has closed: when the link closed, and when the member's
-   * last message arrived. Both times are monotonic.
+   * Present if the direct link to the member has closed. `at` is the time of the close, and
+   * `heardAt` the time of the member's last message. Both times are monotonic.
    */
   lost?: { at: number; heardAt: number }
   /** Monotonic time when an operator told this daemon to forget the member. */
   forgottenAt?: number
-  /** Whether the fleet-wide member list says that this daemon has left. */
+  /** Whether the member has left the fleet, according to the member list of the map `default`. */
   isGoneElsewhere?: boolean
 }
 
@@ -139,11 +142,11 @@ export class MemberList {
   readonly #droppedMembers = new Map<string, DroppedMember>()
   /** Members whose record has changed since the last `takeChanged`. */
   readonly #changed = new Set<string>()
-  /** The members that neighbours on releases too old for member lists report as running. */
+  /** The running members, as reported by neighbours whose release has no member list. */
   #legacyReported: ReadonlyMap<string, NameAndRelease> = new Map()
   /**
-   * Whether `setMapWriters` alone decides which daemons are listed. That is so for every map but
-   * `default`.
+   * Whether this list is restricted to the writers of a map, as given to `setMapWriters`. If so,
+   * gossip cannot add members. True for every map but `default`.
    */
   hasHolders = false
   /** Whether any listed daemon is a leaf, which has access to only some maps. */
@@ -163,8 +166,8 @@ export class MemberList {
         this.#rememberDroppedMember({ record: this.#restoreRecord(member), firstSeen, lastSeen })
     }
     const others = stored.filter(({ peer, isSilent }) => peer !== self.peer && isSilent !== true)
-    // Measure each member's absence from the latest `lastSeen` instead of from now, so that a
-    // machine that was off for a month does not expire its whole fleet.
+    // This daemon's own downtime must not count as absence of the other members. Otherwise, after a
+    // month offline, it would expire them all. So treat the newest stored `lastSeen` as now.
     const latest = others.reduce((max, { lastSeen }) => Math.max(max, lastSeen), 0)
     for (const member of others.slice(-MEMBERS_MAX + 1)) {
       const entry = this.#add(this.#restoreRecord(member), now)
@@ -178,8 +181,9 @@ export class MemberList {
       })
     }
     const before = stored.find(({ peer }) => peer === self.peer)
-    // Start above the record versions of earlier runs, including those that were not persisted. If
-    // the clock is wrong and an old record has a higher version, `merge` supersedes that record.
+    // The new record must have a higher version than the records of earlier runs. Some of those
+    // were not persisted, so use the wall clock. If a peer still sends a higher version, `merge`
+    // reissues this daemon's record with a version above that.
     const version = Math.max(
       Math.floor(now.wall),
       before ? this.#restoreRecord(before).version + 1 : 1,
@@ -188,7 +192,7 @@ export class MemberList {
     const fields = { ...emptyMemberFields(self.peer), ...self, ...offers, version, isProxy: false }
     this.#self = this.#add(makeRecord(fields, hash), now)
     this.#self.isReachable = true
-    // If this daemon's own entry was never stored, date it back to the oldest stored member.
+    // If this daemon has no stored `firstSeen`, use the earliest `firstSeen` of the other members.
     this.#self.firstSeen =
       before?.firstSeen ?? Math.min(now.wall, ...others.map((member) => member.firstSeen))
     this.#changed.clear()
@@ -240,7 +244,7 @@ export class MemberList {
     return [...this.#entries.values()].filter(({ isOverdue }) => !isOverdue)
   }
 
-  /** Members that were removed from the list only because they were unreachable for too long. */
+  /** The members that were dropped from the list after being unreachable for too long. */
   silent(): DroppedMember[] {
     return [...this.#droppedMembers.values()]
   }
@@ -264,8 +268,9 @@ export class MemberList {
     { isReachable, firstSeen, lastSeen, seenAt }: MemberEntry,
     now: Now,
   ): MemberAges {
-    // Count this daemon's own downtime as time in which the member was not seen. Otherwise the
-    // member would look recently seen, and peers that have dropped it would add it again.
+    // These ages are sent to peers, so `silentMs` must include this daemon's own downtime.
+    // Otherwise a long-dead member would look recently seen, and peers would add it to their lists
+    // again.
     const silentMs = isReachable ? 0 : Math.max(now.mono - seenAt, now.wall - lastSeen)
     return { knownMs: Math.ceil(Math.max(0, now.wall - firstSeen)), silentMs: Math.ceil(silentMs) }
   }
@@ -280,7 +285,9 @@ export class MemberList {
     this.#updateRecord(this.#self, fields)
   }
 
-  /** Replaces the listed daemons with this daemon and `writers`, which may write the map. */
+  /**
+   * Sets the daemons that may write the map. The list then contains only `writers` and this daemon.
+   */
   setMapWriters(writers: readonly MapWriter[], now: Now): void {
     this.hasHolders = true
     this.hasLeaves = writers.some(({ isLeaf }) => isLeaf)
@@ -301,9 +308,9 @@ export class MemberList {
   }
 
   /**
-   * Copies departures from the fleet-wide member list into this map's list. A reachable daemon is
-   * skipped, because it would announce that it is still running. The new record's version is based
-   * on the wall clock, so that it exceeds any version that peers may have.
+   * Marks a writer as gone in this map's list if the writer has left the fleet. Skips a writer that
+   * is still reachable, because it would refute the mark with a newer record. The new record's
+   * version is based on the wall clock, so that it exceeds any version that peers may have.
    */
   #retireDepartedWriters({ wall }: Now): void {
     for (const entry of this.#entries.values()) {
@@ -395,7 +402,7 @@ export class MemberList {
     this.isUnsettled = true
   }
 
-  /** Records which members are running, according to neighbours too old for member lists. */
+  /** Records the running members, as reported by neighbours whose release has no member list. */
   reportLegacy(members: ReadonlyMap<string, NameAndRelease>): void {
     const before = this.#legacyReported
     this.#legacyReported = members
@@ -614,8 +621,9 @@ export function hasDeparted({ record, isReachable, isForgotten }: MemberEntry): 
 }
 
 /**
- * The neighbours that a member record must advertise. Advertised neighbours stay while they are
- * linked. Any other neighbour is added only if no advertised path reaches it.
+ * Chooses the neighbours to list in this daemon's member record. A neighbour that is already listed
+ * stays listed while its link is open. A new neighbour is added only if it is not reachable through
+ * the listed neighbours.
  */
 function neighboursToAdvertise(
   advertised: readonly string[],

@@ -88,12 +88,12 @@ describe('an engine in a simulated fleet', () => {
     pullsBeforeItIsReady(fleet, first)
   })
 
-  it('does not report itself fully synced too early after disk loss, even without configured peers', () => {
+  it('refetches all keys after disk loss before it reports being synced, even without configured peers', () => {
     const [fleet, first] = withNewDisk({ first: false, hasPeers: false })
     pullsBeforeItIsReady(fleet, first)
   })
 
-  it('can bootstrap the fleet although a peer that is still syncing already has keys', () => {
+  it('can bootstrap the fleet even if a peer has accepted writes before the bootstrap', () => {
     const fleet = new SimCluster({
       seed: 1,
       nodes: 2,

@@ -321,7 +321,7 @@ export class Loader {
     this.#intactItemCount++
     addItemToChecksum(this.#itemChecksum, item, 1)
     if (this.#keepsItems) {
-      // The copy lets the record be freed.
+      // Copy the item's bytes into a slab, so that the record's buffer can be freed.
       item.moveTo(this.#replica.slabs)
       this.#items.push(item)
     }

@@ -4,29 +4,29 @@
  * | key                          | value                                                         |
  * |------------------------------|---------------------------------------------------------------|
  * | `c` actor (16)               | intervals of that actor in the context                        |
- * | `h` actor (16)               | its dots whose removal is known only from a peer's report     |
+ * | `h` actor (16)               | the actor's dots whose removal only a peer has reported       |
  * |                              | (`second-hand-removals.ts`)                                   |
  * | `i` actor (16) counter (8)   | item hash (16), encoded item                                  |
- * | `m`                          | its own hash (16), count and sum of all stored item hashes,   |
+ * | `m`                          | hash of this record (16), item count, sum of the item hashes, |
  * |                              | hash of the context, time of the last full sync, clock;       |
  * |                              | in data format 2 also `Format2Meta`                           |
  * | `v`                          | map id (16)                                                   |
- * | `c` identity (16)            | empty; the identity is that of a map without a network key    |
+ * | `c` identity (16)            | empty: the key itself holds the map's identity (see below)    |
  * | `h` zeros (12) number (4)    | an entry of the change log (`change-log.ts`)                  |
  * | `h` zeros (12) 2^31 + n (4)  | tentative removals (`tentative-removal-log.ts`)               |
  * | `h` zeros (12) ones (4)      | the watermarks (`order/watermarks.ts`)                        |
  *
  * Every batch writes `m`, the metadata record, so a lost, stale or modified record causes a
- * checksum mismatch. Detection is essential: a missing item whose dot is in the context looks
- * exactly like a removed one (R8 loss-detection). And with a spurious or missing dot in the
- * context, the replica would never accept that mutation, or mistake an old one for new.
+ * checksum mismatch. Detection is essential (R8 loss-detection). A lost item looks exactly like a
+ * removed item. A spurious dot in the context makes the replica ignore the write with that dot. A
+ * missing dot makes an old write look new.
  *
  * A corrupt store therefore loads as the intact items, with exactly their dots as the context. Such
  * a replica reports nothing as removed, so its responses stay safe, and peers resend the rest.
  *
- * The map's identity (`map-identity.ts`) is stored as the context record of an actor without dots,
- * because release 0.1.0 ignores such a record but treats an unknown record type as corruption. No
- * checksum covers the identity.
+ * A map without a network key has an identity (`map-identity.ts`). The identity is stored as the
+ * context record of an actor without dots. Release 0.1.0 ignores such a record, but would treat a
+ * new record type as corruption. No checksum covers the identity.
  *
  * No checksum covers the `h` records of actors either. If one is lost, this replica may confirm a
  * removal as if it had witnessed it, although a peer only reported it. That matters only if another
@@ -62,7 +62,10 @@ const META_FIELD_COUNTS = [undefined, 13, 18]
 
 /** The persistent state of garbage collection (`expiry/gc/collector.ts`). */
 export interface GcHistory {
-  /** Whether other members may exist. Set by the first peer, and cleared when all others leave. */
+  /**
+   * Whether other members may exist. Becomes true when a peer connects, and false when all other
+   * members have left.
+   */
   hadFleet: boolean
   /**
    * A high-water mark: expired values up to this timestamp may have been garbage collected although
@@ -85,7 +88,7 @@ interface Format2Meta extends GcHistory {
 export interface ReplicaMeta {
   /** The replica has all writes that the fleet had at this time (`self/completeness.ts`). */
   completeAsOf: number
-  /** Wall clock at the latest commit. If the clock is earlier at the start, it has jumped back. */
+  /** The wall clock at the latest commit. Used at startup to detect a clock that was set back. */
   clock: number
   /** When data loss was detected; 0 once peers have resent the lost records. */
   lossAt: number
@@ -149,8 +152,8 @@ export function encodeMeta(
     meta.completeAsOf,
     meta.clock,
     meta.lossAt,
-    // `Math.sign(forcedAt)` and the 0 are for release 0.3.0, which stored a quorum's number and
-    // size there. That release passes `forcedAt` on to peers only if the quorum number is nonzero.
+    // The third and fourth fields exist only for release 0.3.0. That release sends `forcedAt` to
+    // its peers only if the third field is nonzero.
     ...(more ? [+more.isShared, +more.hadFleet, Math.sign(more.forcedAt), 0, more.forcedAt] : []),
   ])
   const bytes = new Uint8Array(HASH_BYTES + numbers.length)

@@ -20,9 +20,9 @@ import type { ReplicaMeta } from './record-layout.ts'
  * cluster, so every item is rehashed. The replica gets the new cluster's map id, and must repeat
  * its initial sync.
  *
- * Dots, contents and the causal context are preserved, so no item appears new or removed. So is
- * `SecondHandRemovals`. The record of `MapIdentity` is deleted, because only a map without a
- * network key needs it. Only the context is kept in memory.
+ * Dots, values, the causal context and the second-hand removals do not change, so no item appears
+ * new or removed. The record of `MapIdentity` is deleted, because only a map without a network key
+ * needs it. Items are converted batch by batch, and are not kept in memory.
  */
 export class StoreRehasher {
   readonly #oldHash: Hash

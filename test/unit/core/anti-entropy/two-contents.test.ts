@@ -57,10 +57,10 @@ describe('two different writes with the same dot (R14)', function () {
   })
 })
 
-describe('when writes to two keys share one dot (R14)', function () {
+describe('a write that loses a dot conflict', function () {
   this.timeout(120_000)
 
-  it('the losing write is reported once and does not spread, even if its key is written concurrently', () => {
+  it('is reported once and does not spread, even if its key has a concurrent write (R14)', () => {
     const fleet = fleetOf(2, 1000)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     const lost: string[] = []

@@ -106,7 +106,7 @@ describe('a drain (handing writes to a peer before shutdown)', () => {
     }
   })
 
-  it('counts writes from before a restart that no peer has confirmed', () => {
+  it('still counts a write as unreplicated after a restart', () => {
     const world = new DrainCluster({ nodes: 2 })
     const [a, b] = world.nodes as [SimNode, SimNode]
     world.crash(b)
@@ -145,7 +145,7 @@ describe('a drain (handing writes to a peer before shutdown)', () => {
     assert.deepEqual(world.keysOnDisk(core), ['k'])
   })
 
-  it('gives up on an unresponsive peer within a second only if the failure detector suspects that peer', () => {
+  it('waits for an unresponsive peer, unless the failure detector suspects that peer', () => {
     for (const isSuspect of [true, false]) {
       const world = new DrainCluster({ nodes: 3, topology: chain })
       const [a, hub, b] = world.nodes as [SimNode, SimNode, SimNode]
@@ -159,7 +159,7 @@ describe('a drain (handing writes to a peer before shutdown)', () => {
   })
 
   for (const hasWritten of [false, true]) {
-    it(`${hasWritten ? 'hands off a local write' : 'ends immediately'} if the daemon is still in its initial sync`, () => {
+    it(`${hasWritten ? 'delivers a local write even' : 'ends immediately if there is no local write, even'} during the initial sync`, () => {
       const repair = { ...SETTINGS.repair, bytesPerSecond: 64 * 1024, windowBytes: 64 * 1024 }
       const world = new DrainCluster({ nodes: 2, settings: { ...SETTINGS, repair } }, 1)
       const [a, b] = world.nodes as [SimNode, SimNode]
@@ -208,7 +208,7 @@ describe('a drain (handing writes to a peer before shutdown)', () => {
       assert.deepEqual(world.keysOnDisk(c), ['a', 'b'])
     })
 
-    it(`exchanges the last writes of a fleet that stops together (seed ${seed})`, () => {
+    it(`delivers every write to every daemon when all daemons stop at once (seed ${seed})`, () => {
       const world = new DrainCluster({ seed, nodes: 5 })
       for (const node of world.nodes) world.put(node, node.id)
       for (const { outcome, ms } of world.drain(...world.nodes)) {

@@ -80,7 +80,7 @@ const put = (key: string): LocalMutation => ({
 })
 const del = (key: string): LocalMutation => ({ op: 'delete', key: binary(key) })
 
-describe('waiting for a write to replicate', () => {
+describe('a wait for replication', () => {
   it('ends as soon as enough peers have made the write durable', () => {
     const world = new ConfirmationFixture()
     const { fleet } = world
@@ -138,7 +138,7 @@ describe('waiting for a write to replicate', () => {
     assert.ok(world.fleet.time - before < 1_000, 'without waiting for the next repair')
   })
 
-  it('returns the confirming peers at the timeout, and includes newly connected peers', () => {
+  it('returns partial confirmations on timeout, and also asks peers that connect during the wait', () => {
     const world = new ConfirmationFixture({ faults: { gossipLoss: 1 } })
     const { fleet } = world
     const [a, b, c] = fleet.nodes
@@ -151,7 +151,7 @@ describe('waiting for a write to replicate', () => {
     assert.deepEqual(world.confirm(a!, target, 2, 20_000), [b!.id, c!.id])
   })
 
-  it('waits until a delete is applied, not just until its dot is in the causal context', () => {
+  it('of a delete ends only when the value is removed, not when the dot is first seen', () => {
     const world = new ConfirmationFixture({ faults: { gossipLoss: 1 } })
     const { fleet } = world
     const [a, b, c] = fleet.nodes
@@ -196,7 +196,7 @@ describe('waiting for a write to replicate', () => {
 })
 
 describe('the staleness of a replica', () => {
-  it('is known without a round trip after a recent digest exchange', () => {
+  it('is reported immediately if the last digest exchange was recent', () => {
     const world = new ConfirmationFixture()
     const { fleet } = world
     fleet.pass(20_000)

@@ -121,7 +121,7 @@ describe('the key count of a range', () => {
     assert.equal(countKeysFromIndexes(world.replica, ALL, NOW), 0)
   })
 
-  it('is not available from the indexes if a key in the range starts with the reserved bytes 00 FF', () => {
+  it('cannot be computed from the indexes if the range contains a key with a reserved prefix', () => {
     const world = new KeyCountFixture(1)
     for (const key of ['\0\xffx', 'a']) world.write(WRITES[0]!, key)
     assert.equal(countKeysFromIndexes(world.replica, ALL, NOW), undefined)

@@ -29,7 +29,7 @@ describe('counter shards in an item', () => {
   ]
 
   for (const sum of [...edges, ...edges.map((edge) => -edge), -(2n ** 63n)]) {
-    it(`round-trip a total of ${sum}`, () => {
+    it(`encode and decode the boundary value ${sum} without loss`, () => {
       const shard = { actor, start: 1, at: 2, sum, ms: 3 }
       const counts = { plus: new Map([[shardId(shard), shard]]), minus: NO_SHARDS }
       const read = decodeCounterState(encodeCounterState(counts, actor), actor)

@@ -7,7 +7,7 @@ describe('counters, floats, scores, sets and hashes', function () {
   // Bounds what hangs; a slow machine must not fail.
   this.timeout(120_000)
 
-  it(`are exact after partitions, restarts, restores from backups and wrong clocks (${SEEDS} seeds)`, () => {
+  it(`match a reference model despite partitions, restarts, restores and wrong clocks (${SEEDS} seeds)`, () => {
     for (let seed = 1; seed <= SEEDS; seed++) runCounting(seed)
   })
 })

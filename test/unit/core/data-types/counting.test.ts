@@ -116,7 +116,7 @@ describe('a counter', () => {
   })
 })
 
-describe('a counter incremented right after startup, before the daemon trusts its clock,', () => {
+describe('a counter on a standalone daemon', () => {
   /** Alone, it trusts its clock ten minutes after the start. */
   function aloneNode(): { fleet: SimCluster; node: SimNode } {
     const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
@@ -125,7 +125,7 @@ describe('a counter incremented right after startup, before the daemon trusts it
     return { fleet, node: fleet.nodes[0]! }
   }
 
-  it('stays exact through a reset and five weeks of restarts and increments', () => {
+  it('keeps the right value across weekly restarts, even if it was reset right after startup', () => {
     const { fleet, node } = aloneNode()
     fleet.command(node, (txn) => increment(txn, KEY, 5n))
     fleet.write(node, [{ op: 'put', key: KEY, value: Buffer.from('100') }])
@@ -142,7 +142,7 @@ describe('a counter incremented right after startup, before the daemon trusts it
     }
   })
 
-  it('keeps a bounded stored size over 100 restarts', () => {
+  it('keeps a bounded stored size if it is incremented right after each of 100 restarts', () => {
     const { fleet, node } = aloneNode()
     for (let i = 0; i < 100; i++) {
       fleet.command(node, (txn) => increment(txn, KEY, 1n))
@@ -155,7 +155,7 @@ describe('a counter incremented right after startup, before the daemon trusts it
     assert.ok(shards.length === 1 && shards[0]! <= 12, `${shards.join()} lanes`)
   })
 
-  it('rejects increments once it holds 4,096 per-restart subtotals, but stays readable', () => {
+  it('rejects increments at its limit of 4,096 shards, but stays readable', () => {
     const { fleet, node } = aloneNode()
     const peer = fleet.peerHashOf(node)
     const run = (i: number): CounterShard => {
@@ -181,7 +181,7 @@ describe('a counter incremented right after startup, before the daemon trusts it
 })
 
 describe('a key with a TTL', () => {
-  it('keeps a set member added concurrently with a TTL extension, even if the adding daemon restarts right after the merge', () => {
+  it('loses no set element when SADD races with a TTL extension and the daemon then restarts', () => {
     const { fleet, a, b } = twoNodes()
     const { wall } = fleet.now(a)
     fleet.command(a, (txn) => addMember(txn, KEY, 'x'))
@@ -344,7 +344,7 @@ describe('a very large set or hash', () => {
     }
   })
 
-  it('ends up as the later string when two puts overwrite it in quick succession', () => {
+  it('can be overwritten by two puts in quick succession, and the second put wins', () => {
     const { fleet, a, b } = twoNodes()
     const fill = (txn: WriteTransaction): void => {
       for (let i = 0; i < 2_500; i++) setField(txn, KEY, String(i), Buffer.from('v'))

@@ -48,18 +48,18 @@ function valueAfter(race: Race): string {
   )
 }
 
-describe('a SET of a decimal concurrent with an integer increment', () => {
+describe('a race between SET 1.5 and INCR', () => {
   const race: Race = {
     one: (txn) => setString(txn, 'k', fromBinary('1.5'), 0, {}),
     other: (txn) => increment(txn, 'k', 1n),
   }
 
-  it('yields their sum, whether or not the counter held a float before', () => {
+  it('yields 2.5, whether or not the counter held a float before', () => {
     assert.equal(valueAfter(race), '2.5')
     assert.equal(valueAfter({ ...race, before: (txn) => incrementFloat(txn, 'k', '2') }), '2.5')
   })
 
-  it('yields the SET value in data format 1, as in release 0.2.0', () => {
+  it('yields 1.5 if the map uses data format 1, as release 0.2.0 did', () => {
     assert.equal(valueAfter({ ...race, isOld: true }), '1.5')
   })
 })

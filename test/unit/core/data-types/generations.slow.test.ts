@@ -70,10 +70,10 @@ function cutAfter(ends: readonly number[]): {
 
 describe('TTLs across a partition:', () => {
   for (const [what, ends] of [
-    ['extended the TTL', [2]],
-    ['extended a previously shortened TTL', [60, 2]],
+    ['', [2]],
+    [' (TTL shortened earlier)', [60, 2]],
   ] as const) {
-    it(`old and new set members merge if node A ${what} while node B recreated the expired set`, () => {
+    it(`a set keeps old and new elements if node A extends the TTL and node B recreates the set${what}`, () => {
       const { fleet, a, b, wall } = cutAfter(ends)
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 2.5 * MINUTE_MS, {}))
       fleet.pass(2.1 * MINUTE_MS)
@@ -121,7 +121,7 @@ describe('TTLs across a partition:', () => {
     ['seconds', 2.1],
     ['minutes', 4],
   ] as const) {
-    it(`a member added ${when} after its set expired never expires, although another node extended the set's TTL`, () => {
+    it(`a set does not inherit a peer's extended TTL if it is recreated ${when} after expiring`, () => {
       const { fleet, a, b, wall } = cutAfter([2])
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
       fleet.pass(minutes * MINUTE_MS)
@@ -131,7 +131,7 @@ describe('TTLs across a partition:', () => {
     })
   }
 
-  it('no member of a set expires if one side removed the TTL and the other recreated the set with a TTL', () => {
+  it('a set never expires if node A removes the TTL and node B recreates the set with a TTL', () => {
     const { fleet, a, b } = cutAfter([2])
     fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
     fleet.pass(2.1 * MINUTE_MS)
@@ -155,7 +155,7 @@ describe('TTLs across a partition:', () => {
     ['an expired set', 2.1],
   ] as const) {
     for (const ttl of [0, 60]) {
-      it(`a string with ${ttl === 0 ? 'no' : 'a long'} TTL that replaces ${when} does not inherit the set's concurrently extended TTL`, () => {
+      it(`if ${ttl === 0 ? 'SET' : 'SET EX'} overwrites ${when}, the new string ignores a concurrent EXPIRE`, () => {
         const { fleet, a, b, wall } = cutAfter([2])
         fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
         fleet.pass(minutes * MINUTE_MS)
@@ -186,7 +186,7 @@ describe('TTLs across a partition:', () => {
     assertStays(fleet, ['new'])
   })
 
-  it('a set that once had a TTL is purged completely when each side removes one of its two members', () => {
+  it('no TTL metadata remains after concurrent removals empty a set', () => {
     const { fleet, a, b } = cutAfter([2])
     fleet.heal()
     fleet.command(a, (txn) => addMember(txn, KEY, 'new'))
@@ -254,10 +254,10 @@ describe('TTLs across a partition:', () => {
   })
 
   for (const [when, minutes] of [
-    ['expired', 3],
-    ['been purged', 30],
+    ['expires', 3],
+    ['is purged', 30],
   ] as const) {
-    it(`extending a set's TTL preserves its members, even if a set recreated on the other side has since ${when}`, () => {
+    it(`a TTL extension preserves a set, even if a peer recreates the key and that copy ${when}`, () => {
       const { fleet, a, b, wall } = cutAfter([120, 2])
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 60 * MINUTE_MS, {}))
       fleet.pass(2.1 * MINUTE_MS)
@@ -318,7 +318,7 @@ describe('recreating a key that had a TTL:', () => {
   })
 
   for (const observed of [undefined, []]) {
-    it(`a put${observed ? ' with a version token' : ''} over an expired hash returns the dot (write id) of the new value`, () => {
+    it(`overwriting an expired hash returns the dot of the new value${observed ? ' (put with a version token)' : ''}`, () => {
       const { fleet, node } = oneNode()
       fleet.command(node, (txn) => setField(txn, KEY, 'city', Buffer.from('Bern')))
       const { wall } = fleet.now(node)
@@ -350,7 +350,7 @@ describe('recreating a key that had a TTL:', () => {
     assert.equal(set?.item.ms, wall)
   })
 
-  it('a key recreated after a delete with a version token does not inherit the old TTL', () => {
+  it('the old TTL does not return, even if the delete used a version token', () => {
     const { fleet, node } = oneNode()
     fleet.command(node, (txn) => increment(txn, KEY, 1n))
     const until = fleet.now(node).wall + MINUTE_MS
@@ -368,7 +368,7 @@ describe('recreating a key that had a TTL:', () => {
 })
 
 describe('when a peer extends the TTL of a large set,', () => {
-  it("the daemon rechecks the members' expiry times in bounded batches", () => {
+  it("the daemon rechecks the expiry of the set's elements in bounded batches", () => {
     const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()

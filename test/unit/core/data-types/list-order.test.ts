@@ -19,7 +19,7 @@ import { hash, SETTINGS, START_WALL_MS } from '../../../harness/fleet.ts'
 const YEAR_MS = 365 * 86_400_000
 
 for (const end of ['left', 'right'] as const) {
-  describe(`pushes to the ${end} end of a list`, () => {
+  describe(`a list under concurrent ${end === 'left' ? 'LPUSH' : 'RPUSH'} commands`, () => {
     /** One side of a partition. */
     class Side {
       readonly replica = new Replica(hash)
@@ -79,13 +79,13 @@ for (const end of ['left', 'right'] as const) {
     }
     const BY_TIME = 'b1 b2 b3 q1 q2 b4 q3'
 
-    it('are ordered by time after a push with a future timestamp', () => {
+    it('orders new elements chronologically, even if an existing element has a future timestamp', () => {
       busy.push(YEAR_MS, 'future')
       part(0)
       assert.equal(busy.feed, `future ${BY_TIME}`)
     })
 
-    it('are ordered by time after trimming an element that was pushed with a fast clock', () => {
+    it('orders new elements chronologically, even if a trimmed element had a future timestamp', () => {
       busy.push(YEAR_MS, 'future')
       busy.push(0, 'next')
       const rank = end === 'left' ? 0 : -1
@@ -94,20 +94,20 @@ for (const end of ['left', 'right'] as const) {
       assert.equal(busy.feed, `next ${BY_TIME}`)
     })
 
-    it('are ordered by time after pushes with various clock skews', () => {
+    it('orders new elements chronologically, even if the clock jumped back and forth earlier', () => {
       for (const ms of [YEAR_MS, 0, 3_600_000, 1_000, -YEAR_MS, 60_000]) busy.push(ms, `${ms}`)
       part(2_000)
       assert.equal(busy.feed, `${YEAR_MS} 0 3600000 1000 ${-YEAR_MS} 60000 ${BY_TIME}`)
     })
 
-    it('are ordered by time after real time catches up with an earlier future-dated push', () => {
+    it('orders new elements chronologically once the clock has caught up with a future-dated element', () => {
       busy.push(60_000, 'future')
       busy.push(0, 'next')
       part(61_000)
       assert.equal(busy.feed, `future next ${BY_TIME}`)
     })
 
-    it('do not interleave between concurrent writers after a push with a future timestamp', () => {
+    it('keeps the elements of each command together, even if an existing element has a future timestamp', () => {
       busy.push(YEAR_MS, 'future')
       quiet.merge(busy)
       busy.push(0, 'b1', 'b2')

@@ -69,11 +69,11 @@ describe("the check of a key's data type", () => {
   const members = Array.from({ length: 900 }, (_, at) => `member ${at}`)
 
   for (const [what, had] of [
-    ['under a new key', () => undefined],
-    ['that replaced an expired set', addMembers(['a', 'z'])],
-    ['that replaced an expired hash', addFields(members)],
+    ['did not exist before', () => undefined],
+    ['previously held an expired set', addMembers(['a', 'z'])],
+    ['previously held an expired hash', addFields(members)],
   ] as const) {
-    it(`costs a bounded number of reads per SREM on a set ${what}`, () => {
+    it(`needs few reads per SREM if the key ${what}`, () => {
       const { fleet, node } = expired(had)
       fleet.command(node, addMembers(members))
       fleet.pass(1_000)

@@ -52,9 +52,9 @@ const KINDS: Record<string, (txn: WriteTransaction) => unknown> = {
   set: (txn) => addMember(txn, KEY, 'anna'),
 }
 
-describe('a key whose TTL is refreshed repeatedly', () => {
+describe('changing a TTL', () => {
   for (const [kind, write] of Object.entries(KINDS)) {
-    it(`does not grow when two daemons refresh it concurrently (type ${kind})`, () => {
+    it(`repeatedly on two daemons does not grow the stored data of a ${kind}`, () => {
       const { fleet, a } = started(2)
       fleet.command(a, write)
       fleet.pass(1_000)
@@ -68,7 +68,7 @@ describe('a key whose TTL is refreshed repeatedly', () => {
   }
 
   for (const ms of [60 * MINUTE_MS, 0]) {
-    it(`keeps all members if its TTL is ${ms === 0 ? 'removed' : 'extended'} just before it expires`, () => {
+    it(`with ${ms === 0 ? 'PERSIST' : 'EXPIRE'} at the last moment preserves all elements of a large set`, () => {
       const { fleet, a } = started(1)
       fleet.command(a, (txn) => {
         for (let at = 0; at < 3_000; at++) addMember(txn, KEY, String(at))
@@ -82,7 +82,7 @@ describe('a key whose TTL is refreshed repeatedly', () => {
     })
   }
 
-  it('does not keep a TTL extension of another key from taking effect after a partition', () => {
+  it('every second does not block the TTL extension of another key after a partition', () => {
     const { fleet, a, b } = started(2)
     const count = (seconds: number): void => {
       for (let second = 0; second < seconds; second++) {
@@ -103,7 +103,7 @@ describe('a key whose TTL is refreshed repeatedly', () => {
     for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), ['new', 'old'])
   })
 
-  it('leaves no data behind for longer than the tombstone retention period after a delete', () => {
+  it('and then deleting the key leaves only items that expire within the tombstone retention period', () => {
     const { fleet, a } = started(1)
     fleet.command(a, (txn) => addMember(txn, KEY, 'anna'))
     expire(fleet, a, KEY, 10 * TOMBSTONE_RETENTION_MS)

@@ -40,7 +40,7 @@ function same(actual: Intervals, expected: Oracle): void {
   assert.deepEqual(actual, intervalsOf(expected))
 }
 
-describe('intervals', () => {
+describe('interval sets', () => {
   it('report membership, size and maximum', () => {
     fc.assert(
       fc.property(anyMembers, anyRange, (members, [from, to]) => {
@@ -75,7 +75,7 @@ describe('intervals', () => {
     )
   })
 
-  it('add nothing for a range that ends before it begins', () => {
+  it('stay unchanged when an empty range is added', () => {
     const set = [3, 5]
     assert.equal(intervals.addRange(set, 9, 8), set)
   })
@@ -143,7 +143,7 @@ describe('intervals', () => {
     )
   })
 
-  it('match set operations for every pair of subsets of 1 to 6', () => {
+  it('compute the right union, difference and intersection for all subsets of {1, ..., 6}', () => {
     const subsets = Array.from(
       { length: 64 },
       (_, bits) => new Set([1, 2, 3, 4, 5, 6].filter((n) => (bits >> (n - 1)) & 1)),
@@ -158,7 +158,7 @@ describe('intervals', () => {
     }
   })
 
-  it('are valid only in canonical form', () => {
+  it('are valid only if their ranges are sorted, non-adjacent and made of positive integers', () => {
     const max = Number.MAX_SAFE_INTEGER
     for (const good of [[], [1, 1], [1, 3, 5, 5], [max, max], [1, max]]) {
       assert.ok(intervals.isValid(good), good.join())
@@ -194,7 +194,7 @@ describe('intervals', () => {
     assert.equal(intervals.encodeIntervals([1, 100]).length, 2)
   })
 
-  it('have exactly one encoding, and reject every other', () => {
+  it('have exactly one valid byte encoding', () => {
     const bytes = fc.oneof(
       fc.uint8Array({ maxLength: 12 }),
       fc
@@ -212,7 +212,7 @@ describe('intervals', () => {
     )
   })
 
-  it('reject malformed bytes', () => {
+  it('cannot be decoded from malformed bytes', () => {
     const malformed = {
       'half an interval': [5],
       'a cut varint': [0, 0x80],

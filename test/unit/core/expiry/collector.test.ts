@@ -35,7 +35,7 @@ describe('garbage collection', () => {
     assert.deepEqual(told, ['s', 's'])
   })
 
-  it('notifies watchers when removing a TTL leaves a key with only a concurrent TTL that has already ended', () => {
+  it('notifies watchers if a key expires because the longer of two concurrent TTLs is removed', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(a, 'SET k v')
@@ -91,7 +91,7 @@ describe('garbage collection', () => {
     assert.equal(a.live.replica.size, 0)
   })
 
-  it('does not run on an isolated daemon whose members have all timed out, even after a restart', () => {
+  it('does not run on a daemon that has lost contact with all other members, even after a restart', () => {
     const world = new ExpiryFixture(3)
     const [a, , laptop] = world.nodes
     world.do(a, 'SET session v EX 100')
@@ -111,7 +111,7 @@ describe('garbage collection', () => {
     assert.equal(world.shows(laptop, 'session'), 'v')
   })
 
-  it('keeps expired keys on a partitioned daemon if any other member merely timed out instead of leaving the fleet', () => {
+  it('keeps expired keys on an isolated daemon, because a timed-out member may have extended their TTLs', () => {
     const world = new ExpiryFixture(3)
     const [a, b, laptop] = world.nodes
     world.do(a, 'SET session v EX 100')
@@ -127,7 +127,7 @@ describe('garbage collection', () => {
     assert.equal(world.shows(laptop, 'session'), 'v')
   })
 
-  it('proceeds without an offline member after the expiry.hold timeout, given a quorum, and that member logs its lost TTL extension', () => {
+  it('needs only a quorum after the expiry.hold timeout, and logs any TTL extension that is lost', () => {
     const world = new ExpiryFixture(3)
     const [a, , away] = world.nodes
     world.do(a, 'SET lost v EX 100', 'SET other v EX 100', 'SET deleted v')
@@ -151,7 +151,7 @@ describe('garbage collection', () => {
     assert.deepEqual(logged, [{ code: 'EXTENSION_LOST', count: 1, keys: ['lost'] }])
   })
 
-  it("of a counter discards an offline member's TTL extension, and that member reports the loss", () => {
+  it('reports a lost TTL extension if a quorum freed the counter while the extending member was offline', () => {
     const world = new ExpiryFixture(3)
     const [a, , away] = world.nodes
     world.do(a, 'INCRBY n 10', 'EXPIRE n 100')
@@ -174,7 +174,7 @@ describe('garbage collection', () => {
   })
 
   for (const line of ['GETDEL k', 'EXPIRE k 0']) {
-    it(`does not let a concurrent TTL extension revive an expired key after "${line}"`, () => {
+    it(`treats "${line}" on an expired key as a delete, so a concurrent TTL extension cannot revive the key`, () => {
       const world = new ExpiryFixture(2)
       const [a, b] = world.nodes
       world.do(a, 'SET k old EX 15')
@@ -235,7 +235,7 @@ describe('garbage collection', () => {
     ['own', 0],
     ['all', 1],
   ] as const) {
-    it(`evicts just enough expired keys for a write, and logs it, when allowed to evict ${evict === 'own' ? 'locally created keys' : 'keys of any daemon'}`, () => {
+    it(`evicts just enough expired keys to fit a write, and logs the eviction (expiry.evict = ${evict})`, () => {
       const world = new ExpiryFixture(2, { expiry: { evict } })
       const [a, b] = world.nodes
       const value = 'v'.repeat(10_000)
@@ -255,7 +255,7 @@ describe('garbage collection', () => {
     })
   }
 
-  it('evicts enough on the retry of a write whose memory use was underestimated', () => {
+  it('frees enough memory for the retry if a write needed more memory than estimated', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     for (let i = 0; i < 40; i++) world.do(a, `SET k${i} ${'v'.repeat(10_000)} EX 20`)
@@ -270,7 +270,7 @@ describe('garbage collection', () => {
     )
   })
 
-  it('accounts for the tombstone of a deleted counter, which a peer stores even at its memory limit', () => {
+  it('counts the bytes of a replicated counter tombstone, even on a daemon at its memory limit', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(a, 'INCR n')
@@ -322,7 +322,7 @@ describe('garbage collection', () => {
     ['has left', 0],
     ['was restored from a backup', 1],
   ] as const) {
-    it(`${alarms === 0 ? 'does not report' : 'reports'} a client's delete as a possibly lost TTL extension if a member ${event}`, () => {
+    it(`${alarms === 0 ? 'raises no' : 'raises a precautionary'} data-loss alarm for a deleted key with a TTL if a member ${event}`, () => {
       let restoredAt: number | undefined
       const world = new ExpiryFixture(3, { options: () => ({ restoredAt }) })
       const [a, away, third] = world.nodes

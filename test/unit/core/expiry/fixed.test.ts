@@ -74,7 +74,7 @@ describe('a key with a fixed (unchangeable) TTL', () => {
     })
   }
 
-  it('overwrites a counter or a hash, which does not reappear after the expiry', () => {
+  it('does not revert to its previous counter or hash value when it expires', () => {
     const world = worldOf(2)
     const [a, b] = world.nodes
     world.do(a, 'INCR f1', 'HSET f2 a 1')
@@ -83,7 +83,7 @@ describe('a key with a fixed (unchangeable) TTL', () => {
     assert.deepEqual([world.shows(a, 'f1'), world.shows(a, 'f2')], ['', ''])
   })
 
-  it('is freed after expiry on an isolated daemon only if memory is full and that daemon wrote the key', () => {
+  it('stays on an isolated daemon after expiring, unless that daemon wrote the key and needs the memory', () => {
     const world = worldOf(2)
     const [a, device] = world.nodes
     const value = 'v'.repeat(10_000)

@@ -30,7 +30,7 @@ describe('tombstones of deleted counters', () => {
     assert.equal(world.shows(a, 'n0'), '100')
   })
 
-  it('are recreated if dropped too early, so that deleted increments do not reappear', () => {
+  it('can be removed too early without making the deleted increments reappear', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(a, 'INCR n')

@@ -67,11 +67,11 @@ for (const [role, isLeaf] of [
   ['member', false],
 ] as const) {
   for (const [kind, prefix] of [
-    ['immutable', 'f'],
-    ['ordinary', 'r'],
+    ['fixed', 'f'],
+    ['extendable', 'r'],
   ] as const) {
-    describe(`after a clock jump makes an offline ${role} node evict keys with ${kind} TTLs,`, () => {
-      it('restarting with the correct time restores all keys that no client deleted', () => {
+    describe(`premature key eviction (${role} with a fast clock, ${kind} TTLs)`, () => {
+      it('is undone once the clock is corrected, but deleted keys stay deleted', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         const [first, ...old] = write(world, device, prefix, 30)
@@ -85,7 +85,7 @@ for (const [role, isLeaf] of [
         assert.equal(world.logged('EXPIRY_REVOKED').length, 1)
       })
 
-      it('reconnecting with the wrong time does not delete the keys on a peer', () => {
+      it('does not spread to a peer, even while the clock is still wrong', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         const keys = [...write(world, device, prefix, 30), ...fillAhead(world, device, prefix)]
@@ -96,7 +96,7 @@ for (const [role, isLeaf] of [
         assertHealed(world, keys)
       })
 
-      it('a peer keeps all keys in write order while the node is out of memory', () => {
+      it('causes no data loss or write-order violation on a peer', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         const keys = write(world, device, prefix, 30)
@@ -115,7 +115,7 @@ for (const [role, isLeaf] of [
         )
       })
 
-      it('the keys survive a sync with a member that never had them', () => {
+      it('is undone even if the first peer to reconnect never had the keys', () => {
         const world = worldOf(3, isLeaf)
         const [hub, other, device] = world.nodes
         world.fleet.split([other])
@@ -129,7 +129,7 @@ for (const [role, isLeaf] of [
         assertHealed(world, keys)
       })
 
-      it('evicted keys that were never replicated leave no gap in the causal context', () => {
+      it('leaves no causal gap, even if no peer can resend the keys', () => {
         const world = worldOf(2, isLeaf)
         const [, device] = world.nodes
         world.fleet.split([device])
@@ -140,7 +140,7 @@ for (const [role, isLeaf] of [
         assert.equal(world.logged('EXPIRY_REVOKED').length, 1)
       })
 
-      it('the keys stay evicted if a peer confirms the new time', () => {
+      it('becomes final if a peer reports the same time', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         write(world, device, prefix, 30)
@@ -153,8 +153,8 @@ for (const [role, isLeaf] of [
   }
 }
 
-describe('in a fleet of one member and one leaf node, a member whose clock is a year ahead', () => {
-  it('gets wrongly expired keys back from the leaf, and keeps them', () => {
+describe('a sole member with a clock one year ahead', () => {
+  it('refetches prematurely purged keys from its leaf, and does not purge them again', () => {
     const world = worldOf(2, true)
     const [hub, leaf] = world.nodes
     const keys = write(world, leaf, 'f', 10)
@@ -171,7 +171,7 @@ describe('in a fleet of one member and one leaf node, a member whose clock is a 
     assertHealed(world, keys)
   })
 
-  it('evicts no keys while the two clocks disagree', () => {
+  it('does not evict seemingly expired keys while its leaf reports a different time', () => {
     const world = worldOf(2, true)
     const [hub, leaf] = world.nodes
     const keys = write(world, hub, 'r', 10)

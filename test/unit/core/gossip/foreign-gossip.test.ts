@@ -35,11 +35,11 @@ function meet(engineOf: (index: number) => Partial<EngineOptions>): void {
 }
 
 describe('gossip that arrives before the handshake', () => {
-  it('is ignored from a peer with an unrelated map, if neither daemon has a network key', () => {
+  it('is ignored if the sender has a different map identity (no network key)', () => {
     meet(() => ({ keyless: true }))
   })
 
-  it('is ignored from a peer of another cluster', () => {
+  it('is ignored if the sender belongs to another cluster', () => {
     meet((index) => ({ map: new Uint8Array(16).fill(index) }))
   })
 })

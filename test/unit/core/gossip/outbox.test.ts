@@ -28,7 +28,7 @@ function counters(payloads: readonly Uint8Array[]): number[] {
   })
 }
 
-describe('the queue of outgoing gossip', () => {
+describe('the gossip send queue', () => {
   it('sends infrequent deltas immediately', () => {
     const outbox = new GossipOutbox(INLINE_BYTES, LARGE_FLEET)
     for (let i = 1; i <= 10; i++) {
@@ -57,7 +57,7 @@ describe('the queue of outgoing gossip', () => {
     }
   })
 
-  it('batches frequent deltas in order, with a bounded delay', () => {
+  it('combines frequent deltas into batches, in order and with a bounded delay', () => {
     const outbox = new GossipOutbox(INLINE_BYTES, LARGE_FLEET)
     let mono = 0
     let next = 1

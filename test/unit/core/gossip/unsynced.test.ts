@@ -24,7 +24,7 @@ describe('gossip that is applied but not yet fsynced', () => {
     assert.ok(!isSynced(receiver))
   })
 
-  it('reaches the disk soon, and then causes no more commits', () => {
+  it('is fsynced soon, and the disk then stays idle', () => {
     assert.ok(fleet.until(() => isSynced(receiver), 300))
     const { batches } = receiver.disk
     fleet.pass(10_000)
@@ -44,7 +44,7 @@ describe('gossip that is applied but not yet fsynced', () => {
     assert.ok(fleet.until(() => isSynced(receiver), 50))
   })
 
-  it('is fsynced by a no-op write', () => {
+  it('is fsynced by a client write, even if that write changes nothing', () => {
     fleet.write(receiver, [{ op: 'delete', key: 'absent' }])
     assert.ok(fleet.until(() => isSynced(receiver), 50))
   })

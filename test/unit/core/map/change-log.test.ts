@@ -248,7 +248,7 @@ describe('the change log', () => {
     }
   })
 
-  it('rejects a position if a later commit has no log entry (release 0.1.0 wrote none)', () => {
+  it('cannot resume from a watch cursor if a later commit was not logged (as in release 0.1.0)', () => {
     const map = new Written()
     map.put('a')
     const before = map.state

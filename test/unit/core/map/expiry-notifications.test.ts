@@ -5,7 +5,7 @@ import { binary, SimCluster, START_WALL_MS } from '../../../harness/fleet.ts'
 const HOUR_MS = 3_600_000
 
 describe('expiry notifications', () => {
-  it('fire again when a fast clock is set back: the value reappears, and expires later', () => {
+  it('fire when a clock correction revives a value, and again when the value really expires', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 1 })
     const [node] = fleet.nodes
     const told: { key: string; at: number }[] = []

@@ -74,7 +74,7 @@ describe('a purge of expired items', () => {
     assert.equal(map.replica.size, 0)
   })
 
-  it('skips 600 items that may not be purged yet, and removes the rest', () => {
+  it('scans past several batches of items that must be kept, and removes the rest', () => {
     const map = new Expired()
     map.pass(SETTINGS.purgeInterval + 1_000, (counter) => counter <= 600)
     assert.equal(map.replica.size, 600)

@@ -204,7 +204,7 @@ describe('CRDT laws of the map:', function () {
     }
   })
 
-  it('deltas in any order, some of them several times, give the same state', () => {
+  it('applying deltas is commutative and idempotent', () => {
     fc.assert(
       fc.property(history, fc.infiniteStream(fc.nat()), (steps, choices) => {
         const world = new ReplicaSet()

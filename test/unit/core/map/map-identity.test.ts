@@ -56,11 +56,11 @@ function assertOne(fleet: SimCluster, nodes: readonly SimNode[] = fleet.nodes): 
   }
 }
 
-describe('the id that identifies a dataset in a fleet without a shared secret', function () {
+describe('the map identity', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 
-  it('keeps two unrelated datasets from merging, and both sides report the mismatch', () => {
+  it('prevents unrelated fleets without a network key from merging, and both report the mismatch', () => {
     const fleet = keyless(4, { founders: [0, 2] })
     const [shop, shop2, game, game2] = fleet.nodes as [SimNode, SimNode, SimNode, SimNode]
     for (const node of fleet.nodes) fleet.start(node)
@@ -106,7 +106,7 @@ describe('the id that identifies a dataset in a fleet without a shared secret', 
     }
   })
 
-  it('is unified when new groups connect, preferring the id of a standalone daemon', () => {
+  it('converges when newly formed fleets connect, and the identity of a standalone daemon wins', () => {
     const fleet = keyless(5, { founders: [4] })
     const [a, b, c, d, first] = fleet.nodes as [SimNode, SimNode, SimNode, SimNode, SimNode]
     for (const node of [a, b, c, d]) fleet.start(node)
@@ -128,7 +128,7 @@ describe('the id that identifies a dataset in a fleet without a shared secret', 
     assert.equal(identityOf(a), settled)
   })
 
-  it('becomes final after ten minutes, so groups that meet later do not merge', () => {
+  it('becomes final after ten minutes, so two fleets that connect later do not merge', () => {
     const fleet = keyless(4)
     const [a, b, c, d] = fleet.nodes as [SimNode, SimNode, SimNode, SimNode]
     for (const node of fleet.nodes) fleet.start(node)
@@ -174,7 +174,7 @@ describe('the id that identifies a dataset in a fleet without a shared secret', 
     assert.equal(identityOf(newcomer), undefined)
   })
 
-  it('is adopted from a manually connected peer only by an empty daemon', () => {
+  it('changes on a manual join only if the joining daemon has no data', () => {
     const fleet = keyless(3, { founders: [0, 1, 2] })
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     for (const node of fleet.nodes) fleet.start(node)

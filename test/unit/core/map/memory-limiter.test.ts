@@ -14,7 +14,7 @@ import { quickHash } from '../../../harness/quick-hash.ts'
 const LIMITS = { valueBytes: 1_000_000, siblings: 64 }
 const VALUE_BYTES = 1_000
 
-describe('the memory bound', () => {
+describe('the memory limiter', () => {
   let replica: Replica
   const writer = { actor: 'a'.repeat(16), head: 0 }
   const value = (bytes = VALUE_BYTES): Uint8Array => new Uint8Array(bytes)
@@ -77,7 +77,7 @@ describe('the memory bound', () => {
     assert.equal(replica.bytes, 0)
   })
 
-  it('rejects writes that grow the map beyond the limit, atomically, and accepts all others', () => {
+  it('rejects a whole write if it would grow the map beyond the limit, and accepts all other writes', () => {
     bound(100, 10_000)
     assert.equal(write(put('d')), 'MEMORY_FULL')
     assert.equal(write(put('a', 2 * VALUE_BYTES)), 'MEMORY_FULL')
@@ -90,7 +90,7 @@ describe('the memory bound', () => {
     assert.equal(write(put('e', 100)), 'done', 'there is room again')
   })
 
-  it('skips replicated items only above a second, higher limit, and then keeps the old values', () => {
+  it('has a higher limit for replicated writes, and keeps the old value if such a write does not fit', () => {
     bound(0, 2_000)
     gossip(itemOf('d', 1))
     assert.equal(replica.siblings('d').length, 1, 'it was acknowledged elsewhere')
@@ -104,7 +104,7 @@ describe('the memory bound', () => {
     assert.equal(replica.siblings('b')[0]?.counter, 3, 'it is no larger')
   })
 
-  it('backs off from a peer that resends items that did not fit, and pulls again once memory is freed', () => {
+  it('rate-limits pulls while the map is full, and allows them again once memory is freed', () => {
     bound(0, 0)
     const { memory } = replica
     assert.ok(memory.mayPull(replica.bytes, 0, false))

@@ -323,7 +323,7 @@ describe('range index', () => {
     assert.deepEqual(index.countAndHashRange(), { count: 1, lanes: sumOf([first]) })
   })
 
-  it('subtracts the hash of the stored item on delete, not that of the argument', () => {
+  it('keeps its hash sum correct if delete() gets an equal item with a different hash', () => {
     const index = RangeIndex.fromSorted([item(1), item(2)], OPTIONS)
     assert.ok(index.delete({ key: 1, lane0: 9, lane1: 9, lane2: 9, lane3: 9 }))
     assert.deepEqual(index.countAndHashRange(), { count: 1, lanes: sumOf([item(2)]) })

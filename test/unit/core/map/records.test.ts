@@ -103,11 +103,11 @@ function isWrong(loaded: LoadedReplica, replica: Replica, meta: object): boolean
   return !same
 }
 
-describe('the on-disk records of a replica', function () {
+describe('the store of a replica', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 
-  it('restore the in-memory state after every batch', () => {
+  it('restores the in-memory state after every batch', () => {
     fc.assert(
       fc.property(commits, (steps) => {
         let batches = 0
@@ -127,7 +127,7 @@ describe('the on-disk records of a replica', function () {
     )
   })
 
-  it('keep the map identity until a batch replaces it; a 0.1.0 store has none', () => {
+  it('persists the optional map identity, and any later change of that identity', () => {
     const replica = new Replica(hash)
     const disk = new SimDisk()
     const named = (): string | undefined => load(disk.records()).meta.identity
@@ -156,7 +156,7 @@ describe('the on-disk records of a replica', function () {
     assert.equal(named(), undefined)
   })
 
-  it('keep their data, but lose the fully-synced flag, when converted to the hash function of another cluster', () => {
+  it('keeps its data when it is migrated to another cluster, but no longer counts as fully synced', () => {
     const theirs: Hash = (content) => hash(Buffer.concat([Uint8Array.of(7), content]))
     const theirMap = new Uint8Array(16).fill(8)
     fc.assert(
@@ -189,14 +189,14 @@ describe('the on-disk records of a replica', function () {
     )
   })
 
-  it('load as an empty, undamaged replica from an empty store', () => {
+  it('loads as an empty, undamaged replica if it has no records', () => {
     const loaded = load([])
     assert.deepEqual(loaded.damage, [])
     assert.equal(loaded.map, undefined)
     assert.equal(loaded.replica.size, 0)
   })
 
-  it('are detected as damaged when one is missing', () => {
+  it('is detected as damaged if a record is missing', () => {
     fc.assert(
       fc.property(commits, fc.nat(), (steps, at) => {
         const { disk } = write(steps)
@@ -207,7 +207,7 @@ describe('the on-disk records of a replica', function () {
     )
   })
 
-  it('never load wrong data after a bit flip in a key or a value', () => {
+  it('never loads wrong data after a bit flip in a key or a value', () => {
     fc.assert(
       fc.property(commits, fc.nat(), fc.nat(), (steps, at, bit) => {
         const { disk, replica } = write(steps)
@@ -226,7 +226,7 @@ describe('the on-disk records of a replica', function () {
     )
   })
 
-  it('never load as wrong data when the disk resurrects a deleted or overwritten record', () => {
+  it('never loads wrong data when the disk resurrects a deleted or overwritten record', () => {
     fc.assert(
       fc.property(commits, fc.nat(), (steps, at) => {
         const before: RawRecord[] = []
@@ -247,7 +247,7 @@ describe('the on-disk records of a replica', function () {
     )
   })
 
-  it('never load wrong data when one is duplicated or out of order', () => {
+  it('never loads wrong data when a record is duplicated or out of order', () => {
     fc.assert(
       fc.property(commits, fc.nat(), fc.nat(), (steps, from, to) => {
         const { disk, replica } = write(steps)
@@ -259,7 +259,7 @@ describe('the on-disk records of a replica', function () {
     )
   })
 
-  it('yield the intact items after corruption, and a causal context of exactly their dots', () => {
+  it('yields the intact items after corruption, and a causal context of exactly their dots', () => {
     fc.assert(
       fc.property(commits, fc.nat(), fc.nat(), (steps, at, bit) => {
         const { disk, replica } = write(steps)
@@ -285,7 +285,7 @@ describe('the on-disk records of a replica', function () {
     )
   })
 
-  it('load in reasonable time when the causal context has half a million gaps', () => {
+  it('loads in reasonable time when the causal context has half a million gaps', () => {
     const replica = new Replica(hash)
     const dots = Array.from({ length: 500_000 }, (_, i) => ({ from: 2 * i + 2, to: 2 * i + 2 }))
     replica.context.add(ACTORS[0]!, fromRanges(dots))
@@ -298,7 +298,7 @@ describe('the on-disk records of a replica', function () {
     assert.deepEqual(loaded.context.hash(), replica.context.hash())
   })
 
-  it('restore the same replica after a full rewrite', () => {
+  it('restores the same replica after a full rewrite', () => {
     fc.assert(
       fc.property(commits, (steps) => {
         const { replica } = write(steps)

@@ -6,7 +6,7 @@ import { Seeded } from '../../../harness/seeded.ts'
 
 const A = 'a'.repeat(16)
 
-describe('the approximate set of dots that peers reported as removed', () => {
+describe('the set of second-hand removals', () => {
   it('stays bounded, with no false negatives and few false positives (R13)', () => {
     const hearsay = new SecondHandRemovals()
     const random = new Seeded(1)
@@ -24,7 +24,7 @@ describe('the approximate set of dots that peers reported as removed', () => {
     assert.ok(wrong < 10, `${wrong} of a thousand actors that were never named`)
   })
 
-  it('merges the two closest ranges when it reaches its size limit (R13)', () => {
+  it('merges its two closest dot ranges when it reaches its size limit (R13)', () => {
     const hearsay = new SecondHandRemovals()
     for (let i = 1; i <= 64; i++) hearsay.add(A, [100 * i, 100 * i])
     assert.equal(hearsay.has(A, 101), false)

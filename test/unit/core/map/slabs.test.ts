@@ -62,8 +62,8 @@ function register(counter: number, bytes: number): Item {
   return makeRegister({ ...at, key: `key ${counter}`, value: filled(bytes, counter) }, hash)
 }
 
-describe('core: the slab allocator for encoded items (envelopes)', () => {
-  it('keeps envelopes intact in at most twice their size, after any releases', () => {
+describe('the slab allocator', () => {
+  it('preserves live items, and uses at most about twice their size in memory', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
         const tenants = new Tenants()
@@ -78,15 +78,15 @@ describe('core: the slab allocator for encoded items (envelopes)', () => {
     )
   })
 
-  it('rejects an envelope over 2,048 bytes', () => {
+  it('rejects an item over 2,048 bytes', () => {
     const { slabs } = new Tenants()
     assert.notEqual(slabs.add(new Uint8Array(2048)), undefined)
     assert.equal(slabs.add(new Uint8Array(2049)), undefined)
   })
 })
 
-describe('core: the encoded items (envelopes) of a replica', () => {
-  it('stay intact after slab compaction, also for removed items and for byte views taken earlier', () => {
+describe('the encoded items of a replica', () => {
+  it('stay readable after slab compaction, even through references taken earlier', () => {
     const replica = new Replica(hash)
     const items = Array.from({ length: 2_000 }, (_, i) => register(i + 1, 2 * i))
     const were = items.map((item) => item.envelope.slice())
@@ -109,7 +109,7 @@ describe('core: the encoded items (envelopes) of a replica', () => {
     assert.ok(taken <= 2 * bytes + SLAB_BYTES_MAX, `${taken} bytes for ${bytes}`)
   })
 
-  it('do not retain their slab once they are dropped', () => {
+  it('get their own buffer when cached after removal, so that their slab can be garbage-collected', () => {
     const replica = new Replica(hash)
     const item = register(1, 100)
     replica.insert(item)

@@ -62,8 +62,8 @@ function offer(
   }
 }
 
-describe('a leaf node that filled its map while offline', () => {
-  it('uploads all of the data without being disconnected for abuse, and can still delete keys (N4)', () => {
+describe('a reconnecting leaf node', () => {
+  it('can upload a completely full map without being disconnected, and can then delete keys (N4)', () => {
     const world = new WritingLeafFixture()
     const { fleet, member, leaf } = world
     fleet.move(leaf, undefined)
@@ -124,7 +124,7 @@ describe('a misbehaving leaf node with write access (N4)', () => {
 
   for (const [what, kind] of [
     ['TTL metadata', KIND_EXPIRY_RECORD],
-    ['writes that claim to free memory by replacing the same item many times', KIND_REGISTER],
+    ['writes that list the same superseded dot many times', KIND_REGISTER],
   ] as const) {
     it(`cannot overfill its map with ${what}`, () => {
       const world = new WritingLeafFixture()

@@ -49,7 +49,7 @@ describe('a named map (an additional keyspace)', () => {
     assert.equal(completenessOf(fleet, founder), 'complete-as-of')
   })
 
-  it('does not need an offline leaf node for its only member to become fully synced and trust the local clock', () => {
+  it('becomes fully synced on its only member, with a trusted clock, even while a leaf is offline', () => {
     const { fleet, nodes } = new ExpiryFixture(2, { writers: 1 })
     const [member, leaf] = nodes
     fleet.move(leaf, undefined)
@@ -125,7 +125,7 @@ describe('the member list of a named map (N3)', () => {
     assert.deepEqual(fleet.roster.lists.reachableFrom(member), [member.id, leaf.id])
   })
 
-  it('drops removed members and leaf nodes, so that they no longer block garbage collection', () => {
+  it('drops daemons that were removed from the fleet, so that they no longer block garbage collection', () => {
     const world = new ExpiryFixture(4, { writers: 2 })
     const { fleet } = world
     const [member, gone, leaf, revoked] = world.nodes
@@ -157,7 +157,7 @@ describe('the member list of a named map (N3)', () => {
 })
 
 describe('adding the first leaf node or a second map to a single-member fleet', () => {
-  it('makes the upgrade of the data format irreversible (L3)', () => {
+  it('rules out a downgrade to data format 1 (L3)', () => {
     const lists = new MemberLists()
     let hasLeaves = false
     const fleet: SimCluster = new SimCluster({

@@ -16,7 +16,7 @@ function ask<Q extends CoreRequest>(
   return answer() as CoreResponse<Q['type']>
 }
 
-describe('with two members, two leaf nodes and all gossip lost,', () => {
+describe('when all gossip is lost,', () => {
   const withinMs = 10_000
   let world: ExpiryFixture
   let leaf: SimNode
@@ -30,7 +30,7 @@ describe('with two members, two leaf nodes and all gossip lost,', () => {
     assert.deepEqual(world.held(), [0, 0, 1, 0])
   })
 
-  it('waiting on a leaf node for fleet-wide convergence brings all four replicas in sync', () => {
+  it('a leaf node can still bring all replicas in sync by requesting fleet-wide convergence', () => {
     const { result } = ask(world, world.nodes[3], { type: 'fleetConverged', withinMs })
     assert.deepEqual([result.converged, result.count], [true, 4])
     assert.deepEqual(world.held(), [1, 1, 1, 1])

@@ -16,10 +16,10 @@ function sensorWorld(): ExpiryFixture {
 }
 
 for (const [kind, prefix] of [
-  ['ordinary', 'reading'],
-  ['immutable', FIXED_PREFIX],
+  ['extendable', 'reading'],
+  ['fixed', FIXED_PREFIX],
 ] as const) {
-  describe(`a leaf node that keeps writing sensor data with ${kind} TTLs`, () => {
+  describe(`a leaf node with a sensor workload (${kind} TTLs)`, () => {
     let readings = 0
     const write = (world: ExpiryFixture, leaf: SimNode, seconds: number): void =>
       world.do(leaf, `SET ${prefix}${readings++} v EX ${seconds}`)
@@ -49,7 +49,7 @@ for (const [kind, prefix] of [
       assert.ok(member.live.replica.size < 200, `${member.live.replica.size} items`)
     })
 
-    it('has no write rejected under a small memory limit, because expired keys are freed in time (N5)', () => {
+    it('frees expired keys fast enough to stay writable under a small memory limit (N5)', () => {
       const world = sensorWorld()
       for (const node of world.nodes) world.limit(node, 20_000)
       for (let n = 0; n < 150; n++) {
