@@ -1,6 +1,7 @@
 /**
- * The intervals of a map's periodic work. A cluster member may serve a thousand maps, each to one
- * leaf daemon. So maps that have leaves use longer intervals (N5 leaf-pacing).
+ * The intervals of a map's periodic work. A cluster member may host a thousand maps for its leaf
+ * daemons, and repeats that work for every map. To limit the cost, maps with leaves use longer
+ * intervals (N5 leaf-pacing).
  *
  * Rules: docs/internals/maps.md#writers
  */

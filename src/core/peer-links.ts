@@ -36,8 +36,8 @@ import { decodeLinkMessage, isForInitiator } from './wire/link.ts'
 import type { LinkBodies, LinkMessage } from './wire/link.ts'
 
 /**
- * After a replica has caught up with a fully synced peer, it reports itself as fully synced for
- * this many anti-entropy intervals.
+ * For how many anti-entropy intervals a replica counts as fully synced after catching up with a
+ * fully synced peer.
  */
 const SYNC_VALID_INTERVALS = 3
 
@@ -109,9 +109,9 @@ export class PeerLinks implements Component {
   }
 
   /**
-   * Whether gossip may be sent. False without any link. Also false while this replica has purged
-   * items as expired that are not known to have expired by the clock of some peer: gossip would
-   * spread those removals (E19 tentative-removal).
+   * Whether gossip may be sent. False without any link. Also false if this replica may have purged
+   * items too early, judging by any one peer's clock. Gossip would spread those removals
+   * (E19 tentative-removal).
    */
   get mayGossip(): boolean {
     if (this.peers.size + this.readers.linkCount === 0) return false
@@ -299,12 +299,12 @@ export class PeerLinks implements Component {
     const { clock, completeness, options, policy, reader, replica } = this.#host
     const { syncedAsOf: asOf } = completeness
     if (asOf > 0 && replica.memory.isSkippingItems) return { state: 'complete-as-of', asOf }
-    // A member on a metered link requests a longer interval between digest exchanges. If every
-    // linked member has done so, the status "fully synced" must stay valid for longer too.
+    // Each digest exchange with a member renews the status "fully synced". Members on metered links
+    // request longer intervals, so the status must outlast the shortest requested interval.
     const confirmedMs =
       SYNC_VALID_INTERVALS * Math.max(comparisonIntervalMs(options), this.#requestedIntervalMs)
-    // A leaf with write access has one link, and rarely compares digests. Report such a leaf as
-    // stale as soon as the link is lost, because the usual timeout would take minutes.
+    // If this daemon is a leaf with write access, it has one link and rarely compares digests. The
+    // usual timeout would take minutes, so it counts as stale as soon as the link is lost.
     const isCutOff = policy.isWritingLeaf && this.peers.size === 0
     const isInvalidated = clock.hasSlept(now) || isCutOff || reader?.divergence.isDiverged === true
     return completeness.state(now.mono, isInvalidated ? -Infinity : confirmedMs)
@@ -317,7 +317,8 @@ export class PeerLinks implements Component {
   }
 
   /**
-   * Whether this replica has caught up: no linked peer has, or may yet report, dots that it lacks.
+   * Whether this replica has received the dots of every linked peer. A peer that has not listed its
+   * dots yet counts as ahead, until a timeout.
    */
   isCaughtUpWithAllPeers(): boolean {
     const { mono } = this.#host.now()

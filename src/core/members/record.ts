@@ -54,9 +54,9 @@ export interface MemberFields {
   /** The direct neighbours that the member advertises, as truncated hashes of their peer ids. */
   links: readonly string[]
   /**
-   * Members that this member knows to be running, but whose release is too old to advertise links.
-   * They are given as truncated hashes of their peer ids. The name refers to leaves of a graph, not
-   * to leaf daemons.
+   * Truncated peer id hashes of the old-release members that this member knows to be running. An
+   * old release advertises no links, so these members are leaves of the link graph. They are
+   * unrelated to leaf daemons.
    */
   leaves: readonly string[]
 }

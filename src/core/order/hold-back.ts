@@ -3,13 +3,13 @@
  * predecessors are applied (O1 whole-write, O2 hold-back, O3 run-chaining).
  *
  * The queue is volatile and not part of the causal context, so any write that it drops is pulled
- * later. A waiting write indicates a gap, and triggers a pull. Pub/Sub messages also wait here, for
- * the last write before them (O10 confirm-when-applied).
+ * later. A waiting write indicates a gap, and triggers a pull. A Pub/Sub message also waits here,
+ * until its author's preceding write is visible (O10 confirm-when-applied).
  *
- * There are two exceptions (O8 bounded-wait). A write is applied out of order if its actor's writes
- * are already out of order here, or if it has waited for `order.wait` and its writer is still
- * alive. Such a write stays in the queue, so that the `applied` watermark can advance over it once
- * its predecessors have arrived.
+ * A write that has waited for `order.wait` is applied out of order (O8 bounded-wait). The author
+ * must still be alive, because a dead author might never fill the gap. Once one write has skipped
+ * the wait, the actor's later writes skip it too. All these writes stay queued, so that the
+ * `applied` watermark can advance over them when the gap closes.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -89,8 +89,8 @@ interface ActorQueue {
   /** Pub/Sub messages by request id. */
   messages: Map<number, { counter: number; since: number }>
   /**
-   * The actor's highest counter that any held-back write or message has named. This queue is
-   * deleted once the actor's writes are applied up to that counter.
+   * The highest counter that a write or message in this queue has referred to. The queue is deleted
+   * once the actor's writes are applied up to this counter.
    */
   maxKnownCounter: number
   /** The counter up to which the actor's writes were applied in order, as of the latest commit. */
@@ -98,13 +98,13 @@ interface ActorQueue {
   bytes: number
   heardAt: number
   /**
-   * When the author first sent a message after a silence as long as the hold-back timeout. The
-   * timeout of its held-back writes restarts at that time.
+   * The time of the author's first return from an outage. The hold-back timeout restarts at this
+   * time. Only an outage of at least that timeout counts.
    */
   returnedAt?: number
   /**
-   * Whether the next commit must apply this queue's writes out of order. Set when a write or
-   * message has waited too long, although its author is alive.
+   * Whether a write or message has timed out, so the next commit must apply this queue's writes out
+   * of order.
    */
   isOverdue: boolean
   pullAt: number
@@ -131,8 +131,8 @@ export class HoldBackQueue {
   }
 
   /**
-   * Applies each single-delta write of a gossip payload that is next in order. Other writes are
-   * held back until `applyReadyWrites` applies them.
+   * Receives the deltas of a gossip payload. If a write has only one delta and is next in order,
+   * applies the write at once. Other writes wait for `applyReadyWrites`.
    */
   receiveDeltas(change: Change, author: string, deltas: readonly Delta[]): void {
     const { watermarks } = change
@@ -190,7 +190,7 @@ export class HoldBackQueue {
     const bytes = MUTATION_OVERHEAD_BYTES + SUPERSEDED_DOT_BYTES * supersedes.length
     this.#addBufferedBytes(queue, write, bytes + (item?.envelopeBytes ?? 0))
     if (hasAllDeltas(write)) queue.hidden.set(write, this.#host.now().mono)
-    // A large write spans many payloads. Do not pull it while they are still arriving.
+    // A large write spans many payloads. Postpone the pull while its deltas keep arriving.
     if (span.first === queue.applied + 1) this.#restartPullTimer(queue)
   }
 
@@ -345,8 +345,8 @@ export class HoldBackQueue {
   }
 
   /**
-   * Records that a peer is alive. When a held-back write has waited too long for its predecessors,
-   * it is applied out of order only if its author is alive.
+   * Records that a peer is alive. Only the writes of a live peer may be applied out of order,
+   * because a dead peer might never fill the gap before them.
    */
   recordPeerAlive(peer: string): void {
     const { mono } = this.#host.now()
@@ -360,7 +360,8 @@ export class HoldBackQueue {
 
   /**
    * Monotonic time when the oldest held-back write or message may be applied out of order. Infinity
-   * while its author is silent: the author may have died with the only copy of the missing writes.
+   * while the author is silent. A dead author might never send the missing writes, so clients would
+   * see later writes without earlier ones forever.
    */
   #applyOutOfOrderAt({
     hidden,

@@ -1,12 +1,11 @@
 /**
- * The write-order watermarks (`watermarks.ts`) as the commit being built will leave them. Each
- * actor has two: its writes are fully applied up to the counter `applied`, and may be visible up to
- * the counter `exposed`.
+ * The write-order watermarks (`watermarks.ts`) of an unfinished commit. Each actor has two. The
+ * actor's writes are fully applied up to the counter `applied`, and may be visible up to the
+ * counter `exposed`.
  *
- * A dot that enters the causal context raises `exposed` implicitly. Only an explicit call, such as
- * `recordAppliedWrite`, raises `applied`. If code adds dots and omits that call, their actors count
- * as out of order. So the omission cannot silently break the ordering guarantee
- * (O6 exact-watermarks).
+ * Adding a dot to the causal context raises `exposed` automatically. Raising `applied` takes an
+ * explicit call, such as `recordAppliedWrite`. This design fails safe: if code forgets the call,
+ * the replica reports that write order is not guaranteed (O6 exact-watermarks).
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -44,21 +43,21 @@ export class PendingWatermarks {
   readonly #before: WriteOrderWatermarks
   readonly #commit: Commit
   /**
-   * The per-actor watermarks that this commit has set. Read them through `forActor`, which also
-   * accounts for dots that the commit has added to the causal context since.
+   * The watermarks that this commit has set explicitly. Read them through `forActor`, which also
+   * raises `exposed` to the actor's highest counter.
    */
   readonly #changedWatermarks = new Map<ActorId, ActorWatermarks>()
   /**
-   * The mutations that this commit has applied in order. They are logged with the dots that they
-   * removed (`#supersededDots`), so that a later pull can name those removals (O5 superseded-log).
+   * The mutations that this commit has applied in order. They go into the log of superseded dots,
+   * which tells a later pull which items they removed (O5 superseded-log).
    */
   readonly #appliedMutations = new Map<ActorId, Intervals>()
   readonly #supersededDots: DotRange[] = []
   #isWriteOrderKnown: boolean
   #lastLocalActor: ActorId | undefined
   /**
-   * Whether this commit has changed an actor's watermarks in a way that must be stored, because a
-   * restart could not derive it from the causal context.
+   * Whether this commit has set watermarks that cannot be derived from the causal context after a
+   * restart.
    */
   #mustPersist = false
   #stateAfterCommit: WatermarkState | undefined
@@ -87,7 +86,7 @@ export class PendingWatermarks {
     return isKept ? 'kept' : 'catching-up'
   }
 
-  /** This daemon's last dot, including this commit's changes so far. */
+  /** The dot of this daemon's latest mutation, which may belong to this commit. */
   get lastDot(): Dot | undefined {
     return lastDotOf(this.#lastLocalActor, (actor) => this.#commit.maxSeenCounter(actor))
   }
@@ -101,8 +100,9 @@ export class PendingWatermarks {
   }
 
   /**
-   * Whether a write that depends on this dot may be applied now. Normally the dot must be applied
-   * first. If the dot's actor is already out of order here, waiting would preserve no guarantee.
+   * Whether a write that depends on this dot may be applied now. True once the dot is applied. Also
+   * true if the actor's writes are already visible out of order, because waiting then protects
+   * nothing.
    */
   mayApplyWriteAfter({ actor, counter }: Dot): boolean {
     const mark = this.forActor(actor)
@@ -110,9 +110,8 @@ export class PendingWatermarks {
   }
 
   /**
-   * Records a local write as applied in order. Its removals enter the log of superseded dots even
-   * while the order of other writes is unknown, because a writer knows all that its own write
-   * removed.
+   * Records a local write as applied in order. Always adds the write's removals to the log of
+   * superseded dots, because a writer knows exactly what it removed.
    */
   recordLocalWrite(span: WriteSpan, deltas: readonly Mutation[]): void {
     this.#lastLocalActor = deltas[0]!.dot.actor
@@ -150,9 +149,9 @@ export class PendingWatermarks {
   }
 
   /**
-   * Records that an actor's writes are applied in order up to the counter `applied`. The caller
-   * should also log what those writes removed. Otherwise this replica cannot name those removals to
-   * a peer that pulls the writes.
+   * Records that an actor's writes are applied in order up to the counter `applied`. Does not
+   * update the log of superseded dots. The caller should do so, or a peer that pulls these writes
+   * cannot learn from the log which items they removed.
    */
   markAppliedUpTo(actor: ActorId, applied: number): void {
     const mark = this.forActor(actor)
@@ -184,9 +183,8 @@ export class PendingWatermarks {
   }
 
   /**
-   * Records that this replica again knows how far each actor's writes are applied in order.
-   * `watermarks` must include every actor whose writes are not applied in order up to its highest
-   * counter. It must also include every remote actor that gains dots in this commit.
+   * Reverses `markWriteOrderUnknown`. An actor without an entry in `watermarks` counts as fully
+   * applied. Every remote actor that gains dots in this commit needs an entry.
    */
   markWriteOrderKnown(watermarks: WatermarksByActor): void {
     this.#isWriteOrderKnown = true
@@ -206,7 +204,7 @@ export class PendingWatermarks {
 
   // The following methods and getters are valid only once the commit's changes are final.
 
-  /** The actors of which this commit may make further mutations visible. */
+  /** The actors whose dots or watermarks this commit changes. */
   *changedActors(): Generator<ActorId> {
     yield* this.#commit.contextUpdates.keys()
     yield* this.#changedWatermarks.keys()
@@ -239,9 +237,9 @@ export class PendingWatermarks {
   }
 
   /**
-   * The per-actor watermarks to store after the commit. An actor needs no entry if both of its
-   * watermarks equal its highest counter. Undefined if more than `WATERMARK_ENTRIES_MAX` entries
-   * remain.
+   * The per-actor watermarks to store after the commit. If `applied` and `exposed` both equal an
+   * actor's highest counter, the actor needs no entry. Undefined if more than
+   * `WATERMARK_ENTRIES_MAX` entries remain.
    */
   #watermarksAfterCommit(): WatermarksByActor | undefined {
     let marks: Map<ActorId, ActorWatermarks> | undefined
@@ -255,9 +253,8 @@ export class PendingWatermarks {
       else marks.set(actor, mark)
     }
     if (marks === undefined) return this.#before.state.marks
-    // If there are too many entries, evict those of actors that count as in order because this
-    // replica has given up on their lost writes. At worst, `ORDER_BROKEN` is logged again for those
-    // writes.
+    // Some entries only record that this replica has given up on lost writes. If there are too many
+    // entries, evict those. At worst, `ORDER_BROKEN` is logged again for the same writes.
     for (const [actor, mark] of marks) {
       if (marks.size > WATERMARK_ENTRIES_MAX && isActorInOrder(mark)) marks.delete(actor)
     }

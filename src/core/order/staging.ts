@@ -7,9 +7,8 @@ import { ATOMIC } from '../anti-entropy/sizes.ts'
 import type { RepairSizes } from '../anti-entropy/sizes.ts'
 
 /**
- * The bounds of the memory for changes that cannot be applied yet, as multiples of the largest pull
- * that is applied in one commit. The lower bound fits the largest write (10,000 changes) if its
- * values are small.
+ * The bounds of the staging memory, as multiples of the size limit of an atomic pull. The lower
+ * bound fits a write of 10,000 small values, the most that one write may have.
  */
 const SHARE_MIN = 1 / 4
 const SHARE_MAX = 2
@@ -26,9 +25,9 @@ export class StagingMemory {
   }
 
   /**
-   * The memory limit for changes that cannot be applied yet. For the map `default`, it scales with
-   * the daemon's memory. For any other map it follows the map's size limit, because a single write
-   * may fill that map.
+   * The memory limit for changes that cannot be applied yet. The map `default` gets a share of the
+   * daemon's memory. Any other map gets as much as its own size limit, because a write is buffered
+   * whole and may be as large as the map.
    */
   get bytesMax(): number {
     const {

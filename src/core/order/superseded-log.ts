@@ -39,8 +39,9 @@ function decodeLogEntry(bytes: Uint8Array): { by: DotsByActor; dots: DotsByActor
 }
 
 /**
- * Returns the dots that `mutations` superseded. The result may also include dots that other applied
- * mutations superseded. Undefined if the log does not cover all of `mutations`.
+ * Looks up `mutations` in the log of superseded dots, and returns the dots that they superseded. A
+ * log entry covers a whole commit, so the result may include extra superseded dots. Undefined if
+ * the log does not cover all of `mutations`.
  */
 export function findSupersededDots(
   replica: Replica,

@@ -55,8 +55,9 @@ export interface WatermarkState {
   /** Whether the replica knows, for every actor, how far its writes are applied in order. */
   isVerified: boolean
   /**
-   * Whether the store has lost records, and the watermarks have not been rebuilt since. The replica
-   * then cannot tell peers which items its own writes removed (R8 loss-detection).
+   * Whether the store has lost records (R8 loss-detection). The lost records may include this
+   * daemon's own writes, so the replica no longer vouches for its earlier runs. Cleared when the
+   * watermarks are rebuilt.
    */
   isDamaged: boolean
   /** The actor of this daemon's latest write, in this run or an earlier one. */
@@ -88,7 +89,7 @@ export class WriteOrderWatermarks {
     return this.#state
   }
 
-  /** The actors of which a write may be visible although an earlier one is not fully applied. */
+  /** The actors whose writes may be visible out of order. */
   get outOfOrderActors(): readonly ActorId[] {
     return this.#outOfOrderActors
   }
@@ -152,8 +153,8 @@ export class WriteOrderWatermarks {
     }
     const stored = decodeWatermarks(record.marks)
     if (stored === undefined) return
-    // The stored watermarks are not rewritten for every new dot, so the causal context may have a
-    // higher counter than the stored `exposed`.
+    // `exposed` is the highest counter that may be visible, and any dot in the causal context may
+    // be visible. The stored value can lag behind, because it is not rewritten for every dot.
     for (const [actor, mark] of stored) {
       mark.exposed = Math.max(mark.exposed, intervals.maxCounter(this.#context.get(actor)))
     }
@@ -198,8 +199,8 @@ export function watermarkOrDefault(
 }
 
 /**
- * Guesses the watermarks when no peer can verify them: each actor counts as applied up to its first
- * gap.
+ * Guesses the watermarks when no peer can verify them. Assumes that each actor's writes were
+ * applied in order up to the first missing dot.
  */
 export function guessWatermarks(context: CausalContextView): WatermarksByActor {
   const marks = new Map<ActorId, ActorWatermarks>()

@@ -63,8 +63,8 @@ export class WriteOrderMonitor {
    */
   #memberListRevision = -1
   /**
-   * For each actor whose writes are visible out of order: the monotonic time when that began, or
-   * when a peer last had more of that actor's writes than this replica.
+   * One timer per actor whose writes are visible out of order, as a monotonic start time. The timer
+   * restarts whenever a peer offers more of the actor's writes.
    */
   readonly #noProgressSince = new Map<ActorId, number>()
   /** Monotonic time since which write order has not been guaranteed; undefined while it is. */
@@ -84,11 +84,11 @@ export class WriteOrderMonitor {
   }
 
   /**
-   * Records a peer's report of how far it has applied each actor's writes in order. `actorsAhead`:
-   * the actors for which the peer is further than this replica.
+   * Records a peer's report of its write-order watermarks. For each actor in `actorsAhead`, the
+   * peer has applied more writes than this replica, so the actor's no-progress timer restarts.
    *
-   * The report is dated at the start of its session, before the progress that it shows. So
-   * `#abandonLostWrites` cannot take it as evidence that those actors' writes are lost.
+   * `#abandonLostWrites` uses only reports that are newer than the timer. This report must not
+   * count, so `askedAt` is the start of the session.
    */
   recordPeerOrderReport(peer: Peer, isVerified: boolean, actorsAhead: Iterable<ActorId>): void {
     const { mono } = this.#host.now()
@@ -98,10 +98,9 @@ export class WriteOrderMonitor {
   }
 
   /**
-   * Whether this replica may guarantee write order again once it has all changes of this peer. The
-   * peer must be fully synced, and normally must know its own write-order watermarks. If no linked
-   * peer knows them, this peer's writes are presumed to be in order. Without that exception, no
-   * cluster could start ordering writes after an upgrade.
+   * Whether this replica may rebuild its write-order watermarks by catching up with this peer. The
+   * peer must be fully synced, and must have verified watermarks. Right after an upgrade no daemon
+   * has any. So if all linked peers are unverified, any fully synced peer will do.
    */
   mayVerifyWatermarks(peer: Peer): boolean {
     if (this.#host.replica.watermarks.isOrderingOff || !peer.complete) return false
@@ -208,9 +207,8 @@ export class WriteOrderMonitor {
   }
 
   /**
-   * Submits a change of the watermarks. Until it is stored, `afterEvents` would request the same
-   * change again, so `#isCommitting` blocks further ones. After a failed commit the flag stays set,
-   * because the engine is about to be replaced.
+   * Submits a change of the watermarks. `#isCommitting` keeps `afterEvents` from submitting the
+   * same change twice. A failed commit restarts the engine, so the flag need not be cleared then.
    */
   #submitWatermarkChange(run: (change: Change) => void): void {
     this.#isCommitting = true

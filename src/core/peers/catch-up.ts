@@ -2,11 +2,12 @@
  * Tracks whether this replica is catching up: some peer has dots that are missing here, or has not
  * yet said which dots it has.
  *
- * A replica can learn from a peer that a value was removed before it receives the value's
- * replacement. It must not pass such a removal on while it is catching up (R5 atomic-replacement).
- * So dots still count as missing after their peer has disconnected, until a timeout
- * (R16 fault-containment). The missing dots are not persisted, so for one timeout after a restart,
- * any dot may be missing.
+ * An overwrite can arrive in two halves: first the removal of the old value, then the new value. A
+ * replica that is catching up must not pass on such a removal (R5 atomic-replacement).
+ *
+ * A disconnect does not deliver the missing half, so catching up continues until a timeout
+ * (R16 fault-containment). A restart forgets which dots were missing, so the same timeout applies
+ * after startup.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -21,8 +22,9 @@ const DISCONNECTED_MAX = 64
 export class CatchUpTracker {
   readonly #peers: ReadonlyMap<string, Peer>
   /**
-   * Monotonic time when this daemon started. Undefined if its store then had no removals that were
-   * learnt only from a peer, because a restart is harmless without them.
+   * Monotonic time when this daemon started. Set only if the store had removals that were learnt
+   * from a peer. Such a removal may be half of an overwrite, so it is hidden from peers for a while
+   * after the start.
    */
   readonly #restartedAt: number | undefined
   readonly #disconnected = new Set<Peer>()

@@ -30,8 +30,8 @@ export class DuplicateProcessDetector {
   /**
    * Records the startup nonce from a peer's hello. Returns false if the sender is a duplicate
    * process that must exit.
-   * @param nonceHasStartTime false for version 0.1.0, whose nonces are purely random. Of two such
-   * processes, the second to connect here counts as the duplicate.
+   * @param nonceHasStartTime false for version 0.1.0, whose nonces are purely random. In that case,
+   * the process that connected later counts as the duplicate.
    */
   tryAdmitProcess(peerId: string, nonceBytes: Uint8Array, nonceHasStartTime: boolean): boolean {
     const nonce = toBinary(nonceBytes)

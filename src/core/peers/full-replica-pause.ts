@@ -14,10 +14,11 @@ const RETRY_MS_MIN = 60_000
 const RETRY_MS_MAX = 60 * 60_000
 
 /**
- * The stages towards pausing anti-entropy with a peer while either replica is out of memory.
+ * Whether anti-entropy with a peer is paused because either replica is out of memory.
  * - `none`: memory is not short, so anti-entropy runs normally.
  * - `moving`: a replica is out of memory, but the replicas still change between digest exchanges.
- * - `due`: the replicas have stopped changing. Range reconciliation must look for missed removals.
+ * - `due`: the replicas no longer change, but still differ. The cause may be a missed removal
+ *   rather than a skipped item, so range reconciliation must check.
  * - `reached`: range reconciliation found nothing. Anti-entropy is paused, except for digests.
  */
 export type PausePhase = 'none' | 'moving' | 'due' | 'reached'

@@ -58,8 +58,8 @@ export class HelloHandshake {
   readonly #duplicateDetector = new DuplicateProcessDetector()
 
   /**
-   * @param identity the random id that tells this map from unrelated maps; undefined if the cluster
-   * has a shared network key, because the cluster id then serves that purpose
+   * @param identity the random map id. Undefined if the cluster has a network key, because the
+   * cluster id then identifies the map.
    */
   constructor(options: EngineOptions, identity: MapIdentity | undefined, host: HandshakeHost) {
     this.#options = options
@@ -103,8 +103,8 @@ export class HelloHandshake {
    * Tells a peer of a switch to another data format, or rejects a peer that does not support it.
    */
   announceDataFormat(peer: Peer): void {
-    // Reject an incompatible peer from this side, with a reason. A peer that got a second hello
-    // with an unsupported data format would just close the link.
+    // The new format is announced by resending the hello. An incompatible peer would then close the
+    // link without a reason, so reject that peer explicitly instead.
     const { formatMax: versionMax, hello } = peer
     const rejection = hello && this.#checkVersion({ versionMin: 1, versionMax, name: hello.name })
     if (rejection === undefined) this.sendHello(peer)
@@ -214,7 +214,7 @@ export class HelloHandshake {
   }
 }
 
-/** The rejection for the younger of two processes with the same peer id. */
+/** If two processes have the same peer id, the younger process is sent this rejection. */
 export function duplicateIdentityRejection(peer: string): HandshakeRejection {
   const message = `two processes run with the peer id ${peer}, on copies of one data directory. This is the one that was started later: give it a data directory of its own`
   return { code: 'DUPLICATE_IDENTITY', message }

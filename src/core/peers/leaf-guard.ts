@@ -64,7 +64,10 @@ export class LeafMessageGuard {
    * reconnect.
    */
   readonly #uncommittedBytes = new Map<string, number>()
-  /** Per session, the bytes received and the worst-case growth of the causal context. */
+  /**
+   * Totals per session. `bytes`: the size of the leaf's messages. `growth`: the most bytes that
+   * those messages can add to the causal context.
+   */
   readonly #sessionCosts = new WeakMap<object, { bytes: number; growth: number }>()
 
   constructor(host: LeafGuardHost) {
@@ -156,8 +159,8 @@ export class LeafMessageGuard {
     let items = type === 'chunk' ? countChunkKeys(body) - body.keys.length : 0
     for (const key of body.keys) items += key.items.length
     const ranges = type === 'chunk' ? body.ranges.length / RANGE_BYTES_MIN : 0
-    // A message can name a dot whose item it does not carry. That dot is not added to the causal
-    // context, so the hole can split an interval in two.
+    // `held` lists dots without their items. Such a dot stays out of the causal context, and can
+    // split an interval: 1-9 without 5 is 1-4 and 6-9. So count one extra interval per dot.
     const splits = body.keys.reduce((sum, { held }) => sum + (held?.length ?? 0) / 2, 0)
     const intervals = items + ranges + splits
     const actors = ACTOR_ENTRY_BYTES * items + this.#bytesOfNewActors(body.actors.map(toBinary))

@@ -87,7 +87,9 @@ export class NeighbourTracker implements Component {
     return 'done'
   }
 
-  /** Whether a payload of this author may be new to a neighbour of this daemon. */
+  /**
+   * Whether to forward gossip from `author`, because some neighbour may not receive it directly.
+   */
   needsForwarding(author: string): boolean {
     if (!this.#host.policy.forwardsGossip) return false
     const publisher = this.#host.peers.get(author)

@@ -6,8 +6,8 @@
  * starts as a probe: it requests only the list of missing dots, and no items yet. The response
  * shows whether the two pulls overlap, and measures the round-trip time.
  *
- * A responder on a slow link does not send the same dots to two peers at once if those peers are
- * linked, because the second peer can pull from the first.
+ * A responder with little bandwidth avoids sending the same dots to two peers at once. If the two
+ * peers are connected to each other, the second can pull from the first instead.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -17,8 +17,8 @@ import type { OutgoingTransfer } from '../anti-entropy/pull/outgoing-transfer.ts
 import type { Peer } from './peer.ts'
 
 /**
- * A peer that responds within this time is not behind the same slow link as a running pull, because
- * a pull keeps about a second of data queued on its link.
+ * A running pull keeps about a second of data queued, which delays all traffic on the same network
+ * path. So a peer that responds within this time must use a different path.
  */
 const FAST_ROUND_TRIP_MS = 250
 
@@ -44,8 +44,8 @@ export function decidePullStart(
 ): PullStart {
   const others = otherPulls(peer, peers)
   if (others.length === 0) return 'now'
-  // A peer too old to preserve write order cannot send only the list of missing dots: it always
-  // sends the items too.
+  // Probes were introduced together with write ordering. An older peer would respond to a probe by
+  // sending the items too.
   const mayProbe = peer.preservesWriteOrder
   if (isUrgent) return mayProbe && others.some((pull) => pull.isSlow(mono)) ? 'probe' : 'now'
   return mayProbe && others.every(({ startedAt: since }) => mono - since >= SLOW_PULL_AGE_MIN_MS)
@@ -54,9 +54,11 @@ export function decidePullStart(
 }
 
 /**
- * Whether a pull may fetch items, now that its missing dots are known. If other pulls are already
- * fetching some of those dots, this pull may race them only if its round trip was fast, they are
- * all slow, and none of them is already racing another pull.
+ * Whether a pull may fetch items, now that its missing dots are known. If other pulls are fetching
+ * some of the same dots, all of these must hold:
+ * - This pull's peer responded quickly.
+ * - The other pulls are slow.
+ * - None of the other pulls is itself a duplicate of a slower pull.
  */
 export function mayContinuePull(peer: Peer, peers: Iterable<Peer>, mono: number): boolean {
   const pull = peer.session?.activePull

@@ -38,9 +38,9 @@ export interface CatchUpCheck {
  */
 export const PERSISTENT_DIFFERENCE_MS = 2 * 60_000
 /**
- * A pull that runs longer than this is a real transfer, so its progress extends the wait for the
- * peer's missing dots. A shorter pull may be a retry for dots that never arrive, and must not
- * extend the wait forever (R16 fault-containment).
+ * Once a pull has run this long, its progress restarts the timeout for dots that the peer has yet
+ * to deliver. A shorter pull may be a futile retry, and retries must not postpone the timeout
+ * forever (R16 fault-containment).
  */
 const LONG_PULL_MS = 2_000
 /** The minimum interval between range reconciliations with one peer. */
@@ -52,9 +52,8 @@ const RECONCILE_INTERVAL_MS = 3_000
 const UNREPAIRABLE_INTERVAL_MS = 60_000
 /**
  * The delay until the next comparison if the digests differed, or the peer is not fully synced yet.
- * By then the changes in flight have arrived, or were lost and are old enough to be pulled. The
- * delay doubles while the difference persists, up to the regular interval, so continuous writes
- * cause no more comparisons than an idle map.
+ * This gives gossip time to arrive. Under continuous writes the digests always differ, so the delay
+ * doubles each time, up to the regular interval.
  */
 const RECOMPARE_DELAY_MS = 1_000
 
@@ -150,7 +149,8 @@ export class Peer {
   /** Monotonic time of the next comparison. */
   nextDigestAt: number
   /**
-   * Monotonic time of the oldest request since the peer's last message; absent if there is none.
+   * Monotonic time of this daemon's oldest unanswered request to the peer. Any message from the
+   * peer clears it.
    */
   unansweredSince: number | undefined
   failureCount = 0
@@ -178,11 +178,11 @@ export class Peer {
   clockOffset: number | undefined
   /** Whether the peer has finished its initial sync, according to its latest digest. */
   complete = false
-  /** How long ago the peer was last known to have all data, according to its latest digest. */
+  /** How stale the peer's data was when the peer sent its latest digest, by its own account. */
   age: Digest['age']
   /**
-   * The gaps in the local causal context, and the dots that the peer offered, at the latest pull
-   * that compared the whole context. Used to find dots that no peer has.
+   * Which gaps in the local causal context this peer can fill, as of the latest full pull. Used to
+   * find dots that no peer has.
    */
   gapReport: GapReport | undefined
   /**
@@ -192,14 +192,14 @@ export class Peer {
    */
   watermarks: { askedAt: number; isVerified: boolean } | undefined
   /**
-   * The dots of the peer's last reported causal context that this replica lacked at that time;
-   * absent before the first comparison.
+   * The dots that this replica lacked when the peer last reported its causal context. Absent before
+   * the first comparison.
    */
   #missingDots: ReadonlyMap<ActorId, Intervals> | undefined
   #missingReportedAt = 0
   /**
-   * The oldest set of dots that the peer reported and that has not fully arrived. Replication lag
-   * is measured from its time, `at`.
+   * The oldest report of missing dots that is still outstanding. `at` is the time of the report,
+   * from which replication lag is measured.
    */
   #oldestMissing: { missing: ReadonlyMap<ActorId, Intervals>; at: number } | undefined
   /**
@@ -280,9 +280,9 @@ export class Peer {
   }
 
   /**
-   * Whether the peer is receiving a large backlog, so that range reconciliation should wait. True
-   * if its lag is at least `bulkSyncDotsMin` dots, and has shrunk by at least that many since the
-   * previous call, if any.
+   * Whether the peer is receiving a large backlog, so that range reconciliation should wait. The
+   * peer must be far behind, and catching up fast. `bulkSyncDotsMin` is the threshold both for the
+   * lag and for the progress between two calls.
    */
   #isPeerInBulkSync(lagDots: number, bulkSyncDotsMin: number): boolean {
     const previousLagDots = this.#previousLagDots
@@ -397,29 +397,28 @@ export class Peer {
   #waitingForDotsSince(localContext: CausalContext): number | undefined {
     if (this.#missingDots === undefined) return this.#linkedAt
     const partialContextAt = this.#sentPartialContext ? this.#missingReportedAt : undefined
-    // The last case: the digests differed, but no pull has listed the missing dots yet. That can
-    // last a while, because most pulls are postponed while another peer's pull runs.
+    // `#awaitingContextSince` covers the time between a digest mismatch and the pull that lists the
+    // missing dots. That can be long, because a pull from another peer may have to finish first.
     return this.dotsMissingSince(localContext) ?? partialContextAt ?? this.#awaitingContextSince
   }
 
-  /**
-   * Whether this replica has received all dots that the peer had at some comparison on this link.
-   */
+  /** Whether this replica has caught up with the peer at least once since the link opened. */
   hasEverDeliveredAllDots(localContext: CausalContext): boolean {
     return (this.#hasDeliveredAllDots ||=
       !this.#sentPartialContext && this.dotsBehind(localContext) === 0)
   }
 
   /**
-   * Whether the peer may have dots that this replica lacks. True if reported dots have not arrived,
-   * or if the peer's causal context differs and has not been received in full.
+   * Whether the peer may have dots that this replica lacks. True if the peer has listed dots that
+   * have not arrived yet. Also true after a digest mismatch, until the peer has sent its whole
+   * causal context.
    */
   mayHaveUnpulledDots(localContext: CausalContext): boolean {
     const isUnreported = this.#sentPartialContext || this.#awaitingContextSince !== undefined
     return isUnreported || (this.dotsBehind(localContext) ?? 0) > 0
   }
 
-  /** Resets the backoff between comparisons, however long the replicas have differed. */
+  /** Resets the delay between digest comparisons, which doubles after each mismatch. */
   resetComparisonBackoff(): void {
     this.#backoffAttempts = 0
   }

@@ -1,8 +1,7 @@
 /**
  * The anti-entropy schedule. One digest exchange serves both sides. This replica compares digests
  * with each peer:
- * - at once on a new link. The peer with the lower id initiates, and the responder reuses the
- *   digest that it received;
+ * - at once on a new link. The peer with the lower id initiates;
  * - every `repair.interval`, with jitter;
  * - soon after a gap appears;
  * - soon after a comparison that differed, so that `status` is quickly up to date again.
@@ -22,9 +21,9 @@ const INITIATE_FALLBACK_MS = 1_000
 const RETRY_BASE_MS = 500
 const RETRY_MAX_MS = 30_000
 /**
- * How many peers are compared per repair interval. With more peers, each is compared less often;
- * any of them can reveal a change that gossip lost. So in a healthy fleet a daemon's traffic does
- * not grow with its number of links.
+ * How many peers are compared per repair interval. A few suffice, because any peer that received a
+ * change can reveal that this replica missed it. So in a healthy fleet, a daemon's traffic does not
+ * grow with its number of links.
  */
 const PEERS_PER_INTERVAL = 4
 

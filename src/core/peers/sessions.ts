@@ -84,9 +84,9 @@ export class AntiEntropySessions {
   #nextSessionId = 1
   #stalledAt = -Infinity
   /**
-   * By peer id, the time that aborted pulls spent staging (buffering chunks for one atomic commit).
-   * It counts against the staging timeout of the next pull, even after a reconnect, so that
-   * repeated aborts cannot delay the data forever (O8 bounded-wait).
+   * By peer id, how long earlier pulls had buffered their chunks before they were aborted. This
+   * time is deducted from the next pull's buffering timeout, even after a reconnect. Otherwise
+   * repeated aborts could delay the data forever (O8 bounded-wait).
    */
   readonly #abortedStagingMs = new Map<string, number>()
 
@@ -141,7 +141,10 @@ export class AntiEntropySessions {
     if (peer !== undefined) this.startDigestExchange(peer)
   }
 
-  /** Pulls the items that were skipped for lack of memory, if a commit has freed enough. */
+  /**
+   * If a commit has freed memory, pulls the items that were skipped for lack of memory. There must
+   * be room both for local writes and for a skipped item.
+   */
   onCommitted({ removed }: Change): void {
     if (removed.size === 0) return
     const { memory, bytes, context } = this.#host.replica
@@ -151,8 +154,9 @@ export class AntiEntropySessions {
   }
 
   /**
-   * Prunes the list of dots that were skipped for lack of memory. Pulls do this too, but none runs
-   * while the causal contexts are equal, so the map would stay marked as out of memory.
+   * Prunes the list of dots that were skipped for lack of memory. The map counts as full until this
+   * list is empty. Normally a pull prunes the list, but no pull runs while the causal contexts are
+   * equal.
    */
   #pruneSkippedItems(): void {
     const { memory, bytes, context } = this.#host.replica
@@ -167,7 +171,8 @@ export class AntiEntropySessions {
 
   /**
    * Builds this replica's digest. Both sides use `initiatorClock` to decide which items have
-   * expired, so that their digests cover the same items. `peer` is absent for a read-only leaf.
+   * expired, so that their digests cover the same items. `peer` is the recipient, and is omitted if
+   * the recipient is a read-only leaf.
    */
   buildDigest(initiatorClock: number, peer?: Peer): Digest {
     return makeDigest(
@@ -186,7 +191,8 @@ export class AntiEntropySessions {
     this.tentativeRemovals.checkAgainstPeerClock(peer, theirs.clock)
     const mine = this.buildDigest(theirs.clock, peer)
     this.#deps.send(peer, 'digestAnswer', encodeDigest(mine, wire.session))
-    // Reuse the two digests for a session in the other direction, unless one is already running.
+    // If no session with this peer is running, start a session from these two digests. That saves a
+    // second exchange in the other direction.
     if (peer.session === undefined) {
       const session = this.#createSession(peer, { isManual: false, isCatchUpCheck: false })
       session.mayBeStale = now.mono < this.#stalledAt + STALE_AFTER_STALL_MS
@@ -358,8 +364,8 @@ export class AntiEntropySessions {
   ): SyncTime | undefined {
     const isSuspected = this.#host.reader?.divergence.isSuspected === true
     if (!complete || ((isLeaf || isSuspected) && this.#host.complete())) return undefined
-    // A replica at its memory limit has skipped items. This peer may lack them too, so matching the
-    // peer does not show that this replica is fully synced.
+    // This replica has skipped items for lack of memory, so it is not fully synced. It could still
+    // match this peer, if those items came from a different peer.
     if (this.#host.replica.memory.isSkippingItems && this.#host.complete()) return undefined
     const wall = Math.max(1, Math.min(startedAt.wall, this.#host.now().wall) - (age?.ms ?? 0))
     const isRecent = !isLeaf && age?.isStale !== true && session?.mayBeStale !== true
@@ -424,8 +430,8 @@ export class AntiEntropySessions {
     if (session?.receivedChanges === true || wasInterrupted) schedule.resumePostponedPull()
     catchUpChecks.onSessionEnded(peer, session, receipt)
     if (peer.repairCommandIds.length === 0) return this.#startSessionIfChecksQueued(peer, receipt)
-    // A `repair` command arrived during an automatic session. If the link is still up, the command
-    // gets a session of its own.
+    // A `repair` command arrived during an automatic session, which may have left out the newest
+    // writes. So if the link is still up, start a full session for the command.
     if (session?.isManual !== true && peers.get(peer.id) === peer)
       return this.#initiateSession(peer, true)
     for (const id of peer.repairCommandIds.splice(0)) {
@@ -435,9 +441,9 @@ export class AntiEntropySessions {
   }
 
   /**
-   * Starts another session if a caller asked, during the last session, whether this replica has
-   * caught up with the peer. Only a session that began after the request can tell. After an
-   * unsuccessful session, the normal retry does this instead.
+   * Starts another session if catch-up checks are queued. A check needs a session that began after
+   * the check was requested. If the last session did not succeed, the checks wait for the regular
+   * retry.
    */
   #startSessionIfChecksQueued(peer: Peer, receipt: RepairResult): void {
     const hasSucceeded = receipt.outcome === 'equal' || receipt.outcome === 'repaired'
@@ -448,9 +454,9 @@ export class AntiEntropySessions {
   }
 
   /**
-   * How long a pull may stage (buffer) its chunks to commit them atomically. Negative during the
-   * initial sync, which commits each chunk on arrival: a new replica has no write order to
-   * preserve, and its progress should be visible.
+   * How long a pull may buffer its chunks to commit them atomically. During the initial sync,
+   * returns -1 to disable buffering. A new replica has no write order to preserve, and its progress
+   * should be visible.
    */
   #stagingTimeLeftMs({ id }: Peer): number {
     if (!this.#host.complete()) return -1
@@ -472,8 +478,8 @@ export class AntiEntropySessions {
   }
 
   /**
-   * Stores and logs the result of a session that repaired something or failed. Other sessions run
-   * every few seconds, and would overwrite the last repair.
+   * Logs a session's result and keeps it as `lastReceipt`, if the session repaired something or
+   * failed. Uneventful sessions run every few seconds, and would soon replace a useful result.
    */
   #recordResult(peer: Peer, receipt: RepairResult): void {
     if (receipt.outcome !== 'repaired' && receipt.outcome !== 'failed') return
