@@ -90,8 +90,8 @@ describe('protocol rule', function () {
     })
   })
 
-  describe('R14: a daemon stops using its actor id when a dot that it never issued under that id appears', () => {
-    it('in a gossiped item', () => {
+  describe('R14 (actor id collisions):', () => {
+    it("a daemon retires its actor id if gossip brings another process's write under that id", () => {
       const fleet = new SimCluster({ seed: 1, nodes: 1 })
       const [node] = fleet.nodes
       fleet.startAll()
@@ -104,7 +104,7 @@ describe('protocol rule', function () {
       assert.equal(node!.live.actor, undefined)
     })
 
-    it('as overwritten in a gossiped delta', () => {
+    it('a daemon retires its actor id if a delta supersedes a dot that the daemon has not issued yet', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 1 })
       const dots = dotsWritten(fleet)
       const [node] = fleet.nodes
@@ -119,7 +119,7 @@ describe('protocol rule', function () {
       assert.notEqual(dots.get(next)!.actor, actor)
     })
 
-    it('in a repair session', () => {
+    it("a daemon retires its actor id if anti-entropy brings another process's write under that id", () => {
       const fleet = new SimCluster({ seed: 1, nodes: 2, faults: { gossipLoss: 1 } })
       const dots = dotsWritten(fleet)
       const [a, b] = fleet.nodes
@@ -166,12 +166,12 @@ describe('protocol rule', function () {
     }
   })
 
-  describe('R12: expiry', () => {
+  describe('R12 (expiry):', () => {
     const { skew, grace, purgeInterval } = SETTINGS.expiry
     const expiry = START_WALL_MS + 60_000
     const purgedAfter = 60_000 + skew + grace
 
-    it('accepts an already expired item, and purges it after the allowed clock skew plus a grace period', () => {
+    it('a replica accepts an already expired item, and purges it after the allowed clock skew plus a grace period', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
       const [node] = fleet.nodes
       fleet.startAll()
@@ -196,7 +196,7 @@ describe('protocol rule', function () {
       assert.ok(node!.live.replica.context.covers('x'.repeat(16), 1))
     })
 
-    it('purges an expired item only after the allowed clock skew plus a grace period has passed', () => {
+    it('a replica purges an expired item only after the allowed clock skew plus a grace period has passed', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 3, format: 1 })
       fleet.startAll()
       fleet.write(fleet.nodes[0]!, put(1, { expiry }))
@@ -206,7 +206,7 @@ describe('protocol rule', function () {
       for (const node of fleet.nodes) assert.equal(node.live.replica.size, 0)
     })
 
-    it('purges many items in bounded batches', () => {
+    it('a replica purges many items in bounded batches', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
       fleet.startAll()
       const keys = 3_000 * SCALE
@@ -236,7 +236,7 @@ describe('protocol rule', function () {
     })
 
     for (const nodes of [1, 2, 3]) {
-      it(`pauses purging while the clock is untrusted after a jump, in a fleet of ${nodes}`, () => {
+      it(`after a clock jump, a replica purges nothing until it trusts its clock again (fleet of ${nodes})`, () => {
         const fleet = new SimCluster({ seed: 1, nodes, format: 1 })
         fleet.startAll()
         const [node] = fleet.nodes
@@ -261,7 +261,7 @@ describe('protocol rule', function () {
       })
     }
 
-    it('still purges items after all peers disconnect, but not after a restart with no peer to verify the clock (seeds 346022, 348686, 501442, 502459)', () => {
+    it('an isolated replica keeps purging until a restart leaves its clock unverified (seeds 346022, 348686, 501442, 502459)', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
       fleet.startAll()
       const [node, leaves] = fleet.nodes
@@ -278,7 +278,7 @@ describe('protocol rule', function () {
       assert.equal(purgesAnItem(), false)
     })
 
-    it('lets a majority purge although one clock runs ahead', () => {
+    it('the majority purges on time although one clock runs ahead', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 3, format: 1 })
       fleet.nodes[2]!.wallAhead = 10 * 86_400_000
       fleet.startAll()
@@ -290,7 +290,7 @@ describe('protocol rule', function () {
       assert.equal(fleet.nodes[1]!.live.replica.size, 0)
     })
 
-    it('triggers no repair while only some replicas have purged an item', () => {
+    it('no repair starts when one replica purges an item earlier than another', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
       const [a, b] = fleet.nodes
       fleet.startAll()

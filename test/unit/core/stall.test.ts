@@ -58,7 +58,7 @@ describe('a stall of the local process', () => {
     assert.ok((peer!.unansweredSince ?? Infinity) >= mono + STALL_MS, 'nor is it shown as silent')
   })
 
-  it('is not assumed when ticks are on time, so an unresponsive peer times out', () => {
+  it('is required to extend a timeout: without a stall, an unresponsive peer times out', () => {
     const { engine } = asking()
     const [peer] = engine.links.peers.values()
     for (let i = 0; i < 100 && peer!.session !== undefined; i++) tick(engine, engine.deadline())

@@ -21,7 +21,7 @@ import { Seeded } from '../../harness/seeded.ts'
 const LOG = pino({ level: 'silent' })
 const NOW = { wall: 1, mono: 1 }
 
-describe('a store created without a network key (cluster secret)', () => {
+describe('moving a standalone daemon into a cluster:', () => {
   const local = deriveClusterIdentity(undefined)
   const keyed = deriveClusterIdentity(newNetworkKey())
   let directory: string
@@ -67,7 +67,7 @@ describe('a store created without a network key (cluster secret)', () => {
     }
   }
 
-  it('is converted automatically for the first cluster that opens it if it is empty, and then rejects other clusters', async () => {
+  it('an empty store is migrated automatically, and then rejects other clusters', async () => {
     const before = await run(local)
     assert.equal(before.meta.identity?.length, 16)
     assert.equal((await run(local)).meta.identity, before.meta.identity)
@@ -80,7 +80,7 @@ describe('a store created without a network key (cluster secret)', () => {
     })
   })
 
-  it('keeps the causal context of its deletes when it is converted for a cluster', async () => {
+  it('the migration keeps the causal context of deleted keys', async () => {
     const key = binary('key')
     const put: LocalMutation = { op: 'put', key, value: new Uint8Array(1) }
     const before = await run(local, [put, { op: 'delete', key }])
@@ -98,7 +98,7 @@ describe('a store created without a network key (cluster secret)', () => {
     }
   }
 
-  it('is converted for a cluster on request, with its values, only once, and the original is kept', async () => {
+  it('an explicit migration preserves the values, keeps a backup of the store, and is idempotent', async () => {
     const value = Buffer.from('value')
     const before = await run(local, [{ op: 'put', key: binary('key'), value }])
     const log = new CollectedLog()
@@ -119,7 +119,7 @@ describe('a store created without a network key (cluster secret)', () => {
     assert.equal((await run(local)).replica.size, 1)
   })
 
-  it('cannot be converted for a cluster if it is damaged, and stays unchanged', async () => {
+  it('a damaged store is not migrated, and stays unchanged', async () => {
     await run(local, [{ op: 'put', key: binary('key'), value: new Uint8Array(200) }])
     const data = await openDataDirectory(directory)
     for await (const records of data.store.load(assert.fail)) {
@@ -134,7 +134,7 @@ describe('a store created without a network key (cluster secret)', () => {
     assert.ok((await run(local)).meta.lossAt > 0, 'the damage is gone')
   })
 
-  it('needs the --adopt flag to join a cluster if it holds data', async () => {
+  it('a store that holds data needs the --adopt flag', async () => {
     await run(local, [{ op: 'put', key: binary('key'), value: new Uint8Array(1) }])
     await assert.rejects(run(keyed), { code: 'STORE_OF_OTHER_CLUSTER', message: /--adopt/ })
     assert.equal((await run(local)).replica.size, 1)

@@ -15,7 +15,7 @@ const known = (peer: string, linked: boolean): KnownPeer => ({
 })
 const HAS_ALL = { standing: 'has-all', missing: 0 } as const
 
-describe('the response to a convergence check of connected peers', () => {
+describe('a convergence check with direct peers', () => {
   const peer = {
     peer: 'b',
     here: HAS_ALL,
@@ -23,7 +23,7 @@ describe('the response to a convergence check of connected peers', () => {
   } as unknown as ConvergenceResult['peers'][0]
   const alone: ConvergenceResult = { converged: true, asOf: 5.5, durationMs: 7, peers: [] }
 
-  it("contains the engine's result, and lists known daemons that are not connected", () => {
+  it("returns the engine's result, and lists known daemons that are not connected", () => {
     const found = { ...alone, peers: [peer] }
     const expected = { converged: true, asOf: 5, durationMs: 7, peers: [peer] }
     assert.deepEqual(toPeerConvergenceReport(found, [known('b', true), known('c', false)], true), {
@@ -39,7 +39,7 @@ describe('the response to a convergence check of connected peers', () => {
     })
   })
 
-  it('is "converged" for a standalone daemon, but "not converged" for one that is cut off from its cluster', () => {
+  it('passes on a standalone daemon, but fails on a daemon that is cut off from its cluster', () => {
     const { converged, reason } = toPeerConvergenceReport(alone, [], false)
     assert.deepEqual([converged, reason], [true, undefined])
     const views = [
@@ -50,7 +50,7 @@ describe('the response to a convergence check of connected peers', () => {
   })
 })
 
-describe('the response to a cluster-wide convergence check', () => {
+describe('a cluster-wide convergence check', () => {
   const alone: FleetConvergenceResult = {
     converged: true,
     asOf: 5.5,
@@ -61,7 +61,7 @@ describe('the response to a cluster-wide convergence check', () => {
   }
   const fleet = ['a', 'b', 'c', 'd'].map((name) => known(name, false))
 
-  it("contains the engine's result, and lists known daemons that were not reached", () => {
+  it("returns the engine's result, and lists known daemons that were not reached", () => {
     const late = [
       { peer: 'c', why: 'late', missing: 3 },
     ] as unknown as FleetConvergenceResult['laggards']
@@ -73,12 +73,12 @@ describe('the response to a cluster-wide convergence check', () => {
     })
   })
 
-  it('does not report a daemon as unreached merely because a truncated list of responders omits it', () => {
+  it('lists no daemon as unreachable if the list of daemons that answered is truncated', () => {
     const found = { ...alone, count: 3, members: ['a', 'b'] }
     assert.deepEqual(toFleetConvergenceReport(found, fleet, true).unreached, [])
   })
 
-  it('is "converged" for a standalone daemon, but "not converged" for one that is cut off from its cluster', () => {
+  it('passes on a standalone daemon, but fails on a daemon that is cut off from its cluster', () => {
     const { converged, reason } = toFleetConvergenceReport(alone, [], false)
     assert.deepEqual([converged, reason], [true, undefined])
     const views = [

@@ -113,7 +113,7 @@ describe('the I/O driver of the replication engine', () => {
     }
   })
 
-  it("throttles the events that tell the engine's scheduler that clients are reading", async () => {
+  it('notifies the engine of client reads at a limited rate', async () => {
     const driver = await start(() => undefined)
     const told: string[] = []
     const handle = driver.handle.bind(driver)

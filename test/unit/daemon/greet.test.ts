@@ -4,11 +4,11 @@ import { awaitHandshake } from '../../../src/daemon/members/greet.ts'
 import type { Failure } from '../../../src/net/dial/dial-failures.ts'
 import { Drivers } from '../../harness/driver.ts'
 
-describe('a failed handshake', () => {
+describe('the error for a failed handshake', () => {
   const drivers = new Drivers()
   afterEach(() => drivers.end())
 
-  it('reports the reason of the rejection, and ignores an older dial failure', async () => {
+  it("gives the peer's reason for refusing, but never an unrelated earlier dial error", async () => {
     const driver = await drivers.open()
     const failures = (): Failure[] => [
       { peer: 'b', kind: 'refused', reason: 'another map', at: 0, mono: 0 },

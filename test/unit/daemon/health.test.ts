@@ -170,7 +170,7 @@ describe('the peer monitor', () => {
     assert.deepEqual(lagOf(compared(130, 100, 0), 130), [undefined, undefined])
   })
 
-  it('never overstates the lag, and ignores changes in flight, after hours of writes', () => {
+  it('estimates lags of up to several hours without overstating them, and ignores changes in flight', () => {
     const watch = new PeerMonitor()
     const end = 20_000
     for (let second = 0; second < end; second++) watch.observe([], second, second * 1_000)
@@ -185,10 +185,10 @@ describe('the peer monitor', () => {
   })
 
   for (const [end, waiting] of [
-    ['receiver', behind(5)],
-    ['sender', { ...compared(0, 1, 5), unansweredMs: 22_000 }],
+    ['incoming', behind(5)],
+    ['outgoing', { ...compared(0, 1, 5), unansweredMs: 22_000 }],
   ] as const) {
-    it(`counts how many successive connections to a peer made no replication progress, when this daemon is the ${end}`, () => {
+    it(`counts consecutive connections on which ${end} replication stalled`, () => {
       const watch = new PeerMonitor()
       const stalls = (connectedAt: number, one: PeerStatus) => {
         for (const mono of [0, 22_000])

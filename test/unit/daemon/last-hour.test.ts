@@ -100,7 +100,7 @@ describe('the one-hour history of replication health', () => {
     )
   })
 
-  it('reports the fleet as out of sync during the initial sync, or before digests were compared with a peer', () => {
+  it('shows the fleet as in sync only after the initial load and a digest comparison with each peer', () => {
     const { lastDigest: _none, ...unknown } = peer
     for (const facts of [{ completeness: { state: 'syncing' } as const }, { peers: [unknown] }]) {
       pass(1, () => facts)

@@ -123,7 +123,7 @@ describe('the tracker of leaf nodes (edge replicas)', () => {
   })
 
   for (const order of ['original', 'copy']) {
-    it(`disconnects the newer of two processes that connect to different members with one identity (the ${order === 'original' ? 'older' : 'newer'} one connects first)`, async () => {
+    it(`disconnects the clone if a leaf and its clone connect to different members (the ${order === 'original' ? 'original' : 'clone'} connects first)`, async () => {
       const start = {
         original: () => connect(a, 'original', MINUTE_MS),
         copy: () => connect(b, 'copy', 0),
@@ -140,7 +140,7 @@ describe('the tracker of leaf nodes (edge replicas)', () => {
     })
   }
 
-  it('keeps its record of a cloned leaf node even if the clone then connects to an uninformed member', async () => {
+  it('remembers a detected clone even if the clone reconnects to a different member', async () => {
     connect(a, 'original', MINUTE_MS)
     await pass(3)
     a.onDuplicateLeaf('p', 'copy')
@@ -162,7 +162,7 @@ describe('the tracker of leaf nodes (edge replicas)', () => {
     assert.deepEqual([restarted.isExpelled, c.records.get('p')?.clone], [false, undefined])
   })
 
-  it('marks its leaves as disconnected after a crash, with the time of its last save as their last-seen time', async () => {
+  it("shows a crashed member's leaves as disconnected, and as last seen when the records were saved", async () => {
     connect(a, 'run', 0)
     await pass(1)
     time.tick(20 * MINUTE_MS)

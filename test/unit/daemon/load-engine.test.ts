@@ -23,7 +23,7 @@ function optionsOf({ map, hash, local }: Cluster): EngineOptions {
   return { ...engineOptions(), map, hash, keyless: local, hasPeers: false }
 }
 
-describe('loading the map from its store', () => {
+describe('the store loader', () => {
   const local = optionsOf(deriveClusterIdentity(undefined))
   const keyed = optionsOf(deriveClusterIdentity(newNetworkKey()))
   let log: CollectedLog
@@ -85,7 +85,7 @@ describe('loading the map from its store', () => {
     assert.deepEqual([replica.keys, meta.lossAt, meta.identity], [2, NOW, identity])
   })
 
-  it('fails without attempting a repair if damage makes it impossible to tell which cluster owns the store', async () => {
+  it('refuses to repair a damaged store whose cluster id is lost', async () => {
     const data = await dataWith(['a'], keyed)
     data.lose(MAP_ID_RECORD)
     await assert.rejects(load(data), {
@@ -95,7 +95,7 @@ describe('loading the map from its store', () => {
     assert.deepEqual(data.kept, [])
   })
 
-  it('durably assigns the empty store of a standalone daemon to the cluster that the daemon joins', async () => {
+  it('saves the new cluster id when a standalone daemon with an empty store joins a cluster', async () => {
     const data = new MemoryData()
     await load(data, local)
     await load(data, keyed)
@@ -104,7 +104,7 @@ describe('loading the map from its store', () => {
     await assert.rejects(load(data, local), { code: 'STORE_OF_OTHER_CLUSTER' })
   })
 
-  it('refuses to assign a standalone store to a cluster automatically if only data loss has made the store empty', async () => {
+  it('requires --adopt to join a cluster, even if data loss has emptied the standalone store', async () => {
     const data = await dataWith(['a'], local)
     data.lose(ITEM_RECORD)
     await assert.rejects(load(data, keyed), { code: 'STORE_OF_OTHER_CLUSTER', message: /--adopt/ })

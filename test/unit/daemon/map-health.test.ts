@@ -31,12 +31,12 @@ const CASES: [kind: MapProblemKind, description: string, changes: Partial<Status
   ],
   [
     'diverged',
-    'that this read-only replica has diverged from its upstream',
+    'a local read-only replica that has diverged from its upstream',
     { leaf: {}, map: { name: 'm', role: 'reader', divergence } },
   ],
   [
     'readers-diverged',
-    'diverged read-only replicas downstream',
+    'downstream replicas that have diverged',
     { leaves, map: { name: 'm', role: 'member', readers } },
   ],
   ['full', 'nearly full memory', { memory: { ...well.memory, nearlyFull: true } }],
@@ -48,7 +48,7 @@ const CASES: [kind: MapProblemKind, description: string, changes: Partial<Status
   ],
   [
     'writers-doubted',
-    'implausible writes that only one peer claims to have seen',
+    "a peer's unconfirmed claim of implausibly many writes",
     { doubts: { removalsHeld: 0, actorsDoubted: 1 } },
   ],
   ['differs', 'a lasting digest mismatch with a peer', withPeer({ differsMs: HOUR_MS })],
@@ -69,7 +69,7 @@ const CASES: [kind: MapProblemKind, description: string, changes: Partial<Status
   ['out-of-order', 'writes applied out of causal order', { counters: { orderWrittenOff: 1 } }],
 ]
 
-describe('the health monitoring of a replica', () => {
+describe('health monitoring', () => {
   const time = useStoppedTime()
 
   function surveyOf(changes: Partial<Status>, reopenedAt = -Infinity): MapHealthChecker {
@@ -90,7 +90,7 @@ describe('the health monitoring of a replica', () => {
   })
 
   for (const [kind, description, changes] of CASES) {
-    it(`reports ${description}, both in the doctor command and in the daemon's health checks`, () => {
+    it(`reports ${description} (in "doctor" and in the health checks)`, () => {
       const own = diagnose({ ...well, ...changes }, { reach: [], keysNearSiblingLimit: [] }, NOW)
       assert.ok(own.some(({ level, check }) => level !== 'ok' && check !== 'version'))
       const survey = surveyOf(changes)
@@ -113,7 +113,7 @@ describe('the health monitoring of a replica', () => {
     assert.deepEqual(impairmentOf({ role: 'writer' }), [undefined, undefined])
   })
 
-  it('tells downstream leaf nodes to prefer another upstream for a minute after a store failure, to prevent flapping', () => {
+  it('steers leaf nodes to another upstream for one minute after a store failure', () => {
     const survey = surveyOf({}, performance.now())
     const after = (ms: number) => {
       time.tick(ms)

@@ -76,8 +76,8 @@ const stateOfX = (
   changes: Partial<MemberSources> = {},
 ): string | undefined => look(entries, changes).find(({ peer }) => peer === X)?.state
 
-describe('a member of a fleet', () => {
-  it('is listed with all known details, missing members first', () => {
+describe('a cluster member', () => {
+  it('is listed with all known details, and sorts first if it is missing', () => {
     const [gone, there, far, strange] = [id('gone'), id('there'), id('far'), id('strange')]
     const linkTo = (peer: string, name: string, lacks?: number): [string, LinkedMember] => {
       const link = { ...linkedPeer, peer, name, release: '0.3.0' }
@@ -139,7 +139,7 @@ describe('a member of a fleet', () => {
     assert.equal(look([x()], { failures: [failure(49)] })[0]?.reason, undefined)
   })
 
-  it('that runs an old release and may be reachable indirectly is shown as "away" only after a connection fails or is lost', () => {
+  it('on an old release is presumed reachable through other old members until a connection fails', () => {
     const old = x({}, { isProxy: true })
     const both = [old, entry(Y, { name: 'y', isProxy: true }, REACHABLE)]
     assert.equal(stateOfX([old]), 'away')
@@ -161,7 +161,7 @@ describe('a member of a fleet', () => {
     }
   })
 
-  it('is omitted from the member list while it is disallowed, forgotten by an operator, or has left the cluster', () => {
+  it('is not listed after being banned, being removed by an operator, or leaving the cluster', () => {
     assert.equal(stateOfX([x()], { allows: () => false }), undefined)
     assert.equal(stateOfX([x({}, { isGone: true })], { book: new Map([inBook(X)]) }), undefined)
     assert.equal(stateOfX([x({ isForgotten: true })]), undefined)
@@ -171,7 +171,7 @@ describe('a member of a fleet', () => {
   const successor = (peer: string, rest: Partial<MemberEntry> = {}): MemberEntry =>
     entry(peer, { name: 'x' }, { ...REACHABLE, firstSeen: LAST_SEEN + 1, ...rest })
 
-  it('is "replaced" if a daemon with a new peer id takes over its name, but not if both ran concurrently', () => {
+  it('is "replaced" by a new daemon of the same name, unless their uptimes overlap', () => {
     const later = look([x(), successor(Y)])
     assert.deepEqual(
       later.find(({ peer }) => peer === X),
@@ -192,7 +192,7 @@ describe('a member of a fleet', () => {
     assert.equal(stateOfX([x({}, { isGone: true, replacedBy: Y })]), 'replaced')
   })
 
-  it('that shares its name with several daemons is shown as "replaced" only if one of them took over its address', () => {
+  it('with a non-unique name is "replaced" only by a daemon at the same address', () => {
     const entries = [x(), successor(Y), successor(Z, { firstSeen: 0 })]
     const at = (address: string) => ({ book: new Map([inBook(X), inBook(Y, address)]) })
     assert.equal(stateOfX(entries, at('/ip4/10.0.0.3/tcp/4001')), 'away')

@@ -126,7 +126,7 @@ describe('the persisted member list', () => {
     assert.equal(log.text(), '')
   })
 
-  it('is stored so that version 0.2.0 lists neither forgotten members nor the daemon itself', async () => {
+  it('shows neither removed members nor the daemon itself after a downgrade to 0.2.0', async () => {
     await remember(['b', 'c', 'd'].map((peer) => ({ peer, firstSeen: 0, lastSeen: NOW })))
     const members = await start()
     members.forget('b', true)
@@ -144,7 +144,7 @@ describe('the persisted member list', () => {
     ['a member changes its name', () => link({ name: 'new' }), true],
     ['a member changes its version', () => link({ release: '2.0.0' }), true],
     ['a member disconnects', () => (world.linked = []), true],
-    ['a member answers at a configured address', () => (world.atAddress = 'b'), true],
+    ['the member at a bootstrap address is identified', () => (world.atAddress = 'b'), true],
     ['a member is forgotten', (members) => members.forget('old', false), true],
     ['more than an hour has passed', () => time.tick(60 * MINUTE_MS + 1), true],
     ['only the replication progress of a member changes', () => link({ dots: 2 }), false],
@@ -189,7 +189,7 @@ describe('the persisted member list', () => {
     await members.stop()
   })
 
-  describe('after a month without contact', () => {
+  describe('handles a long-absent member:', () => {
     const roster = {
       listedMembers: () => ['me', 'b'].map((peer) => ({ peer, name: peer })),
       isListedMember: (peer: string) => ['me', 'b'].includes(peer),
@@ -212,12 +212,12 @@ describe('the persisted member list', () => {
     }
 
     const kinds: [string, Partial<MembersOptions>, string[]][] = [
-      ['no signed roster', {}, ['me self']],
-      ['signed roster', { roster, keepsRoster: true }, ['b away', 'me self']],
-      ['signed roster, member expiry on', { roster }, ['me self']],
+      ['cluster without a roster', {}, ['me self']],
+      ['cluster with a roster', { roster, keepsRoster: true }, ['b away', 'me self']],
+      ['cluster with a roster and member expiry', { roster }, ['me self']],
     ]
     for (const [kind, more, shown] of kinds) {
-      it(`stops waiting for an absent member, but remembers that the member may hold data (${kind})`, async () => {
+      it(`the member stops counting towards the cluster size, but may still hold data (${kind})`, async () => {
         const members = await cutOff(more)
         assert.deepEqual(look(members), shown)
         assert.deepEqual([members.mayOthersHaveData(), members.isLastMember()], [true, false])
@@ -229,7 +229,7 @@ describe('the persisted member list', () => {
       })
 
       for (const inFleet of [false, true]) {
-        it(`permanently drops a member that an operator forgets ${inFleet ? 'cluster-wide' : 'locally'} (${kind})`, async () => {
+        it(`an operator can remove the member for good, ${inFleet ? 'on all daemons' : 'on this daemon only'} (${kind})`, async () => {
           const members = await cutOff(more)
           look(members)
           members.forget('b', inFleet)
@@ -244,14 +244,14 @@ describe('the persisted member list', () => {
       }
     }
 
-    it('drops a timed-out member that is removed from the roster (signed membership list)', async () => {
+    it("removing the member from the cluster deletes the member's entry", async () => {
       const members = await cutOff({})
       world.removed = 'b'
       assert.deepEqual([look(members), members.list.silent()], [['me self'], []])
       await members.stop()
     })
 
-    it('shows that this daemon is alone once the only other member is removed from the cluster', async () => {
+    it('in a cluster of two, removing that member leaves this daemon as the last member', async () => {
       const members = await cutOff({})
       world.removed = 'b'
       look(members)
@@ -259,7 +259,7 @@ describe('the persisted member list', () => {
       await members.stop()
     })
 
-    it('is rebuilt from the roster if the file is lost', async () => {
+    it("if the saved list is lost, the member is restored from the cluster's roster", async () => {
       const members = await start([], { roster, keepsRoster: true })
       assert.deepEqual(
         members.summarise(false).silent?.map(({ name }) => name),
@@ -271,7 +271,7 @@ describe('the persisted member list', () => {
     })
   })
 
-  it('keeps a member marked "replaced", and drops its address, even after its replacement disconnects', async () => {
+  it('still shows a member as "replaced", with no address, after the successor disconnects', async () => {
     await remember([{ peer: 'old', name: 'b', firstSeen: 0, lastSeen: NOW - 1 }])
     world.book = new Set(['old', 'b'])
     const members = await start()

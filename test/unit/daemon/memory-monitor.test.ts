@@ -103,7 +103,7 @@ describe('the memory monitor', () => {
       least: 0.45,
     },
   ]) {
-    it(`rejects local writes first, then replicated ones, before it runs out of ${resource}`, () => {
+    it(`rejects local writes first, then replicated ones, as ${resource} runs low`, () => {
       memory.machine = machine
       start(limit)
       const used = (): number => memory.live + memory.external()
@@ -168,7 +168,7 @@ describe('the memory monitor', () => {
     assert.equal(room(), before - 2_000, 'some is free again')
   })
 
-  it('does not lower the limit for buffers that a full collection has not swept yet', () => {
+  it('does not count dead buffers that V8 has yet to free', () => {
     start(5_000)
     const before = watch.room().mapBytesMax
     memory.unswept = 3_000
@@ -176,7 +176,7 @@ describe('the memory monitor', () => {
     assert.equal(watch.room().mapBytesMax, before)
   })
 
-  it('does not count the temporary memory of requests against the map when it measures the heap after a GC', () => {
+  it('excludes the temporary memory of running requests when it measures the heap', () => {
     start()
     const before = watch.room().mapBytesMax
     const footprint = { heap: 3_000, external: 0 }
@@ -235,7 +235,7 @@ describe('the memory monitor', () => {
     assert.ok(watch.room().nearlyFull)
   })
 
-  it('reports "nearly full" after a rejected write long enough for a scrape, but not forever', () => {
+  it('keeps reporting "nearly full" for a limited time after a write is rejected', () => {
     start()
     watch.onWriteRefused()
     time.tick(30_000)
@@ -244,7 +244,7 @@ describe('the memory monitor', () => {
     assert.ok(!watch.room().nearlyFull)
   })
 
-  it('throttles garbage collection under rejected writes, but collects after mass deletes', () => {
+  it('rarely forces a V8 GC while writes are being rejected, but forces a GC after a mass delete', () => {
     start()
     for (let second = 0; second < 600; second++) {
       watch.onWriteRefused()
@@ -287,8 +287,8 @@ describe('the memory monitor', () => {
   })
 })
 
-describe('the out-of-memory check during the loading of a store', () => {
-  it('does not mistake garbage for a full heap, and does not force a GC for each record', () => {
+describe('the memory check at startup', () => {
+  it('counts only live objects, without forcing a GC for each loaded record', () => {
     const memory = new Memory()
     const guard = new LoadGuard('/data', memory)
     for (let record = 0; record < 6_900; record++) {

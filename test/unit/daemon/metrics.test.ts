@@ -131,7 +131,7 @@ describe('the Prometheus exporter', () => {
     )
   })
 
-  it('omits disconnected peers from the next scrape, and does not add a counter to its previously scraped value', async () => {
+  it('omits disconnected peers from the next scrape, and does not double-count counters', async () => {
     const metrics = new Metrics()
     await metrics.render({ ...status, counters: { writes: 2 } })
     const text = await metrics.render({ ...status, peers: [], counters: { writes: 3 } })
@@ -139,7 +139,7 @@ describe('the Prometheus exporter', () => {
     assert.match(text, /^hearsay_writes_total 3$/m)
   })
 
-  it('repeats unchanged values on a second scrape, and stops reporting a member as missing once it has returned', async () => {
+  it('keeps unchanged series between scrapes, but drops the series for a member that is no longer missing', async () => {
     const metrics = new Metrics()
     const counted = { ...status, counters: { 'sessions.failed': 3, unlisted: 5, watchers: 2 } }
     const away: Member = { peer: 'b', state: 'away', addresses: [], lastSeen: 0 }
@@ -172,7 +172,7 @@ describe('the Prometheus exporter', () => {
     assert.match(text, /^hearsay_new_things_done_total 5$/m)
   })
 
-  it('omits only the process metrics from a node_exporter textfile', async () => {
+  it('drops the process metrics, and nothing else, when writing a textfile for node_exporter', async () => {
     const served = await new Metrics().render(status)
     assert.match(served, /^process_cpu_seconds_total /m)
     const text = dropProcessMetrics(served)

@@ -11,7 +11,7 @@ import { until } from '../../harness/control.ts'
 
 const MiB = 1024 * 1024
 
-describe('the reader of process memory statistics', () => {
+describe('the process memory probe', () => {
   afterEach(() => {
     mock.reset()
     syncBuiltinESMExports()
@@ -39,11 +39,11 @@ describe('the reader of process memory statistics', () => {
   })
 
   for (const [title, allowed, expected] of [
-    ["the container's memory limit if there is one", MiB, MiB],
-    ['physical memory outside a container', 0, totalmem()],
-    ['physical memory in a container that has no memory limit', 2 ** 64, totalmem()],
+    ["the container's limit", MiB, MiB],
+    ['physical RAM if there is no container', 0, totalmem()],
+    ['physical RAM if the container has no limit', 2 ** 64, totalmem()],
   ] as const) {
-    it(`takes as its upper bound ${title}`, () => {
+    it(`caps the available memory at ${title}`, () => {
       mock.method(process, 'constrainedMemory', () => allowed)
       mock.method(fs, 'readFileSync', () => '')
       syncBuiltinESMExports()
@@ -51,7 +51,7 @@ describe('the reader of process memory statistics', () => {
     })
   }
 
-  it('takes as its upper bound the memory limit of a parent cgroup', () => {
+  it('caps the available memory at the limit of a parent cgroup', () => {
     const files: Record<string, string> = {
       '/proc/self/cgroup': '0::/pod/container\n',
       '/sys/fs/cgroup/pod/memory.max': `${MiB}\n`,

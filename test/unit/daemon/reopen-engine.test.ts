@@ -23,7 +23,7 @@ async function gossip(driver: CoreDriver, key: string): Promise<void> {
   await until('the key is shown', () => driver.map.siblings(key).length === 1)
 }
 
-describe('reopening the store after a failed commit', () => {
+describe('after a commit error, the daemon', () => {
   let log: CollectedLog
   let drivers: Drivers
   beforeEach(() => (drivers = new Drivers((log = new CollectedLog()).logger)))
@@ -60,16 +60,16 @@ describe('reopening the store after a failed commit', () => {
     return data
   }
 
-  it('keeps the existing store if the failed commit never reached the disk', async () => {
+  it('keeps the existing store if nothing was written to disk', async () => {
     assert.deepEqual((await failOnce(false)).kept, [])
   })
 
-  it('rolls back a commit that has reached the disk, without copying the store', async () => {
+  it('undoes the commit in place if the data was written despite the error', async () => {
     assert.deepEqual((await failOnce(true)).kept, [])
   })
 
   for (const reachesDisk of [false, true]) {
-    it(`persists gossiped values that were already visible, if the failed commit ${reachesDisk ? 'has' : 'has not'} reached the disk`, async () => {
+    it(`still persists the values that it received by gossip (error ${reachesDisk ? 'after' : 'before'} the disk write)`, async () => {
       const data = await dataWith(['a'])
       const driver = await drivers.open({ data })
       await writeTo(driver, [{ op: 'put', key: 'b' }])
@@ -98,7 +98,7 @@ describe('reopening the store after a failed commit', () => {
       ['an item', (data: MemoryData) => data.lose(ITEM_RECORD), /1 items are intact/],
       ['all its records', (data: MemoryData) => data.disk.restore(new Map()), new RegExp(OUTDATED)],
     ] as const) {
-      it(`rebuilds the store from memory if it has lost ${what} (the commit ${reachesDisk ? 'reached' : 'never reached'} the disk)`, async () => {
+      it(`uses its in-memory map to rebuild a store that has lost ${what} (error ${reachesDisk ? 'after' : 'before'} the disk write)`, async () => {
         assert.deepEqual((await failOnce(reachesDisk, harm)).kept, ['store.damaged'])
         assert.match(String(log.take('error', /nothing is lost/)['damage']), damage)
       })
@@ -106,8 +106,8 @@ describe('reopening the store after a failed commit', () => {
   }
 })
 
-describe('a start with a map beyond limits.memory', () => {
-  it('loads the map, and logs a warning', async () => {
+describe('a starting daemon', () => {
+  it('loads a map that exceeds limits.memory, and logs a warning', async () => {
     const log = new CollectedLog()
     const drivers = new Drivers(log.logger)
     const options = engineOptions()

@@ -25,8 +25,8 @@ function answer(requests: PendingCoreRequests, id: number, value: unknown): void
   requests.settleWrite({ type: 'commanded', id, outcome })
 }
 
-describe('pending requests to the replication engine', () => {
-  it('each get their own response, even if responses arrive out of order', async () => {
+describe('the tracker of pending engine requests', () => {
+  it('gives each request its own response, even if responses arrive out of order', async () => {
     const random = new Seeded(1)
     const { requests, asked } = world()
     const values: Promise<unknown>[] = []
@@ -50,7 +50,7 @@ describe('pending requests to the replication engine', () => {
     assert.equal(numbers.size, waitingMost, 'it keeps a place for requests that are answered')
   })
 
-  it('match responses to queries by id, and reject pending queries on failure or shutdown', async () => {
+  it('matches responses to queries by id, and rejects pending queries on failure or shutdown', async () => {
     const { requests, questions } = world()
     const ask = (withinMs: number) => requests.submitQuery({ type: 'fresh', staleMs: 7, withinMs })
     const [first, second, late] = [ask(1), ask(2), ask(3)]
@@ -75,7 +75,7 @@ describe('pending requests to the replication engine', () => {
     assert.equal(questions.length, 3)
   })
 
-  it('are rejected on shutdown, and a late response is ignored', async () => {
+  it('rejects all requests on shutdown, and ignores a late response', async () => {
     const { requests, asked } = world()
     const before = requests.submitCommand(() => 'before', {})
     const question = requests.submitQuery({ type: 'converged', withinMs: 1 })
@@ -90,7 +90,7 @@ describe('pending requests to the replication engine', () => {
     )
   })
 
-  it('do not catch the exceptions with which a command yields or rejects a write', () => {
+  it("lets a command's control-flow exceptions (Yield, RefusedWrite) propagate to the engine", () => {
     for (const signal of [new Yield(), new RefusedWrite('WRONG_KIND', 'refused')]) {
       const { requests, asked } = world()
       void requests.submitCommand(() => {

@@ -256,7 +256,7 @@ describe('the member list', () => {
     assert.ok(read.every((one) => one?.links.every(({ length }) => length === 8) ?? true))
   })
 
-  it('evicts the record of a removed member at its size limit', () => {
+  it('evicts a removed member when the list is full', () => {
     const now = { wall: HOUR_MS, mono: 0 }
     const list = new MemberList(listOptions('me'), [], now)
     for (let i = 1; i <= MEMBERS_MAX; i++) {

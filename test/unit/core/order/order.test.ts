@@ -80,8 +80,8 @@ class OrderCluster extends SimCluster {
   }
 }
 
-describe('causal write order', () => {
-  it('holds back a write whose predecessor was lost in gossip, and pulls the predecessor immediately', () => {
+describe('causal write order:', () => {
+  it('if gossip loses a write, a replica holds back the next write and pulls the lost write immediately', () => {
     const world = new OrderCluster()
     const { a, b } = world
     world.lose(a, put('data'))
@@ -92,7 +92,7 @@ describe('causal write order', () => {
     assert.deepEqual([world.oracle.commits.notKept, world.order(b).waitingBytes], [0, 0])
   })
 
-  it('never applies the delete of a rename without its put, even if the writer crashes before sending the large value', () => {
+  it('the rename of a large value stays atomic if the writer crashes before sending the value', () => {
     const world = new OrderCluster({ faults: { linkDelay: [100, 100] } })
     const { a, b } = world
     world.do(a, put('tmp', 20_000))
@@ -106,7 +106,7 @@ describe('causal write order', () => {
     assert.equal(world.oracle.commits.notKept, 0)
   })
 
-  it('never shows a write whose predecessor was lost in a crash, and warns', () => {
+  it("if a writer's crash loses a write, a peer hides the next write and logs a warning", () => {
     const world = new OrderCluster()
     const { a, b } = world
     world.lose(a, put('data'))
@@ -118,7 +118,7 @@ describe('causal write order', () => {
     assert.deepEqual([world.order(b).state, world.order(b).waitingBytes], ['kept', 0])
   })
 
-  it('waits for a writer that reconnects after a long outage', () => {
+  it("a replica keeps a writer's writes in order across a long partition", () => {
     const world = new OrderCluster()
     const { a, b } = world
     world.lose(a, put('data'))
@@ -130,7 +130,7 @@ describe('causal write order', () => {
     assert.equal(world.oracle.commits.notKept, 0)
   })
 
-  it('shows the first write after a restart only after the last writes before it', () => {
+  it("a daemon's writes stay in order across a restart of that daemon", () => {
     const world = new OrderCluster({ nodes: 3, topology: (x, y) => x.index === 1 || y.index === 1 })
     const { a, b, c } = world
     world.lose(a, put('before'))
@@ -142,7 +142,7 @@ describe('causal write order', () => {
     assert.equal(world.oracle.commits.notKept, 0)
   })
 
-  it('applies the deletes and puts of a peer together, although that peer restarted while offline', () => {
+  it('a replica applies missed deletes and puts atomically, even if their writer has restarted since', () => {
     const world = new OrderCluster()
     const { a, b } = world
     world.do(a, put('x'))
@@ -156,7 +156,7 @@ describe('causal write order', () => {
     assert.equal(world.oracle.commits.notKept, 0)
   })
 
-  it('is reported as not guaranteed while a large batch of deletes is applied over several commits', () => {
+  it('a replica suspends the guarantee while it applies a large pull of deletes in several commits', () => {
     const world = new OrderCluster({ sizes: { ...SIZES, atomic: { items: 4, bytes: 1e6 } } })
     const { a, b } = world
     const keys = Array.from({ length: 20 }, (_, at) => `k${at}`)
@@ -172,7 +172,7 @@ describe('causal write order', () => {
     assert.equal(b.live.counters()['repairKeysByRangeStep'], 0)
   })
 
-  it('is reported as restored only after all keys have arrived, even if one is overwritten during a long pull', () => {
+  it('a replica restores the guarantee only after all keys arrive, even if a key is overwritten mid-pull', () => {
     const sizes = { ...SIZES, atomic: { items: 2, bytes: 50_000 } }
     const world = new OrderCluster(
       { sizes },
@@ -188,7 +188,7 @@ describe('causal write order', () => {
     assert.deepEqual(world.keys(b), keys)
   })
 
-  describe('while a large write crosses a slow link:', () => {
+  describe('while a large write crosses a slow link,', () => {
     function slowValue(): OrderCluster {
       const world = new OrderCluster({ nodes: 3 })
       world.settings.repair.sessionTimeout = 10 * MINUTE_MS
@@ -198,7 +198,7 @@ describe('causal write order', () => {
       return world
     }
 
-    it('a later write stays hidden until a timeout, then the status reports the lagging writer', () => {
+    it('the receiver hides the next write until a timeout, then applies it out of order', () => {
       const world = slowValue()
       const { a, b } = world
       world.do(a, put('small'))
@@ -220,7 +220,7 @@ describe('causal write order', () => {
       world.shows(world.b, ['healthy'], 200)
     })
 
-    it('a wait for a later write ends only after the large write has arrived too', () => {
+    it('a client that awaits the next write on the receiver also waits for the large write', () => {
       const world = slowValue()
       const { a, b } = world
       world.do(a, put('small'))
@@ -230,7 +230,7 @@ describe('causal write order', () => {
       assert.deepEqual([world.awaited(id), world.keys(b).length], [0, 9])
     })
 
-    it('a link that drops every few seconds still delivers the write', () => {
+    it('repeated disconnects do not hold the write back forever', () => {
       const world = slowValue()
       for (let times = 0; times < 40 && world.keys(world.b).length < 8; times++) {
         world.pass(9_000)
@@ -239,7 +239,7 @@ describe('causal write order', () => {
       assert.equal(world.keys(world.b).length, 8)
     })
 
-    it('the receiver still reports "catching-up" after it restarts', () => {
+    it('the status "catching-up" survives a restart of the receiver', () => {
       const world = slowValue()
       const { a, b } = world
       assert.ok(world.until(() => world.order(b).state === 'catching-up', MINUTE_MS))
@@ -252,8 +252,8 @@ describe('causal write order', () => {
 
   for (const isMember of [false, true]) {
     const title = isMember
-      ? 'is reported as "catching-up" while the author of a skipped write is offline'
-      : 'is reported as broken, and the wait ends, once the author of a skipped write is removed from the fleet'
+      ? 'a replica reports "catching-up" while an offline member has the only copy of a missing write'
+      : 'a replica gives up on a missing write, and logs ORDER_BROKEN, once the author is removed from the fleet'
     it(title, () => {
       const world = new OrderCluster({ nodes: 3 }, ({ settings }) => (settings.order = { wait: 0 }))
       const { a, b } = world
@@ -269,7 +269,7 @@ describe('causal write order', () => {
     })
   }
 
-  it('lets a replica at its memory limit apply an atomic put and delete that needs no extra memory', () => {
+  it('a replica at its memory limit applies an atomic put and delete that needs no extra memory', () => {
     const world = new OrderCluster()
     const { a, b } = world
     world.do(a, put('old', 10_000))
@@ -282,7 +282,7 @@ describe('causal write order', () => {
     assert.deepEqual(world.keys(b), [], 'deletes still arrive')
   })
 
-  it('bounds the hold-back queue without losing writes', () => {
+  it('the hold-back queue stays within its memory limit without losing writes', () => {
     const world = new OrderCluster({
       sizes: { ...SIZES, atomic: { items: 1_000, bytes: 200_000 } },
     })
@@ -296,7 +296,7 @@ describe('causal write order', () => {
     assert.ok(world.until(() => world.keys(b).length === 16, MINUTE_MS))
   })
 
-  it('delivers a published message only after the preceding write of its author, and drops it if a crash loses that write', () => {
+  it("a Pub/Sub message waits for its author's preceding write, and is dropped if that write is lost", () => {
     const world = new OrderCluster()
     const { a, b } = world
     const follow = (): number => {
@@ -314,7 +314,7 @@ describe('causal write order', () => {
     assert.equal(world.awaited(second), 1)
   })
 
-  it('is off while an older release is in the fleet, and guaranteed once that daemon is upgraded', () => {
+  it('the guarantee is off until the last daemon with an older release is upgraded', () => {
     const world = new OrderCluster({ nodes: 3 }, ({ c }) => (c.isOlder = true))
     const { a, b, c } = world
     world.do(c, put('old'))
@@ -334,7 +334,7 @@ describe('causal write order', () => {
     )
   })
 
-  it('is not reported as guaranteed while a write from an older release is missing', () => {
+  it('a replica does not claim the guarantee while a write from an older release is missing', () => {
     const world = new OrderCluster({ nodes: 3 }, ({ a }) => (a.isOlder = true))
     const { a, b } = world
     world.lose(a, put('data'))
@@ -348,7 +348,7 @@ describe('causal write order', () => {
     world.returnsToOrder(b)
   })
 
-  it('holds on a new member even if the fleet has had more writer ids than a replica can track', () => {
+  it('the guarantee holds on a new member even if the fleet has had more writer ids than a replica can track', () => {
     const world = new OrderCluster()
     const { a, b } = world
     world.crash(b)

@@ -77,7 +77,7 @@ describe('core: the catch-up phase of a replica', () => {
     assert.ok(looks > 4)
   })
 
-  it('does not end when the peer disconnects', () => {
+  it('continues after a peer disconnects, until the missing changes arrive', () => {
     const { peers, peer, catchUp, context } = start()
     peer.recordMissingDots(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
     peers.delete(peer.id)
@@ -87,7 +87,7 @@ describe('core: the catch-up phase of a replica', () => {
     assert.equal(catchUp.isCatchingUp(context, LINKED_AT), false)
   })
 
-  it('is assumed to continue after startup if the replica may lack the replacements of overwritten values (R5)', () => {
+  it('resumes for a while after a restart if an overwrite may have arrived only in part (R5)', () => {
     const context = new CausalContext(hash)
     const begun = new CatchUpTracker(new Map(), LINKED_AT)
     assert.equal(begun.mayLackReplacementValues(context, LINKED_AT + MINUTE_MS), true)

@@ -73,7 +73,7 @@ describe('the replication engine', function () {
     assert.ok(fleet.until(() => summaryOf(a!) === summaryOf(b!), gapDelay + 100))
   })
 
-  it('fetches even the newest writes in a manual repair that is requested during a periodic digest exchange', () => {
+  it('runs a manual repair in full, even if a periodic digest exchange is already in progress', () => {
     const fleet = new SimCluster({
       seed: 1,
       nodes: 2,
@@ -123,7 +123,7 @@ describe('the replication engine', function () {
     assert.deepEqual(outcomes, ['failed', 'failed'])
   })
 
-  it('rejects writes and drops gossip when their queues are full, even for tiny entries', () => {
+  it('bounds its write queue and its gossip queue, even under a flood of tiny entries', () => {
     const limits = { ...SETTINGS.limits, writeQueueBytes: 64 * 1024, inboxBytes: 64 * 1024 }
     const fleet = new SimCluster({
       seed: 1,
@@ -193,8 +193,8 @@ describe('the replication engine', function () {
   })
 })
 
-describe('the transport event', () => {
-  it('linkProgress keeps a repair alive while the transfer of one large value outlasts the session timeout', () => {
+describe('link monitoring:', () => {
+  it('progress reports keep a repair from timing out during the slow transfer of a large value', () => {
     const arrives = (reportsProgress: boolean): boolean => {
       const fleet = new SimCluster({ seed: 1, nodes: 2, faults: { bandwidth: 8_000 } })
       const [a, b] = fleet.nodes as [SimNode, SimNode]
@@ -209,7 +209,7 @@ describe('the transport event', () => {
     assert.deepEqual([arrives(true), arrives(false)], [true, false])
   })
 
-  it('linkSuspect makes other daemons forward gossip around the link, until it recovers', () => {
+  it('while the link between two daemons is suspect, a third daemon forwards their gossip', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 3 })
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()

@@ -36,7 +36,7 @@ describe('a spoke with metered traffic', () => {
     assert.ok(comparisonsInAnHour(hubAndSpoke(false).fleet) > 100)
   })
 
-  it('and its hub both still count as fully synced between digest exchanges', () => {
+  it('keeps itself and its hub marked as fully synced, although digest exchanges are rare', () => {
     const { fleet, hub, spoke } = hubAndSpoke(true)
     for (let minute = 0; minute < 30; minute++) {
       fleet.pass(60_000)

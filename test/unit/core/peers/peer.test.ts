@@ -41,8 +41,8 @@ function newPeer(): Peer {
   return new Peer('them', {} as Responder, { linkedAt: 0, nextDigestAt: 0, helloDeadlineAt: 0 })
 }
 
-describe('anti-entropy with one peer', () => {
-  it('schedules the next digest comparison early after a mismatch, with exponential backoff while mismatches persist', () => {
+describe('per-peer anti-entropy state:', () => {
+  it('a digest mismatch brings the next comparison forward, with exponential backoff if mismatches persist', () => {
     const peer = newPeer()
     const waits = [equal, underWay, underWay, underWay, underWay, underWay, equal, underWay].map(
       (comparison) => {
@@ -53,13 +53,13 @@ describe('anti-entropy with one peer', () => {
     assert.deepEqual(waits, [5_000, 1_000, 2_000, 4_000, 5_000, 5_000, 5_000, 1_000])
   })
 
-  it('schedules the next digest comparison early while the peer reports that it is not fully synced', () => {
+  it('if the peer is not fully synced, the next digest comparison comes early', () => {
     const peer = newPeer()
     peer.planSessionFromDigest({ ...digest, complete: false }, equal, NOW, FILL)
     assert.equal(peer.nextComparisonDelayMs(INTERVAL_MS), 1_000)
   })
 
-  it('compares digests every second, without backoff, while the replicas differ in old data', () => {
+  it('if gossip delay cannot explain a mismatch, digests are compared every second without backoff', () => {
     const peer = newPeer()
     for (let i = 0; i < 5; i++) {
       peer.planSessionFromDigest(digest, { ...underWay, settledEqual: false }, NOW, FILL)
@@ -67,13 +67,13 @@ describe('anti-entropy with one peer', () => {
     }
   })
 
-  it('never schedules a comparison later than the usual interval', () => {
+  it('the delay until the next comparison never exceeds the regular interval', () => {
     const peer = newPeer()
     peer.planSessionFromDigest(digest, underWay, NOW, FILL)
     assert.equal(peer.nextComparisonDelayMs(300), 300)
   })
 
-  it("tracks how many of the peer's changes are still missing locally, whichever daemon delivers them", () => {
+  it('the count of missing changes falls as they arrive, whichever daemon delivers them', () => {
     const peer = newPeer()
     const context = new CausalContext(hash)
     const actor = 'a'.repeat(16)
@@ -86,7 +86,7 @@ describe('anti-entropy with one peer', () => {
     assert.equal(peer.dotsBehind(context), 0)
   })
 
-  it('tracks since when the oldest missing change has been missing', () => {
+  it('replication lag is measured from the oldest change that is still missing', () => {
     const peer = newPeer()
     const context = new CausalContext(hash)
     const actor = 'a'.repeat(16)
@@ -104,7 +104,7 @@ describe('anti-entropy with one peer', () => {
     assert.equal(peer.dotsMissingSince(context), undefined)
   })
 
-  it('starts range reconciliation after two digest mismatches in old data, and waits before repeating it', () => {
+  it('range reconciliation starts after two unexplained digest mismatches, and is rate-limited', () => {
     const peer = newPeer()
     const compare = (mono: number): string => {
       const comparison = { ...underWay, settledEqual: false }
@@ -117,7 +117,7 @@ describe('anti-entropy with one peer', () => {
     assert.equal(compare(3_000), 'settled')
   })
 
-  it('triggers no range reconciliation during a bulk sync, unless the sync stalls', () => {
+  it('a bulk sync triggers no range reconciliation, unless the sync stalls', () => {
     const peer = newPeer()
     let mono = 0
     const rangesWhen = (behind: number): string => {
@@ -139,7 +139,7 @@ describe('anti-entropy with one peer', () => {
     assert.equal(rangesWhen(3 * FILL), 'settled')
   })
 
-  it('does not assume that all changes were pulled while the peer has sent only part of its causal context', () => {
+  it('a replica does not count as caught up until the peer has sent its whole causal context', () => {
     const peer = newPeer()
     const context = new CausalContext(hash)
     const actor = 'a'.repeat(16)
@@ -152,7 +152,7 @@ describe('anti-entropy with one peer', () => {
     assert.equal(peer.hasEverDeliveredAllDots(context), true)
   })
 
-  it("waits after a digest mismatch for the peer's list of missing changes, up to a timeout", () => {
+  it("after a digest mismatch, a replica waits for the peer's list of missing changes, up to a timeout", () => {
     const peer = newPeer()
     const context = new CausalContext(hash)
     peer.planSessionFromDigest(digest, equal, { ...NOW, mono: 0 }, FILL)
@@ -167,7 +167,7 @@ describe('anti-entropy with one peer', () => {
     assert.equal(peer.mayHaveUnpulledDots(context), false)
   })
 
-  it('has no missing dots once the causal contexts are equal', () => {
+  it('matching digests clear the list of missing dots', () => {
     const peer = newPeer()
     peer.recordMissingDots(new Map([['a'.repeat(16), [3, 7]]]), new CausalContext(hash), {
       mono: 0,

@@ -63,7 +63,7 @@ describe('a read-only replica (reader)', () => {
     assert.equal(shop.live.actor, undefined)
   })
 
-  it('can await a write, even if gossip loses it', () => {
+  it('lets a client wait for an upstream write, even if gossip loses that write', () => {
     const fleet = new Shops()
     fleet.faults.gossipLoss = 1
     fleet.run(fleet.hub, 'SET k v')
@@ -93,7 +93,7 @@ describe('a read-only replica (reader)', () => {
     )
   })
 
-  describe("that sees a key's TTL record deleted before the key's values (L7)", () => {
+  describe('handles a deleted TTL record (L7):', () => {
     /** The record is older than most fields, so it is among the first items to go. */
     function expiredWhileOffline(): Shops {
       const fleet = new Shops({ sizes: { ...SIZES, atomic: { items: 1, bytes: 50_000 } } })
@@ -110,7 +110,7 @@ describe('a read-only replica (reader)', () => {
       return fleet
     }
 
-    it('never shows the expired key again, and converges', () => {
+    it('the expired key never reappears, and the replicas converge', () => {
       for (const logs of ['kept', 'lost']) {
         const fleet = expiredWhileOffline()
         const { hub, shop } = fleet
@@ -122,7 +122,7 @@ describe('a read-only replica (reader)', () => {
       }
     })
 
-    it('makes the key persistent if the members keep those values', () => {
+    it('if the key still exists upstream, the key becomes persistent', () => {
       const fleet = new Shops({ nodes: 1 })
       const { hub, shop } = fleet
       fleet.run(hub, 'HSET h a 1', 'PEXPIRE h 9000000')
@@ -136,7 +136,7 @@ describe('a read-only replica (reader)', () => {
     })
   })
 
-  describe('that has diverged from the members (L8)', () => {
+  describe('handles divergence (L8):', () => {
     /** Members have lost a new key, a delete and an overwrite. */
     function restored(): Shops {
       const fleet = new Shops()
@@ -152,7 +152,7 @@ describe('a read-only replica (reader)', () => {
       return divergence && { ahead: divergence.changesAhead, missing: divergence.itemsMissing }
     }
 
-    it('reports the divergence after ten minutes, and so does its member', () => {
+    it('both the reader and its upstream report the problem after ten minutes', () => {
       const fleet = restored()
       const ask = { type: 'readersConverged', withinMs: 5_000 } as const
       fleet.pass(5 * MINUTE_MS)
@@ -167,7 +167,7 @@ describe('a read-only replica (reader)', () => {
       assert.deepEqual(codes.filter(Boolean), ['DIVERGED'])
     })
 
-    it('recovers by a resync, which first saves the items that it drops', () => {
+    it('a resync repairs the reader, and saves the divergent items before dropping them', () => {
       const fleet = restored()
       const { hub, shop } = fleet
       fleet.pass(12 * MINUTE_MS)
@@ -189,7 +189,7 @@ describe('a read-only replica (reader)', () => {
       assert.ok(holdTheSame(shop, hub) && shop.live.lossAt === 0)
     })
 
-    it('detects lost items, and recovers them by a resync', () => {
+    it('the reader detects lost items, and a resync recovers them', () => {
       const fleet = new Shops()
       fleet.fill(300)
       loseItems(fleet.shop)
@@ -199,7 +199,7 @@ describe('a read-only replica (reader)', () => {
       assert.equal(fleet.answer(fleet.shop, RESYNC).result.itemsReceived, 300)
     })
 
-    it('refuses to resync without a fully synced member, or if saving the divergent data fails', () => {
+    it('a resync fails without a fully synced upstream, or if the divergent data cannot be saved', () => {
       const fleet = restored()
       const { hub, shop } = fleet
       fleet.pass(MINUTE_MS)
@@ -221,7 +221,7 @@ describe('a read-only replica (reader)', () => {
       assert.equal(shop.live.replica.size, 20)
     })
 
-    it('drops, in a resync, the unsent writes from before it lost write access (L9)', () => {
+    it('after a writer is demoted to a reader, a resync drops its unsent writes (L9)', () => {
       const fleet = new Shops({ nodes: 2, writers: 1, readers: 0 })
       const pump = fleet.nodes[1]!
       fleet.run(pump, 'SET sent v', 'INCRBY n 1')

@@ -77,7 +77,7 @@ describe('the clock monitor', () => {
     assert.match(watch.state(after(0)).reason ?? '', /earlier than the latest commit/)
   })
 
-  it('warns of a wrong clock only on evidence: disagreeing peers, a jump, or a commit with a later time', () => {
+  it('warns only if peers disagree on the time, the clock jumps, or the last local commit is dated in the future', () => {
     const watch = watchOf()
     assert.equal(watch.skewWarning(after(HOUR)), undefined)
     watch.recordPeerOffset('a', 2 * HOUR)

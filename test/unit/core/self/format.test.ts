@@ -56,9 +56,9 @@ const formats = ({ nodes }: RedisFleet): number[] => nodes.map(({ live }) => liv
 const views = (fleet: RedisFleet, node: SimNode): unknown[] =>
   KEYS.map((key) => fleet.view(node, key))
 
-describe('the upgrade to data format 2', () => {
+describe('data format 2:', () => {
   for (const isStar of [false, true]) {
-    it(`waits until every member supports it, and names the member that does not${isStar ? ', also behind a hub' : ''}`, () => {
+    it(`the upgrade waits for an outdated member, and the status names that member (${isStar ? 'star topology' : 'full mesh'})`, () => {
       const fleet = oldFleet(3, isStar)
       const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
       fill(fleet, a)
@@ -73,7 +73,7 @@ describe('the upgrade to data format 2', () => {
     })
   }
 
-  it('waits for an offline member only if that member does not support format 2', () => {
+  it('the upgrade waits for an offline member only if that member does not support format 2', () => {
     const fleet = oldFleet(3)
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     upgrade(fleet, c)
@@ -94,7 +94,7 @@ describe('the upgrade to data format 2', () => {
     assert.deepEqual(views(fleet, a), before)
   })
 
-  it('lets EXPIRE extend a TTL of format 1, and frees the key afterwards', () => {
+  it('EXPIRE extends a TTL that was set in format 1, and the key is purged at the new deadline', () => {
     const fleet = oldFleet(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fill(fleet, a)
@@ -109,7 +109,7 @@ describe('the upgrade to data format 2', () => {
     assert.deepEqual([a.live.replica.size, b.live.replica.size], [0, 0])
   })
 
-  it('is reverted on a seed node that started on an empty disk, once a format 1 peer connects', () => {
+  it('a new node that started in format 2 falls back to format 1 when an outdated peer connects', () => {
     const fleet = new RedisFleet({ seed: 1, nodes: 2, isOld: true, hold: 3_600_000 })
     const [seed, old] = fleet.nodes as [SimNode, SimNode]
     seed.format = 2
@@ -132,7 +132,7 @@ describe('the upgrade to data format 2', () => {
   for (const [type, write] of Object.entries(NEW_TYPES)) {
     const feature = type.includes('database') ? 'very long keys outside database 0' : type
 
-    it(`is required for ${feature}: until then, writes fail with an error that names the outdated member`, () => {
+    it(`until the upgrade, writes of ${feature} fail with an error that names the outdated member`, () => {
       const fleet = oldFleet(2)
       const [a, old] = fleet.nodes as [SimNode, SimNode]
       const refusals: string[] = []
@@ -157,7 +157,7 @@ describe('the upgrade to data format 2', () => {
       assert.equal(old.live.replica.keys, 1)
     })
 
-    it(`is required before an old peer can sync with a new node that already stores ${feature}`, () => {
+    it(`if a node already stores ${feature}, a format 1 peer must upgrade to sync with it`, () => {
       const fleet = new RedisFleet({ seed: 1, nodes: 2, isOld: true, hold: 3_600_000 })
       const [seed, old] = fleet.nodes as [SimNode, SimNode]
       seed.format = 2
@@ -179,7 +179,7 @@ describe('the upgrade to data format 2', () => {
     })
   }
 
-  it('cannot be reverted by a setting once a peer has switched too', () => {
+  it('a setting cannot revert the upgrade once a peer has switched too', () => {
     const fleet = oldFleet(2)
     const [a] = fleet.nodes as [SimNode]
     for (const node of fleet.nodes) upgrade(fleet, node)

@@ -8,7 +8,7 @@ const theirs = 'a'.repeat(8) + '\x08'.repeat(8)
 const NOW = 1_000
 
 describe('the rollback detector', () => {
-  it('reports a rolled-back store once, when a peer has writes from earlier runs of this daemon that the store lacks', () => {
+  it('reports a rollback exactly once if the store lacks writes that this daemon made before a restart', () => {
     const watch = new RollbackDetector(OWN)
     const lacked = new Map([
       [ours('a'), [3, 5]],
@@ -21,7 +21,7 @@ describe('the rollback detector', () => {
     assert.deepEqual(watch.detectedRollback, { at: NOW, dots: 4 })
   })
 
-  it('reports no rollback if the store lacks only writes of other daemons or of the current run', () => {
+  it("considers only this daemon's own writes from before its latest start", () => {
     const watch = new RollbackDetector(OWN)
     assert.equal(watch.detect(new Map([[theirs, [1, 9]]]), undefined, NOW), false)
     assert.equal(watch.detect(new Map([[ours('c'), [1, 2]]]), ours('c'), NOW), false)

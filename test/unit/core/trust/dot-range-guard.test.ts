@@ -35,7 +35,7 @@ describe('the guard against implausible dot ranges (R15)', () => {
     assert.equal(far.countSuspectActors(context), 0)
   })
 
-  it('accepts an implausible range once a second peer confirms it, but not if the first repeats it', () => {
+  it('accepts a range that two different peers report, but not a range that one peer reports twice', () => {
     const far = new DotRangeGuard()
     far.evaluateRange(range(1, 2 ** 30), 0, 'p', 0)
     assert.equal(far.evaluateRange(range(1, 2 ** 30), 0, 'p', 1).range, undefined)
@@ -57,10 +57,10 @@ describe('the guard against implausible dot ranges (R15)', () => {
   })
 })
 
-describe("a corrupt, far too high counter for one writer in a peer's causal context (R15)", function () {
+describe('a healthy replica', function () {
   this.timeout(120_000)
 
-  it('does not keep healthy replicas from accepting later writes of that writer', () => {
+  it("keeps accepting a writer's writes after a peer reports a corrupt, huge counter for that writer (R15)", () => {
     const fleet = fleetOf(3)
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()

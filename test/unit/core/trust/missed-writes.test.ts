@@ -45,7 +45,7 @@ describe('the guard against mass removals (R13)', () => {
     believesThatHalfOnly()
   })
 
-  it('does not block deletes that arrive by anti-entropy for keys whose last overwrite the replica missed', () => {
+  it('allows deletes from anti-entropy even if the replica missed earlier overwrites of those keys', () => {
     fleet.partition(writer, reader)
     putKeys(fleet, writer, KEYS)
     deleteHalf()
@@ -53,7 +53,7 @@ describe('the guard against mass removals (R13)', () => {
     believesThatHalfOnly()
   })
 
-  it('still protects the remaining keys after overwrites arrive later than the deletes that followed them', () => {
+  it('still protects other keys after gossip has reordered overwrites and deletes', () => {
     fleet.faults.gossipDelay = [700, 700]
     putKeys(fleet, writer, KEYS)
     fleet.faults.gossipDelay = [1, 1]

@@ -17,10 +17,10 @@ function holdMost(fleet: SimCluster, holder: SimNode, loser: SimNode): void {
   assert.equal(holder.live.doubts().removals, 594)
 }
 
-describe('silent data loss on one replica (R13)', function () {
+describe('silent data loss on one replica (R13):', function () {
   this.timeout(120_000)
 
-  it('does not spread to its peers, because they quarantine what looks like a mass delete', () => {
+  it('peers keep their data, because they quarantine what looks like a mass delete', () => {
     const fleet = fleetOf(3)
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()
@@ -34,7 +34,7 @@ describe('silent data loss on one replica (R13)', function () {
     assert.ok((a.live.counters()['removalsHeldBack'] ?? 0) > 0)
   })
 
-  it('does not spread to a healthy replica by way of a new daemon that synced from the damaged one', () => {
+  it('a new daemon that synced from the damaged replica does not pass the loss on', () => {
     const fleet = fleetOf(3)
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()
@@ -55,7 +55,7 @@ describe('silent data loss on one replica (R13)', function () {
     assert.equal(a.live.doubts().removals, 20)
   })
 
-  it('does not spread to a peer if only one of two concurrent values of each key was lost', () => {
+  it('a peer keeps its data even if each key lost only one of two concurrent values', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -72,7 +72,7 @@ describe('silent data loss on one replica (R13)', function () {
     assert.equal(a.live.doubts().removals, 20)
   })
 
-  it('is not suspected when a peer has merely overwritten every key', () => {
+  it('a peer does not mistake an overwrite of every key for data loss', () => {
     const fleet = fleetOf(2)
     fleet.settings.order = { wait: 0 }
     const [a, b] = fleet.nodes as [SimNode, SimNode]
@@ -103,7 +103,7 @@ describe('silent data loss on one replica (R13)', function () {
     assert.equal(b.live.counters()['removalsHeldBack'], undefined)
   })
 
-  it('is applied on a peer in several commits, not one, once an operator approves the mass delete', () => {
+  it('if an operator approves the resulting mass delete, a peer applies it in several commits', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     const sizes: number[] = []
@@ -120,7 +120,7 @@ describe('silent data loss on one replica (R13)', function () {
     assert.equal(a.live.doubts().removals, 0)
   })
 
-  it('is repaired from a peer when an operator rejects the quarantined mass delete', () => {
+  it('if an operator rejects the resulting mass delete, a peer restores the data', () => {
     const fleet = fleetOf(3)
     const [a, , c] = fleet.nodes as [SimNode, SimNode, SimNode]
     holdMost(fleet, a, c)
@@ -132,7 +132,7 @@ describe('silent data loss on one replica (R13)', function () {
     }
   })
 
-  it('is repaired without resurrecting a key that a client deleted in the meantime', () => {
+  it('the repair does not resurrect a key that a client deleted in the meantime', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -149,7 +149,7 @@ describe('silent data loss on one replica (R13)', function () {
     )
   })
 
-  it('spreads to a peer once an operator approves the quarantined mass delete', () => {
+  it('if an operator approves the resulting mass delete, a peer deletes the same keys', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -219,7 +219,7 @@ describe('the guard against mass removals', function () {
     assert.equal(c.live.doubts().removals, 20)
   })
 
-  it("protects a newly joined replica from a peer's data loss, even if many writes preceded the join", () => {
+  it("does not let old overwrites excuse a peer's data loss on a newly joined replica", () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.start(a)

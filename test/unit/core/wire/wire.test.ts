@@ -145,7 +145,7 @@ function damaged(bytes: Uint8Array, how: Damage): Uint8Array {
   return copy
 }
 
-describe('the wire format', function () {
+describe('the wire format:', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000 * SCALE)
 
@@ -155,12 +155,12 @@ describe('the wire format', function () {
     captured = capture(Infinity)
   })
 
-  it('is exercised by the test scenario in every message type except "refused" and "sessionEnd"', () => {
+  it('the test scenario sends every message type except "refused" and "sessionEnd"', () => {
     const missing = TYPES.filter((type) => !captured.has(type))
     assert.deepEqual(missing, ['refused', 'sessionEnd'])
   })
 
-  it('round-trips every message byte for byte', () => {
+  it('every message round-trips byte for byte', () => {
     for (const { bytes } of captured.values()) {
       const message = decodeLinkMessage(bytes)
       if (typeof message === 'string') assert.fail(message)
@@ -168,7 +168,7 @@ describe('the wire format', function () {
     }
   })
 
-  it('decodes an unknown message type as unknown, and never throws on arbitrary bytes', () => {
+  it('the decoders report an unknown message type, and never throw on arbitrary bytes', () => {
     assert.equal(decodeLinkMessage(Uint8Array.of(100, 1, 2, 3)), 'unknown')
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
@@ -181,7 +181,7 @@ describe('the wire format', function () {
   })
 
   for (const type of TYPES) {
-    it(`lets no corrupt peer message damage a replica (message type "${type}")`, () => {
+    it(`a replica stays consistent after receiving a corrupt message of type "${type}"`, () => {
       const { bytes, replay } = withPartings(captured).get(type)!
       // Several damaged messages for one fleet: most close its connection, and the next must not throw either.
       let { fleet, to, from } = replay()
@@ -202,7 +202,7 @@ describe('the wire format', function () {
   }
 
   for (const type of EVERY_BIT ? TYPES : []) {
-    it(`rejects or tolerates any single flipped bit in a "${type}" message`, function () {
+    it(`a replica stays consistent if any single bit is flipped in a message of type "${type}"`, function () {
       this.timeout(0)
       const { bytes, replay } = withPartings(capture(EVERY_BIT_BYTES_MAX)).get(type)!
       for (let bit = 0; bit < bytes.length * 8; bit++) {
@@ -214,7 +214,7 @@ describe('the wire format', function () {
     })
   }
 
-  it('rejects a corrupt gossip payload as a whole, or tolerates it without damage', () => {
+  it('a replica stays consistent after receiving a corrupt gossip payload', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 1 })
     const [node] = fleet.nodes
     fleet.startAll()
@@ -249,7 +249,7 @@ describe('the wire format', function () {
     )
   })
 
-  it('accepts items up to the limits of the protocol, and none above', () => {
+  it('the decoder accepts items up to the limits of the protocol, and none above', () => {
     const fields: Envelope = {
       actor: new Uint8Array(16),
       counter: 1,
@@ -281,7 +281,7 @@ describe('the wire format', function () {
     assert.equal(decodeItem(new Uint8Array(ENCODED_ITEM_BYTES_MAX + 1), hash), undefined)
   })
 
-  it('forwards unknown fields in exactly the bytes that arrived', () => {
+  it('unknown fields are forwarded in exactly the bytes that arrived', () => {
     const known = Envelope.encode({
       actor: new Uint8Array(16),
       counter: 1,
