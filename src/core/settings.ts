@@ -37,8 +37,8 @@ export interface CoreSettings {
     /** The total rate, in bytes per second, at which this daemon sends data to peers that pull. */
     bytesPerSecond: number
     /**
-     * The mass-deletion limit: how many keys may lose items per hour on one peer's unverified
-     * report. The limit is 1% of all keys if that is more.
+     * The mass-deletion limit: how many keys per hour peers may remove without evidence of a
+     * delete. The effective limit is the larger of this number and 1% of all keys.
      */
     removalsMax: number
     /** How long removals beyond `removalsMax` are held back. */
@@ -61,8 +61,8 @@ export interface CoreSettings {
     /** The tolerated clock skew within the fleet. */
     skew: number
     /**
-     * How long an expired item of data format 1 is kept, in addition to `skew`. This setting also
-     * shortens `hold` to `skew + grace` while expired keys take too much memory.
+     * How long an expired item of data format 1 is kept, in addition to `skew`. Under memory
+     * pressure, garbage collection also waits at most `skew + grace` for absent members.
      */
     grace: number
     /**
@@ -142,8 +142,9 @@ export interface EngineOptions {
    */
   formatMax?: Format
   /**
-   * Whether the replica must stay in data format 2, even if some member supports only data format 1
-   * (L3 leaf-prerequisites). When this becomes true, the caller must send a `tick`.
+   * Whether the replica must use data format 2, even if some member supports only data format 1
+   * (L3 leaf-prerequisites). The engine checks this only after an event, so send the engine a
+   * `tick` event when the result becomes true.
    */
   isFormatFinal?: () => boolean
   /**
@@ -163,8 +164,8 @@ export interface EngineOptions {
 }
 
 /**
- * Overrides the options for a map other than `default`. Such a map always uses data format 2. No
- * replica of it skips the initial sync, unless an operator has created the map there
+ * Overrides the options for a map other than `default`. Such a map always uses data format 2. Every
+ * replica must do an initial sync, except on the daemon where an operator created the map
  * (N1 map-creation).
  */
 export function overrideOptionsForNamedMap<T extends Partial<EngineOptions>>(options: T): T {

@@ -64,8 +64,8 @@ export interface PeerState {
   repairing: boolean
   lastDigest: { at: number; agreed: boolean } | undefined
   /**
-   * As of the last digest comparison: `seen` is the number of dots in the peer's causal context,
-   * and `behind` is how many fewer that was than this replica had.
+   * Dot counts at the last digest comparison. `seen` is the size of the peer's causal context.
+   * `behind` is the number of dots by which the peer trailed this replica.
    */
   dots: { seen: number; behind: number } | undefined
   /** Dots of the peer that are still missing here; absent while unknown. */

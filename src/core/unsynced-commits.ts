@@ -21,7 +21,7 @@ export class UnsyncedCommits {
   #bytes = 0
   /** Monotonic time when a sync is due. Infinity if none is needed, or one is already pending. */
   #fsyncDueAt = Infinity
-  /** Whether the commit in progress is synced. */
+  /** Whether the commit in progress will be fsynced. */
   #isSyncing = false
 
   constructor(submit: (work: CommitWork) => void) {

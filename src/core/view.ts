@@ -212,8 +212,9 @@ export class EngineView {
     const { wall } = this.#host.now()
     const items = purge.expiryCursor
     const keys = rangeBoundAtTime(1, keyDeadlines.expiriesNotifiedUntil + 1)
-    // Expired items and expired keys are notified in batches, each with its own cursor. Use the
-    // cursor that lags more: a change may then be delivered twice, but none is skipped.
+    // Watchers hear of expired items and of expired keys separately, so there are two cursors. Use
+    // the earlier cursor: a change may then be delivered twice, but none is skipped. If the clock
+    // went back, the cursors move backwards too, so use the later cursor.
     const clockWentBack = Math.max(items.ms, keys.ms) > Math.floor(wall) + 1
     const expiredBefore = compareBounds(keys, items) < 0 === clockWentBack ? items : keys
     return { state: replica.changes.state, expiredBefore }

@@ -39,8 +39,9 @@ export class WriteLocks<W extends WriteRequest> {
   }
 
   /**
-   * Locks the keys and the client's request stream for a write that continues in the next commit.
-   * `queueIfLocked` must have found the locks free.
+   * Takes the locks for a write that continues in the next commit. Other writes to its keys must
+   * then wait, and so must later writes from the same client. `queueIfLocked` must have found the
+   * locks free.
    */
   acquire(write: W): void {
     if (this.#byWrite.has(write)) return

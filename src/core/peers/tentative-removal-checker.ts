@@ -1,11 +1,13 @@
 /**
- * Checks tentative removals against the clocks of peers (E19 tentative-removal). A removal is
- * tentative if its item was purged as expired before any peer had confirmed the local clock
+ * Checks purges of expired items against the clocks of peers (E19 tentative-removal). A purge is
+ * tentative if no peer had agreed with the local clock at the time
  * (`map/tentative-removal-log.ts`).
  *
- * If the items have also expired by a peer's clock, their removal is final. Otherwise it is
- * revoked: the dots leave the causal context, so this replica no longer reports them as removed,
- * and pulls the items again. Until that is decided, all removals are withheld from the peer.
+ * If the items have also expired by a peer's clock, the purge becomes final. Otherwise the purge is
+ * revoked: this replica forgets the items' dots, and pulls the items again.
+ *
+ * While a peer's clock has not confirmed a tentative purge, this replica tells that peer of no
+ * removals of any kind.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -27,7 +29,7 @@ interface CheckerHost {
   now(): Now
   submit(work: CommitWork): void
   emit(effect: CoreEffect): void
-  /** Called after revoked dots have left the causal context. */
+  /** Called after a premature purge was undone, so that its items can be pulled again. */
   onRevoked(): void
 }
 
@@ -36,8 +38,8 @@ interface CheckerHost {
  * - `keep`: decide later.
  * - `drop`: the purge was right, so delete its log entry.
  * - `revoke`: the purge was too early, so forget the items' dots, and pull the items again.
- * - `close`: stop waiting for revoked items. They have been pulled again, or no member has them and
- *   they count as removed after all.
+ * - `close`: stop waiting for the items of an undone purge. Either they are back, or no member has
+ *   them and they stay removed.
  */
 type PurgeDecision = 'keep' | 'drop' | 'revoke' | 'close'
 
@@ -46,7 +48,8 @@ export class TentativeRemovalChecker {
   /** Each peer's wall clock as an offset from the local monotonic clock, which does not jump. */
   readonly #peerClockOffsets = new WeakMap<Peer, number>()
   /**
-   * The peers whose causal context has equalled the local context since a purge was last undone.
+   * The peers that have reported the same causal context as this replica's, at least once. Cleared
+   * when a purge is undone, because any peer may then have the purged items.
    */
   readonly #peersInSync = new Set<string>()
   #isCommitting = false
@@ -60,16 +63,18 @@ export class TentativeRemovalChecker {
   }
 
   /**
-   * Whether to hide all removals from a peer for now, in both anti-entropy and gossip. True while
-   * this replica has purged items that are not known to have expired by that peer's clock.
+   * Whether to hide all removals from a peer for now, in anti-entropy and gossip. True until the
+   * peer's clock confirms this replica's purges. If the local clock is fast, the peer would
+   * otherwise delete items that have not expired.
    */
   mustWithholdRemovals(peer: Peer): boolean {
     return this.#entries.some((entry) => this.#decideByPeerClock(entry, peer) === 'revoke')
   }
 
   /**
-   * Records the clock from a peer's digest. Purges of items that have expired by that clock too
-   * become final, and the other unconfirmed purges are undone.
+   * Records the clock from a peer's digest, and checks each tentative purge against that clock. If
+   * the items have expired by the peer's clock, the purge becomes final. Otherwise the purge is
+   * undone.
    */
   checkAgainstPeerClock(peer: Peer, clock: number): void {
     this.#peerClockOffsets.set(peer, clock - this.#host.now().mono)
@@ -77,9 +82,9 @@ export class TentativeRemovalChecker {
   }
 
   /**
-   * Called when a peer's causal context equals the local context, so that the peer has none of the
-   * items that this replica purged too early and still lacks. Stops waiting for those items once
-   * they are back, or once every member has shown an equal context.
+   * After undoing a purge, this replica waits for peers to resend the items. This ends the wait if
+   * the items are back, or if no member can resend them. Call it when a peer's causal context
+   * equals the local context: such a peer has nothing to resend.
    */
   closeRevocationsIfSynced(peer: Peer): void {
     if (!this.#entries.some(({ isRevoked }) => isRevoked)) return
@@ -158,9 +163,8 @@ function applyPurgeDecisions(
 function markDotsSeen(change: Change, dots: DotsByActor): void {
   for (const [actor, set] of dots)
     for (const { from, to } of intervals.rangesOf(set)) change.markSeen(actor, from, to)
-  // These dots were missing for a while, so the watermarks (per-actor counters up to which writes
-  // were applied in order) could not advance past them. Mark the watermarks as unknown, so that a
-  // full comparison with a peer rebuilds them (O9 order-recovery).
+  // The watermarks could not advance while these dots were missing, so they may be out of date.
+  // Mark them as unknown, so that a full comparison with a peer rebuilds them (O9 order-recovery).
   const { context, watermarks } = change.replica
   if (!watermarks.isOrderGuaranteed || !context.includes(dots))
     change.watermarks.markWriteOrderUnknown()

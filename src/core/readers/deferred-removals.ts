@@ -65,9 +65,9 @@ export class DeferredRemovals {
   }
 
   /**
-   * The internal keys of the TTL items that a change removes while their values remain. Watchers
-   * must be notified, because an expired value becomes visible again without its TTL. Must be
-   * called before `change.apply`.
+   * Finds the keys whose TTL `change` removes while their values remain. Returns the internal keys
+   * of those TTLs. Watchers must be notified, because removing a TTL makes an expired value visible
+   * again. Must be called before `change.apply`.
    */
   findKeysLosingTtl(change: Change): string[] {
     return change.subkeys.hasNonStringItems
@@ -87,8 +87,8 @@ export class DeferredRemovals {
   }
 
   /**
-   * Applies all deferred removals. Called when this leaf's digest equals its upstream's: the
-   * upstream then serves the same values without the items whose removal was deferred here.
+   * Applies all deferred removals. Called when this leaf's digest equals its upstream's. The
+   * upstream then has the same values and has made these removals, so they are safe here too.
    */
   applyAll(): void {
     if (this.#retained.size === 0) return

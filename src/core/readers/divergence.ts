@@ -20,9 +20,9 @@ import type { CoreEffect } from '../events.ts'
 import type { Now } from '../now.ts'
 
 /**
- * After differing from its upstream for this long, a read-only leaf suspects divergence, and no
- * longer takes a session as confirmation that it is fully synced. No change is in flight for this
- * long.
+ * A read-only leaf suspects divergence after it has differed from its upstream for this long.
+ * Writes in flight would have arrived by then. During the suspicion, anti-entropy does not renew
+ * the leaf's fully synced status.
  */
 const SUSPECT_MS = 5_000
 /**
@@ -49,7 +49,7 @@ export interface DivergenceState {
 class DifferingDots {
   /** The differing dots that the latest session found. */
   latest = NO_DOTS
-  /** The dots in which this leaf has differed from its upstream in every session since `#since`. */
+  /** The dots that every session since `#since` has found to differ. */
   #persistent = NO_DOTS
   #since: Now = { wall: 0, mono: 0 }
   /** How long the same dots have kept differing, measured at the latest session that found them. */
@@ -90,8 +90,8 @@ export class DivergenceDetector {
   /** Dots that this leaf has and its upstream lacks. */
   readonly localOnly = new DifferingDots()
   /**
-   * Dots whose item the upstream stores, while this leaf has removed the item or stores different
-   * content under the same dot (R14 dot-conflict).
+   * The dots of upstream items that this leaf lacks. Either the leaf has removed the item, or it
+   * has different content under the same dot (R14 dot-conflict).
    */
   readonly unmatched = new DifferingDots()
   readonly #host: { now(): Now; emit(effect: CoreEffect): void }
@@ -115,8 +115,9 @@ export class DivergenceDetector {
   }
 
   /**
-   * The result of a convergence check, given that this leaf has pulled all of its upstream's
-   * changes. `has-all` means converged, `unsettled` that the replicas differ for now.
+   * The result of a convergence check. Valid only after this leaf has pulled all of its upstream's
+   * changes. `has-all` means converged. `unsettled` means that the replicas differ, but may still
+   * converge.
    */
   get syncState(): 'has-all' | 'unsettled' | 'diverged' {
     if (this.isDiverged) return 'diverged'

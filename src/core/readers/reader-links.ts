@@ -43,8 +43,8 @@ const REQUEST_COOLDOWN_MS: Partial<Record<LinkType, number>> = {
 }
 const BYTES_PER_COOLDOWN_MS = 4096
 /**
- * The limit of concurrent pulls, excluding those that wait for a slow link. A further pull preempts
- * the oldest pull, if that has run for `PULL_TIME_SLICE_MS`.
+ * The maximum number of concurrent pulls. Pulls that are blocked on a slow link do not count. At
+ * the limit, a new pull may preempt a pull that is older than `PULL_TIME_SLICE_MS`.
  */
 const PULLS_MAX = 64
 const PULL_TIME_SLICE_MS = 10_000
@@ -183,8 +183,9 @@ export class ReaderLinks {
   }
 
   /**
-   * Passes a commit to the open sessions, and aborts those that would track too many removals. The
-   * leaves of aborted sessions keep what they have received, and request the rest.
+   * Passes a commit to the open sessions. A session must remember every item that is removed while
+   * it runs, so it is aborted after too many removals. The read-only leaf keeps what it has
+   * received, and requests the rest.
    */
   onCommitted(change: Change): void {
     if (this.#inSession.size === 0) return
@@ -283,7 +284,8 @@ export class ReaderLinks {
   #onSessionRequest(reader: ReaderLink, message: LinkMessage): void {
     const { responder } = reader
     const { session } = responder
-    // Register the session first: the scheduler sends its first chunk during `handle`.
+    // Register the session first, because `handleMessage` may already ask the scheduler to send a
+    // chunk, and the scheduler serves only registered sessions.
     this.#inSession.add(reader)
     responder.handleMessage(message)
     if (responder.session !== session) reader.trackedRemovalCount = 0
@@ -339,7 +341,8 @@ export class ReaderLinks {
 
   #send<T extends LinkType>(reader: ReaderLink, type: T, body: LinkBodies[T]): number {
     const bytes = this.#host.send(reader, type, body)
-    // The chunks of a pull have their own rate limit, so they do not delay the leaf's next request.
+    // Response bytes lengthen the cooldown before the leaf's next request. Chunks do not count,
+    // because they have their own rate limit.
     if (type !== 'chunk') this.#responseBytes += bytes
     return bytes
   }

@@ -11,11 +11,11 @@
  * store.
  *
  * The doubt ends by the same rules in a fleet of any size:
- * - With peers: at least one linked peer has reported an agreeing clock since the doubt began, and
- *   a majority of the reporting peers and this daemon agrees within the allowed skew. If the two
- *   daemons of a fleet of two disagree, neither purges until they agree.
- * - Alone (no peer linked, and none configured or remaining): the clock has run without a jump for
- *   `STEADY_MS`.
+ * - With peers: a majority of the clocks agree with the local clock, within the allowed skew. The
+ *   local clock has a vote, and so has each linked peer that has reported since the doubt began. At
+ *   least one peer must agree. If a fleet has two daemons and they disagree, neither purges.
+ * - Alone: the clock has run without a jump for `STEADY_MS`. A daemon is alone if no peer is
+ *   linked, and either no peer is configured or all other members have left.
  * - Partitioned from configured peers: never. Expired items stay hidden, but are not purged.
  *
  * A confirmed clock stays confirmed when the agreeing peers disconnect.
@@ -52,8 +52,8 @@ export class ClockMonitor {
   /** Whether peers agreed with this clock at the last comparison, and it has not jumped since. */
   #isConfirmedByPeers = false
   /**
-   * The wall time of the leaf whose clock is furthest behind, minus local monotonic time. Kept when
-   * that leaf disconnects. Reset to Infinity when peers confirm the local clock.
+   * Add this offset to the local monotonic time to get the slowest wall clock of any leaf device.
+   * Kept when that leaf disconnects. Reset to Infinity when peers confirm the local clock.
    */
   #slowestLeafOffset = Infinity
   #doubtSince: number
@@ -92,7 +92,8 @@ export class ClockMonitor {
     this.#doubtSince = now.mono
     this.#doubtReason = `the clock moved by ${Math.round(drift / 1000)} s against elapsed time`
     this.#isConfirmedByPeers = false
-    // A daemon without peers assumes that the jump was a suspend or a correction, not a fault.
+    // Only a daemon with peers takes the jump as evidence of a wrong clock. A lone daemon assumes a
+    // suspend or a correction.
     this.#isContradicted = this.#hasPeersConfigured || this.#peerOffsets.size > 0
     this.#peerOffsets.clear()
     return true
@@ -122,9 +123,9 @@ export class ClockMonitor {
   }
 
   /**
-   * Records the clock offset of a leaf (an untrusted edge device). Devices often have wrong clocks,
-   * so a leaf that agrees confirms the local clock, but a leaf that disagrees has no vote
-   * (N4 map-isolation).
+   * Records the clock offset of a leaf (an untrusted edge device). If the offset is within the
+   * allowed skew, the leaf votes for the local clock. Otherwise the leaf has no vote, because
+   * devices often have wrong clocks (N4 map-isolation).
    */
   recordUntrustedPeerOffset(peer: string, offset: number): void {
     if (Math.abs(offset) <= this.#allowedSkewMs) return this.recordPeerOffset(peer, offset)
@@ -134,9 +135,9 @@ export class ClockMonitor {
   }
 
   /**
-   * The wall-clock time by which to purge expired items. Until peers confirm the local clock, use
-   * the slowest clock of any leaf device if that is earlier. A purge that is premature by that
-   * device's clock would have to be undone (E19 tentative-removal).
+   * The wall-clock time by which to purge expired items. While the local clock is unconfirmed, this
+   * is the slowest of the local clock and the leaves' clocks. A leaf with a slower clock would
+   * dispute the purge, which would then be undone (E19 tentative-removal).
    */
   wallTimeForPurging({ wall, mono }: Now): number {
     return this.#isConfirmedByPeers ? wall : Math.min(wall, mono + this.#slowestLeafOffset)
@@ -147,8 +148,9 @@ export class ClockMonitor {
   }
 
   /**
-   * The evidence that the clock is wrong, if any, as a warning for a user who has just written a
-   * value with an expiry. An unconfirmed clock is no evidence: that is normal after every start.
+   * Returns a warning if there is evidence that the clock is wrong. The warning is for users who
+   * set a TTL. A clock that is merely unconfirmed causes no warning, because that is normal after
+   * startup.
    */
   skewWarning(now: Now): string | undefined {
     const { doubt, reason } = this.state(now)

@@ -9,14 +9,14 @@
  * it ignores leaves for this purpose. Otherwise a partitioned hub and its leaf would keep telling
  * each other that they are up to date.
  *
- * A new fleet has no fully synced peer, so its first daemon *assumes* that it is fully synced. That
- * is the daemon that knows no peer, or is configured as the first. After a disk replacement the
- * assumption would be wrong. So the daemon first dials each known address once, and withdraws the
- * assumption while a peer has changes that it lacks. The assumption becomes final once the daemon
- * has caught up with a fully synced peer.
+ * A new fleet has no fully synced peer, so its first daemon *assumes* that it is fully synced. A
+ * daemon counts as the first if it knows no peer, or is configured as the first. After a disk
+ * replacement the assumption would be wrong. So the daemon first dials each known address once, and
+ * withdraws the assumption while a peer has changes that it lacks. The assumption becomes final
+ * when the daemon has caught up with a fully synced peer.
  *
- * If all daemons of a new fleet have the same configuration, none is the first. Each may then make
- * the assumption once, after all have met (`daemon/members/formation.ts`).
+ * With `bootstrapExpect`, no daemon is the first. Instead, every daemon makes the assumption when
+ * the expected number of daemons have connected (`daemon/members/formation.ts`).
  */
 import type { ActorId } from '../dots/bytes.ts'
 import type { CausalContext } from '../dots/context.ts'
@@ -49,8 +49,8 @@ interface SyncTarget {
 
 export class CompletenessTracker {
   /**
-   * The replica has all writes that the fleet had at this wall-clock time. 0 until it has finished
-   * its initial sync.
+   * The latest wall-clock time up to which this replica is known to have all of the fleet's writes.
+   * 0 until the initial sync has finished.
    */
   syncedAsOf: number
   /** Whether the daemon started a fleet of its own and has met no peer, so it lacks no writes. */
@@ -86,8 +86,9 @@ export class CompletenessTracker {
     const knowsMembers = options.members?.hasOthers === true
     this.#isAlone = startsFleet && !knowsMembers
     if (assumesSynced && knowsMembers && !expectsFleet) {
-      // Other members may have writes that this replica lacks. So assume only that it was up to
-      // date at its last recorded sync or, failing that, when it first saw any member.
+      // Other members may have writes that this replica lacks, so backdate the assumed sync. Use
+      // the time of the last recorded sync. If there is none, use the time when the first member
+      // was seen: before that, this daemon knew of no other writer.
       const firstSeen = Array.from(options.members?.entries() ?? [], (entry) => entry.firstSeen)
       this.#assumedAsOf = {
         wall: completeAsOf || Math.max(1, Math.floor(Math.min(wall, ...firstSeen))),
@@ -104,9 +105,9 @@ export class CompletenessTracker {
   }
 
   /**
-   * Whether this replica may assume that it is fully synced, as the first daemon of a new fleet
-   * must. If a peer has since shown data that this replica lacks, it must first catch up with some
-   * peer, or be the last member.
+   * Whether this replica may assume that it is fully synced. A new fleet's first daemon needs this
+   * assumption, because it has no synced peer. If the assumption was withdrawn, the replica must
+   * first catch up with a peer, or be the last member.
    */
   mayAssumeFullySynced(isCaughtUpWithAnyPeer: () => boolean): boolean {
     if (!this.#isDiscoveryDone) return false
@@ -130,8 +131,8 @@ export class CompletenessTracker {
   }
 
   /**
-   * Called once this replica has all changes of a fully synced peer. A replica that only assumed
-   * that it was fully synced now knows so. Later writes by peers no longer return it to `syncing`.
+   * Called when this replica has all changes of a fully synced peer. If the replica had only
+   * assumed that it was fully synced, the assumption becomes final and can no longer be withdrawn.
    */
   onCaughtUpWithSyncedPeer(): void {
     if (this.#assumption === 'holds') this.#assumption = 'none'
@@ -164,7 +165,8 @@ export class CompletenessTracker {
   }
 
   /**
-   * Records that another member exists. Staying fully synced now takes regular syncs with a peer.
+   * Records that another member exists. From now on, this replica must sync with a peer regularly
+   * to count as fully synced.
    */
   onPeerSeen(): void {
     this.#isAlone = false
@@ -172,8 +174,8 @@ export class CompletenessTracker {
   }
 
   /**
-   * Stops counting the last sync with a peer as recent, and caps its time at `wall`. Called after a
-   * suspend, a clock step, or when a purge of expired items was undone.
+   * Makes reads report `complete-as-of` until the next sync, with a time no later than `wall`.
+   * Called after a suspend, after a clock step, and after a purge is undone.
    */
   markLastSyncOutdated(wall: number): void {
     this.#confirmedAt = undefined
@@ -215,8 +217,8 @@ export class CompletenessTracker {
   }
 
   /**
-   * Marks this replica as fully synced if `context` now covers the dots that it lacked when its
-   * last finished pull began. Returns whether it did.
+   * Marks this replica as fully synced if `context` has all the dots that the last finished pull
+   * was meant to fetch. Returns true if this call marked the replica.
    */
   markSyncedIfCaughtUp(context: CausalContext): boolean {
     const target = this.#finishedPull

@@ -5,9 +5,8 @@
  * mistake a lost item for a deleted item, and they send the lost items again. Meanwhile the replica
  * does not count as fully synced.
  *
- * Recovery ends when each connected peer has sent everything that it had when the two first
- * compared digests. If no peer is configured, recovery ends at once. Changes that no peer ever had
- * are lost for good.
+ * Recovery ends when this replica has caught up with every connected peer at least once. If no peer
+ * is configured, recovery ends at once. Changes that no peer ever had are lost for good.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

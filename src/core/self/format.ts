@@ -2,13 +2,14 @@
  * Decides which data format this daemon writes, and when a fleet switches to the next one
  * (E13 format-switch).
  *
- * Each member offers a format in its member record. A fully synced daemon switches when all
- * members, including absent ones, have offered the format. The others follow any peer that has
- * switched. From then on the fleet rejects daemons that cannot read the format.
+ * Each member advertises ("offers") the highest format that it is ready to use. When all members,
+ * including absent ones, offer the next format, any fully synced daemon may switch. A daemon also
+ * switches as soon as one of its peers has switched. From then on the fleet rejects daemons that
+ * cannot read the format.
  *
- * A daemon that knows no other member switches at once, but only provisionally: it may be the seed
- * node of an old fleet, with a new disk. If its first peer has not switched, it rewrites its values
- * in the old format before it sends any.
+ * A daemon that knows no other member switches at once, but only provisionally. It may be a seed
+ * node that has lost its disk, and its fleet may still use the old format. If its first peer uses
+ * the old format, the daemon converts its values back before it sends any.
  *
  * Leaves and named maps require data format 2, so a fleet with either never downgrades
  * (L3 leaf-prerequisites).
@@ -29,8 +30,8 @@ import type { Hello } from '../wire/messages.ts'
 
 /**
  * A daemon that starts with existing data waits this many anti-entropy intervals before it upgrades
- * the data format. Release 0.1.0 stored no member list, so members that are too old for the upgrade
- * may be unknown until they connect.
+ * the data format. This gives members that run an old release time to connect and block the
+ * upgrade. They may be unknown until then, because release 0.1.0 stored no member list.
  */
 const STARTUP_WAIT_INTERVALS = 3
 
@@ -104,8 +105,8 @@ export class DataFormatSwitch {
   }
 
   /**
-   * The highest data format that this daemon offers to its peers. Once a peer may have seen items
-   * in data format 2, no setting can lower the offer.
+   * The highest data format that this daemon advertises to its peers. Normally a setting decides.
+   * Once a peer may have received items in data format 2, the result is always 2.
    */
   get #maxOfferedFormat(): Format {
     return this.#isShared && this.#activeFormat === 2 ? 2 : (this.#host.options.formatMax ?? 1)
@@ -247,8 +248,8 @@ export class DataFormatSwitch {
       this.#isDowngrading = false
       this.#isShared = true
       replica.format = 1
-      // The removal log may list keys that data format 1 cannot represent. Clearing it is safe:
-      // this daemon has sent no items yet, so no peer needs to learn of their removal.
+      // The removal log may list keys that data format 1 cannot represent. Clearing the log is
+      // safe: this daemon has sent no items yet, so no peer has any of the removed items.
       replica.removals.clear()
       this.#host.persistFormat()
       const message = 'went back to format 1, which no peer had left'
@@ -266,7 +267,7 @@ export class DataFormatSwitch {
 
   /**
    * Cancels a downgrade because data format 1 cannot store `key`. The daemon retries at the next
-   * hello from a peer in data format 1. If it first meets a peer in data format 2, it keeps that.
+   * hello from a format 1 peer. If a format 2 peer connects first, the daemon stays in format 2.
    */
   #cancelDowngradeBlockedBy(key: string): void {
     this.#isDowngrading = false

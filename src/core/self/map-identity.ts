@@ -1,9 +1,10 @@
 /**
- * Identifies a map that has no network key.
+ * Keeps unrelated maps from merging when they have no network key (shared secret).
  *
- * With keys, the maps of two fleets have different ids. Without a key all maps have the same id,
- * and two unrelated maps may meet on one port of a machine. So such a map has a 16-byte identity,
- * and a peer with a different identity is rejected.
+ * A map id is normally derived from the network key. Without a network key, all maps have the same
+ * map id. A daemon could then dial a local port that an unrelated daemon has taken over, and sync
+ * with the wrong map. So such a map also gets a random 16-byte *identity*, and a peer with a
+ * different identity is rejected.
  *
  * - A daemon that knows no peer generates its identity at its first start (`encodeBirth`), before
  *   any other daemon can connect.
@@ -31,8 +32,9 @@ import type { Random } from '../settings.ts'
 export const IDENTITY_BYTES = 16
 const TIME_BYTES = 6
 /**
- * A map identity that was generated when two daemons first met can be replaced by a peer's for this
- * long. That is longer than a person needs to start the daemons of one machine by hand.
+ * How long a newly generated map identity may still be replaced. Daemons that start at about the
+ * same time may generate different identities, and must agree on one within this time. It is long
+ * enough to start several daemons by hand.
  */
 const SETTLING_MS = 10 * 60_000
 
@@ -121,9 +123,9 @@ function wasGeneratedRecently(identity: string, wall: number): boolean {
 }
 
 /**
- * Whether a daemon must give up `identity` for `otherIdentity`. Only a recently generated identity
- * yields, and only to an older or settled identity. The timestamp comes first and binary strings
- * compare bytewise, so the older identity is the smaller.
+ * Whether a daemon must replace `identity` with `otherIdentity`. Only a recently generated identity
+ * is ever replaced. If both are recent, the older identity wins. Identities begin with a big-endian
+ * timestamp, so the older identity is the smaller string.
  */
 function shouldReplaceIdentity(identity: string, otherIdentity: string, wall: number): boolean {
   return (

@@ -19,8 +19,8 @@ import type { MapIdentity } from './map-identity.ts'
 /** How far the persisted time of the last full sync may lag behind the time in memory. */
 const PERSIST_INTERVAL_MS = 60_000
 /**
- * Replaces `PERSIST_INTERVAL_MS` for a map that is replicated to leaf devices. It is longer to save
- * commits, because a daemon may serve a thousand such maps (N5 leaf-pacing).
+ * Used instead of `PERSIST_INTERVAL_MS` if the map is replicated to leaf devices. A daemon may
+ * serve a thousand such maps, so each map must commit less often (N5 leaf-pacing).
  */
 const PERSIST_INTERVAL_WITH_LEAVES_MS = 10 * 60_000
 
@@ -80,8 +80,8 @@ export class ReplicaMetaWriter {
   }
 
   /**
-   * Requests a commit if the persisted metadata is stale. Every batch stores the metadata, so this
-   * is needed only while no other commit comes.
+   * Requests a commit if the persisted metadata is stale. Every commit stores the metadata, so only
+   * an idle replica needs this.
    */
   afterEvents(): void {
     this.#clearDataLossIfRepaired()

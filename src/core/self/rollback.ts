@@ -32,8 +32,9 @@ export class RollbackDetector {
   }
 
   /**
-   * Checks `missingDots`, which a peer has and this replica lacks. Returns true the first time that
-   * such dots reveal a rollback.
+   * Detects that the store was reverted to an earlier state. `missingDots` are dots that a peer has
+   * and this replica lacks. They prove a rollback if an earlier run of this daemon wrote any of
+   * them. Returns true only for the first detection.
    */
   detect(missingDots: DotsByActor, currentActor: ActorId | undefined, wall: number): boolean {
     if (this.#rollback !== undefined) return false

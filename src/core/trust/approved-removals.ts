@@ -11,9 +11,9 @@ import type { CommitWork } from '../work.ts'
 const KEYS_PER_COMMIT = 256
 
 /**
- * Removes the quarantined items; their dots stay in the causal context. Submits one batch at a
- * time: a single commit would delay all other work, and queueing every batch could take as much
- * memory as the map.
+ * Removes the quarantined items; their dots stay in the causal context. The removals are split into
+ * batches, because one large commit would delay all other work. Each batch is submitted after the
+ * previous batch has committed, because queueing them all could take as much memory as the map.
  */
 export function applyApprovedRemovals(
   keys: readonly QuarantinedKey[],

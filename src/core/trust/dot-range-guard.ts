@@ -4,13 +4,14 @@
  * A range of dead dots (seen, but with no item left) has no contents to validate. A flipped bit
  * could make a peer report dots far beyond their actor's real counter. A daemon that accepted them
  * would treat the actor's next writes as removed. So a range that reaches *far* beyond its actor's
- * highest known counter is ignored. It is accepted when a second peer reports as much, or after a
- * timeout, with an alarm.
+ * highest known counter is ignored. The range is accepted when a second peer reports a similar
+ * counter. After a timeout it is accepted anyway, with an alarm.
+ *
+ * The second peer may have got the range from the first. That is safe, because the second peer runs
+ * this check too.
  *
  * The range is ignored as a whole: if the report is false, the actor will write into that range,
- * and those writes are not dead. Items are never delayed, because an item proves its own dot. The
- * second peer may have got the range from the first. That is safe, because it has applied the same
- * check.
+ * and those writes are not dead. Items are never delayed, because an item proves its own dot.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -59,8 +60,8 @@ export class DotRangeGuard {
   readonly #pendingReports = new Map<ActorId, PendingRangeReport>()
 
   /**
-   * Records a trustworthy counter of an actor: one reported by the actor's own daemon, or by a
-   * mutation that arrived with its contents.
+   * Records a counter that the actor is known to have reached. Either the actor's own daemon
+   * reported the counter, or this replica received the full mutation with that counter.
    */
   raiseKnownMaxCounter(actor: ActorId, counter: number): void {
     const before = this.#maxCounters.get(actor) ?? 0

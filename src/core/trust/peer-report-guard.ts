@@ -148,9 +148,11 @@ export class PeerReportGuard {
   }
 
   /**
-   * Raises the hourly limit on unconfirmed removals, because this replica missed the contents of
-   * `mutationCount` mutations that may have been deletes. An initial sync misses the fleet's whole
-   * history, which would disable the guard. So `onCommitted` resets the limit after that sync.
+   * Raises the hourly limit on unconfirmed removals by `mutationCount`. Called when this replica
+   * learns the dots of mutations, but not what they did. Each may have been a delete.
+   *
+   * An initial sync raises the limit by the fleet's whole history, which would let any mass
+   * deletion pass. So `onCommitted` resets the limit after that sync.
    */
   adjustMassDeletionLimit(mutationCount: number): void {
     if (!this.#host.hasFinishedInitialSync()) {

@@ -7,8 +7,8 @@
  * but a context are rate-limited: the keys that would lose items are counted over a sliding hour,
  * for all peers together. Two kinds of removal are exempt:
  * - those that the peer's removal log lists;
- * - overwrites, where the peer has a later value of the same key. A daemon sees very many of these
- *   if it was offline, or receives only every second value of a key.
+ * - overwrites, where the peer has a later value of the same key. A daemon that misses many
+ *   updates, for example while offline, sees very many of these.
  *
  * A pull or a delta may also report a mutation's dot without saying what the mutation did. Such a
  * mutation is a *possible delete*: it may have deleted or overwritten an item. So the limit rises
@@ -21,20 +21,22 @@
  * - `removalHold` has passed. They are then removed, with an alarm, because otherwise the replicas
  *   could never converge.
  *
- * A peer vouches only for first-hand knowledge: it stored the item and saw the mutation that
- * removed it, or had proof of the removal, or had two vouchers. A peer that never stored the item,
- * or removed it within the limit, has learnt of the removal from another peer, which may be
- * damaged. It marks the removal as second-hand (`second-hand-removals.ts`), and does not count as a
- * witness.
+ * A peer vouches for a removal only in these cases:
+ * - the peer stored the item, and saw the mutation that removed it;
+ * - the peer had other proof of the removal, or an operator's approval;
+ * - two other peers have vouched for the removal.
+ *
+ * In all other cases the peer has only another peer's word, and that other peer may be damaged.
+ * Such a removal is marked as second-hand (`second-hand-removals.ts`).
  *
  * Safety: with one damaged replica, no two peers vouch for a removal that never happened. The proof
- * is by induction over the time at which each replica began to vouch. A voucher is the damaged
- * replica, or knows a mutation that removed the item, or had two earlier vouchers, of which at most
- * one is damaged.
+ * is by induction over the time at which each replica began to vouch. A replica that vouches is the
+ * damaged replica, or knows a mutation that removed the item, or relies on two peers that vouched
+ * earlier. At most one of those two is damaged.
  *
  * Liveness: the writer of a real removal vouches for it, and so does every daemon that received its
- * delta. This survives restarts, because the second-hand marks are persisted. If only one voucher
- * is left, the removal waits for an operator or for the timeout.
+ * delta. This survives restarts, because the second-hand marks are persisted. If only one peer can
+ * still vouch, the removal waits for an operator or for the timeout.
  *
  * A quarantined removal is not lost: the two replicas still differ, so the next comparison reports
  * it again, and the guard decides again. If very many keys differ, a comparison covers only some of
@@ -51,8 +53,8 @@ import type { Replica } from '../map/replica.ts'
 const MINUTE_MS = 60_000
 const WINDOW_MINUTES = 60
 /**
- * The fraction of all keys that peers may remove per hour without evidence of a delete. The setting
- * `removalsMax` applies instead if it is larger.
+ * Peers may always remove this fraction of all keys per hour without evidence of a delete, even if
+ * that exceeds `removalsMax`.
  */
 const KEYS_FRACTION = 0.01
 /**
@@ -67,7 +69,10 @@ const QUARANTINED_ITEMS_MAX = 65_536
 const APPROVAL_MS = 60 * MINUTE_MS
 
 export interface RemovalGuardSettings {
-  /** How many keys peers may remove per hour without evidence of a delete; at least 1 % of keys. */
+  /**
+   * How many keys per hour peers may remove without evidence of a delete. The effective limit is
+   * the larger of this number and 1% of all keys.
+   */
   removalsMax: number
   /** How long a suspect removal stays quarantined before it is applied anyway, in milliseconds. */
   removalHold: number
@@ -122,8 +127,8 @@ export class RemovalGuard {
    */
   readonly #removedKeyCounts = new Int32Array(WINDOW_MINUTES)
   /**
-   * How many mutations this replica has learnt of without their contents. Each may have been a
-   * delete. A ring buffer with one slot per minute.
+   * Counts mutations of which this replica knows only the dot. Each may have been a delete, so each
+   * raises the removal limit by one. A ring buffer with one slot per minute.
    */
   readonly #possibleDeleteCounts = new Int32Array(WINDOW_MINUTES)
   #minute = 0
@@ -189,9 +194,9 @@ export class RemovalGuard {
   }
 
   /**
-   * Raises the hourly limit on unconfirmed removals by `mutationCount`. Called for mutations whose
-   * contents this replica missed, since each may have been a real delete. A negative count undoes
-   * the increase once their effects are known.
+   * Raises the hourly limit on unconfirmed removals by `mutationCount`. Called when this replica
+   * learns the dots of mutations, but not what they did. Each may have been a delete, which would
+   * explain one removal. Pass a negative count to undo the increase.
    */
   adjustMassDeletionLimit(mutationCount: number, mono: number): void {
     this.#possibleDeleteCounts[this.#advanceWindow(mono)]! += mutationCount
@@ -296,8 +301,8 @@ export class RemovalGuard {
 
   /**
    * Advances the one-hour sliding window, and returns the current slot. The window stands still
-   * while this replica is catching up on missed writes. Their removals arrive only at the end, and
-   * the increases from `adjustMassDeletionLimit` must not have expired by then.
+   * during a catch-up. A catch-up raises the removal limit early on, but applies its removals last.
+   * If the window moved, the raised limit could expire before those removals.
    */
   #advanceWindow(mono: number): number {
     const minute = Math.floor(mono / MINUTE_MS)
@@ -313,8 +318,9 @@ export class RemovalGuard {
 }
 
 /**
- * Counts the possible deletes from before this restart: dots that are in the causal context, have
- * no item, and lie beyond the counter up to which their actor's writes were applied in order.
+ * Counts the mutations from before this restart that may have been deletes. These are the dots
+ * above each actor's applied watermark that have no item: this replica has seen the dot, but does
+ * not know what the mutation did.
  */
 function countPossibleDeletesAtStartup(replica: Replica): number {
   let dots = 0

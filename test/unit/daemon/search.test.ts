@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { awaitBootstrapDials } from '../../../src/daemon/members/search.ts'
 import { useStoppedTime } from '../../harness/stopped-time.ts'
 
-describe('the search for other daemons at the start', () => {
+describe('initial peer discovery', () => {
   const time = useStoppedTime()
   const [CONFIGURED, KNOWN] = ['/ip4/10.0.0.1/tcp/1', '/ip4/10.0.0.2/tcp/1']
 
@@ -21,7 +21,7 @@ describe('the search for other daemons at the start', () => {
     return { tried, doneAfter, end }
   }
 
-  it('ends when each known address was tried, and not before', () => {
+  it('ends only when every known address has been tried', () => {
     const addresses = [CONFIGURED, `${KNOWN}/p2p/b`]
     for (const order of [addresses, addresses.toReversed()]) {
       const { tried, doneAfter } = begin()
@@ -39,7 +39,7 @@ describe('the search for other daemons at the start', () => {
     assert.deepEqual(doneAfter, [30_000])
   })
 
-  it('does not call its callback after it is cancelled', () => {
+  it('never reports completion once cancelled', () => {
     const { doneAfter, end } = begin()
     end()
     time.tick(31_000)

@@ -57,7 +57,7 @@ describe('the store checker', () => {
     assert.ok(hasWorked)
   })
 
-  it('runs one check soon after a startup that skipped reading the store, even if periodic scrubbing is off', async () => {
+  it('runs one check soon after startup from a snapshot, even if periodic scrubbing is off', async () => {
     data.lose(ITEM_RECORD)
     const checker = start({ isUnchecked: true })
     await time.pass(15_000)
@@ -66,7 +66,7 @@ describe('the store checker', () => {
     assert.equal(time.timers(), 0)
   })
 
-  it('treats an empty store as damaged, rewrites it, and updates its metrics', async () => {
+  it('treats a store without any records as damaged, and rewrites the store', async () => {
     data = new MemoryData()
     const checker = start()
     const { damage, rewritten } = await checker.verify()
@@ -121,7 +121,7 @@ describe('the store checker', () => {
   }
 
   for (const step of ['inspect', 'load'] as const) {
-    it(`stops ${step === 'inspect' ? 'checking files' : 'loading records'} on shutdown, and releases the store first`, async () => {
+    it(`stops ${step === 'inspect' ? 'checking files' : 'loading records'} on shutdown, and closes its iterator before stop() resolves`, async () => {
       const checker = start()
       const events: string[] = []
       async function* read<T>(piece: T): AsyncGenerator<T> {
@@ -175,7 +175,7 @@ describe('the store checker', () => {
   for (const [title, sizeBytes, mibMs] of [
     ['at 4 MiB a second', MiB, 250],
     [
-      'faster than its usual rate if a scrub would otherwise take over half of the time between scrubs',
+      'a large store faster, to finish within half of the scrub interval',
       18_000 * MiB,
       100,
     ],

@@ -95,7 +95,7 @@ class Failing implements DataDirectory {
   }
 }
 
-describe('after a failed commit', function () {
+describe('after a failed commit,', function () {
   this.timeout(60_000)
 
   const log = new CollectedLog()

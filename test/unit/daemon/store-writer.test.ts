@@ -36,7 +36,7 @@ describe('the store writer', () => {
   })
 
   for (const outcome of ['committed', 'failed']) {
-    it(`reports the duration of a pending commit, until it has ${outcome}`, async () => {
+    it(`reports how long a commit has been pending, and stops when the commit ${outcome === 'failed' ? 'fails' : 'succeeds'}`, async () => {
       assert.equal(writer.commitStalledMs, undefined)
       data.disk.full = outcome === 'failed'
       const release = data.hold()
@@ -49,7 +49,7 @@ describe('the store writer', () => {
     })
   }
 
-  it('acknowledges unsynced batches at once, and writes them in order with the next synced one', async () => {
+  it('acknowledges batches that need no fsync at once, and writes them with the next fsync', async () => {
     const put = (key: number, value: number) => ({
       key: Uint8Array.of(key),
       value: Uint8Array.of(value),
@@ -63,7 +63,7 @@ describe('the store writer', () => {
     assert.deepEqual([data.disk.records(), data.disk.durable], [[put(2, 3), put(3, 2)], 1])
   })
 
-  it('defers no batch in memory if a crash would go undetected at the next startup', async () => {
+  it('writes every batch to disk at once while crash detection is unavailable', async () => {
     data.epoch.endsAtCrash = () => false
     writer.commit(BATCH, false, 1)
     await turns()

@@ -69,7 +69,7 @@ describe('the read API of the map', () => {
     assert.deepEqual([kinds.field(HASH, utf8('x')), kinds.has(SET, utf8('x'))], [undefined, false])
   })
 
-  it("shows the peer id of a value's writer, or its hash once the id is evicted from a 4,096-entry cache", () => {
+  it('identifies a writer by peer id, or by peer id hash after eviction from the id cache', () => {
     const views = new EntryReader()
     const writer = () => views.getEntry(driver.map, 'k', NOW)?.siblings[0]?.writer
     views.registerPeerId('a')

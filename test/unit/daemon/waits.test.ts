@@ -88,7 +88,7 @@ describe('a read with bounded staleness', () => {
     )
   })
 
-  it('is rejected with the names of the timed-out members if no peer is connected', async () => {
+  it('fails if no peer is connected, and the error names the members that went silent', async () => {
     const known = { silent: ['b'], expectsPeers: true }
     assert.match(await refusal([], known), /ms: hub \(b\) fell silent; if .*remove --away 0s"$/)
     const { waits } = world(() => ({ peers: [{ peer: 'c', ageMs: 1 }] }), known)
@@ -109,7 +109,7 @@ describe('a read with bounded staleness', () => {
   })
 })
 
-describe('a read with bounded staleness, when some members are reachable only indirectly,', () => {
+describe('bounded staleness with indirectly connected members:', () => {
   const time = useStoppedTime()
   const options = { staleMs: 1_000, timeoutMs: 50 }
 
@@ -127,7 +127,7 @@ describe('a read with bounded staleness, when some members are reachable only in
     return { waits, echoes: () => asked.filter(({ type }) => type === 'fleetConverged').length }
   }
 
-  it('shares one cluster-wide convergence check with other reads until the result is too old', async () => {
+  it('reads reuse a recent cluster-wide convergence check', async () => {
     const { waits, echoes } = behindHub({})
     await Promise.all([waits.freshen(options), waits.freshen(options)])
     time.tick(1_000)
@@ -136,7 +136,7 @@ describe('a read with bounded staleness, when some members are reachable only in
     assert.deepEqual([await waits.freshen(options), echoes()], [{ ageMs: 0 }, 2])
   })
 
-  it('repeats the cluster-wide convergence check after the machine was suspended', async () => {
+  it('a read repeats the cluster-wide convergence check after the machine was suspended', async () => {
     const { waits, echoes } = behindHub({})
     await waits.freshen(options)
     time.tick(1)
@@ -145,7 +145,7 @@ describe('a read with bounded staleness, when some members are reachable only in
     assert.equal(echoes(), 2)
   })
 
-  it('fails with an error that names any unreachable or unresponsive member', async () => {
+  it('a read fails with an error that names any unreachable or unresponsive member', async () => {
     const unreached = behindHub({ count: 2, members: ['me', 'hub'] })
     await assert.rejects(unreached.waits.freshen(options), /ms: far is not connected$/)
     const silent = behindHub({ converged: false, laggards: [{ peer: 'far', why: 'no-answer' }] })
@@ -153,17 +153,17 @@ describe('a read with bounded staleness, when some members are reachable only in
   })
 })
 
-describe('a read-your-writes read on another daemon', () => {
+describe('a read with a version token', () => {
   const token = encodeToken('k', [dot(1)], { made: dot(3), gone: [dot(2)] })
 
-  it('waits for every write and removal encoded in the version token', async () => {
+  it('waits for every write and removal in the token', async () => {
     const { waits, asked } = world(() => ({ missing: 0 }))
     await waits.arrival(KEY, token, { timeoutMs: 7 })
     const target = { dots: [dot(3), dot(1)], gone: [dot(2)] }
     assert.deepEqual(asked, [{ type: 'await', target, withinMs: 7 }])
   })
 
-  it('is rejected with the number of changes that have not arrived', async () => {
+  it('reports on timeout how many of the awaited changes are still missing', async () => {
     const late = world(() => ({ missing: 2 })).waits.arrival(KEY, token, { timeoutMs: 7 })
     await assert.rejects(late, {
       code: 'NOT_HERE_YET',
@@ -192,7 +192,7 @@ describe('a write that waits for replication', () => {
     assert.deepEqual(asked, [])
   })
 
-  it('splits its dots over several queries if there are many, and counts only peers that confirm all of them', async () => {
+  it('splits a long list of dots into several queries, and a peer must confirm every query', async () => {
     const dots = Array.from({ length: AWAITED_DOTS_MAX }, (_, i) => dot(i + 1))
     const written: Written = { dot: view(1), token: '', superseded: 0 }
     // One peer has saved each half first, and the other one later.

@@ -195,8 +195,8 @@ async function run(seed: number): Promise<{ anew: number }> {
   return { anew: readers.reduce((sum, reader) => sum + reader.anew, 0) }
 }
 
-describe('watches with cursors', () => {
-  it('converge to the map despite writes, crashes, disk rollbacks and expiry while disconnected', async () => {
+describe('a client that resumes its watch from a cursor', () => {
+  it('ends up with the current data despite disconnects, crashes, disk rollbacks and expiry', async () => {
     let anew = 0
     for (let seed = 1; seed <= SEEDS; seed++) anew += (await run(seed)).anew
     assert.ok(anew < SEEDS * 8, `${anew} times the whole map`)
@@ -210,7 +210,7 @@ describe('the resume cursor of a watch', () => {
     assert.deepEqual(decodeCursor(encodeCursor(at(500), EPOCH), at(501), EPOCH), at(500))
   })
 
-  it('is moved one millisecond past its timestamp on decoding if the clock has stalled or gone backwards', () => {
+  it('is decoded with its timestamp rounded up if the clock has not passed that timestamp', () => {
     for (const now of [500, 100])
       assert.deepEqual(decodeCursor(encodeCursor(at(500), EPOCH), at(now), EPOCH), at(501))
   })

@@ -110,7 +110,7 @@ describe('watch streams', () => {
       'b, kept, no a, no b, kept',
     ],
     [
-      'do not mark a batch of changes as a consistent snapshot if it includes a later write',
+      'omit the checkpoint after a batch if its keys changed again during delivery',
       0,
       'no b, no a, no b, kept',
     ],
@@ -154,7 +154,7 @@ describe('watch streams', () => {
     assert.equal(await soon(plain), 'waits')
   })
 
-  it('buffer a repeatedly changed key only once, and send cursors from which a client can resume without missing it', async () => {
+  it('use only one buffer slot for a key that changes repeatedly', async () => {
     const map = new Numbered(2)
     const next = map.watch('')
     map.deleted.add('b')
@@ -162,7 +162,7 @@ describe('watch streams', () => {
     assert.deepEqual([await next(), await next()], ['a 1', 'no b 3'])
   })
 
-  it('do not leave a waiting client hanging when a single commit overflows their buffer', async () => {
+  it('wake a waiting client with an event or an error when one commit overflows the buffer', async () => {
     const map = new Numbered(2)
     const next = map.watch('', 'now')
     await next()

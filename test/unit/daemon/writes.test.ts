@@ -22,7 +22,7 @@ const HSET = { op: 'hset', key, field, value } as const
 const COUNT = { op: 'incr', key: other } as const
 const add = (member: string): Operation => ({ op: 'sadd', key, member: utf8(member) })
 
-describe('client writes', () => {
+describe('the write API:', () => {
   const drivers = new Drivers()
   const views = new EntryReader()
   let driver: CoreDriver
@@ -46,7 +46,7 @@ describe('client writes', () => {
   const entry = () => views.getEntry(driver.map, 'k', Date.now())
   const fieldValues = () => views.getHashField(driver.map, 'k', 'f', NOW)?.siblings.length
 
-  it('on one stream are applied in order, even after a write that takes several commits', async () => {
+  it('writes on one stream are applied in order, even after a write that takes several commits', async () => {
     const stream = {}
     const many = (name: string): Operation[] =>
       Array.from({ length: 2_500 }, (_, at) => add(`${name}${at}`))
@@ -77,7 +77,7 @@ describe('client writes', () => {
     ['unbatched', []],
     ['batched', [COUNT]],
   ] as const) {
-    it(`return a version token that lets a later put overwrite the value written by the first (${where} puts)`, async () => {
+    it(`a put with the version token of an earlier put overwrites that put's value (${where})`, async () => {
       const written = await write(PUT, ...beside)
       const dot = entry()?.siblings[0]?.dot
       const token = parseToken('k', written.token).observed.map(toDotView)
@@ -86,13 +86,13 @@ describe('client writes', () => {
       assert.equal(entry()?.siblings.length, 1, 'the old value is still there')
     })
 
-    it(`that overwrite a set with a string record the removed set members in the returned version token (${where} put)`, async () => {
+    it(`when a put replaces a set, the returned version token lists the removed members (${where})`, async () => {
       const added = await write(add('m'))
       const { token } = await write(PUT, ...beside)
       assert.deepEqual(parseToken('k', token).gone.map(toDotView), [added.dot])
     })
 
-    it(`that delete one of two concurrent values return a version token covering the delete and both values (${where} delete)`, async () => {
+    it(`deleting one of two siblings returns a version token that covers the delete and both siblings (${where})`, async () => {
       const { token } = await write(DELETE)
       const first = await write(PUT)
       const second = await write({ ...PUT, token })
@@ -105,7 +105,7 @@ describe('client writes', () => {
     })
   }
 
-  it('record the overwritten value in the returned version token for a batched put, but not for an unbatched put', async () => {
+  it("only a batched put lists the overwritten value's dot in its version token", async () => {
     await write(PUT)
     const second = await write(PUT)
     assert.equal(second.token, entry()?.token)
@@ -113,7 +113,7 @@ describe('client writes', () => {
     assert.deepEqual(parseToken('k', token).gone.map(toDotView), [second.dot])
   })
 
-  it('return a version token that identifies the change when a set member is removed', async () => {
+  it('removing a set member returns a version token that identifies the change', async () => {
     const added = await write(add('m'))
     const remove = { op: 'srem', key, member: utf8('m') } as const
     const { dot, token, ...rest } = await write(remove)
@@ -125,7 +125,7 @@ describe('client writes', () => {
     assert.deepEqual(Object.keys(await write(remove)), ['token', 'superseded'], 'nothing was there')
   })
 
-  it('can replace the value of a hash field, add a concurrent value to it, and delete it', async () => {
+  it('a hash field can be overwritten, given a concurrent value, and deleted', async () => {
     for (const [operation, values] of [
       [HSET, 1],
       [{ ...HSET, beside: true }, 2],
@@ -137,7 +137,7 @@ describe('client writes', () => {
     }
   })
 
-  it('leave the concurrent values of a hash field ordered newest first', async () => {
+  it('the concurrent values of a hash field are listed newest first', async () => {
     for (const text of ['a', 'b', 'c']) {
       await write({ ...HSET, value: utf8(text), beside: true })
       await time.pass(1_000)
@@ -146,14 +146,14 @@ describe('client writes', () => {
     assert.equal(siblings.map((one) => Buffer.from(one.value).toString()).join(''), 'cba')
   })
 
-  it('can set and remove the expiry of a key', async () => {
+  it('the expiry of a key can be set and removed', async () => {
     await write(HSET, { op: 'expire', key, expiresAt: NOW + 500.5 })
     assert.equal(entry()?.siblings[0]?.expiresAt, NOW + 500)
     await write({ op: 'persist', key })
     assert.equal(entry()?.siblings[0]?.expiresAt, undefined)
   })
 
-  it('in a batch are all rejected if one is invalid, and the error gives its position', async () => {
+  it('one invalid write fails the whole batch, and the error gives the position of that write', async () => {
     const nameless = { op: 'incr', key: utf8('') } as const
     await assert.rejects(write(PUT, nameless, COUNT), {
       code: 'EMPTY_KEY',
@@ -167,7 +167,7 @@ describe('client writes', () => {
     assert.equal(driver.dotCount, 0, 'a part was written')
   })
 
-  it('in a batch may exceed 10,000 puts, but not 10,000 set additions', async () => {
+  it('a batch of 10,001 puts is accepted, but a batch of 10,001 SADDs is too large', async () => {
     const many = <T>(make: (name: string) => T): T[] =>
       Array.from({ length: 10_001 }, (_, at) => make(String(at)))
     await batch(...many((name) => ({ ...PUT, key: utf8(name) })))
@@ -175,13 +175,13 @@ describe('client writes', () => {
     assert.equal(driver.map.keys, 10_001)
   })
 
-  it('are rejected with BAD_TOKEN if the token refers to a value of another key, also in a batch', async () => {
+  it("a batched put fails with BAD_TOKEN if its token refers to another key's value", async () => {
     await write({ ...PUT, key: utf8('other') })
     const token = encodeToken('k', driver.map.siblings('other'))
     await assert.rejects(write({ ...PUT, token }, COUNT), { code: 'BAD_TOKEN' })
   })
 
-  it('are submitted to the commit queue with their size in bytes, and a batch is marked as atomic', async () => {
+  it('writes enter the commit queue with their size in bytes, and a batch is marked as atomic', async () => {
     const command = mock.method(driver, 'submitCommand')
     await write(HSET, { op: 'sadd', key: utf8('a set'), member: utf8('four') })
     await write(COUNT)
@@ -194,7 +194,7 @@ describe('client writes', () => {
     )
   })
 
-  it('with an expiry return a warning after the wall clock has jumped', async () => {
+  it('a put with an expiry returns a warning after the wall clock has jumped', async () => {
     const expiring = { ...PUT, expiresAt: NOW + 2 * HOUR_MS }
     assert.ok(!('clockDoubt' in (await write(expiring))))
     time.setWallClock(NOW + HOUR_MS)
@@ -205,13 +205,13 @@ describe('client writes', () => {
     )
   })
 
-  it('in a batch replicate as a unit: waiting for the last effective write also waits for the earlier writes', async () => {
+  it('waiting for a batched write to replicate also waits for the earlier writes of the batch', async () => {
     await write(PUT)
     const [, last] = await batch({ ...PUT, key: other }, PUT, { ...DELETE, key: utf8('absent') })
     assert.deepEqual(await awaited(last!), { dots: [2, 3], gone: [1] })
   })
 
-  it('that add set members in one batch each get their own dot, and a replication wait covers the whole batch', async () => {
+  it('each SADD in a batch gets its own dot, and a replication wait covers the whole batch', async () => {
     const answers = await batch(add('a'), add('b'))
     assert.deepEqual(
       answers.map(({ dot }) => dot?.counter),
@@ -220,12 +220,12 @@ describe('client writes', () => {
     assert.deepEqual(await awaited(answers[0]!), { dots: [1, 2], gone: [] })
   })
 
-  it('that overwrite a set count as replicated only once the removals of all set members have replicated', async () => {
+  it('when a put replaces a set, a replication wait also covers the removal of every member', async () => {
     await batch(add('a'), add('b'))
     assert.deepEqual((await awaited(await write(PUT))).gone, [1, 2])
   })
 
-  it('to hash fields throw a TypeError if an argument has the wrong type', async () => {
+  it('a write to a hash field throws a TypeError if an argument has the wrong type', async () => {
     for (const [operation, message] of [
       [{ ...HSET, field: 'f' }, /^field must be a Uint8Array/],
       [{ op: 'hincr', key, field: 'f' }, /^field must be a Uint8Array/],

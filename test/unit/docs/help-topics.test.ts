@@ -12,8 +12,8 @@ const shown = (...lines: string[]): string[] =>
     .text.split('\n')
     .slice(2)
 
-describe('help topics from the manual', () => {
-  it('contain the text between a <!-- help --> comment and the next heading, and list the linked pages', () => {
+describe('the converter from Markdown to terminal help', () => {
+  it('extracts the text between a <!-- help --> comment and the next heading, and lists the linked pages', () => {
     const page =
       '# Page\n\nNo.\n\n## Set a TTL\n\n<!-- help: a, b -->\n\nSee [this](../reference/http.md#keys), [it](near.md), [that](../../README.md).\n\n### More\n\nNo.'
     assert.deepEqual(extractTopicSections('guides/page.md', page), [
@@ -26,13 +26,13 @@ describe('help topics from the manual', () => {
     ])
   })
 
-  it('have no markup, and quote code that could be read as prose', () => {
+  it('strips markup, and puts inline commands in quotation marks', () => {
     assert.deepEqual(shown('**Run** `hearsay ttl` or\n`get` with `--json`: a < b & "c".'), [
       'Run "hearsay ttl" or "get" with --json: a < b & "c".',
     ])
   })
 
-  it('indent lists, and keep the lines of code blocks', () => {
+  it('indents lists, and keeps the lines of code blocks', () => {
     const long = 'x'.repeat(75)
     assert.deepEqual(shown(`1. ${long} y`, '2. z', '', '```sh', '# a  comment', '```'), [
       `  1. ${long}`,
@@ -43,7 +43,7 @@ describe('help topics from the manual', () => {
     ])
   })
 
-  it('align a table that fits, and list the rows of a wider one', () => {
+  it('prints a narrow table in columns, and a wide table as a list', () => {
     assert.deepEqual(shown('|a|b|', '|-|-|', '|`put`|c|'), ['  a    b', '  ---  -', '  put  c'])
     const long = 'x'.repeat(71)
     assert.deepEqual(shown('|a|b|c|', '|-|-|-|', `|put|${long}|d|`, '|get||e|').slice(2), [
@@ -55,7 +55,7 @@ describe('help topics from the manual', () => {
     ])
   })
 
-  it('fail the build on markup that a terminal cannot show, and on missing or unexpected help markers', () => {
+  it('throws on HTML, on a topic without a section, and on a section in the wrong page', () => {
     assert.throws(() => shown('<img src="a.png">'), /cannot show this: <img/)
     const manual = mkdtempSync(path.join(tmpdir(), 'hearsay-manual-'))
     try {

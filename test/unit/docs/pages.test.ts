@@ -66,7 +66,7 @@ describe('documentation pages', () => {
     for (const [, name, file] of steps) assert.ok(read(file!).includes(name!), `${name} in ${file}`)
   })
 
-  it('have an entry for every rule that the code cites', () => {
+  it('define every numbered protocol rule that the code cites', () => {
     const entries = new Set(
       ['protocol', 'data-types', 'expiry', 'order'].flatMap((page) => [
         ...anchorsOf(`docs/internals/${page}.md`),
@@ -100,7 +100,7 @@ describe('documentation pages', () => {
     )
   })
 
-  it('that define protocol rules are referenced by every source file that cites a rule', () => {
+  it('are linked from each source file that cites a numbered protocol rule', () => {
     const isCiting = /\b(?:R(?:1[0-7]|[1-9])|O(?:1[01]|[1-9])|K(?:10|[1-9])|E(?:1[0-5]|[1-9]))\b/
     const isNaming = /docs\/internals\/(?:protocol|data-types|expiry|order|maps)\.md/
     assert.deepEqual(

@@ -88,7 +88,7 @@ describe('import: the CSV reader', () => {
   }
 })
 
-describe('import: reading records by a key column (--key)', () => {
+describe('import of tabular data', () => {
   const CLEAN = 'sku,title,price\nt-1,"Tea, green",3.50\nt-2,Tee €,\n'
   const HASHES = {
     't-1': ['price=3.50', 'sku=t-1', 'title=Tea, green'],
@@ -127,7 +127,7 @@ describe('import: reading records by a key column (--key)', () => {
     assert.deepEqual((await hashes(bytes, { encoding: 'windows-1252' })).found, HASHES)
   })
 
-  it('reports a title row as skipped, and numbers an unnamed column', async () => {
+  it('reports a line above the header as skipped, and calls an unnamed first column "column1"', async () => {
     const { found, leftOut } = await hashes('Products\n,sku,n\n0,a,1\n')
     assert.deepEqual(
       [found, leftOut],
@@ -141,7 +141,7 @@ describe('import: reading records by a key column (--key)', () => {
     assert.deepEqual(found, { 0: ['column1=0', 'n=a'], 1: ['column1=1', 'n=b'] })
   })
 
-  it("prefers the header to a title row that contains the key column's name", async () => {
+  it("finds the real header even if a line above it contains the key column's name", async () => {
     assert.deepEqual((await hashes(`Sorted by,sku\n${CLEAN}`)).found, HASHES)
   })
 
@@ -181,7 +181,7 @@ describe('import: reading records by a key column (--key)', () => {
       /no column "id"; its columns are "a", "b"$/,
     ],
     [
-      'a CSV with an unnamed column without --key, and lists that column as "column1"',
+      'a CSV if --key is missing, and lists an unnamed column as "column1"',
       ',a,b\n0,x,y\n',
       undefined,
       undefined,
@@ -195,7 +195,7 @@ describe('import: reading records by a key column (--key)', () => {
       /its columns are "column1", "a", "b"$/,
     ],
     [
-      'a CSV with a title row without --key, and lists the columns of the header',
+      'a CSV if --key is missing, and lists the columns even if the header is on line 2',
       `Products, 2024\n${CLEAN}`,
       undefined,
       undefined,

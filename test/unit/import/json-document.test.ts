@@ -11,12 +11,12 @@ describe('import: the JSON reader', () => {
       { header: 'a', footer: 'b' },
     ],
     [
-      'an object with a "Key" field but no "Value" as plain keys',
+      'the fields of an object as keys if it has "Key" but no "Value"',
       '{"Key":"a","door":"b"}',
       { Key: 'a', door: 'b' },
     ],
     [
-      'an object with a "Value" field but no "Key" as plain keys',
+      'the fields of an object as keys if it has "Value" but no "Key"',
       '{"Value":"a","unit":"b"}',
       { Value: 'a', unit: 'b' },
     ],
@@ -60,7 +60,7 @@ describe('import: the JSON reader', () => {
       ['1 value'],
     ],
     [
-      'a hash listed without its fields as an empty value, and reports it as skipped',
+      'an empty value for a hash entry that has no fields, and warns of a skipped collection',
       '{"key":"a","kind":"hash","size":2}',
       { a: '' },
       ['1 collection'],
@@ -159,7 +159,7 @@ describe('import: the JSON reader', () => {
       [String.raw`1:2 "\"]"`, String.raw`1:9 "\\"`, String.raw`1:15 "\\\""`],
     ],
     [
-      'a sequence of objects with a brace inside a string',
+      'concatenated objects, even if a string contains "}"',
       '{"a": [1, "}"]}\n\n{}',
       ['1:1 {"a": [1, "}"]}', '3:1 {}'],
     ],
@@ -167,7 +167,7 @@ describe('import: the JSON reader', () => {
     ['input with a stray bracket and comma', '{} ] ,', ['1:1 {}', '1:4 ]', '1:6 ,']],
   ]
   for (const [name, text, values] of divided) {
-    it(`finds the line and column of each value in ${name}`, () => {
+    it(`locates each value in ${name}`, () => {
       assert.deepEqual(
         Array.from(splitJsonValues(text), (one) => `${one.line}:${one.column} ${one.text}`),
         values,

@@ -124,7 +124,7 @@ describe('import of Redis commands', () => {
       { a: '2', b: '2', '\0\xff\0d\x01c': '1' },
     ],
     [
-      'still skips a stream, an unsupported type, after RENAME and COPY',
+      'skips a Redis stream even after RENAME and COPY',
       ['XADD l * f 1', 'RENAME l m', 'COPY m n'],
       {},
       ['2 stream'],
@@ -159,7 +159,7 @@ describe('import of Redis commands', () => {
       ['1 key in a database above 15'],
     ],
     [
-      'skips both keys of an SMOVE from a stream',
+      'skips both source and destination of SMOVE if the source has an unsupported type',
       ['XADD s * f 1', 'SADD t a', 'SMOVE s t x'],
       {},
       ['2 stream'],
@@ -170,7 +170,7 @@ describe('import of Redis commands', () => {
       { s: [['a'], far] },
     ],
     [
-      'lets SET overwrite a sorted set, and skips FUNCTION LOAD',
+      'imports a string that replaced a sorted set, and reports only the FUNCTION LOAD as skipped',
       ['RPUSH l 1', 'DEL l', 'ZADD z 1 a', 'SET z 1', 'FUNCTION LOAD x'],
       { z: '1' },
       ['1 script'],
@@ -194,7 +194,7 @@ describe('import of Redis commands', () => {
       ['1 stream'],
     ],
     [
-      'skips a set after SPOP, and a union computed from it',
+      'skips a set after the nondeterministic SPOP, and also skips any union of that set',
       ['SADD a 1', 'SPOP a', 'SUNIONSTORE b a'],
       {},
       ['2 key written by SPOP'],
@@ -241,7 +241,7 @@ describe('import of Redis commands', () => {
       { a: '1', b: '2' },
     ],
     [
-      'applies MOVE out of a database above 15',
+      'keeps a key that is moved from the unsupported database 16 to database 0',
       ['SELECT 16', 'SET a 1', 'SELECT 0', 'SET b 2', 'SELECT 16', 'MOVE a 0'],
       { a: '1', b: '2' },
     ],
@@ -258,7 +258,7 @@ describe('import of Redis commands', () => {
     ],
     // The moment 5 was still to come when Redis wrote these commands.
     [
-      'applies PEXPIREAT and PERSIST to a key that has expired by the time of the import',
+      'keeps a key whose past expiry time is later extended or removed',
       ['SET a 1 PXAT 5', `PEXPIREAT a ${far}`, 'SADD s m', 'PEXPIREAT s 5', 'PERSIST s'],
       { a: ['1', far], s: ['m'] },
     ],
@@ -364,7 +364,7 @@ describe('import of Redis commands', () => {
       ['1 key written by SORT'],
     ],
     [
-      'skips the destination of GEORADIUS STORE',
+      'skips a key written by the unsupported GEORADIUS STORE',
       ['SET a 1', 'GEORADIUS g 0 0 1 km STORE a'],
       {},
       ['1 key written by GEORADIUS'],
@@ -389,7 +389,7 @@ describe('import of Redis commands', () => {
       ['3 key written by BLPOP'],
     ],
     [
-      'imports a key written by SETBIT only if a plain SET later overwrites it',
+      'skips a bitmap key, unless a plain SET later replaces the bitmap',
       ['SETBIT a 1 1', 'SET a 1 KEEPTTL', 'COPY a b', 'SET a 2'],
       { a: '2' },
       ['1 key written by SETBIT'],
@@ -400,7 +400,7 @@ describe('import of Redis commands', () => {
       { a: '1' },
     ],
     [
-      'does not warn about an overlong set member that a later SREM removes',
+      'gives no size warning if SREM later removes the oversized member',
       [`SADD s ${'m'.repeat(1000)} ${'k'.repeat(2000)}`, `SREM s ${'k'.repeat(2000)}`],
       { s: ['m'.repeat(1000)] },
     ],
@@ -449,7 +449,8 @@ describe('import of Redis commands', () => {
     assert.deepEqual((await read(gzipSync(bytes))).lines, [7, 16])
   })
 
-  it('returns keys in the order of their last writes, so that --from-line skips none', async () => {
+  // Otherwise an import that resumes with --from-line could miss a key.
+  it('orders keys by the line of their last write', async () => {
     assert.deepEqual((await read('SET a 1\nSET b 1\nSET a 2')).lines, [2, 3])
   })
 

@@ -12,7 +12,7 @@ const textOf = async (chunks: Chunks): Promise<string> =>
   String(await buffer(Readable.from(decodeToUtf8(chunks))))
 const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le')
 
-describe('import: the text of a file', () => {
+describe('import: an input file', () => {
   const TEXT = 'a=grün 🌳\n'
   const encodings = {
     'UTF-8 with a BOM': Buffer.from(`\ufeff${TEXT}`),
@@ -51,7 +51,7 @@ describe('import: the text of a file', () => {
     }
   })
 
-  it('has its source stream closed if the consumer stops early', async () => {
+  it('is closed if the consumer stops reading early', async () => {
     let isClosed = false
     async function* file(): Chunks {
       try {

@@ -50,7 +50,7 @@ describe('the control socket file', () => {
     syncBuiltinESMExports()
   }
 
-  it('replaces a stale socket, and has its permissions set as soon as it listens', async () => {
+  it('is created with the configured permissions, even if a stale socket file exists', async () => {
     await leaveDeadSocket()
     await listen()
     assert.equal(statSync(socketPath).mode.toString(8), '140640')

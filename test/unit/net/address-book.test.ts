@@ -70,7 +70,7 @@ describe('address book', () => {
     assert.equal(addresses.length, BOOK_ADDRESSES_PER_PEER_MAX)
   })
 
-  it('at capacity evicts the least recently seen peer for a peer that connects, but not for one learned from other peers', async () => {
+  it('evicts its least recently seen entry when full, but only to admit a peer that has connected', async () => {
     const book = await AddressBook.open(undefined, log)
     for (let i = 0; i < BOOK_PEERS_MAX; i++) book.markSeen(`p${i}`, [at(1)])
     assert.equal(book.addReportedAddresses('rumour', [at(1)]), false)
@@ -219,12 +219,12 @@ describe('address book', () => {
     )
   })
 
-  describe('(timing)', () => {
+  describe('(fake clock)', () => {
     const time = useTimeAndChance()
     const ages = (book: AddressBook): [string, number][] =>
       Array.from(book.entries(), ({ peer, lastSeen }) => [peer, Date.now() - lastSeen])
 
-    it('loads peers in order of their last-seen times, which second-hand reports do not change', async () => {
+    it('sorts loaded peers by last-seen time, and does not refresh that time on learning an address', async () => {
       const expected: [string, number][] = [
         ['oldest', FORGET_AFTER_MS + 1_000],
         ['old', 5_000],

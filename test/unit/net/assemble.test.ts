@@ -189,7 +189,7 @@ describe('the peer-to-peer transport', () => {
     assert.deepEqual(reported(), [[], [{ peer: C, addresses: [ADDRESS], name: 'db' }]])
   })
 
-  it('redials a disconnected peer, and reports that peer as lost to the others until the link is back', async () => {
+  it('redials a disconnected peer, and meanwhile tells its other peers that the link is down', async () => {
     await start()
     const [b, c] = [await link(B), await link(C)]
     await time.pass(1_000)

@@ -57,7 +57,7 @@ describe('a bootstrap host name', () => {
     time.assertNoTimers()
   })
 
-  it('is re-resolved at least every two seconds while the daemon urgently needs to reach all bootstrap peers', async () => {
+  it('is re-resolved at least every two seconds while a new cluster is forming', async () => {
     const { world } = await begin([NAME], [])
     world.isUrgent = true
     await time.pass(600_000)
@@ -80,7 +80,7 @@ describe('a bootstrap host name', () => {
     )
   })
 
-  it('is reported as failed only after dials to all its addresses have failed, ignoring the local address', async () => {
+  it("is reported as failed only when all its addresses, except this daemon's own, have failed", async () => {
     const { bootstrap } = await begin([NAME], ['10.0.0.1', '10.0.0.2', '10.0.0.9'])
     const failed = (): unknown[] => bootstrap.dnsNameFailures().map(({ address }) => address)
     bootstrap.recordFailure(at('10.0.0.1'), REFUSED)

@@ -62,7 +62,7 @@ describe('compression on a link', () => {
     return { line, near, arrived, sender, receiver, carry }
   }
 
-  it('shrinks messages of any size, and the counters keep the uncompressed size', async () => {
+  it('shrinks messages of any size, while traffic metrics report the uncompressed size', async () => {
     const { sender, receiver, carry } = await linked()
     const sizes = [KiB, 4 * KiB + 1, 32 * KiB, PIECE_BYTES, PIECE_BYTES + 1, MiB]
     for (const size of sizes) assert.ok((await carry(documents(size))) < size / 2, `${size} bytes`)
@@ -77,7 +77,7 @@ describe('compression on a link', () => {
     })
   }
 
-  it('adds one byte to the first acknowledgement on a link, and none to later ones', async () => {
+  it('costs only one byte to negotiate', async () => {
     const idleBytes = async (isOn: boolean): Promise<number> => {
       const { sender, arrived } = await linked({ sends: isOn, receives: isOn })
       for (let i = 0; i < 5; i++) assert.ok(await sender.link.ping(1_000))
@@ -95,7 +95,7 @@ describe('compression on a link', () => {
     assert.deepEqual(inflateRawSync(frame!.subarray(1)), message)
   })
 
-  it('carries a message whose compressibility varies, and adds no overhead to random data', async () => {
+  it('shrinks a mix of text and random bytes, and barely enlarges purely random data', async () => {
     const { carry } = await linked()
     const parts = [documents(100_000), randomBytes(100_000), Buffer.alloc(2 * MiB), randomBytes(9)]
     assert.ok((await carry(Buffer.concat(parts))) < MiB / 2)
@@ -154,15 +154,31 @@ describe('compression on a link', () => {
       return receiver
     }
 
-    const violations: Record<string, () => Uint8Array> = {
-      'a piece that inflates to more than 65535 bytes': () => zeros(32 * MiB, true),
-      'a message of more than 100000 bytes': () => times(2, zeros(PIECE_BYTES, false)),
-      'a piece that cannot be inflated': () =>
-        encodeFrame('bulk', true, deflateRawSync(documents(KiB)).subarray(0, 99), true).subarray(),
-      "a piece of 10 bytes that is not its message's last": () => zeros(10, false),
-    }
-    for (const [what, frames] of Object.entries(violations)) {
-      it(`rejects invalid compressed message fragments with the error "the peer sent ${what}"`, async () => {
+    const violations: [title: string, what: string, frames: () => Uint8Array][] = [
+      [
+        'a decompression bomb',
+        'a piece that inflates to more than 65535 bytes',
+        () => zeros(32 * MiB, true),
+      ],
+      [
+        'a message that inflates beyond the size limit',
+        'a message of more than 100000 bytes',
+        () => times(2, zeros(PIECE_BYTES, false)),
+      ],
+      [
+        'truncated deflate data',
+        'a piece that cannot be inflated',
+        () =>
+          encodeFrame('bulk', true, deflateRawSync(documents(KiB)).subarray(0, 99), true).subarray(),
+      ],
+      [
+        'an undersized fragment in the middle of a message',
+        "a piece of 10 bytes that is not its message's last",
+        () => zeros(10, false),
+      ],
+    ]
+    for (const [title, what, frames] of violations) {
+      it(`rejects ${title}`, async () => {
         const { ends, messages } = await receiving(frames(), { messageBytesMax: 100_000 })
         await turns()
         assert.deepEqual([ends, messages], [[`violation: the peer sent ${what}`], []])

@@ -19,7 +19,7 @@ describe('a failed dial', () => {
     ['the peer hangs up', new Error('read ECONNRESET'), 'refused', /closed the connection/],
     ['it times out', new Error('The operation was aborted'), 'unreachable', /no answer/],
     [
-      'one address reaches the wrong peer and another hangs up',
+      'two addresses fail, with a peer id mismatch and a connection reset',
       new AggregateError([elsewhere, new Error('read ECONNRESET')]),
       'refused',
       /closed the connection/,
@@ -39,7 +39,7 @@ describe('a failed dial', () => {
       /key/,
     ],
     [
-      'one address reaches the wrong peer and nobody listens at the other',
+      'two addresses fail, with a peer id mismatch and a closed port',
       new AggregateError([elsewhere, refused]),
       'unreachable',
       /nothing listens/,

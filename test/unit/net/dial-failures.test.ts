@@ -55,7 +55,7 @@ describe('the dial history', () => {
     )
   })
 
-  it('lists a failure at an unconfigured address only if the peer is in the address book', () => {
+  it('lists failed dials to peers in the address book, but not to unknown peers', () => {
     const [known, outsider] = [peerId(1), peerId(2)]
     const dialFailures = new DialFailures([], (peer) => peer === known)
     for (const peer of [known, outsider])

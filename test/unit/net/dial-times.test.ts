@@ -168,7 +168,7 @@ describe('the dial loop', () => {
       assert.deepEqual(await timesWithin(5_000), [0, 0])
     })
 
-    it('keeps its backoff when the link to another peer ends', async () => {
+    it('does not redial early when an unrelated peer disconnects', async () => {
       const dialler = start([at(1)])
       await dialsWithin(2_100)
       dialler.linkDown('other', true)
@@ -176,7 +176,7 @@ describe('the dial loop', () => {
     })
   })
 
-  describe('with roster-based membership', () => {
+  describe('(membership roster)', () => {
     const roster = { hasRoster: true, isRemoved: (peer: string) => excluded.has(peer) }
     const Q = peerId(2)
 
@@ -193,7 +193,7 @@ describe('the dial loop', () => {
     })
 
     for (const hasRoster of [true, false]) {
-      it(`${hasRoster ? 'enabled connects' : 'disabled does not connect'} to a new peer that has taken over the address of a known peer`, async () => {
+      it(`${hasRoster ? 'connects' : 'does not connect'} to a new peer at a known peer's address if there is ${hasRoster ? 'a' : 'no'} roster`, async () => {
         know(P)
         linked.add('other')
         const mismatch = `Payload identity key ${Q} does not match expected remote identity key ${P}`
@@ -204,7 +204,7 @@ describe('the dial loop', () => {
       })
     }
 
-    it("skips a bootstrap address that contains a removed member's peer id, but dials that member's plain IP address", async () => {
+    it("dials a removed member's address only without the peer id, since a replacement may listen there", async () => {
       know(P)
       excluded.add(P)
       start([at(1), `${at(2)}/p2p/${P}`], {}, { roster })
@@ -274,7 +274,7 @@ describe('the dial loop', () => {
       assert.deepEqual(await timesWithin(1_200), [300, 600, 1_200])
     })
 
-    it("does not reset a peer's backoff for an address learned during a short-lived link", async () => {
+    it('keeps backing off after a short-lived link, even if the peer announced a new address', async () => {
       know(P)
       const dialler = start()
       await dialsWithin(2_400)
@@ -332,7 +332,7 @@ describe('the dial loop', () => {
     }
   })
 
-  describe('with enough links', () => {
+  describe('(target link count reached)', () => {
     const ringOf = (all: string[]): string[] => [...ringNeighbours('self', all)].sort()
 
     it('dials only its neighbours on the hash ring', async () => {
@@ -342,7 +342,7 @@ describe('the dial loop', () => {
       assert.deepEqual(await peersWithin(2 * MINUTE_MS), ringOf(peers(12)))
     })
 
-    it('skips a ring neighbour after two failures, and retries it after ten minutes', async () => {
+    it('stops dialling a peer after two failures, and retries after ten minutes', async () => {
       know(P)
       start([], { linksWanted: 0 })
       assert.deepEqual(await timesWithin(10 * MINUTE_MS), [300, 600])

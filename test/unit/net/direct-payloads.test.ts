@@ -132,8 +132,8 @@ describe('gossip messages received directly from their publisher', function () {
   })
 })
 
-describe('the receive fast path for unrelayed gossip', () => {
-  it('preserves all other frames, however the stream is chunked', async () => {
+describe('the gossip fast path', () => {
+  it('neither loses nor duplicates a frame, however the stream is chunked', async () => {
     const [key, other] = [await generateKeyPair('Ed25519'), await generateKeyPair('Ed25519')]
     const author = peerIdFromPrivateKey(key)
     for (let seed = 1; seed <= 300; seed++) {
@@ -220,12 +220,12 @@ describe('the receive fast path for unrelayed gossip', () => {
       'two messages in one frame': [framed(rpc(own(), own()))],
       'two frames in one packet': [Buffer.concat([whole, whole])],
       'a frame split inside its length prefix': cut(long, 1),
-      'a frame split after its first message': cut(framed(rpc(own(), own())), whole.length),
-      'a packet holding the end of one frame plus a whole frame': cut(
+      'a two-message frame that arrives in two packets': cut(framed(rpc(own(), own())), whole.length),
+      'a packet that starts mid-frame': cut(
         Buffer.concat([whole, whole]),
         5,
       ),
-      'a packet holding a whole frame plus the start of another': cut(
+      'a packet that ends mid-frame': cut(
         Buffer.concat([whole, long]),
         whole.length + 1,
       ),
@@ -235,7 +235,7 @@ describe('the receive fast path for unrelayed gossip', () => {
       ),
     }
     for (const [what, packets] of Object.entries(left)) {
-      it(`for ${what}, and then resumes`, () => {
+      it(`only temporarily for ${what}`, () => {
         assert.deepEqual(passedOf([...packets, long, whole]), packets)
       })
     }

@@ -28,7 +28,7 @@ function refusalsOn(line: MemoryConnection): unknown[] {
 }
 
 for (const role of ROLES) {
-  describe(`duplicate peer id detection (${role === 'leader' ? 'initiating' : 'accepting'} side)`, () => {
+  describe(`two processes with one peer id (seen by the link ${role === 'leader' ? 'initiator' : 'acceptor'}):`, () => {
     const time = useTimeAndChance()
     let net: MemoryLinks
 
@@ -45,7 +45,7 @@ for (const role of ROLES) {
       return second
     }
 
-    it('tells the newer of two processes to exit, and waits five seconds before disconnecting that process', async () => {
+    it('the newer process is told to exit, and is disconnected five seconds later', async () => {
       const { line } = await net.link(EARLIER)
       const copy = net.connect(LATER)
       await net.peerOpens(copy)
@@ -60,7 +60,7 @@ for (const role of ROLES) {
       assert.deepEqual(net.fates(), ['linked', COPY])
     })
 
-    it('never links to a duplicate process that was told to exit, even if the original process disconnects', async () => {
+    it('a rejected duplicate gets no link, even after the original disconnects', async () => {
       const { ours } = await net.link(EARLIER)
       const copy = net.connect(LATER)
       await net.peerOpens(copy)
@@ -69,14 +69,14 @@ for (const role of ROLES) {
       assert.equal(copy.opened(LINK_PROTOCOL).length, 1, 'only the stream of the refusal')
     })
 
-    it('disconnects a newer duplicate process that connects but opens no link', async () => {
+    it('the newer process is disconnected if it opens no link', async () => {
       await net.link(EARLIER)
       net.connect(LATER)
       await time.pass(TUNING.linkSetupMs)
       assert.deepEqual(net.fates(), ['linked', COPY])
     })
 
-    it('switches to the older of two processes even if that one connects last, and tells the newer to exit', async () => {
+    it('the older process takes over the link even if it connects last', async () => {
       const { line } = await net.link(LATER)
       const original = net.connect(EARLIER)
       await net.peerOpens(original)
@@ -86,7 +86,7 @@ for (const role of ROLES) {
       assert.deepEqual(net.fates(), [COPY, 'linked'])
     })
 
-    it('assumes a restart and switches to the new process if the old process answers no ping for two seconds', async () => {
+    it('the newer process takes over if the older ignores a ping for two seconds', async () => {
       await restart()
       await time.pass(ANSWER_MS - 1)
       assert.deepEqual(net.fates(), ['linked', 'open'])
@@ -94,28 +94,28 @@ for (const role of ROLES) {
       assert.deepEqual([net.fates(), net.log], [[RESTARTED, 'linked'], []])
     })
 
-    it("keeps the connection to a restarted peer's new process when the old process is disconnected", async () => {
+    it('disconnecting the older process after a restart leaves the newer connected', async () => {
       await restart()
       net.links.disconnect('b', 'no gossip')
       await turns()
       assert.deepEqual(net.fates(), ['no gossip', 'linked'])
     })
 
-    it('leaks no timer if the new process disconnects while a ping to the old process is pending', async () => {
+    it('no timer leaks if the newer process disconnects during a ping to the older', async () => {
       await (await restart()).close()
       await time.pass(ANSWER_MS)
       assert.equal(await stateOf(net.links.whenUp('b')), 'the connection closed')
       time.assertNoTimers()
     })
 
-    it("leaks no timer if the local daemon stops while a ping to the peer's old process is pending", async () => {
+    it('a shutdown during a ping to the older process leaks no timer', async () => {
       await restart()
       net.links.close()
       await time.pass(ANSWER_MS)
       time.assertNoTimers()
     })
 
-    it('reports no duplicate for extra connections from the same process, or from an unidentified process', async () => {
+    it('extra connections from the same or an unidentified process cause no warning', async () => {
       await net.link()
       for (const nonce of [EARLIER, EARLIER, undefined]) net.connect(nonce)
       await turns()
@@ -126,7 +126,7 @@ for (const role of ROLES) {
       [1_023, 1],
       [1_024, 0],
     ] as const) {
-      it(`remembers only the last 1024 pending handshakes, so ${warnings ? 'detects' : 'misses'} a duplicate whose handshake is followed by ${others} others`, async () => {
+      it(`a duplicate's pending handshake is ${warnings ? 'still remembered' : 'forgotten'} after ${others} newer handshakes`, async () => {
         const address = '/ip4/10.0.0.2/tcp/2'
         // An earlier attempt from the same address, and a connection that has opened, take no room.
         for (const peer of ['b', 'old']) net.links.onHandshakeDone(peer, address, LATER)
@@ -142,20 +142,20 @@ for (const role of ROLES) {
   })
 }
 
-describe("a handshake with this daemon's own peer id", () => {
+describe('a daemon that meets its own peer id in a handshake', () => {
   const address = '/ip4/10.0.0.1/tcp/4001'
   const cases = [
-    ['marks the address as its own if the daemon has dialled itself', '02', 'outbound', true, []],
-    ['is ignored on the inbound end of a self-dial', '02', 'inbound', false, []],
+    ['marks the address as its own if it has dialled itself', '02', 'outbound', true, []],
+    ['ignores the inbound end of a connection to itself', '02', 'inbound', false, []],
     [
-      'is reported as a duplicate identity if the other process is older',
+      'reports a duplicate identity if an older process uses that id',
       '01',
       'outbound',
       false,
       [{ address, startedLater: true }],
     ],
     [
-      'is reported as a duplicate identity if the other process is newer',
+      'reports a duplicate identity if a newer process uses that id',
       '03',
       'inbound',
       false,

@@ -51,8 +51,8 @@ function* cutAt(bytes: Uint8Array, steps: readonly number[]): Generator<Uint8Arr
   }
 }
 
-describe('link frames', () => {
-  it('deliver the messages of each priority in order, however the bytes are chunked', () => {
+describe('the frame codec', () => {
+  it('delivers the messages of each priority in order, however the bytes are chunked', () => {
     fc.assert(
       fc.property(
         messages,
@@ -78,7 +78,7 @@ describe('link frames', () => {
     )
   })
 
-  it('with corrupted bytes raise no error other than PROTOCOL_VIOLATION or a length-prefix error', () => {
+  it('throws only PROTOCOL_VIOLATION or a length-prefix error on corrupted bytes', () => {
     const known =
       /^Invalid(?:Message|Data)LengthError$|^InvalidDataLengthLengthError$|^UnexpectedEOFError$/
     fc.assert(
@@ -104,7 +104,7 @@ describe('link frames', () => {
     )
   })
 
-  it('made of random bytes never cause a TypeError or RangeError', () => {
+  it('never throws a TypeError or RangeError on random bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         try {
@@ -138,7 +138,7 @@ describe('link frames', () => {
     [`a message of more than ${MESSAGE_BYTES_MAX} bytes`]: piecesOf(MESSAGE_BYTES_MAX + 1),
   }
   for (const [what, frames] of Object.entries(violations)) {
-    it(`that violate the message fragmentation protocol are rejected with the error "the peer sent ${what}"`, () => {
+    it(`rejects invalid fragmentation with the error "the peer sent ${what}"`, () => {
       assert.throws(() => lastOf(frames), {
         code: 'PROTOCOL_VIOLATION',
         message: `the peer sent ${what}`,
@@ -146,12 +146,12 @@ describe('link frames', () => {
     })
   }
 
-  it('carry an empty message, and one of the maximum size', () => {
+  it('handles an empty message, and a message of the maximum size', () => {
     for (const bytes of [0, MESSAGE_BYTES_MAX])
       assert.equal(lastOf(piecesOf(bytes))?.bytes.length, bytes)
   })
 
-  it('share no memory with the received bytes', () => {
+  it('copies a message out of the receive buffer', () => {
     const queue = new SendQueue()
     queue.push('control', pattern(100))
     const bytes = Uint8Array.from(framed(queue))

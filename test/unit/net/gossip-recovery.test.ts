@@ -26,14 +26,14 @@ interface Internals {
 
 const internalsOf = ({ node }: RawPeer): Internals => node.services.pubsub as unknown as Internals
 
-describe('gossip after a clock was set back', () => {
+describe('after the clock is set back,', () => {
   const net = useLibp2p()
   const { now } = Date
   afterEach(() => {
     Date.now = now
   })
 
-  it('still expires its seen cache on time, and clears the prune backoffs from before the clock jump', async () => {
+  it('gossipsub still expires its seen cache on time, and clears earlier PRUNE backoffs', async () => {
     const raw = await net.rawPeer(await generateKeyPair('Ed25519'), undefined, {
       heartbeatIntervalMs: 100,
     })

@@ -49,15 +49,15 @@ describe('gossip', () => {
     }
   })
 
-  const answers: [payloads: number, waitingMib: number, parts: number[]][] = [
-    [40, 0, [16, 16, 8]],
-    [40, 6, [16, 16]],
-    [2, 8, [0]],
+  const answers: [what: string, payloads: number, waitingMib: number, parts: number[]][] = [
+    ['all payloads of an RPC if the send buffer is empty', 40, 0, [16, 16, 8]],
+    ['only the payloads that fit if the send buffer is nearly full', 40, 6, [16, 16]],
+    ['no payload of a batch if the send buffer is full', 2, 8, [0]],
     // A single payload is a new one, for which the rest of the buffer is kept.
-    [1, 8, [1]],
+    ['a single payload even if the send buffer is too full for batches', 1, 8, [1]],
   ]
-  for (const [length, waitingMib, parts] of answers) {
-    it(`with ${waitingMib} MiB in a peer's send buffer sends ${parts.reduce((sum, part) => sum + part)} of ${length} payloads, and sends the attached gossipsub control message exactly once`, () => {
+  for (const [what, length, waitingMib, parts] of answers) {
+    it(`sends ${what}, and sends control data once`, () => {
       const { service, sent, controls } = gossipsub(waitingMib * MIB)
       const data = new Uint8Array(64 * 1024)
       service.sendRpc('b', { messages: Array.from({ length }, () => ({ data })), control: 'graft' })

@@ -115,7 +115,7 @@ describe('Happy Eyeballs', () => {
   })
 })
 
-describe('connection attempts to a peer with three addresses', () => {
+describe('dialling a peer with three addresses:', () => {
   const CONNECTED = { type: 'upgrader:encrypt-outbound-connection' }
   const ADDRESSES = [1, 2, 3].map((host) => `/ip4/10.0.0.${host}/tcp/1`)
   const FAILED = 'no address leads to the peer'
@@ -144,7 +144,7 @@ describe('connection attempts to a peer with three addresses', () => {
     state = follow(dialAny(dial, ADDRESSES, stop.signal, noNames))
   })
 
-  it('are staggered by 250 ms, or less after a refusal, and the dial fails only when all have failed', async () => {
+  it('attempts start 250 ms apart, or sooner after a refusal, and the dial fails only when all have failed', async () => {
     await time.pass(100)
     attempts[0]!.fail()
     await time.pass(1_000)
@@ -155,7 +155,7 @@ describe('connection attempts to a peer with three addresses', () => {
     assert.equal(await state(), FAILED)
   })
 
-  it('pause for two seconds once a socket has connected, to let its handshake finish', async () => {
+  it('a handshake in progress delays the next attempt by two seconds', async () => {
     await time.pass(100)
     attempts[0]!.onProgress(CONNECTED)
     await time.pass(2_000)
@@ -164,7 +164,7 @@ describe('connection attempts to a peer with three addresses', () => {
     assert.deepEqual(begunAt(), [0, 2_100, 2_350])
   })
 
-  it('end with the first success, and leak nothing if another socket connects later', async () => {
+  it('the first success ends all attempts, and a socket that connects later leaks nothing', async () => {
     await time.pass(250)
     attempts[1]!.succeed()
     assert.equal(await state(), 'done')
@@ -177,7 +177,7 @@ describe('connection attempts to a peer with three addresses', () => {
     time.assertNoTimers()
   })
 
-  it('fail at once on abort, even if an attempt ignores the signal', async () => {
+  it('an abort fails the dial at once, even if an attempt ignores the signal', async () => {
     let answer = (): void => undefined
     const slow = happyEyeballs(
       ['a'],

@@ -17,7 +17,7 @@ function named(from: string, ...listenAddrs: string[]): ReturnType<typeof addres
 }
 
 describe('the addresses that a peer advertises', () => {
-  it("are kept only if this daemon can dial them, and count as verified if they are in the connection's subnet", () => {
+  it("are kept if dialable, and marked if their IP address matches the connection's", () => {
     const all = [LOOPBACK, OTHER, LAN, '/ip4/10.0.0.5/udp/4001/quic-v1']
     const fromElsewhere = named('/ip4/10.0.0.5/tcp/33333', ...all)
     assert.deepEqual(fromElsewhere, { met: [LAN], reported: [OTHER, LAN] })
@@ -50,10 +50,10 @@ describe('the identify request', () => {
     assert.deepEqual(getEventListeners(line, 'close'), [])
   })
 
-  for (const moment of ['the request', 'a pause']) {
+  for (const moment of ['the request', 'the retry backoff']) {
     it(`ends when its connection closes during ${moment}, and leaves no timer`, async () => {
       const { line, askedAt } = connect()
-      if (moment === 'a pause') await turns()
+      if (moment === 'the retry backoff') await turns()
       await line.close()
       await turns()
       assert.deepEqual(askedAt, [0])

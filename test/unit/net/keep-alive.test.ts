@@ -55,7 +55,7 @@ describe('an idle connection', () => {
     assert.deepEqual([await pinging(), far.remoteWriteStatus], ['done', 'closed'])
   })
 
-  it('counts a ping as unanswered if the peer closes its stream', async () => {
+  it('counts a ping as unanswered if the peer closes the ping stream', async () => {
     line.answersPings = false
     const pinging = follow(ping(line.connection, SILENCE_MS))
     await turns()

@@ -84,7 +84,7 @@ describe('leaf node networking:', () => {
     assert.deepEqual(onWriter.gossip, [])
   })
 
-  it("a keyspace's multiplexed channel opens once both ends replicate that keyspace, and closes without affecting other channels", async () => {
+  it("a map's channel opens once both ends replicate the map, and closes without affecting other channels", async () => {
     const member = await fleet().member()
     const leaf = await leafAt(member, { m: 'write', default: 'read' })
     const main = await Noted.start(leaf.network, 'default')
@@ -106,7 +106,7 @@ describe('leaf node networking:', () => {
     assert.deepEqual([onLeaf.ups, main.ups], [2, 1])
   })
 
-  it('a bulk transfer for one keyspace does not starve another keyspace on the link between two cluster members', async () => {
+  it('a bulk transfer for one map does not starve another map on the link between two cluster members', async () => {
     const [a, b] = (await twoMembers()) as [Member, Member]
     const start = (map: string) => Promise.all([a, b].map((one) => Noted.start(one.network, map)))
     const [[large, largeOnB], [small, smallOnB]] = [await start('large'), await start('small')]
@@ -119,7 +119,7 @@ describe('leaf node networking:', () => {
     assert.ok(before < 3, `${before} messages came first`)
   })
 
-  it('cluster members open the stream that multiplexes extra keyspaces only once such a keyspace exists', async () => {
+  it('cluster members open no stream for named maps until a named map exists', async () => {
     const member = await fleet().member()
     const key = await keyThat(false, member.peer)
     const raw = await RawPeer.start(key)
@@ -231,9 +231,9 @@ describe('leaf node networking:', () => {
     })
   })
 
-  describe('duplicate peer id detection', () => {
+  describe('of two processes with one peer id,', () => {
     for (const first of ['older', 'younger'] as const) {
-      it(`stops the younger of two processes when the ${first} process connects first (L11)`, async () => {
+      it(`the younger is stopped if it connects ${first === 'older' ? 'last' : 'first'} (L11)`, async () => {
         const member = await fleet().member()
         const machine = await fleet().listLeaf()
         const stopped: string[] = []
@@ -264,7 +264,7 @@ describe('leaf node networking:', () => {
       })
     }
 
-    it('accepts a restarted leaf node whose earlier connection is half-open (L11)', async () => {
+    it('the younger is accepted as a restart if the older has a half-open connection (L11)', async () => {
       const member = await fleet().member()
       const proxy = await Proxy.start(member.address)
       try {
@@ -301,7 +301,7 @@ describe('leaf node networking:', () => {
       return { member, map, secret, machine, rogue, channel }
     }
 
-    it('cannot access a keyspace without permission, or forge the author of a gossip message (N4)', async () => {
+    it('cannot access a map without permission, or forge the author of a gossip message (N4)', async () => {
       const { member, map, secret, rogue, channel } = await rogueWriter()
       for (let other = channel + 1; other < 10; other++) {
         rogue.send({ kind: 'accept', channel: other })
@@ -320,7 +320,7 @@ describe('leaf node networking:', () => {
     })
 
     const forbidden: Record<string, (channel: number) => ChannelMessage> = {
-      'an offer to replicate a keyspace, which only cluster members may send': () => ({
+      'a channel offer, a message reserved for cluster members': () => ({
         kind: 'offer',
         channel: 9,
         role: 'member',
@@ -335,7 +335,7 @@ describe('leaf node networking:', () => {
         channel: 0,
         bytes: text('{}'),
       }),
-      'a message above the size limit of its keyspace': (channel) => ({
+      'a message above the size limit of its map': (channel) => ({
         kind: 'message',
         channel,
         bytes: new Uint8Array(2 * MiB + 1),
@@ -377,7 +377,7 @@ describe('leaf node networking:', () => {
       assert.ok(map.messages.length < 200 + 1.4 * (performance.now() - began))
     })
 
-    it("that stops reading has only a few messages buffered, and the sender's replication layer learns that gossip was dropped (N4)", async () => {
+    it('cannot make a member buffer unlimited messages or gossip by not reading (N4)', async () => {
       const { map, rogue } = await rogueWriter()
       rogue.stream.pause()
       let taken = 0

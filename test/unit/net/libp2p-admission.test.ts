@@ -34,10 +34,10 @@ function labelOfSecret(): string {
   )
 }
 
-describe('libp2p transport: admission', () => {
+describe('the libp2p transport (admission control)', () => {
   const net = useLibp2p()
 
-  it('rejects another network key, and reports it', async () => {
+  it('rejects a peer with a different network key, and reports the mismatch', async () => {
     const a = await net.world.peer('a')
     const b = await net.world.peer('b', { admission: [NEW] })
     await assert.rejects(a.transport.connect(b.address), refused(/uses another network key/))
@@ -154,7 +154,7 @@ describe('libp2p transport: admission', () => {
     await assert.rejects(net.world.peer('a', { admission: [new Uint8Array(31)] }), TypeError)
   })
 
-  it('connects on loopback without a key, and listens nowhere else', async () => {
+  it('works only on loopback if it has no network key', async () => {
     const a = await net.world.peer('a', { admission: [] })
     const b = await net.world.peer('b', { admission: [] })
     await a.transport.connect(b.address)

@@ -56,7 +56,7 @@ describe('the libp2p transport', () => {
     ['the listening side', 60_000],
     ['the dialling side', 1_800],
   ] as const) {
-    it(`suggests an MTU problem on both ends when a large handshake message stalls and ${who} times out`, async () => {
+    it(`warns both peers of a possible MTU problem when ${who} times out on a large handshake`, async () => {
       const tuning = { addressDialTimeoutMs: 2_000, dialTimeoutMs }
       const hub = await net.fleetPeer('hub', { roster: LARGE_ROSTER, tuning })
       const path = await net.proxyTo(hub.address)

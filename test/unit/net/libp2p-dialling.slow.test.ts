@@ -109,7 +109,7 @@ describe('libp2p transport', () => {
     })
   })
 
-  describe('(dialling)', () => {
+  describe('(connection management)', () => {
     it('retries a bootstrap address without a peer id until a peer listens there, and accepts a different peer later', async () => {
       const port = await freePort()
       const listen = [`/ip4/127.0.0.1/tcp/${port}`]
@@ -173,7 +173,7 @@ describe('libp2p transport', () => {
       ])
     })
 
-    it('reuses its last port when it listens on port 0, unless that port is taken', async () => {
+    it('listens on its previous port again if configured with port 0, unless that port is taken', async () => {
       const addressBookFile = join(await net.directory(), 'peers.json')
       const start = async (): Promise<string> => {
         const listen = ['/ip4/127.0.0.1/tcp/0']
@@ -376,7 +376,7 @@ describe('libp2p transport', () => {
       assert.equal(a.transport.bootstrapEndpoints().length, 1)
     })
 
-    it('forgets a peer with its addresses, and ends the link with it', async () => {
+    it("disconnects a forgotten peer, and deletes that peer's addresses", async () => {
       const [a, b] = [await net.fleetPeer('a'), await net.fleetPeer('b')]
       await a.transport.connect(b.address)
       await linked(a, b)

@@ -15,7 +15,7 @@ function codes({ messages }: TestPeer): string[] {
   })
 }
 
-describe('duplicate peer id detection over libp2p', function () {
+describe('two libp2p processes with one peer id:', function () {
   this.timeout(60_000)
   const net = useLibp2p()
 
@@ -29,9 +29,9 @@ describe('duplicate peer id detection over libp2p', function () {
   }
 
   for (const leads of [true, false]) {
-    const role = leads ? 'initiating' : 'accepting'
+    const role = leads ? 'initiator' : 'acceptor'
 
-    it(`rejects the newer of two processes, and keeps the existing link to the older (${role} side)`, async () => {
+    it(`a third peer rejects the newer process, and stays linked to the older (as link ${role})`, async () => {
       const [name, a, original] = await pair(leads)
       await original.transport.connect(a.address)
       await linked(a, original)
@@ -52,7 +52,7 @@ describe('duplicate peer id detection over libp2p', function () {
       await net.gossipFlows(a, original)
     })
 
-    it(`drops the link to the newer of two processes when the older connects (${role} side)`, async () => {
+    it(`a third peer prefers the older process, even if the newer connected first (as link ${role})`, async () => {
       const [name, a, original] = await pair(leads)
       const copy = await net.world.peer(name, ANY_PORT)
       await copy.transport.connect(a.address)

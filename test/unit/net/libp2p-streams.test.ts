@@ -130,7 +130,7 @@ describe('libp2p streams', () => {
     }
   })
 
-  it('end if the other side had closed before the first read', async () => {
+  it('deliver their data and end, even if reading starts after the sender has closed', async () => {
     let incoming: Stream | undefined
     const stream = await streams((opened) => {
       incoming = opened
@@ -143,7 +143,7 @@ describe('libp2p streams', () => {
     assert.equal((await readAll(read(incoming))).byteLength, 0)
   })
 
-  it('fail a reader and a waiting sender when the stream is reset', async () => {
+  it('reject pending reads and writes on a reset', async () => {
     let incoming: Stream | undefined
     let reading: Promise<Buffer> | undefined
     const stream = await streams((opened) => {

@@ -96,7 +96,7 @@ describe('the libp2p transport with no connected peers', () => {
     })
   })
 
-  it('does not redial a disconnected peer for the given time', async () => {
+  it('waits for the delay passed to disconnect() before redialling', async () => {
     const transport = await start()
     transport.disconnect(P, 'enough', 2_000)
     await time.pass(1_999)
@@ -175,7 +175,7 @@ describe('a transport on loopback', () => {
     await until('a second link', () => a.events.length >= 3)
   })
 
-  it('follows a bootstrap peer to another address, and still finds a new peer at the bootstrap address', async () => {
+  it('reconnects to a bootstrap peer that has moved, and later finds a new peer at the old address', async () => {
     const [old, other] = [await net.world.deadAddress(), await net.world.deadAddress()]
     const b = await net.fleetPeer('b', { listen: [old, other] })
     const a = await net.fleetPeer('a', { listen: [], bootstrap: [old] })
@@ -224,7 +224,7 @@ describe('a transport on loopback', () => {
     await once(server.close(), 'close')
   })
 
-  it('is closed after it has failed to listen', async () => {
+  it('closes itself if it fails to listen', async () => {
     const a = await net.fleetPeer('a')
     const transport = createLibp2pTransport({
       privateKey: await generateKeyPair('Ed25519'),
@@ -250,7 +250,7 @@ describe('a transport on loopback', () => {
     assert.deepEqual(b.transport.secretIdsAcceptedBy(a.self), secrets.map(publicIdOfSecret))
   })
 
-  it('uses the nonce to decide which of two processes with one peer id started later', async () => {
+  it('treats the duplicate process with the lower handshake nonce as the older', async () => {
     const listen = ['/ip4/127.0.0.1/tcp/0']
     const first = await net.fleetPeer('a', { listen, nonce: Uint8Array.of(2) })
     const second = await net.fleetPeer('a', { listen, nonce: Uint8Array.of(1) })

@@ -213,7 +213,7 @@ describe('libp2p transport:', () => {
       assert.ok(messagesDropped + messagesSent <= taken + refused)
     })
 
-    it('get a new link on the same connection after they reset its stream', async () => {
+    it('by resetting the link stream lose only the link, which reopens on the same connection', async () => {
       const a = await net.world.peer('a')
       const raw = await net.rawPeer(await keyThat(false, a.self))
       const connection = await raw.dial(a.address)
@@ -253,7 +253,7 @@ describe('libp2p transport:', () => {
     })
   })
 
-  it('logs an exception of a handler, and keeps the link', async () => {
+  it('an exception in a message handler is logged, and the link stays up', async () => {
     const [a, b] = [await net.world.peer('a'), await net.world.peer('b')]
     await a.transport.connect(b.address)
     await linked(a, b)
@@ -269,7 +269,7 @@ describe('libp2p transport:', () => {
     assert.ok(isUp(b, a.self))
   })
 
-  describe('a transport', () => {
+  describe('an instance', () => {
     it('accepts no more connections than connectionsMax', async () => {
       const a = await net.world.peer('a', { tuning: { connectionsMax: 2 } })
       const [b, c, d] = [
@@ -286,7 +286,7 @@ describe('libp2p transport:', () => {
       assert.equal(await d.transport.connect(a.address), a.self)
     })
 
-    it('leaves no timer, socket or listener behind', async () => {
+    it('leaves no timer or socket open after close()', async () => {
       const before = resources()
       const [a, b] = [await net.world.peer('a'), await net.world.peer('b', {})]
       await a.transport.connect(b.address)

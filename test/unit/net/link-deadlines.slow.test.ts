@@ -62,7 +62,7 @@ describe('a timeout that allows for event loop stalls', () => {
   })
 })
 
-describe('a timeout signal that allows for event loop stalls', () => {
+describe('a stall-aware timeout signal', () => {
   const time = useTimeAndChance()
 
   for (const [lateMs, leftMs] of [
@@ -70,7 +70,7 @@ describe('a timeout signal that allows for event loop stalls', () => {
     [500, 2_500],
     [60_000, 2_500],
   ] as const) {
-    it(`${leftMs === 2_500 ? 'extends' : 'does not extend'} the timeout when a stall delays its timer by ${lateMs} ms (threshold: 500 ms)`, async () => {
+    it(`${leftMs === 2_500 ? 'is extended' : 'is not extended'} after an event loop stall of ${lateMs} ms (threshold: 500 ms)`, async () => {
       const { signal } = timeoutSignal(2_500)
       time.stall(1_000 + lateMs)
       await time.pass(leftMs - 1)

@@ -37,7 +37,7 @@ describe('a link', () => {
     })
   })
 
-  describe('that is opening', () => {
+  describe('(during setup)', () => {
     it('accepts no message until both streams are open', async () => {
       link.open()
       await time.pass(100)
@@ -67,7 +67,7 @@ describe('a link', () => {
       time.assertNoTimers()
     })
 
-    it('ends at once if the peer resets its stream', async () => {
+    it('ends at once if the peer resets the inbound stream', async () => {
       const { near, far } = await line.peerOpens(LINK_PROTOCOL)
       link.accept(near)
       far.abort(new Error('test'))
@@ -75,7 +75,7 @@ describe('a link', () => {
       assert.deepEqual(events, ['down: the peer reset the link'])
     })
 
-    it('resets a stream that finishes opening after the link has ended', async () => {
+    it('resets its outbound stream if end() was called while the stream was opening', async () => {
       link.open()
       link.end('enough')
       await turns()
@@ -83,7 +83,7 @@ describe('a link', () => {
     })
   })
 
-  describe('that is up', () => {
+  describe('(once established)', () => {
     let ours: Ends
     let theirs: Ends
 
@@ -130,7 +130,7 @@ describe('a link', () => {
       assert.deepEqual([counters.messagesSent, counters.messagesDropped], [0, 20])
     })
 
-    it('ends once, resets both streams, and delivers nothing more', async () => {
+    it('resets both streams on end(), and delivers nothing more', async () => {
       theirs.far.send(new Uint8ArrayList(frame('stop'), frame('late')))
       await turns()
       link.end('again')
@@ -138,7 +138,7 @@ describe('a link', () => {
       assert.deepEqual([ours.far.status, theirs.far.status], ['reset', 'reset'])
     })
 
-    it('delivers what had arrived before the stream of the peer closed', async () => {
+    it("delivers the peer's last message before reporting that the peer has closed", async () => {
       await theirs.near.close()
       theirs.far.send(frame('last'))
       await theirs.far.close()
