@@ -278,7 +278,7 @@ export function createEngineComponents(
     { ...shared, ...stored, format2 },
   )
 
-  // Every hook is called in this order, which is also the order of the work in a commit.
+  // Components are called in this order. Work that they submit enters a commit in the same order.
   lifeCycle.register([
     broadcasts,
     holdBack,

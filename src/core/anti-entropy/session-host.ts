@@ -16,7 +16,7 @@ import type { Dot } from '../dots/dot.ts'
 /** The phases to run after a digest comparison. They depend on earlier sessions with this peer. */
 export interface SessionPlan {
   pull: boolean
-  /** Which items to reconcile. `settled`: those without expiry that are too old to be in flight. */
+  /** Which items to reconcile. A `settled` item has no expiry, and is too old to be in flight. */
   ranges: 'none' | 'settled' | 'all'
   /**
    * This replica has no memory for the peer's items, so do not pull, not even to learn the peer's
@@ -34,8 +34,8 @@ export interface DivergenceListener {
   /** Called when a pull ends. `ahead`: the local dots that the upstream lacks. */
   recordDotsAhead(ahead: DotsByActor): void
   /**
-   * Called when range reconciliation ends. `unmatched`: the dots of upstream items that this
-   * replica has removed, or stores with different content. `isExhaustive`: all items were compared.
+   * Called when range reconciliation ends. `unmatched`: the dots of upstream items that are removed
+   * or different here. `isExhaustive`: all items were compared.
    */
   recordUnmatchedDots(unmatched: readonly Dot[], isExhaustive: boolean): void
 }
@@ -79,13 +79,12 @@ export interface SessionHost extends PeerReportChecks {
   onMissingDotsKnown(missingDots: Map<ActorId, Intervals>, coversAllActors: boolean): void
   onPullCommitted(isPeerFullySynced: boolean): void
   /**
-   * Called when the peer has reported how far it has applied each actor's writes in order.
-   * `actorsAhead`: the actors of which the peer has more writes than this replica.
+   * Called when the peer has reported its write-order watermarks. `actorsAhead`: the actors for
+   * which the peer is ahead of this replica.
    */
   onPeerWatermarks(isVerified: boolean, actorsAhead: Iterable<ActorId>): void
   /**
-   * Whether a replica that has lost track of which writes it applied in order may adopt this peer's
-   * watermarks, after all items have been compared.
+   * Whether this replica may rebuild its lost write-order watermarks from this peer's watermarks.
    */
   mayRebuildWatermarks(): boolean
   /**

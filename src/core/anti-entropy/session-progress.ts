@@ -55,8 +55,8 @@ export class SessionProgress {
   }
 
   /**
-   * Whether the session removed nothing, and found only removals that the mass-deletion guard had
-   * already blocked or that await local expiry. A retry would then change nothing.
+   * Whether a retry would only find the same pending removals again. A removal is pending if the
+   * mass-deletion guard has blocked it, or if the item has expired only by the peer's clock.
    */
   get foundOnlyHeldBackRemovals(): boolean {
     const hasNewHeldBack = this.#channel.host.quarantinedItemCount() > this.#heldBackCountAtStart
@@ -65,8 +65,8 @@ export class SessionProgress {
   }
 
   /**
-   * Merges the peer's version of one key. Returns the dots that the peer stores for the key, but
-   * whose items were not added. `checks` must come from `guardAgainstBogusCounters`.
+   * Merges the peer's version of one key. Returns the dots of the peer's items that are still
+   * missing here. `checks` must come from `guardAgainstBogusCounters`.
    */
   mergePeerKeyState(change: Change, state: KeyState, checks: RemovalChecks): Dot[] {
     const merged = applyKeyState(change, state, checks)

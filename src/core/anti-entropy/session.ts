@@ -17,13 +17,14 @@
  * - An interrupted session keeps what it has committed. The next session requests the rest.
  *
  * A catch-up check is a session that verifies that this replica has everything that the responder
- * had when the session began. Equal digests show that at once. Otherwise the session pulls all
- * missing dots, even those that gossip may still deliver, and then reconciles all items. The pull
- * comes first, so that the removals found afterwards are final: a dot that is in the context
- * without its item never gets the item back.
+ * had when the session began. Equal digests show that at once. Otherwise the check has two steps:
+ * - Pull all missing dots, even recent ones. The context then covers every item that the responder
+ *   has removed, so late gossip cannot add such an item.
+ * - Reconcile all items, because a pull can miss a removal.
  *
- * A pull alone can miss removals. A dot may enter the context without removing what it superseded:
- * as part of an interval, or because a later mutation supersedes it in turn.
+ * Example of a missed removal: write C supersedes B, and B supersedes A. A replica that stores A
+ * receives only C. B's dot enters the context, so no pull fetches B, and A stays. The same happens
+ * if B's dot arrives only as part of an interval.
  *
  * A replica that preserves write order pulls before every range reconciliation, and ignores what
  * the peer changed after that pull (O7 search-as-of-pull). While the replica has applied writes out
@@ -47,8 +48,8 @@ import type { Change } from '../map/change.ts'
 import type { PeerWatermarks } from './pull/peer-watermarks.ts'
 
 /**
- * A catch-up check may pull up to this many dots in parallel with another pull, because receiving
- * them twice costs less than waiting.
+ * Parallel pulls may fetch the same dots twice. If at most this many dots are missing, that costs
+ * less than waiting for the other pull to end.
  */
 const PARALLEL_PULL_DOTS_MAX = 4096
 
@@ -84,8 +85,8 @@ export class RepairSession {
   #phase: 'digest' | 'pull' | 'ranges' | 'resolve' = 'digest'
   #digestRequestCount = 0
   /**
-   * The wall-clock time from which both sides decide which items to leave out of digests and range
-   * reconciliation, as expired or too recent.
+   * The wall-clock time that both sides use as "now" in a comparison. Both then skip the same
+   * expired and recent items.
    */
   #comparisonClock = 0
   #plan: SessionPlan = { pull: false, ranges: 'none' }
@@ -254,9 +255,8 @@ export class RepairSession {
     if (this.#plan.isFutile === true) return this.#startReconciliation()
     if (!this.#plan.pull)
       return this.#needsPullForWriteOrder ? this.#startPull() : this.#startReconciliation()
-    // A catch-up check may pull in parallel with other pulls if few dots are missing. A replica at
-    // its memory limit may do so however many it lacks, because it must still fetch the TTL changes
-    // among them (E11 collect-then-evict).
+    // In a catch-up check, a small pull need not wait for other pulls. A replica at its memory
+    // limit skips the wait too, because it needs the peer's TTL changes (E11 collect-then-evict).
     const isUrgent =
       isCatchUpCheck &&
       (theirs.dots - mine.dots <= PARALLEL_PULL_DOTS_MAX || host.replica.memory.isSkippingItems)

@@ -34,9 +34,9 @@ export interface RepairSizes {
    */
   compared: number
   /**
-   * The number of dots from which a peer counts as bulk syncing: it lags by at least this many, and
-   * has gained at least this many since range reconciliation was last planned. Reconciliation is
-   * then skipped, because it would find only items that are already on their way to the peer.
+   * The threshold for a bulk sync, in dots. A peer is in a bulk sync if its lag and its recent
+   * progress both reach this threshold. Range reconciliation is then skipped, because it would find
+   * only items that are already on their way to the peer.
    */
   fill: number
   /** The maximum number of keys, and of dots, that one request may query the peer about. */

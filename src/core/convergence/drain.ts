@@ -24,16 +24,17 @@ import type { LinkBodies } from '../wire/link.ts'
 import { decodeSyncStatus } from './peer-convergence-check.ts'
 import type { ConvergenceHost } from './peer-convergence-check.ts'
 
-/** The retry delay for a peer that has not confirmed. */
+/** How long to wait before asking a peer again to confirm that it has all local changes. */
 const RETRY_MS = 250
 /**
- * If a peer's last digest showed that it has all local changes, the drain relies on that digest
- * after this delay, without a response. The delay lets the peer announce that it is stopping too.
+ * How long a stopping daemon waits before it accepts a peer's matching digest as a confirmation.
+ * The peer may be stopping too, and could then lose the data. The wait gives the peer time to say
+ * so.
  */
 const SILENT_PEER_MS = 500
 /**
- * The fraction of the drain's remaining time that a peer gets to catch up. A peer that fails must
- * still be able to respond in time, because its response says how many changes it lacks.
+ * The fraction of the remaining shutdown time that a peer gets to catch up. If the peer cannot
+ * catch up, it needs the rest of the time to report how many changes it lacks.
  */
 const PEER_TIMEOUT_FRACTION = 0.9
 /**
@@ -59,8 +60,8 @@ interface DrainRequest {
 interface DrainState {
   id: number
   /**
-   * Whether this daemon is leaving the fleet for good. If so, equal digests are not enough to
-   * finish the drain: only a peer's response shows that it has heard of the departure.
+   * Whether this daemon is leaving the fleet for good. If so, it waits for a response even from a
+   * peer with an equal digest. Only a response proves that the peer knows that this daemon leaves.
    */
   isLeavingFleet: boolean
   /**
@@ -84,13 +85,13 @@ export class ShutdownDrain {
   readonly #host: ShutdownDrainHost
   #state: DrainState | undefined
   /**
-   * A lower bound on how many local dots are also on a peer that stays in the fleet. It is the
-   * highest dot count at which this replica's digest has matched such a peer's.
+   * A lower bound on how many of the dots seen here have reached a peer that stays in the fleet.
+   * Matching digests raise the bound.
    */
   #replicatedDotCount = 0
   /**
-   * Whether every peer from which this replica may have copied data is still linked and running.
-   * False if the replica already had data at startup.
+   * Whether every peer that may have sent data to this replica is still linked and running. Data
+   * loaded from disk has unknown sources, so a replica that starts with data sets this to false.
    */
   #areAllSourcesLinked: boolean
   #nextId = FIRST_ID
@@ -135,8 +136,8 @@ export class ShutdownDrain {
     peer.stopping = drained ? 'drained' : 'draining'
     const drain = this.#state
     if (drain !== undefined && isNews && this.#runningPeers().length > 0) {
-      // The stopping peer may rely on this daemon to pass its changes on to a running peer. So
-      // confirmations that predate the latest local changes no longer count.
+      // The stopping peer may have just handed its changes to this daemon, which must pass them on.
+      // So discard the confirmations that do not cover everything that this replica now has.
       const { dots } = this.#host.replica.context
       for (const [other, request] of drain.requests)
         if (request.dots !== dots) drain.requests.delete(other)
@@ -199,8 +200,8 @@ export class ShutdownDrain {
   }
 
   /**
-   * Whether this replica is still in its initial sync, and has only data copied from peers that are
-   * still running. The drain then skips the peers' catch-up, which would take as long as that sync.
+   * Whether this replica is in its initial sync, and has only copies of data from running peers.
+   * Such a replica has nothing to hand over, so it need not wait for peers before it stops.
    */
   #isInInitialSyncWithNoUniqueData(): boolean {
     return this.#areAllSourcesLinked && this.#host.isNew()
@@ -294,8 +295,8 @@ export class ShutdownDrain {
 }
 
 /**
- * How many of this replica's dots the last digest comparison showed the peer to have: all dots at
- * that time if the digests were equal, otherwise 0.
+ * Returns a lower bound on the dots that the peer shares with this replica. If the last digests
+ * matched, the bound is their dot count. Otherwise it is 0.
  */
 function countDotsKnownOnPeer({ lastDigest, dots }: Peer): number {
   return lastDigest?.agreed === true ? (dots?.seen ?? 0) : 0

@@ -2,9 +2,9 @@
  * The convergence check between one daemon and its linked peers.
  *
  * Under continuous writes no two digests are ever equal, so the check refers to the time T of the
- * request. Success means: every mutation that one of these daemons acknowledged before T has
- * reached all of them (each has its item or a later one), and none of them has an item that one of
- * them had removed before T.
+ * request. Success guarantees two things for these daemons:
+ * - Every daemon has every write that was acknowledged before T, or a write that supersedes it.
+ * - No daemon stores an item that was removed before T.
  *
  * 1. *Gather phase.* This replica catches up with each peer, in an anti-entropy session that began
  *    after T (`anti-entropy/session.ts`). It then has every change that any of them had at T,
@@ -110,7 +110,7 @@ export class PeerConvergenceCheck {
     this.#host = host
   }
 
-  // Checks that this daemon starts.
+  // The initiator side of a convergence check.
 
   startCheck(id: number, withinMs: number): void {
     const { mono, wall } = this.#host.now()
@@ -153,8 +153,8 @@ export class PeerConvergenceCheck {
   }
 
   /**
-   * Asks a peer to catch up with this replica. The request is sent even if this replica has failed
-   * to catch up itself, so that the result names the peers that are behind.
+   * Asks a peer to catch up with this replica. The peer is asked even if the check has already
+   * failed, because the response tells the operator whether the peer is behind.
    */
   #askPeerToCatchUp(check: RunningCheck, index: number, progress: PeerProgress): void {
     if (progress.there !== undefined || this.#host.peers.get(progress.peer.id) !== progress.peer)
@@ -233,7 +233,7 @@ export class PeerConvergenceCheck {
     }
   }
 
-  // Checks that peers start.
+  // The responder side of a convergence check.
 
   onRequest(peer: Peer, { id, withinMs }: LinkBodies['convergeAsk']): void {
     if (peer.queuedChecks.length >= CATCH_UP_CHECKS_MAX)
@@ -258,7 +258,10 @@ export class PeerConvergenceCheck {
     this.#host.send(peer, 'convergeAnswer', { id, proven, why, missingMs, ...rest })
   }
 
-  /** Overrides the state reported to a peer if this replica has diverged or lost records. */
+  /**
+   * The sync state to report to a peer. Normally this is `catchUpState`. Local data loss or
+   * divergence can override it.
+   */
   #syncStateToReport(catchUpState: SyncState): SyncState {
     const readOnlyState = this.#host.readOnlySyncState()
     if (readOnlyState === 'diverged') return readOnlyState

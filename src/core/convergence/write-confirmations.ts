@@ -2,10 +2,11 @@
  * Write acknowledgements from peers, and read-your-writes across daemons.
  *
  * - *Confirm*: a client waits until N peers have a write of this daemon. Each linked peer is asked
- *   (`coverAsk`), including peers that link later. A peer responds (`coverAnswer`) once it has the
- *   write in a synced commit; there is no negative response. If the direct peers are too few or too
- *   slow, they *relay* the request. Each forwards the request to its own peers once it has the
- *   write, and passes their responses back.
+ *   (`coverAsk`), including peers that link later. A peer responds (`coverAnswer`) once it has
+ *   fsynced the write; there is no negative response. If the direct peers are too few or too slow,
+ *   they *relay* the request. Each forwards the request to its own peers once it has the write, and
+ *   passes their responses back.
+ * - *Await*: a client has written to another daemon, and waits until the write arrives here.
  * - *Await*: a client waits until this daemon has a write that it made on another daemon.
  *
  * A daemon has a write when it has applied that write and all earlier ones of the same writer

@@ -76,7 +76,10 @@ export class CompactionScheduler {
   readonly #keyScanQueue = new Map<string, number>()
   #currentKeyScan: KeyScan | undefined
   readonly #keysBeingCleanedUp = new Set<string>()
-  /** Counters that this daemon incremented before its clock was trusted; undefined once it is. */
+  /**
+   * Counters whose increments still need a timestamp, because the local clock is not trusted yet.
+   * The set becomes undefined when the clock is trusted.
+   */
   #countersToTimestamp: Set<string> | undefined = new Set()
   #countersToTimestampBytes = 0
   #nextTimestampingAt: number
@@ -120,8 +123,8 @@ export class CompactionScheduler {
   }
 
   /**
-   * Queues a scan of a key's elements. An already queued key keeps its due time, so that it does
-   * not delay the keys behind it.
+   * Queues a scan of a key's elements. If the key is already queued, its due time stays unchanged,
+   * because the FIFO queue must remain sorted by due time.
    */
   #enqueueKeyScan(key: string, mono: number): void {
     if (!this.#keyScanQueue.has(key)) this.#keyScanQueue.set(key, mono + SCAN_DELAY_MS)
@@ -255,7 +258,10 @@ export class CompactionScheduler {
     return [...internalKeys]
   }
 
-  /** Whether this daemon wrote the item, and the item would expire before its key does. */
+  /**
+   * Whether this daemon must extend the expiry of an item that it wrote. In data format 1 each item
+   * has its own expiry, which can fall behind when the key's TTL is extended.
+   */
   #expiresBeforeKey(item: Item): boolean {
     if (!this.#isWrittenByThisDaemon(item) || parseSubkey(item.key)?.tag === 't') return false
     const keyTtl = keyTtlOf(createCommittedView(this.#host.replica), userKeyOf(item.key))
@@ -263,9 +269,8 @@ export class CompactionScheduler {
   }
 
   /**
-   * Whether purging an expired item would make old values of its key visible again. That can happen
-   * in data format 1, where a key's TTL is an item of its own. If so, schedules a write that
-   * replaces the TTL item or deletes those values.
+   * In data format 1, an expired TTL item can hide old values of its key. If purging `item` would
+   * reveal such values, this method schedules a cleanup and returns true.
    */
   shouldDeferPurge(item: Item, { wall }: Now): boolean {
     const subkey = isSubkey(item.key) ? parseSubkey(item.key) : undefined

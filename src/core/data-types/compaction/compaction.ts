@@ -39,7 +39,7 @@ import type { CounterState, CounterShards } from '../counter/shards.ts'
 import { newTombstoneExpiry, hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { rewriteWithNewDot } from '../write/item-rewrite.ts'
 
-/** Compacts the items under one internal key, as far as they are due for a rewrite by this daemon. */
+/** Rewrites the items under one internal key that need compaction (see the file header). */
 export function compactInternalKey(txn: WriteTransaction, internalKey: string): void {
   const key = userKeyOf(internalKey)
   if (txn.clockInDoubt) return
@@ -103,8 +103,8 @@ function rewriteCounterItem(
 }
 
 /**
- * Whether `knownResets` cancels increments by one of `peers` that are not yet marked as cancelled
- * in `itemResets`, the resets recorded in one counter item.
+ * Whether `knownResets` has a reset that `itemResets` lacks. Only the counter shards of `peers` are
+ * compared.
  */
 function isMissingCounterResets(
   itemResets: CounterShards,
@@ -118,9 +118,9 @@ function isMissingCounterResets(
 }
 
 /**
- * Whether one of `items`, typically a tombstone, will expire within half of the tombstone retention
- * period, and before the given counter item. The increments that the tombstone cancels would then
- * count again.
+ * Whether a tombstone among `items` expires soon, while the counter item lives on. "Soon" means
+ * within half of the retention period. Once the tombstone is gone, the increments that it cancelled
+ * would count again.
  */
 function isTombstonePastHalfRetention(
   { expiry: counterExpiry }: Item,

@@ -14,7 +14,7 @@ const PLACES_MAX = 340
  */
 const DIGITS_MAX = 400
 export const DECIMAL_CHARS_MAX = DIGITS_MAX + PLACES_MAX + 10
-/** The decimal places that a reader sees, as in Redis. */
+/** The maximum number of decimal places shown to clients, as in Redis. */
 const PLACES_SHOWN = 17
 
 /** Canonicalizes a number in decimal or scientific notation. Undefined if invalid or too large. */

@@ -21,13 +21,14 @@ import { sumOfDecimals } from './decimals.ts'
 import { counterStateOfItem, isTombstone } from './item-state.ts'
 
 /**
- * Selects the items of a counter whose state goes into the item that this daemon is about to write.
+ * Selects the counter items to merge into this daemon's next write.
  *
- * Increments that this daemon made in another key generation (one lifetime of a key) normally stay
- * in their own item, so that a peer's TTL or reset for that generation still applies to them
- * (E5 standalone-tombstone). The exception is a daemon that has or needs a rollup, the single total
- * of its old increments. A rollup must include the old increments of every generation
- * (K6 delayed-compaction).
+ * Normally selects all items except this daemon's increments from other key generations (lifetimes
+ * of the key). Those stay separate, so that their own generation's TTL or reset still applies
+ * (E5 standalone-tombstone).
+ *
+ * If this daemon has increments old enough to be summed into a rollup, selects all items. A rollup
+ * must cover every generation (K6 delayed-compaction).
  */
 export function selectInputsForCounterWrite(
   txn: WriteTransaction,
@@ -62,12 +63,12 @@ export function computeIncrementedState(
   by: Increment,
 ): CounterState {
   const { actor, localPeerHash: peer, nextCounter, wall, clockInDoubt } = txn
-  // Never go back before the time up to which this daemon's increments were rolled up into one
-  // total. A merge would discard the new increment as already counted (K6 delayed-compaction).
+  // The timestamp must not be earlier than the cutoff of this daemon's rollup (the sum of its old
+  // increments). A merge would discard the increment as already counted (K6 delayed-compaction).
   const now = Math.max(wall, findRollupOfOldShards(state.plus, peer)?.at ?? 0)
   const current = findShardToIncrement(txn, internalKey, state.plus)
-  // Each increment overwrites its shard's timestamp, and writes none if the clock is not trusted.
-  // In that case start a new shard, unless the existing one has no timestamp to lose.
+  // If the clock is not trusted, an increment would erase its shard's timestamp. So if the shard
+  // has a timestamp, start a new shard instead.
   const isRecent =
     current?.ms === Infinity || (!clockInDoubt && now - (current?.ms ?? 0) < TOMBSTONE_RETENTION_MS)
   const mayContinue = current !== undefined && isRecent && fitsInt64(current.sum + by.sum)
@@ -87,12 +88,12 @@ export function computeIncrementedState(
 }
 
 /**
- * Finds the counter shard (running total) that this process may add to. The shard must include the
- * process's latest increment, or that increment would be lost (K7 shard-continuity).
+ * Finds the counter shard (running total) that this process may add to. The shard must be up to
+ * date, or an increment would be lost (K7 shard-continuity).
  *
- * A cache normally identifies the latest increment. On a cache miss, the shard qualifies if the
- * item written by its last increment is still stored: a later increment would have replaced that
- * item.
+ * A cache normally shows whether the shard is up to date. On a cache miss, look for the item that
+ * this process wrote with the shard. If that item is still stored, no later increment has replaced
+ * it.
  */
 function findShardToIncrement(
   txn: WriteTransaction,

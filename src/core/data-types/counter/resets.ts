@@ -2,12 +2,12 @@
  * A put or a delete resets a counter by writing tombstones, which list the increments that it
  * cancels (K1 observed-reset, E5 standalone-tombstone).
  *
- * A tombstone must outlive the key's new value, so it normally has its own expiry and belongs to no
- * key generation (one lifetime of a key). Even frequent resets then leave only one tombstone per
+ * A tombstone must outlive the key's new value, so it normally has its own expiry, independent of
+ * the key's TTL. The next reset replaces the tombstone. So a counter keeps only one tombstone per
  * incrementing daemon (K18 tombstone-limit).
  *
- * If the counter has already expired, its tombstone matters only if a peer has extended the TTL. So
- * that tombstone joins the expired generation, and is garbage collected with it.
+ * If the counter has already expired, the tombstone matters only if a peer has extended the TTL.
+ * Such a tombstone is garbage collected together with the expired counter.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -28,7 +28,8 @@ import { counterStateOfItem, isTombstone } from './item-state.ts'
 /**
  * Maximum counter shards (running totals) that a tombstone lists per actor. An actor starts a new
  * shard whenever the key has expired, so without a limit the tombstone would grow with every reset.
- * Older shards can be left out: the counter's own items have long marked them as cancelled
+ *
+ * Omitting older shards is safe, because the counter items already record their reset
  * (K3 repeat-resets).
  */
 const SHARDS_PER_ACTOR_MAX = 8
@@ -71,8 +72,9 @@ export function replaceWithTombstones(
 }
 
 /**
- * Resets a counter with a separate tombstone for each daemon that incremented it. A daemon that is
- * short of memory can then evict the tombstone for its own increments (K18 tombstone-limit).
+ * Resets a counter with one tombstone per incrementing daemon. Only that daemon can bring its
+ * cancelled increments back, so it can safely evict its own tombstone to free memory
+ * (K18 tombstone-limit).
  */
 function writeTombstonePerDaemon(
   txn: WriteTransaction,
@@ -86,8 +88,8 @@ function writeTombstonePerDaemon(
   let remaining = items
   for (const peer of peers) {
     const itemsOfPeer = remaining.filter((item) => hasOnlyCounterShardsOf(item, peer))
-    // An atomic write may make only so many mutations. Count only the first tombstone towards that
-    // limit.
+    // The client made a single reset, so only one tombstone counts towards the mutation limit of an
+    // atomic write.
     if (remaining !== items) txn.step.allowExtraMutation()
     remaining = remaining.filter((item) => !itemsOfPeer.includes(item))
     writeResetTombstone(txn, internalKey, itemsOfPeer, shardsOfPeer(plus, peer), undefined, items)
@@ -96,7 +98,8 @@ function writeTombstonePerDaemon(
 
 /**
  * Replaces the counter items among `items` with one tombstone, which cancels the increments in
- * `observedShards`. Its retention period starts no earlier than any timestamp in `itemsForExpiry`.
+ * `observedShards`. The tombstone expires at least `TOMBSTONE_RETENTION_MS` after the newest item
+ * in `itemsForExpiry` was written.
  */
 function writeResetTombstone(
   txn: WriteTransaction,

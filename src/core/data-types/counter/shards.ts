@@ -9,9 +9,9 @@
  * is the difference. So a reset cancels exactly the increments that it observed, and concurrent
  * increments survive.
  *
- * To keep a counter small, each daemon adds up its old shards into one *rollup shard*. A rollup
- * includes all shards of its daemon whose `ms` is before the rollup's `at`, so a merge discards
- * those shards.
+ * To keep a counter small, each daemon sums its old shards into one *rollup shard*. The rollup has
+ * a cutoff time. If a shard of that daemon has been idle since before the cutoff, the rollup
+ * already counts it, and a merge discards it.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -19,8 +19,8 @@ import { PEER_HASH_BYTES, peerHashOfActor } from '../../dots/dot.ts'
 import { negateDecimal, sumOfDecimals } from './decimals.ts'
 
 /**
- * How long counter tombstones are kept. Counters stay exact across a network partition, or a
- * restore from a backup, of up to this age.
+ * How long counter tombstones are kept. A counter can become inexact if a partition lasts longer
+ * than this, or if an older backup is restored.
  */
 export const TOMBSTONE_RETENTION_MS = 7 * 24 * 60 * 60_000
 /**
@@ -30,8 +30,8 @@ export const TOMBSTONE_RETENTION_MS = 7 * 24 * 60 * 60_000
 const ROLLUP_AFTER_MS = 2 * TOMBSTONE_RETENTION_MS
 /**
  * Maximum counter shards (running totals) that one daemon may have in one counter. Further
- * increments are rejected. A tombstone may list the shards of several daemons, and must stay below
- * `SHARDS_MAX` in `shard-codec.ts` to be decodable.
+ * increments are rejected. The limit is far below the decoder's `SHARDS_MAX` (`shard-codec.ts`),
+ * because one tombstone may list the shards of several daemons.
  */
 export const SHARDS_PER_DAEMON_MAX = 4_096
 
@@ -43,9 +43,8 @@ export interface CounterShard {
   /** Sequence number of the shard's first increment; 0 for a rollup of several old shards. */
   readonly start: number
   /**
-   * Sequence number of the latest increment in `sum`. A rollup of old shards stores a wall-clock
-   * time in milliseconds instead: it includes every shard of its daemon last incremented before
-   * then.
+   * Sequence number of the latest increment in `sum`. In a rollup of old shards, this field holds
+   * the rollup's cutoff time instead, in wall-clock milliseconds.
    */
   readonly at: number
   readonly sum: bigint
@@ -54,8 +53,8 @@ export interface CounterShard {
    */
   readonly decimal?: string | undefined
   /**
-   * An upper bound on the time of the latest increment, in wall-clock milliseconds. Infinity if the
-   * local clock may have been wrong at that increment, and in a rollup of old shards.
+   * An upper bound on the time of the latest increment, in wall-clock milliseconds. Infinity means
+   * no timestamp: either the clock was not trusted, or the shard is a rollup of old shards.
    */
   readonly ms: number
 }
@@ -149,8 +148,8 @@ export function counterFloatPart({ plus, minus }: CounterState): string | undefi
     if (decimal !== undefined && !includesIncrement(minus, id, at))
       terms.push(decimal, negateDecimal(minus.get(id)?.decimal))
   }
-  // A reset may refer to an old shard that has since been added into its daemon's rollup total. The
-  // amount that was reset must still be subtracted.
+  // A shard is missing from `plus` if it was merged into a rollup. The rollup still includes the
+  // shard's amount, so the reset must still be subtracted.
   for (const [id, { decimal }] of minus) if (!plus.has(id)) terms.push(negateDecimal(decimal))
   return sumOfDecimals(terms)
 }
@@ -198,18 +197,19 @@ export function shardsOfPeer(shards: CounterShards, peer: string): CounterShards
 }
 
 /**
- * Adds up a daemon's own old counter shards into one rollup shard. Call it only while the clock is
- * trusted. A shard without a timestamp gets one, or it would never count as old. A reset's copy of
- * that shard gets the same timestamp, so that both age out together.
+ * Sums a daemon's own old counter shards into one rollup shard. Call this only while the clock is
+ * trusted.
+ *
+ * Also adds missing timestamps, without which a shard never counts as old. A shard gets the same
+ * timestamp in `plus` and in `minus`, so that both entries age out together.
  */
 export function compactShards(
   { plus, minus }: CounterState,
   peer: string,
   wallMs: number,
 ): CounterState {
-  // Never go back before the time up to which this daemon's increments were rolled up into one
-  // total. A merge would discard a shard with an earlier timestamp as already counted
-  // (K6 delayed-compaction).
+  // New timestamps must not be earlier than the rollup's cutoff time. A merge would discard such a
+  // shard as already counted (K6 delayed-compaction).
   const now = Math.max(wallMs, findRollupOfOldShards(plus, peer)?.at ?? 0)
   const timed = mapShards(plus, (shard) => (lacksTimestamp(shard) ? { ...shard, ms: now } : shard))
   const timedMinus = mapShards(minus, (shard) =>
@@ -227,8 +227,7 @@ export function areShardsCompacted(shards: CounterShards, wallMs: number): boole
 }
 
 /**
- * Whether a daemon has added up old counter shards into a rollup, or has a shard old enough for
- * that.
+ * Whether `shards` contains a rollup (a sum of old shards), or a shard that is due for a rollup.
  */
 export function hasOrNeedsShardRollup(shards: CounterShards, wallMs: number): boolean {
   return [...shards.values()].some(

@@ -1,7 +1,7 @@
 /**
- * Write commands for the tombstones of counter resets. A tombstone lists the increments that a
- * reset cancelled. To free memory, it can be deleted before it expires (K18 tombstone-limit). Those
- * increments must stay cancelled even then (K19 keep-needed-tombstone).
+ * Write commands for counter tombstones. A tombstone lists the increments that a reset cancelled. A
+ * daemon may evict tombstones to free memory (K18 tombstone-limit). The cancelled increments must
+ * not count again afterwards (K19 keep-needed-tombstone).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -28,8 +28,9 @@ import type { CounterShard, CounterShards } from './shards.ts'
 const SCAN_ITEMS_PER_COMMIT = 2_000
 
 /**
- * Whether an item is the tombstone of a counter reset, and has its own expiry. The reset of an
- * already expired counter is excluded: its tombstone is garbage collected with the expired key.
+ * Whether an item is a counter tombstone that expires independently of its key. If a counter had
+ * expired before its reset, the tombstone is garbage collected with the key, and this returns
+ * false.
  */
 function isResetTombstone(item: Item): boolean {
   return item.hasCounts && item.generation === undefined && isTombstone(item)
@@ -65,9 +66,8 @@ export function makeEvictTombstonesCommand(bytes: number, whose: 'own' | 'all'):
 }
 
 /**
- * Deletes a tombstone without undoing its counter reset. The increments that it cancels are first
- * marked as cancelled in the items that hold them (K3 repeat-resets). An item that is left with
- * only cancelled increments is deleted too.
+ * Deletes a tombstone without undoing its counter reset: first copies the reset into the affected
+ * counter items (K3 repeat-resets). Also deletes the counter items that are then fully reset.
  */
 function applyAndDeleteTombstone(txn: WriteTransaction, tombstone: Item): void {
   const internalKey = tombstone.key
@@ -92,11 +92,12 @@ function missingShards(known: CounterShards, shards: CounterShards): [string, Co
 }
 
 /**
- * Returns a command that recreates, in the same commit, the tombstones that `change` removes too
- * early (K19 keep-needed-tombstone). Undefined if there are none.
+ * Returns a command that restores the counter tombstones that are still needed
+ * (K19 keep-needed-tombstone), or undefined if `change` removes none. The command runs in the same
+ * commit.
  *
- * A peer's removal of a tombstone can arrive before its removal of the cancelled increments.
- * Without the tombstone, those increments would count again.
+ * A peer may delete both a tombstone and the increments that it cancels. If the tombstone's
+ * deletion arrives first, those increments would count again.
  */
 export function makeRestoreTombstonesCommand(change: Change): Command<void> | undefined {
   if (change.format === 1) return undefined

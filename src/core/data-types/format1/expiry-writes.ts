@@ -26,8 +26,8 @@ import { TOMBSTONE_RETENTION_MS } from '../counter/shards.ts'
 import { isTombstone } from '../counter/item-state.ts'
 
 /**
- * Returns the expiry that a new item of the key must have. If the key has expired, first starts a
- * new key generation (one lifetime of a key), and sets `isNew`.
+ * Returns the expiry for a new item, so that the item expires with the rest of the key. If the key
+ * has expired, first starts a new key generation (lifetime of the key). `isNew` reports that case.
  */
 export function joinOrStartKeyGeneration(
   txn: WriteTransaction,
@@ -46,9 +46,9 @@ export function joinOrStartKeyGeneration(
  * Prepares an expired key for being recreated. The old values are hidden, not removed, because a
  * peer may have extended the TTL (K9 hide-expired-subkeys).
  *
- * An item's expiry time also encodes its key generation. So values whose writers did not know of
- * the TTL are rewritten with an expiry of the ended generation. That expiry is far in the future,
- * because a TTL extension may still arrive.
+ * Reads recognize an old value by the generation id that is encoded in its expiry. A value written
+ * concurrently with the TTL lacks that id, so it is rewritten with the id. Its new expiry is days
+ * away, so that the value survives until a TTL extension can arrive.
  */
 function startKeyGeneration(txn: WriteTransaction, key: string): void {
   const { ended } = readKeyGenerations(txn, key)
@@ -100,23 +100,23 @@ export function readKeyGenerations(txn: WriteTransaction, key: string): KeyGener
 }
 
 /**
- * Returns the first expiry time at or after `until` that is safe to give to a new item. Data
- * format 1 uses the last four digits of an expiry as the id of a key generation, and reads hide all
- * items with the id of an ended generation.
+ * Returns an expiry at or just after `until` that does not hide a new item. In data format 1, the
+ * last four digits of an expiry identify a key generation (lifetime of the key). Reads hide the
+ * items of ended generations, so the result avoids their digits.
  */
 export function pickNonCollidingExpiry(txn: WriteTransaction, key: string, until: number): number {
   return encodeKeyGenerationInExpiry(until, undefined, readKeyGenerations(txn, key).ended)
 }
 
 /**
- * Overwrites the key's stored TTL, in data format 1. `ttl.until` is the deadline that clients see.
- * `itemExpiry` is when the stored items may be purged; 0 for never.
+ * Overwrites the item that stores the key's TTL in data format 1. `ttl.until` is the deadline that
+ * clients see. `itemExpiry` is the expiry of the TTL item itself; 0 for never.
  */
 export function writeKeyTtl(txn: WriteTransaction, key: string, ttl: KeyTtl, itemExpiry = 0): void {
   const name = encodeSubkey(key, 't')
   const old = txn.siblings(name)
-  // Even if the key no longer expires, remember when its previous TTLs run out. If the key is
-  // deleted later, `removeKeyTtl` must keep a tombstone until then.
+  // Even if the key no longer expires, record the latest expiry of its old TTLs. Peers may store
+  // those TTLs until that time, so `removeKeyTtl` needs a tombstone that lasts as long.
   const previousExpiry = itemExpiry === 0 ? latestRecordedExpiry(old) : 0
   const ended =
     previousExpiry > Math.max(0, ...ttl.ended) ? [...ttl.ended, previousExpiry] : ttl.ended
@@ -145,8 +145,9 @@ export function deleteItemsOutlivingTtl(
 }
 
 /**
- * Returns a predicate for the unexpired items that belong to no key generation listed in the key's
- * TTL. With `includeAll`, it matches every item in data format 1. It never matches tombstones.
+ * Returns a predicate for the items that would outlive the key, because their writers did not know
+ * of its TTL. With `includeAll`, the predicate matches all format 1 items. It never matches
+ * tombstones.
  */
 function makeOutlivesTtlPredicate(
   view: MapView,
@@ -163,8 +164,8 @@ function makeOutlivesTtlPredicate(
 }
 
 /**
- * Whether purging the expired `ttlItem` could make old values of its key visible again. If so,
- * `cleanUpExpiredKeyTtl` must run first.
+ * Whether `cleanUpExpiredKeyTtl` must run before the expired `ttlItem` is purged. A TTL item hides
+ * the key's expired values, so purging it could make them visible again.
  */
 export function shouldCleanUpExpiredKeyTtl(
   view: MapView,
@@ -173,7 +174,7 @@ export function shouldCleanUpExpiredKeyTtl(
   wall: number,
 ): boolean {
   if (mergeKeyGenerations([ttlItem], wall).ended.length > 0) return true
-  // The key may be live again, because it was recreated or got a later TTL.
+  // If the key was recreated or got a later TTL, its values are live and need no cleanup.
   if (!isKeyTtlExpired(view, key, wall)) return false
   const outlivesTtl = makeOutlivesTtlPredicate(view, key, wall)
   for (const name of internalKeysAfter(view, key, undefined, outlivesTtl)) {
@@ -183,12 +184,11 @@ export function shouldCleanUpExpiredKeyTtl(
 }
 
 /**
- * Makes it safe to purge `ttlItem`, the expired item that stores a key's TTL. If the key has
- * expired, deletes the values that would otherwise reappear.
- *
- * `ttlItem` may also hide values from earlier lifetimes of the key. These values must not be
- * deleted, because they may still be live on a peer. So a tombstone replaces `ttlItem`, and hides
- * them until they expire.
+ * Makes it safe to purge `ttlItem`, the expired item that stores a key's TTL. Without `ttlItem`,
+ * two kinds of values would reappear:
+ * - Values whose writers did not know of the TTL. If the key has expired, they are deleted.
+ * - Values from earlier lifetimes of the key. A delete would replicate to peers, where they may
+ *   still be live. So a tombstone replaces `ttlItem`, and hides them until they expire.
  */
 export function cleanUpExpiredKeyTtl(txn: WriteTransaction, key: string, ttlItem: Item): void {
   if (isKeyTtlExpired(txn, key, txn.wall)) deleteItemsOutlivingTtl(txn, key)

@@ -7,12 +7,13 @@
  * later. They are hidden instead.
  *
  * To tell old items from new ones, each lifetime of the key, a *key generation*, has an id. Items
- * have no field for this id, so it is encoded as the last four digits of their expiry time.
+ * have no field for this id, so it is encoded as the last four digits of their expiry time. For
+ * example, an item with the expiry 1700000004321 belongs to generation 4321.
  *
- * The TTL is an item of its own, with the value `deadline;live;ended`. `live` and `ended` list one
- * expiry time per generation, and reads hide the items of the ended generations. Empty trailing
- * parts are omitted. The TTL item's own expiry identifies the current generation, so neither list
- * repeats it.
+ * The TTL is an item of its own, with the value `deadline;live;ended`. Empty trailing parts are
+ * omitted. `live` and `ended` are lists of generations, each written as an expiry time. Reads hide
+ * the items of the ended generations. The TTL item itself belongs to the current generation, so
+ * `live` omits that generation.
  *
  * Among concurrent TTL items the latest deadline wins, and a generation is live if any of them
  * lists it as live.
@@ -32,14 +33,14 @@ export const GENERATIONS_MAX = 64
 const TTL_VALUE_BYTES_MAX = 4_096
 const TTL_VALUE_PATTERN = /^(\d{1,16})?(?:;([\d,]*))?(?:;([\d,]*))?$/
 /**
- * The greatest allowed expiry time. Encoding a key generation id in an expiry adds up to 9,999 ms,
- * and the sum must still be a safe integer.
+ * The greatest allowed expiry time. An expiry may be increased by as much as 9,999 ms, to store an
+ * id in its last four digits. The result must still be a safe integer.
  */
 export const EXPIRY_MAX = Number.MAX_SAFE_INTEGER - GENERATION_ID_COUNT
 
 /**
- * The live and the ended generations (lifetimes) of a key. Each is represented by the time at which
- * its last item expires, in wall-clock milliseconds.
+ * A key's generations (lifetimes). Each number is the latest item expiry of one generation, in
+ * wall-clock milliseconds. After concurrent writes, several generations can be live.
  */
 export interface KeyGenerationExpiries {
   live: readonly number[]
@@ -99,8 +100,8 @@ export function mergeKeyGenerations(
 }
 
 /**
- * The latest expiry time that these TTL items have or list; 0 if there is none. Until that time, a
- * peer may still store one of them, or an older TTL of the same key.
+ * The time until which a peer may still store these TTL items, or an older TTL of the same key; 0
+ * if the items record no expiry.
  */
 export function latestRecordedExpiry(ttlItems: readonly Item[]): number {
   const expiries = ttlItems.flatMap((item) => {
@@ -123,9 +124,9 @@ function extractKeyGenerationId(expiry: number): number {
 }
 
 /**
- * Rounds `earliest` up to an expiry time whose last four digits are the wanted key generation id.
- * With `sameIdAs`, the id is that of this expiry time. Otherwise it is a new id, which no time in
- * `endedExpiries` has.
+ * Rounds `earliest` up, so that its last four digits hold a key generation id. If `sameIdAs` is
+ * given, copies the last four digits of `sameIdAs`. Otherwise picks digits that are unused in
+ * `endedExpiries`.
  */
 export function encodeKeyGenerationInExpiry(
   earliest: number,
@@ -156,8 +157,9 @@ function maxExpiryPerKeyGeneration(expiries: readonly number[]): number[] {
 }
 
 /**
- * Encodes a key's TTL as `deadline;live;ended`. `itemExpiry` is the expiry of the item that will
- * store the result; 0 for never. The decoder adds it to `live`, so it is left out here.
+ * Encodes a key's TTL: the deadline, then the live and the ended key generations. `itemExpiry` is
+ * the expiry of the TTL item itself; 0 for never. The decoder derives one live generation from
+ * `itemExpiry`, so the encoding omits that generation.
  */
 export function encodeKeyTtl({ until, live, ended }: KeyTtl, itemExpiry: number): Uint8Array {
   const others = maxExpiryPerKeyGeneration(live).filter(

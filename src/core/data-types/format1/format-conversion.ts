@@ -79,8 +79,8 @@ export function makeFormatDowngradeCommand(onBlockingKey: (key: string) => void)
       generations === undefined ? findKeyBlockingDowngrade(txn.committed, txn.wall) : undefined
     if (blockingKey !== undefined) return onBlockingKey(blockingKey)
     generations ??= [...txn.committed.generations.all()]
-    // Delete the counter reset tombstones whose keys exceed the older format's length limit. This
-    // is safe, because no peer has seen the increments that were reset.
+    // Delete the counter tombstones whose keys are too long for format 1. Such keys exist only in
+    // format 2 data, which no peer has seen. So no peer can bring the cancelled increments back.
     tombstones ??= findTombstonesOverKeyLimit(txn.committed)
     for (; tombstones.length > 0; tombstones.pop()) {
       txn.step.yieldIfFull()

@@ -50,9 +50,10 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
   setExpiry: writing.setExpiry,
 
   /**
-   * Clears the destination of a command such as SUNIONSTORE. Normally the whole key is removed. But
-   * a set may also be an input of the command, so its members must stay if the write can span
-   * several commits. Then only its TTL is removed, so that the result does not inherit that TTL.
+   * Clears the destination of a command such as SUNIONSTORE. Normally removes the whole key.
+   *
+   * If the destination is a set, it may also be an input. So a write that can span several commits
+   * removes only the TTL here, and removes the old members at the end.
    *
    * The returned command calls `txn.rules`, because the data format may change between commits.
    */

@@ -228,8 +228,8 @@ export function setExpiry(
     until === 0 ? 0 : encodeKeyGenerationInExpiry(earliestExpiry, progress.expiry ?? live[0], ended)
   progress.expiry = expiry
   const liveIds = extractKeyGenerationIds([...live, expiry])
-  // An expiry time also encodes the id of a key generation. An item keeps its expiry only if that
-  // generation is live. Otherwise the item would need a rewrite when the key is next recreated.
+  // An item keeps its expiry only if the expiry encodes a live key generation. An item outside
+  // those generations would need a rewrite later, to hide it when the key is recreated.
   const mayKeepExpiry = (itemExpiry: number): boolean =>
     itemExpiry >= until && itemExpiry <= expiry && hasKeyGenerationId(itemExpiry, liveIds)
   if (progress.isRenewed !== true) {
@@ -240,8 +240,8 @@ export function setExpiry(
     }
     const beforeYield = (): void => {
       // Write the new TTL before yielding, or the key could expire under its old TTL before the
-      // next commit. If the daemon then crashes, the background compactor extends the remaining
-      // items.
+      // next commit. If the daemon then crashes, background compaction finishes updating the items'
+      // expiries.
       if (progress.generationsNamed === undefined) writeTtl()
     }
     rewriteItemExpiries(
@@ -294,8 +294,8 @@ function rewriteItemExpiries(
       if (txn.step.isFull()) beforeYield?.()
       txn.step.yieldIfFull()
       rewriteWithNewDot(txn, name, item, { expiry })
-      // Record the key generation of the item's old expiry, so that the new TTL lists it as live. A
-      // peer may consider that generation ended, because of a TTL that has not arrived here yet.
+      // The old expiry encodes the id of a key generation. List that generation as live in the new
+      // TTL, to override a peer's concurrent TTL that lists it as ended.
       if (item.expiry !== 0 && generations.size < GENERATIONS_MAX) generations.add(item.expiry)
     }
     progress.subkey = name
@@ -318,8 +318,8 @@ function isPlainRegister(item: Item): boolean {
 
 /**
  * The expiry of the winning register among `items`; 0 if there is none. INCR on a string with a TTL
- * gives the increment this expiry. Earlier increments are ignored, because their expiry may come
- * from a TTL that has not arrived here yet.
+ * gives the increment this expiry. A counter item's expiry is never copied: it is not the key's
+ * deadline, but derives from a separate TTL item that may not have arrived yet.
  */
 function expiryOfRegister(items: readonly Item[]): number {
   return items.find(({ kind }) => kind === KIND_REGISTER)?.expiry ?? 0

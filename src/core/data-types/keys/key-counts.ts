@@ -45,10 +45,13 @@ export class KeyCounts {
   readonly rangeCounts = new KeyRangeCountIndex()
   readonly #totalStoredKeyCount: () => number
   readonly #generationOf: (item: Item) => KeyExpiry | undefined
-  /** The number of keys with stored items in each database, except database 0. */
+  /**
+   * The number of stored keys per database. Slot 0 stays 0: that count is derived from the total.
+   */
   readonly #storedKeyCounts = Array.from({ length: HIDDEN_DATABASE + 1 }, () => 0)
   /**
-   * The entries allocated for the expiry indexes. Reused items and key generations are not here.
+   * The expiry index entries, by key. A key is absent here if the index holds its `Item` or
+   * `KeyGeneration` directly, which saves an allocation.
    */
   readonly #expiryByKey = new Map<string, KeyExpiry>()
   /** For each database, its keys ordered by expiry time. */
@@ -87,7 +90,8 @@ export class KeyCounts {
 
   /**
    * Sets the time at which a key expires. Pass `NEVER` for a key without a TTL or without stored
-   * items. `stringItems` are the key's string and counter items.
+   * items. `stringItems` hold the key's string value (a counter is a string, as in Redis). If there
+   * is only one such item, the index may use it as the key's entry, to save memory.
    */
   setKeyExpiry(key: string, expiry: number, stringItems: readonly Item[]): void {
     let reusedEntry: KeyExpiry | undefined
@@ -110,15 +114,15 @@ export class KeyCounts {
     expiryIndex.insert(entry)
   }
 
-  /** Removes an item or a key generation that the expiry index may have reused as an entry. */
+  /** Removes an `Item` or a `KeyGeneration` from the expiry index, if the index holds it. */
   #removeReusedExpiryEntry(entry: KeyExpiry): void {
     if (entry.expiry !== NEVER && !this.#expiryByKey.has(entry.key))
       this.#expiryIndexes[databaseIndexOf(entry.key)]?.delete(entry)
   }
 
   /**
-   * A shortcut for scans: true only if the key has expired. It does not cover a string or counter
-   * with a single item, whose expiry the caller can check cheaply.
+   * A fast expiry test for scans. True means that the key has expired. False is inconclusive: an
+   * expired string or counter with a single item also returns false.
    */
   hasEnded(key: string, wallMs: number): boolean {
     return (this.#expiryByKey.get(key)?.expiry ?? NEVER) <= wallMs
@@ -134,8 +138,9 @@ export class KeyCounts {
   }
 
   /**
-   * Counts the stored keys that have expired. With `range`, it scans all expired keys, because the
-   * index is not ordered by key. It then returns undefined if they exceed `EXPIRED_SCAN_MAX`.
+   * Counts the stored keys that have expired. Counting within a `range` needs a scan, because the
+   * index is not ordered by key. Returns undefined if that scan would exceed `EXPIRED_SCAN_MAX`
+   * keys.
    */
   countExpiredKeys(
     database: number,
