@@ -27,7 +27,7 @@ describe('a failed assertion', () => {
     assert.match(message, /^assert\.equal\(peers\.length, 5\)\nExpected.*1 !== 5/s)
   })
 
-  it('stays serializable if it compared BigInts', () => {
+  it('can be serialized even if it compared BigInts', () => {
     const error = new assert.AssertionError({ actual: 1n, expected: 5n, operator: 'strictEqual' })
     makeSendable(error)
     assert.doesNotThrow(() => JSON.stringify(error))

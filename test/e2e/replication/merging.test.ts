@@ -5,11 +5,11 @@ import { writeApart } from '../../tools/campaigns/scenarios/apart.ts'
 
 const PARTITION_MS = 5_000
 
-describe('counters, hashes and sets on both sides of a partition, under load', function () {
+describe('counters, hashes and sets', function () {
   this.timeout(240_000)
   const fleet = useFleet()
 
-  it('match the acknowledged writes, although one daemon was killed twice', async () => {
+  it('reflect all acknowledged writes after a partition and two daemon crashes', async () => {
     await writeApart(await relayedSides(fleet()), { seed: 1, partitionMs: PARTITION_MS })
   })
 })

@@ -26,7 +26,7 @@ describe('a partition in network namespaces', function () {
   healsOneWay(sides)
 })
 
-describe('a one-way partition made with TCP relays', function () {
+describe('a partition made with TCP relays', function () {
   this.timeout(120_000)
   const fleet = useFleet()
   healsOneWay(() => relayedSides(fleet()))

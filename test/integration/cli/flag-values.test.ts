@@ -13,11 +13,11 @@ function chainsOf(command: Command): Command[][] {
   return [[command], ...command.commands.flatMap(chainsOf).map((chain) => [command].concat(chain))]
 }
 
-describeOneMap('a flag given as an option value', (served) => {
+describeOneMap('a flag in place of an option value', (served) => {
   const { hearsay, map } = useFileCommands(served)
 
   for (const root of [program(), daemonCommand()]) {
-    it(`is a usage error for every command, option and flag of ${root.name()}`, () => {
+    it(`is a usage error in every ${root.name()} command`, () => {
       for (const chain of chainsOf(root)) {
         chain.at(-1)!.error = (message) => {
           throw new Error(message)
@@ -46,7 +46,7 @@ describeOneMap('a flag given as an option value', (served) => {
     '--token-file --dry-run del --prefix k',
     'import ~/file.json --prefix --dry-run',
   ]) {
-    it(`is rejected without changing data in "${line}"`, async () => {
+    it(`makes "${line}" fail and change nothing`, async () => {
       await served.map.put(utf8('k'), utf8('1'))
       const { code, err } = await hearsay(line)
       assert.match(

@@ -9,14 +9,14 @@ import { formatNetworkKey, newNetworkKey } from '../../../src/config/key-file.ts
 import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { printed, typingAt } from '../../harness/typing.ts'
 
-describe('operator advice for a daemon that runs as a service', function () {
+describe('operator advice', function () {
   this.timeout(60_000)
   const daemons = new EmbeddedCluster()
   const overridden = [{ setting: 'data', variable: 'HEARSAY_DATA' }]
   const launch = { systemd: true, settingsFile: '/etc/h.yaml', overridden }
   afterEach(() => daemons.end())
 
-  it('is adapted to systemd in "fleet init", "fleet invite" and the health checks', async () => {
+  it('from "fleet init", "fleet invite" and the health checks is systemd-specific under systemd', async () => {
     const networkKey = daemons.path('fleet.key')
     writeFileSync(networkKey, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
     const log = pino({ level: 'silent' })

@@ -91,7 +91,7 @@ describe('a lease', function () {
     await reports(/no answer within 100 ms/)
   })
 
-  it('can use a TCP port as its health check', async () => {
+  it('with a TCP health check loses its key when the checked port closes', async () => {
     const server = createServer((socket) => socket.destroy())
     await once(server.listen(0, '127.0.0.1').unref(), 'listening')
     const check = `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`

@@ -46,7 +46,7 @@ async function* endless(): AsyncGenerator<Mutation> {
   }
 }
 
-describeOneMap('control API: streaming write', (served) => {
+describeOneMap('control API: the streaming write endpoint', (served) => {
   const holdCommits = useHeldCommits()
   const replace: ReplaceTyped = useReplacements()
   beforeEach(() => clear(served))
@@ -217,7 +217,7 @@ describeOneMap('control API: streaming write', (served) => {
     }
   }).timeout(60_000)
 
-  it('answers a sender that reads only after it has sent everything', async () => {
+  it('does not deadlock if the client sends everything before reading any response', async () => {
     const { sent, answers } = await openWrite()
     answers.pause()
     await new Promise<void>((resolve) => sent.end(put(1, 'x'.repeat(100)).repeat(20_000), resolve))
@@ -288,7 +288,7 @@ describeOneMap('control API: streaming write', (served) => {
     await assert.rejects(collect(served.client.write(failing)), RangeError)
   })
 
-  it('completes in-flight mutations, and then responds with STOPPING, when the server closes', async () => {
+  it('finishes in-flight mutations at shutdown, and then responds with STOPPING', async () => {
     const server = await served.listen()
     const { sent, answers } = await openWrite(server)
     const inFlight = countInFlight()

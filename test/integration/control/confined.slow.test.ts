@@ -190,7 +190,7 @@ for (const [mine, other] of [
       })
     })
 
-    it('sees no data of other maps with any Redis command', async () => {
+    it('cannot use any Redis command to read other maps', async () => {
       const leaks: string[] = []
       for (const name of Object.keys(COMMANDS)) {
         const client = redis('redis.sock')
@@ -220,11 +220,11 @@ for (const [mine, other] of [
   })
 }
 
-describe('a client restricted to a map that its leaf node does not replicate', () => {
+describe('the status of a leaf node', () => {
   const fleet = new MapFleet()
   after(() => fleet.end())
 
-  it("sees the node's upstream connection, but nothing about the node's other map", async () => {
+  it('shows a client the upstream connection, but nothing about a map that the client may not access', async () => {
     await fleet.found()
     const socketPath = fleet.path('default.sock')
     const leaf = await fleet.join(

@@ -39,7 +39,7 @@ describeEachMap('a key count', (served) => {
     assert.deepEqual([counted.map(({ count }) => count), scans], [[4, 3, 3, 1, 1], 0])
   })
 
-  it('respects the options limit, delimiter and where', async () => {
+  it('respects the "limit", "delimiter" and "where" options', async () => {
     const options = [{ limit: 2 }, { delimiter: utf8('/') }, { where: ['f=v'] }]
     const counted = await Promise.all(options.map((one) => client().count(one)))
     assert.deepEqual(

@@ -167,10 +167,10 @@ describeEachMap('control API: the key endpoint', (control) => {
     }
   })
 
-  describe('with binary keys', () => {
+  describe('supports binary keys:', () => {
     const key = fc.uint8Array({ minLength: 1, maxLength: 40 })
 
-    it('returns them unchanged, by path and in listings', async () => {
+    it('reads and listings return them unchanged', async () => {
       await fc.assert(
         fc.asyncProperty(key, fc.uint8Array({ maxLength: 40 }), async (name, value) => {
           const { client } = control
@@ -195,7 +195,7 @@ describeEachMap('control API: the key endpoint', (control) => {
       )
     })
 
-    it('accepts optional percent-encoding, in upper or lower case', async () => {
+    it('"a/b", "a%2Fb" and "a%2fb" name the same key', async () => {
       const { raw, map } = control
       const spellings: [string, Buffer][] = [
         ['a/b', Buffer.from('a/b')],
@@ -218,7 +218,7 @@ describeEachMap('control API: the key endpoint', (control) => {
       }
     })
 
-    it('rejects an empty, overlong or badly escaped key with an error code', async () => {
+    it('an empty, overlong or badly escaped key gets an error code', async () => {
       const cases: [string, number, string][] = [
         ['/v1/keys/', 400, 'EMPTY_KEY'],
         ['/v1/keys/%zz', 400, 'BAD_REQUEST'],

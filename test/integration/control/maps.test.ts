@@ -12,7 +12,7 @@ import { WireClient } from '../../harness/redis.ts'
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
 const TOKEN = 'a-token-of-the-orders-application-0123456789'
 
-describe('selecting a map', () => {
+describe('map selection:', () => {
   const fleet = new MapFleet()
   const noSuchMap = { code: 'NO_SUCH_MAP' }
   let socket: string
@@ -33,7 +33,7 @@ describe('selecting a map', () => {
   })
   after(() => fleet.end())
 
-  it('directs writes, reads and exports to that map only', async () => {
+  it('writes, reads and exports use only the selected map', async () => {
     const client = await connect({ socket })
     await client.map('orders').put('a/b', 'order')
     await collect(fleet.client('hub', 'orders').write([{ op: 'delete', key: utf8('none') }]))
@@ -44,7 +44,7 @@ describe('selecting a map', () => {
     assert.equal((await fleet.client('hub', 'default').status()).keys, 0)
   })
 
-  it('fails with NO_SUCH_MAP, not as a missing key, if the daemon lacks the map', async () => {
+  it('an unknown map is reported as NO_SUCH_MAP, not as a missing key', async () => {
     await assert.rejects(connect({ socket, map: 'order' }), noSuchMap)
     await assert.rejects(fleet.client('hub', 'own').put(utf8('k'), utf8('v')), noSuchMap)
     assert.equal((await rawRequest(socket, 'GET', '/v1/maps/order/keys/k')).status, 421)
@@ -54,7 +54,7 @@ describe('selecting a map', () => {
   })
 
   for (const by of ['socket', 'token']) {
-    it(`for a ${by} confines its clients to that map`, async () => {
+    it(`a ${by === 'token' ? 'bearer token' : by} that is bound to one map cannot access other maps`, async () => {
       const url = (await fleet.hub.status()).http!.url
       const client = new ControlClient(
         by === 'socket'
@@ -74,7 +74,7 @@ describe('selecting a map', () => {
     })
   }
 
-  it('for a Redis socket makes commands on that socket fail unless the map exists', async () => {
+  it('Redis commands fail if their socket is bound to a map that does not exist', async () => {
     const say = (command: string) => new WireClient(fleet.path('jobs.sock')).say(command)
     assert.match(await say('SET job 1'), /^-ERR NO_SUCH_MAP: there is no map "jobs"/)
     const { problems } = (await fleet.hub.status()).maps!
@@ -92,7 +92,7 @@ describe('selecting a map', () => {
     assert.match(await say('GET job'), /was dropped/)
   })
 
-  it("with socket.map switches the main HTTP and Redis sockets to that map, such as a leaf's own map", async () => {
+  it('the socket.map setting selects the map for the main HTTP and Redis sockets', async () => {
     const main = { ...defaultConfig(fleet.path('wind')).socket, map: 'own' }
     const wind = await fleet.join({ name: 'wind', leaf: true, ownMap: true }, { socket: main })
     await new ControlClient({ socketPath: main.path }).put(utf8('http'), utf8('1'))
@@ -102,7 +102,7 @@ describe('selecting a map', () => {
     assert.equal(textOf(wind.map('wind'), 'http'), '2')
   })
 
-  it('by a glob pattern lists and watches all matching maps, including a map created later', async () => {
+  it('a glob pattern lists and watches all matching maps, including a map created later', async () => {
     const put = (map: string, key: string) => fleet.hub.map(map).put(utf8(key), utf8('v'))
     await Promise.all([put('pump-1', 't/1'), put('pump-1', 't/2'), put('pump-ä', 't/1')])
     const pumps = fleet.client('hub', 'pump-*')

@@ -32,10 +32,10 @@ async function copyUnderWrites(writer: Client, reader: Client): Promise<void> {
   await writing
 }
 
-describeEachMap('a consistent snapshot', oneMoment, { hasPeer: true })
+describeEachMap('snapshot consistency: a client', oneMoment, { hasPeer: true })
 
 function oneMoment(served: ServedMap): void {
-  it('is what a watching client holds after each batch of events, even while a peer keeps writing', async () => {
+  it('sees a consistent state after each batch of watch events, while a peer keeps writing', async () => {
     const { socket } = await served.peer.daemon.status()
     await copyUnderWrites(
       await connect({ socket: socket!, map: served.map.name }),
@@ -43,7 +43,7 @@ function oneMoment(served: ServedMap): void {
     )
   })
 
-  it('can be read through a handle (read view) until the handle is closed', async () => {
+  it('can read a snapshot through a read view until the view is closed', async () => {
     const view = await served.client.openView()
     const { token } = await served.peer.map.put(utf8('k'), utf8('v'))
     assert.ok((await served.client.get(utf8('k'), { after: token })).found)
@@ -53,7 +53,7 @@ function oneMoment(served: ServedMap): void {
     await assert.rejects(view.client.get(utf8('k')), { code: 'VIEW_ENDED' })
   })
 
-  it('is used to stream a collection, even if the collection is deleted midway', async () => {
+  it('receives a whole streamed collection, even if the collection is deleted midway', async () => {
     const client = await connect({ socket: served.socketPath })
     const fields = Array.from({ length: 600 }, (_, at) => [`f${at}`, 'x'.repeat(5_000)] as const)
     await client.hset('hash', Object.fromEntries(fields))
@@ -65,7 +65,7 @@ function oneMoment(served: ServedMap): void {
   })
 }
 
-describe('a consistent snapshot of a named map', () => {
+describe('snapshot consistency in a named map:', () => {
   const fleet = new MapFleet()
   const clientOf = (name: string) =>
     connect({ socket: fleet.path(name, 'hearsay.sock'), map: 'site', waitForReady: true })
@@ -78,12 +78,12 @@ describe('a consistent snapshot of a named map', () => {
   })
   after(() => fleet.end())
 
-  it('is what a client watching a read-only leaf node holds after each batch of events, despite upstream writes', async () => {
+  it('a watcher on a read-only leaf node sees a consistent state after each batch of events', async () => {
     const [hub, shop] = [await clientOf('hub'), await clientOf('shop')]
     await copyUnderWrites(hub, shop)
   })
 
-  it('is announced in a multi-map watch by a checkpoint event that names the map', async () => {
+  it('a checkpoint event in a multi-map watch names its map', async () => {
     for await (const event of await fleet
       .client('hub', 's*')
       .watch(utf8('none'), { checkpoints: true })) {
@@ -92,7 +92,7 @@ describe('a consistent snapshot of a named map', () => {
     }
   })
 
-  it('can be read on a read-only leaf node through a handle that is valid for that map only, until closed', async () => {
+  it('a read view on a read-only leaf node works for one map only, until the view is closed', async () => {
     const view = await fleet.client('shop', 'site').openView()
     const { token } = await fleet.client('hub', 'site').put(utf8('k'), utf8('v'))
     assert.ok((await fleet.client('shop', 'site').get(utf8('k'), { after: token })).found)

@@ -235,7 +235,7 @@ describe('the OpenAPI description', () => {
     })
   }
 
-  it('matches the responses of a daemon in the states "syncing" and "complete-as-of"', async () => {
+  it('matches the responses of a daemon that is still syncing or may be stale', async () => {
     const { daemon, socketPath } = world
     const states: Completeness[] = [
       { state: 'syncing' },

@@ -76,14 +76,14 @@ async function pagesAt(socketPath: string, target: string): Promise<Page[]> {
   return pages
 }
 
-describeEachMap('control API: third-party clients', ordinaryClients, { settings: withPort })
+describeEachMap('the control API for third-party clients', ordinaryClients, { settings: withPort })
 
 function ordinaryClients(served: ServedMap): void {
   const raw = (target: string) => served.raw('GET', target)
   let url: string
   before(async () => (url = (await served.daemon.status()).http!.url))
 
-  describe('that list keys page by page', () => {
+  describe('supports pagination:', () => {
     const pagesOf = (target: string) => pagesAt(served.socketPath, target)
 
     before(async () => {
@@ -97,7 +97,7 @@ function ordinaryClients(served: ServedMap): void {
       ])
     })
 
-    it('get the same items as an unpaginated listing, for each kind of query and page size', async () => {
+    it('the pages add up to the unpaginated listing, for any query and page size', async () => {
       const queries = ['values=true&fields=true', 'reverse=true', 'delimiter=/', 'after=p/d/1']
       queries.push('delimiter=/&reverse=true', 'where=f=1&delimiter=/', 'from=p/d&before=p/l')
       for (const query of queries) {
@@ -119,7 +119,7 @@ function ordinaryClients(served: ServedMap): void {
       }
     })
 
-    it('get a default limit on the items and bytes of a page, which does not apply to count=true', async () => {
+    it('a page has default item and byte limits, but count=true counts all keys', async () => {
       await served.map.write(Array.from({ length: 1001 }, (_, n) => put(`many/${n}`)))
       for (const key of 'abc') await served.map.write([put(`huge/${key}`, 'x'.repeat(3_000_000))])
       const sizes = async (query: string) =>
@@ -132,7 +132,7 @@ function ordinaryClients(served: ServedMap): void {
       ])
     })
 
-    it('get an error for a cursor that the server did not issue', async () => {
+    it('the server rejects a cursor that it did not issue', async () => {
       for (const cursor of ['p/a', 'YWJj', 'L2E%3D']) {
         const { status, body } = await raw(`/v1/page?cursor=${cursor}`)
         assert.match(`${status} ${String(body)}`, /^400 .*cursor: expected/)
@@ -140,7 +140,7 @@ function ordinaryClients(served: ServedMap): void {
     })
   })
 
-  describe('that watch keys', () => {
+  describe('supports watches:', () => {
     const sources: EventSource[] = []
     afterEach(() => {
       for (const source of sources.splice(0)) source.close()
@@ -180,14 +180,14 @@ function ordinaryClients(served: ServedMap): void {
       return text
     }
 
-    it('get NDJSON unless they accept only server-sent events', async () => {
+    it('the response is NDJSON unless the client accepts only server-sent events', async () => {
       for (const accept of ['*/*', 'application/json', 'text/event-stream, */*']) {
         const text = await begin('/v1/watch?after=now', { accept, 'last-event-id': 'anew' })
         assert.match(text, /^application\/x-ndjson\n\n\{"key":"",.*"caught-up"\}\n$/)
       }
     })
 
-    it('get every key again if they resume during the initial listing', async () => {
+    it('resuming during the initial listing resends every key', async () => {
       await served.map.write([put('first/a')])
       const accept = 'text/event-stream'
       const first = await begin('/v1/watch?prefix=first/&after=', { accept })
@@ -199,7 +199,7 @@ function ordinaryClients(served: ServedMap): void {
       )
     })
 
-    it('resume by Last-Event-ID after a restart, and miss nothing', async () => {
+    it('a client that resumes with Last-Event-ID after a restart misses nothing', async () => {
       await served.map.write([put('sse/old')])
       let restarted: Promise<unknown>
       const [fromNow, withAll] = ['', '&after='].map((after) =>

@@ -11,13 +11,13 @@ import { until as untilAsked } from '../../harness/waits.ts'
 const [key, value] = [utf8('k'), utf8('v')]
 const timeoutMs = 30_000
 
-describeEachMap('control API: a daemon with one peer', mapAndPeer, { hasPeer: true })
+describeEachMap('the control API', mapAndPeer, { hasPeer: true })
 
 function mapAndPeer(served: ServedMap): void {
   const replace: ReplaceTyped = useReplacements()
   beforeEach(() => clear(served))
 
-  it('lists the mass deletions that are quarantined for an operator, and lets the operator approve or refuse them', async () => {
+  it('lets an operator list, approve and refuse quarantined mass deletions', async () => {
     const { client, raw, map } = served
     assert.deepEqual(await client.removals(), { held: 0, keys: [] })
     assert.equal(await client.decideRemovals('approve'), 0)
@@ -70,7 +70,7 @@ function mapAndPeer(served: ServedMap): void {
     assert.match(parts.map((part) => Object.keys(part)).join(), /^(records,)+manifest$/)
   })
 
-  it('reports its identity, its peer and its status', async () => {
+  it("reports the daemon's identity, peer and status", async () => {
     const { client, daemon, map, peer } = served
     await client.put(key, value)
     const own = await map.status()
@@ -96,7 +96,7 @@ function mapAndPeer(served: ServedMap): void {
     assert.equal(keys, served.map.name === 'default' ? '1' : '0')
   })
 
-  it('is ready unless it is syncing', async () => {
+  it('reports that the daemon is ready unless it is syncing', async () => {
     const { client, map, raw } = served
     assert.deepEqual(await client.ready(), { ready: true, completeness: { state: 'complete' } })
     replace(map, 'completeness', () => ({ state: 'complete-as-of', asOf: 5 }))

@@ -209,7 +209,7 @@ function randomQueries(served: ServedMap): void {
   }
 }
 
-describeEachMap('random queries', randomQueries, { isIsolated: true })
+describeEachMap('random key range queries', randomQueries, { isIsolated: true })
 
 describeEachMap('queries', (served) => {
   const replace = useReplacements()

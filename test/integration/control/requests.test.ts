@@ -177,7 +177,7 @@ describeEachMap('control API: requests', (control) => {
     }
   })
 
-  it('may have unknown parameters on routes that take no parameters, as in version 0.1.0', async () => {
+  it('succeed despite unknown query parameters on routes such as /v1/status, as in version 0.1.0', async () => {
     const line = '{"op":"put","key":"probed","value":"1"}'
     assert.equal((await control.raw('POST', '/v1/write?trace=7', { body: line })).status, 200)
     assert.equal(textOf('probed'), '1')

@@ -76,13 +76,13 @@ const REFUSED: [what: string, request: string, status: number, message: string |
     'after is given more than once; give it once',
   ],
   [
-    'an invalid 60-character value, quoting it in full',
+    'an invalid parameter value, and quote it in full up to 60 characters',
     `GET /v1/keys?values=${'y'.repeat(60)}`,
     400,
     /^values: expected true or false, found y{60}$/,
   ],
   [
-    'an invalid 61-character value, quoting it truncated',
+    'an invalid parameter value, and truncate it after 60 characters',
     `GET /v1/keys?values=${'y'.repeat(61)}`,
     400,
     /, found y{60}…$/,
@@ -102,7 +102,7 @@ const REFUSED: [what: string, request: string, status: number, message: string |
   ['a misspelt body field', 'POST /v1/allow {"ad":[]}', 400, 'unknown field ad; did you mean add?'],
   ['an empty peer id', 'DELETE /v1/peers/', 400, 'peer: expected one text, found nothing'],
   [
-    '"force": false, since only true is allowed',
+    '"force": false in POST /v1/allow',
     'POST /v1/allow {"force":false}',
     400,
     'force: expected true, found false',
@@ -128,7 +128,7 @@ const REFUSED: [what: string, request: string, status: number, message: string |
     '/v1/keys/k does not accept POST; it accepts GET, HEAD, PUT, DELETE',
   ],
   [
-    'a misspelt parameter with a malformed escape',
+    'a misspelt parameter, and name the typo even if the value is malformed too',
     'GET /v1/watch?prefx=%',
     400,
     'unknown parameter prefx; did you mean prefix?',
@@ -176,7 +176,7 @@ describeEachMap('control API: routes', (control) => {
     })
   }
 
-  it('return a hash as its fields, and each field with its own headers', async () => {
+  it('list the fields of a hash, and return a single field with its metadata', async () => {
     const held = await hold(HASH)
     const found = { found: true, completeness: { state: 'complete' }, token: held.token }
     const { kinds } = control.client

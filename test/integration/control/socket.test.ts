@@ -77,7 +77,7 @@ describeOneMap('control API: the Unix socket', (served) => {
     assert.equal(atFirst & 0o077, 0, `it began with the mode ${atFirst.toString(8)}`)
   })
 
-  it('is accessible only to its owner, unless the mode says otherwise', async () => {
+  it('has file mode 0600 unless another mode is configured', async () => {
     const umask = process.umask(0)
     try {
       await start()

@@ -158,7 +158,7 @@ describe('control API: the lines of an export', () => {
     members: members.map((member) => ({ member })),
   })
 
-  it('contain the winning value of a key and its string siblings, but no losing siblings of other types', () => {
+  it('contain all concurrent string values of a key, but omit a set that lost the conflict', () => {
     const view = entry(
       'k',
       sibling('5', { kind: 'counter' }),

@@ -10,7 +10,7 @@ const [key, value] = [utf8('k'), utf8('v')]
 /** The timeout of a wait that must succeed. */
 const timeoutMs = 30_000
 
-describeEachMap('control API: a daemon that waits for replication', withPeer, { hasPeer: true })
+describeEachMap('control API: a daemon', withPeer, { hasPeer: true })
 
 function withPeer(near: ServedMap): void {
   const replace = useReplacements()
@@ -18,7 +18,7 @@ function withPeer(near: ServedMap): void {
   const tooMany = { wait: 2, timeoutMs: 1 }
   beforeEach(() => clear(near))
 
-  it('responds to a write with the peers that acknowledged it, or an error if too few did', async () => {
+  it('reports which peers acknowledged a write, and returns an error if too few did', async () => {
     const { client, map, peer } = near
     const written = await client.put(key, value, one)
     assert.deepEqual(written.durableOn, [peer.daemon.peerId])
@@ -49,7 +49,7 @@ function withPeer(near: ServedMap): void {
     )
   })
 
-  it('reports the acknowledging peers for each write of a stream and of a batch', async () => {
+  it('reports which peers acknowledged each streamed or batched write', async () => {
     const { client, peer } = near
     const far = [peer.daemon.peerId]
     const puts = ['a', 'b'].map((name) => ({ op: 'put' as const, key: utf8(name), value }))

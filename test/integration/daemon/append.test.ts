@@ -20,7 +20,7 @@ import { until } from '../../harness/waits.ts'
 const MIB = 2 ** 20
 const TOKENS = { write: 'w'.repeat(40), read: 'r'.repeat(40) }
 
-describe('append', () => {
+describe('an append operation', () => {
   const fleet = new MapFleet()
   const socketOf = (name: string): string => defaultConfig(fleet.path(name)).socket.path
   let hub: Daemon
@@ -115,8 +115,8 @@ describe('append', () => {
     })
   })
 
-  describe('in a full map', () => {
-    it('blocks until a consumer frees space, and reports the wait', async () => {
+  describe('on a full map:', () => {
+    it('the command blocks until a consumer frees space, and reports the wait', async () => {
       const lines = numbered(1_500, 1_000)
       const typed = type('append out/', lines.join('\n'))
       // The command's own stream: it is restored when the command ends.
@@ -139,7 +139,7 @@ describe('append', () => {
       assert.deepEqual(consumed, lines)
     })
 
-    it('fails with --when-full fail, and reports how many lines were stored', async () => {
+    it('the "fail" policy stops the command, and reports how many lines were stored', async () => {
       const lines = numbered(1_500, 1_000)
       const { code, err } = await type('append out/ --when-full fail', lines.join('\n'))
       const stored = await valuesIn(control)
@@ -148,7 +148,7 @@ describe('append', () => {
       assert.deepEqual(stored, lines.slice(0, stored.length))
     })
 
-    it('with drop-oldest evicts only as many of the oldest appended keys as needed', async () => {
+    it('the "drop-oldest" policy evicts only as many of the oldest appended keys as needed', async () => {
       await client.put('out/1-by-hand', 'stays')
       await client.append('other/', 'stays')
       const lines = numbered(3_000, 1_000)
@@ -164,7 +164,7 @@ describe('append', () => {
       assert.ok(hub.map(name).room().free < MIB / 20)
     })
 
-    it('with drop-oldest reports the exact number of evicted keys, even with concurrent writers', async () => {
+    it('the "drop-oldest" policy reports the exact number of evicted keys, even with concurrent writers', async () => {
       const all = await Promise.all(
         ['a', 'b', 'c'].map((tag) =>
           client.append('out/', numbered(1_000, 1_000, tag), { whenFull: 'drop-oldest' }),
@@ -174,7 +174,7 @@ describe('append', () => {
       assert.equal(dropped + (await valuesIn(control)).length, 3_000)
     })
 
-    it('with drop-oldest evicts enough keys for both the value and the record that deduplicates retries', async () => {
+    it('the "drop-oldest" policy makes room for both the value and its deduplication record', async () => {
       await client.append('out/', ['a', 'b', 'c', 'd', 'e'])
       await fillUp()
       const { dropped } = await client.append('out/', 'f', { whenFull: 'drop-oldest' })
@@ -182,7 +182,7 @@ describe('append', () => {
       assert.deepEqual(await valuesIn(control), ['a', 'b', 'c', 'd', 'e', 'f'].slice(dropped))
     })
 
-    it('with drop-oldest waits, and evicts nothing, if eviction cannot free enough room', async () => {
+    it('if eviction cannot free enough space, "drop-oldest" evicts nothing and waits for space', async () => {
       await client.append('out/', 'a')
       await fillUp()
       const stop = new AbortController()
@@ -234,7 +234,7 @@ describe('append', () => {
     })
   })
 
-  describe('with a producer id and a sequence number', () => {
+  describe('from an idempotent producer', () => {
     const send = (producer: string, sequence: number, value = 'v') =>
       control.append(utf8('out/'), [utf8(value)], { producer, sequence })
 
@@ -253,7 +253,7 @@ describe('append', () => {
       assert.equal((await valuesIn(control)).length, 150)
     })
 
-    it('expires deduplication records after an hour, except the most recent ones', async () => {
+    it('deletes hour-old deduplication records, except the most recent ones', async () => {
       await client.put('.append/by-hand', 'stays')
       for (let n = 0; n < 30; n++) await send(`p${n}`, 1)
       const stale = findEvictableReceipts(hub.map(name), Date.now() + 3_600_001)
@@ -295,7 +295,7 @@ describe('append', () => {
     })
   })
 
-  describe('to a collection with --stdin (rpush, sadd and related commands)', () => {
+  describe('such as "rpush --stdin" or "sadd --stdin"', () => {
     it('substitutes the whole input for the argument "-"', async () => {
       for (const line of ['lpush l -', 'rpush l a -', 'hset h f -', 'sadd s -', 'zadd z 1 -'])
         printed(await type(`${line} --stdin`, 'x\n', 'y'))
@@ -312,7 +312,7 @@ describe('append', () => {
         assert.equal(printed(await type(`${line} --stdin`, 'x\ny')), out)
     })
 
-    it('needs exactly one argument "-"', async () => {
+    it('needs the placeholder "-" exactly once among its arguments', async () => {
       for (const line of ['rpush l', 'rpush l a', 'rpush l - -']) {
         const { code, err } = await type(`${line} --stdin`, 'x')
         assert.equal(code, 2)

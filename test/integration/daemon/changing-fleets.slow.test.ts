@@ -206,7 +206,7 @@ describe('a cluster', function () {
       await sees(b, 'b self', 'c linked')
     })
 
-    it('still serves reads with max-staleness 0 on the only remaining member, but not after a restart', async () => {
+    it('lets its last member serve reads with max-staleness 0 until that member restarts', async () => {
       const a = await daemons.start('a', { repair: QUICK })
       const settings = { repair: QUICK, bootstrap: (await a.status()).addresses }
       const b = await daemons.start('b', settings)
@@ -221,7 +221,7 @@ describe('a cluster', function () {
       await assert.rejects(again.waits.freshen({ staleMs: 0, ...TIMEOUT }), { code: 'TOO_STALE' })
     })
 
-    it('forgets a silent member after forgetAfter, but the sole survivor does not report convergence', async () => {
+    it('does not report convergence after its only other member has timed out (forgetAfter)', async () => {
       const settings = { members: { forgetAfter: 3_000 } }
       let a = await daemons.start('a', settings)
       const b = await join('b', a)
@@ -331,7 +331,7 @@ describe('a cluster', function () {
       await until('the write of the other fleet', () => far.get(KEY) !== undefined)
     })
 
-    it('is ready without peers after a restart if the name resolves only to the daemon itself', async () => {
+    it('becomes ready again after a restart if the name resolves to its only daemon', async () => {
       listed = [2]
       const settings = { bootstrapExpect: 1, repair: QUICK }
       const only = await pod(2, settings)

@@ -159,7 +159,7 @@ describe('a daemon with one connected peer', () => {
     })
   })
 
-  it('forgets a peer that is only in the address book, but not an unknown peer or itself', () => {
+  it('accepts the "forget" command for an offline peer, but not for an unknown peer or for itself', () => {
     membership.forget('c')
     assert.throws(() => membership.forget('d'), { code: 'UNKNOWN_PEER' })
     assert.throws(() => membership.forget('me', { fleet: true }), /hearsay leave/)

@@ -55,7 +55,7 @@ describe('the shutdown image (snapshot file) of a map', () => {
   afterEach(() => daemons.stop())
   after(() => daemons.end())
 
-  it('restores the whole map although the store has lost an item, and is deleted at startup', async () => {
+  it('is consumed at startup, and restores an item that the store has lost', async () => {
     const store = await openLevelStore(daemons.path('copy', 'store'))
     for await (const [first] of store.load(assert.fail, { from: Uint8Array.of(ITEM_RECORD) })) {
       await store.commit({ puts: [], deletes: [first!.key] }, { sync: true })
@@ -89,7 +89,7 @@ describe('the shutdown image (snapshot file) of a map', () => {
     log.take('info', /an image of the map was written/)
   })
 
-  it('is not used if the store has changed since it was written', async () => {
+  it('is not used if the store has newer writes', async () => {
     await (await start({ drainTimeout: 0 })).put(key('last'), key('newer'))
     await daemons.stop()
     log.take('info', /no image of the map was written/)
@@ -106,7 +106,7 @@ describe('the shutdown image (snapshot file) of a map', () => {
       return bytes
     },
     'it is empty': () => Buffer.alloc(0),
-    'only its first block is left': (bytes) => bytes.subarray(0, 8 + bytes.readUInt32BE(0)),
+    'it is truncated after its first block': (bytes) => bytes.subarray(0, 8 + bytes.readUInt32BE(0)),
   }
   for (const [what, damage] of Object.entries(DAMAGES)) {
     it(`is not used if ${what}`, async () => {

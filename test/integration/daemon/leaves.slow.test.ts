@@ -86,7 +86,7 @@ describe('a cluster member with no direct connection to the leaf nodes', () => {
     await has('full', 'full')
   })
 
-  it('reports a cloned leaf node, while the clone stops and the original stays connected', async () => {
+  it('reports that a leaf node was cloned, and only the clone shuts down', async () => {
     const first = await pump('pump')
     await first.map('own').put(utf8('k'), utf8('v'))
     await first.stop()

@@ -14,7 +14,7 @@ import { MapFleet } from '../../harness/map-fleet.ts'
 const NAMES = Array.from({ length: 10 }, (_, n) => `m${n}`)
 const KEY = utf8('k')
 
-describe('the start of a daemon with named maps', () => {
+describe('a starting daemon', () => {
   const fleet = new MapFleet()
   const disk = new EventEmitter().setMaxListeners(0)
   /** The maps whose opening has begun. */

@@ -90,7 +90,7 @@ describe('a cluster with several maps (keyspaces)', () => {
     await sees(back, 'pump', 't/2', '21')
   })
 
-  it("applies a map's raised size limit without a restart, on a leaf node and its upstream member", async () => {
+  it('applies a raised map size limit on members and leaf nodes without a restart', async () => {
     const hub = await fleet.found()
     const pump = await fleet.join({ name: 'pump', leaf: true, ownMap: true, bytesMax: 2 ** 16 })
     await until('it is complete', () => pump.map('own').completeness().state === 'complete')

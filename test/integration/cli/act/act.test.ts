@@ -202,7 +202,7 @@ describe('CLI templates and on-change commands:', function () {
     )
   })
 
-  it('a key that a template has already listed is read without another request', async () => {
+  it('a template reads a key from an earlier listing without a new request', async () => {
     const view = new TrackedMapView(client)
     await view.list(bytes('s/'))
     replace(client, 'getAll', () => Promise.reject(new Error('asked the daemon')))
@@ -211,7 +211,7 @@ describe('CLI templates and on-change commands:', function () {
     await assert.rejects(view.get(bytes('s')), /asked the daemon/)
   })
 
-  it('the keys that a template has read become stale when a value changes, but not when a TTL is renewed', async () => {
+  it('a value change invalidates a rendered template, but a TTL renewal does not', async () => {
     const view = new TrackedMapView(client)
     await put('v/a', '1')
     await view.list(bytes('v/'))
@@ -279,7 +279,7 @@ describe('CLI templates and on-change commands:', function () {
   const ENOUGH = new Error('enough')
   const timing = { debounceMs: 20, timeoutMs: Infinity }
 
-  it('the watched keys are read again if one changes while they are being read', async () => {
+  it('a command rereads its input keys if one changes during the read', async () => {
     const keys = Array.from({ length: 40 }, (_, i) => `many/${i + 10}`)
     let readings = 0
     const reacting = runOnChanges(client, timing, {

@@ -45,7 +45,7 @@ describeEachMap('hearsay backup', (served) => {
     assert.deepEqual(disk.names('backup'), ['manifest.json', 'store'])
   })
 
-  it('prints a reminder to back up the network key only if the daemon is a full cluster member', async () => {
+  it('reminds only full cluster members to back up the network key', async () => {
     const { cluster } = await served.map.status()
     const { err } = await backUp()
     assert.equal(

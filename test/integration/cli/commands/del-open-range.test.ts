@@ -21,7 +21,7 @@ describeEachMap('hearsay del of a key range', (served) => {
     left: string,
   ][] = [
     [
-      'does not take the mistyped flag --dry for the start key after --from',
+      'rejects the mistyped flag --dry as the value of --from',
       '--from --dry',
       null,
       /--from needs a value/,
@@ -29,7 +29,7 @@ describeEachMap('hearsay del of a key range', (served) => {
       'abc',
     ],
     [
-      'does not take the mistyped flag --dryrun for the start key after --from',
+      'rejects the mistyped flag --dryrun as the value of --from',
       '--from --dryrun',
       null,
       /--from needs a value/,

@@ -26,7 +26,7 @@ describe('fleet commands', () => {
   })
   afterEach(() => world.close())
 
-  it('report that there are no peers on a single daemon', async () => {
+  it('report that a standalone daemon has no peers', async () => {
     assert.equal(steady(printed(await hearsay('id'))), 'PEER\n')
     assert.deepEqual(await json('peers'), [])
     assert.match((await hearsay('peers')).err, /no peer is connected; "hearsay members" says who/)

@@ -24,7 +24,7 @@ const member = (name: string): Operation => ({ op: 'sadd', key, member: utf8(nam
 
 const PARTS = Array.from({ length: 140 }, (_, i) => `part${100 + i}`.padEnd(1000, 'x'))
 
-describeEachMap('CLI reads', (served) => {
+describeEachMap('read commands', (served) => {
   const { daemon, replace, type, shows, showsPeople, json } = promptAtDaemon(served)
 
   async function holds(writes: Operation[]) {
@@ -32,7 +32,7 @@ describeEachMap('CLI reads', (served) => {
     return daemon().get(key)!
   }
 
-  describe('with "hearsay get"', () => {
+  describe('such as "hearsay get"', () => {
     const escaped = said(
       'the value is not plain text, so it is shown escaped; a file or pipe gets its bytes',
     )
@@ -94,7 +94,7 @@ describeEachMap('CLI reads', (served) => {
       }))
   })
 
-  it('with "hearsay get --all" print each value with its writer and dot, and the version token', async () => {
+  it('such as "hearsay get --all" print each value with its writer and dot, and the version token', async () => {
     const { siblings, token } = await holds(strings('old', 'new'))
     const blocks = ['new', 'old'].map((value, at) => {
       const { dot, time } = siblings[at]!
@@ -113,7 +113,7 @@ describeEachMap('CLI reads', (served) => {
     )
   })
 
-  it('with "hearsay hget" report that a field has concurrent values', async () => {
+  it('such as "hearsay hget" report that a field has concurrent values', async () => {
     await holds(cities('Oslo', 'Bern'))
     await shows('hget k city', {
       out: 'Bern',
@@ -121,7 +121,7 @@ describeEachMap('CLI reads', (served) => {
     })
   })
 
-  it('with "hearsay ttl" print when the key expires', async () => {
+  it('such as "hearsay ttl" print when the key expires', async () => {
     const expiresAt = Date.now() + 10.5 * HOUR_MS
     await daemon().put(key, utf8('v'), { expiresAt })
     assert.match((await type('ttl k')).out, /^10h \d+m\n$/)
@@ -129,7 +129,7 @@ describeEachMap('CLI reads', (served) => {
   })
 
   for (const line of ['get k', 'get k --all', 'hgetall k', 'smembers k']) {
-    it(`with "hearsay ${line}" print a large key in full to a slow pipe reader`, async () => {
+    it(`such as "hearsay ${line}" print their full output to a slow pipe`, async () => {
       const field = (name: string): Operation => ({
         op: 'hset',
         key,
@@ -141,7 +141,7 @@ describeEachMap('CLI reads', (served) => {
     })
   }
 
-  describe('during the initial sync', () => {
+  describe('during the initial sync:', () => {
     beforeEach(() => replace(daemon(), 'completeness', () => ({ state: 'syncing' })))
 
     const reads: [line: string, held: Operation[], out: RegExp][] = [
@@ -152,7 +152,7 @@ describeEachMap('CLI reads', (served) => {
       ['smembers k', [member('anna')], /^anna\n$/],
     ]
     for (const [line, held, expected] of reads) {
-      it(`warn that the output of "hearsay ${line}" may be incomplete`, async () => {
+      it(`"hearsay ${line}" warns that its output may be incomplete`, async () => {
         await holds(held)
         const { out, ...rest } = await type(line)
         assert.match(out, expected)
@@ -160,13 +160,13 @@ describeEachMap('CLI reads', (served) => {
       })
     }
 
-    it('warn of incomplete data only if "hearsay sismember" does not find the set member', async () => {
+    it('"hearsay sismember" warns of incomplete data only when it answers "no"', async () => {
       await holds([member('ben')])
       await shows('sismember k anna', { code: 3, out: 'no\n', err: said(SYNCING) })
       await shows('sismember k ben', { out: 'yes\n' })
     })
 
-    it('warn that a key may still arrive if "hearsay type" or "hearsay ttl" does not find it', async () => {
+    it('"hearsay type" and "hearsay ttl" warn that a missing key may still arrive', async () => {
       const missing = { code: 3, err: said(SYNCING, 'the key is not there (NOT_FOUND)') }
       await shows('type k', missing)
       await shows('ttl k', missing)

@@ -122,7 +122,7 @@ describeEachMap('the --where-json filter', (served) => {
     })
   })
 
-  it('fails with VALUE_TOO_LARGE on a value with too many JSON nodes, not counting commas inside strings', async () => {
+  it('fails with VALUE_TOO_LARGE on a huge JSON array, but accepts a long string of commas', async () => {
     await map.put('large/text', JSON.stringify({ n: 1, text: `"${','.repeat(1_000_001)}` }))
     assert.equal(await map.count('large/', { whereJson: 'n=1' }), 1)
     await map.put('large/nodes', `[${'{},'.repeat(500_000)}{}]`)
@@ -180,7 +180,7 @@ describeEachMap('the --where-json filter', (served) => {
     await shows('list none --where price>50', { err: said('read 0 keys, found 0') })
   })
 
-  it('hints at a likely typo in --where, but runs the filter as typed', async () => {
+  it('has a counterpart for hashes, --where, which warns of a likely typo but still runs', async () => {
     await map.hset('odd', { price: '=1' })
     const meant = 'did you mean "price=1"?'
     await shows('list --where price==1', {

@@ -67,7 +67,7 @@ describeOneMap('membership commands:', (served) => {
       ['off', { off: true }],
     ]
     for (const [words, change] of changes) {
-      it(`sends the matching allow list change for "allow ${words.replace(OUTSIDER, 'PEER_ID')}"`, async () => {
+      it(`asks the daemon to change the allow list when given "${words.replace(OUTSIDER, 'PEER_ID')}"`, async () => {
         const asked: AllowChange[] = []
         replace(daemon().membership, 'changeAllowList', async (one) => {
           asked.push(one)

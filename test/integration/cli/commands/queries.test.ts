@@ -83,7 +83,7 @@ describeEachMap('key queries', (served) => {
     assert.deepEqual(await map.zrange('z', { from: 2, before: 3 }), [{ member: 'ben', score: 2 }])
   })
 
-  it('return results in templates, and become stale when any key under the queried prefix changes', async () => {
+  it('work in templates, and trigger a re-render when a key under the prefix changes', async () => {
     for (const [source, expected, changed] of [
       ['"log/" | list: reverse: true, limit: 2 | map: "value" | join', '3 2', 'log/1'],
       ['"" | list: delimiter: "/" | where: "folder" | map: "name" | join', 'log/ p/', 'a'],
@@ -110,7 +110,7 @@ describe('a daemon without support for range exports', () => {
     daemon.answers['/v1/export'] = (response) => response.end(lines('{"key":"a"}', '{"key":"b"}'))
   })
 
-  it('still supports export --prefix, but makes export --from fail without output', async () => {
+  it('can serve "export --prefix", but "export --from" fails with an error', async () => {
     assert.equal((await daemon.type('export --prefix b')).out, lines('{"key":"b"}'))
     const { code, out, err } = await daemon.type('export --from b')
     assert.match(err, /exports only the whole map/)

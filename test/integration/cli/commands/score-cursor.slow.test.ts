@@ -64,7 +64,7 @@ describeEachMap('the paging cursor of a sorted set', (served) => {
     },
   }
 
-  it('cannot be replaced by a score bound, which skips entries with equal scores', async () => {
+  it('is needed because paging by score alone skips tied entries', async () => {
     let seen = 0
     for (let before = Infinity; ;) {
       const page = await map.zrange('feed', { stop: 9, reverse: true, before })

@@ -86,7 +86,7 @@ describeOneMap('maintenance commands:', (served) => {
 
     const outcomes: [what: string, outcome: Partial<StoreCheck>, advice: RegExp][] = [
       [
-        'that the store was rewritten from memory without loss',
+        'that the daemon has repaired the store from memory',
         { rewritten: true },
         /written it again from memory, and nothing is lost.*\(STORE_DAMAGED\)/,
       ],
@@ -97,7 +97,7 @@ describeOneMap('maintenance commands:', (served) => {
       ],
     ]
     for (const [what, outcome, advice] of outcomes) {
-      it(`fails on a corrupt store, and says ${what}`, async () => {
+      it(`reports corruption with exit code 1, and says ${what}`, async () => {
         replace(daemon(), 'verify', async () => ({ ...check, damage: ['a wrong sum'], ...outcome }))
         const { err, ...rest } = await type('verify')
         assert.deepEqual(rest, { code: 1, out: lines(`DAMAGED: ${read}`, '  a wrong sum') })

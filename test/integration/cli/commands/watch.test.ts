@@ -104,7 +104,7 @@ describeEachMap('hearsay watch', (served) => {
     assert.equal(out.split('\n')[1], '{"key":"gone","siblings":[],"cursor":"c1"}')
   })
 
-  it('includes the caught-up notice in --json output only with --after', async () => {
+  it('marks the end of the replayed changes in JSON output only if --after is given', async () => {
     const change = '{"key":"gone","siblings":[],"cursor":"c2"}'
     const notice = '{"key":"","siblings":[],"cursor":"c1","notice":"caught-up"}'
     sends([CAUGHT_UP, GONE])

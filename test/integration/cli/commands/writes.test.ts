@@ -10,7 +10,7 @@ import { lines, promptAtDaemon, said, SYNCING } from '../../../harness/prompt.ts
 import { describeEachMap } from '../../../harness/each-map.ts'
 import { HOUR_MS } from '../../../harness/status-fixture.ts'
 
-describeEachMap('CLI writes', (served) => {
+describeEachMap('write commands', (served) => {
   const { daemon, file, replace, type, shows, showsPeople, json } = promptAtDaemon(served)
   const tells = (line: string, ...messages: string[]) =>
     showsPeople(line, { err: said(...messages) })
@@ -22,7 +22,7 @@ describeEachMap('CLI writes', (served) => {
       .sort()
   const piped = (...chunks: string[]) => ({ input: chunks.map(utf8) })
 
-  describe('with "hearsay put"', () => {
+  describe('such as "hearsay put"', () => {
     it('report on a terminal what was written, and how many peers acknowledged it', async () => {
       await tells('put k hello', 'wrote k, 5 bytes')
       replace(daemon().waits, 'confirm', async () => ['a', 'b'])
@@ -32,7 +32,7 @@ describeEachMap('CLI writes', (served) => {
       )
     })
 
-    it('read stdin if the value is "-", and strip a trailing newline from hex input but not from text', async () => {
+    it('strip a trailing newline from stdin only if the input is hex', async () => {
       await shows('put k -', {}, piped(' é', 'b\n'))
       assert.deepEqual(valuesOf('k'), [' éb\n'])
       await shows('put --hex 6b -', {}, piped('6869\n'))
@@ -58,7 +58,7 @@ describeEachMap('CLI writes', (served) => {
         { input: [Buffer.alloc(2 * VALUE_BYTES_MAX), Buffer.alloc(3)] },
       ))
 
-    it("warn that curl's @FILE syntax is stored as text, if such a file exists", async () => {
+    it('warn that a curl-style @FILE value naming an existing file is stored literally', async () => {
       await tells(
         'put k @/dev/null',
         'the value is the text @/dev/null; to write the content of the file, type - < /dev/null',
@@ -93,7 +93,7 @@ describeEachMap('CLI writes', (served) => {
     })
   })
 
-  describe('with "hearsay del"', () => {
+  describe('such as "hearsay del"', () => {
     const keys = (length: number) => Array.from({ length }, (_, i) => `k${i}`)
 
     it('print the key name after deleting one key, and the count after deleting several', async () => {
@@ -114,7 +114,7 @@ describeEachMap('CLI writes', (served) => {
     })
   })
 
-  describe('with "hearsay batch"', () => {
+  describe('such as "hearsay batch"', () => {
     const PUT = '{"op":"put","key":"k","value":"v"}\n'
     const INCR = '{"op":"incr","key":"n","by":5}\n'
 
@@ -155,25 +155,25 @@ describeEachMap('CLI writes', (served) => {
       ))
   })
 
-  it('with "hset" and "hdel" count the fields that they changed', async () => {
+  it('such as "hset" and "hdel" count the fields that they changed', async () => {
     await tells('hset h a 1 b 2', 'wrote 2 fields of h, 2 new')
     await tells('hset h b 3 c 4', 'wrote 2 fields of h, 1 new')
     await tells('hdel h a nothing', 'deleted 1 field of h')
     await shows('hgetall h', { out: lines('b\t3', 'c\t4') })
   })
 
-  it('with "sadd" and "srem" count the set members that they changed', async () => {
+  it('such as "sadd" and "srem" count the set members that they changed', async () => {
     await shows('sadd s a')
     await tells('sadd s a b c', 'added 2 of 3 to s; the others were there')
     await tells('srem s a nobody', 'removed 1 member from s')
     await shows('smembers s', { out: lines('b', 'c') })
   })
 
-  it('with "sadd" report only the added count if all set members are new', () =>
+  it('such as "sadd" report only the added count if all set members are new', () =>
     tells('sadd s a b', 'added 2 of 2 to s'))
 
   for (const line of ['put k v --ttl 1h', 'expire k 1h']) {
-    it(`with "${line}" set the expiry to one hour from now`, async () => {
+    it(`such as "${line}" set the expiry to one hour from now`, async () => {
       await put('k')
       const before = Date.now()
       await shows(line)
@@ -192,7 +192,7 @@ describeEachMap('CLI writes', (served) => {
   for (const [first, line] of changes) {
     // A new TTL replaces no value.
     const expected = /^(expire|persist) /.test(line) ? 0 : 1
-    it(`with "${line} --json" print only the daemon's response`, async () => {
+    it(`such as "${line} --json" print only the daemon's response`, async () => {
       await shows(first)
       const all = [await json<Written | Written[]>(line)].flat()
       assert.deepEqual(
@@ -203,7 +203,7 @@ describeEachMap('CLI writes', (served) => {
   }
 
   for (const line of ['put k v', 'del k', 'incr n']) {
-    it(`with "${line} --wait" exit with code 5 if no other daemon acknowledges the write`, async () => {
+    it(`such as "${line} --wait" exit with code 5 if no other daemon acknowledges the write`, async () => {
       await put('k')
       replace(daemon().waits, 'confirm', async () => [])
       const { err, ...rest } = await type(`${line} --wait 2 --timeout 3s`)

@@ -184,7 +184,7 @@ describe('hearsay forward', function () {
       assert.match(err, /no answer in time/)
     })
 
-    it('delivers all values except a rejected value, even if the server also rejects an empty batch', async () => {
+    it('delivers the valid values even if the server rejects the empty probe request', async () => {
       const url = await serve((body) => (body === '' ? 400 : body.includes('Base64') ? 500 : 200))
       assert.equal((await forward('out/', '--once', '--to', url)).code, 1)
       assert.deepEqual(left(), ['out/2'])

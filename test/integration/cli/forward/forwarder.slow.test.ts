@@ -16,7 +16,7 @@ const numbered = (name: string, length: number): string[] =>
   Array.from({ length }, (_, i) => `${name} ${i}`)
 const NEVER_MS = 3_600_000
 
-describe('forwarding outbox keys to an external sink', function () {
+describe('the forwarder', function () {
   this.timeout(2 * WAIT_MS)
   const fleet = new MapFleet()
   let stops: (() => Promise<void>)[] = []
@@ -94,7 +94,7 @@ describe('forwarding outbox keys to an external sink', function () {
     assert.deepEqual(left('default'), ['kept'])
   })
 
-  it('ends a batch at 4 MiB', async () => {
+  it('starts a new batch once the current batch reaches 4 MiB', async () => {
     for (let i = 0; i < 3; i++) await write('default', ['x'.repeat(3 * 2 ** 20)])
     await make('default', { once: true }).run()
     assert.deepEqual(
@@ -202,7 +202,7 @@ describe('forwarding outbox keys to an external sink', function () {
     assert.deepEqual([left('pump-1'), forwarder.progress.rejected], [[], 0])
   })
 
-  it('stops counting a value that the sink rejected as backlog once its key is deleted', async () => {
+  it('removes a rejected value from the backlog when its key is deleted', async () => {
     await fleet.hub.put(bytes('out/a'), bytes('bad'))
     onBatch = rejectBad
     const forwarder = start('default')
@@ -212,7 +212,7 @@ describe('forwarding outbox keys to an external sink', function () {
     assert.equal(forwarder.progress.rejected, 0)
   })
 
-  it('limits retries if the sink rejects all values of one map, and sends other maps in separate batches', async () => {
+  it('isolates a map whose values the sink keeps rejecting, and limits the retries', async () => {
     await write('pump-1', numbered('bad', 1000))
     await write('pump-2', numbered('early', 10))
     onBatch = rejectBad
@@ -227,7 +227,7 @@ describe('forwarding outbox keys to an external sink', function () {
     assert.ok(batches.length < 150, `${batches.length} runs`)
   })
 
-  it('eventually delivers a valid value that lies among many rejected ones', async () => {
+  it('eventually delivers the only valid value in a queue of rejected values', async () => {
     await write('pump-1', [...numbered('bad', 150), 'good', ...numbered('bad', 150)])
     onBatch = rejectBad
     start('pump-*', 5)

@@ -213,7 +213,7 @@ describe('the hearsayd process', () => {
   })
 
   for (const origin of ['the variable HEARSAY_SOCKET', 'socket.path in the settings file']) {
-    it(`names the source of the path if its socket is in use (${origin})`, async () => {
+    it(`blames ${origin} if that socket is already in use`, async () => {
       const [socket, file] = [path.join(dir, 'other.sock'), path.join(dir, 'settings.yaml')]
       writeFileSync(file, `socket: { path: ${socket} }`)
       if (origin.includes('variable')) process.env['HEARSAY_SOCKET'] = socket

@@ -35,7 +35,7 @@ deleted since (--revive writes them again; --overwrite if a part is left):
     )
   })
 
-  it('lists no keys if none was deleted', async () => {
+  it('prints only a summary if no key was deleted since the backup', async () => {
     assert.equal(
       await compare(['a', 'b'], ['a', 'b', 'c', 'd', 'e']),
       `of 2 values in the backup
@@ -52,7 +52,7 @@ and 3 values of the map are not in the backup: they stay
     [20, /key-20\n$/],
     [21, /key-20\n {2}and 1 more; --json lists all\n$/],
   ] as const) {
-    it(`lists at most 20 keys if ${length} were deleted since the backup`, async () => {
+    it(`lists 20 of the ${length} keys that were deleted since the backup`, async () => {
       const keys = Array.from({ length }, (_, i) => `key-${i + 1}`)
       assert.match(
         await compare(
@@ -64,7 +64,7 @@ and 3 values of the map are not in the backup: they stay
     })
   }
 
-  it('lists a key deleted since the backup once per concurrent value, but a deleted hash only once', async () => {
+  it('reports one deletion for each sibling of a string, but only one for a whole hash', async () => {
     const backup = ['a', 'a', 'b', 'b', encodeSubkey('h', 'f', 'x'), encodeSubkey('h', 'f', 'y')]
     assert.deepEqual(
       JSON.parse(await compare(backup, ['a', null, null, null, null, null], ' --json')),

@@ -58,7 +58,7 @@ describe('backup and restore of several maps:', () => {
     return hub
   }
 
-  it('maps restored into a new cluster are served with their original size limits after "hearsay fleet init"', async () => {
+  it('after "hearsay fleet init", a new cluster serves the restored maps with their original size limits', async () => {
     await backedUpHub()
     assert.equal(JSON.parse(read('all', 'manifest.json')).format, 3)
     await ok('hub', '--map default backup ~/plain')
@@ -137,7 +137,7 @@ describe('backup and restore of several maps:', () => {
   })
 
   for (const kept of [['admin.key', 'roster.json'], ['admin.key']]) {
-    it(`a restored node takes over the leaf nodes of a lost upstream node, given a copy of its ${kept.join(' and ')}`, async () => {
+    it(`a hub restored with the original ${kept.join(' and ')} serves the existing leaf nodes again`, async () => {
       const old = await fleet.found()
       const pump = await fleet.join({ name: 'pump', leaf: true, ownMap: true })
       const shop = await fleet.join({ name: 'shop', leaf: true })
