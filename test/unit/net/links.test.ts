@@ -158,7 +158,7 @@ describe('the link manager', () => {
       }
     })
 
-    it('accepts only one stream from the peer, and only on the connection chosen for the link', async () => {
+    it('resets a second stream from the peer, and any stream on a duplicate connection', async () => {
       const [first, second] = [net.connect(), net.connect()]
       const states: string[] = []
       for (const line of [second, first, first]) states.push((await net.peerOpens(line)).far.status)
@@ -183,7 +183,7 @@ describe('the link manager', () => {
       assert.deepEqual(net.events, ['connections changed', 'connections changed'])
     })
 
-    it('switches to a connection opened over five seconds after the current one, even if the clock was set back', async () => {
+    it('treats a second connection as a reconnect after five seconds, even if the clock was set back', async () => {
       await net.link()
       await time.pass(5_001)
       time.setWallClock(Date.now() - HOUR_MS)
@@ -207,7 +207,7 @@ describe('the link manager', () => {
       net = new MemoryLinks('follower')
     })
 
-    it('uses the connection on which the initiating peer opens its stream, and closes no other connection', async () => {
+    it('follows the peer to a second connection, and leaves the first connection open', async () => {
       await net.link()
       const second = net.connect()
       time.assertNoTimers()
@@ -248,7 +248,7 @@ describe('the link manager', () => {
     })
   })
 
-  describe('(disconnecting a peer)', () => {
+  describe('on disconnect', () => {
     beforeEach(() => {
       net = new MemoryLinks('follower')
     })
@@ -278,7 +278,7 @@ describe('the link manager', () => {
       assert.equal(line.fate, 'enough')
     })
 
-    it('keeps the connection open for the goodbye message, even after many short-lived links', async () => {
+    it('keeps the connection open for the goodbye message, even if the reconnect attempts are used up', async () => {
       const { line } = await net.link()
       for (let count = 0; count < 5; count++) await net.peerOpens(line)
       await farewell()

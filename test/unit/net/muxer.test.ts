@@ -38,7 +38,7 @@ describe('the muxer', () => {
     assert.ok(wire.packets > before, 'no ping was sent')
   })
 
-  it('drops what is sent over a socket that has just closed', async () => {
+  it('drops outgoing data without throwing if the socket has just closed', async () => {
     const line = connect()
     const { near, arrived } = await line.peerOpens()
     line.wire.status = 'closed'

@@ -14,7 +14,7 @@ const [TAKEN, FREE] = [13, 50_000]
 describe('a daemon', () => {
   const cases: [title: string, asked: number, last: number | undefined, got: number][] = [
     [
-      'listens on any free port the first time that it is configured with port 0',
+      'picks a free port and remembers it for the next run if port 0 is configured',
       0,
       undefined,
       FREE,

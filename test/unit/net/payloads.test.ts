@@ -106,7 +106,7 @@ describe('a gossip message', () => {
         })
       })
 
-      it('reaches no handler without a signature, or from an author that is not allowed', () => {
+      it('is dropped if it is unsigned, or if its author is not allowed', () => {
         assert.equal(arrive(topic, AUTHOR, BETWEEN, 'unsigned'), 'reject')
         assert.equal(arrive(topic, EXCLUDED, BETWEEN), 'ignore')
         assert.deepEqual([taken, counters.gossipTurnedAway], [[], 1])
@@ -142,7 +142,7 @@ describe('a gossip message', () => {
     )
   })
 
-  it('that needs forwarding makes the receiver stop bypassing gossipsub for that author, and start sending IDONTWANT', () => {
+  it('that needs forwarding disables the receive fast path for its author, and enables IDONTWANT', () => {
     const steps = [
       ['ignore', BETWEEN, [], Infinity],
       ['ignore', AUTHOR, [AUTHOR], Infinity],
@@ -179,12 +179,12 @@ describe('a gossip message', () => {
       assert.equal(counters.gossipDuplicates, 1)
     })
 
-    it('is passed to gossipsub if it needs forwarding', () => {
+    it('goes through gossipsub instead of the fast path if forwarding is needed', () => {
       verdict = 'forward'
       assert.equal(take(numbered(1)), false)
     })
 
-    it('does not bypass gossipsub if it has the Pub/Sub topic, a hashed peer id, or a malformed sequence number', () => {
+    it('is excluded from the fast path by a Pub/Sub topic, a hashed author id, or a malformed sequence number', () => {
       const changes = [
         { topic: 'map/posts' },
         { from: Uint8Array.of(0x12, 0x20) },

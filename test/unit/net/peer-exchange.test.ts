@@ -111,7 +111,7 @@ describe('an outgoing peer-exchange message', () => {
     assert.deepEqual(reported[0]?.peers[0]?.addresses, [longest])
   })
 
-  it('lists lost peers, unless they are back, were disconnected on purpose, or were forgotten', async () => {
+  it('reports a peer as lost only if it disconnected unexpectedly, is still down, and is in the address book', async () => {
     const [lost, back, parted, forgotten] = (await peerIds(4)) as [string, string, string, string]
     for (const peer of [lost, back, parted, forgotten]) book.markSeen(peer, [FAR])
     for (const peer of [lost, back, forgotten]) exchange.linkDown(peer, true)

@@ -11,7 +11,7 @@ const KIB = 1024
 const STALL_MS = 3_000
 const bytes = (count: number): Uint8ArrayList => new Uint8ArrayList(new Uint8Array(count))
 
-describe('a stream', () => {
+describe('libp2p streams:', () => {
   const time = useTimeAndChance()
   let line: MemoryConnection
   let ends: Ends
@@ -24,7 +24,7 @@ describe('a stream', () => {
   const listeners = (): object[] =>
     ['message', 'end', 'close', 'drain'].map((name) => ({ [name]: ends.near.listenerCount(name) }))
 
-  describe('(writing)', () => {
+  describe('send()', () => {
     /** Several windows of the stream, to a peer that does not read. */
     function sendTooMuch(): ReturnType<typeof follow> {
       ends.far.pause()
@@ -58,19 +58,19 @@ describe('a stream', () => {
       assert.equal(await sending(), 'the peer took nothing for 3 seconds')
     })
 
-    it('fails with the reason of an abort', async () => {
+    it('fails with the abort reason if the stream is aborted', async () => {
       const sending = sendTooMuch()
       ends.near.abort(new Error('enough'))
       assert.equal(await sending(), 'enough')
     })
 
-    it('fails when its connection closes', async () => {
+    it('fails when the connection closes', async () => {
       const sending = sendTooMuch()
       await line.close()
       assert.equal(await sending(), 'the stream closed')
     })
 
-    it('fails if it is aborted just as it drains', async () => {
+    it('fails if the stream is aborted just as it drains', async () => {
       const sending = sendTooMuch()
       ends.near.addEventListener('drain', () => ends.near.abort(new Error('enough')))
       await turns()
@@ -79,7 +79,7 @@ describe('a stream', () => {
     })
   })
 
-  describe('(reading)', () => {
+  describe('read()', () => {
     function readAll(source = read(ends.near)): () => Promise<[bytes: number, state: string]> {
       let count = 0
       const all = async (): Promise<void> => {
@@ -100,13 +100,13 @@ describe('a stream', () => {
       assert.deepEqual(await readAll()(), [0, 'done'])
     })
 
-    it('fails with the reason of an abort', async () => {
+    it('fails with the abort reason if the stream is aborted', async () => {
       const reading = readAll()
       ends.near.abort(new Error('enough'))
       assert.deepEqual(await reading(), [0, 'enough'])
     })
 
-    it('pauses the peer at 256 KiB buffered, and resumes it at 64 KiB', async () => {
+    it('pauses the stream when 256 KiB are buffered, and resumes at 64 KiB', async () => {
       const source = read(ends.near)
       const states: string[] = []
       for (let chunk = 0; chunk < 4; chunk++) {
@@ -122,7 +122,7 @@ describe('a stream', () => {
       assert.deepEqual(states, ['paused', 'paused', 'readable', 'readable'])
     })
 
-    it('yields all buffered data if its connection closes during a pause', async () => {
+    it('yields all buffered data if the connection closes during a pause', async () => {
       const source = read(ends.near)
       for (const size of [200, 56, 10]) {
         ends.far.send(bytes(size * KIB))

@@ -78,7 +78,7 @@ describe('Redis client libraries:', () => {
     })
   }
 
-  it('messages reach a subscriber of ioredis and one of node-redis', async () => {
+  it('ioredis and node-redis subscribers both receive a published message', async () => {
     const { socket } = await world.start()
     const listener = new Redis(socket)
     const publisher = createClient({ socket: { path: socket, tls: false } })

@@ -40,7 +40,7 @@ describe('Redis: large keys', () => {
     assert.deepEqual(await textsOf('SMEMBERS', 'other'), MEMBERS)
   })
 
-  it('are combined completely by the STORE commands', async () => {
+  it('give correct results in SUNIONSTORE, SINTERSTORE and SDIFFSTORE', async () => {
     const { client, textsOf } = await filled()
     await client.ask('SADD', 'more', 'z', ...MEMBERS.slice(0, 700))
     assert.equal(await client.say('SUNIONSTORE all big more'), ':1501')
@@ -50,7 +50,7 @@ describe('Redis: large keys', () => {
     assert.deepEqual(await textsOf('SMEMBERS', 'all'), MEMBERS.slice(700))
   })
 
-  it('lose nothing that another client adds while they are renamed', async () => {
+  it('lose no members if SADD runs concurrently with RENAME', async () => {
     const { client, other, textsOf } = await filled()
     const state = { isRenamed: false }
     const renamed = client.ask('RENAME', 'big', 'work').then(() => (state.isRenamed = true))

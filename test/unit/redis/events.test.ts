@@ -26,7 +26,7 @@ describe('keyspace events', () => {
     'report no expiry when a key with a TTL is deleted remotely': `
       SADD s a; EXPIRE s 100  :1; :1  sadd s, expire s
       remote: DEL s           :1      srem s, del s`,
-    'report no delete when a key changes its type remotely': `
+    'do not include del when a peer replaces a string with a set': `
       SET a 1                  +OK     set a
       remote: DEL a; SADD a m  :1; :1  sadd a`,
     'report the expiry of a string once': `
@@ -41,7 +41,7 @@ describe('keyspace events', () => {
       INCR n; PEXPIRE n 1000  :1; :1     incrby n, expire n
       1100 ms later           (nothing)  expired n
       20000 ms later          (nothing)`,
-    'report the DEL of a counter once, with no second event a day later': `
+    'report the DEL of a counter exactly once': `
       INCR n                :1  incrby n
       DEL n                 :1  del n
       90000000 ms later     (nothing)`,
@@ -72,7 +72,7 @@ describe('keyspace events', () => {
     ['KE'],
     ['A'],
   ]) {
-    it(`are filtered according to notify-keyspace-events "${letters}"`, async () => {
+    it(`are ${expected.length > 0 ? 'filtered if notify-keyspace-events is' : 'not published if notify-keyspace-events is only'} "${letters}"`, async () => {
       const listener = redis.client()
       await listener.say(`CONFIG SET notify-keyspace-events ${letters}; PSUBSCRIBE *`)
       await redis.client().say('SET a 1; HSET h f 1; DEL a')

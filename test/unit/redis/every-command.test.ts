@@ -235,7 +235,7 @@ describe('every Redis command', () => {
     await until('the end after QUIT', () => client.isClosed)
   })
 
-  it('has an entry in the table of expected replies', () => {
+  it('is covered by a test case in this file', () => {
     const tried = STEPS.map(([command]) => command.toLowerCase().split(' '))
     const names = new Set(tried.flatMap(([name = '', sub]) => [name, `${name}|${sub}`]))
     const untried = Object.keys(COMMANDS).filter((name) => !names.has(name))

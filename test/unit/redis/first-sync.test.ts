@@ -18,7 +18,7 @@ const CONDITIONAL = [
   "EVAL return(redis.call('setnx','k','v')) 0",
 ]
 
-describe('Redis: the warning that a conditional (NX) write may miss unsynced keys', () => {
+describe('conditional (NX) Redis writes:', () => {
   const world = new RedisWorld()
   afterEach(() => world.end())
 
@@ -32,14 +32,14 @@ describe('Redis: the warning that a conditional (NX) write may miss unsynced key
   }
 
   for (const line of CONDITIONAL) {
-    it(`is logged once during the initial sync for "${line}"`, async () => {
+    it(`before the initial sync finishes, "${line}" logs a warning once`, async () => {
       const log = await logOf(`${line}; DEL k l; SET old v; ${line}`)
       log.take('warn', WARNING)
       assert.equal(log.has(WARNING), false)
     })
   }
 
-  it('is tested for every command whose name ends in NX', () => {
+  it('the test cases cover every command whose name ends in NX', () => {
     for (const name of Object.keys(COMMANDS).filter((one) => one.endsWith('nx')))
       assert.ok(
         CONDITIONAL.some((line) => line.startsWith(name.toUpperCase())),
@@ -47,7 +47,7 @@ describe('Redis: the warning that a conditional (NX) write may miss unsynced key
       )
   })
 
-  it('is not logged after the initial sync, or for other writes', async () => {
+  it('no warning is logged after the initial sync, or for other kinds of write', async () => {
     assert.equal((await logOf('SETNX k v', false)).has(WARNING), false)
     const others = 'SET nx nx; SET old w XX; ZADD z 1 nx; COPY old k REPLACE; EXPIRE k 9'
     assert.equal((await logOf(others)).has(WARNING), false)

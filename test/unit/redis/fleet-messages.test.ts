@@ -48,7 +48,7 @@ describe('Pub/Sub messages between daemons', () => {
     while ((await client.say(question)) !== answer);
   }
 
-  it('reach remote channel and pattern subscribers, and are counted', async () => {
+  it('reach remote channel and pattern subscribers, and are counted in INFO stats', async () => {
     const { a, b, listener, servers } = await pair()
     await listener.say('SUBSCRIBE news')
     await listener.say('PSUBSCRIBE n?ws')
@@ -98,7 +98,7 @@ describe('Pub/Sub messages between daemons', () => {
     assert.ok(bytes < 20_000_000, `${bytes} bytes were sent at once`)
   })
 
-  it('do not count remote subscribers as receivers if these were last announced a minute ago', () => {
+  it('have no receivers on a peer that last announced its subscribers a minute ago', () => {
     const messages = new PubsubGossip({ ...nobody, send: () => undefined })
     const audience = {
       channels: [{ name: Buffer.from('news'), count: 2 }],
@@ -229,7 +229,7 @@ describe('the Pub/Sub relay of a daemon', () => {
     ])
   })
 
-  it('announces new subscribers after a period without any', () => {
+  it('resumes its periodic subscriber announcements when the first client subscribes', () => {
     const names = new Map<string, number>()
     const { messages, sent } = daemon(names, names)
     messages.onSubscriptionsChanged()

@@ -38,7 +38,7 @@ describe('Redis commands about the fleet:', () => {
       HEARSAY.SIBLINGS h f                *[]
       HSET h g new; HEARSAY.SIBLINGS h f  :1; *[]
       INCR n; HEARSAY.SIBLINGS n          :1; *["1"]`,
-    'WAIT blocks until its timeout, and delays the next command': `
+    'if too few replicas acknowledge, WAIT blocks the connection until the timeout': `
       SET a 1; WAIT 1 700; SET a 2  +OK
       699 ms later                  (nothing)
       other: GET a                  "1"
@@ -122,7 +122,7 @@ describe('Redis commands about the fleet:', () => {
     )
   })
 
-  it('WAIT with timeout 0 blocks until the daemon stops', async () => {
+  it('if too few replicas acknowledge, WAIT with timeout 0 blocks until the daemon stops', async () => {
     const client = redis.client()
     await client.say('SET a 1; WAIT 1 0')
     await redis.clock.tickAsync(2000)

@@ -34,7 +34,7 @@ describe('the Redis connection handler', () => {
     }
   })
 
-  describe('(client not reading)', () => {
+  describe('with a non-reading client', () => {
     /** 4 MiB of replies and 4 MiB of commands for all clients, and half of that for one. */
     const smallServer = (password?: string): ServerState =>
       redis.anotherServer({ memoryBytes: 64 * MIB, password })
@@ -166,7 +166,7 @@ describe('the Redis connection handler', () => {
       maps.stop()
     })
 
-    it('buffers nothing before authentication', async () => {
+    it('stops reading commands at once if the client has not authenticated', async () => {
       const client = redis.client(smallServer('secret'))
       client.socket.block()
       await client.say(times(1000, 'PING'))

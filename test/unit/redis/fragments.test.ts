@@ -81,7 +81,7 @@ describe('a large Pub/Sub message', () => {
     assert.deepEqual([delivered, messages.counters.dropped], [['later'], 1])
   })
 
-  it('is dropped when the 16 MiB reassembly buffer is full, while buffered ones still complete', () => {
+  it('is dropped if other messages already fill the 16 MiB reassembly buffer', () => {
     const fragments = payloadsOf(randomText(1_000_000))
     const { messages, receive, delivered } = daemon()
     for (const fragment of fragments)
@@ -92,7 +92,7 @@ describe('a large Pub/Sub message', () => {
     assert.equal(delivered.length, 17)
   })
 
-  it('is not crowded out by the incomplete messages of one sender', () => {
+  it('is reassembled even if another sender floods the receiver with incomplete messages', () => {
     const text = randomText(MIB)
     const { messages, receive, delivered } = daemon()
     for (let count = 0; count < 20; count++) receive('a', payloadsOf(text).slice(0, 1))

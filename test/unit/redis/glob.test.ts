@@ -24,7 +24,7 @@ const CASES: [pattern: string, matches: string[], others: string[]][] = [
 
 describe('the Redis glob pattern', () => {
   for (const [pattern, matches, others] of CASES) {
-    it(`"${pattern}" matches "${matches.join('", "')}" but not "${others.join('", "')}"`, () => {
+    it(`"${pattern}" matches "${matches.join('" and "')}" but not "${others.join('" or "')}"`, () => {
       assert.deepEqual([...matches, ...others].filter(compileGlob(pattern)), matches)
     })
   }

@@ -9,7 +9,7 @@ function fieldsOf(text: string): Record<string, string> {
   return Object.fromEntries(Array.from(text.matchAll(/^(\w+):(.*)$/gm), ([, a, b]) => [a!, b!]))
 }
 
-describe('INFO, compared with redis-server', () => {
+describe('the INFO command', () => {
   const world = new RedisWorld()
   after(() => world.end())
 
@@ -25,7 +25,7 @@ describe('INFO, compared with redis-server', () => {
     total_net_input_bytes total_net_output_bytes keyspace_hits keyspace_misses pubsub_channels
     pubsub_patterns db0 db1 db3`.split(/\s+/)
 
-  it('reports the same counters', async function () {
+  it('reports the same counters as redis-server', async function () {
     const redis = await world.redisServer()
     if (redis === undefined) this.skip()
     const after = async (socket: string): Promise<object> => {
@@ -44,7 +44,7 @@ describe('INFO', () => {
   const redis = MemoryRedis.forEachTest()
   const info = async (client: MemoryClient, line = 'INFO') => fieldsOf(await client.say(line))
 
-  it('inside MULTI reports the hearsay_order field as it was when EXEC ran, even if it changes before the disk write finishes', async () => {
+  it('inside MULTI reports the value of hearsay_order at EXEC, not the value after the disk write', async () => {
     const client = redis.client()
     const { watermarks } = redis.driver.map
     await client.say('SET a 0')
@@ -57,7 +57,7 @@ describe('INFO', () => {
     assert.notEqual((await info(client))['hearsay_order'], 'off')
   })
 
-  it('takes its hearsay_order field (whether writes are applied in order) from state that includes uncommitted changes', () => {
+  it('reflects uncommitted writes in its write-ordering status (hearsay_order)', () => {
     const change = new Change(redis.driver.map)
     const actor = 'a'.repeat(16)
     change.markSeen(actor, 2)

@@ -60,7 +60,7 @@ describe('a Redis command that writes thousands of elements', () => {
     ],
   ]
   for (const [lines, replies, check, state] of CASES) {
-    it(`("${lines[0]}") finishes before the concurrent "${lines.slice(1).join('" and "')}" of ${lines.length > 2 ? 'other clients' : 'another client'} can run`, async () => {
+    it(`finishes before a conflicting command runs: "${lines.join('", then "')}"`, async () => {
       await redis.client().say(`SADD x ${names('x')}; SADD w ${names('w')}`)
       assert.deepEqual(await end(await begin(...lines)), replies)
       assert.equal(await redis.client().say(check), state)
@@ -77,7 +77,7 @@ describe('a Redis command that writes thousands of elements', () => {
     assert.equal(await redis.client().say('EXISTS x; GET y'), ':0; "1"')
   })
 
-  it('does not delay a command on another key, unless that command is pipelined behind a delayed one', async () => {
+  it('delays only the clients that use its keys', async () => {
     await redis.client().say(`SADD x ${names('x')}`)
     const waiting = 'SADD y a; MULTI; INCR n; EXEC'
     const replies = await end(await begin('RENAME x y', waiting, 'INCR n'))
@@ -119,10 +119,10 @@ describe('a Redis command that writes thousands of elements', () => {
   }
 })
 
-describe('a multi-commit expire operation (data format 1)', () => {
+describe('setting a TTL on a large set (data format 1)', () => {
   const redis = MemoryRedis.forEachTest(1)
 
-  it('returns the id (dot) of its write to the caller, even if the key expires before the last commit', async () => {
+  it('returns a dot, even if the key expires before the operation finishes', async () => {
     await redis.client().say(`SADD x ${names('x')}`)
     const write = { op: 'expire', key: Buffer.from('x'), expiresAt: Date.now() - 1 } as const
     const operations = new OperationBatch([{ op: 'typed', key: 'x', write }])

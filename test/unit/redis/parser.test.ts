@@ -119,11 +119,11 @@ describe('the parser of Redis commands', () => {
   }
 
   for (const [limit, limits, max] of [
-    ['an argument', { ...LIMITS, argumentBytes: 9 }, Infinity],
-    ['a command', { ...LIMITS, bytes: 9 }, Infinity],
-    ['all clients', LIMITS, 9],
+    ['per-argument', { ...LIMITS, argumentBytes: 9 }, Infinity],
+    ['per-command', { ...LIMITS, bytes: 9 }, Infinity],
+    ['server-wide', LIMITS, 9],
   ] as const) {
-    it(`accepts an argument exactly at the size limit for ${limit}`, () => {
+    it(`accepts an argument exactly at the ${limit} size limit`, () => {
       const parser = new RequestParser(() => limits, { taken: 0, max })
       parser.feed(Buffer.concat([encodeCommand(['123456789']), encodeCommand(['1234567890'])]))
       assert.deepEqual(parser.next(), { args: [Buffer.from('123456789')], tooLarge: undefined })
@@ -131,7 +131,7 @@ describe('the parser of Redis commands', () => {
     })
   }
 
-  it('reserves no memory for a skipped argument', () => {
+  it('skips an oversized argument without reserving memory for it', () => {
     assert.deepEqual(parse(encodeCommand(['SET', 'x'.repeat(20_000), 'b'])), [
       ['SET', 'b', '(20000)'],
     ])

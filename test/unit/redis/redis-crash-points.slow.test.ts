@@ -77,7 +77,7 @@ for (const [format, cases] of [
   [1, [...OF_BOTH_FORMATS, ...OF_FORMAT_1]],
   [2, [...OF_BOTH_FORMATS, ...OF_FORMAT_2]],
 ] as const) {
-  describe(`a multi-commit Redis command (data format ${format})`, () => {
+  describe(`multi-commit Redis commands (data format ${format}):`, () => {
     const redis = MemoryRedis.forEachTest(format)
 
     function partsOf(keys: readonly string[]): Parts {
@@ -142,7 +142,10 @@ for (const [format, cases] of [
     }
 
     for (const [fill, command] of cases) {
-      const title = `causes no unintended data loss if it crashes between commits: "${command}" (setup: "${fill.replaceAll(/( \d* ?m\d*( \d+(?= m|;|$))?)+/g, ' …')}")`
+      const isRepeated = cases.filter(([, other]) => other === command).length > 1
+      const setup = fill.replaceAll(/( \d* ?m\d*( \d+(?= m|;|$))?)+/g, ' …')
+      const suffix = isRepeated ? ` (setup: "${setup}")` : ''
+      const title = `a crash during "${command}" loses no data that the command should keep${suffix}`
       if (!command.includes('STORE')) {
         it(title, async () => {
           await redis.client().say(fill)
@@ -154,7 +157,7 @@ for (const [format, cases] of [
         await redis.client().say(fill)
         await checkStore(command, () => undefined)
       })
-      it(`${title} with little free memory`, async () => {
+      it(`with little free memory, ${title}`, async () => {
         await redis.client().say(fill)
         const { map } = redis.driver
         await checkStore(command, () =>
@@ -163,7 +166,7 @@ for (const [format, cases] of [
       })
     }
 
-    it('clears the TTL when SUNIONSTORE overwrites its own source key', async () => {
+    it('SUNIONSTORE clears the TTL of a key that is both source and destination', async () => {
       const client = redis.client()
       await client.say(`${set('a')}; EXPIRE a 100; SUNIONSTORE a a`)
       redis.clock.setSystemTime(Date.now() + 1_000_000)
@@ -172,7 +175,7 @@ for (const [format, cases] of [
   })
 }
 
-describe('Redis: a large RENAME that is repeated after a crash', () => {
+describe('after a crash during a large Redis RENAME:', () => {
   const redis = MemoryRedis.forEachTest()
   const say = (line: string): Promise<string> => redis.client().say(line)
 
@@ -195,7 +198,7 @@ describe('Redis: a large RENAME that is repeated after a crash', () => {
     ['sorted set', zset('a'), 'ZCARD', 'ZRANGE # 0 -1 WITHSCORES'],
     ['list', LIST, 'LLEN', 'LRANGE # 0 -1'],
   ] as const) {
-    it(`keeps the already moved elements of a ${type}`, async () => {
+    it(`a retry keeps the already moved elements of a ${type}`, async () => {
       await say(`${fill}; EXPIRE a 100; ${set('b', 3_000, 4_500)}`)
       const before = await say(read.replace('#', 'a'))
       await crashInRename(size)
@@ -205,19 +208,19 @@ describe('Redis: a large RENAME that is repeated after a crash', () => {
     })
   }
 
-  it('discards the already moved elements if a client has recreated the source key meanwhile', async () => {
+  it('if the source key was recreated, a retry leaves only the new elements in the destination', async () => {
     await say(set('a'))
     await crashInRename('SCARD')
     assert.equal(await say('DEL a; SADD a x; RENAME a b; SMEMBERS b'), ':1; :1; +OK; *["x"]')
   })
 
-  it('overwrites a destination key that a client has recreated meanwhile', async () => {
+  it('if the destination key was recreated, a retry overwrites it', async () => {
     await say(set('a'))
     await crashInRename('SCARD')
     assert.equal(await say('DEL b; SADD b x; RENAME a b; SISMEMBER b x'), ':1; :1; +OK; :0')
   })
 
-  it('leaves no trace of the source key if the client deletes it instead of retrying', async () => {
+  it('DEL removes the half-moved source key completely', async () => {
     await say(set('a'))
     await crashInRename('SCARD')
     assert.equal(await say('DEL a; KEYS *; DBSIZE'), ':1; *["b"]; :1')

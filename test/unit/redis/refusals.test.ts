@@ -98,7 +98,7 @@ describe('a rejected Redis command', () => {
     assert.equal(redis.log.take('warn', /FCALL/)['suppressed'], 3)
   })
 
-  it('is not logged once 20 different commands have been logged in that minute', async () => {
+  it('is not logged beyond the limit of 20 distinct commands per minute', async () => {
     await redis.client().say(Array.from({ length: 100 }, (_, at) => `X${at}`).join('; '))
     assert.equal(lines(), 20)
   })

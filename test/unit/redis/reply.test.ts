@@ -10,12 +10,12 @@ function written(reply: Reply, protocol: Protocol): string {
   return Buffer.concat(output.take()).toString('latin1')
 }
 
-describe('Redis replies', () => {
+describe('the Redis reply encoder', () => {
   const cases: [string, Reply, string, string][] = [
     ['a null', null, '$-1\r\n', '_\r\n'],
     ['a null array', aggregateReply('none', []), '*-1\r\n', '_\r\n'],
     [
-      'a map',
+      'a dictionary',
       aggregateReply('map', ['a', 1]),
       '*2\r\n$1\r\na\r\n:1\r\n',
       '%1\r\n$1\r\na\r\n:1\r\n',
@@ -37,7 +37,7 @@ describe('Redis replies', () => {
       '-ERR a  b\r\n',
     ],
     [
-      'replies with a forced protocol version identically',
+      'replies that are pinned to RESP3 identically',
       multiReply(3, [null, 1]),
       '_\r\n:1\r\n',
       '_\r\n:1\r\n',
@@ -50,13 +50,13 @@ describe('Redis replies', () => {
     ],
   ]
   for (const [what, reply, two, three] of cases) {
-    it(`encode ${what} in RESP2 and RESP3`, () => {
+    it(`encodes ${what} in RESP2 and RESP3`, () => {
       assert.equal(written(reply, 2), two)
       assert.equal(written(reply, 3), three)
     })
   }
 
-  it('of several connections do not mix', () => {
+  it('does not mix the replies of several connections', () => {
     const outputs = [new Output(), new Output()]
     const expected = ['', '']
     const random = new Seeded(2)
@@ -70,7 +70,7 @@ describe('Redis replies', () => {
     assert.deepEqual(found, expected)
   })
 
-  it('encode bulk strings of any size', () => {
+  it('encodes bulk strings of any size', () => {
     for (const length of [0, 1, 9, 10, 99, 100, 1000, 1234, 4096, 4097, 70_000]) {
       const text = 'x'.repeat(length)
       assert.equal(written(Buffer.from(text), 2), `$${length}\r\n${text}\r\n`)
@@ -78,7 +78,7 @@ describe('Redis replies', () => {
     }
   })
 
-  it('stay intact when they span two pooled output buffers', () => {
+  it('keeps a reply intact across two pooled output buffers', () => {
     // Each reply has 11 bytes, so the memory ends inside one.
     const values = Array.from({ length: 12_000 }, () => Buffer.from('hello'))
     assert.ok(
@@ -87,7 +87,7 @@ describe('Redis replies', () => {
     )
   })
 
-  it('coalesce small values, and do not copy a large one', () => {
+  it('coalesces small values, and does not copy a large value', () => {
     const output = new Output()
     const large = Buffer.alloc(5000)
     output.add([...Array.from({ length: 50 }, () => ['text', Buffer.from('bytes')]), large], 2)
@@ -97,7 +97,7 @@ describe('Redis replies', () => {
     assert.deepEqual(output.take(), [])
   })
 
-  it('are buffered and measured separately for each connection', () => {
+  it('buffers and measures the replies of each connection separately', () => {
     const [one, two] = [new Output(), new Output()]
     one.add(1, 2)
     two.add(1000, 2)

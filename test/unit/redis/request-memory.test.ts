@@ -35,7 +35,7 @@ describe('the Redis server with little free memory', () => {
     'a large command of a script': "EVAL redis.pcall('SET','new',('x'):rep(3e6)) 0",
   }
   for (const [name, line] of Object.entries(refused)) {
-    it(`rejects ${name}, and writes nothing`, async () => {
+    it(`rejects ${name}`, async () => {
       const client = redis.client()
       assert.match(await client.say(line), /-(OOM|ERR) [^;]*too little free memory/)
       assert.equal(await client.say('EXISTS new; SCARD s'), ':0; :1000')

@@ -49,7 +49,7 @@ describe('a Lua script', function () {
     assert.equal(redis.commits, 1)
   })
 
-  it('does not make the whole reserved Lua heap count as used memory', async () => {
+  it('adds less than 32 MiB to the reported memory use, although Lua reserves a larger heap', async () => {
     const before = processMemory.external()
     assert.equal(await evaluate(redis.client(), 'return 1'), ':1')
     assert.ok(processMemory.external() - before < 32 * 1024 * 1024)
@@ -142,7 +142,7 @@ describe('a Lua script', function () {
     })
   }
 
-  it('that times out aborts its transaction, and is not rerun in the same pipeline', async () => {
+  it('that times out aborts its transaction, and an immediate second call is rejected', async () => {
     const client = redis.client()
     const sha = (await client.say('SCRIPT LOAD repeat\tuntil\tfalse')).slice(1, -1)
     redis.serverState.scripts.budgetMs = 100

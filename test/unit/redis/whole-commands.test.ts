@@ -55,7 +55,7 @@ describe('a Redis command on a large collection', () => {
     assert.equal(await client.say('SCARD big; SCARD live'), ':5001; :0')
   })
 
-  it('runs in a single commit after other commands of a pipeline', async () => {
+  it('gets one commit of its own if it follows other commands in a pipeline', async () => {
     const client = redis.client()
     await client.say(SADD)
     const before = redis.commits
@@ -63,7 +63,7 @@ describe('a Redis command on a large collection', () => {
     assert.equal(redis.commits - before, 2)
   })
 
-  it('runs in a single commit on a recreated hash that still has the tombstone of a deleted HINCRBY field', async () => {
+  it('still needs only one commit if the key has an old counter tombstone', async () => {
     const client = redis.client()
     await client.say(`HINCRBY big n 1; HSET big ${words(10_100, (at) => `f${at} v`)}`)
     await client.say('DEL big')

@@ -17,7 +17,7 @@ const TOO_LONG = '-ERR the key has 1025 bytes, at most 1024 are possible'
 describe('writes of a Redis client', () => {
   const redis = MemoryRedis.forEachTest()
   dialogues(redis, {
-    'are applied once, with one keyspace event each, when one of them is rejected': `
+    'are applied and notified exactly once, even if another write in the pipeline is rejected': `
       SADD s m; MSET a 1 ${LONG} 1; INCR a  :1; ${TOO_LONG}; :1  sadd s, incrby a
       SCARD s; GET a                        :1; "1"
       remote: DEL s a                       :2                   srem s, del s, del a`,
@@ -28,7 +28,7 @@ describe('writes of a Redis client', () => {
     'wait for a preceding DEL of a large set to finish': `
       SADD s ${MEMBERS}              :${COUNT}
       DEL s; SADD s new; SMEMBERS s  :1; :1; *["new"]`,
-    'are applied once and in order before and after a large DEL, and a following transaction sees them': `
+    'are applied once and in order if their pipeline contains a large DEL': `
       SADD s ${MEMBERS}                                   :${COUNT}
       INCR n; DEL s; INCR n; MULTI; SCARD s; GET n; EXEC  :1; :1; :2; +OK; +QUEUED; +QUEUED; *[:0 "2"]`,
     'can delete a large set inside MULTI': `
@@ -107,7 +107,7 @@ describe('writes of a Redis client', () => {
     [`MULTI; SET b ${LONG}; SET c ${LONG}; EXEC`, 1],
     [`EVAL redis.call('set','b','${LONG}') 0`, 1],
   ] as const) {
-    it(`that are rejected with OOM are counted once each in the statistics, for "${line.replaceAll(LONG, 'v')}"`, async () => {
+    it(`add ${refused} to the OOM error count if "${line.replaceAll(LONG, 'v')}" is sent while memory is full`, async () => {
       const client = redis.client()
       await client.say('SET a 1')
       const { memory, bytes } = redis.driver.map
@@ -151,7 +151,7 @@ describe('writes of a Redis client', () => {
       return client
     }
 
-    it('leave both keys unchanged if only part of the result fits in memory', async () => {
+    it('change nothing if COPY or RENAME has too little memory to finish', async () => {
       const client = await filled(0.6)
       assert.match(await client.say('COPY feed copy REPLACE'), /^-OOM /)
       assert.equal(await client.say('LLEN copy'), ':1')
@@ -228,11 +228,11 @@ describe('writes of a Redis client', () => {
     )
   })
 
-  describe('around a failed commit', () => {
+  describe('when a commit fails:', () => {
     const received = async (client: MemoryClient): Promise<string> =>
       (await client.received()).map((one) => one.replace(/^-MISCONF .*/, '-MISCONF')).join('; ')
 
-    it('are invisible to pipelined reads if they failed, so the reads return the durable data', async () => {
+    it('a pipelined read returns the durable value, not the failed write', async () => {
       const client = redis.client()
       await client.say('SET a old')
       redis.holdDisk()
@@ -249,7 +249,7 @@ describe('writes of a Redis client', () => {
       ['', /^\+OK; -ERR full; "1"$/],
       ['SET a 3', /^\+OK; -ERR full; ("1"|-ERR full); \+OK$/],
     ] as const) {
-      it(`are ${later === '' ? 'visible to a later pipelined read if they succeeded' : 'never visible to an earlier read of the same pipeline'}`, async () => {
+      it(`a pipelined read ${later === '' ? 'still sees the last successful write' : 'never sees a later write'}`, async () => {
         const { driver } = redis
         const client = redis.client()
         redis.holdDisk()
@@ -265,11 +265,11 @@ describe('writes of a Redis client', () => {
       })
     }
 
-    for (const [when, other] of [
-      ['the next commit of their pipeline', ''],
-      ['an intervening commit of another client', `SET other ${'v'.repeat(5e6)}`],
+    for (const [owner, other] of [
+      ['the same client', ''],
+      ['another client', `SET other ${'v'.repeat(5e6)}`],
     ] as const) {
-      it(`keep their success replies if they were durable before ${when} failed`, async () => {
+      it(`an earlier durable write is still acknowledged if the failed commit belongs to ${owner}`, async () => {
         const client = redis.client()
         await client.say(`SADD s ${MEMBERS}`)
         redis.holdDisk()
@@ -283,7 +283,7 @@ describe('writes of a Redis client', () => {
       })
     }
 
-    it('all get the error if their pipeline needs several commits and the first fails', async () => {
+    it('the later writes of the same pipeline get the error too', async () => {
       const client = redis.client()
       await client.say(`SADD s ${MEMBERS}`)
       redis.holdDisk()

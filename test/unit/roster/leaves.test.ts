@@ -154,7 +154,7 @@ describe('the signed membership roster', function () {
     assert.throws(() => statementsToResyncMap(first.roster, 'pump'), { code: 'NO_SUCH_MAP' })
   })
 
-  it('gives the map of a removed leaf node to a replacement that joins under the same name (N1)', async () => {
+  it('lets a new leaf node inherit the per-device map of a removed leaf with the same name (N1)', async () => {
     const old = await first.add('pump', OWN)
     await create(first, 'pump', 2 ** 22)
     await first.remove(old)
@@ -193,7 +193,7 @@ describe('the signed membership roster', function () {
     await assert.rejects(sending([await sign(shop.identity, 'record', own)]), /wrong signature/)
   })
 
-  it('announces a new leaf node to other leaf nodes only if the newcomer may write a shared map', async () => {
+  it('does not announce a new leaf node to other leaves if it writes only its own map', async () => {
     await create(first, 'orders')
     await grant(first, { pattern: 'till*', map: 'orders', access: 'write' })
     const before = first.roster.revisionForLeaves
@@ -203,7 +203,7 @@ describe('the signed membership roster', function () {
     assert.notEqual(first.roster.revisionForLeaves, before)
   })
 
-  it('reaches the same state for any order of its records, and when rebuilt for a new admin key', () => {
+  it('keeps the same state if its records are reordered, or are reissued for a new admin key', () => {
     const stateOf = (roster: Roster) => ({
       ...mapsViewOf(roster),
       leaves: new Set(roster.maps.leafNodes().map((leaf) => ({ ...leaf, joined: false }))),

@@ -154,7 +154,7 @@ describe('the signed membership roster', function () {
     await assert.rejects(first.redeem(ticket, await first.outsider()), /revoked/)
   })
 
-  it('revokes the join ticket of a removed member, even if another admin concurrently removes that member with --keep-tickets (F6)', async () => {
+  it('revokes the join ticket of a member if only one of two concurrent removals uses --keep-tickets (F6)', async () => {
     const ticket = await first.ticket('pump', { uses: 5 })
     const x = await first.redeem(ticket, await first.outsider())
     const second = await first.add('second')
@@ -184,7 +184,7 @@ describe('the signed membership roster', function () {
     assert.deepEqual(redeemers(b), [first])
   })
 
-  it("lets two members that are missing from each other's copy connect by showing their signed membership records (F9)", async () => {
+  it("lets two members connect by presenting their signed records, even if neither knows the other yet (F9)", async () => {
     const first = await Machine.found()
     const second = await first.add('second')
     const [a, b] = [await first.add('a'), await second.add('b')]

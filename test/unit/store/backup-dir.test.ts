@@ -118,7 +118,7 @@ describe('a backup', () => {
     assert.equal((await read()).length, FEW.length)
   })
 
-  it('requires an empty directory', async () => {
+  it('is refused if its destination is a file or a non-empty directory', async () => {
     await writeFile(directory, 'a file')
     await assert.rejects(write(FEW), isCode('BAD_ARGUMENT', directory, 'cannot be used'))
     await rm(directory)

@@ -35,7 +35,7 @@ describe('a data directory', () => {
     return data.identity.publicKey.toString()
   }
 
-  it('invalidates watch cursors at restart only if the previous run may have shown watchers writes that were never fsynced', async () => {
+  it('invalidates watch cursors at restart only if watchers may have seen writes that were never fsynced', async () => {
     const run = async (showsEarly: boolean, storesAll: boolean): Promise<string> => {
       const data = await openDataDirectory(directory)
       if (showsEarly) await until('the file is empty', () => data.epoch.endsAtCrash())
@@ -101,7 +101,7 @@ describe('a data directory', () => {
     await data.close()
   })
 
-  describe('(store replacement)', () => {
+  describe('during store replacement:', () => {
     const replacement = [put(['new', '1']), put(['new', '2'], ['more', '3'])]
     const before = [['old', '1']]
     const after = [
@@ -122,7 +122,7 @@ describe('a data directory', () => {
       return content
     }
 
-    it('keeps the old store under another name', async () => {
+    it('the old store is kept under another name', async () => {
       const data = await openDataDirectory(directory)
       const store = await data.replaceStore(replacement, 'store.damaged')
       assert.equal(data.store, store)
@@ -139,7 +139,7 @@ describe('a data directory', () => {
       await aside.close()
     })
 
-    it('can replace its store repeatedly, even after an interrupted attempt, and keeps only the previous store', async () => {
+    it('repeated replacements keep only the previous store, even after an interrupted attempt', async () => {
       const data = await openDataDirectory(directory)
       await data.replaceStore(replacement, 'store.damaged')
       await mkdir(path.join(directory, 'store.new'))
@@ -159,7 +159,7 @@ describe('a data directory', () => {
       ])
     })
 
-    it('stays locked against another daemon during the replacement', async () => {
+    it('another daemon cannot take the lock', async () => {
       const data = await openDataDirectory(directory)
       const slowly = (async function* () {
         yield* replacement
@@ -170,7 +170,7 @@ describe('a data directory', () => {
       assert.deepEqual(await found(), after)
     })
 
-    it('has the old store after a crash before the new one was complete', async () => {
+    it('a crash before the new store is complete leaves the old store in place', async () => {
       const fresh = await openLevelStore(path.join(directory, 'store.new'))
       await fresh.commit(replacement[0]!, { sync: true })
       await fresh.close()
@@ -178,7 +178,7 @@ describe('a data directory', () => {
       assert.ok(!(await readdir(directory)).includes('store.new'))
     })
 
-    it('has the new store after a crash between the two renames', async () => {
+    it('a crash between the two renames leaves the new store in place', async () => {
       const fresh = await openLevelStore(path.join(directory, 'store.new'))
       for (const batch of replacement) await fresh.commit(batch, { sync: true })
       await fresh.close()
@@ -186,7 +186,7 @@ describe('a data directory', () => {
       assert.deepEqual(await found(), after)
     })
 
-    it('keeps the old store when the new one cannot be written', async () => {
+    it('the old store stays in place if the new store cannot be written', async () => {
       const data = await openDataDirectory(directory)
       const broken = (function* () {
         yield replacement[0]!
@@ -323,7 +323,7 @@ describe('a data directory', () => {
     await visit()
   })
 
-  it('removes only the temporary files of interrupted writes', async () => {
+  it('is cleared of leftover temporary files when opened, and keeps files with similar names', async () => {
     await visit()
     for (const name of ['identity.key.tmp-12345', 'owner.json.tmp-1', 'mine.tmp-x', 'tmp-1.txt']) {
       await writeFile(path.join(directory, name), 'half')
@@ -345,7 +345,7 @@ describe('a data directory', () => {
   })
 
   for (const name of ['lost+found', 'store', 'format']) {
-    it(`adopts a world-readable directory whose only entry is "${name}"`, async () => {
+    it(`is accepted and made private if it is world-readable and contains only "${name}"`, async () => {
       await mkdir(directory, { recursive: true })
       await chmod(directory, 0o755)
       if (name === 'format') await writeFile(path.join(directory, name), 'hearsay-data 1\n')
@@ -364,7 +364,7 @@ describe('a data directory', () => {
     ])
   })
 
-  it('refuses to reopen or replace its store after close, and a second close does not release a newer lock', async () => {
+  it('cannot be used through a closed handle, and closing that handle again releases no lock', async () => {
     const closed = await openDataDirectory(directory)
     await closed.close()
     const next = await openDataDirectory(directory)

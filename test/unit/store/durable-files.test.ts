@@ -66,12 +66,12 @@ describe('durable file operations', function () {
   }
 })
 
-describe('durably written files', () => {
+describe('durable writes:', () => {
   const disk = useWatchedDisk()
   const TEMPORARY = `file.tmp-${process.pid}`
   const content = (): string => readFileSync(disk.at('file'), 'utf8')
 
-  it('are fsynced before the rename, and do not inherit the mode of a stale temporary file', async () => {
+  it('a file is fsynced before the rename, and does not inherit the mode of a stale temporary file', async () => {
     writeFileSync(disk.at(TEMPORARY), 'left by a crash', { mode: 0o644 })
     await writeFileAtomic(disk.at('file'), 'new', 0o600)
     assert.deepEqual([disk.names(), content(), disk.mode('file')], [['file'], 'new', '600'])
@@ -82,7 +82,7 @@ describe('durably written files', () => {
     ])
   })
 
-  it('get the uid and gid that the caller passes', async function () {
+  it('a file gets the uid and gid that the caller passes', async function () {
     if (process.getuid?.() !== 0) this.skip()
     await writeFileAtomic(disk.at('file'), 'new', 0o600, { uid: 12, gid: 34 })
     const { uid, gid } = statSync(disk.at('file'))
@@ -90,7 +90,7 @@ describe('durably written files', () => {
   })
 
   for (const step of ['open', 'writeFile', 'sync', 'rename']) {
-    it(`keep their old contents if the disk is full at the ${step} step`, async () => {
+    it(`a file keeps its old contents if the disk is full at the ${step} step`, async () => {
       writeFileSync(disk.at('file'), 'old')
       disk.fail(new RegExp(`^${step} `), 'ENOSPC')
       await assert.rejects(writeFileAtomic(disk.at('file'), 'new', 0o600), { code: 'ENOSPC' })
@@ -98,27 +98,27 @@ describe('durably written files', () => {
     })
   }
 
-  it('are fsynced after each append, and the first append also fsyncs the directory', async () => {
+  it('a file is fsynced after each append, and the first append also fsyncs the directory', async () => {
     for (const part of ['te', 'xt']) await appendDurably(disk.at('file'), part, 0o600)
     assert.deepEqual([content(), disk.mode('file')], ['text', '600'])
     assert.deepEqual(disk.steps(/^sync/), ['sync file', 'sync .', 'sync file'])
   })
 
-  it('(makeDirectory) creates missing directories, and fsyncs the parent of each', async () => {
+  it('makeDirectory creates missing directories, and fsyncs the parent of each', async () => {
     const make = (): Promise<boolean> => makeDirectory(disk.at('one/two'), 0o700)
     assert.deepEqual({ first: await make(), again: await make() }, { first: true, again: false })
     assert.deepEqual([disk.mode('one'), disk.mode('one/two')], ['700', '700'])
     assert.deepEqual(disk.steps(/^sync/), ['sync .', 'sync one'])
   })
 
-  it('(makeDirectory) fails if the path is a file, or if permission is denied', async () => {
+  it('makeDirectory fails if the path is a file, or if permission is denied', async () => {
     writeFileSync(disk.at('file'), '')
     await assert.rejects(makeDirectory(disk.at('file'), 0o700), { code: 'EEXIST' })
     disk.fail(/^mkdir/, 'EACCES')
     await assert.rejects(makeDirectory(disk.at('one'), 0o700), { code: 'EACCES' })
   })
 
-  it('are deleted by the cleanup only if they are temporary files of an interrupted write', async () => {
+  it('sweepTemporaryFiles deletes only the temporary files of interrupted writes', async () => {
     for (const name of ['a.tmp-1', '.tmp-2', 'gone.tmp-3', 'b.tmp-x', '20260101'])
       writeFileSync(disk.at(name), '')
     mkdirSync(disk.at('folder.tmp-4'))

@@ -134,8 +134,8 @@ describe("a hand-built manifest (per LevelDB's doc/log_format.md)", () => {
     'a truncated last edit': [five, record(WHOLE, added(6)).subarray(0, -1)],
     'a truncated last header': [five, five.subarray(0, 3)],
     'a full block': [filler(0), five],
-    'no room for a header in a block': [filler(6), Buffer.alloc(6), five],
-    'room for only a header in a block': [
+    'a block with too little space left for a record header': [filler(6), Buffer.alloc(6), five],
+    'a block with space left for only a record header': [
       record(FIRST, added(4)),
       record(MIDDLE, [...Buffer.alloc(BLOCK - five.length - 2 * HEADER)]),
       record(FIRST, []),
@@ -144,7 +144,7 @@ describe("a hand-built manifest (per LevelDB's doc/log_format.md)", () => {
     'zero-filled padding at the end of a block': [filler(100), Buffer.alloc(100), five],
   }
   for (const [what, parts] of Object.entries(withTableFive)) {
-    it(`is parsed correctly with ${what}`, () =>
+    it(`is parsed correctly if it has ${what}`, () =>
       assert.deepEqual([...parseManifestTables(Buffer.concat(parts))], [[5, 100]]))
   }
 
@@ -154,7 +154,7 @@ describe("a hand-built manifest (per LevelDB's doc/log_format.md)", () => {
     'an edit has the unknown tag 8': [record(WHOLE, [8])],
   }
   for (const [message, parts] of Object.entries(damaged)) {
-    it(`is rejected with the error "${message}"`, () =>
+    it(`is rejected if ${message}`, () =>
       assert.throws(() => parseManifestTables(Buffer.concat(parts)), { message }))
   }
 })

@@ -28,7 +28,7 @@ async function tableWrittenByOpening(directory: string): Promise<string> {
   return written
 }
 
-describe('a damaged LevelDB store', () => {
+describe('a LevelDB store', () => {
   const disk = useWatchedDisk()
   let parent: string
   let directory: string
@@ -240,7 +240,7 @@ describe('a damaged LevelDB store', () => {
     await again.close()
   })
 
-  it('accepts an incomplete last commit, which was never acknowledged', async () => {
+  it('discards a truncated last commit, and opens normally', async () => {
     const store = await openLevelStore(directory)
     await store.commit(put(['a', '1']), { sync: true })
     await store.commit(put(['b', '2']), { sync: true })
@@ -266,7 +266,7 @@ describe('a damaged LevelDB store', () => {
     )
   })
 
-  it('rejects a file in place of its directory', async () => {
+  it('fails to open if its path is a file instead of a directory', async () => {
     await mkdir(parent, { recursive: true })
     await writeFile(directory, 'a file')
     await assert.rejects(openLevelStore(directory), isCode('DATA_DIR_UNUSABLE', directory))
@@ -293,7 +293,7 @@ describe('a damaged LevelDB store', () => {
     })
   }
 
-  it('is opened even if its only block cannot be read, and reports it', async () => {
+  it('opens and reports the damage if its only data block is corrupt', async () => {
     await committedAndClosed(['a', 'compressible '.repeat(80)])
     const table = path.join(directory, await tableWrittenByOpening(directory))
     await writeFile(table, (await readFile(table)).fill(0xff, 0, 8))

@@ -16,7 +16,7 @@ import type { Store } from '../../../src/store/store.ts'
 import { contentOf, isCode, put, undamaged } from '../../integration/contract/store-model.ts'
 import { useWatchedDisk } from '../../harness/watched-disk.ts'
 
-describe('an open LevelDB store', () => {
+describe('a LevelDB store', () => {
   let store: Store
   afterEach(() => store.close())
   const disk = useWatchedDisk()
@@ -41,7 +41,7 @@ describe('an open LevelDB store', () => {
     truncateSync(disk.at('store/ballast'), bytes - (await store.sizeBytes()))
   }
 
-  it('fsyncs its directory on commit if the directory mtime has changed, or was too recent to rule out a change', async () => {
+  it('skips the directory fsync on commit only if the mtime proves that the directory is unchanged', async () => {
     const clock = FakeTimers.install({ toFake: ['Date'] })
     try {
       for (const [changedAt, now, syncs] of [
@@ -152,10 +152,10 @@ describe('an open LevelDB store', () => {
     })
   })
 
-  describe('(reopening to free memory)', () => {
+  describe('and its memory use:', () => {
     const LARGE = 8 * 1024 * 1024
 
-    it('is reopened only if it is large, and then accepts commits', async () => {
+    it('only a large store is reopened to free memory, and it still accepts commits', async () => {
       await commit('a')
       await growTo(LARGE - 1)
       disk.steps(/./)
@@ -167,7 +167,7 @@ describe('an open LevelDB store', () => {
       await commit('b')
     })
 
-    it('is reopened midway through a full scan with exclusive access, and the scan returns every record once', async () => {
+    it('a full scan returns every record once, even if the store is reopened midway to free memory', async () => {
       const value = 'v'.repeat(256 * 1024)
       const keys = Array.from({ length: 300 }, (_, n) => String(1000 + n))
       await store.commit(put(...keys.map((key): [string, string] => [key, value])), { sync: true })
@@ -183,13 +183,13 @@ describe('an open LevelDB store', () => {
       }
     })
 
-    it('reports why it cannot be reopened', async () => {
+    it('if reopening to free memory fails, the store reports why', async () => {
       await growTo(LARGE)
       disk.fail(/^level open/, 'ENOSPC')
       await assert.rejects(store.releaseMemory(), isCode('STORE_FAILED', 'the disk is full'))
     })
 
-    it('detects that its files were replaced between the close and the reopen', async () => {
+    it('reopening to free memory fails if the files were replaced while the store was closed', async () => {
       await (await openLevelStore(disk.at('other'))).close()
       await commit('a')
       await growTo(LARGE)

@@ -6,7 +6,7 @@ import { loadPeerKey } from '../../../src/store/peer-key.ts'
 import { isCode } from '../../integration/contract/store-model.ts'
 import { useWatchedDisk } from '../../harness/watched-disk.ts'
 
-describe('the key of a peer', () => {
+describe('a peer key file', () => {
   const disk = useWatchedDisk()
 
   it('is stable across loads, and its mode is reset to 600', async () => {

@@ -19,7 +19,7 @@ import { turns } from '../../harness/turns.ts'
 const KiB = 1024
 const MiB = 1024 * KiB
 
-describe('the resource budget that LevelDB stores share', () => {
+describe('the shared LevelDB resource budget', () => {
   let directory = ''
   const stores: Store[] = []
   beforeEach(() => void (directory = mkdtempSync(path.join(tmpdir(), 'hearsay-budget-'))))

@@ -116,7 +116,7 @@ describe('the LevelDB store', () => {
     assert.equal(logs, 2, 'no kill came when there were two logs')
   })
 
-  describe('that is closed and reopened to release memory', () => {
+  describe('on releaseMemory()', () => {
     beforeEach(async () => {
       const store = await openLevelStore(directory)
       for (let i = 0; i < 10; i++) {
@@ -129,7 +129,7 @@ describe('the LevelDB store', () => {
       await store.close()
     })
 
-    it('keeps no table in memory, is still locked, and accepts commits', async function () {
+    it('drops its tables from memory, stays locked, and still accepts commits', async function () {
       if (process.platform !== 'linux') this.skip()
       const store = await openLevelStore(directory)
       await contentOf(store)
@@ -146,7 +146,7 @@ describe('the LevelDB store', () => {
       await again.close()
     })
 
-    it('detects that another process has written to its files, and fails with DATA_DIR_LOCKED', async () => {
+    it('fails with DATA_DIR_LOCKED if another process has written to its files', async () => {
       const copy = path.join(parent, 'copy')
       await cp(directory, copy, { recursive: true })
       const store = await openLevelStore(copy)
