@@ -75,8 +75,9 @@ interface Sent {
 }
 
 /**
- * Sends a request, and resolves when the headers of the response have arrived. It reuses a connection of `kept`, if that is
- * given. No daemon has seen a request that a proxy rejects for its rate, so that is retried.
+ * Sends a request, and resolves when the response headers have arrived. Reuses a connection of the
+ * keep-alive agent, if given. If a proxy rate-limits the request, no daemon has seen the request,
+ * so it is retried.
  */
 export async function sendAndAwaitHeaders(
   endpoint: Endpoint,

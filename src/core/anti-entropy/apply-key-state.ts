@@ -150,8 +150,8 @@ function removeMissingSiblings(
     }
   }
   if (inferred.length === 0) return
-  // A responder that is still catching up may store only an older value of the key, and lack the
-  // write that superseded these siblings. So do not empty the key on its word
+  // A responder that is still catching up may know that these siblings were removed, but lack the
+  // value that replaced them. If no local value would remain, postpone the removal
   // (R5 atomic-replacement).
   const wouldEmptyKey =
     state.held.length > 0 && change.siblings(state.key).length === inferred.length
@@ -198,8 +198,8 @@ function applyItem(change: Change, item: Item, { held }: KeyState, result: KeyMe
 }
 
 /**
- * Checks whether this replica recently removed a different item with the same dot as `item`. If so,
- * the dot was issued twice, and the item with the greater hash is stored (R14 dot-conflict).
+ * Resolves a dot conflict between `item` and a recently removed item, if there is one. Stores the
+ * winner, even if that brings the removed item back (R14 dot-conflict).
  */
 function resolveConflictWithRemovedItem(change: Change, item: Item, result: KeyMergeResult): void {
   const removedItem = change.replica.dropped.findConflictingItem(item, hashPrefix(item))

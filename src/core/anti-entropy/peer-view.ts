@@ -65,9 +65,10 @@ export class PeerView {
   }
 
   /**
-   * Whether the highest counter in the peer's context for an actor is plausible. If the counter is
-   * too high, the peer treats the actor's future writes as removed (R15 far-range). Checking each
-   * received dot range would not suffice, because a range may end far below that counter.
+   * Whether the peer's highest counter for an actor is plausible. A corrupt, very high counter
+   * covers dots that the actor has yet to write, so those writes would look removed
+   * (R15 far-range). The dot ranges in a chunk may all be far lower, so they do not reveal the
+   * corruption.
    */
   isMaxCounterPlausible(change: Change, actor: ActorId): boolean {
     const to = this.#maxCounters.get(actor) ?? 0

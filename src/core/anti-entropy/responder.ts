@@ -46,14 +46,16 @@ export interface ResponderHost {
   timeoutMs: number
   mono(): number
   send<T extends LinkType>(type: T, body: LinkBodies[T]): number
-  /** Recently written dots, which a pull omits because gossip may still deliver them. */
+  /**
+   * The dots that this daemon has just sent or received by gossip. A pull omits them, because
+   * gossip may still deliver them to the initiator.
+   */
   recentDots(): DotsByActor
   /** Whether there is capacity to serve another pull. */
   mayPull(): boolean
   /**
-   * Whether to refuse requests that could reveal removals. True while this replica has purged
-   * expired items that are not known to have expired by the initiator's clock too
-   * (E19 tentative-removal).
+   * Whether to refuse requests that could reveal removals. True while an item that was purged here
+   * may still be live by the initiator's clock (E19 tentative-removal).
    */
   withholdsRemovals?(): boolean
   /** Whether this daemon's own link is metered, and so assumed to be slow. */
@@ -69,8 +71,9 @@ export interface ResponderHost {
   /** Whether this replica is, or may be, still receiving changes from a peer. */
   isCatchingUp(): boolean
   /**
-   * Whether this replica may still lack the overwrites behind removals that it learned second-hand.
-   * Reporting such a removal could wrongly empty a key at the initiator.
+   * Whether to hide removals that this replica only inferred from a peer's context. True while the
+   * replacing values may not have arrived here. The initiator would otherwise delete the old value
+   * without getting the new value.
    */
   mustHideSecondHandRemovals(): boolean
   /** Lets the `PullScheduler` send a chunk to the peer whose turn it is. */
@@ -88,7 +91,7 @@ export class Responder {
   #isLinkSlow = false
   /** Whether gossip to the peer was dropped, so that its next pull must include recent dots too. */
   hasSkippedGossip = false
-  /** Dots removed since the latest session began. They are kept until that session times out. */
+  /** Tracks the removals since the latest session began. Discarded when that session times out. */
   #removalTracker: SessionRemovalTracker | undefined
   /**
    * A snapshot of the local context from when its hashes (one per bucket of actors) were compared
@@ -240,8 +243,8 @@ export class Responder {
     const { replica, sizes } = this.#host
     const { session } = wire
     if (this.#removalTracker?.session !== session) {
-      // This request continues a session whose state was discarded. The items removed since that
-      // session began are no longer known, so the initiator must start over.
+      // A request with `buckets` continues an earlier session. That session's removal tracker is
+      // gone, so the initiator must start over.
       if (buckets !== undefined) return this.#rejectAsBusy(session)
       this.#removalTracker = new SessionRemovalTracker(session)
     }
@@ -296,13 +299,13 @@ export class Responder {
         isFresh ? NO_DOTS : this.#host.recentDots(),
         sizes,
       )
-      // This pull omits recent dots, which gossip may still deliver. If write order is preserved,
-      // that is allowed only when nothing else is missing. Otherwise fall through, and send the
-      // recent dots too (O4 atomic-pull).
+      // This pull omits recent dots, which gossip may still deliver. But a pull that preserves
+      // write order must send a whole snapshot or nothing. So if such a pull is not empty, plan it
+      // again below with the recent dots (O4 atomic-pull).
       if (!context || pull.isDone) return { pull }
     }
-    // Restart the tracking of removals. This pull takes a new snapshot of all actors, so it
-    // includes the writes that caused the removals tracked so far.
+    // The tracker hides a removal while the replacing write may be missing from the pull. This pull
+    // takes a new, full snapshot that has all those writes, so start with an empty tracker.
     this.#removalTracker = new SessionRemovalTracker(session, true)
     const fullScope = { ...scope, theirs: context, buckets: undefined }
     const initiator = { context, marks, isVerified: order.isVerified }

@@ -105,7 +105,7 @@ const SCRIPTS = {
     'EXEC',
     'PING',
   ],
-  'PUBLISH to its own subscription inside MULTI': [
+  'SUBSCRIBE and PUBLISH on one channel inside MULTI': [
     'MULTI',
     'SUBSCRIBE a',
     'PUBLISH a hello',
@@ -344,7 +344,7 @@ async function repliesTo(client: WireClient, script: readonly string[]): Promise
   return replies
 }
 
-describe('commands, compared with redis-server', function () {
+describe('hearsay and redis-server', function () {
   this.timeout(120_000 * SCALE)
   const world = new RedisWorld()
   let redis: string | undefined
@@ -357,7 +357,7 @@ describe('commands, compared with redis-server', function () {
 
   for (const protocol of [2, 3]) {
     for (const [name, script] of Object.entries(SCRIPTS)) {
-      it(`get the same replies for ${name} (RESP${protocol})`, async () => {
+      it(`give the same replies for ${name} (RESP${protocol})`, async () => {
         const { socket } = await world.start({ allowFlush: true })
         const answers = [redis!, socket].map(async (where) => {
           const client = world.client(where)
@@ -371,7 +371,7 @@ describe('commands, compared with redis-server', function () {
     }
   }
 
-  it('have the same arity and key positions in COMMAND INFO', async () => {
+  it('report the same arity and key positions in COMMAND INFO', async () => {
     const { socket } = await world.start()
     const [theirs, ours] = await Promise.all(
       [redis!, socket].map(async (where) => {
@@ -413,7 +413,7 @@ describe('commands, compared with redis-server', function () {
 
   for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
     for (const { subject, draw, batches, batchMax } of DRAWS) {
-      it(`get the same replies in random sequences on ${subject} (seed ${seed})`, async () => {
+      it(`give the same replies to random commands on ${subject} (seed ${seed})`, async () => {
         const isOld = draw === drawCommand && seed % 4 >= 2
         const { socket } = await world.start({}, { format: isOld ? 1 : 2 })
         const [theirs, ours] = [world.client(redis!), world.client(socket)]

@@ -105,7 +105,7 @@ describe('a program written against the 0.1.0 API', () => {
   })
 })
 
-describe('the classes that the library exports keep their members of 0.4.0:', () => {
+describe('library compatibility:', () => {
   const loader = new Loader(options.hash)
   const classes: Record<string, [instance: object, members: string]> = {
     Loader: [
@@ -128,7 +128,7 @@ describe('the classes that the library exports keep their members of 0.4.0:', ()
     ],
   }
   for (const [name, [instance, members]] of Object.entries(classes)) {
-    it(name, () => {
+    it(`class ${name} still has every method and property that it had in 0.4.0`, () => {
       const missing = members.split(/\s+/).filter((member) => !(member in instance))
       assert.deepEqual(missing, [])
     })

@@ -67,7 +67,7 @@ describe('storage format upgrades:', function () {
     assert.deepEqual([removed?.dot, deleted.dot, deleted.superseded], [undefined, undefined, 0])
   })
 
-  it('in data format 2, a TTL survives backup and restore, and purging an expired key waits until an offline member is removed', async () => {
+  it('a TTL in data format 2 survives backup and restore', async () => {
     const settings = { expiry: { purgeInterval: '200ms' } }
     const [a, b] = (await fleet().startMany(2, settings)) as [TestDaemon, TestDaemon]
     await switched(a, b)

@@ -80,7 +80,7 @@ describe('daemons', function () {
     await noComplaint(daemons)
   })
 
-  it('of an older version keep unknown data types across a restart, and serve them in anti-entropy', async () => {
+  it('of an older version still replicate values of unknown types after a restart', async () => {
     const [today, next, other] = await chain()
     await other.stop()
     for (let i = 0; i < 20; i++) await next.client.put(bytes(`next/${i}`), bytes(`value ${i}`))

@@ -60,7 +60,7 @@ describe('CLI automation:', function () {
     }
   }
 
-  describe('watch --exec', () => {
+  describe('hearsay watch --exec', () => {
     it('runs the command at startup and once per batch of changes, but not if only a TTL changes', async () => {
       const watch = start('watch', 'w/', '--debounce', '500ms', '--exec', '--', 'cat')
       await watch.prints('[]\n')
@@ -134,8 +134,8 @@ describe('CLI automation:', function () {
     })
   })
 
-  describe('render', () => {
-    it("replaces the file only if it differs, keeps its mode, and exits with the command's code", async () => {
+  describe('hearsay render', () => {
+    it('rewrites the output file only if the content changes, and preserves the file mode', async () => {
       writeFileSync(home.path('t'), '{{ "port" | get }}\n')
       writeFileSync(home.path('out'), 'old\n')
       chmodSync(home.path('out'), 0o640)
@@ -169,7 +169,7 @@ describe('CLI automation:', function () {
       )
     })
 
-    it('--check validates the new file, and the old file stays if the check fails', async () => {
+    it('--check keeps the old output file if the new content fails validation', async () => {
       writeFileSync(home.path('t'), '{{ "port" | get }}')
       writeFileSync(home.path('out'), 'old')
       await map.put('port', 'bad')
@@ -203,7 +203,7 @@ describe('CLI automation:', function () {
       assert.match(render.seen.err, /sh was ended after 200 ?ms/)
     })
 
-    it('--watch reruns the command when restarted after a failure, although the file is unchanged', async () => {
+    it('--watch retries a failed reload command after a restart, even if the output is unchanged', async () => {
       writeFileSync(home.path('t'), 'text')
       const failing = start('render', 't', 'out', '--watch', '--', 'false')
       await failing.says('it will run again')
@@ -257,7 +257,7 @@ describe('CLI automation:', function () {
     })
   })
 
-  describe('register', () => {
+  describe('hearsay register', () => {
     const holds = (value: string | undefined) =>
       until(`the key to be ${value}`, async () => (await map.get('k')) === value)
 
@@ -276,7 +276,7 @@ describe('CLI automation:', function () {
       await holds(undefined)
     })
 
-    it('registers a key once --check-command passes, and deletes the key on SIGTERM', async () => {
+    it('writes its key only after --check-command succeeds, and deletes the key on SIGTERM', async () => {
       const service = start('register', 'k', 'v', '--ttl', '1h', '--check-command', 'test -e up')
       await service.says('its command exited with code 1')
       writeFileSync(home.path('up'), '')
@@ -286,7 +286,7 @@ describe('CLI automation:', function () {
       assert.equal(await map.get('k'), undefined)
     })
 
-    it('verifies an HTTPS check against --check-ca', async () => {
+    it('trusts the --check-ca certificate in an HTTPS health check', async () => {
       const request =
         'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key -out cert -subj /CN=a -addext subjectAltName=IP:127.0.0.1'
       execFileSync('openssl', request.split(' '), { cwd: home.dir, stdio: 'ignore' })

@@ -14,7 +14,7 @@ import { Postgres, postgresBin } from '../../harness/postgres.ts'
 
 const read = (file: string): string => readFileSync(path.join(PROJECT_ROOT, file), 'utf8')
 
-describe('hearsay forward into PostgreSQL', function () {
+describe('the PostgreSQL forwarder ("hearsay forward")', function () {
   this.timeout(4 * WAIT_MS)
   const daemons = new EmbeddedCluster()
   let postgres: Postgres
@@ -124,7 +124,7 @@ describe('hearsay forward into PostgreSQL', function () {
     assert.deepEqual([code, err, await values()], [0, '', ['a', 'b']])
   })
 
-  it('deletes keys only after the documented psql command has loaded them', async () => {
+  it('removes a key from the outbox only after the documented psql command succeeds', async () => {
     const page = read('docs/guides/forward.md')
     writeFileSync(home.path('load.sql'), /```sql\n(create temp[^]*?)```/.exec(page)![1]!)
     const [, line] = /forward out\/ -- psql (.*)/.exec(page)!
@@ -138,7 +138,7 @@ describe('hearsay forward into PostgreSQL', function () {
     ])
   })
 
-  it('loses no value if PostgreSQL crashes with synchronous_commit=off (command line of the systemd unit)', async () => {
+  it('loses no value if PostgreSQL crashes with synchronous_commit=off', async () => {
     await postgres.stop()
     const unit = read('config/hearsay-forward@.service')
     const [, line] = /^ExecStart=hearsay (.*)$/m.exec(unit)!

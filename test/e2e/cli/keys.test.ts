@@ -7,7 +7,7 @@ import type { EntryJson } from '../../harness/cli.ts'
 import { homeWithDaemon, parseLines, until } from '../../harness/cli.ts'
 import { InProcessHome } from '../../harness/in-process.ts'
 
-describe('CLI key commands:', function () {
+describe('the CLI', function () {
   const { home } = homeWithDaemon(this, new InProcessHome())
 
   const json = async <T>(...args: string[]) => JSON.parse(await home.ok(...args, '--json')) as T
@@ -19,8 +19,8 @@ describe('CLI key commands:', function () {
     for (const value of values) await home.ok('put', key, value, '--version-token', token)
   }
 
-  describe('put, get and del', () => {
-    it('round-trip a value, and print nothing else', async () => {
+  describe('key commands:', () => {
+    it('`put` and `get` round-trip a value, and print nothing else', async () => {
       assert.equal(await home.ok('put', 'greeting', 'hello'), '')
       const got = await home.run('hearsay', ['get', 'greeting'])
       assert.deepEqual([got.code, got.out, got.err], [0, 'hello', ''])
@@ -30,13 +30,13 @@ describe('CLI key commands:', function () {
       assert.match(gone.err, /NOT_FOUND/)
     })
 
-    it('exit with 3 if the key to delete is missing', async () => {
+    it('`del` exits with code 3 if the key is missing', async () => {
       const { code, err } = await home.hearsay('del', 'never')
       assert.equal(code, 3)
       assert.match(err, /nothing to delete: never/)
     })
 
-    it('read binary values from standard input', async () => {
+    it('`put` reads a binary value from standard input', async () => {
       const value = Buffer.from(Array.from({ length: 70_000 }, (_, i) => (i * 7) % 256))
       assert.equal((await home.run('hearsay', ['put', 'blob', '-'], { input: value })).code, 0)
       assert((await home.run('hearsay', ['get', 'blob'])).bytes.equals(value))
@@ -44,7 +44,7 @@ describe('CLI key commands:', function () {
       assert.equal(await home.ok('get', key, '--base64'), `${value.toString('base64')}\n`)
     })
 
-    it('accept keys and values in hexadecimal', async () => {
+    it('--hex accepts keys and values in hexadecimal', async () => {
       await home.ok('put', '00ff0a', 'CAFE', '--hex')
       assert.equal(await home.ok('get', '00FF0A', '--hex'), 'cafe\n')
       assert((await home.hearsay('list', '--hex')).out.includes('00ff0a\n'))
@@ -55,7 +55,7 @@ describe('CLI key commands:', function () {
       await home.ok('del', '00ff0a', '--hex')
     })
 
-    it('accept any text: empty values, dashes, slashes, percent signs, newlines, non-Latin scripts', async () => {
+    it('keys and values may contain dashes, slashes, percent signs, newlines and non-Latin text', async () => {
       for (const [key, value] of [
         ['empty', ''],
         ['a/b?c=d&e#f%20+g', '%41'],
@@ -73,13 +73,13 @@ describe('CLI key commands:', function () {
       }
     })
 
-    it('reject an empty key with EMPTY_KEY', async () => {
+    it('`put` rejects an empty key with EMPTY_KEY', async () => {
       const { code, err } = await home.hearsay('put', '', 'x')
       assert.match(err, /EMPTY_KEY/)
       assert.equal(code, 1)
     })
 
-    it('reject an oversized key or value with an error code', async () => {
+    it('`put` rejects an oversized key or value with an error code', async () => {
       const key = await home.hearsay('put', 'k'.repeat(1025), 'x')
       assert.match(key.err, /KEY_TOO_LARGE/)
       assert.equal(key.code, 1)
@@ -89,7 +89,7 @@ describe('CLI key commands:', function () {
       assert.equal(value.code, 1)
     })
 
-    it('let a value expire', async () => {
+    it('a value written with `put --ttl` expires', async () => {
       const before = Date.now()
       await home.ok('put', 'short', 'life', '--ttl', '24h')
       const { siblings } = await json<EntryJson>('get', 'short')
@@ -101,7 +101,7 @@ describe('CLI key commands:', function () {
       )
     })
 
-    it('show siblings, and resolve them with --version-token', async () => {
+    it('`get` shows siblings, and `put --version-token` resolves them', async () => {
       await putSiblings('contested', 'one', 'two')
       const one = await home.hearsay('get', 'contested')
       assert(['one', 'two'].includes(one.out))
@@ -120,7 +120,7 @@ describe('CLI key commands:', function () {
       assert.equal(await home.ok('get', 'contested'), 'settled')
     })
 
-    it('reject an invalid token, and name its flag', async () => {
+    it('the error for an invalid version token names the flag', async () => {
       for (const args of [
         ['put', 'k', 'v', '--version-token', 'abc'],
         ['del', 'k', '--version-token', ''],
@@ -132,7 +132,7 @@ describe('CLI key commands:', function () {
       }
     })
 
-    it('word their errors in CLI terms, without HTTP details', async () => {
+    it('error messages use CLI terms, without HTTP details', async () => {
       const long = 'k'.repeat(1100)
       for (const args of [
         ['get', ''],
@@ -155,7 +155,7 @@ describe('CLI key commands:', function () {
       }
     })
 
-    it('delete several keys at once, and name the missing ones', async () => {
+    it('`del` deletes several keys at once, and names the missing keys', async () => {
       for (const key of ['d/1', 'd/2']) await home.ok('put', key, 'v')
       const { code, err } = await home.hearsay('del', 'd/1', 'd/none', 'd/2')
       assert.match(err, /nothing to delete: d\/none/)
@@ -163,7 +163,7 @@ describe('CLI key commands:', function () {
       assert.equal(await home.ok('list', 'd/'), '')
     })
 
-    it('print their result as JSON with --json', async () => {
+    it('--json prints the result as JSON', async () => {
       const written = await json<Written>('put', 'j', 'v')
       assert.match(written.dot?.actor ?? '', /^[0-9a-f]{32}$/)
       const { out, code } = await home.hearsay('get', 'absent', '--json')
@@ -172,7 +172,7 @@ describe('CLI key commands:', function () {
     })
   })
 
-  describe('list', () => {
+  describe('command `list`', () => {
     before(async () => {
       const lines = ['l/a', 'l/b', 'l/c'].map((key) => JSON.stringify({ key, value: `of ${key}` }))
       await home.run('hearsay', ['import', '-'], { input: lines.join('\n') })

@@ -7,7 +7,7 @@ import path from 'node:path'
 import { readKeyFile } from '../../../src/config/key-file.ts'
 import { Home } from '../../harness/cli.ts'
 
-describe('network-key', function () {
+describe('the command "hearsay network-key"', function () {
   // Each case starts one or more processes, which takes time on a busy machine.
   this.timeout(120_000)
 
@@ -36,13 +36,13 @@ describe('network-key', function () {
     assert.notEqual(keys[0], keys[1])
   })
 
-  it('sets mode 600 on the file that its output is redirected to', () => {
+  it('sets file mode 600 if stdout is redirected to a file', () => {
     const file = keyFile()
     assert.equal(statSync(file).mode & 0o777, 0o600)
     assert.equal(readKeyFile(file).secrets.length, 1)
   })
 
-  it('rotate advances the three-step key rotation by one step per call', async () => {
+  it('advances the three-step key rotation by one step per "rotate" call', async () => {
     const file = keyFile()
     const [old] = readKeyFile(file).secrets
     const said: string[] = []

@@ -9,7 +9,7 @@ import { createServer as createNetServer } from 'node:net'
 import { commandNames } from '../../harness/cli.ts'
 import { InProcessHome } from '../../harness/in-process.ts'
 
-describe('commands without a daemon', function () {
+describe('the CLI', function () {
   let home: InProcessHome
 
   beforeEach(() => {
@@ -18,7 +18,7 @@ describe('commands without a daemon', function () {
 
   afterEach(() => home.close())
 
-  describe('(exit code 4)', () => {
+  describe('without a daemon:', () => {
     const needing: string[][] = [
       ['put', 'k', 'v'],
       ['append', 'out/', 'v'],
@@ -75,7 +75,7 @@ describe('commands without a daemon', function () {
       ['network-key', 'reload'],
     ]
     for (const args of needing) {
-      it(`name the missing socket and how to start the daemon, for "hearsay ${args.join(' ')}"`, async () => {
+      it(`"hearsay ${args.join(' ')}" exits with code 4 and shows how to start the daemon`, async () => {
         mkdirSync(home.path('d'))
         writeFileSync(home.path('d/format'), '')
         const socket = home.path('d/s.sock')
@@ -87,7 +87,7 @@ describe('commands without a daemon', function () {
       })
     }
 
-    it('are all tested here, except help, network-key, completion, restore, batch and register', async () => {
+    it('this suite covers every command except help, network-key, completion, restore, batch and register', async () => {
       // A batch is read first; `test/e2e/data/data-types.test.ts` tries it.
       const needNone = ['help', 'network-key', 'completion', 'restore', 'batch', 'register']
       const tried = new Set([...needing.map(([name]) => name), ...needNone])
@@ -97,7 +97,7 @@ describe('commands without a daemon', function () {
       )
     })
 
-    it('prefer --socket to HEARSAY_SOCKET, and HEARSAY_SOCKET to HEARSAY_DATA', async () => {
+    it('--socket overrides HEARSAY_SOCKET, which overrides HEARSAY_DATA', async () => {
       const env = { HEARSAY_SOCKET: home.path('env.sock') }
       const flag = ['--socket', home.path('flag.sock')]
       assert.match(
@@ -108,13 +108,13 @@ describe('commands without a daemon', function () {
       assert((await home.hearsay('id')).err.includes(home.path('d/hearsay.sock')))
     })
 
-    it('print the error as JSON with --json', async () => {
+    it('--json prints the error as JSON', async () => {
       const { err } = await home.run('hearsay', ['--json', 'id'])
       const { error } = JSON.parse(err) as { error: { code: string; message: string } }
       assert.equal(error.code, 'NO_DAEMON')
     })
 
-    it('distinguish a stale socket from a file that is not a socket', async () => {
+    it('the error distinguishes a stale socket from a file that is not a socket', async () => {
       const left = home.path('left.sock')
       const script = `require('net').createServer().listen(process.argv[1], () => process.kill(process.pid, 'SIGKILL'))`
       spawnSync(process.execPath, ['-e', script, left])
@@ -130,7 +130,7 @@ describe('commands without a daemon', function () {
     })
   })
 
-  describe('exit with 1 if the socket is unusable', () => {
+  describe('exits with code 1 if the socket is unusable', () => {
     it('because another HTTP server listens on it', async () => {
       const server = createServer((_request, response) => response.end('hi'))
       await once(server.listen(home.path('s')), 'listening')

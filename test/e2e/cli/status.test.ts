@@ -13,8 +13,8 @@ describe('CLI status commands:', function () {
 
   const json = async <T>(...args: string[]) => JSON.parse(await home.ok(...args, '--json')) as T
 
-  describe('status, id, peers, repair and connect', () => {
-    it('describe a daemon without peers', async () => {
+  describe('on a healthy daemon,', () => {
+    it('`status` and `peers` show no peers if none is connected', async () => {
       const text = await home.ok('status')
       assert.match(text, /All is well: complete/)
       assert(text.includes(daemon().ready.peerId) && text.includes(daemon().ready.socket))
@@ -32,7 +32,7 @@ describe('CLI status commands:', function () {
       assert.equal(repair.code, 1)
     })
 
-    it('reject an invalid address and an unknown peer', async () => {
+    it('`connect` rejects an invalid address, and `repair` rejects an unknown peer', async () => {
       // An address on this machine, so that nothing else is contacted if the text is ever read as an address.
       const connect = await home.hearsay('connect', '/ip4/127.0.0.1/udp/4001')
       assert.match(connect.err, /BAD_ADDRESS/)
@@ -42,7 +42,7 @@ describe('CLI status commands:', function () {
       assert.equal(repair.code, 1)
     })
 
-    it('show two daemons as connected and in sync, and a watch on one sees a put on the other', async () => {
+    it('`peers` lists a newly joined peer, and `repair` syncs with that peer', async () => {
       const other = new InProcessHome()
       try {
         await home.ok('put', 'shared', 'old')

@@ -6,7 +6,7 @@ import { homeWithDaemon, until } from '../../harness/cli.ts'
 import { skipBecause } from '../../harness/daemons.ts'
 import { canMakeTerminals, Terminal } from '../../harness/terminal.ts'
 
-describe('command line on a terminal', function () {
+describe('the CLI', function () {
   before(function () {
     if (!canMakeTerminals()) skipBecause(this, 'needs script')
   })
@@ -26,7 +26,7 @@ describe('command line on a terminal', function () {
     return terminal.out.replaceAll('\r', '')
   }
 
-  it('confirms each command with a message', async () => {
+  it('confirms each command with a message on a terminal', async () => {
     assert.equal(await said('put greeting hello'), 'hearsay: wrote greeting, 5 bytes\n')
     assert.match(await said('put greeting hello --ttl 90m'), /; it expires in 1h 30m\n$/)
     assert.equal(await said('del greeting'), 'hearsay: deleted greeting\n')
@@ -35,7 +35,7 @@ describe('command line on a terminal', function () {
     assert.equal(await said('get empty'), 'hearsay: the value is empty\n')
   })
 
-  it('prints hints for syntax of other tools: globs, prefixes and @file', async () => {
+  it('prints hints on a terminal for syntax of other tools: globs, prefixes and @file', async () => {
     await home.ok('put', 'user:1', 'ann')
     assert.match(
       await said("keys 'user:*'"),
@@ -49,25 +49,25 @@ describe('command line on a terminal', function () {
     )
   })
 
-  it('names the daemon that wrote a value', async () => {
+  it('shows on a terminal which daemon wrote a value', async () => {
     await home.ok('put', 'k', 'v')
     const { name } = JSON.parse(await home.ok('id', '--json')) as { name: string }
     assert.ok((await said('get k --all')).includes(` by ${name}\n`))
     assert.match(await home.ok('get', 'k', '--all'), / by 12D3\w+\n/)
   })
 
-  it('prints no confirmation into a pipe, or with --json', async () => {
+  it('prints no confirmation if the output is piped or --json is set', async () => {
     assert.equal(await said('put k v | cat'), '')
     assert.equal(await said('del k 2>&1 | cat'), '')
     assert.doesNotMatch(await said('put k v --json'), /wrote/)
   })
 
-  it('prints a multi-line value on one line, shell-quoted', async () => {
+  it('prints a multi-line value as one shell-quoted line on a terminal', async () => {
     await home.ok('put', 'lines', 'a\nb')
     assert.equal(await said('list lines --values'), "lines\t$'a\\nb'\n")
   })
 
-  it('prints a waiting notice while the daemon is suspended by SIGSTOP', async () => {
+  it('prints a waiting notice on a terminal while the daemon is suspended by SIGSTOP', async () => {
     await home.ok('put', 'k', 'v')
     daemon().child.kill('SIGSTOP')
     const terminal = type('get k')

@@ -197,7 +197,7 @@ describe('hearsay web', function () {
       await open('#map/')
     })
 
-    it('shows the time when replication lag was last measured as the "converged since" time', async () => {
+    it('dates "converged since" from the last sample that had replication lag', async () => {
       const now = Date.now()
       const samples = [7, 0].map((lackedElsewhere, i) => {
         const at = now - 20_000 + i * 10_000
@@ -325,7 +325,7 @@ describe('hearsay web', function () {
       assert.equal(await statusOf('/v1/snapshot'), 404)
     })
 
-    it('framing and third-party scripts, by Content-Security-Policy', async () => {
+    it('iframe embedding and third-party scripts through its Content-Security-Policy', async () => {
       const { headers } = await fetch(link)
       const policy = headers.get('content-security-policy') ?? ''
       assert.match(policy, /default-src 'none'; script-src 'self'; style-src 'self'/)

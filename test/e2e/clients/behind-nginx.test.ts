@@ -20,7 +20,7 @@ const authorization = `Bearer ${TOKEN}`
 const PASS = 'proxy_pass http://127.0.0.1:7480;'
 const MANUAL = blocksOf('docs/guides/remote.md').find(({ language }) => language === 'nginx')!
 
-describe('behind nginx', function () {
+describe('nginx as a reverse proxy:', function () {
   this.timeout(180_000)
   let fleet: ProcessCluster
   let daemon: TestDaemon
@@ -50,7 +50,7 @@ describe('behind nginx', function () {
     ['the documented configuration', MANUAL.lines.join('\n')],
     ['the default configuration', `location /v1/ { ${PASS} }`],
   ] as const) {
-    describe(`with ${name}`, () => {
+    describe(`with ${name},`, () => {
       const own = `${name.split(' ')[1]}/`
       let nginx: Nginx
       let map: Client
@@ -62,7 +62,7 @@ describe('behind nginx', function () {
         map = await connect({ url: nginx.url, tokenFile, retryTimeoutMs: 120_000 })
       })
 
-      it('the command line writes, reads and deletes', async () => {
+      it('the CLI can write, read and delete keys', async () => {
         const key = `${own}cli//../ä%?`
         printed(await type(`put ${key} blue`))
         assert.equal(printed(await type(`get ${key}`)).trim(), 'blue')
@@ -74,7 +74,7 @@ describe('behind nginx', function () {
         assert.match((await type('repair')).err, /NEEDS_SOCKET/)
       })
 
-      it('the command line imports, exports and deletes 20 MB', async () => {
+      it('the CLI can import, export and delete 20 MB', async () => {
         const file = path.join(fleet.dir, 'products.ndjson')
         const value = 'x'.repeat(100_000)
         const keys = Array.from({ length: 200 }, (_, n) => `{"key":"${n}","value":"${value}"}\n`)
@@ -85,7 +85,7 @@ describe('behind nginx', function () {
         assert.match((await type(`del ${prefix}`)).err, /deleted 200 keys/)
       })
 
-      it('a client that sends 20 MB in one request gets every answer', async () => {
+      it('a large request succeeds only if client_max_body_size allows it', async () => {
         const body = `{"op":"delete","key":"${own}absent"}${' '.repeat(20_000)}\n`.repeat(1000)
         const request = { method: 'POST', headers: { authorization }, body }
         if (!lines.includes('client_max_body_size')) {
@@ -96,7 +96,7 @@ describe('behind nginx', function () {
         assert.equal(answers.match(/"written"/g)?.length, 1000)
       })
 
-      it('the Node client watches, reads and writes across a restart of nginx or the daemon', async () => {
+      it('the Node client keeps working after nginx or the daemon restarts', async () => {
         const key = `${own}watched`
         await map.put(key, 'first')
         const changes = map.watch(key)
@@ -145,7 +145,7 @@ describe('behind nginx', function () {
     })
   }
 
-  it('a listing or export cut short by a daemon crash fails, even over HTTP/1.0', async () => {
+  it('the client detects a truncated listing or export if the daemon crashes', async () => {
     const prefix = bytes('truncated/')
     // More than the buffers on the way hold.
     const value = Buffer.alloc(30_000, 'x')
@@ -167,7 +167,7 @@ describe('behind nginx', function () {
     }
   })
 
-  it('If-Match accepts an ETag that gzip turned into a weak one', async () => {
+  it('the daemon accepts an If-Match ETag that gzip has made weak', async () => {
     const { url } = await startNginx(`gzip on; gzip_types *; location / { ${PASS} }`)
     const ask = (init: RequestInit, more = {}) =>
       fetch(`${url}/v1/keys/zipped`, { ...init, headers: { authorization, ...more } })
@@ -192,7 +192,7 @@ describe('behind nginx', function () {
     await assert.rejects(misled.get(bytes('k')), coded('DAEMON_FAILED', /URL ends in \/v1/))
   })
 
-  it('a command that sends several requests succeeds under a rate limit with no burst allowance', async () => {
+  it('a CLI import succeeds even if the rate limit allows no bursts', async () => {
     const zone = 'limit_req_zone $server_port zone=all:1m rate=2r/s; limit_req_status 429;'
     const nginx = await startNginx(`location / { limit_req zone=all; ${PASS} }`, zone)
     const file = path.join(fleet.dir, 'limited.ndjson')

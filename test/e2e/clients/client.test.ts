@@ -175,7 +175,7 @@ describe('the lightweight Node client', function () {
     await seen.end()
   })
 
-  it('reports lost keys as deleted in a watch when the daemon restarts with a new data directory', async () => {
+  it('emits delete events for watched keys if the daemon restarts without its data', async () => {
     const daemon = await fleet().start()
     const map = await open(daemon)
     await map.put('w/a', '1')

@@ -34,7 +34,7 @@ function hearsay(socket: string, ...args: string[]) {
   return run(process.execPath, [program, '--socket', socket, ...args])
 }
 
-describe('Redis clients on three machines (after a partition and a daemon kill):', function () {
+describe('on three daemons that have recovered from a partition and a crash,', function () {
   this.timeout(180_000)
   const fleet = new ProcessCluster()
   const world = new RedisWorld()
@@ -85,7 +85,7 @@ describe('Redis clients on three machines (after a partition and a daemon kill):
   })
 
   for (const name of Object.keys(libraries)) {
-    it(`${name} reads the writes of all three machines`, async () => {
+    it(`writes made with ${name} reach every daemon`, async () => {
       for (const program of programs.get(name)!) await program.check()
     })
   }
@@ -131,7 +131,7 @@ describe('Redis clients on three machines (after a partition and a daemon kill):
     await client.close()
   })
 
-  it('the CLI and HTTP list the keys of a non-default Redis database only if it is selected', async () => {
+  it('key listings include a non-default Redis database only on request', async () => {
     const { socket } = daemons[0]!
     const said = await hearsay(socket, 'list', 'by', '--database', '2', '--after', 'by 0')
     assert.equal(said.stdout, 'by 1\nby 2\n')
@@ -143,7 +143,7 @@ describe('Redis clients on three machines (after a partition and a daemon kill):
     assert.equal((JSON.parse(await text(answer)) as { key: string }).key, 'by 0')
   })
 
-  it('an example application keeps its data when it moves from redis-server to hearsay', async function () {
+  it('an example app can continue with data imported from redis-server', async function () {
     const redis = await world.redisServer()
     if (redis === undefined) skipBecause(this, 'redis-server is not installed')
     const shop = async (REDIS: string, ...args: string[]): Promise<string> => {

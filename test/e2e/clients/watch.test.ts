@@ -27,11 +27,11 @@ async function missed(
   return assert.fail('the watch ended')
 }
 
-describe('a watch resumed after a daemon restart', function () {
+describe('after a daemon restart,', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('receives only the changes and deletes since its cursor', async () => {
+  it('a resumed watch receives only the changes and deletes since its cursor', async () => {
     const daemon = await fleet().start()
     const { client } = daemon
     const put = (key: string, value: string): Promise<unknown> =>
@@ -51,7 +51,7 @@ describe('a watch resumed after a daemon restart', function () {
     assert.deepEqual((await missed(daemon, cursor)).told, [])
   })
 
-  it('resends the whole map if the data directory was rolled back', async () => {
+  it('a resumed watch receives the whole map if the data directory was rolled back', async () => {
     const daemon = await fleet().start()
     await daemon.client.put(bytes('w/kept'), bytes('1'))
     const early = await missed(daemon, '')
@@ -71,7 +71,7 @@ describe('a watch resumed after a daemon restart', function () {
     assert.deepEqual((await missed(daemon, early.cursor)).told, ['w/new=1'])
   })
 
-  it('resumes automatically in the CLI, and reports the reconnect', async () => {
+  it('"hearsay watch" resumes automatically and reports the reconnect', async () => {
     const daemon = await fleet().start()
     const home = new Home()
     try {

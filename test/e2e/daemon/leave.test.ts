@@ -8,7 +8,7 @@ const CLEAN = { code: 0, signal: null }
 /** Nothing but the drain brings a write to the peer in time. */
 const NO_HELP = { gossip: { enabled: false }, repair: { interval: '1h' } }
 
-describe('a daemon that shuts down', function () {
+describe('graceful shutdown:', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
@@ -18,7 +18,7 @@ describe('a daemon that shuts down', function () {
     return pair as [TestDaemon, TestDaemon]
   }
 
-  it('first drains 3,000 writes and a large value to its peer', async () => {
+  it('the daemon first drains 3,000 writes and a large value to its peer', async () => {
     const [a, b] = await two()
     const puts = Array.from({ length: 3_000 }, (_, i) => ({
       op: 'put' as const,
@@ -31,7 +31,7 @@ describe('a daemon that shuts down', function () {
     assert.equal((await a.client.status()).keys, 3_001)
   })
 
-  it('logs the changes that an unresponsive peer did not receive, and still exits with 0', async () => {
+  it('the daemon logs the changes that an unresponsive peer did not receive, and still exits with 0', async () => {
     const [a, b] = await two({ drainTimeout: '1s' })
     a.pause()
     await b.client.put(bytes('k'), bytes('v'))
@@ -39,7 +39,7 @@ describe('a daemon that shuts down', function () {
     assert.match(b.logged('NOT_DRAINED').join(), /not handed over: up to 1 change /)
   })
 
-  it('aborts the drain at a second signal', async () => {
+  it('a second signal aborts the drain', async () => {
     const [a, b] = await two({ drainTimeout: '1h' })
     a.pause()
     await b.client.put(bytes('k'), bytes('v'))
@@ -49,7 +49,7 @@ describe('a daemon that shuts down', function () {
     assert.deepEqual(await stopped, { code: 130, signal: null })
   })
 
-  it('is not reported missing by peers after `leave` or `forget --fleet`', async () => {
+  it('peers do not report a daemon as missing after `leave` or `forget --fleet`', async () => {
     const [a, b, c, d] = (await fleet().startMany(4)) as [
       TestDaemon,
       TestDaemon,
@@ -69,7 +69,7 @@ describe('a daemon that shuts down', function () {
     assert.equal((await hearsay(b, 'get', 'k', '--max-staleness', '0')).code, 0)
   })
 
-  it('before any peer has its last writes causes `hearsay leave` to exit with code 5', async () => {
+  it('`hearsay leave` exits with code 5 if the latest writes have reached no peer', async () => {
     const [a, b] = await two()
     await a.kill()
     await b.client.put(bytes('k'), bytes('v'))

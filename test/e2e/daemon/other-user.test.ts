@@ -71,7 +71,7 @@ describe('hearsayd run by a user who does not own its files', function () {
     assert.match(refusal(), /allow\.json cannot be read: permission denied\. This process runs as/)
   })
 
-  it('leaves the data intact after starts that failed on permissions', async () => {
+  it('does not damage the data when startup fails with a permission error', async () => {
     assert(!existsSync(home.path('d/store.damaged')))
     rmSync(home.path('d/allow.json'))
     await RunningDaemon.start(home)
@@ -117,7 +117,7 @@ describe("when root runs hearsay in another user's data directory,", function ()
     assert.deepEqual(filesOfRoot(), [])
   })
 
-  it('hearsayd stays root if only root can read the network key file, and chowns its files on exit', async () => {
+  it('a root-only network key file works, and the user still owns all data files afterwards', async () => {
     writeFileSync(home.path('fleet.key'), await home.ok('network-key'), { mode: 0o600 })
     const daemon = await RunningDaemon.start(home, ['--network-key', home.path('fleet.key')])
     assert.equal(await daemon.stop(), 0)

@@ -73,7 +73,7 @@ const PASSWORD = 'of-Redis-clients'
 /** With the default of 1 minute, so many dials take two minutes; with 1 second some seconds. */
 const DIALS = 8
 
-describe('daemon settings', function () {
+describe('daemon settings:', function () {
   this.timeout(120_000)
   let fleet: ProcessCluster
   let daemon: TestDaemon
@@ -204,7 +204,7 @@ describe('daemon settings', function () {
 
   for (const [setting, check] of Object.entries(EFFECTS)) it(`"${setting}" takes effect`, check)
 
-  it('are each tested here, in another file, or by the simulator', () => {
+  it('every setting is tested here, in another file, or by the simulator', () => {
     const known = { ...EFFECTS, ...ELSEWHERE }
     const others = settingPaths()
       .map((keys) => keys.join('.'))

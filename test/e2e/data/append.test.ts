@@ -82,7 +82,7 @@ describe('append with real daemon processes', function () {
     assert.deepEqual(await valuesIn(daemon.client), ['c'])
   })
 
-  it('retries across a crash in the Node client, and reports unacknowledged lines when the CLI gives up', async () => {
+  it('survives a daemon crash: the Node client retries, and the CLI reports unacknowledged lines', async () => {
     const daemon = await fleet().start()
     const relay = await losingFirstAck(daemon)
     const { child, done } = spawn(relay.socket, 'append', 'cli/', '--retry-timeout', '100ms')

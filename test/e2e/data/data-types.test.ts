@@ -82,7 +82,7 @@ describe('counters, hashes and sets on real daemon processes', function () {
     assert.equal(await ok(a, 'incr', 'visits'), '1\n')
   })
 
-  it('can be overwritten by a string, whose concurrent writes then become siblings as usual', async () => {
+  it('can be overwritten by a string, and the key then supports siblings as usual', async () => {
     const a = await fleet().start()
     await ok(a, 'incr', 'k', '5')
     const tokenOf = async (): Promise<string> =>
@@ -208,7 +208,7 @@ describe('counters, hashes and sets on real daemon processes', function () {
     assert.equal(await ok(a, 'get', 'n'), '1')
   })
 
-  it('wait for replication with `wait`, in streamed and in batched writes', async () => {
+  it('support the `wait` replication option in streamed and batched writes', async () => {
     const [a, b] = (await fleet().startMany(2)) as [TestDaemon, TestDaemon]
     const lines: Operation[] = [
       { op: 'incr', key: bytes('n') },
@@ -309,7 +309,7 @@ describe('counters, hashes and sets on real daemon processes', function () {
     )
     assert.equal(await ok(a, 'list'), 'count\ndone\n')
   })
-  it('are restored from an export and from a backup, and a watch reports only their top-level keys', async () => {
+  it('can be restored from an export and from a backup', async () => {
     const [a, b] = [await fleet().start(), await fleet().start()]
     const members = Array.from({ length: MANY }, (_, i) => bytes(`member ${i}`))
     await a.client.batch(members.map((member) => ({ op: 'sadd', key: bytes('s'), member })))

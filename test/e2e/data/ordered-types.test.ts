@@ -65,7 +65,7 @@ describe('sorted sets, lists and float counters', function () {
     ])
   })
 
-  it('are listed by "restore --dry-run" if they were deleted after the backup', async () => {
+  it('appear in the "restore --dry-run" report if they were deleted after the backup', async () => {
     const [a, b] = (await fleet().startMany(2)) as [TestDaemon, TestDaemon]
     await until('format 2', async () => (await a.client.status()).format?.active === 2)
     const [here, there] = [await connect({ socket: a.socket }), await connect({ socket: b.socket })]

@@ -107,7 +107,7 @@ describe('the container image', function () {
     assert.deepEqual([await accepts('one'), await accepts('two')], [false, true])
   })
 
-  it('keeps its data private on a root-owned volume, and reopens it under another user', async () => {
+  it('keeps data private on a root-owned volume, and can still read the data after a UID change', async () => {
     /** What the kubelet does with `fsGroup` before each start. */
     const mountVolume = (): void =>
       sh(`cd var/lib/hearsay; chgrp -R ${FS_GROUP} .; chmod -R g+rwX .; chmod 2775 .`)

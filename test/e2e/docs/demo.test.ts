@@ -51,7 +51,7 @@ describe('the demo', function () {
     assertNothingLeft(demo)
   })
 
-  it('keeps its daemons running with --page, and partitions and heals them on a key press', async () => {
+  it('lets the user partition and heal the cluster by keyboard in web UI mode (--page)', async () => {
     const demo = start('--page')
     const link = await until('the link', () => /http:\S+/.exec(demo.out)?.[0])
     assert.equal((await fetch(link)).status, 200)

@@ -72,10 +72,10 @@ const ALONE: Record<string, RegExp> = {
   sensors: /Z 19\.5$/m,
 }
 
-describe('the documented examples', function () {
+describe('documented examples:', function () {
   this.timeout(180_000)
 
-  it('each have a section in docs/guides/recipes.md and a test', () => {
+  it('each example has a test and a section in docs/guides/recipes.md', () => {
     const files = readdirSync(path.join(PROJECT_ROOT, 'docs/examples')).filter((file) =>
       file.endsWith('.ts'),
     )
@@ -89,7 +89,7 @@ describe('the documented examples', function () {
   })
 
   for (const [name, shown] of Object.entries(SHOWN)) {
-    it(`print the expected output for "npm run example -- ${name}"`, async () => {
+    it(`"npm run example -- ${name}" prints the expected output`, async () => {
       const { code, out } = await run(name)
       assert.equal(code, 0, out)
       let from = 0
@@ -102,7 +102,7 @@ describe('the documented examples', function () {
     })
   }
 
-  it('each compile and run as a standalone file', async () => {
+  it('each example compiles and runs as a standalone file', async () => {
     assert.deepEqual(Object.keys(ALONE), Object.keys(SHOWN))
     const terminals = await Terminals.open()
     try {
@@ -119,7 +119,7 @@ describe('the documented examples', function () {
     }
   })
 
-  it('are listed by "npm run example" if it is given an unknown name', async () => {
+  it('"npm run example" lists all examples if the given name is unknown', async () => {
     const { code, out } = await run('bank')
     assert.equal(code, 2)
     assert.match(out, /There is no example bank\.[^]*registry +Service discovery/)

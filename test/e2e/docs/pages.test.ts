@@ -30,7 +30,7 @@ const PAGES = [
     blocksOf(page).some(({ language }) => RUN.includes(language)),
 )
 
-describe('documentation pages', function () {
+describe('documentation:', function () {
   this.timeout(180_000)
 
   let terminals: Terminals | undefined
@@ -40,7 +40,7 @@ describe('documentation pages', function () {
   })
 
   for (const page of PAGES) {
-    it(`${page}: its commands and programs behave as documented`, async function () {
+    it(`the commands and programs in ${page} behave as documented`, async function () {
       if (process.platform !== 'linux') skipBecause(this, 'needs the addresses 127.0.0.2 and up')
       for (const program of ['curl', 'python3']) {
         if (spawnSync(program, ['--version']).status !== 0) skipBecause(this, `needs ${program}`)
@@ -54,7 +54,7 @@ describe('documentation pages', function () {
     })
   }
 
-  it('README.md: the quick start also works with all commands in one terminal', async () => {
+  it('the quick start in README.md also works in a single terminal', async () => {
     const commands = [...textOf('README.md').matchAll(/^\$ (.*)/gm)].map((found) => found[1]!)
     const [a, b, exported, put, get] = commands
     assert.match(exported!, /^export /)
@@ -63,7 +63,7 @@ describe('documentation pages', function () {
     assert.equal(out.trim(), 'hello')
   })
 
-  it('docs/reference/http.md names every request that the daemon answers', async function () {
+  it('docs/reference/http.md lists every endpoint of the daemon', async function () {
     if (spawnSync('curl', ['--version']).status !== 0) skipBecause(this, 'needs curl')
     terminals = await Terminals.open()
     const asked = 'curl --silent --unix-socket a/hearsay.sock http://localhost/v1/openapi.json'

@@ -27,7 +27,7 @@ function riddle(file: string, sparedAtEndBytes = 0): void {
   writeFileSync(file, bytes, { flag: 'r+' })
 }
 
-describe('a damaged store', () => {
+describe('store damage:', () => {
   const fleet = useFleet()
 
   async function damage(daemon: TestDaemon, corrupt: () => void): Promise<void> {
@@ -39,7 +39,7 @@ describe('a damaged store', () => {
     await daemon.start()
   }
 
-  it('is repaired by the peers, which lose nothing', async function () {
+  it('the peers repair a damaged store, and lose nothing themselves', async function () {
     this.timeout(120_000)
     const daemons = await fleet().startMany(3)
     const [a, b, c] = daemons
@@ -63,7 +63,7 @@ describe('a damaged store', () => {
     await converged(daemons)
   })
 
-  it('keeps its daemon in the state "syncing" until peers have sent back the lost data', async function () {
+  it('the daemon reports "syncing" until it has recovered the lost data from peers', async function () {
     this.timeout(120_000)
     const [a, b] = await fleet().startMany(2)
     assert.ok(a !== undefined && b !== undefined)
@@ -84,7 +84,7 @@ describe('a damaged store', () => {
     for (const daemon of [a, b]) await ledger.check(daemon.client, daemon.name)
   })
 
-  it('is rewritten from memory if the damage is found at runtime', async function () {
+  it('the daemon rewrites the store from memory if the damage is found at runtime', async function () {
     this.timeout(120_000)
     const a = await fleet().start({})
     const ledger = new Ledger()
@@ -110,7 +110,7 @@ describe('a damaged store', () => {
     assert.equal((await a.client.verify()).damage.length, 0)
   })
 
-  it('is reported as rolled back if it is an intact but old copy', async function () {
+  it('an intact but old copy of the store is reported as rolled back', async function () {
     this.timeout(120_000)
     const [a, b] = await fleet().startMany(2)
     assert.ok(a !== undefined && b !== undefined)
@@ -140,7 +140,7 @@ describe('a damaged store', () => {
     assert.equal((await a.client.status()).store.rolledBack, undefined)
   })
 
-  it('is logged as STORE_MISSING at the first start after its deletion, but not at later starts', async function () {
+  it('a deleted store is logged as STORE_MISSING at the next start only', async function () {
     this.timeout(60_000)
     const a = await fleet().start({})
     await a.restart()
@@ -152,7 +152,7 @@ describe('a damaged store', () => {
     assert.equal(a.logged('STORE_MISSING').length, 1)
   })
 
-  it('is also reported by a daemon without peers, which keeps serving the remaining keys', async function () {
+  it('a daemon without peers reports the loss and keeps serving the remaining keys', async function () {
     this.timeout(60_000)
     const a = await fleet().start({})
     for (let i = 0; i < KEYS; i++) await a.client.put(Buffer.from(`key-${i}`), randomBytes(200))

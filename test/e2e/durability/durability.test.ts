@@ -11,11 +11,11 @@ import { STRACE, traceSyncs } from '../../harness/sync-trace.ts'
 
 const MARKER = /mark-\d{6}/
 
-describe('durability', function () {
+describe('a daemon', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('every acknowledgement follows the fdatasync that covers it', async function () {
+  it('acknowledges a write only after fdatasync has flushed that write', async function () {
     needsStrace(this)
     const file = path.join(fleet().dir, 'trace')
     const daemon = await fleet().start({ wrap: [...STRACE, '-o', file] })

@@ -9,7 +9,7 @@ import type { TestDaemon } from '../../harness/daemons.ts'
 
 const KEYS = 8
 
-describe('a daemon configured as the first node of its cluster', function () {
+describe('a daemon started with --first', function () {
   this.timeout(60_000)
   const fleet = useFleet()
 
@@ -24,7 +24,7 @@ describe('a daemon configured as the first node of its cluster', function () {
     await until('it to be complete', () => isComplete(first), { waitMs: 15_000 })
   })
 
-  it('that restarts with an empty disk reports itself as synced only after it has copied the data', async () => {
+  it('copies the existing data before reporting "complete" if its disk was wiped', async () => {
     const other = await fleet().create()
     const first = await fleet().create({ settings: { first: true, bootstrap: [other.address] } })
     await Promise.all([first.start(), other.start({ bootstrap: [first.address] })])
@@ -40,11 +40,11 @@ describe('a daemon configured as the first node of its cluster', function () {
   })
 })
 
-describe('a daemon that knows no peer', function () {
+describe('an empty daemon without known peers', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('starts as ready with an empty disk, but changes to "syncing" when a peer with data connects', async () => {
+  it('reports "syncing" once a peer with data connects', async () => {
     const port = await freePort()
     const settings = { networkKey: fleet().networkKey().file }
     const before = await fleet().start({ port, settings })

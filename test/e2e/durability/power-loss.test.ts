@@ -16,12 +16,12 @@ import type { Killed } from '../../tools/campaigns/scenarios/killed.ts'
 
 const KILLS = 5
 
-describe('process kills', function () {
+describe('crash safety:', function () {
   // Bounds what hangs; a slow machine must not fail.
   this.timeout(600_000)
   const fleet = useFleet()
 
-  it(`lose no acknowledged write in ${KILLS} rounds`, async () => {
+  it(`no acknowledged write is lost when daemons are killed ${KILLS} times`, async () => {
     const world = await Kills.start(fleet(), { seed: 1, daemons: 3, losesPower: false })
     const killed: Killed[] = []
     while (killed.length < KILLS) killed.push(...(await world.run()))
@@ -29,11 +29,11 @@ describe('process kills', function () {
     assert.ok(world.acknowledged > 0)
   })
 
-  it('and clean stops during a LevelDB compaction cause no loss or damage', async () => {
+  it('killing or stopping a daemon during a LevelDB compaction causes no loss or damage', async () => {
     assert.ok((await endDuringMerges(fleet(), 4, 4)) > 0)
   })
 
-  it('lose no acknowledged write, even if all unsynced data is lost', async function () {
+  it('no acknowledged write is lost, even if a crash discards all unsynced data', async function () {
     needsStrace(this)
     const world = await Kills.start(fleet(), { seed: 2, daemons: 1, losesPower: true })
     const killed: Killed[] = []
@@ -42,7 +42,7 @@ describe('process kills', function () {
     assert.ok(killed.some(({ writes, names }) => writes + names > 0))
   })
 
-  it('lose data detectably if the daemon skips fsync (negative control)', async function () {
+  it('the test harness detects data loss if the daemon skips fsync (negative control)', async function () {
     needsStrace(this)
     const options = { seed: 3, daemons: 1, losesPower: true, withoutSync: true }
     const world = await Kills.start(fleet(), options)

@@ -19,7 +19,7 @@ function dryRun(args: string[], env = {}) {
   return `${status} ${stdout}${stderr}`
 }
 
-describe('import from redis-server', function () {
+describe('an import from Redis', function () {
   this.timeout(180_000)
   const fleet = useFleet()
   const needs = (context: Mocha.Context, program: string, flag = '--version'): void => {
@@ -93,7 +93,7 @@ describe('import from redis-server', function () {
     close?.()
   })
 
-  it('reports an error if the keys of a replayed command file do not fit into the heap', () => {
+  it('reports an error if the keys in a command file do not fit into the heap', () => {
     const file = path.join(fleet().dir, 'commands')
     const line = (n: number): string => `RPUSH ${String(n).padStart(1000, '0')} 1\n`
     writeFileSync(file, Array.from({ length: 35_000 }, (_, n) => line(n)).join(''))

@@ -193,7 +193,7 @@ describe('cluster admission:', function () {
     await ledger.check(a.client, a.name)
   })
 
-  it('a daemon ignores relayed gossip from a peer outside its allow list, but gets the same writes by anti-entropy with the relay', async () => {
+  it('a daemon drops gossip authored outside its allow list, but still gets those writes from an allowed peer by anti-entropy', async () => {
     const [, [a, middle, far]] = (await startWithKey(3)) as [
       string,
       [TestDaemon, TestDaemon, TestDaemon],

@@ -33,7 +33,7 @@ describe('a fleet survives the loss of its only bootstrap daemon', function () {
     await survives(this, { public: true })
   })
 
-  it('on machines with ten unroutable networks', async function () {
+  it('even if each machine also has ten addresses that peers cannot reach', async function () {
     await survives(this, { bridges: 10 })
   })
 })

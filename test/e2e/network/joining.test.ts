@@ -10,7 +10,7 @@ import type { TestDaemon } from '../../harness/daemons.ts'
 
 const COUNT = 10
 
-describe('joining', function () {
+describe('peer discovery:', function () {
   this.timeout(300_000)
   const fleet = useFleet()
 
@@ -32,7 +32,7 @@ describe('joining', function () {
     return [first, ...others]
   }
 
-  it(`through one bootstrap daemon forms a mesh of ${COUNT} that outlives that daemon and finds a peer at its new address`, async () => {
+  it(`a mesh of ${COUNT} finds a moved peer even after the bootstrap daemon has stopped`, async () => {
     const daemons = await startFromOne(COUNT)
     await linked(daemons)
     await daemons[3]!.client.put(bytes('greeting'), bytes('hello'))
@@ -60,7 +60,7 @@ describe('joining', function () {
     }
   })
 
-  it('reconnects to known peers after a restart, without a bootstrap address', async () => {
+  it('a restarted daemon reconnects to known peers without a bootstrap address', async () => {
     const [first, a, b] = (await startFromOne(3)) as [TestDaemon, TestDaemon, TestDaemon]
     await linked([first, a, b])
     await first.stop()
@@ -69,7 +69,7 @@ describe('joining', function () {
     await linked([a, b])
   })
 
-  it('forgets a stopped peer on request, and rediscovers a forgotten one that still runs', async () => {
+  it('a daemon forgets a peer on request, but rediscovers that peer if it is still running', async () => {
     const [first, a, b] = (await startFromOne(3)) as [TestDaemon, TestDaemon, TestDaemon]
     await linked([first, a, b])
     await b.stop()

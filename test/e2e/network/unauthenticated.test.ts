@@ -142,7 +142,7 @@ describe('unauthenticated clients', function () {
     assert.ok(transport.connectionsInbound > answers.length)
   })
 
-  it("get only one handshake message if they know the network key's public identifier but not its secret", async () => {
+  it('cannot complete the handshake with only the public identifier of the network key', async () => {
     const { address, received } = await wiretap()
     const outsider = await createNode({
       privateKey: await generateKeyPair('Ed25519'),

@@ -30,7 +30,7 @@ describe('wall clocks:', function () {
     return { daemon, set }
   }
 
-  it('every write path warns if a TTL is set on a daemon whose clock is behind', async () => {
+  it("writes with a TTL return a warning if the daemon's clock is behind", async () => {
     const a = await fleet().start()
     const { daemon: slow } = await withClock(-2 * HOUR_MS, a.bootstrap)
     await linked([a, slow])

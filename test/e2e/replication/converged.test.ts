@@ -8,7 +8,7 @@ import { hearsay } from '../../harness/in-process.ts'
 /** The question is asked under load, to one daemon after the other. */
 const QUESTIONS = 6
 
-describe('hearsay converged with real daemon processes', function () {
+describe('the command "hearsay converged"', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
@@ -75,7 +75,7 @@ describe('hearsay converged with real daemon processes', function () {
     assert.equal((await c!.client.get(bytes('k'))).found, true)
   })
 
-  it('--fleet also covers daemons that are not direct peers', async () => {
+  it('also checks indirect peers if --fleet is set', async () => {
     const [a] = await fleet().startMany(1)
     const b = await fleet().start({ settings: { bootstrap: [a!.address] } })
     const c = await fleet().start({ settings: { bootstrap: [b.address] } })

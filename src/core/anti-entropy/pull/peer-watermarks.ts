@@ -34,7 +34,7 @@ import type { Exposure, OrderAnswer } from '../../wire/messages.ts'
 import type { PeerView } from '../peer-view.ts'
 import type { PullInitiator } from './pull-initiator.ts'
 
-/** The responder's view of the initiator, in a pull that covers all actors. */
+/** The initiator's full causal context and its watermarks, as known to the responder. */
 export interface InitiatorState {
   context: DotsByActor
   marks: WatermarksByActor
@@ -74,8 +74,8 @@ export function buildWatermarkResponse(
     )
     if (applied > theirs.applied) missing.set(actor, { from: theirs.applied + 1, to: applied })
   }
-  // If the pull omits items that the initiator has no memory for, omit the superseded dots too. The
-  // initiator removes superseded items only once it has all dots (O6 exact-watermarks).
+  // If the pull omits items, the initiator cannot finish applying the pulled writes. It will then
+  // remove no superseded items, so do not list their dots (O6 exact-watermarks).
   const dots = omitsSkippedItems ? undefined : findSupersededDots(replica, missing)
   const superseded = dots && { superseded: { dots: encodeContext(dots), by: [] } }
   return { marks: encodeWatermarks(marks), isVerified, ...superseded }
@@ -92,9 +92,9 @@ function buildFallbackWatermarks(
 ): WatermarksByActor {
   const marks = new Map<ActorId, ActorWatermarks>()
   const gaps = new Map(Array.from(actors, (one) => [one, intervals.gaps(replica.context.get(one))]))
-  // If items were purged because of a wrong clock, their dots are taken out of the context so that
-  // they can be refetched (E19 tentative-removal). Ignore these gaps: the writes were applied, and
-  // a replica at its memory limit may never refetch them.
+  // Undoing a purge drops the purged dots from the context (E19 tentative-removal). Ignore the
+  // resulting gaps, because those writes were already applied. A replica at its memory limit may
+  // never fill the gaps.
   const lost = replica.tentative.excludeUndonePurges(gaps)
   for (const actor of gaps.keys()) {
     const exposed = intervals.maxCounter(replica.context.get(actor))
@@ -105,8 +105,9 @@ function buildFallbackWatermarks(
 }
 
 /**
- * Whether an actor is one of this daemon's own, and none of its writes is missing. Each run of the
- * daemon has its own actor. After the store has lost records, only the latest actor qualifies.
+ * Whether an actor belongs to this daemon and has no missing writes. Each run of the daemon has its
+ * own actor. A damaged store may have lost writes of earlier runs without leaving a gap, so then
+ * only the latest actor qualifies.
  */
 function isLocalActorWithoutGaps(
   { context, watermarks }: Replica,
@@ -195,9 +196,8 @@ export class PeerWatermarks {
   }
 
   /**
-   * Records that the local data may now reflect every write that the responder's data did, by
-   * raising the local `exposed` watermarks. Called in each commit that applies the responder's data
-   * (O6 exact-watermarks).
+   * Raises the local `exposed` watermarks (the latest writes that may be visible) to the
+   * responder's. Call this in every commit that applies the responder's data (O6 exact-watermarks).
    */
   markPeerWritesVisible(change: Change): void {
     if (!change.watermarks.isWriteOrderKnown) return
@@ -207,20 +207,17 @@ export class PeerWatermarks {
     }
   }
 
-  /**
-   * For each actor of which the responder has applied more writes in order than `local` has, the
-   * responder's counter.
-   */
+  /** Returns the responder's `applied` watermarks that are higher than the local ones. */
   appliedCountersAheadOf(local: Change | Replica): Map<ActorId, number> {
     const { watermarks } = local
     const ahead = new Map<ActorId, number>()
-    // If neither replica knew its write order at the time of the request, the response has no
-    // usable watermarks. That holds even if this replica has restored its write order since.
+    // If neither replica knew its watermarks at the time of the request, the responder sent none.
+    // So there is nothing to compare, even if this replica has rebuilt its watermarks since.
     if (!this.isVerified && !this.#pull.sentVerifiedWatermarks) return ahead
     for (const [actor, { applied }] of this.byActor) {
-      // A responder that has lost track of write order still reports its own writes as applied. But
-      // it may have purged some of them because of a wrong clock (E19 tentative-removal). So skip
-      // an actor whose dots have not all arrived.
+      // A responder without verified watermarks still reports its own writes as applied. Yet it may
+      // have lost some of their dots by undoing a purge (E19 tentative-removal). So skip an actor
+      // if the local context still has a gap up to `applied`.
       if (!this.isVerified && 'findUnseenDots' in local && hasGapUpTo(local, actor, applied))
         continue
       if (applied > watermarks.forActor(actor).applied) ahead.set(actor, applied)
@@ -256,8 +253,8 @@ export class PeerWatermarks {
     if (!watermarks.isWriteOrderKnown) return { removed: [], next: 'reconcile' }
     const ahead = this.appliedCountersAheadOf(change)
     if (ahead.size === 0) return { removed: [] }
-    // The responder's list of superseded dots covers only the writes that were not yet applied here
-    // at the time of the request. If a local watermark has fallen since, the list is incomplete.
+    // The responder listed what was superseded after the watermarks in the request. If the local
+    // watermarks were rebuilt during the pull, they may now be lower. The list is then incomplete.
     const isBehindRequest = [...ahead.keys()].some(
       (actor) => watermarks.forActor(actor).applied < this.#pull.appliedCounterInRequest(actor),
     )

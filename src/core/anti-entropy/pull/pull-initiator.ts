@@ -2,10 +2,9 @@
  * The initiator's record of one pull: the context that it sent, and what it learned of the
  * responder's.
  *
- * The responder takes a snapshot of its context, and first sends its intervals for every actor for
- * which the two sides have seen different dots. Any other actor that the pull covers is as in the
- * request, so the initiator knows that part of the snapshot exactly. For actors whose dots at the
- * responder are unknown, it treats no dot as removed.
+ * The responder takes a snapshot of its context, and sends only the actors whose dots differ. The
+ * initiator fills in the equal actors from its own request. If an actor was not compared, the
+ * initiator treats none of that actor's dots as removed.
  *
  * With hundreds of actors, a pull is narrowed first: the initiator sends one hash per bucket of
  * actors, learns which buckets differ, and requests some of those.
@@ -80,16 +79,16 @@ export class PullInitiator {
   }
 
   /**
-   * The initiator's write-order watermarks as sent in the request: only those that cannot be
-   * derived from its context.
+   * The watermarks sent in the request. An actor is omitted if its watermarks equal its highest
+   * counter in the context.
    */
   get sentWatermarks(): WatermarksByActor {
     return this.#sentOrderState?.marks ?? new Map()
   }
 
   /**
-   * Whether the initiator knew, at the time of the request, how far it had applied each actor's
-   * writes in order.
+   * Whether the request marked the initiator's watermarks as verified, that is, known for every
+   * actor.
    */
   get sentVerifiedWatermarks(): boolean {
     return this.#sentOrderState?.isVerified === true

@@ -238,7 +238,7 @@ export class PullPhase {
     )
     const missing = groupRangesByActor(undelivered.map(dotToRange))
     const logged = states.flatMap((state) => state.logged)
-    // The dots for which the peer has shown the delete that removed them.
+    // The dots of items that were removed by a delete in the peer's removal log.
     const removed = groupRangesByActor(logged.map(({ removed }) => dotToRange(removed)))
     let unknownEffectCount = 0
     for (const range of ranges) {
@@ -251,15 +251,15 @@ export class PullPhase {
       for (const { from, to } of intervals.rangesOf(reported)) {
         const dead = change.findUnseenDots(actor, from, to)
         const secondHand = intervals.subtract(dead, removed.get(actor) ?? intervals.EMPTY)
-        // Count every new dot that came without an item, even if the peer has shown the delete that
-        // removed the item. It is still unknown what that write itself had overwritten.
+        // Count every new dot that came without an item, even if a known delete removed the item.
+        // The put that created the item may have overwritten other items.
         unknownEffectCount += intervals.count(dead)
         change.markRemovalsSecondHand(actor, secondHand)
         change.markSeen(actor, from, to)
       }
     }
-    // Subtract the deletes whose effect is known: the chunk lists the dot that each removed, and
-    // the responder's context is known to cover that dot.
+    // Do not count a logged delete, because its effect is known. This requires that the responder's
+    // context covers the removed dot.
     unknownEffectCount -= logged.filter((one) => pull.responderCovers(one.removed)).length
     if (unknownEffectCount <= 0) return
     this.#unknownEffectCount += unknownEffectCount
@@ -290,9 +290,8 @@ export class PullPhase {
       this.#progress.recordSupersededItems(removed)
       this.needsRangeReconciliation = next === 'reconcile'
       hasMore = next === 'commit'
-      // The effects of all pulled mutations are now known, because the peer has listed every dot
-      // that they superseded. So lower the mass-deletion limit again by the amount that this pull
-      // raised it.
+      // This pull raised the mass-deletion limit for each mutation that might have been a delete.
+      // The peer has now listed everything that those mutations removed, so undo the increase.
       if (next === undefined && peerWatermarks.areAllWritesInOrder)
         this.#channel.host.adjustMassDeletionLimit(-this.#unknownEffectCount)
     }

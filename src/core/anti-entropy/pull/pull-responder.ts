@@ -66,7 +66,7 @@ export class PullResponder {
   #pendingRanges: DotRange[] = []
   readonly #removalTracker: SessionRemovalTracker
   readonly #sizes: RepairSizes
-  /** Chunks that were planned up front to form one consistent snapshot. The last is sent first. */
+  /** The chunks of an atomic pull, stored in reverse so that `pop` returns the next chunk. */
   #plannedChunks: ChunkBuilder[] = []
 
   constructor(
@@ -206,8 +206,8 @@ export class PullResponder {
   }
 
   /**
-   * Whether the initiator lacks this item and has memory for it. False if the pull does not cover
-   * the item's actor, because the initiator's dots for that actor are then unknown.
+   * Whether the pull request shows that the initiator needs this item. False if the request does
+   * not cover the item's actor, or lists the item as skipped for lack of memory.
    */
   #isMissingAtInitiator(item: Item): boolean {
     const { theirs, buckets } = this.#scope
@@ -308,9 +308,9 @@ class ChunkBuilder {
   }
 
   /**
-   * Adds a key to the chunk, with at least `itemOrRemoval`. Returns false if it does not fit. The
-   * size limit does not apply to the chunk's first dot, so that every chunk makes progress. After a
-   * dot conflict, that dot can belong to several keys.
+   * Adds an item or a removal to the chunk, along with the state of its key. Returns false if there
+   * is no room. The chunk's first dot is exempt from the size limit, so that every chunk makes
+   * progress. If a dot conflict gave that dot several keys, all are exempt.
    */
   #addKey(key: string, itemOrRemoval: Item | Removal): boolean {
     const entry = this.#keys.get(key) ?? this.#moveKeyToFullEncoding(key, itemOrRemoval)
@@ -349,8 +349,8 @@ class ChunkBuilder {
   }
 
   /**
-   * Adds a removal to a key that the chunk already has. For an item, only returns whether the entry
-   * includes it; if not, the item is left to the next chunk.
+   * Handles a key that the chunk already has (`entry`). A removal is appended. An item is never
+   * appended: if `entry` lacks the item, this returns false and the next chunk sends it.
    */
   #addToExistingKey(entry: ChunkKey, itemOrRemoval: Item | Removal): boolean {
     if (itemOrRemoval instanceof Item) return entry.items.includes(itemOrRemoval)

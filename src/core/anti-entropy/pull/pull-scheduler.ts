@@ -7,9 +7,9 @@
  * ticks, not when credit arrives: the initiator grants credit for many chunks after each commit,
  * and building and encrypting them all would block local clients.
  *
- * While clients are active, there is also a pause between chunks. A response takes several turns of
- * the event loop, and would otherwise wait for a chunk in each. The pause grows with the number of
- * keys in the last chunk, as does the later work of the JIT compiler and the garbage collector.
+ * While clients are active, there is also a pause between chunks. A client request takes several
+ * turns of the event loop, and sending a chunk in every turn would delay the reply. Chunks with
+ * more keys get a longer pause, because they cause more JIT and GC work afterwards.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -18,10 +18,10 @@ import type { Responder } from '../responder.ts'
 import type { TokenBucket } from './token-bucket.ts'
 
 /**
- * The limit on concurrent pulls while the token bucket is overdrawn. One large chunk can delay the
- * next by a third of the session timeout. So with more pulls taking turns, each would time out
- * after its first chunk. An initiator that rejects that chunk's item would then never get past it
- * (R16 fault-containment).
+ * The maximum number of concurrent pulls while the token bucket is overdrawn. One large chunk can
+ * stall all pulls for a third of the session timeout. With more pulls, each could time out after
+ * its first chunk. If the initiator rejects the item in that chunk, every retry would start with
+ * the same item and get no further (R16 fault-containment).
  */
 const OVERDRAWN_PULLS_MAX = 2
 
@@ -74,7 +74,7 @@ export class PullScheduler {
     )
   }
 
-  /** Records a client request, so that chunks are sent with pauses. */
+  /** Records client activity. While clients are active, pulls slow down to keep latency low. */
   recordClientRequest(mono: number): void {
     this.#lastClientRequestAt = mono
   }

@@ -1,13 +1,12 @@
 /**
  * Tracks the items that the responder removes while it serves an anti-entropy session.
  *
- * These removals are not reported until the next pull, because the session might not deliver the
- * writes that replaced the items. Such a write may be newer than the pull's snapshot, or come from
- * an actor that was already compared. The initiator would then apply and propagate a removal
- * without its replacement (R5 atomic-replacement).
+ * These removals are not reported until the next pull, because this session might not deliver the
+ * replacing write. For example, that write may be newer than the pull's snapshot. The initiator
+ * would then apply and propagate a removal without its replacement (R5 atomic-replacement).
  *
- * The tracker also records which actors have had new writes applied. Later messages of the session
- * may show effects of those writes, so they carry these actors' watermarks (O6 exact-watermarks).
+ * The tracker also records whose watermarks change during the session. A later message may contain
+ * data newer than the snapshot, so it must carry the new watermarks (O6 exact-watermarks).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -43,8 +42,8 @@ export class SessionRemovalTracker {
   }
 
   /**
-   * Returns the write-order watermarks of the actors that have advanced since the last call. The
-   * session's next message carries them.
+   * Returns the watermarks that have changed since the last call, as the `exposure` field of the
+   * session's next message.
    */
   takeWatermarkUpdate(watermarks: WriteOrderWatermarks): { exposure?: Exposure } {
     if (!this.isOrdered) return {}

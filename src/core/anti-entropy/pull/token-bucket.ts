@@ -10,9 +10,9 @@ const DEBT_TIMEOUT_FRACTION = 1 / 3
 
 /**
  * A token bucket of bytes. It holds at most one second's worth, and one message may overdraw it.
- * The debt is capped by `DEBT_TIMEOUT_FRACTION`, so that the waiting peer does not time out.
- * Otherwise one large item that the initiator cannot accept would block everything after it forever
- * (R16 fault-containment).
+ * The debt is capped by `DEBT_TIMEOUT_FRACTION`. Without the cap, a large item could delay the next
+ * chunk until the pull times out. If the initiator rejects that item, every retry would start with
+ * the same item and time out again (R16 fault-containment).
  */
 export class TokenBucket {
   readonly #bytesPerSecond: number

@@ -99,9 +99,9 @@ export class KeyReconciliationPhase {
   }
 
   /**
-   * Drops from the peer's version of a key the items that the peer received after this session's
-   * pull. Such an item may be only a part of a multi-key write, or depend on writes that are
-   * missing here (O7 search-as-of-pull).
+   * Filters out the items that the peer received after this session's pull. Such an item may be
+   * only a part of a multi-key write, or depend on writes that are missing here
+   * (O7 search-as-of-pull).
    */
   #excludeWritesAfterPull(state: KeyState, peerWatermarks: PeerWatermarks): KeyState[] {
     const predatesPull = (dot: Dot): boolean => this.#peerView.hasSeen(dot) === true

@@ -12,16 +12,16 @@
  * (R14 dot-conflict):
  * - If the responder's item wins, the responder sends it, even if it has a different key.
  * - If the initiator's item wins, the responder fetches it in its own next session.
- * - This holds even if the responder has recently removed its item (`recently-removed-cache.ts`): it stores the
- *   winner when the initiator's item arrives. Otherwise a third replica could repeat the removal
- *   before each of the initiator's sessions, forever.
+ * - A recently removed item still competes (`recently-removed-cache.ts`). When the initiator's item
+ *   arrives, the responder stores the winner. Otherwise a third replica could make the responder
+ *   remove its item before every session, and the conflict would never be resolved.
  *
  * A responder that is catching up, or has just restarted, may know that a dot was removed, yet lack
- * the superseding value. Reporting that removal could empty the key at the initiator
+ * the superseding value. Reporting that removal could leave the initiator with no value for the key
  * (R5 atomic-replacement). Two rules prevent this:
  * - If such a responder stores no value for the key, it withholds second-hand removals: those that
  *   it only inferred from another peer's context.
- * - If it stores a value and reports `catchingUp`, the initiator does not empty the key.
+ * - If it stores a value and reports `catchingUp`, the initiator keeps at least one value.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -89,8 +89,9 @@ export interface KeyStateResponseOptions {
    */
   mustHideSecondHandRemovals: boolean
   /**
-   * Whether the initiator is a read-only leaf. Nobody pulls from such a leaf, so its items are not
-   * checked for dot conflicts with items that were removed here (L5 reader-is-no-peer).
+   * Whether the initiator is a read-only leaf. If so, dot conflicts with removed items are ignored.
+   * Resolving them requires fetching the initiator's item, and nobody fetches from such a leaf
+   * (L5 reader-is-no-peer).
    */
   isReader?: boolean
   /** Soft size limit of the response: it ends with the key that exceeds the limit. */

@@ -24,8 +24,8 @@ export const BRANCHES = 16
 /** A range with more items is split, even if the peer requested a list. */
 const LIST_HARD_MAX = 256
 /**
- * The item lists of one message share a budget of `sizes.compared` local items to compare. Each
- * list gets at least this many, or the whole budget if that is smaller.
+ * Each item list from the peer is compared with a limited number of local items: its share of
+ * `sizes.compared`. This is the minimum share, unless `sizes.compared` itself is smaller.
  */
 const COMPARED_WITH_LIST_MIN = 64
 /** The maximum number of ranges in a message. Further ranges wait for a later reconciliation. */
@@ -47,7 +47,7 @@ export interface RepairCandidates {
   /** Whether only some of the local items in the listed ranges were compared. */
   partial: boolean
   /**
-   * Dots of the responder's items that this replica has removed, or stores with different content.
+   * Dots of the responder's items that are removed locally, or whose local content differs.
    * Only a read-only leaf collects them, to detect that it has diverged (L8 reader-divergence).
    */
   unmatched?: Dot[]
@@ -125,14 +125,13 @@ export function respondToRanges(
 
 /**
  * Compares the responder's range summaries with the local items. Returns the ranges to send next,
- * and adds the keys and dots that may differ to `candidates`. An item that only the initiator
- * stores is added only if `mayBeRemoved`. Otherwise the responder has yet to see it, and will pull
- * it.
+ * and adds the keys and dots that may differ to `candidates`. A local-only item is skipped unless
+ * `mayBeRemoved` returns true: the responder will pull new items by itself.
  *
- * Two limits apply, and `seed` varies what each leaves out. Of a range with very many local items,
- * only one slice is compared. If the next ranges may not fit into one message, processing starts at
- * a pseudo-random offset. Otherwise differences that only the responder can repair could starve the
- * rest.
+ * Two limits apply. In a very large range, only one slice of the local items is compared. And the
+ * next ranges must fit into one message. `seed` picks the slice and the first range. With a fixed
+ * choice, every pass could spend its budget on the same differences that only the responder can
+ * repair.
  */
 export function processRangeResponse(
   replica: Replica,
@@ -234,9 +233,9 @@ function compareItemLists(
       const other = replica.held(dot.actor, dot.counter)
       const isInOtherPart = part !== theirs && other !== undefined && hashPrefix(other) === hash
       if (isInOtherPart) continue
-      // Query the peer about this dot if it is unknown here, or if it was also issued for a
-      // different item, stored or removed (R14 dot-conflict). If the same item was removed here,
-      // the peer learns that in its own session.
+      // Query the peer if the dot is new here, or has a dot conflict (R14 dot-conflict). If this
+      // replica simply removed the item, no query is needed: the peer's own session will find the
+      // removal.
       const conflictsWithRemoved = replica.dropped.findConflictingItem(dot, hash) !== undefined
       if (other !== undefined) candidates.keys.add(other.key)
       else if (conflictsWithRemoved || !replica.context.covers(dot.actor, dot.counter))
