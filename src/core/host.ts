@@ -12,7 +12,10 @@ export class EngineHost {
   readonly #counters = new Map<string, number>()
   #effects: CoreEffect[] = []
   #now: Now
-  /** Rate-limits log messages. Undefined for the map `default`, and on a read-only replica. */
+  /**
+   * Rate-limits the log of a named map, which untrusted leaves could flood. Undefined for the map
+   * `default` and on a read-only replica: their logs have no limit.
+   */
   logRateLimiter: LogRateLimiter | undefined
 
   constructor(now: Now) {

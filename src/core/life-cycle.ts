@@ -39,7 +39,8 @@ export interface Component {
 export class ComponentLifeCycle implements Required<Component> {
   readonly #components: Component[] = []
   /**
-   * `nextWakeupAt` and `afterEvents` run after every batch of events, so they are bound only once.
+   * `nextWakeupAt` and `afterEvents` run after every batch of events. For speed, `register`
+   * collects these hooks in advance.
    */
   readonly #wakeupHooks: ((now: Now) => number)[] = []
   readonly #afterEventsHooks: ((now: Now) => void)[] = []

@@ -1,6 +1,7 @@
 /**
- * Rate-limits a map's log lines and its entries in the conflicts file, because an untrusted leaf
- * daemon can trigger both at will (N4 map-isolation). The counters still count every occurrence.
+ * Rate-limits a map's log lines, and the dot conflicts that it saves to `conflicts.jsonl`. An
+ * untrusted leaf daemon can trigger both at will (N4 map-isolation). Metrics still count every
+ * occurrence.
  *
  * Rules: docs/internals/maps.md#writers
  */

@@ -37,7 +37,8 @@ export function cacheLastIncrementDot(
     (writer.countedBytes ?? 0) + (counted.delete(incrementedKey) ? 0 : incrementedKey.length)
   counted.set(incrementedKey, dotCounter)
   if (counted.size > CACHE_ENTRIES_MAX || bytes > CACHE_BYTES_MAX) {
-    // Evict in bulk: a Map scans past all its deleted entries to find the oldest live one.
+    // Evict many entries at once. Each new iteration of a Map first skips all deleted entries, so
+    // evicting one entry per call would be slow.
     for (const oldest of counted.keys()) {
       if (counted.size <= KEPT_SHARE * CACHE_ENTRIES_MAX && bytes <= KEPT_SHARE * CACHE_BYTES_MAX)
         break

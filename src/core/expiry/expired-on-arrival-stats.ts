@@ -52,7 +52,7 @@ export class ExpiredOnArrivalStats {
     }
   }
 
-  /** The count for each writer, starting with the writer whose expired item arrived last. */
+  /** Each writer's number of values that arrived already expired; most recent arrival first. */
   listByWriter(): ExpiredOnArrivalCount[] {
     return Array.from(this.#byWriter.values(), (one) => ({ ...one })).reverse()
   }

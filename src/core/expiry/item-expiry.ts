@@ -55,8 +55,8 @@ export function deadlineOfItem(view: MapView, key: string, item: Item): number {
 }
 
 /**
- * Returns a predicate that is false for an item if its key's TTL has made it expire. The predicate
- * does not compare the item's own `expiry` field with the clock.
+ * Returns a predicate that keeps an item unless the TTL of `key` has expired it. An item can also
+ * have an expiry time of its own, such as a fixed TTL. The predicate does not check that time.
  */
 export function createUnexpiredFilter(
   view: MapView,

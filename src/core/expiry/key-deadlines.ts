@@ -88,10 +88,11 @@ export class KeyDeadlines {
   }
 
   /**
-   * Returns the keys that expired in (`notified`, `until`]. If the clock was set back from
-   * `notified` to `until`, returns the keys that are visible again. The result may be a partial
-   * batch, which ends at the returned `until`. Keys with the same deadline are never split across
-   * batches.
+   * Returns the keys that expired between two wall-clock times, the first one exclusive. If the
+   * second time is earlier, the clock was set back, and the returned keys are visible again.
+   *
+   * A large result is cut short, but never between keys with the same deadline. The result's
+   * `until` is the time up to which the result is complete.
    */
   keysExpiredBetween(notified: number, until: number): { keys: Set<string>; until: number } {
     const keys = new Set<string>()

@@ -61,7 +61,7 @@ export class KeyGeneration {
   deadline = NEVER
   /** The number of string, counter and element items that expire at `deadline`. */
   valueCount = 0
-  /** The number of expiry records: the items that EXPIRE and PERSIST write. */
+  /** The number of expiry records (written by EXPIRE and PERSIST) of this key generation. */
   records = 0
   /** The estimated memory of this object and of the stored items that belong to it. */
   bytes = 0
@@ -89,8 +89,8 @@ export class KeyGeneration {
     return expiresWithKeyGeneration(item) && keyGenerationIdOf(item) === this.id
   }
 
-  // `RangeIndex` sums four numbers per entry, called lanes, over any range. The deadline index uses
-  // two of them to measure garbage.
+  // `RangeIndex` keeps range sums of the four properties `lane0` to `lane3`. `garbageSize` uses the
+  // first two to total the items and the memory of all expired key generations.
 
   /** Summed by `RangeIndex`: the number of items. */
   get lane0(): number {
@@ -349,9 +349,10 @@ export class KeyGenerationIndex {
   }
 
   /**
-   * The latest deadline among a key generation's collection elements. The result is cached, so the
-   * elements are scanned only after all those with the latest deadline were removed. That is rare,
-   * because an expiry record makes this call unnecessary.
+   * The latest deadline among a key generation's collection elements. The result is cached. The
+   * elements are rescanned only when no element with the cached deadline is left. That is rare:
+   * deadlines normally differ only after EXPIRE or PERSIST, and then the caller uses the deadline
+   * of that command instead.
    */
   #latestElementDeadline(generation: KeyGeneration): number {
     const { subkeys, key } = generation

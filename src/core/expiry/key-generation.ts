@@ -6,9 +6,8 @@
  * Each value stores its generation and the deadline that its writer knew. EXPIRE and PERSIST write
  * an expiry record, which overrides these deadlines (E2 expiry-record, E3 latest-deadline).
  *
- * Items of data format 1 store no generation (E14 generation-zero). A string without a TTL is its
- * own generation, and data format 2 encodes such strings in the same way. All other items of data
- * format 1 are in generation zero.
+ * A string without a TTL stores no generation id: its own dot is the id. Data format 1 has no
+ * generation ids at all, so its other items are in generation zero (E14 generation-zero).
  *
  * Rules: docs/internals/expiry.md#the-rules
  */

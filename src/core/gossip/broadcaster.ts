@@ -108,13 +108,13 @@ export class GossipBroadcaster {
 }
 
 /**
- * Each delta's dot, and the dots that the delta supersedes. A pull that leaves a recent write to
- * gossip must omit both kinds. Otherwise a replica would see a removal before its replacement
- * (R5 atomic-replacement).
+ * Each delta's dot, and the dots that the delta supersedes. A pull omits recent writes, because
+ * gossip is still delivering them. The pull must omit the superseded dots too, or a replica would
+ * see a removal before its replacement (R5 atomic-replacement).
  */
 function dotsCoveredByDeltas(deltas: readonly Delta[]): Dot[] {
-  // List the deltas' dots before the superseded dots: the former are consecutive, and so form one
-  // interval.
+  // The deltas' own dots are consecutive. List them together, so that `RecentDots` stores them as
+  // one range.
   const dots = deltas.map(({ dot }) => dot)
   for (const { supersedes } of deltas) for (const superseded of supersedes) dots.push(superseded)
   return dots

@@ -59,9 +59,7 @@ export class Change {
   #hasFormat2 = false
   #isCommitForced = false
   #isContextReset = false
-  /**
-   * True while the items of a write or pull are added that has passed the memory check as a whole.
-   */
+  /** True while adding a batch of a peer's items that has already passed the memory check. */
   #isBatchAdmitted = false
   /**
    * Whether a stored item was replaced by a different item with the same dot (R14 dot-conflict).
@@ -350,8 +348,9 @@ export class Change {
   }
 
   /**
-   * Inserts the winner of a dot conflict, although the causal context marks its dot as removed. One
-   * of the two conflicting items was removed here before the other arrived (R14 dot-conflict).
+   * Inserts the winner of a dot conflict, although the causal context marks the dot as removed.
+   * This replica had removed one item with that dot before a different one arrived. Either item can
+   * be the winner (R14 dot-conflict).
    */
   insertDotConflictWinner(item: Item): void {
     invariant(
@@ -374,9 +373,8 @@ export class Change {
   }
 
   /**
-   * Records a peer's delete of `key`, so that watchers get its event in write order. The removal
-   * log is not enough for that: it omits a delete whose superseded value never reached this
-   * replica.
+   * Records a peer's delete of `key`, so that watchers are notified in write order. `logRemoval` is
+   * not enough: it is not called if this replica never received the deleted value.
    */
   recordPeerDelete({ actor, counter }: Dot, key: string): void {
     this.#deletes.push({ actor, counter, key })
@@ -414,8 +412,8 @@ export class Change {
    * only item of the key. Such an overwrite can reuse the old item's slot in the key index.
    */
   #findOverwritingItem(removed: Item): Item | undefined {
-    // After a dot conflict, the new item may share its dot with a removed item of another key. The
-    // index by dot cannot store both, so all removals must precede the inserts.
+    // After a dot conflict, do not replace in place. The new item may share its dot with another
+    // key's item that is not yet removed, and the dot index cannot store both.
     if (this.#hasDotConflict) return undefined
     const added = this.#addedByKey.get(removed.key)
     if (added?.length !== 1 || !isStringValue(removed) || !this.replica.isAlone(removed))
@@ -433,8 +431,9 @@ export class Change {
   }
 
   /**
-   * The puts of this change, and those of its deletes whose dots are known, in write order. The
-   * result is cached, so read it only after the last operation on the change, and before `apply`.
+   * This change's puts and deletes, in write order. A removal that anti-entropy only inferred has
+   * no dot, and is omitted. The result is cached, so read it only after the last operation on the
+   * change, and before `apply`.
    */
   get mutations(): readonly KeyMutation[] {
     return (this.#mutations ??= sortInWriteOrder(
@@ -444,9 +443,10 @@ export class Change {
   }
 
   /**
-   * The keys whose visible value may have changed, in write order. A key comes last if it lost an
-   * item to a mutation whose dot is unknown. The removal of an item that had expired by
-   * `expiredUntil` is ignored, because watchers were already notified. Call this before `apply`.
+   * The keys whose visible value may have changed, in write order. A removal that anti-entropy only
+   * inferred has no place in that order, so its key comes last. The removal of an item that had
+   * expired by `expiredUntil` is ignored, because watchers were already notified. Call this before
+   * `apply`.
    */
   keysChanged(expiredUntil = -Infinity): Set<string> {
     const gone = new Set<string>()

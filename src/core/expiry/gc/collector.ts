@@ -49,9 +49,9 @@ const ROUND_PAUSE_ALONE_MS = 50
 /** A map counts as full at this fraction of its capacity. */
 const FULL_FRACTION = 0.95
 /**
- * Expired data slows down the commands on its key. A GC round starts early once one key has
- * `HOT_KEY_EXPIRED_VALUES` expired strings and collections, or one expired collection with
- * `HOT_KEY_EXPIRED_ELEMENTS` elements.
+ * A key that expires and is recreated keeps its old values until garbage collection, and they slow
+ * down its commands. So a GC round starts early once a key has `HOT_KEY_EXPIRED_VALUES` expired
+ * values, or an expired collection of `HOT_KEY_EXPIRED_ELEMENTS` elements.
  */
 const HOT_KEY_EXPIRED_VALUES = 8
 const HOT_KEY_EXPIRED_ELEMENTS = 1_000
@@ -302,7 +302,8 @@ export class GarbageCollector {
       this.#lastClockJump = { jumps: clock.jumpCount, last: this.#host.lastDot() }
     this.#handleMemberChanges()
     this.#evictor.tombstoneEvictor.afterEvents()
-    // A daemon runs no GC rounds during its initial sync, so it can free memory only by eviction.
+    // No GC round runs during the initial sync. If memory is short then, evict garbage without
+    // asking the other members.
     if (mono >= this.#evictor.nextWakeupAt() || !this.#host.isComplete())
       this.#evictIfMemoryIsShort()
     if (this.#isRoundRunning) return
@@ -313,8 +314,9 @@ export class GarbageCollector {
       this.#wantsOnDemandRound = false
       return this.#evictIfMemoryIsShort()
     }
-    // If members are absent, run the first GC round soon. It establishes that they are cut off, so
-    // keys created afterwards can be collected without asking them (`isolated-group.ts`).
+    // If members are unreachable, run the first GC round soon. The round records that those members
+    // are cut off. They cannot know any key created after the round, so deleting such a key needs
+    // no confirmation from them (`isolated-group.ts`).
     this.#periodicRoundAt ??=
       mono +
       (this.#isAnyMemberUnreachable() ? Math.min(interval, ROUND_PAUSE_MS) : interval) *
@@ -327,8 +329,8 @@ export class GarbageCollector {
     }
     this.#wantsOnDemandRound = false
     this.#periodicRoundAt = mono + interval
-    // After a membership change, run a GC round even without garbage. The round establishes which
-    // members are cut off, and those need not confirm the expiry of keys created afterwards
+    // After a membership change, run a GC round even without garbage, to record which members are
+    // cut off. Keys created after that round can later be deleted without asking those members
     // (`isolated-group.ts`).
     const isDue =
       findGarbage(replica, wall).next().done !== true ||
@@ -344,12 +346,13 @@ export class GarbageCollector {
     const { replica, options, peers } = this.#host
     const { mono, wall } = this.#host.now()
     if (changes.hasRemovedMember) this.#confirmations.markMemberListChanged()
-    // A member that was dropped from the list may return with TTL extensions for keys that were
-    // collected meanwhile. Raise the mark over all current values, so that such a loss is logged
-    // (`forced-gc-mark.ts`). A leaf leaves this to the members, because it takes old departures for
-    // new ones after each restart.
+    // A dropped member may return with a TTL extension for a key that was deleted meanwhile.
+    // Daemons log such a lost extension only for values up to the forced-GC high-water mark, so
+    // raise that mark to now (`forced-gc-mark.ts`). A leaf skips this: after each restart, old
+    // departures look new to a leaf.
     if (changes.hasForgottenMember && replica.format > 1 && !this.#host.policy.isWritingLeaf) {
-      // Cover the newest stored value too: a fast clock may have given it a future timestamp.
+      // A fast clock may have given the newest value a future timestamp. In that case, raise the
+      // high-water mark to that timestamp.
       const itemCount = replica.rank(rangeBoundAtTime(1, 0))
       this.#forcedGcMark.raiseTo(
         Math.max(wall, itemCount === 0 ? 0 : replica.atRank(itemCount - 1)!.ms),
@@ -357,9 +360,9 @@ export class GarbageCollector {
     }
     if (changes.reconnectedPeers.length === 0 || options.metered === true) return
     if (replica.generations.garbageSize(wall).items === 0) return
-    // A member has reconnected, and can now confirm which keys have expired. Only the daemon that
-    // runs a GC round learns this, and that daemon may go offline. So the member's neighbours, and
-    // all daemons with inbound connections, each run a round of their own
+    // A member has reconnected, and can now confirm expired keys. Only the daemon that runs a GC
+    // round gets the confirmation, and that daemon may go offline. So several daemons each run a
+    // round: the member's neighbours, and every daemon with an inbound connection
     // (E6 confirm-before-collect).
     const shouldRunOwnRound =
       changes.reconnectedPeers.some((peer) => peers.has(peer)) ||
@@ -388,7 +391,8 @@ export class GarbageCollector {
 
   #whoseKeysMayBeEvicted(): EvictionScope {
     const { clock, peers, options } = this.#host
-    // Evict nothing if the linked peers disagree with the local clock: they are more likely right.
+    // If no linked peer has confirmed the local clock, live keys may only seem expired. Then evict
+    // no key.
     if (peers.size > 0 && !clock.isConfirmedByPeers) return 'none'
     return this.#memberIds().size === 1 ? 'all' : (options.settings.expiry.evict ?? 'own')
   }
@@ -482,9 +486,9 @@ export class GarbageCollector {
   }
 
   /**
-   * Records, for each participant of a GC round, the time up to which the collector has seen all
-   * its TTL extensions. `indexVersion` is the version of the key generation index when the round
-   * began.
+   * Records each participant's confirmation: the time up to which this daemon knows all TTL
+   * extensions made by that participant. `indexVersion` is the version of the key generation index
+   * when the round began.
    */
   #recordExpiryConfirmations(
     present: readonly Participant[],
@@ -520,8 +524,9 @@ export class GarbageCollector {
   }
 
   /**
-   * Whether other members may exist although this daemon expects none: it was restored from a
-   * backup, or the others became unreachable without leaving.
+   * Whether other members may exist although the member list has no other active member. This
+   * happens if unreachable members were dropped from the list, or after a restore from a backup,
+   * which has no member list.
    */
   #mayHaveUnknownMembers(): boolean {
     const { members, hasPeers } = this.#host.options
@@ -573,8 +578,9 @@ export class GarbageCollector {
     this.#host.count('itemsCollected', deleted)
     this.#isRoundRunning = false
     this.#garbageLeftBytes = replica.generations.garbageSize(wall).bytes
-    // If another daemon ran a GC round at the same time, add jitter. Rounds in lockstep would keep
-    // replacing each other's `IsolatedGroup`.
+    // If another daemon ran a GC round at the same time, add jitter. Each round can restart the
+    // tracking of which members are cut off (`isolated-group.ts`), so rounds in lockstep would keep
+    // undoing each other's work.
     const delay = this.#overlapsOtherRound ? options.random.float() : 0
     this.#overlapsOtherRound = false
     this.#periodicRoundAt = mono + Math.max(gcIntervalMs(options), idleMs) * (1 + delay)
@@ -587,7 +593,8 @@ export class GarbageCollector {
         ? Math.max(purgeInterval, 2 * ROUND_PAUSE_MS)
         : pauseMs)
     // Evicting an expired key can lose a TTL extension made on another member. If all members took
-    // part in this GC round, avoid that risk: the next round can ask them all again.
+    // part in this GC round, the next round can probably delete the key safely. In that case, evict
+    // no key whose TTL can be extended.
     if (this.#evictor.hasWaitingWrites || peers.size > 0)
       this.#evictor.evictAndResume(this.#whoseKeysMayBeEvicted(), {
         deleted,

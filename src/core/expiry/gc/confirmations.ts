@@ -10,19 +10,18 @@
 import type { KeyGeneration } from '../key-generation-index.ts'
 
 /**
- * A member's confirmation, from one GC round, that it has no TTL extensions unknown to the
- * collector (the daemon that ran the round). The member had all of the collector's changes up to
- * `indexVersion` of the key generation index.
+ * A member's confirmation that the daemon running a GC round knows all of the member's TTL
+ * extensions. The member in turn had that daemon's data as of `indexVersion`, a value of
+ * `KeyGenerationIndex.version`.
  */
 export interface ExpiryConfirmation {
   indexVersion: number
-  /** The collector has everything that the member wrote before this wall-clock time. */
+  /** This daemon has received every write that the member made before this wall-clock time. */
   confirmedAt: number
   /**
-   * Whether the member had the same member list as the collector, and nobody has left since. If
-   * not, a daemon that the collector did not ask may have extended a TTL. The confirmation then
-   * still counts towards a majority, but cannot show that all members agree
-   * (E16 exact-confirmation).
+   * Whether the confirming member had the same member list as this daemon. Reset when any member
+   * leaves. If false, a daemon that was never asked may have extended a TTL. The confirmation then
+   * counts towards a majority, but not towards unanimity (E16 exact-confirmation).
    */
   hasSameMemberList: boolean
 }

@@ -15,16 +15,17 @@ import { isExpiryConfirmed } from './confirmations.ts'
 import type { ExpiryConfirmation } from './confirmations.ts'
 
 /**
- * A fraction of the map's capacity. If garbage grows by this much, a GC round starts early. If this
- * much garbage waits for absent members, the wait (`expiry.hold`) is cut short.
+ * The fraction of the map's capacity that counts as much garbage. Growth by this amount starts a GC
+ * round early. If absent members block the deletion of this amount, the collector waits less than
+ * `expiry.hold` for them.
  */
 export const GARBAGE_HIGH_FRACTION = 0.1
 /** The fraction of its capacity that a full daemon tries to free. */
 export const FRACTION_TO_FREE = 0.05
 
 /**
- * How long the record written by EXPIRE or PERSIST is kept if its key has no values here, while
- * this replica is missing items. The values may still exist on peers.
+ * How long a replica with missing items keeps an orphaned expiry record: a TTL whose key has no
+ * values here. Peers may still store those values.
  */
 const ORPHAN_RETRY_MS = 10 * 60_000
 
@@ -52,12 +53,12 @@ export interface GcRoundAttendance {
 }
 
 /**
- * Yields the key generations (lifetimes of keys) that are garbage: those that have expired, and
- * those of which only an expiry record (written by EXPIRE or PERSIST) is left.
+ * Yields the key generations (lifetimes of keys) that are garbage. A generation is garbage if it
+ * has expired, or if its values are gone and only its expiry record remains.
  *
- * If the replica is missing items, the values for such a record may still exist on peers, which
- * would rewrite the record at once (E9 keep-last-record). In that case the record is kept for
- * `ORPHAN_RETRY_MS`, or until its deadline passes.
+ * If this replica is missing items, a peer may still store those values. That peer needs the
+ * record, and would rewrite it at once after a delete (E9 keep-last-record). So the record is then
+ * kept for `ORPHAN_RETRY_MS`, or until its deadline passes.
  */
 export function* findGarbage(replica: Replica, wall: number): Generator<GcCandidate> {
   const lacksItems = replica.memory.isSkippingItems || replica.context.gapCount > 0
@@ -85,10 +86,9 @@ export function dropParticipantsWithSlowClocks(
 }
 
 /**
- * Returns each participating actor's highest counter at the time when the participants became an
- * isolated group, with no link to any other daemon. No absent member can have seen a later dot
- * (E7 collection-fence). Undefined unless the participants are exactly one such group, still
- * isolated.
+ * Returns each participant's highest dot counter, by actor, at the time when the participants were
+ * cut off from all other daemons. No absent member can have seen a later dot (E7 collection-fence).
+ * Undefined if the participants do not form exactly one `IsolatedGroup`.
  */
 export function maxCountersBeforeIsolation(
   present: readonly Participant[],

@@ -1,8 +1,10 @@
 /**
- * Frees memory at the memory limit (E11 collect-then-evict). Local writes wait for a round of
- * garbage collection. If that frees too little, the daemon evicts expired keys without asking the
- * other members. It also evicts when values from peers do not fit, so that a hub without local
- * writes does not stay full.
+ * Frees memory at the memory limit (E11 collect-then-evict). A local write that does not fit first
+ * waits for a GC round, which asks the other members before it deletes expired keys. If the round
+ * frees too little, the daemon evicts expired keys without asking.
+ *
+ * Values from peers that do not fit also trigger eviction. Otherwise a hub without local writes
+ * would stay full.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -44,8 +46,8 @@ export interface GarbageEvictorHost extends TombstoneEvictorHost {
 
 interface EvictorHostWithClockCheck extends GarbageEvictorHost {
   /**
-   * Whether evictions must stay revocable, because no peer has confirmed the local clock by which
-   * the items have expired (E19 tentative-removal).
+   * Whether no peer has confirmed the local clock yet. Items may then only seem expired, so
+   * evictions must stay revocable (E19 tentative-removal).
    */
   isAwaitingPeerClockCheck(): boolean
 }
@@ -141,9 +143,9 @@ export class GarbageEvictor {
   }
 
   /**
-   * Whether a write request would exceed the memory limit. The request's size is too low an
-   * estimate if it has many small elements. So the memory that the last rejected write needed is a
-   * lower bound, up to a cap.
+   * Whether a write request would exceed the memory limit. A request with many small elements needs
+   * more memory than `requestBytes`. So the check also reserves room for the last rejected write,
+   * up to 2.5 % of the capacity, and uses the larger of the two sizes.
    */
   #lacksRoom(requestBytes: number): boolean {
     const { bytes, memory } = this.#host.replica
@@ -198,8 +200,8 @@ export class GarbageEvictor {
     const absent = replica.memory.membersBlockingGc()
     this.#forcedGcMark.raiseToCover(evicted)
     const latest = evicted.reduce((ms, { deadline }) => Math.max(ms, deadline), 0)
-    // The latest deadline can be in the future: the record that EXPIRE wrote is garbage as soon as
-    // the key's values are gone.
+    // A TTL record whose key has no values left is evicted even before its deadline. So `latest`
+    // can be in the future.
     const expiredBy = Math.min(latest, this.#host.now().wall)
     this.#submitEviction(
       makeDeleteKeyGenerationsCommand(evicted, replica.generations.version),
@@ -212,9 +214,9 @@ export class GarbageEvictor {
   }
 
   /**
-   * Submits an eviction command. If no peer has confirmed the local clock, the commit records
-   * `expiredBy`, the wall-clock time by which all its items had expired. The eviction can then be
-   * revoked if a peer's clock has not reached that time.
+   * Submits an eviction command. `expiredBy` is the wall-clock time at which all evicted items had
+   * expired. If no peer has confirmed the local clock, the commit stores that time. If a peer's
+   * clock later shows an earlier time, the local clock was fast, and the eviction can be revoked.
    */
   #submitEviction(
     deleteCommand: Command<number>,
@@ -229,8 +231,8 @@ export class GarbageEvictor {
   }
 
   /**
-   * The last resort: also evicts the tombstones that cancel other daemons' counter increments. Does
-   * nothing if tombstones take only a small part of the memory (K18 tombstone-limit).
+   * The last resort: evicts counter tombstones, no matter which daemon's increments they cancel.
+   * Does nothing if tombstones take only a small part of the memory (K18 tombstone-limit).
    */
   #evictTombstonesOfAllDaemons(_scope: EvictionScope, done: (count: number) => void): void {
     const { tombstones, memory } = this.#host.replica
@@ -261,9 +263,10 @@ export class GarbageEvictor {
 }
 
 /**
- * Selects about `bytes` of expired key generations (lifetimes of keys), or all if there are fewer.
- * The most recently written go first: an unreachable member is least likely to have seen them and
- * extended their TTL. `creator` restricts the selection to the keys that one daemon created.
+ * Selects up to about `bytes` of expired key generations (lifetimes of keys), newest first.
+ * Eviction can lose a TTL extension made by an unreachable member, and such a member is least
+ * likely to know the newest keys. `creator` restricts the selection to the keys that one daemon
+ * created.
  */
 function selectKeyGenerationsToEvict(
   replica: Replica,

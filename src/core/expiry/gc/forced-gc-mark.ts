@@ -39,9 +39,9 @@ export class ForcedGcHighWaterMark {
   }
 
   /**
-   * Records that values written up to `ms` may be deleted without every member's consent. The mark
-   * always rises by at least 1, because a peer that runs release 0.3.0 checks for lost TTL
-   * extensions only when it receives a higher mark.
+   * Raises the high-water mark to `ms`: values written up to that time may be deleted without every
+   * member's consent. Release 0.3.0 checks for lost TTL extensions only when the mark rises. So
+   * every call raises the mark by at least 1, even if `ms` is lower.
    */
   raiseTo(ms: number): void {
     this.raiseAndBroadcast(

@@ -1,10 +1,11 @@
 /**
- * Tracks which keys created by this daemon cannot have reached the absent members
- * (E7 collection-fence).
+ * Tracks whether this daemon is cut off from the members that missed a GC round, and since which
+ * write (E7 collection-fence).
  *
- * The participants of a GC round form an isolated group, which lasts until one of them connects to
- * a daemon outside the group. No outsider can know a key that was created in isolation. So no
- * outsider can have extended that key's TTL, and the group can collect the key by itself.
+ * The participants of a GC round form an isolated group. The group lasts until a participant
+ * connects to a daemon outside the group. No outsider can know a key that was created during that
+ * time, so no outsider can have extended its TTL. Once such a key expires, the group may delete it
+ * without asking any outsider.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -18,14 +19,17 @@ const NO_BYTES = new Uint8Array(0)
 export class IsolatedGroup {
   #roundId: string
   #members: ReadonlySet<string>
-  /** This daemon's latest dot when the group was formed. Later writes were made in isolation. */
+  /**
+   * This daemon's latest dot when the isolation began. While the isolation lasts, no daemon outside
+   * `#members` can have seen a later dot.
+   */
   #lastDotBeforeIsolation: Dot | undefined
   #isIsolated = true
   /** Monotonic time when each peer was last linked; Infinity while it is linked. */
   readonly #linkedAt = new Map<string, number>()
   /**
-   * When any peer that was evicted from `#linkedAt` was last linked. It stands in for those peers,
-   * which all count as outsiders.
+   * The latest time among the entries that were evicted from `#linkedAt`. Their peer ids are lost,
+   * so assume that a daemon outside the group was linked at this time.
    */
   #evictedPeersLinkedAt = -Infinity
 
@@ -52,9 +56,10 @@ export class IsolatedGroup {
   }
 
   /**
-   * Forms a new isolated group from the participants of a GC round. The participants do this at
-   * different times, but all after `roundArrivedAt`, when the round reached this daemon. So if this
-   * daemon has been linked to an outsider since then, the group does not count as isolated.
+   * Forms a new isolated group from the participants of a GC round. Each participant calls this at
+   * a different time after `roundArrivedAt`, when the round reached this daemon. A link to a
+   * non-participant may have leaked their new writes. So if this daemon has had such a link since
+   * `roundArrivedAt`, the group does not count as isolated.
    */
   setMembers(
     roundId: string,
@@ -72,9 +77,9 @@ export class IsolatedGroup {
   }
 
   /**
-   * Describes this daemon's isolated group for its report in a GC round; all fields are empty if
-   * the isolation has ended. Dots of `actor` above the counter `head` were created in isolation.
-   * `head` is 0 if the actor started after the group was formed.
+   * Returns the fields of this daemon's GC report that say which of its writes the absent members
+   * cannot have seen. Those are the dots of `actor` above the returned `head`. If the actor is
+   * newer than the isolation, `head` is 0. If the isolation has ended, all fields are empty.
    */
   toParticipantFields(
     actor: string | undefined,

@@ -37,8 +37,9 @@ export class LostTtlExtensionDetector {
   }
 
   /**
-   * Logs the keys that `change` removes, apparently as garbage, although EXPIRE or PERSIST has kept
-   * them alive on this replica. Call it before the change is applied.
+   * Logs the keys that a peer has garbage collected although their TTL was extended here. If the
+   * cause of a removal is unknown, a value written up to `forcedGcUpToMs` counts as garbage
+   * collected. Call this before `change` is applied.
    */
   logRemovalsOfLiveKeys(change: Change, forcedGcUpToMs: number): void {
     if (!change.subkeys.hasNonStringItems) return
@@ -50,8 +51,8 @@ export class LostTtlExtensionDetector {
       const generation = change.replica.generations.of(item)
       if (generation === undefined || generation.records === 0) continue
       if (generation.deadline <= change.wall || this.#alreadyLogged.has(generation.name)) continue
-      // A removal is no loss if a later write has replaced the item. A counter tombstone that was
-      // already stored beside the item is concurrent with it, so it is no such replacement.
+      // If a later write has replaced the item, no TTL extension was lost. A counter tombstone from
+      // an earlier commit is concurrent with the item, and does not count as a later write.
       const successors = change
         .siblings(item.key)
         .filter((one) => !isTombstone(one) || change.added.has(one))

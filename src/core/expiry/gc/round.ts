@@ -35,8 +35,8 @@ const ROUND_TIMEOUT_MS = 30_000
 const REPORTS_FRACTION = 0.85
 const CHILD_FRACTION = 0.8
 /**
- * Minimum interval between the GC rounds that one leaf may start. It is half the pause that a
- * daemon normally leaves between its rounds.
+ * Minimum interval between the GC rounds that one leaf may start. Daemons normally pause twice as
+ * long between rounds, so a well-behaved leaf stays within the limit.
  */
 const LEAF_ROUND_INTERVAL_MS = 500
 
@@ -69,10 +69,7 @@ interface GcRound {
   id: string
   /** The peer from which the round arrived; absent on the daemon that started it. */
   parent: Peer | undefined
-  /**
-   * Whether this GC round saves traffic by skipping peers on metered links that a recent round has
-   * already queried.
-   */
+  /** Whether this GC round saves traffic by skipping recently queried peers on metered links. */
   sparesMetered: boolean
   /**
    * Monotonic times: the round's arrival, its deadline, and the deadline for children's reports.
@@ -95,8 +92,8 @@ export class GcRoundProtocol {
   readonly #host: GcRoundHost
   readonly #rounds = new Map<string, GcRound>()
   /**
-   * The queries that still wait for reports from peers, even if their GC round was evicted from
-   * `#rounds`.
+   * The echo waves (flooded requests) that still wait for reports from peers. A wave stays here
+   * even if its GC round is evicted from `#rounds`.
    */
   readonly #runningEchoes = new Set<EchoWave>()
   /** Monotonic time when a GC round last used each link. */
@@ -177,9 +174,9 @@ export class GcRoundProtocol {
   }
 
   /**
-   * Tells the participants of a GC round that they now form an `IsolatedGroup`: applies the list
-   * here, and forwards it down the round's spanning tree. `from` is the sender; undefined on the
-   * daemon that started the round.
+   * Tells the participants of a GC round, `members`, that they now form an `IsolatedGroup`.
+   * Notifies this daemon's collector, then forwards the announcement down the round's spanning
+   * tree. `from` is the sender; undefined on the daemon that started the round.
    */
   announceIsolatedGroup(id: string, members: string[], from?: Peer): void {
     const round = this.#rounds.get(id)
@@ -219,9 +216,9 @@ export class GcRoundProtocol {
   }
 
   /**
-   * Whether a pull has fetched all of a peer's TTL changes, which is what a GC round needs. A
-   * daemon at its memory limit qualifies without catching up fully, because it skips only values
-   * and still accepts every TTL change (E11 collect-then-evict).
+   * Whether a pull has fetched all of a peer's TTL changes. A GC round needs nothing else. A daemon
+   * at its memory limit never catches up, because it skips values that do not fit. But it accepts
+   * every TTL change, so its pull still counts (E11 collect-then-evict).
    */
   #isCaughtUpEnoughForGc(outcome: CatchUpOutcome): boolean {
     if (outcome === 'behind') return this.#host.isSkippingItems()
@@ -275,9 +272,9 @@ export class GcRoundProtocol {
   }
 
   /**
-   * Ends this daemon's part in a GC round, and reports itself and its subtree. The report includes
-   * this daemon's clock, read before an fsync barrier. So every local write begun before that clock
-   * reading is committed when the report is sent.
+   * Ends this daemon's part in a GC round, and reports the participants: this daemon and its
+   * subtree. The report promises that all local writes before the reported clock time are
+   * committed. So read the clock first, then wait for an fsync, then send the report.
    */
   #reportParticipants(round: GcRound): void {
     const participants = [this.#host.describeSelfAsParticipant(), ...round.participants.splice(0)]

@@ -11,9 +11,9 @@ import type { Replica } from '../../map/replica.ts'
 import type { Now } from '../../now.ts'
 
 /**
- * When counter tombstones take more than this fraction of the map's capacity, a daemon evicts those
- * that cancel its own increments. It frees `BATCH_FRACTION` more than the excess, so that evictions
- * come in batches.
+ * Counter tombstones may take this fraction of the map's capacity. Above that, a daemon evicts the
+ * tombstones of its own increments, because no other daemon can bring those increments back. Each
+ * eviction goes `BATCH_FRACTION` below the limit, so that evictions come in batches.
  */
 const TOMBSTONE_FRACTION_MAX = 0.1
 const BATCH_FRACTION = 0.01
@@ -34,8 +34,8 @@ export class TombstoneEvictor {
   readonly #host: TombstoneEvictorHost
   #isEvicting = false
   /**
-   * The size of the tombstones that the last eviction left. The next eviction waits until they have
-   * grown.
+   * The total size of the tombstones after the last eviction. The next eviction waits until the
+   * total has grown by `BATCH_FRACTION` of the map's capacity.
    */
   #bytesAfterLastEviction = 0
   #loggedAt = { own: -Infinity, all: -Infinity }
@@ -67,9 +67,9 @@ export class TombstoneEvictor {
   /** Deletes about `bytes` of tombstones. `done` receives the number deleted. */
   evictTombstones(bytes: number, whose: 'own' | 'all', done: (count: number) => void): void {
     const { replica } = this.#host
-    // Keep tombstones during the initial sync: increments that they cancel may still arrive, and
-    // would then count again. The exception is a daemon at its memory limit, which could not finish
-    // the sync otherwise. Peers that store those increments then write the tombstone again
+    // Keep tombstones during the initial sync: the increments that they cancel may still arrive,
+    // and would count again. But a daemon at its memory limit must evict to finish the sync. If it
+    // evicts a tombstone that a peer still needs, the peer rewrites the tombstone
     // (K19 keep-needed-tombstone).
     const mayEvict = this.#host.isComplete() || replica.memory.isSkippingItems
     if (replica.format === 1 || replica.tombstones.items === 0 || !mayEvict) return done(0)

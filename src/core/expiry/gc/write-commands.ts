@@ -15,8 +15,8 @@ import type { Item } from '../../map/item.ts'
 
 /**
  * Returns a command that deletes expired key generations (lifetimes of keys), and counts the
- * deleted items. It deletes a generation's values first. The expiry records, written by EXPIRE and
- * PERSIST, follow one GC round later: they must hide the values until those are gone everywhere.
+ * deleted items. One GC round deletes a generation's values, and the next deletes its expiry
+ * records. Without the records, a replica that still stores the values could show them again.
  *
  * `indexVersion` is the version of the key generation index when the round began. A generation that
  * has changed since then is left for the next round.
@@ -74,9 +74,9 @@ export function makeDeleteItemsCommand(items: readonly Item[]): Command<number> 
 }
 
 /**
- * Deletes each item in a separate mutation, so that each removal takes one dot. A returning member
- * that finds far more removals than missed dots suspects data loss, and quarantines the removals
- * (E10 dot-per-collected-item).
+ * Deletes each item in a separate mutation, so that there is one dot per removed item. A returning
+ * member compares the number of removals with the number of dots that it missed. If there were far
+ * more removals, it would suspect data loss and quarantine them (E10 dot-per-collected-item).
  */
 function deleteEachItem(
   txn: WriteTransaction,
@@ -105,10 +105,9 @@ export function makeRestoreNeededItemsCommand(change: Change): Command<void> | u
 }
 
 /**
- * Anti-entropy can remove a key's last expiry record (written by EXPIRE or PERSIST) before the
- * key's values. The values would then reappear with their original TTL, so the returned command
- * rewrites the record in the same commit (E9 keep-last-record). Undefined if the change removes no
- * such record.
+ * Anti-entropy can remove a key's only remaining expiry record before the key's values. The values
+ * would then reappear with their original TTL. Returns a command that rewrites the record in the
+ * same commit (E9 keep-last-record), or undefined if nothing needs rewriting.
  */
 function makeRestoreExpiryRecordsCommand(change: Change): Command<void> | undefined {
   const lost = new Map<string, Item[]>()
@@ -125,8 +124,8 @@ function makeRestoreExpiryRecordsCommand(change: Change): Command<void> | undefi
 }
 
 /**
- * Yields the expiry records (written by EXPIRE and PERSIST) that `change` removes too early: the
- * values that they apply to are still stored, and have no other record left.
+ * Yields the expiry records that `change` removes too early. A removal is too early if the key
+ * generation still has values, but no other expiry record.
  */
 export function* findExpiryRecordsRemovedTooEarly(change: Change): Generator<Item> {
   for (const item of change.removed) {

@@ -87,8 +87,8 @@ function listChangesInWriteOrder(change: LoggedChange): {
 } {
   const { noOpRewrittenKeys } = change
   const deletedKeys = new Set<string>()
-  // Removing an expiry record (the item that EXPIRE writes) is invisible to clients, because the
-  // values that it applied to were deleted earlier. So such a removal is not logged.
+  // Do not log the removal of an expiry record, because clients cannot see it. Garbage collection
+  // removes such a record only after the key's values.
   for (const item of change.removed) {
     if (!isExpiryRecord(item) && noOpRewrittenKeys?.has(item.key) !== true)
       deletedKeys.add(item.key)
@@ -108,8 +108,9 @@ function listChangesInWriteOrder(change: LoggedChange): {
 }
 
 /**
- * How many items a commit added before its delete number `deleteIndex`. Infinity if the delete came
- * after all of them. `encodedCounts` is the last section of the commit's log entry.
+ * How many items a commit added before the delete at index `deleteIndex`. `encodedCounts` is the
+ * last section of the commit's log entry. That section omits the deletes that came after all added
+ * items; for those the result is Infinity.
  */
 export function countAddsBeforeDelete(encodedCounts: string, deleteIndex: number): number {
   const at = deleteIndex * LENGTH_BYTES

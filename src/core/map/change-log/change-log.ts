@@ -13,10 +13,10 @@
  * key. Otherwise a later commit removed the item, and that commit has its own entry. Only keys that
  * lost values and gained none are logged by name.
  *
- * A commit can rewrite items under new dots without a visible change: a no-op rewrite
- * (`data-types/write/no-op-rewrites.ts`). A watcher is notified of such an item only if it also missed the
- * original write. So the entry lists the old dots too, which link the original write's entry to the
- * rewritten items.
+ * A no-op rewrite gives an item a new dot without a visible change
+ * (`data-types/write/no-op-rewrites.ts`). Watchers are not notified of the rewrite. But a watcher
+ * may have missed the original write, whose dot no longer resolves to a key. So the rewrite's entry
+ * lists both the old and the new dots.
  *
  * On disk the entries form a ring buffer of numbered records. Release 0.1.0 treats an unknown
  * record type as corruption. So the entries reuse the record type of `second-hand-removals.ts`,
@@ -69,9 +69,7 @@ export class ChangeLog {
   #entries: string[] = []
   #evictedCount = 0
   #bytes = 0
-  /**
-   * Old and new dots of items that logged commits rewrote without a visible change; oldest first.
-   */
+  /** The old and new dots of each no-op rewrite in the log, oldest first. */
   #rewrites: NoOpRewrite[] = []
   /** An index of `#rewrites` by old dot. Built when a watcher resumes; dropped on any change. */
   #rewriteIndex: NoOpRewriteIndex | undefined
@@ -85,7 +83,7 @@ export class ChangeLog {
   #pendingEvictionCount = 0
   readonly #loadedByStateId = new Map<string, { slot: number; entry: string }>()
 
-  /** @param bytesMax returns the current size limit, which applies if it is below `limits.bytes` */
+  /** The log's size limit is the smaller of `limits.bytes` and the current `bytesMax()`. */
   constructor(limits = LIMITS, bytesMax = (): number => Infinity) {
     this.#limits = limits
     this.#bytesMax = bytesMax
@@ -223,8 +221,9 @@ export class ChangeLog {
   }
 
   /**
-   * Yields the keys that a logged commit changed. If later commits rewrote its items under new
-   * dots, those rewrites are followed, except the ones already in `visited`.
+   * Yields the keys that a logged commit changed. The entry names added items by dot. If a no-op
+   * rewrite has replaced such a dot, the key is found through the new dot. Rewrites in `visited`
+   * are skipped.
    */
   *#keysChangedBy(
     entry: string,
@@ -240,8 +239,8 @@ export class ChangeLog {
     }
     yield* deletedKeys.slice(next)
     if (this.#rewrites.length === 0) return
-    // These items may have been rewritten under new dots since, so follow the rewrites to find
-    // their keys. This may also yield other keys that the same commit rewrote.
+    // A later no-op rewrite may have given an added item a new dot. The logged dot then resolves to
+    // no key, so look up the new dot. This may also yield other keys of the same rewrite.
     this.#rewriteIndex ??= new NoOpRewriteIndex(this.#rewrites)
     for (const { newDots } of this.#rewriteIndex.followRewriteChains(dots, visited)) {
       for (const { key } of resolveDotsToKeys(newDots, storedItems)) yield key
@@ -262,22 +261,24 @@ export class ChangeLog {
 }
 
 /**
- * Whether a store record has a numbered key: a change log entry, or other data from
- * `encodeNumberedRecord`. Both share the record type `h` with `second-hand-removals.ts`.
+ * Whether a store record of type `h` is a change log entry, or auxiliary data in the same layout,
+ * such as the watermarks. The other records of that type are second-hand removals
+ * (`second-hand-removals.ts`).
  */
 export function isChangeLogRecord({ key }: RawRecord): boolean {
   return key.length === KEY_BYTES && key.subarray(1, 1 + KEY_ZERO_BYTES).every((byte) => byte === 0)
 }
 
 /**
- * Encodes other data, such as the watermarks, in the record layout of a change log entry, so that
- * older releases ignore it too. `recordNumber` must lie outside the log's ring buffer.
+ * Encodes auxiliary data, such as the watermarks, as a store record. The record looks like a change
+ * log entry, because older releases ignore those entries. `recordNumber` must lie outside the log's
+ * ring buffer.
  */
 export function encodeNumberedRecord(recordNumber: number, bytes: Uint8Array): RawRecord {
   return encodeBase64Record(recordNumber, toBinary(bytes))
 }
 
-/** Reverses `encodeNumberedRecord`. Undefined if the record's number is outside the given range. */
+/** Decodes auxiliary data. Undefined if the record's number is outside the given range. */
 export function decodeNumberedRecord(
   { key, value }: RawRecord,
   minNumber: number,

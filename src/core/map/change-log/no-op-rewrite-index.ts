@@ -1,8 +1,8 @@
 /**
  * A no-op rewrite stores items again under new dots, without a visible change
- * (`data-types/write/no-op-rewrites.ts`). This index finds such rewrites by the dots that they replaced.
- * One `EXPIRE` per user session makes thousands of them, so a resuming watcher must not scan them
- * all for each change.
+ * (`data-types/write/no-op-rewrites.ts`). This index finds such rewrites by their old dots.
+ * Frequent `EXPIRE` commands can put thousands of rewrites in the change log. Without the index, a
+ * resuming watcher would scan them all for each commit that it missed.
  */
 import type { ActorId } from '../../dots/bytes.ts'
 import { rangesOf } from '../../dots/intervals.ts'
