@@ -5,7 +5,7 @@ import { onInterrupt } from '../../../src/cli/interrupt.ts'
 import { useReplacements } from '../../harness/replacements.ts'
 import type { ReplaceTyped } from '../../harness/replacements.ts'
 
-describe('an interrupted command', () => {
+describe('the interrupt handling of a CLI command', () => {
   const replace: ReplaceTyped = useReplacements()
   const removers: (() => void)[] = []
   let signals: EventEmitter
@@ -31,7 +31,7 @@ describe('an interrupted command', () => {
   }
 
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
-    it(`runs the remaining cleanup callbacks in reverse order, and then dies by ${signal}`, () => {
+    it(`runs the remaining cleanup callbacks in reverse order, and then re-raises ${signal}`, () => {
       add('first')
       const remove = add('removed')
       add('last')
@@ -41,7 +41,7 @@ describe('an interrupted command', () => {
     })
   }
 
-  it('removes its signal handlers when no callback is left', () => {
+  it('removes its signal handlers when the last cleanup callback is unregistered', () => {
     add('removed')()
     assert.deepEqual(signals.eventNames(), [])
   })

@@ -9,7 +9,7 @@ const id = (name: string): string => `12D3KooW${'A'.repeat(36)}${name.padStart(8
 const X = id('x')
 const Y = id('y')
 
-describe('cluster members in the CLI', () => {
+describe('the CLI', () => {
   const members: Member[] = [
     {
       peer: X,
@@ -33,7 +33,7 @@ describe('cluster members in the CLI', () => {
     { peer: id('two'), name: 'twin', state: 'known', addresses: [] },
   ]
 
-  it('are shown by name, with an id suffix for duplicate names', () => {
+  it('lists members by name, with an id suffix for duplicate names', () => {
     assert.deepEqual(
       formatMemberTable(members, NOW, (_format, text) => text),
       [
@@ -49,7 +49,7 @@ describe('cluster members in the CLI', () => {
     )
   })
 
-  it('are printed in yellow if missing, and left out of the total if another daemon has replaced them', () => {
+  it('prints missing members in yellow, and does not count replaced members', () => {
     const all: Member[] = [
       { peer: id('a'), name: 'a', state: 'refused', cause: 'network-key', addresses: [] },
       { peer: id('b'), name: 'b', state: 'refused', cause: 'refused', addresses: [] },
@@ -70,7 +70,7 @@ describe('cluster members in the CLI', () => {
     assert.equal(formatMemberTable(all.slice(3), NOW, tagged).at(-1), '1 daemon, none is missing')
   })
 
-  it("are listed with their replication lag; the local daemon's lag is relative to the member furthest ahead", () => {
+  it("lists each member's replication lag, and measures the local daemon against the member furthest ahead", () => {
     const linked = { state: 'linked' as const, addresses: [] }
     const all: Member[] = [
       { name: 'a', state: 'self', addresses: [], behind: 0 },
@@ -84,7 +84,7 @@ describe('cluster members in the CLI', () => {
     )
   })
 
-  it('can be selected by name or id suffix if that is unambiguous', () => {
+  it('selects a member by an unambiguous name or id suffix', () => {
     assert.equal(findPeer(members, 'c'), X)
     assert.equal(findPeer(members, 'twin …BBBBBBBy'), Y)
     assert.equal(findPeer(members, 'BBBBBBy'), Y)

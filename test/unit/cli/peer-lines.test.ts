@@ -15,7 +15,7 @@ describe('the table of peers', () => {
     ['is in sync', peer, '<green agrees> | 3s ago | same | to it, 1h'],
     ['has not exchanged digests yet', newPeer, '<yellow not compared> | not yet | ? | to it, 1h'],
     [
-      'differs by an unknown amount',
+      'has a different digest',
       { ...newPeer, lastDigest: differingPeer.lastDigest! },
       '<yellow differs> | 0ms ago | ? | to it, 1h',
     ],

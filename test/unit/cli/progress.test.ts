@@ -42,15 +42,15 @@ describe('a progress bar', () => {
     for (const total of [undefined, 0]) assert.match(shown(total), /copying {2}1,234 keys/)
   })
 
-  it('remains visible at 100 %, because an import still writes keys after it has read the file', () => {
+  it('remains visible at 100 % until it is stopped', () => {
     assert.ok(
       !drawn(5, (progress) => progress.update(5, 1)).includes(SHOW_CURSOR),
       'it has stopped',
     )
   })
 
-  for (const [when, end] of Object.entries({ 'at the end': stopAtFive, 'at a signal': hangUp })) {
-    it(`shows the cursor again and disappears ${when}`, () => {
+  for (const [when, end] of Object.entries({ 'when stopped': stopAtFive, 'on SIGHUP': hangUp })) {
+    it(`erases itself and restores the terminal cursor ${when}`, () => {
       const text = drawn(10, end)
       const codes = [HIDE_CURSOR, SHOW_CURSOR, CLEAR_LINE]
       assert.deepEqual(

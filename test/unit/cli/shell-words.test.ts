@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { shellCommandFor } from '../../../src/cli/output/shell-words.ts'
 import { useReplacements } from '../../harness/replacements.ts'
 
-describe('a hint printed in the directory /app', () => {
+describe('with /app as the working directory,', () => {
   const replace = useReplacements()
   const cases: [directory: string, word: string][] = [
     ['/usr/bin', 'hearsayd'],
@@ -13,7 +13,7 @@ describe('a hint printed in the directory /app', () => {
     ['/app', './hearsayd'],
   ]
   for (const [directory, word] of cases) {
-    it(`gives the start command as "${word}" if hearsay is installed in "${directory}"`, () => {
+    it(`the CLI suggests the command "${word}" if hearsay is installed in "${directory}"`, () => {
       replace(process, 'argv', ['node', `${directory}/hearsay`])
       replace(process, 'env', { PATH: '/bin:/usr/bin' })
       replace(process, 'cwd', () => '/app')

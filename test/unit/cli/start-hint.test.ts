@@ -13,7 +13,7 @@ import { systemSocket } from '../../../src/config/config.ts'
 import type { HostEnvironment } from '../../../src/config/config.ts'
 import { pretendFiles, useReplacements } from '../../harness/replacements.ts'
 
-describe('the hint when no daemon answers', () => {
+describe('if no daemon is running, the CLI', () => {
   const replace = useReplacements()
   let home: string
 
@@ -44,7 +44,7 @@ describe('the hint when no daemon answers', () => {
   const hint = (socket: string, where = at()) =>
     startHint(socket, where, 'hearsayd').replace(KEY, '')
 
-  it('considers the user socket and the system socket by default, but only the system socket for root', () => {
+  it('looks for both the user and the system socket, but as root only for the system socket', () => {
     const [own, system] = [path.join(home, 'hearsay.sock'), systemSocket(at())]
     const found = findSocket(at({ XDG_RUNTIME_DIR: home }), undefined)
     assert.deepEqual([found.path, ...found.others].sort(), [own, system].sort())
@@ -62,7 +62,7 @@ describe('the hint when no daemon answers', () => {
     )
   })
 
-  it('suggests hearsayd without flags if that would start this daemon', () => {
+  it('suggests a plain "hearsayd" when no flags are needed', () => {
     const data = makeMap('.local/state/hearsay')
     assert.equal(hint(path.join(data, 'hearsay.sock')), 'Start it with: hearsayd')
     const env = { XDG_RUNTIME_DIR: path.join(home, 'run') }
@@ -72,7 +72,7 @@ describe('the hint when no daemon answers', () => {
     assert.equal(hint(path.join(home, 's'), set), 'Start it with: hearsayd')
   })
 
-  it('mentions --network-key if the settings have none', () => {
+  it('mentions --network-key unless a network key is configured', () => {
     const socket = path.join(makeMap('.local/state/hearsay'), 'hearsay.sock')
     assert.equal(startHint(socket, at(), 'hearsayd'), `Start it with: hearsayd${KEY}`)
     const set = at({ HEARSAY_NETWORK_KEY: path.join(home, 'fleet.key') })
@@ -87,7 +87,7 @@ describe('the hint when no daemon answers', () => {
     }
   })
 
-  it('includes --data, and --socket if the socket is not the default', () => {
+  it('suggests "hearsayd --data", and adds --socket for a non-default socket', () => {
     const data = makeMap('my map')
     assert.equal(hint(path.join(data, 'hearsay.sock')), `Start it with: hearsayd --data '${data}'`)
     const socket = path.join(makeMap('b'), 'x.sock')
@@ -101,14 +101,14 @@ describe('the hint when no daemon answers', () => {
     assert.equal(hint(usual, set), `Start it with: hearsayd --data '${data}' --socket '${usual}'`)
   })
 
-  it('treats a directory that is given as the socket as a data directory', () => {
+  it('recognises a data directory that was passed instead of a socket', () => {
     const data = makeMap('a')
     assert.equal(hint(data), `Start it with: hearsayd --data ${data}`)
     writeFileSync(path.join(data, 'hearsay.sock'), '')
     assert.equal(hint(data), `The socket in it is ${data}/hearsay.sock`)
   })
 
-  it('suggests a sibling directory that has data, instead of starting an empty daemon', () => {
+  it('suggests a neighbouring data directory when the given directory has no data', () => {
     const socket = path.join(home, 'dta/hearsay.sock')
     assert.equal(hint(socket), `Start one, with a new map: hearsayd --data ${path.dirname(socket)}`)
     const data = makeMap('data')
@@ -119,7 +119,7 @@ describe('the hint when no daemon answers', () => {
     assert.match(hint(path.join(home, 'x.sock')), /hearsayd --data DIR --socket .*x\.sock, where/)
   })
 
-  it('suggests systemctl if only the system data directory exists, and only on Linux', () => {
+  it('suggests systemctl on Linux when only the system data directory exists', () => {
     const data = path.join(home, '.local/state/hearsay')
     const socket = path.join(data, 'hearsay.sock')
     const linux = { ...at(), platform: 'linux' }
@@ -132,7 +132,7 @@ describe('the hint when no daemon answers', () => {
     assert.doesNotMatch(hint(systemSocket(at())), /systemctl/)
   })
 
-  it("suggests the socket's directory for --data if the configured data directory has no data", () => {
+  it("suggests the socket's directory for --data when HEARSAY_DATA holds no data", () => {
     const data = makeMap('a')
     const socket = path.join(data, 'hearsay.sock')
     writeFileSync(socket, '')

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { dropProcessMetrics } from '../../../src/cli/commands/metrics.ts'
 
-describe('metrics for a text file', () => {
+describe('metrics for the textfile collector', () => {
   it('omit the process metrics that node_exporter exports itself', () => {
     const metrics = (...names: string[]): string =>
       names.map((name) => `# HELP ${name} Text.\n# TYPE ${name} gauge\n${name} 1\n`).join('\n')

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { lines, prompt } from '../../harness/prompt.ts'
 
-describe('a usage error', () => {
+describe('CLI usage errors:', () => {
   const { type, shows } = prompt()
 
-  it('is explained once, with the usage of the subcommand', () =>
+  it('an error is printed once, with the usage of the subcommand', () =>
     shows('allow remove', {
       code: 2,
       err: lines(
@@ -15,12 +15,12 @@ describe('a usage error', () => {
       ),
     }))
 
-  it('prints only the help if the subcommand is missing', async () => {
+  it('a missing subcommand prints only the help', async () => {
     const { out } = await type('allow --help', { slowReader: false })
     await shows('allow', { code: 2, err: out })
   })
 
-  it('is only a warning if an option is repeated with different values', async () => {
+  it('repeating an option with a different value prints a warning', async () => {
     const warning = 'hearsay: warning: --check is given more than once; only the last one counts'
     const warnings = async (options: string) =>
       (await type(`render ${options}`)).err.split('\n').filter((line) => line.includes('warning'))
@@ -43,7 +43,7 @@ describe('a usage error', () => {
     ['expiry', '"hearsay help expiry" explains expiry'],
   ]
   for (const [line, hint] of cases) {
-    it(`for the invalid command "hearsay ${line}" ${hint ? `includes the hint '${hint}'` : 'suggests no correction'}`, async () => {
+    it(`the invalid command "hearsay ${line}" ${hint ? `gets the hint '${hint}'` : 'gets no hint'}`, async () => {
       const { code, out, err } = await type(line)
       const hints = err.slice(0, err.indexOf('\nusage: ')).split('\n').slice(1)
       assert.deepEqual({ code, out, hints }, { code: 2, out: '', hints: hint ? [`(${hint})`] : [] })

@@ -43,7 +43,7 @@ describe('Node client: watch', () => {
     }
     assert.deepEqual(seen, ['there was there', 'changed is a change', 'later is a change'])
   })
-  it('looks up only the keys that have disappeared when the daemon resends all keys', async () => {
+  it('looks up only the keys that are missing from a full resync', async () => {
     const sibling = { value: utf8('v'), kind: 'register' }
     const there = (key: string) => ({ key: utf8(key), entry: { siblings: [sibling] } })
     const notice = (name: string) => ({ notice: name })
@@ -74,7 +74,7 @@ describe('Node client: watch', () => {
     assert.deepEqual(asked, ['b'])
   })
 
-  it('reports deleted keys before the next checkpoint when the daemon resends all keys', async () => {
+  it('reports the keys missing from a full resync as deleted, before it reports a consistent state', async () => {
     const there = (key: string) => ({ key: utf8(key), entry: view.entry(key, view.sibling('v')) })
     const checkpoint = { notice: 'checkpoint', order: 'kept' }
     const anew = [{ notice: 'anew' }, { notice: 'caught-up' }, checkpoint]
@@ -149,14 +149,18 @@ describe('Node client: iterating a watch', () => {
       'a=1 caught-up -b -a -a',
       'a=1 -a',
     ],
-    ['yields no deletes when the daemon restarts', 'a=1 caught-up waiting caught-up', 'a=1'],
     [
-      'yields a delete for each key that has disappeared when the daemon resends all keys',
+      'yields no spurious deletes when the daemon restarts',
+      'a=1 caught-up waiting caught-up',
+      'a=1',
+    ],
+    [
+      'yields a delete for each key that is missing from a full resync',
       'a=1 b=1 caught-up anew b=2 caught-up',
       'a=1 b=1 b=2 -a',
     ],
     [
-      'yields no deletes if the daemon is interrupted while resending all keys',
+      'does not treat the keys missing from an interrupted resync as deleted',
       'a=1 caught-up anew waiting',
       'a=1',
     ],
@@ -164,7 +168,7 @@ describe('Node client: iterating a watch', () => {
     it(title, async () => assert.equal(await watching().send(`anew ${sent}`), seen))
   }
 
-  it('with changesOnly omits the initial keys, but reports the keys that the daemon resends later', async () => {
+  it('with changesOnly omits the initial snapshot, but not a later resync', async () => {
     const { send } = watching({ changesOnly: true })
     assert.equal(await send('anew a=1 b=1 caught-up anew a=2 caught-up'), 'a=2 -b')
   })

@@ -116,7 +116,7 @@ describe('config:', () => {
       assert.deepEqual(mentioned(content, []), expected)
     })
 
-    it('has a comment above every setting or its section', () => {
+    it('documents every setting with a comment', () => {
       const lines = readFileSync(file, 'utf8').split('\n')
       const bare = lines.filter((line, i) => {
         const knob = /^( *)[A-Za-z]+:( |$)/.test(line)
@@ -293,7 +293,7 @@ describe('config:', () => {
       assert.deepEqual(resolve(['# nothing', 'repair:', '  # interval: 5s', 'listen:']), defaults)
     })
 
-    it('paths relative to the config file, or to the working directory if set in an environment variable', () => {
+    it('relative paths, both in the config file and in environment variables', () => {
       assert.equal(resolve(['data: d']).data, path.join(dir, 'd'))
       assert.equal(resolve(['networkKey: ~/k']).networkKey, '/home/ann/k')
       assert.equal(resolve([], { HEARSAY_DATA: 'd' }).data, '/here/d')
@@ -376,11 +376,11 @@ describe('config:', () => {
         ['', 'network_key: k'],
         'x.yaml:2: network_key: unknown key; did you mean networkKey?',
       ],
-      'a key outside its section, suggesting the right place': [
+      'a setting in the wrong section, and suggests the right section': [
         ['skew: 1m'],
         'x.yaml:1: skew: unknown key; did you mean expiry.skew?',
       ],
-      'an unknown key with no similar one, listing the valid keys': [
+      'an unknown setting, and lists the valid names if none is similar': [
         ['connections:', '  colour: red'],
         'x.yaml:2: connections.colour: unknown key; known here: wanted, max, leaves, dialBackoffMax, pingAfter, metered, compression',
       ],
@@ -415,7 +415,7 @@ describe('config:', () => {
       )
     })
 
-    it('socket permissions that exclude the owner, showing a decimal number in octal', () => {
+    it('a socket mode without owner access, and suggests 0660 for the decimal 432', () => {
       const mode = (text: string) => refusal([`socket: {mode: ${text}}`])
       assert.match(mode('432'), /socket\.mode: expected .*, found 432; did you mean 0660, of which/)
       assert.match(mode('384'), /found 384; did you mean 0600,/)

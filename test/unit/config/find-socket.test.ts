@@ -10,12 +10,12 @@ const user = { env: {}, root: false, home: '/home/ann', hostname: 'a', platform:
 const OWN = '/home/ann/.local/state/hearsay/hearsay.sock'
 const SYSTEM = '/run/hearsay/hearsay.sock'
 
-describe('the socket path of a command', () => {
+describe("the CLI's socket path", () => {
   const replace = useReplacements()
   const found = (env: Record<string, string>, named?: string) =>
     findSocket({ ...user, env }, named).path
 
-  it('comes from the flag, then HEARSAY_SOCKET, then HEARSAY_DATA', () => {
+  it('comes from --socket, then HEARSAY_SOCKET, then HEARSAY_DATA', () => {
     const env = { HEARSAY_SOCKET: '/variable', HEARSAY_DATA: '/data' }
     assert.equal(found(env, '/flag'), '/flag')
     assert.equal(found(env), '/variable')
@@ -23,7 +23,7 @@ describe('the socket path of a command', () => {
     assert.throws(() => found(env, ''), { code: 'BAD_ARGUMENT', message: /the path is empty/ })
   })
 
-  it('comes from --data before the environment, but not before --socket', () => {
+  it('comes from --socket, else from --data, else from the environment', () => {
     const at = { ...user, env: { HEARSAY_SOCKET: '/variable' } }
     assert.equal(findSocket(at, undefined, '/b').path, '/b/hearsay.sock')
     assert.equal(findSocket(at, '/flag', '/b').path, '/flag')
@@ -53,7 +53,7 @@ describe('the socket path of a command', () => {
     })
   })
 
-  it('may contain quotes, but not be enclosed in them', () => {
+  it('may contain quotation marks, but is rejected if enclosed in them', () => {
     for (const path of ['"', '"a', `"a'`, '/a/'])
       assert.equal(describePathProblem(path), undefined, path)
     for (const path of ['"a"', "'a'"])

@@ -14,7 +14,7 @@ import {
 } from '../../../src/config/key-file.ts'
 import { HearsayError } from '../../../src/errors.ts'
 
-describe('key file', () => {
+describe('network key files:', () => {
   let dir: string
   let file: string
 
@@ -57,7 +57,7 @@ describe('key file', () => {
   const withLine = (line: number, text: string) =>
     good.map((old, i) => (i === line - 1 ? text : old)).join('\n')
 
-  it('round-trips through writing and reading', () => {
+  it('a key round-trips through writing and reading', () => {
     const key = newNetworkKey()
     write(formatNetworkKey(key))
     assert.deepEqual(
@@ -72,21 +72,21 @@ describe('key file', () => {
     )
   })
 
-  it('is generated with a new secret each time', () => {
+  it('each generated file has a new secret', () => {
     assert.equal(
       new Set(Array.from({ length: 20 }, () => formatNetworkKey(newNetworkKey()))).size,
       20,
     )
   })
 
-  it('holds several secrets, in order', () => {
+  it('a file can hold several secrets, and keeps their order', () => {
     const key = { ...newNetworkKey() }
     key.secrets = [randomBytes(32), randomBytes(32), randomBytes(32)]
     write(formatNetworkKey(key))
     assert.deepEqual(readKeyFile(file).secrets.map(toHex), key.secrets.map(toHex))
   })
 
-  it('reads an all-digit secret as a string', () => {
+  it('a secret that looks like a number is read as a string', () => {
     write(
       [
         'version: 1',
@@ -101,7 +101,7 @@ describe('key file', () => {
     assert.equal(toHex(key.secrets[0]), `${'1'.repeat(30)}e${'1'.repeat(33)}`)
   })
 
-  describe('parser rejects', () => {
+  describe('the parser rejects', () => {
     it('a file that others can read or change', () => {
       for (const mode of [0o644, 0o640, 0o620, 0o601]) {
         write(good.join('\n'), mode)
@@ -231,12 +231,12 @@ describe('key file', () => {
     })
   })
 
-  it('states the required number of digits if the cluster id is missing', () => {
+  it('the error for a missing cluster id states the required number of digits', () => {
     write(good.filter((line) => !line.startsWith('cluster')).join('\n'))
     assert.equal(refusal(), 'net.key:1: cluster: expected 32 hexadecimal digits, found none')
   })
 
-  it('does not suggest a new key if the path fails for a reason other than a missing file', () => {
+  it('the error "not a directory" does not suggest generating a new key', () => {
     write('')
     file = path.join(file, 'inner')
     assert.equal(refusal(), 'net.key/inner: not a directory')

@@ -83,7 +83,7 @@ describe('rotation of a key file', () => {
     assert.deepEqual([gid, mode & 0o777], [2000, 0o640])
   })
 
-  it('keeps everything else: the cluster, comments, the mode, and a link to the file', async () => {
+  it('preserves the cluster id, comments, file permissions and a symlink to the file', async () => {
     writeFileSync(file, `# of the north\n${readFileSync(file, 'utf8')}# the end\n`)
     chmodSync(file, 0o400)
     const link = path.join(dir, 'link.key')

@@ -69,7 +69,7 @@ describe('the config profile', () => {
         }
       })
 
-      it('yields as many settings in a line-by-line scan as with a YAML parser', () => {
+      it('has each setting on a line of its own', () => {
         const leaves = (tree: unknown): number =>
           isSection(tree) ? Object.values(tree).reduce((n: number, one) => n + leaves(one), 0) : 1
         assert.equal(leaves(parse(readFileSync(file, 'utf8'))), settings.length)

@@ -23,7 +23,7 @@ describe('the setting', () => {
     ['expiry.purgeInterval', '99ms', '100ms', '1d', '25h'],
   ]
   for (const [setting, below, min, max, above] of ranges) {
-    it(`${setting} ranges from ${min} to ${max}`, () => {
+    it(`"${setting}" ranges from ${min} to ${max}`, () => {
       for (const value of [min, max]) assert.doesNotThrow(() => resolve({ [setting]: value }))
       for (const value of [below, above]) {
         assert.throws(
@@ -44,12 +44,12 @@ describe('the setting', () => {
     ['socket.mode', '100', /found 100$/],
   ]
   for (const [setting, value, message] of refused) {
-    it(`${setting} rejects the invalid value ${JSON.stringify(value)}`, () => {
+    it(`"${setting}" rejects the invalid value ${JSON.stringify(value)}`, () => {
       assert.throws(() => resolve({ [setting]: value }), { message })
     })
   }
 
-  it('socket.group may be a number, as YAML reads it without quotes', () => {
+  it('"socket.group" may be a number, as YAML reads it without quotes', () => {
     assert.equal(resolve({ 'socket.group': 1000 }).socket.group, '1000')
     assert.equal(resolve({ 'socket.group': 'staff' }).socket.group, 'staff')
     for (const wrong of [-1, 1.5, 'a b']) {
@@ -57,17 +57,17 @@ describe('the setting', () => {
     }
   })
 
-  it('data expands "~" to the home directory', () =>
+  it('"data" expands "~" to the home directory', () =>
     assert.equal(resolve({ data: '~' }).data, '/home/ann'))
 
-  it('redis.socket accepts any path, or off, which some YAML writers emit as false', () => {
+  it('"redis.socket" accepts any path, or off, which some YAML writers emit as false', () => {
     const sockets = ['r', 'r ', 'off', false].map(
       (value) => resolve({ 'redis.socket': value }).redis?.socket,
     )
     assert.deepEqual(sockets, ['/here/r', '/here/r ', 'off', 'off'])
   })
 
-  it('limits.writeQueueBytes may be as small as the largest value', () => {
+  it('"limits.writeQueueBytes" may be as small as the largest value', () => {
     const { limits } = resolve({ 'limits.writeQueueBytes': '16MiB' })
     assert.equal(limits.writeQueueBytes, limits.valueBytes)
   })

@@ -18,7 +18,7 @@ import { environmentWarnings } from '../../../src/config/variables.ts'
 /** The test looks for pieces of this length. */
 const PIECE = 16
 
-describe('secrets are not shown', () => {
+describe('error messages do not reveal secrets', () => {
   let dir: string
   before(() => (dir = mkdtempSync(path.join(tmpdir(), 'hs-secrets-'))))
   after(() => rmSync(dir, { recursive: true }))
@@ -40,7 +40,7 @@ describe('secrets are not shown', () => {
     return said
   }
 
-  it("if given in place of their file's path", () => {
+  it("if a secret is given instead of its file's path", () => {
     for (const given of [secret, formatNetworkKey(key), `"${secret}"`, `${secret}\r`]) {
       assert.match(
         check(() => readKeyFile(given)),
@@ -54,11 +54,11 @@ describe('secrets are not shown', () => {
     }
   })
 
-  it('if they occur several times in one message', () => {
+  it('if a secret occurs several times in one message', () => {
     assert.equal(maskSecrets(`neither ${secret} nor ${secret}`), 'neither … nor …')
   })
 
-  it('from an arbitrary file that is read as a key file or config file', () => {
+  it('if a corrupt key file is loaded, even as the config file', () => {
     const file = path.join(dir, 'key')
     const text = formatNetworkKey(key)
     const spoilt = fc.record({

@@ -88,7 +88,7 @@ describe('environment variables:', () => {
     }
   })
 
-  it('a socket path with surrounding quotes or whitespace is reported', () => {
+  it('a socket path with trailing whitespace is kept, but causes a warning', () => {
     assert.equal(resolve({ HEARSAY_SOCKET: '/run/x\r' }).socket.path, '/run/x\r')
     assert.match(environmentWarnings({ HEARSAY_SOCKET: '/run/x\r' }).join(), /SOCKET is "\/run\/x/)
   })

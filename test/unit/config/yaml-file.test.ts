@@ -44,7 +44,7 @@ describe('a YAML file', () => {
     assert.throws(() => read('a: *nothing'), { message: /^x: .*nothing$/ })
   })
 
-  it('with secrets is never quoted in errors, and must not contain unusual whitespace', () => {
+  it('with secrets does not leak its contents in syntax errors', () => {
     const messages = {
       'a: [hidden': 'x:1:11: this is not YAML, or not closed',
       'a: *hidden': 'x: an alias in it leads nowhere',

@@ -5,7 +5,7 @@ import { pollUntilConverged } from '../../../src/api/ask-until.ts'
 import { NOW } from '../../harness/status-fixture.ts'
 import { useStoppedTime } from '../../harness/stopped-time.ts'
 
-describe('a client that waits for the fleet to converge', () => {
+describe('waiting for convergence:', () => {
   const time = useStoppedTime()
 
   /** Gives the answers one after the other, and notes how long each question may take. */
@@ -18,7 +18,7 @@ describe('a client that waits for the fleet to converge', () => {
     return { asked, ask }
   }
 
-  it('doubles the timeout of each request, up to a limit, until the fleet has converged', async () => {
+  it('the client doubles the request timeout with each poll, up to a limit', async () => {
     const { asked, ask } = fleet(false, false, true)
     const firstMs = WAIT_MS_MAX / 2 - 1
     const [answer] = await Promise.all([
@@ -29,7 +29,7 @@ describe('a client that waits for the fleet to converge', () => {
     assert.deepEqual(asked, [firstMs, 2 * firstMs, WAIT_MS_MAX])
   })
 
-  it('polls only once if the timeout is zero or the caller has disconnected', async () => {
+  it('the client polls only once if the timeout is zero or the caller has disconnected', async () => {
     const hurried = fleet(false)
     assert.deepEqual(await pollUntilConverged({ withinMs: 0, firstMs: 1 }, hurried.ask), {
       converged: false,
@@ -40,7 +40,7 @@ describe('a client that waits for the fleet to converge', () => {
     assert.deepEqual(await pollUntilConverged(patience, left.ask), { converged: false })
   })
 
-  it('polls twice a second until the timeout', async () => {
+  it('the client polls twice a second until the timeout', async () => {
     const times: number[] = []
     const ask = async () => ({ converged: times.push(Date.now() - NOW) > 5 })
     await Promise.all([pollUntilConverged({ withinMs: 1000, firstMs: 1 }, ask), time.passAll()])

@@ -89,7 +89,7 @@ describe('the control API client', () => {
     await assert.rejects(daemon.answer(daemon.client.id(), JSON.stringify(BUSY), 503, older), BUSY)
   })
 
-  it('rejects a 404 with an unknown completeness header instead of reporting the key as absent', async () => {
+  it('does not report a key as absent if the 404 response has an unknown sync state', async () => {
     const unknown = { 'hearsay-completeness': 'partial' }
     await assert.rejects(
       daemon.answer(daemon.client.get(key), '{}', 404, unknown),
@@ -124,7 +124,7 @@ describe('the control API client', () => {
     assert.deepEqual(await daemon.answer(exported(), '\n[1]\n\n[2]'), ['[1]', '[2]'])
   })
 
-  it('fails on an error line, or on a line that is not valid text', async () => {
+  it('fails an export if the response contains an error or invalid UTF-8', async () => {
     await assert.rejects(
       daemon.answer(exported(), `one\n${JSON.stringify({ error: BUSY })}\n`),
       BUSY,

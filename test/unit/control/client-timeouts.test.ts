@@ -20,7 +20,7 @@ const CALLS: [
 ][] = [
   ['a status request', (c) => c.status(), 30, 30],
   ['a read', (c) => c.get(key), 40, 40],
-  ['a write that waits for replication', (c) => c.put(key, key, { wait: 1, timeoutMs }), 35, 35],
+  ['a synchronously replicated write', (c) => c.put(key, key, { wait: 1, timeoutMs }), 35, 35],
   ['a write', (c) => c.put(key, key), 40, 40],
   ['the removal of a member', (c) => c.removeMember({ member: 'x' }), 40, 40],
   ['a repair', (c) => c.repair(), 600, 600],
@@ -28,7 +28,7 @@ const CALLS: [
   ['an export', (c) => c.exportBytes().then(collect), 30, FOR_EVER],
   ['a stream of writes', (c) => collect(c.write([])), 30, FOR_EVER],
   [
-    'a write stream that waits for replication',
+    'a synchronously replicated write stream',
     (c) => collect(c.write([], { wait: 1, timeoutMs })),
     35,
     FOR_EVER,
@@ -41,7 +41,11 @@ describe('the control API client', () => {
   const opened = (message: unknown): void => void ({ socket } = message as { socket: Socket })
 
   for (const [name, call, before, within] of CALLS) {
-    it(`times out ${name} after ${before} s without data from the daemon${within === FOR_EVER ? ', but only until the response begins' : ''}`, async () => {
+    const title =
+      within === FOR_EVER
+        ? `waits ${before} s for the response headers of ${name}, then has no timeout`
+        : `has an idle timeout of ${before} s for ${name}`
+    it(title, async () => {
       subscribe('net.client.socket', opened)
       const broken = assert.rejects(call(daemon.client), { code: 'DAEMON_FAILED' })
       const { response } = await daemon

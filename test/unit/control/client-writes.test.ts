@@ -14,7 +14,7 @@ const line = (key: string): string => `{"op":"delete","key":"${key}"}\n`
 /** Far more than the buffers of a socket hold. */
 const MANY = 60
 
-describe('control API: a client that streams writes', () => {
+describe('control API: the bulk write client', () => {
   const daemon = new ScriptedSocket()
 
   async function accept(): Promise<Exchange> {
@@ -65,7 +65,7 @@ describe('control API: a client that streams writes', () => {
     await answers
   })
 
-  it('applies backpressure to its source, and leaks no listeners meanwhile', async () => {
+  it('applies backpressure to its input stream, and leaks no listeners meanwhile', async () => {
     const warnings: string[] = []
     const warned = ({ name }: Error): void => void warnings.push(name)
     process.on('warning', warned)
@@ -84,7 +84,7 @@ describe('control API: a client that streams writes', () => {
     }
   })
 
-  it('applies backpressure also to a source that yields one mutation at a time', async () => {
+  it('applies backpressure also to an input stream that yields one mutation at a time', async () => {
     const { state, mutations } = source()
     async function* oneByOne(): AsyncGenerator<Operation> {
       for (const mutation of mutations) {
@@ -102,7 +102,7 @@ describe('control API: a client that streams writes', () => {
     assert.ok(taken < MANY, 'it took all mutations while the daemon read none')
   })
 
-  it('closes its source when the connection breaks', async () => {
+  it('closes its input stream when the connection breaks', async () => {
     const { state, mutations } = source()
     const broken = assert.rejects(collect(daemon.client.write(mutations)), {
       code: 'DAEMON_FAILED',
@@ -116,7 +116,7 @@ describe('control API: a client that streams writes', () => {
     assert.ok(state.taken < MANY, 'it took all mutations')
   })
 
-  it('reads no mutation and disconnects if the request is rejected', async () => {
+  it('disconnects without consuming its input if the request is rejected', async () => {
     const { state, mutations } = source()
     const refused = assert.rejects(collect(daemon.client.write(mutations)), { code: 'STOPPING' })
     const { request, response } = await daemon.next()
@@ -127,7 +127,7 @@ describe('control API: a client that streams writes', () => {
   })
 
   for (const when of ['before', 'after']) {
-    it(`throws the error of a source that fails ${when} the end of the response`, async () => {
+    it(`rethrows an error that its input stream raises ${when} the response ends`, async () => {
       const mutations = new PassThrough({ objectMode: true })
       const error = new RangeError('the file ends in the middle')
       const failed = assert.rejects(collect(daemon.client.write(mutations)), error)

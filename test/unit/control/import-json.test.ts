@@ -17,7 +17,7 @@ const READ: [title: string, line: JsonObject, imported: object][] = [
   ],
   ['an expiry of zero as no expiry', { value: 'a', expiresAt: 0 }, { siblings: [{ value: a }] }],
   [
-    'a key from a listing, and counts the siblings that the listing omits',
+    'a line with one value and a siblingCount of 3 as missing two siblings',
     { value: 'a', siblingCount: 3 },
     { siblings: [{ value: a }], missing: 2 },
   ],
@@ -43,7 +43,7 @@ const READ: [title: string, line: JsonObject, imported: object][] = [
     },
   ],
   [
-    'a hash, which replaces the key',
+    'a hash as a delete of the key, followed by one HSET per field',
     {
       siblings: [{ kind: 'hash' }],
       fields: [
@@ -79,12 +79,12 @@ const READ: [title: string, line: JsonObject, imported: object][] = [
     { siblings: [{ value: none }], operations: [{ op: 'sadd', key, member: b }], continued: true },
   ],
   [
-    'a hash listed without its fields as a no-op',
+    'a hash as a no-op if the line omits the fields',
     { kind: 'hash', size: 2 },
     { siblings: [{ value: none }], operations: [] },
   ],
   [
-    'a set listed without its members as a no-op',
+    'a set as a no-op if the line omits the members',
     { kind: 'set', size: 2 },
     { siblings: [{ value: none }], operations: [] },
   ],
@@ -158,7 +158,7 @@ describe('the JSON import', () => {
     assert.deepEqual([...own, { Key: '' }, {}].filter(isImportable), own)
   })
 
-  it('treats a key as a plain string if the line has both a string value and set members', () => {
+  it('ignores the set members of a line that also has a string value', () => {
     assert.equal(
       buildRestoreOperations(key, {
         kind: 'register',

@@ -38,7 +38,7 @@ const refusal = (reason: string) => ({ code: 'BAD_REQUEST', message: `not JSON: 
 
 describe('control API: the JSON syntax error locator', () => {
   for (const [text, reason] of REASONS) {
-    it(`explains why ${JSON.stringify(text)} is invalid: ${reason}`, () => {
+    it(`rejects ${JSON.stringify(text).replace('\u00a0', '\\u00a0')} with the message "${reason}"`, () => {
       assert.throws(() => parseJson(text), refusal(reason))
     })
   }

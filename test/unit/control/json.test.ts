@@ -271,7 +271,7 @@ describe('control API: the line splitter', () => {
     )
   })
 
-  it('reports an overlong or non-UTF-8 line in place, and keeps the other lines intact', () => {
+  it('yields an error for an overlong or non-UTF-8 line, and keeps the other lines intact', () => {
     for (const size of [1, 3, 1000]) {
       const splitter = new LineSplitter(10)
       const whole = Buffer.concat([

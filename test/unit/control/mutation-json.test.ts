@@ -68,7 +68,7 @@ describe('control API: an expiry time', () => {
     assert.throws(() => checkExpiry(30_000, 'end'), { message: `end is 30000, ${unit}` })
   })
 
-  it('is not validated while the system clock shows a date before 2020', () => {
+  it('before 2020 is accepted if the system clock is also before 2020', () => {
     time.setWallClock(earliest - 1)
     assert.equal(checkExpiry(30_000, 'end'), 30_000)
     time.tick(1)

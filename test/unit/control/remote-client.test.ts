@@ -22,7 +22,7 @@ const remove = (key: string): Operation => ({ op: 'delete', key: utf8(key) })
 const increment = (key: string): Operation => ({ op: 'incr', key: utf8(key) })
 const change = (key: string): string => `{"key":"${key}","siblings":[],"cursor":"${key}"}\n`
 
-describe('control API: a remote client', function () {
+describe('remote control API client:', function () {
   this.timeout(60_000)
   let dir: string
   let server: Server
@@ -59,7 +59,7 @@ describe('control API: a remote client', function () {
     exchange.response.writeHead(200, DAEMON).end(body)
   }
 
-  it('sends a User-Agent, and reports the status of an error page', async () => {
+  it('a request sends a User-Agent, and reports the status of an error page', async () => {
     const refused = assert.rejects(client.id(), coded('DAEMON_FAILED', /proxy.* 403 Forbidden/))
     const { request, response } = await next()
     response.writeHead(403).end('<html>')
@@ -67,15 +67,15 @@ describe('control API: a remote client', function () {
     assert.equal(request.headers['user-agent'], `hearsay/${VERSION}`)
   })
 
-  it('treats a truncated line as a lost connection', async () => {
+  it('a truncated response line counts as a lost connection', async () => {
     const changes = client.watch(utf8('')).then(collect)
     const { response } = await next()
     response.writeHead(200, DAEMON).end('{"key":"a","sib')
     await assert.rejects(changes, coded('DAEMON_FAILED', /before the answer was complete/))
   })
 
-  describe('in a bulk write', () => {
-    it('pipelines a mutation without waiting for the next, and sends a large one alone', async () => {
+  describe('a bulk write', () => {
+    it('does not wait to fill a batch, and sends a large mutation in its own request', async () => {
       const mutations = new PassThrough({ objectMode: true })
       const answers = collect(client.write(mutations))
       await answer('')
@@ -143,7 +143,7 @@ describe('control API: a remote client', function () {
     })
   })
 
-  describe('in a watch', () => {
+  describe('a watch', () => {
     const time = useStoppedTime()
 
     async function follow() {
@@ -158,7 +158,7 @@ describe('control API: a remote client', function () {
       return { response, read }
     }
 
-    it('resumes at its cursor when heartbeats are missing', async () => {
+    it('reconnects and resumes at its cursor when heartbeats stop', async () => {
       const { response, read } = await follow()
       for (const key of ['a', 'b', 'c']) {
         const reading = read()

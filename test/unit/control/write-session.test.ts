@@ -91,7 +91,7 @@ class Session {
 /** Its answers take more than two chunks. */
 const NONSENSE = 'nonsense\n'.repeat(2000)
 
-describe('control API: the handler of a streaming write request', () => {
+describe('control API: the bulk write handler', () => {
   const time = useStoppedTime()
 
   it('responds in request order, and ends after the last commit', async () => {
@@ -143,7 +143,7 @@ describe('control API: the handler of a streaming write request', () => {
     ['lines', WRITE_LINES_IN_FLIGHT_MAX, 0],
     ['bytes', 2, WRITE_BYTES_IN_FLIGHT_MAX / 2],
   ] as const) {
-    it(`stops reading the body while too many ${what} await their commit`, async () => {
+    it(`stops reading the body while too many ${what} are uncommitted`, async () => {
       const session = new Session()
       const state = () => ({ begun: session.begun.length, paused: session.request.isPaused() })
       await session.send(`${DELETE.padEnd(bytes)}\n`.repeat(count) + LINE)
@@ -176,7 +176,7 @@ describe('control API: the handler of a streaming write request', () => {
     ['the shared buffer limit', () => ({ input: new InputBudget(0) })],
     ['the available memory', () => ({ backlogMemory: withoutMemory() })],
   ] as const) {
-    it(`applies backpressure when the responses buffered for a slow client exceed ${what}`, async () => {
+    it(`applies backpressure when unsent responses exceed ${what}`, async () => {
       const session = new Session(parts())
       session.response.cork()
       for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)
@@ -204,7 +204,7 @@ describe('control API: the handler of a streaming write request', () => {
     assert.deepEqual(sessions[1]!.answers, ['1'])
   })
 
-  it('avoids deadlock by rejecting the rest of a fixed-length body if the client reads no responses', async () => {
+  it('rejects the rest of an upload rather than deadlock with a client that is not reading', async () => {
     const session = new Session({ isBounded: true, input: new InputBudget(0) })
     session.response.cork()
     for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)

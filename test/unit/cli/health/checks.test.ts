@@ -40,39 +40,49 @@ describe('the health check', () => {
     )
 
   const limits: [check: string, limit: number, what: string, at: (value: number) => Changes][] = [
-    ['store', 5_000, 'ms for one commit', (commitMs) => withStore({ commitMs })],
-    ['members', 3 * MINUTE_MS, 'ms of absence of a member', (ms) => missing(away('c', ms))],
-    ['lag', 3 * MINUTE_MS, 'ms without progress', (stuckMs) => withPeer({ stuckMs })],
-    ['agreement', 2 * MINUTE_MS, 'ms of digest mismatch', (differsMs) => withPeer({ differsMs })],
+    ['store', 5_000, 'when a commit takes 5 s', (commitMs) => withStore({ commitMs })],
+    [
+      'members',
+      3 * MINUTE_MS,
+      'when a member has been absent for 3 minutes',
+      (ms) => missing(away('c', ms)),
+    ],
+    ['lag', 3 * MINUTE_MS, 'after 3 minutes without progress', (stuckMs) => withPeer({ stuckMs })],
+    [
+      'agreement',
+      2 * MINUTE_MS,
+      'when digests have differed for 2 minutes',
+      (differsMs) => withPeer({ differsMs }),
+    ],
     [
       'agreement',
       30_000,
-      "ms after the last write if a peer's digest still differs",
+      "30 s after the last write if a peer's digest still differs",
       (quietMs) => ({ ...withPeer({ differsMs: 5 * MINUTE_MS }), quietMs }),
     ],
     [
       'clock',
       15 * MINUTE_MS,
-      'ms of uptime if the system clock is still untrusted',
+      '15 minutes after startup if the system clock may still be wrong',
       (upMs) => ({ clock: { doubt: true }, upMs }),
     ],
     [
       'gossip',
       15_001,
-      'ms of a link without gossip',
+      'when a connection has had no gossip for over 15 s',
       (linkedMs) => withPeer({ gossip: false, linkedMs }),
     ],
-    ['event loop', 3, 'stalls', (stalls) => stalled(stalls, MINUTE_MS)],
-    ['event loop', 30_000, 'ms of stalls', (ms) => stalled(9, ms)],
+    ['event loop', 3, 'at 3 stalls within ten minutes', (stalls) => stalled(stalls, MINUTE_MS)],
+    ['event loop', 30_000, 'when stalls total 30 s within ten minutes', (ms) => stalled(9, ms)],
     [
       'memory',
       85,
-      '% of the heap',
+      'at 85 % heap usage',
       (heapUsedBytes) => ({ memory: { rssBytes: 1, heapUsedBytes, heapLimitBytes: 100 } }),
     ],
   ]
   for (const [check, limit, what, at] of limits) {
-    it(`named "${check}" starts to warn at ${limit} ${what}`, () => {
+    it(`named "${check}" starts to warn ${what}`, () => {
       assert.deepEqual(
         { below: reporting(at(limit - 1)), at: reporting(at(limit)) },
         { below: [], at: [check] },
@@ -85,40 +95,71 @@ describe('the health check', () => {
   })
 })
 
-describe('a health check that passes', () => {
+describe('passing health checks:', () => {
   const alone = { peers: [], members: { known: 1, missing: 0, named: [] } }
   const check = { at: NOW, durationMs: 1, records: 1, bytes: 1, damage: [], rewritten: false }
-  const cases: [check: string, Changes, text: string][] = [
-    ['store check', {}, 'intact when last checked, 2026-01-02T00:00:00.000Z'],
-    ['store check', withStore({ check }), 'intact when last checked, 2026-01-02T03:00:00.000Z'],
-    ['members', {}, '2 daemons, none is missing; 1 connected, 1 agreed at the last comparison'],
-    ['members', alone, 'no other daemon is known'],
-    ['answers', {}, 'every connected peer answers'],
-    ['answers', alone, 'no peer is connected'],
-    ['lag', {}, 'up to date with all peers'],
-    ['lag', alone, 'no peer is connected'],
-    ['agreement', {}, 'no peer has had different data for long'],
-    ['agreement', alone, 'no peer is connected'],
-    ['clock', {}, 'agrees with the clocks of peers'],
+  const cases: [check: string, does: string, Changes, text: string][] = [
+    [
+      'store check',
+      'shows the startup time if the store was not verified since',
+      {},
+      'intact when last checked, 2026-01-02T00:00:00.000Z',
+    ],
+    [
+      'store check',
+      'shows when the store was last verified',
+      withStore({ check }),
+      'intact when last checked, 2026-01-02T03:00:00.000Z',
+    ],
+    [
+      'members',
+      'counts the known and the connected daemons',
+      {},
+      '2 daemons, none is missing; 1 connected, 1 agreed at the last comparison',
+    ],
+    [
+      'members',
+      'reports no other members on a standalone daemon',
+      alone,
+      'no other daemon is known',
+    ],
+    ['answers', 'reports that all peers respond', {}, 'every connected peer answers'],
+    ['answers', 'reports no peers on a standalone daemon', alone, 'no peer is connected'],
+    ['lag', 'reports that the daemon is up to date', {}, 'up to date with all peers'],
+    ['lag', 'reports no peers on a standalone daemon', alone, 'no peer is connected'],
+    [
+      'agreement',
+      'reports no lasting divergence from any peer',
+      {},
+      'no peer has had different data for long',
+    ],
+    ['agreement', 'reports no peers on a standalone daemon', alone, 'no peer is connected'],
+    ['clock', "reports that the peers' clocks agree", {}, 'agrees with the clocks of peers'],
     [
       'clock',
+      'mentions that one of three peers has a different time',
       { peers: [peer, peer, { ...peer, clockOffsetMs: 60 * MINUTE_MS }] },
       'trusted, but differs from 1 of 3 peers ("hearsay peers", CLOCK)',
     ],
-    ['clock', alone, 'no jump was seen'],
-    ['clock', { clock: { doubt: true } }, 'not trusted yet: it must be compared for longer'],
-    ['gossip', {}, 'works with every peer'],
-    ['gossip', alone, 'no peer is connected'],
-    ['event loop', {}, 'has not stalled'],
+    ['clock', 'reports no clock jump on a standalone daemon', alone, 'no jump was seen'],
+    [
+      'clock',
+      'mentions that the system clock is not verified yet',
+      { clock: { doubt: true } },
+      'not trusted yet: it must be compared for longer',
+    ],
+    ['gossip', 'reports that gossip works with every peer', {}, 'works with every peer'],
+    ['gossip', 'reports no peers on a standalone daemon', alone, 'no peer is connected'],
+    ['event loop', 'reports no stalls', {}, 'has not stalled'],
   ]
   const fine = (name: string, of: Status) => CHECKS.find((one) => one.name === name)?.fine(of)
 
-  for (const [name, changes, text] of cases) {
-    it(`prints "${text}" next to its label "${name}"`, () =>
+  for (const [name, does, changes, text] of cases) {
+    it(`the "${name}" check ${does}`, () =>
       assert.equal(fine(name, { ...status, ...changes }), text))
   }
 
-  it("counts the connected peers as the members if the daemon's version is too old to list members", () => {
+  it('the "members" check counts connected peers if an old daemon sends no member list', () => {
     const { members: _, ...old } = status
     assert.equal(
       fine('members', { ...old, peers: [peer, differingPeer] }),
@@ -127,7 +168,7 @@ describe('a health check that passes', () => {
   })
 })
 
-describe('the health checks print an explanation for', () => {
+describe('the health checks report', () => {
   const several = (names: string, make: (name: string) => Member) =>
     missing(...names.split(' ').map(make))
   const tooOld = [member('c', { state: 'linked' })]
@@ -143,11 +184,11 @@ describe('the health checks print an explanation for', () => {
       /This ends when a complete peer confirms the data again\.$/,
     ],
     [
-      'possibly stale data on a daemon without peers, ending with the advice to connect to one',
+      'possibly stale data on a disconnected daemon, and suggest "hearsay connect"',
       { completeness: { state: 'complete-as-of', asOf: NOW }, peers: [] },
       /"hearsay connect ADDRESS"\.$/,
     ],
-    ['a sync that is in progress', { completeness: { state: 'syncing' } }, /is copying from it\.$/],
+    ['an unfinished initial sync', { completeness: { state: 'syncing' } }, /is copying from it\.$/],
     [
       'anti-entropy that is stuck without an error',
       withPeer({ stuckMs: 4 * MINUTE_MS }),

@@ -11,7 +11,7 @@ import { peer, status } from '../../../harness/status-fixture.ts'
 const reach = (address: string, ...peers: PeerStatus[]) =>
   probeBootstrapAddresses({ ...status, bootstrap: [address], peers })
 
-describe('hearsay doctor, probing a bootstrap address,', () => {
+describe('the bootstrap address check of "hearsay doctor"', () => {
   const replace = useReplacements()
 
   /** The next attempt to connect ends with this event, and sends nothing to the network. */
@@ -58,7 +58,7 @@ describe('hearsay doctor, probing a bootstrap address,', () => {
     })
   }
 
-  it('reports no failure for an address without a port', async () => {
+  it('accepts an address that has no port to probe', async () => {
     ending('timeout')
     const address = '/dnsaddr/nowhere.invalid'
     assert.deepEqual(await reach(address), [{ address, failure: undefined }])
@@ -67,27 +67,42 @@ describe('hearsay doctor, probing a bootstrap address,', () => {
   const here = '/ip4/127.0.0.1/tcp/9'
   const from = (host: string) => ({ direction: 'inbound', address: `${host}/tcp/50123` }) as const
   // A connected peer would count the attempt as unauthenticated.
-  const cases: ['tries' | 'skips', when: string, address: string, Partial<PeerStatus>][] = [
-    ['skips', 'has the peer id that the address contains', `${here}/p2p/${peer.peer}`, {}],
-    ['skips', 'was reached at that same address', here, { address: here }],
-    ['skips', "came in from the address's host", peer.address, from('/ip4/10.0.0.8')],
+  const cases: ['tries' | 'skips', what: string, address: string, Partial<PeerStatus>][] = [
+    ['skips', "an address that contains a connected peer's id", `${here}/p2p/${peer.peer}`, {}],
+    ['skips', 'the address of a connected peer', here, { address: here }],
+    [
+      'skips',
+      'an address whose host already has a connection to this daemon',
+      peer.address,
+      from('/ip4/10.0.0.8'),
+    ],
     [
       'tries',
-      'came in from 127.0.0.1, which several local daemons may share',
+      '127.0.0.1 even if another local daemon is already connected',
       here,
       from('/ip4/127.0.0.1'),
     ],
     [
       'tries',
-      'came in from ::1, which several local daemons may share',
+      '::1 even if another local daemon is already connected',
       '/ip6/::1/tcp/9',
       from('/ip6/::1'),
     ],
-    ['tries', 'has the same port on a different host', '/ip4/10.0.0.9/tcp/4001', {}],
-    ['tries', 'was reached at a different port of the same host', '/ip4/10.0.0.8/tcp/4002', {}],
+    [
+      'tries',
+      'an address that shares only its port with a connected peer',
+      '/ip4/10.0.0.9/tcp/4001',
+      {},
+    ],
+    [
+      'tries',
+      'an address that shares only its host with a connected peer',
+      '/ip4/10.0.0.8/tcp/4002',
+      {},
+    ],
   ]
-  for (const [does, when, address, linked] of cases) {
-    it(`${does} the address if a connected peer ${when}`, async () => {
+  for (const [does, what, address, linked] of cases) {
+    it(`${does} ${what}`, async () => {
       ending('connect')
       const tried = does === 'tries' ? [{ address, failure: undefined }] : []
       assert.deepEqual(await reach(address, { ...peer, ...linked }), tried)

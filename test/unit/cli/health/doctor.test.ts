@@ -142,7 +142,7 @@ describe('hearsay doctor', () => {
     )
   })
 
-  it('reports a digest mismatch without replication lag within minutes if idle, but only after an hour during writes', () => {
+  it('tolerates a digest mismatch for minutes on an idle map, and for an hour during writes', () => {
     const differs = (minutes: number) => [
       {
         ...peer,

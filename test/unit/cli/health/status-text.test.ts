@@ -27,7 +27,7 @@ const gone: Member = {
 const verdict = (changes: Partial<Status>) => plain(changes).split('\n\n')[1] ?? ''
 
 describe('the human-readable status', () => {
-  it('begins with the name and the verdict, then has the facts, aligned', () => {
+  it('shows the daemon name, a health summary, and then aligned details', () => {
     assert.equal(
       plain(),
       `edge-7  hearsay 1.2.3, up 3h
@@ -91,7 +91,7 @@ All is well: complete, and the connected peer agrees.
       assert.match(verdict({ store: madeUp }), /^! Records of the store.*sent what they have/)
     })
 
-    it('deletions that await approval, and a peer that reports implausibly many changes', () => {
+    it('suspicious claims by peers: mass deletions, and implausibly many changes', () => {
       const doubts = { removalsHeld: 1200, actorsDoubted: 1 }
       const [removals, claims] = verdict({ doubts }).split('\n')
       assert.match(removals ?? '', /^! Peers say that 1,200 keys were deleted.*hearsay removals/)
@@ -206,7 +206,7 @@ All is well: complete, and the connected peer agrees.
       assert.match(plain({ context }), /of 5 writers, 2 gaps/)
     })
 
-    it('changes that peers have reported and that have not arrived', () => {
+    it('that more changes are arriving while the daemon catches up', () => {
       const context = { ...status.context, catchingUp: true }
       assert.match(plain({ context }), /of 5 writers, no gaps; more are arriving/)
     })
@@ -267,7 +267,7 @@ All is well: complete, and the connected peer agrees.
     assert.match(of(peer, differingPeer, differingPeer), /; the other 2 had different data/)
   })
 
-  it('does not print "All is well" if there is a note', () => {
+  it('does not print "All is well" if values were skipped for lack of memory', () => {
     assert.match(
       verdict({ peers: [], counters: { itemsLeftOut: 1 } }),
       /^Complete, and no peer is connected\.\nSince its start/,
@@ -275,33 +275,53 @@ All is well: complete, and the connected peer agrees.
   })
 
   const hidden = 'expired keys are hidden and will be deleted later'
-  const facts: [Partial<Status>, line: string][] = [
-    [{ completeness: { state: 'syncing' } }, 'answers  syncing: missing keys may arrive soon'],
+  const facts: [does: string, Partial<Status>, line: string][] = [
     [
+      'warns that keys may be missing during the initial sync',
+      { completeness: { state: 'syncing' } },
+      'answers  syncing: missing keys may arrive soon',
+    ],
+    [
+      'shows when possibly stale data was last known to be complete',
       { completeness: { state: 'complete-as-of', asOf: NOW - HOUR_MS } },
       'answers  complete as of 2026-01-02T02:00:00.000Z (1h ago)',
     ],
-    [{ itemsExpired: 0 }, 'keys     2,503'],
-    [{ tombstones: { items: 3, bytes: 900 } }, 'resets   3 tombstones of counters, 900 bytes'],
-    [{ clock: { doubt: true } }, `clock    not trusted yet; ${hidden}`],
+    ['shows only the key count if no value has expired', { itemsExpired: 0 }, 'keys     2,503'],
     [
+      'shows the number and size of counter tombstones',
+      { tombstones: { items: 3, bytes: 900 } },
+      'resets   3 tombstones of counters, 900 bytes',
+    ],
+    [
+      'says that expired keys are deleted later if the clock may be wrong',
+      { clock: { doubt: true } },
+      `clock    not trusted yet; ${hidden}`,
+    ],
+    [
+      'says why the clock may be wrong',
       { clock: { doubt: true, reason: 'it jumped' } },
       `clock    not trusted yet: it jumped; ${hidden}`,
     ],
     [
+      'marks the data directory as FAILED if the store has failed',
       { store: { ...status.store, failing: 'full' } },
       'data     /var/lib/hearsay, 11.8 MiB, FAILED',
     ],
     [
+      "shows the map's memory usage and limit",
       { memory: { ...status.memory, mapBytes: 1024, mapBytesMax: 4096 } },
       'memory   88.0 MiB; the map has 1.0 KiB of at most 4.0 KiB',
     ],
-    [{ cluster: { id: '', local: true } }, 'cluster  local: no network key, this machine only'],
-    [{ actor: 'ab12' }, 'actor    ab12'],
-    [{ addresses: [] }, 'address  none'],
+    [
+      'shows the cluster as local if there is no network key',
+      { cluster: { id: '', local: true } },
+      'cluster  local: no network key, this machine only',
+    ],
+    ['shows the actor id once the daemon has written', { actor: 'ab12' }, 'actor    ab12'],
+    ['shows "none" if the daemon has no address', { addresses: [] }, 'address  none'],
   ]
-  for (const [changes, line] of facts) {
-    it(`prints "${line.slice(9)}" next to the label "${line.slice(0, 9).trim()}"`, () => {
+  for (const [does, changes, line] of facts) {
+    it(does, () => {
       assert.ok(plain(changes).includes(`\n  ${line}\n`), plain(changes))
     })
   }

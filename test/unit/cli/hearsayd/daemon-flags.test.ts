@@ -30,7 +30,7 @@ describe('the hearsayd flag', () => {
 
   for (const { long } of daemonCommand().options) {
     if (long === undefined || OTHERS.includes(long)) continue
-    it(`${long} is applied to the configuration`, () => {
+    it(`${long} overrides the default value of its setting`, () => {
       const value = VALUES[long]
       assert.ok(value, 'this test has no value for it')
       const changed = config(long, ...value)

@@ -45,24 +45,29 @@ describe('systemd notifications', () => {
   })
 
   const cases: [what: string, NodeJS.ProcessEnv, everyMs: number, message: string][] = [
-    ['a watchdog', WATCHED, 1_000, ALIVE],
-    ['a watchdog and an empty WATCHDOG_PID', { ...WATCHED, WATCHDOG_PID: '' }, 1_000, ALIVE],
+    ['the watchdog is enabled', WATCHED, 1_000, ALIVE],
     [
-      'a watchdog whose WATCHDOG_PID is this process',
+      'the watchdog is enabled and WATCHDOG_PID is empty',
+      { ...WATCHED, WATCHDOG_PID: '' },
+      1_000,
+      ALIVE,
+    ],
+    [
+      'the watchdog monitors this process',
       { ...WATCHED, WATCHDOG_PID: `${process.pid}` },
       1_000,
       ALIVE,
     ],
     [
-      'a watchdog whose WATCHDOG_PID is another process',
+      'the watchdog monitors a different process',
       { ...WATCHED, WATCHDOG_PID: `${process.pid + 1}` },
       60_000,
       'well',
     ],
-    ['no watchdog', {}, 60_000, 'well'],
+    ['the watchdog is disabled', {}, 60_000, 'well'],
   ]
   for (const [what, env, everyMs, message] of cases) {
-    it(`are sent every ${everyMs} ms with ${what}`, async () => {
+    it(`are sent every ${everyMs / 1000} s if ${what}`, async () => {
       await ready(env)
       assert.deepEqual(await heardIn(everyMs - 1), [])
       assert.deepEqual(await heardIn(1), [message])
@@ -70,7 +75,7 @@ describe('systemd notifications', () => {
     })
   }
 
-  it('carry a problem on one line, together with the watchdog ping', async () => {
+  it('report a health problem as a one-line status, and still ping the watchdog', async () => {
     await ready()
     ailment = 'disk\nfull'
     assert.deepEqual(await heardIn(1_000), ['disk full | WATCHDOG=1'])
@@ -99,12 +104,12 @@ describe('systemd notifications', () => {
   })
 
   const losses = {
-    ends: () => shell.emit('exit'),
+    exits: () => shell.emit('exit'),
     fails: () => shell.emit('error', new Error('EAGAIN')),
     'closes its input': () => shell.stdin.emit('error', new Error('EPIPE')),
   }
   for (const [what, lose] of Object.entries(losses)) {
-    it(`neither queue up nor block the daemon if the child process that sends them hangs and then ${what}`, async () => {
+    it(`are dropped without blocking if the hung notifier process ${what}`, async () => {
       const manager = await ready()
       shell.exitCode = undefined
       assert.deepEqual(await heardIn(5_000), [ALIVE])

@@ -24,7 +24,7 @@ describe('the welcome text of a daemon', () => {
     )
   })
 
-  it('with a key but only a loopback address, shows how to become reachable', () => {
+  it('suggests --listen if the daemon has a network key but listens only on loopback', () => {
     const config = { ...defaultConfig('/tmp/x'), networkKey: '/etc/fleet.key' }
     const text = welcomeText(config, { ...status, addresses: [LOOPBACK] }, ['--network-key', 'f'])
     assert.match(text, /cannot reach this daemon: it listens on \/ip4\/127\.0\.0\.1\/tcp\/0\. /)

@@ -42,7 +42,7 @@ const peerStatus = (name: string, changes: Partial<PeerStatus> = {}): PeerStatus
   ...changes,
 })
 
-describe('a frame of "hearsay top"', () => {
+describe('the display of "hearsay top"', () => {
   it('shows all sections within 80 columns and 24 rows', () => {
     const lines = draw(sample())
     assert.deepEqual(lines, [
@@ -176,38 +176,38 @@ describe('a frame of "hearsay top"', () => {
   const receipt = { ...emptyRepairResult(), peer: peer.peer, keysChanged: 2, messageBytes: 2048 }
   const rows: [what: string, PeerStatus, row: string][] = [
     [
-      'has not exchanged digests yet',
+      'a peer as "new" before the first digest exchange',
       { ...newPeer, gossip: false },
       '<yellow edge-8|new|?|-|never|?|none|->',
     ],
     [
-      'is only comparing digests (state "agrees", not "repairing")',
+      'a peer as in sync while anti-entropy only compares digests',
       { ...peer, repairing: true },
       'edge-8|agrees|0|-|3s ago|same|open|-',
     ],
     [
-      'is sending missing changes (state "repairing")',
+      'a peer as "repairing" while it sends missing changes',
       { ...differingPeer, repairing: true, dotsBehind: 1 },
       '<yellow edge-8|repairing|1|-|0ms ago|same|open|->',
     ],
     [
-      'has a wrong clock',
+      'the clock offset of a peer whose clock is wrong',
       { ...peer, clockOffsetMs: -60_000 },
       '<yellow edge-8|agrees|0|-|3s ago|1m behind|open|->',
     ],
     [
-      'was repaired',
+      'the keys and bytes of the last repair with a peer',
       { ...peer, lastReceipt: { ...receipt, outcome: 'repaired' } },
       'edge-8|agrees|0|-|3s ago|same|open|2 keys, 2.0 KiB',
     ],
     [
-      'could not be repaired',
+      'why the last repair with a peer failed',
       { ...differingPeer, lastReceipt: { ...receipt, outcome: 'failed', reason: 'timeout' } },
       '<yellow edge-8|differs|0|-|0ms ago|same|open|failed: timeout>',
     ],
   ]
   for (const [what, one, row] of rows) {
-    it(`shows the table row of a peer that ${what}`, () => {
+    it(`shows ${what}`, () => {
       const options = { columns: 80, rows: 24, style: tagged, footer: '' }
       const lines = renderFrame(sample({ peers: [one] }), undefined, options)
       assert.equal(lines.at(-2)?.replaceAll(/ {2,}/g, '|'), row)

@@ -69,7 +69,7 @@ describe('the screen of "hearsay top"', () => {
       assert.deepEqual(events, ['redraw'])
     }))
 
-  it('quits on q and Ctrl-C, and forwards other keystrokes', () =>
+  it('quits on q and Ctrl-C, and passes other keystrokes to its key handler', () =>
     shown(() => {
       own.stdin.type('aq\x03')
       assert.deepEqual(events, ['a', 'quit', 'quit'])
@@ -89,7 +89,7 @@ describe('the screen of "hearsay top"', () => {
       assert.deepEqual(screen.size, { columns: 80, rows: 24 })
     }))
 
-  it('ignores a terminal that is busy or closed, but no other error', () =>
+  it('ignores write errors only if the terminal is busy or closed', () =>
     shown((screen) => {
       for (const code of ['EAGAIN', 'EIO', 'EPIPE', 'EBADF']) {
         own.writeError = code

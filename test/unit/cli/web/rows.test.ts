@@ -151,7 +151,7 @@ describe('the folder listing of the web UI', () => {
     ])
   })
 
-  it('fills a page of 200 rows by fetching keys in doubling batches after skipping a large folder', async () => {
+  it('restarts with a small batch of keys after a large folder, then doubles the batch size', async () => {
     const numbered = (start: string) => Array.from({ length: 300 }, (_, i) => `${start}${101 + i}`)
     const map = mapOf([...numbered('a/'), ...numbered('k')])
     const { rows, next } = await listRows(map, new Uint8Array(), undefined)

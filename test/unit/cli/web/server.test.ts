@@ -92,7 +92,7 @@ describe('the server of the web UI', () => {
     assert.match(await text(message), /src="page.js"/)
   })
 
-  it("opens any number of sessions for the printed link's token, but only one for a single-use token", async () => {
+  it('accepts its main token repeatedly, but a single-use token only once', async () => {
     const session = `200 {"token":"${token}"}`
     assert.deepEqual([await ask('POST /session'), await ask('POST /session')], [session, session])
     const single = {

@@ -39,7 +39,7 @@ function largestChunk({ bandwidth = Infinity, hasClient = false }): number {
 }
 
 describe('core: the chunks of a pull', () => {
-  it('grow on a fast link while the sending daemon has no clients', () => {
+  it('grow if the link is fast and the sender is otherwise idle', () => {
     assert.equal(largestChunk({}), 8)
   })
 

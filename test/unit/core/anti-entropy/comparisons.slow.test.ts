@@ -46,7 +46,7 @@ describe('digest comparisons', function () {
     assert.ok(exchanges >= EXCHANGES_MAX / 4, `${exchanges} exchanges`)
   })
 
-  it('stay within twice the limit for an idle fleet while gossip delivers continuous writes', () => {
+  it('are limited to about eight per daemon and repair interval during continuous writes', () => {
     const fleet = settledFleet()
     for (let i = 0; i < 500; i++) {
       put(fleet, fleet.random.pick(fleet.nodes), `before ${i}`)
@@ -62,7 +62,7 @@ describe('digest comparisons', function () {
     assert.ok(exchanges <= 2 * EXCHANGES_MAX, `${exchanges} exchanges`)
   })
 
-  it('let a lagging daemon pull from several peers back to back', () => {
+  it('with several peers run back to back when a daemon is behind', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 4 })
     const [late, ...others] = fleet.nodes as [SimNode, ...SimNode[]]
     fleet.startAll()

@@ -64,7 +64,7 @@ const SHAPES = {
 
 for (const [role, newWorld] of Object.entries(SHAPES)) {
   describe(`a ${role === 'member' ? role : `leaf node (${role === 'reader' ? 'read-only' : 'read-write'})`} at its memory limit`, () => {
-    it('exchanges only digests while idle, and does not stop its peer from reporting itself fully synced', () => {
+    it('causes no idle traffic except digests, and its peer stays fully synced', () => {
       const world = overfill(newWorld())
       world.fleet.pass(10 * MINUTE_MS)
       assertIdle(world, newWorld())
@@ -72,7 +72,7 @@ for (const [role, newWorld] of Object.entries(SHAPES)) {
       assert.deepEqual(states, ['complete', 'complete-as-of'])
     })
 
-    it('applies deletes and overwrites, then fetches only enough values to fill the freed memory', () => {
+    it('still accepts a delete or an overwrite, and fetches only enough values to fill the freed memory', () => {
       const world = overfill(newWorld())
       const [, small] = world.nodes
       const { bytes } = traffic(world, () => doApart(world, 'DEL k0', 'SET k1 short'))
@@ -104,7 +104,7 @@ for (const [role, newWorld] of Object.entries(SHAPES)) {
 }
 
 describe('a map at its memory limit', () => {
-  it('exchanges only digests when both replicas are full', () => {
+  it('causes no idle traffic except digests, even if the peer is full too', () => {
     const world = SHAPES.writer()
     world.fleet.split([world.nodes[1]])
     for (const node of world.nodes) {
@@ -116,7 +116,7 @@ describe('a map at its memory limit', () => {
     assertIdle(world, SHAPES.writer())
   })
 
-  it('does not download the skipped values again each time another key is written', () => {
+  it('does not refetch the values that did not fit whenever another key is written', () => {
     const world = overfill(new ExpiryFixture(2))
     const [large, small] = world.nodes
     world.do(large, `SET k0 ${VALUE}${VALUE}`)

@@ -88,7 +88,7 @@ describe('core: the pull scheduler', () => {
     assert.equal(scheduler.nextWakeupAt(), Infinity)
   })
 
-  it('admits only as many pulls as the rate limit lets it serve before they time out', () => {
+  it('admits no pull that would time out waiting for the rate limiter', () => {
     const budget = budgetOf(CHUNK_BYTES / 2)
     const responders: Responder[] = []
     const scheduler = new PullScheduler(budget, SESSIONS_MAX, () => responders)

@@ -23,7 +23,7 @@ function itemOf(counter: number): Item {
   )
 }
 
-describe('when the initiator has far more items than its peer, range reconciliation', () => {
+describe('range reconciliation of a large replica with a small one', () => {
   const items = Array.from({ length: COUNT }, (_, i) => itemOf(i + 1))
   const replica = new Replica(quickHash)
   before(() => {
@@ -62,7 +62,7 @@ describe('when the initiator has far more items than its peer, range reconciliat
     }
   })
 
-  it('eventually compares every item, even if sessions with other peers come in between', () => {
+  it('eventually compares every item, even if interleaved with sessions with other peers', () => {
     for (const every of [1, 7, 24]) {
       const keys = new Set<string>()
       for (let turn = 1; turn <= 60; turn++) {
@@ -72,12 +72,12 @@ describe('when the initiator has far more items than its peer, range reconciliat
     }
   })
 
-  it('compares a whole range at once if its item count is within the per-session limit', () => {
+  it('compares a small range completely in one session', () => {
     const { looked, partial } = compared([listOf([], 0, 1_000 + SIZES.compared)], 1)
     assert.deepEqual({ looked, partial }, { looked: SIZES.compared - 1, partial: false })
   })
 
-  it('reports an item whose contents differ, in every session', () => {
+  it('finds a differing item in every session, despite the limit on compared items', () => {
     const other = items[COUNT >> 1]!
     for (let session = 1; session <= 20; session++) {
       assert.ok(compared([listOf([other])], session).keys.has(other.key))

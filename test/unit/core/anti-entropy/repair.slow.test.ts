@@ -330,7 +330,7 @@ describe('repair', function () {
       })
     }
 
-    it('transfers the remaining items when some actors have items that are rejected', () => {
+    it('transfers all valid items even if some actors have invalid items', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 2 })
       const [a, b] = fleet.nodes
       for (const node of fleet.nodes) fleet.start(node)
@@ -409,7 +409,7 @@ function withFlippedBit(item: Item): Item {
   return new Item(decodeItemHeader(item.envelope), bytes, hashBytes)
 }
 
-describe('a pull that leaves recent writes to gossip', () => {
+describe('omitting recent writes from a pull', () => {
   it('never makes a recently overwritten key appear deleted (R5; seeds 345013 and 350593)', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 2, faults: { gossipLoss: 1 } })
     const [a, b] = fleet.nodes as [SimNode, SimNode]

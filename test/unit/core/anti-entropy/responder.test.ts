@@ -102,8 +102,8 @@ function begun(): {
   return { side, ask, differing: answer.body, first, second }
 }
 
-describe('core: the responder of a two-step pull (compare hashes, then fetch)', () => {
-  it('does not report a value as deleted if it is overwritten between the steps (R5, seed 5024499)', () => {
+describe('core: in an anti-entropy pull,', () => {
+  it('an overwrite between hash comparison and fetch does not look like a delete (R5, seed 5024499)', () => {
     const { side, ask, differing, first, second } = begun()
     side.replace(first, second)
     const request = ask.buildBucketRequest(differing, new Set())
@@ -116,7 +116,7 @@ describe('core: the responder of a two-step pull (compare hashes, then fetch)', 
     assert.equal(side.sent.at(-1)?.type, 'pullEnd')
   })
 
-  it('rejects the fetch with BUSY if it arrives after the session timeout', () => {
+  it('a fetch that arrives after the session timeout is rejected with BUSY', () => {
     const { side, ask, differing, first, second } = begun()
     side.mono = timeoutMs + 1
     side.replace(first, second)

@@ -29,8 +29,8 @@ function flipped(bytes: Uint8Array): Uint8Array {
   return copy
 }
 
-describe('core: an anti-entropy message with one value per key', () => {
-  it('round-trips its keys, values and dots through encoding and decoding', () => {
+describe('core: the decoder for packed anti-entropy items', () => {
+  it('restores the encoded keys, values and dots', () => {
     const { wire, actors } = sent()
     const states = unpackSingleValueKeys(wire, actors, hash)!
     assert.deepEqual(
@@ -43,11 +43,11 @@ describe('core: an anti-entropy message with one value per key', () => {
   })
 
   const spoilings: [string, (item: Uint8Array) => Uint8Array][] = [
-    ['that does not decode', (item) => item.slice(0, 10)],
-    ['with a flipped bit', flipped],
+    ['is truncated', (item) => item.slice(0, 10)],
+    ['has a flipped bit', flipped],
   ]
   for (const [what, corrupt] of spoilings) {
-    it(`loses only the corrupt value if it contains one ${what} (R14, R16)`, () => {
+    it(`keeps the other items if one item ${what} (R14, R16)`, () => {
       const { wire, actors } = sent()
       const envelopes = splitEncodedItems(wire)!
       envelopes[1] = corrupt(envelopes[1]!)
@@ -69,7 +69,7 @@ describe('core: an anti-entropy message with one value per key', () => {
     })
   }
 
-  it('is rejected as malformed when its parallel arrays are inconsistent', () => {
+  it('rejects a message whose arrays have inconsistent lengths', () => {
     const { wire, actors } = sent()
     const { items, lengths, held, checks } = wire
     const decode = (change: Partial<typeof wire>) =>

@@ -11,7 +11,7 @@ function newBudget(): TokenBucket {
   return new TokenBucket(repair, 0)
 }
 
-describe('core: the token bucket that rate-limits anti-entropy', () => {
+describe('core: the anti-entropy rate limiter', () => {
   it('allows a burst of at most one second of tokens', () => {
     const budget = newBudget()
     assert.ok(budget.hasTokens(60_000))
@@ -29,7 +29,7 @@ describe('core: the token bucket that rate-limits anti-entropy', () => {
     assert.ok(budget.hasTokens(at))
   })
 
-  it('delays sending by at most a third of the session timeout, even after a huge burst (R16, seed 608606)', () => {
+  it('waits at most a third of the session timeout, even after a huge burst (R16, seed 608606)', () => {
     const budget = newBudget()
     budget.spend(1_000_000)
     budget.spend(1_000_000)
