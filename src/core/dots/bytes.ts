@@ -15,7 +15,7 @@ export type ActorId = string
  * short strings flat.
  */
 const SHORT_BYTES_MAX = 12
-/** Up to this length, typical of keys and actors, a loop beats `bytesOfLatin1`. */
+/** Up to this length, `fromBinary` copies byte by byte, which is faster than a native call. */
 const LOOP_BYTES_MAX = 64
 
 export function toBinary(bytes: Uint8Array): string {

@@ -25,14 +25,14 @@ import { bucketOf, BUCKETS, PackedVersionVector } from './packed-version-vector.
 export { bucketOf, BUCKETS } from './packed-version-vector.ts'
 
 /**
- * Actors whose counters have no gaps are moved from the Maps to the compact version vector in
- * batches. A batch must exceed this count, and also `GAPLESS_ACTORS_SHARE` of the vector.
+ * How many actors without gaps may wait in the mutable tier. Beyond that, they all move to the
+ * compact version vector. `GAPLESS_ACTORS_SHARE` raises this limit for a large vector.
  */
 const GAPLESS_ACTORS_MAX = 1024
 /**
- * Each batch of actors that joins the compact version vector must exceed this fraction of its size,
- * which keeps the total cost of rebuilds linear. Until then an actor takes about 150 bytes in a
- * Map, an overhead of 2.3 bytes per actor in the vector.
+ * The compact version vector is rebuilt only when it would grow by more than this fraction. That
+ * keeps the total cost of rebuilds linear. A waiting actor takes about 150 bytes, so the overhead
+ * is at most 150 / 64 = 2.3 bytes per actor in the vector.
  */
 const GAPLESS_ACTORS_SHARE = 1 / 64
 /** Maximum number of actors with a pending hash update. Bounds memory during a long pull. */
@@ -69,7 +69,10 @@ export abstract class CausalContextView implements Iterable<[ActorId, Intervals]
    * gaps. There is one Map for each bucket (first byte of the actor id).
    */
   protected open: (ActorBucket | undefined)[]
-  /** The immutable tier of the context: the highest counter of each actor that has no gaps. */
+  /**
+   * The immutable tier of the context: a plain version vector. An entry (actor, n) means that the
+   * counters 1 to n were all seen.
+   */
   protected packed: PackedVersionVector
   protected dotCount: number
   protected missingCount: number

@@ -1,8 +1,8 @@
 /**
  * Converts the number of stored items in a key range into the number of keys, in O(log n).
  *
- * Invariant: after a commit, only keys that do not count as exactly one item have entries here:
- * collections, keys with several siblings, and tombstones. So a plain string costs nothing.
+ * A plain string is one key and one item, so it needs no entry here. Invariant: after a commit,
+ * only collections, keys with several siblings, and keys with tombstones have entries.
  */
 import { compareBinaryStrings } from '../../dots/bytes.ts'
 import { KIND_COUNTER, KIND_REGISTER } from '../../map/item.ts'
@@ -21,9 +21,12 @@ function compareExtraItems(a: ExtraItem, b: ExtraItem): number {
 }
 
 export class KeyRangeCountIndex {
-  /** Keys that have only subkeys, such as hashes and sets. An item count misses these keys. */
+  /** The keys of collections. Their items are stored under subkeys, outside the counted range. */
   readonly #collectionKeys = new RangeIndex<string>({ compare: compareBinaryStrings })
-  /** The items that an item count overcounts: all siblings but one, and those of deleted keys. */
+  /**
+   * The items to subtract from an item count to get a key count. A key with three siblings has two
+   * entries here. Each tombstone of a deleted key has one.
+   */
   readonly #extraItems = new RangeIndex<ExtraItem>({ compare: compareExtraItems })
   readonly #keysWithUnknownKinds = new Set<string>()
 

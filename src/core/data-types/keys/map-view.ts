@@ -100,9 +100,8 @@ export function createCommittedView(replica: Replica): MapView {
 }
 
 /**
- * How many non-matching items a scan skips before it checks whether it has passed the end of the
- * collection. That check decodes the item's key, which takes several times as long as the
- * predicate's test of the expiry time.
+ * A scan that skips items checks for the end of the collection only once per this many items. The
+ * check must decode the item's key, which is several times slower than skipping the item.
  */
 const SKIPPED_ITEMS_MAX = 100
 
@@ -116,9 +115,11 @@ interface SubkeyRange {
 type ItemPredicate = (item: Item) => boolean
 
 /**
- * Iterates the internal keys of the elements that have an item matching `isWanted`, or an
- * uncommitted change. New elements come last, unsorted: a write often needs only the first result,
- * and sorting for each write of a commit would take quadratic time.
+ * Iterates the subkeys of a collection's elements. A modified element is always included. Any other
+ * element is included only if one of its items matches `isWanted`.
+ *
+ * New elements come last, unsorted. A commit can call this function once per write, so sorting
+ * would make the commit quadratic.
  */
 export function* findSubkeys(
   view: MapView,

@@ -21,8 +21,9 @@ class CollectionMetadata {
   /** 1 if the key has a TTL subkey of data format 1 (type tag `t`), and otherwise 0. */
   t = 0
   /**
-   * The subkeys of the elements that a counter reset may hide: each has a tombstone beside other
-   * items. A read removes an element from this set if it proves to be visible.
+   * The subkeys of the elements that have both a tombstone and other items. The tombstone may
+   * cancel those items, so such an element may be invisible. Reads drop the visible elements from
+   * this set.
    */
   declare doubtful?: Set<string>
   /** A lower bound of the expiry times of all fields and members, in wall-clock milliseconds. */
@@ -30,8 +31,8 @@ class CollectionMetadata {
   /** The subkey of the element that the last emptiness check found visible. It may be stale. */
   declare shown?: string
   /**
-   * The subkey after which the delete of a large collection resumes in the next commit. It is only
-   * a hint: earlier elements were deleted, but may have been written again.
+   * The last subkey that a multi-commit delete has removed. The next commit resumes there, and then
+   * rescans from the start, because clients may have written elements in the meantime.
    */
   declare cleared?: string | undefined
   /**
@@ -53,9 +54,11 @@ export class SubkeyCountIndex {
   /** The total over all keys: one subkey per stored element, and one per data format 1 TTL. */
   #subkeyCount = 0
   /**
-   * The number of user keys that begin with the reserved prefix `00 FF`, which old releases
-   * allowed. Such keys can sort between subkeys. Keys of Redis databases 1 to 15 are not counted,
-   * because they sort before all subkeys.
+   * The number of user keys that begin with `00 FF`, the prefix now reserved for subkeys. Old
+   * releases allowed such keys. While any exist, a key scan cannot skip the whole subkey range.
+   *
+   * Keys of Redis databases 1 to 15 also have this prefix. They sort before all subkeys, so they
+   * are not counted.
    */
   #reservedPrefixKeyCount = 0
 
@@ -82,8 +85,8 @@ export class SubkeyCountIndex {
   }
 
   /**
-   * Updates the counts for an added item, which must not be a tombstone. Returns the user key if
-   * this item gives that key its first counted subkey.
+   * Updates the counts for an added item, which must not be a tombstone. If the item's user key is
+   * new to this index, returns that key.
    */
   recordAddedItem(item: Item, isFirstSibling: boolean): string | undefined {
     if (!isSubkey(item.key)) return undefined
@@ -135,8 +138,8 @@ export class SubkeyCountIndex {
   }
 
   /**
-   * Records whether an element has a tombstone beside other items. A read must merge those items to
-   * learn whether the element is visible.
+   * Records whether an element has both a counter tombstone and other items. The tombstone may
+   * cancel those items, so a read must check whether the element is still visible.
    */
   setMayBeHiddenByReset(subkey: string, mayBeHidden: boolean): void {
     const counts = this.#countsByKey.get(userKeyOf(subkey))

@@ -33,8 +33,8 @@ export function unexpiredSiblingsForWrite(
 }
 
 /**
- * Iterates the key itself and then the subkeys of its elements, resuming after `last`. With
- * `isWanted`, it skips elements that have neither a matching item nor a pending change.
+ * Yields `key`, and then the subkeys of its elements. Pass `last` to resume after that internal
+ * key. `isWanted` filters the elements by their items, but modified elements are always yielded.
  */
 export function* internalKeysAfter(
   view: MapView,

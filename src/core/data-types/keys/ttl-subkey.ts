@@ -15,7 +15,7 @@ import {
 import { encodeSubkey } from './subkeys.ts'
 import type { MapView } from './map-view.ts'
 
-/** Whether a key has expired, and which of its key generations (lifetimes) reads must hide. */
+/** Whether a key has expired, and the ids of its expired key generations (earlier lifetimes). */
 interface Format1TtlState {
   isExpired: boolean
   expiredGenerationIds: ReadonlySet<number>

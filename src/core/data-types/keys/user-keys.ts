@@ -123,8 +123,9 @@ function* stringKeysFrom(replica: Replica, from: string): Generator<string, unde
 }
 
 /**
- * Where a scan continues after it has met a subkey. It skips all subkeys at once, unless user keys
- * with the reserved prefix lie between them. Then it skips only this key's subkeys of this type.
+ * Returns where a scan of user keys continues after meeting a subkey: normally after all subkeys.
+ * But old releases allowed user keys that sort between subkeys. If the map has such keys, the scan
+ * skips only the current collection.
  */
 function seekTargetPastSubkeys(replica: Replica, { key, tag }: ParsedSubkey): string {
   if (!replica.subkeyCounts.hasReservedPrefixKeys) return AFTER_SUBKEYS
@@ -218,8 +219,9 @@ function subkeysLowerBound(key: string): string {
 }
 
 /**
- * Counts the visible elements of a collection. It scans them only if some may be hidden, because
- * watchers, for example, read the size of a large key after each change.
+ * Counts the visible elements of a collection. Watchers read the size after each change, so a scan
+ * would be too slow. This function therefore uses stored counts, unless some elements may have
+ * expired.
  */
 export function countVisibleElements(
   replica: Replica,
@@ -301,8 +303,8 @@ function* decodeVisibleMembers(
 }
 
 /**
- * Counts the stored elements with this subkey prefix that are invisible because a counter reset
- * cancelled all their increments. `candidates`: the subkeys with a tombstone beside other items.
+ * Counts the elements of one collection whose increments were all cancelled by a counter reset.
+ * Such elements are stored but invisible. Only the subkeys in `candidates` are checked.
  */
 function countElementsHiddenByReset(
   replica: Replica,
@@ -313,8 +315,8 @@ function countElementsHiddenByReset(
   let count = 0
   for (const name of candidates ?? []) {
     const items = replica.findSiblings(name)
-    // Reading at time 0 applies all tombstones, expired or not. If the element is visible even
-    // then, its tombstones can never hide it, so stop tracking it.
+    // At time 0, no tombstone has expired. An element that is visible despite all its tombstones
+    // need not be checked again.
     if (mergeSiblings(items, 0) !== undefined) candidates!.delete(name)
     else if (name.startsWith(prefix) && mergeSiblings(items, wallMs) === undefined) count++
   }

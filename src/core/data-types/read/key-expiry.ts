@@ -66,7 +66,7 @@ function computeKeyExpiry(
 }
 
 /**
- * Returns the time at which a key expires, or `from` if it is already invisible then. It loops,
+ * Returns the first time, at or after `from`, at which the key is invisible. The loop is needed
  * because a concurrent value may become visible when the winning value expires.
  */
 function visibleUntil(view: MapView, key: string, from: number): number {
@@ -93,9 +93,11 @@ function nextConcurrentExpiry(view: MapView, key: string, afterMs: number): numb
 }
 
 /**
- * The latest expiry time among a key's string and element items; `NEVER` in data format 2. In data
- * format 1 these items can expire although the key has no TTL: the TTL may not have arrived yet, or
- * may have been removed under a wrong clock.
+ * The latest expiry time among a key's items; `NEVER` in data format 2.
+ *
+ * Data format 1 stores a key's TTL as a separate item, and each value has an expiry time too. So
+ * the values can expire while the TTL item is missing: it may not have replicated yet, or a daemon
+ * with a wrong clock may have removed it.
  */
 function maxItemExpiry(view: MapView, key: string): number {
   if (view.format > 1) return NEVER

@@ -85,10 +85,9 @@ function elementScoreOf(items: readonly Item[], tag: PartTag, wallMs: number): n
 }
 
 /**
- * The times at which a member's score changes without any write. A counter reset leaves a tombstone
- * that cancels earlier increments. Compaction normally copies the reset into the items of those
- * increments (K3 repeat-resets). If the tombstone expires first, the increments count again
- * (K14 rank-index).
+ * The times at which a member's score changes without any write (K14 rank-index). This happens when
+ * a tombstone expires: the increments that it cancelled count again. Normally compaction prevents
+ * that, by marking those increments as cancelled in time (K3 repeat-resets).
  */
 function scoreChangeTimes(items: readonly Item[], tag: PartTag): number[] {
   if (items.length < 2) return []
@@ -112,9 +111,9 @@ function hasExpiredStateChanged(
 }
 
 /**
- * Marks the elements that the rank index must re-read for a view whose uncommitted writes are
- * listed in `logs`. These are the elements in applied logs that the view lacks, and those in log
- * entries that the index has not applied yet.
+ * Marks the elements that a rank index must re-read to match a view. `logs` lists the view's
+ * uncommitted writes. An element is stale in two cases: the index has not applied one of these
+ * writes, or the index has applied a write of another view.
  */
 function markStaleElements(
   { staleSubkeys, appliedLogs }: RankIndex,

@@ -94,7 +94,10 @@ export function mergeSiblings(items: readonly Item[], wallMs: number): MergedVal
   return { register, registers, counts, number }
 }
 
-/** Whether these siblings merge into a visible value. A lone counter item is not decoded. */
+/**
+ * Whether these siblings merge into a visible value. For a single counter item, a fast path answers
+ * without decoding the item.
+ */
 export function hasVisibleValue(items: readonly Item[], wallMs: number): boolean {
   const [only] = items
   if (items.length !== 1 || only!.kind !== KIND_COUNTER)
@@ -199,8 +202,8 @@ export function visibleKeyGenerationDeadlines(
   }
   const generations = view.hasKinds ? keyGenerationsWithElements(view, key) : []
   if (generations.length === 0) return deadlines
-  // Overwriting a collection with a string can leave incremented elements stored, but cancelled by
-  // tombstones. If no element is visible, the deadlines of the elements must not count.
+  // A hash can still have stored fields after SET has overwritten it: a counter field is cancelled
+  // by a tombstone, not removed. So ignore the elements' deadlines if no element is visible.
   const isTypeVisible = ({ tag }: { tag: PartTag }): boolean =>
     hasVisibleElements(view, { key, tag, generations }, wallMs)
   if (string !== undefined && !COLLECTION_TYPES.some(isTypeVisible)) return deadlines
@@ -267,8 +270,8 @@ export function hasVisibleElements(
   const isLive = ({ deadline, counts }: KeyGenerationSummary): boolean =>
     deadline > wallMs && counts.format2ByType[tag] > 0
   if (generations.some(isLive)) {
-    // An unexpired element is stored. Only the tombstone of a counter reset could hide it, so
-    // without tombstones no scan is needed.
+    // An unexpired element is stored. It is visible, unless it is a counter that a tombstone has
+    // cancelled. So without tombstones no scan is needed.
     if (!BY_TAG[tag].hasCounters || generations.every(({ counts }) => counts.tombstoneCount === 0))
       return true
   } else {
@@ -320,7 +323,8 @@ function scanForVisibleElement(
     const next = visibleElements(view, key, tag, wallMs, after).next().value
     return next && encodeSubkey(key, tag, next.field)
   }
-  // Check the most recently changed element first: all earlier changes may be deletes.
+  // Try the last changed element first. If a transaction deletes many elements and then adds one,
+  // this avoids a scan over the deleted elements.
   const latest = view.logs(key, tag).at(-1)?.at(-1)
   if (latest !== undefined && isElementVisible(latest)) return true
   const prefix = subkeyPrefix(key, tag)

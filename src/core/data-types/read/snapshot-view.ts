@@ -109,8 +109,8 @@ export class SnapshotView implements MapView {
   }
 
   /**
-   * The size of a collection in the snapshot. Unless a TTL has changed, it adjusts the current size
-   * by reading only the elements that were modified since.
+   * The size of a collection in the snapshot. This is the current size, corrected for the elements
+   * modified after the snapshot. If the key's TTL has changed, a full scan may be needed instead.
    */
   countElements(key: string, tag: PartTag, wallMs: number): number {
     if (isOrderedPartTag(tag)) return getRankIndex(this, key, tag, wallMs).size

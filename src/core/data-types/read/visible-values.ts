@@ -48,7 +48,7 @@ export function readVisibleValues(
   wallMs: number,
   snapshot?: SnapshotView,
 ): VisibleValue[] {
-  // A client may guess the internal key of a collection element, but must not read it as a key.
+  // Do not let a client read a collection element by passing its internal key as a user key.
   if (replica.hasKinds && parseSubkey(key) !== undefined) return []
   const view = snapshot ?? createCommittedView(replica)
   const siblings = unexpiredSiblings(view, key, key, wallMs)
@@ -91,8 +91,8 @@ export function visibleValuesOfSiblings(siblings: readonly Item[], wallMs: numbe
   const registers = merged.registers.map(toVisibleValue)
   const counter = visibleCounterValue(merged, visible)
   if (counter === undefined) return [...registers, ...unknown.map(toVisibleValue)]
-  // If the winning string is a number, the counter's value includes it, so it is not listed again.
-  // A string that is not a number wins over the counter.
+  // Increments add to a numeric string: SET 5 and INCR give one counter of 6. So omit the winning
+  // string if it is a number. Any other string wins over the counter.
   const rest = merged.number === undefined ? registers : registers.slice(1)
   const isCounterFirst = merged.number !== undefined
   return [

@@ -131,8 +131,8 @@ export function writeIncrement(txn: WriteTransaction, target: WriteTarget, by: I
     mergeCounterStates(items.map(counterStateOfItem)),
     by,
   )
-  // It is safe to reject here, because nothing is written yet: the code above writes only for a new
-  // key, which cannot exceed this limit.
+  // This rejection leaves no partial write. The code above writes only when it recreates an expired
+  // key, and a new counter never exceeds the limit.
   if (counts.plus.size > SHARDS_PER_DAEMON_MAX) throw counterStateTooLargeError()
   txn.replaceItems(name, gone, { kind: KIND_COUNTER, counts, isIncrement: true, ...ttl })
 }

@@ -52,8 +52,8 @@ export function setField(
 }
 
 /**
- * Like HSET, but keeps the field's current values as siblings, so that an import can restore them.
- * Returns whether the field is new.
+ * Like HSET, but adds the value as a sibling instead of overwriting the field. An import uses this
+ * to restore a field that had several concurrent values. Returns whether the field is new.
  */
 function addFieldSibling(
   txn: WriteTransaction,
@@ -82,8 +82,8 @@ function addFieldSibling(
 }
 
 /**
- * A write with `stampAfter` gets the timestamp one tick after the given one. So a rewrite of `item`
- * that passes this result keeps the item's timestamp, and stays older than the field's new value.
+ * Returns the timestamp one tick before the item's. A write adds one tick to `stampAfter`, so
+ * passing this result preserves the item's timestamp.
  */
 function timestampOneTickBefore({ ms, tick }: Item): Stamp {
   return { ms, tick: tick - 1 }

@@ -33,19 +33,18 @@ export type ListEnd = 'left' | 'right'
 /** Positions per millisecond. At a higher push rate, positions run ahead of the clock. */
 const POSITIONS_PER_MS = 2n ** 16n
 /**
- * The upper limit of the timestamp in a list position. It is half of the encodable range, so that
- * there is room to push after an element from a clock that is far ahead.
+ * List positions are computed from the clock, capped at this value: half of the encodable range. So
+ * even a clock that is far ahead leaves free positions for later pushes.
  */
 const POSITION_MS_MAX = 2 ** 46
 /**
- * List positions are derived from the time of the push. A position more than 10 s in the future is
- * assumed to come from a wrong clock. After a position that is ahead by less, pushes take
- * consecutive positions until the local clock catches up.
+ * List positions are computed from the time of the push. A position more than 10 s in the future is
+ * assumed to come from a wrong clock. `makeElementIdPrefix` handles that case.
  */
 const POSITION_AHEAD_MAX = 10_000n * POSITIONS_PER_MS
 /**
- * The length of a list element id that has a timestamp after its position. Normal ids are one byte
- * longer, so the length tells the two apart.
+ * The length of an element id in the timed layout (see the top of this file). Ids in the normal
+ * layout have 32 bytes, so the length identifies the layout.
  */
 const TIMED_ID_BYTES = 31
 const POSITION_ZERO = 2n ** 63n
@@ -119,12 +118,12 @@ function elementAtEnd(ranks: ReadonlyRankIndex, end: ListEnd): RankedElement | u
 }
 
 /**
- * Builds the id prefix shared by the elements of one push: normally a time-based position, then the
- * actor.
+ * Builds the id prefix shared by the elements of one push. Normally the prefix is a position,
+ * computed from the clock, followed by the actor.
  *
- * A wrong clock may have put the last element's position far in the future. Counting up from there
- * would no longer order concurrent pushes by time. So all later pushes share the next position, and
- * the prefix has a timestamp after the position to order them.
+ * If a wrong clock has put the last element far in the future, new positions cannot follow the
+ * clock. New elements then all get the same position, just beyond that element. An extra time field
+ * in the prefix keeps them ordered by time.
  */
 function makeElementIdPrefix(
   { wall, actor }: WriteTransaction,

@@ -1,12 +1,12 @@
 /**
  * Limits the work of one command in one commit, so that a large command does not block the daemon.
  *
- * A potentially large command calls `yieldIfFull` wherever it may be interrupted. If it yields, its
- * mutations so far are committed, and it is called again in the next commit. Each such call is a
- * *step*. An atomic write never yields: it is rejected if it is too large.
+ * A large command calls `yieldIfFull` at each point where it may be interrupted. If the command
+ * yields, its mutations so far are committed, and it is called again in the next commit. Each such
+ * call is a *step*. An atomic write, such as MULTI, never yields: it is rejected if it is too
+ * large.
  *
- * A client's command yields only where an atomic write would be rejected. So a command that is
- * atomic inside MULTI is also atomic outside it.
+ * A client's command that is small enough for MULTI is also atomic outside MULTI.
  */
 import type { Change } from '../../map/change.ts'
 import type { WriteLimits } from '../../map/write-rejection.ts'
@@ -15,14 +15,16 @@ import type { WriteMemoryBudget } from './memory-budget.ts'
 import type { Mutation } from './transaction-view.ts'
 import { RefusedWrite } from './refusals.ts'
 
-/** A command that may be split yields after this many mutations, or bytes of new items. */
+/** A multi-commit command makes about this many mutations in each commit. */
 export const STEP_MUTATIONS_MAX = 1_000
+/** A multi-commit command writes about this many bytes of new items in each commit, at most. */
 const STEP_BYTES_MAX = 4 * 1024 * 1024
 /**
- * The work limit for each commit of a very large command: about 8 ms. The core has no clock, so
- * work is counted in units of one element removal. During V8's heap marking the same work takes
- * several times as long. A lower limit would waste CPU time: a commit and its message cost as much
- * as 200 removals.
+ * The work limit for each commit of a very large command. The core has no clock, so one unit of
+ * work is the removal of one element. The limit equals about 8 ms, or several times that during a
+ * V8 garbage collection.
+ *
+ * A lower limit would waste CPU time: each commit has a fixed cost of about 200 units.
  */
 const SHORT_STEP_WORK = 750
 const ATOMIC_MUTATIONS_MAX = 10_000
@@ -101,9 +103,8 @@ export class CommitWorkLimit {
   }
 
   /**
-   * Allows the command to be split over several commits even if it would fit in one. Clients must
-   * not see a partial result. So use this only for internal work, or if the caller rolls the
-   * interrupted work back.
+   * Allows the command to span several commits even if it would fit in one. Clients could then see
+   * a partial result. So call this only in background work, or roll the command back if it yields.
    */
   allowSplit(): void {
     this.#maySplit = true

@@ -76,8 +76,8 @@ function putString(
     until === 'keep'
       ? chooseKeyLifetime(txn, key, visibleKeyType(txn, key, txn.wall) !== undefined)
       : newKeyLifetime(until)
-  // A string without a TTL omits the key generation id, and so is encoded as in data format 1. But
-  // if the key still has a TTL in that format, the id is needed, or the old TTL could hide the
+  // A string without a TTL normally omits the key generation id. The exception is a key that still
+  // has a TTL from data format 1. That TTL applies to items without an id, so it could hide the new
   // string.
   const isPlain =
     lifetime.generation === OWN_GENERATION &&
@@ -165,9 +165,8 @@ export function putElement(
   const lifetime = cachedTypeAndLifetime(txn, key)?.lifetime ?? chooseKeyLifetime(txn, key, exists)
   const gone = replaceWithTombstones(txn, key, name, unexpiredItems(txn, key, name))
   txn.replaceItems(name, gone, value === undefined ? { lifetime } : { value, lifetime })
-  // Do not cache these two generation ids. `OWN_GENERATION` is only a placeholder for a new id.
-  // `GENERATION_ZERO` stands for items in data format 1, and its deadline depends on which of them
-  // remain.
+  // `OWN_GENERATION` cannot be cached, because it is only a placeholder for a new id. Neither can
+  // `GENERATION_ZERO`, because its deadline can change whenever a data format 1 item is replaced.
   if (lifetime.generation === OWN_GENERATION || lifetime.generation === GENERATION_ZERO) return
   txn.lastElementWrite = { key, kind, lifetime, next: txn.nextCounter }
 }
@@ -293,8 +292,9 @@ export function removeItems(
 }
 
 /**
- * EXPIRE and PERSIST: writes one expiry record (an item with the new deadline) for each unexpired
- * generation of the key, without rewriting the values (E2 expiry-record).
+ * EXPIRE and PERSIST: stores the new deadline in an expiry record, without rewriting the values (E2
+ * expiry-record). If several daemons created the key concurrently, it has several lifetimes (key
+ * generations), and each gets its own record.
  */
 function setExpiry(
   txn: WriteTransaction,

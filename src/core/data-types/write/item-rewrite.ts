@@ -66,9 +66,9 @@ export function keyLifetimeForRewrite(txn: WriteTransaction, item: Item): KeyLif
 }
 
 /**
- * Returns `item` and the siblings that duplicate it, which concurrent rewrites leave behind. An
- * equal sibling from another lifetime of the key is not a duplicate, because that lifetime may
- * still be live on a peer.
+ * Returns `item` and its duplicates among `siblings`. Duplicates arise when two daemons rewrite the
+ * same item concurrently. Equal items from different lifetimes of the key are not duplicates,
+ * because they can expire at different times.
  */
 function findDuplicateSiblings(
   txn: WriteTransaction,

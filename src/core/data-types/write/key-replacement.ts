@@ -31,8 +31,8 @@ const SCANNED_ELEMENTS_MAX = 5_000
 /** The members of a new set or sorted set. */
 export interface NewCollection<T> {
   /**
-   * Called once, before the first write. The result may be iterated in later commits, so it must
-   * not depend on the map.
+   * Returns the new members. Called once, before the first write. The iterable must not read the
+   * map lazily, because it may be consumed in later commits.
    */
   read: (txn: WriteTransaction) => Iterable<T>
   tag: PartTag

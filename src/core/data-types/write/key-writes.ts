@@ -47,7 +47,8 @@ export function removeElementsByRank(
   if (progress.ranked === undefined && !checkKeyType(txn, key, [BY_TAG[tag].kind])) return 0
   const ranks = getRankIndex(txn, key, tag, txn.wall)
   const state = (progress.ranked ??= { parts: select(ranks), at: 0, removed: 0 })
-  // Only large removals yield, because an interrupted pipeline takes one commit per command.
+  // A yield ends the commit. If small removals yielded too, a pipeline of them could take one
+  // commit per command.
   const isLarge = state.parts.length > STEP_MUTATIONS_MAX
   txn.step.splitIfTooLarge(state.parts.length)
   for (; state.at < state.parts.length; state.at++) {

@@ -74,8 +74,8 @@ export function requireMemoryForNewMembers(
  * its first commit, the command may reuse the memory that it has freed. It may also grow the map up
  * to the higher limit that applies to writes from peers.
  *
- * The higher limit depends on the free heap, which the command's own garbage reduces. So that limit
- * is read only once, in the first commit.
+ * The higher limit is read only once, in the first commit. It depends on the free V8 heap, so the
+ * command's temporary allocations would otherwise lower the limit midway.
  */
 export function withRelaxedMemoryLimit<T>(command: Command<T>): Command<T> {
   let capacity: number | undefined

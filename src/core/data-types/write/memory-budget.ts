@@ -178,8 +178,8 @@ export function netGrowthBytes(mutations: readonly Mutation[]): number {
     let growth =
       item === undefined || item.kind === KIND_EXPIRY_RECORD ? 0 : estimateItemBytes(item)
     for (const one of gone) growth -= estimateItemBytes(one)
-    // A tombstone can be larger than the counts that it replaces, but a delete must never be
-    // rejected.
+    // A tombstone can be larger than the counter items that it replaces. Count that growth as zero,
+    // so that a full map never rejects a delete.
     bytes += item !== undefined && isTombstone(item) ? Math.min(0, growth) : growth
   }
   return bytes

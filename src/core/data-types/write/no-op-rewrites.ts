@@ -53,7 +53,7 @@ function isSingleKeyGeneration(items: readonly Item[]): boolean {
 function areMergedValuesEqual(a: MergedValue | undefined, b: MergedValue | undefined): boolean {
   if (a === undefined || b === undefined) return a === b
   if (a.number !== b.number || a.registers.length !== b.registers.length) return false
-  // `number` misses increments of a sorted set score, so compare the float increments too.
+  // `MergedValue.number` does not always reflect ZINCRBY, so compare the float increments too.
   if (counterFloatPart(a.counts) !== counterFloatPart(b.counts)) return false
   return a.registers.every((one, index) => hasSameTimestampAndValue(one, b.registers[index]!))
 }

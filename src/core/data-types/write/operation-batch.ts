@@ -30,9 +30,9 @@ export interface LocalResult extends MutationDots {
   dot: Dot | undefined
   superseded: number
   /**
-   * More dots for the version token that the client gets back. After a put or a delete, these are
-   * the dots of all siblings that the key now has. After any other write, they are the dots of all
-   * its mutations but the last.
+   * The dots for the client's version token, in addition to `dot`. For a put or a delete, these are
+   * the dots of the key's current siblings. For any other write, these are the dots of the
+   * mutations before `dot`.
    */
   held: Dot[]
   /** The response of a data type operation. */

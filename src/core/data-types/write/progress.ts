@@ -16,8 +16,9 @@ export interface TtlRewriteProgress {
   /** The cursor for resuming: the last internal key whose items were given the new expiry. */
   subkey?: string | undefined
   /**
-   * The expiry times that the rewritten items had before. Each also encodes a key generation id,
-   * which the new TTL must list as live.
+   * The old expiry times of the rewritten items. Data format 1 encodes a key generation id in each
+   * expiry time. The new TTL item stores these ids, to tell peers that those generations have not
+   * expired.
    */
   generations?: Set<number>
   /**
@@ -26,13 +27,14 @@ export interface TtlRewriteProgress {
    */
   generationsNamed?: number
   /**
-   * Whether the first pass over the key's items is done. A second pass covers concurrent writes.
+   * Whether the first pass of rewriting the items' expiry times is done. A second pass then
+   * rewrites the items that other writers added in the meantime.
    */
   isRenewed?: boolean
 
   /**
-   * The wall-clock time at which the conversion to data format 2 began. Items visible then are
-   * converted even if their old TTL ends meanwhile.
+   * The wall-clock time at which the conversion to data format 2 began. Expiry is checked against
+   * this time, so that no item expires in the middle of the conversion.
    */
   convertsAt?: number
   /** The cursor for resuming: the last internal key that was converted to data format 2. */
@@ -51,7 +53,10 @@ export interface WriteProgress extends TtlRewriteProgress {
    * (E4 delete-includes-expired), but reports the key as missing.
    */
   foundNothing?: boolean
-  /** Whether EXPIRE or PERSIST is past its first phase, which stores the new deadline. */
+  /**
+   * Whether EXPIRE or PERSIST has written its expiry records, or found that it needs none. A
+   * resumed command then skips that step.
+   */
   hasRecords?: boolean
   /** Whether EXPIRE was given a deadline in the past, and so deletes the key. */
   isDelete?: boolean

@@ -80,8 +80,8 @@ function isFromNewerRelease({ field }: Item): boolean {
 }
 
 /**
- * Replaces or deletes only those values of the key whose dots are in `observed`. If the key was
- * once a counter, the record of its reset is preserved (K1 observed-reset).
+ * Replaces or deletes only those values of the key whose dots are in `observed`. If a deleted
+ * counter has left a tombstone under the key, its increments stay cancelled (K1 observed-reset).
  */
 function writeWithVersionToken(
   txn: WriteTransaction,

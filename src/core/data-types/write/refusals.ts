@@ -46,8 +46,9 @@ export function checkKeyLengthLimit(view: MapView, internalKey: string): void {
 }
 
 /**
- * Builds the error message for an internal key that is too long. The message gives the length that
- * the client sent, and the limit minus the encoding overhead.
+ * Builds the error message for an internal key that is too long. An internal key has extra bytes
+ * that the client never sees. So the message subtracts those bytes from both the actual length and
+ * the maximum length.
  */
 function formatKeyLengthError(internalKey: string, length: number): string {
   const subkey = parseSubkey(internalKey)

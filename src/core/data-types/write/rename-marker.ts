@@ -1,13 +1,15 @@
 /**
  * A marker that records an unfinished multi-commit RENAME (K20 rename-marker).
  *
- * RENAME normally clears the destination first. A retry after a crash must not do so, because the
- * destination has the only copy of the elements already moved. The marker identifies such a retry.
- * It stores the generation ids of both keys. A key gets a new id whenever it is recreated, so
- * recreating either key invalidates the marker.
+ * RENAME normally clears the destination first. After a crash, that would lose the elements already
+ * moved. So a retried RENAME that finds the marker keeps the destination.
  *
- * The marker is stored under the source key, disguised as a counter tombstone that cancels nothing.
- * So every release replicates it, hides it from clients, and drops it after `TOMBSTONE_RETENTION_MS`.
+ * The marker stores the generation ids of both keys. A key gets a new id whenever it is recreated,
+ * so recreating either key invalidates the marker.
+ *
+ * The marker is stored under the source key, as a counter tombstone that cancels nothing. Older
+ * versions of hearsay therefore handle it too: they replicate it, hide it from clients, and drop it
+ * after `TOMBSTONE_RETENTION_MS`.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */

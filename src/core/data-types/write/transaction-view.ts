@@ -94,8 +94,8 @@ export class TransactionView implements MapView {
 
   *subkeys(key: string, tag: SubkeyTag, after = ''): Generator<string> {
     const change = this.#change
-    // The pending commit also lists elements that an earlier write in it has deleted. If this
-    // transaction has recreated such an element, the second loop must not yield it again.
+    // The first loop also yields deleted elements. The second loop yields the elements that this
+    // transaction created. A recreated element is in both groups, and must be yielded only once.
     const yielded = new Set<string>()
     if (change.subkeys.hasNonStringItems) {
       for (const name of change.subkeys.listSubkeys(key, tag, after)) {
@@ -118,7 +118,10 @@ export class TransactionView implements MapView {
     ]
   }
 
-  /** The same internal keys as `changed` returns, as append-only logs in write order. */
+  /**
+   * The modified subkeys of a collection, in write order. There are up to two append-only logs: one
+   * for the pending commit, and one for this transaction.
+   */
   logs(key: string, tag: SubkeyTag): readonly (readonly string[])[] {
     const prefix = subkeyPrefix(key, tag)
     return [

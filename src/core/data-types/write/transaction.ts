@@ -65,8 +65,8 @@ export interface TransactionHost {
   hash: Hash
   limits: WriteLimits
   /**
-   * The key prefixes for which a put's TTL is always fixed, that is, cannot be changed later. They
-   * come from the setting `expiry.fixedPrefixes`, converted to binary strings.
+   * The setting `expiry.fixedPrefixes`, as binary strings. A put under one of these key prefixes
+   * gets a fixed TTL, which no later command can change.
    */
   fixedPrefixes?: readonly string[]
   /** Whether the write must fit in one commit. */
@@ -115,9 +115,9 @@ export class WriteTransaction extends TransactionView {
   /** Whether this transaction's deletes are garbage collection (E17 lost-extension-alarm). */
   isCollecting = false
   /**
-   * Set if this transaction purges expired items before any peer has confirmed the local clock. All
-   * those items expire at or before this wall-clock time. If a peer's clock shows that the time has
-   * not come yet, the purge is revoked (E19 tentative-removal).
+   * The wall-clock time by which all items that this transaction purges have expired. Set only
+   * while no peer has confirmed the local clock. If that clock proves to be fast, and this time is
+   * still in the future, the purge is undone (E19 tentative-removal).
    */
   tentativeExpiry: number | undefined
   /**
@@ -235,8 +235,8 @@ export class WriteTransaction extends TransactionView {
   }
 
   /**
-   * Adds the mutations to the commit, if the map has room for them. Returns the deltas to broadcast
-   * once the commit is durable.
+   * Adds the mutations to the commit, and returns their deltas. The caller must not broadcast the
+   * deltas until the commit is durable. Throws `RefusedWrite` if the map has no room.
    */
   apply(): { deltas: Delta[]; removed: Dot[] } {
     const { change, writer } = this.#host
