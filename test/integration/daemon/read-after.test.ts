@@ -47,7 +47,7 @@ describe('a version token', function () {
 
   const addressOf = async (daemon: Daemon): Promise<string> => (await daemon.status()).addresses[0]!
 
-  it('from another daemon blocks a read with `after` until the write arrives, also for collections and no-op writes', async () => {
+  it('passed as `after` makes a read wait until the daemon has every write that the token covers', async () => {
     const changes = Object.entries(CHANGES).map(([key, of]) => [key, ...of(utf8(key))] as const)
     const writer = await daemons.start('writer', SETTINGS)
     await writer.write(changes.flatMap(([, first]) => first))
@@ -91,7 +91,7 @@ describe('a version token', function () {
     }
   })
 
-  it('obtained before a string was written does not let a put overwrite that string (tokens of a set and of a no-op delete)', async () => {
+  it('does not let a put overwrite a value that was written after the token was issued', async () => {
     const [daemon, key] = [await daemons.start('alone', SETTINGS), utf8('k')]
     await daemon.write([{ op: 'sadd', key, member }])
     const ofSet = daemon.get(key)!.token

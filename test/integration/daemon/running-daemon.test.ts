@@ -42,7 +42,7 @@ const ONLY_DEFAULT = {
   findRestoredMapsNotInRoster: () => Promise.resolve([]),
 }
 
-describe('a running daemon on an in-memory store', () => {
+describe('a running daemon', () => {
   const ends: (() => unknown)[] = []
   async function end(): Promise<void> {
     mock.reset()
@@ -141,7 +141,7 @@ describe('a running daemon on an in-memory store', () => {
     return parts
   }
 
-  it('records itself as the writer, and deletes only the values that a version token covers', async () => {
+  it('labels each value with its own name, and deletes only the values that a version token covers', async () => {
     const { daemon } = await started()
     const { token } = await daemon.put(KEY, VALUE)
     await daemon.put(KEY, VALUE)
@@ -174,7 +174,7 @@ describe('a running daemon on an in-memory store', () => {
     })
   }
 
-  it('serves a zero-staleness read without peers, unless a bootstrap peer is configured', async () => {
+  it('with no connected peers serves a zero-staleness read only if no bootstrap peer is configured', async () => {
     const options = { staleMs: 0, timeoutMs: 1 }
     assert.deepEqual(await (await started()).daemon.waits.freshen(options), { ageMs: 0 })
     const { daemon } = await started({ bootstrap: ['/memory/b'] })

@@ -222,7 +222,7 @@ describe('the status of an unhealthy daemon', () => {
     return { link, status: buildStatus(sources as unknown as StatusSources) }
   }
 
-  it('includes every field that its subsystems report', async () => {
+  it('passes on every problem and statistic that the subsystems report', async () => {
     const loss = { at: 10, items: 26, damage: ['a record'] }
     const { link, status } = statusFrom({ lastDataLoss: loss, commitStalledMs: 27 }, 10)
     const { store, ...rest } = await status

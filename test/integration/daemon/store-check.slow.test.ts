@@ -41,7 +41,7 @@ function options() {
   }
 }
 
-describe('the integrity check of a running store', () => {
+describe('store integrity:', () => {
   let directory: string
   let data: DataDirectory
   let driver: CoreDriver
@@ -116,14 +116,14 @@ describe('the integrity check of a running store', () => {
     await rm(directory, { recursive: true })
   })
 
-  it('finds no damage in an intact store', async () => {
+  it('a check finds no damage in an intact store', async () => {
     const check = await checker().verify()
     assert.deepEqual(check.damage, [])
     assert.equal(check.rewritten, false)
     assert.ok(check.records > KEYS && check.bytes > KEYS * 200)
   })
 
-  it('rewrites a damaged store from memory, including concurrent commits', async function () {
+  it('a damaged store is rewritten from memory, including concurrent commits', async function () {
     this.timeout(30_000)
     await riddleTables()
     const end = new AbortController()
@@ -147,7 +147,7 @@ describe('the integrity check of a running store', () => {
     assert.equal(driver.map.keys, KEYS + written)
   })
 
-  it('also finds damage to recent writes', async () => {
+  it('a check finds damage to recent writes', async () => {
     for (let i = 0; i < KEYS; i++) await write(`lately-${i}`)
     const before = await tables()
     assert.deepEqual((await checker().verify()).damage, [])
@@ -157,7 +157,7 @@ describe('the integrity check of a running store', () => {
     assert.equal((await checker().verify()).rewritten, true)
   })
 
-  it('survives a truncated table, and rewrites the store', async () => {
+  it('a store with a truncated table is rewritten', async () => {
     for (const name of await tables()) await truncate(path.join(directory, 'store', name), 100)
     const check = await checker().verify()
     assert.match(check.damage.join(), /\.ldb: it has 100 bytes, and had/)
@@ -168,7 +168,7 @@ describe('the integrity check of a running store', () => {
     assert.equal(driver.map.keys, KEYS + 1)
   })
 
-  it('also finds damage to the LevelDB manifest', async () => {
+  it('a check finds damage to the LevelDB manifest', async () => {
     const store = path.join(directory, 'store')
     const manifest = (await readFile(path.join(store, 'CURRENT'), 'utf8')).trimEnd()
     const list = await readFile(path.join(store, manifest))
@@ -179,7 +179,7 @@ describe('the integrity check of a running store', () => {
     assert.equal(check.rewritten, true)
   })
 
-  it('keeps using a damaged store if the rewrite fails, and logs an error', async () => {
+  it('if rewriting a damaged store fails, the daemon logs an error and keeps using that store', async () => {
     await riddleTables()
     const check = await checker({ rewrite: () => Promise.reject(new Error('no space')) }).verify()
     assert.equal(check.rewritten, false)
@@ -191,7 +191,7 @@ describe('the integrity check of a running store', () => {
     assert.equal((await checker().verify()).rewritten, true)
   })
 
-  it('fails with the cause while the disk is unavailable, and works when it is back', async () => {
+  it('a check fails with the cause while the disk is unavailable, and works once the disk is back', async () => {
     const [store, elsewhere] = [path.join(directory, 'store'), path.join(directory, 'elsewhere')]
     await rename(store, elsewhere)
     const refusal = { code: 'STORE_FAILED', message: /cannot be read: ENOENT.*Check the disk/ }
@@ -200,7 +200,7 @@ describe('the integrity check of a running store', () => {
     assert.deepEqual((await checker().verify()).damage, [])
   })
 
-  it('switches to the new store if the store is reopened during the check', async () => {
+  it('if the store is reopened during a check, the check switches to the new store', async () => {
     const checks = checker()
     const verifying = checks.verify()
     await data.reopenStore()
@@ -208,7 +208,7 @@ describe('the integrity check of a running store', () => {
     assert.equal(checks.counters()['storeChecks'], 1)
   })
 
-  it('is aborted when its daemon stops', async () => {
+  it('a check is aborted when the daemon stops', async () => {
     const config = { ...defaultConfig(path.join(directory, 'other')), store: { scrubInterval: 1 } }
     const daemon = await createDaemon(config, { log: silent })
     assert.deepEqual((await daemon.verify()).damage, [])
@@ -218,7 +218,7 @@ describe('the integrity check of a running store', () => {
     await assert.rejects(daemon.verify(), { code: 'STOPPING' })
   })
 
-  it('scrubs in the background until it is stopped', async () => {
+  it('the scrubber runs in the background until it is stopped', async () => {
     await riddleTables()
     const checks = checker({ intervalMs: 10 })
     await until('a scrub has repaired the store', () => checks.counters()['storeRewrites'] === 1)
@@ -227,7 +227,7 @@ describe('the integrity check of a running store', () => {
     await assert.rejects(checks.verify(), { code: 'STOPPING' })
   })
 
-  it('logs a failed scrub, and retries', async () => {
+  it('a failed scrub is logged and retried', async () => {
     let refusals = 1
     const store = (): Store => {
       if (refusals-- > 0) throw new Error('the disk is away')
@@ -241,7 +241,7 @@ describe('the integrity check of a running store', () => {
     assert.equal(log.text(), '', 'it has complained about its end')
   })
 
-  it('rate-limits a scrub with an abortable pause', async () => {
+  it('a scrub is rate-limited by an abortable pause', async () => {
     const end = new AbortController()
     const pause = createPacer(1000, end.signal)(900)
     assert.ok(pause !== undefined, 'no pause after 900 bytes, at 1,000 bytes a second')
@@ -254,7 +254,7 @@ describe('the integrity check of a running store', () => {
     ['missing its latest commits', () => emptyLog()],
     ['gone', () => rm(path.join(directory, 'store'), { recursive: true })],
   ] as const) {
-    it(`reopens the store after a failed commit, and rebuilds it from memory if it is ${what}`, async () => {
+    it(`after a failed commit, the daemon rebuilds the store from memory if the store is ${what}`, async () => {
       await write('lately')
       const fail = (): Promise<void> => Promise.reject(new Error('the disk said no'))
       data.store.commit = fail satisfies Store['commit']

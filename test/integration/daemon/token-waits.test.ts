@@ -12,7 +12,7 @@ import { EmbeddedCluster } from '../../harness/embedded.ts'
 const valuesOf = (daemon: Daemon, key: string): string[] =>
   (daemon.get(utf8(key))?.siblings ?? []).map(({ value }) => Buffer.from(value).toString()).sort()
 
-describe('a write with a version token from another daemon', function () {
+describe("a write with another daemon's version token", function () {
   this.timeout(60_000)
   const daemons = new EmbeddedCluster()
   let a: Daemon
@@ -31,7 +31,7 @@ describe('a write with a version token from another daemon', function () {
     assert.ok((await a.waits.converged({ timeoutMs: 30_000 })).converged)
   }
 
-  it("waits for the token's values without blocking other keys, and becomes their sibling if the wait times out", async () => {
+  it("blocks only its own key while the token's values are missing, and becomes a sibling on timeout", async () => {
     const tokenOf = async (key: string) => (await b.put(utf8(key), utf8('of b'))).token
     const [plan, late] = [await tokenOf('plan'), await tokenOf('late')]
     const madeUp = (key: string) => encodeToken(key, decodeObservedDots('plan', plan))
@@ -69,7 +69,7 @@ describe('a write with a version token from another daemon', function () {
     await assert.rejects(a.put(utf8('x'), utf8(''), { token: madeUp('x') }), { code: 'BAD_TOKEN' })
   })
 
-  it('replaces a value that arrives while the write waits', async () => {
+  it("waits until the token's value has replicated, and then replaces that value", async () => {
     // Without gossip the value comes only when it is fetched.
     const repair = { ...defaultConfig().repair, interval: 3_600_000 }
     const gossip = { ...defaultConfig().gossip, enabled: false }

@@ -17,7 +17,7 @@ describeOneMap('hearsay import, with or without --dry-run,', (served) => {
       /the key has 1025 bytes/,
     ],
     [
-      'a CSV key that its column name makes too long',
+      'a CSV row whose key and column name together exceed the key size limit',
       `id\n${LONG}\na\n`,
       ' --key id',
       /together have \d+ bytes/,

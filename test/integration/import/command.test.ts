@@ -36,7 +36,7 @@ describeEachMap('hearsay import', (served) => {
   })
 
   for (const content of ['', '\n# nothing', '{}', '[]', '---\n', 'key,value\n']) {
-    it(`warns that a file has no keys if its content is ${JSON.stringify(content)}`, async () => {
+    it(`warns "has no keys" for ${content === '' ? 'an empty file' : `a file with only ${JSON.stringify(content)}`}`, async () => {
       writeFileSync(disk.at('file'), content)
       const { code, err } = await hearsay('import ~/file')
       assert.match(err, /^hearsay: warning: ~\/file has no keys\n/)

@@ -180,7 +180,7 @@ describeOneMap('hearsay import', (served) => {
       /add --format consul/,
     ],
     [
-      'a NAME=value file with an escaped space in a name, and suggests --format properties',
+      'a .env file that uses Java properties escapes, and suggests --format properties',
       'a=1\nmy\\ name=1\n',
       '',
       /add --format properties/,

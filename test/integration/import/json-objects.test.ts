@@ -69,8 +69,8 @@ describe('import of raw JSON objects', () => {
   })
 })
 
-describe('import: the TTL of a collection', () => {
-  it('is set again after the last batch, so that no element outlives it', () => {
+describe('an import with a default TTL', () => {
+  it('sets the TTL of a hash after the first field, and again after the last', () => {
     const fields = ['a', 'b'].map((name) => ({ field: utf8(name), value: utf8('1') }))
     const { operations } = withDefaultExpiry(
       rowToHashKey(['k'], () => fields),

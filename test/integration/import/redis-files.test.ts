@@ -87,7 +87,7 @@ describe('import of Redis RDB files', () => {
     }
   })
 
-  it('rejects a file with a randomly corrupted byte, and does not crash on such a file if the checksum is absent', async () => {
+  it('never crashes on a corrupted byte, and always detects the corruption if the file has a checksum', async () => {
     const random = new Seeded(45)
     const files = readdirSync(SNAPSHOTS).map((name) => snapshot(path.basename(name, '.rdb')))
     const isRefusal = (error: unknown): boolean => {

@@ -78,7 +78,7 @@ describeEachMap('an import', (served) => {
     assert.deepEqual({ written, ...map() }, { written: 1, a: 'v', b: 'v', c: 'v' })
   })
 
-  it('reports the first failed line, and counts the keys already sent after it', async () => {
+  it('reports the first failed line, and how many keys from later lines were imported anyway', async () => {
     await assert.rejects(
       run(
         at(1, 'a'),
@@ -111,7 +111,7 @@ describeEachMap('an import', (served) => {
     })
   }
 
-  it('reports the first error if the daemon rejects two writes of one imported key', async () => {
+  it('reports only the first error if one input line causes two errors', async () => {
     await assert.rejects(run(inParts(1, [EMPTY, 'k'.repeat(2000)])), { code: 'EMPTY_KEY' })
   })
 

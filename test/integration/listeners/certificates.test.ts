@@ -55,7 +55,7 @@ describe('the certificates of a daemon', function () {
   })
   after(() => daemons.end())
 
-  it('are trusted with their issuing CA alone, and not with another CA', async () => {
+  it('are accepted only by clients that trust the issuing CA', async () => {
     const { http, addresses } = await hub.status()
     const ask = (ca: string) =>
       new ControlClient({ url: http!.url, tokenFile, caFile: filesOf(ca).tlsCertFile }).status()

@@ -23,7 +23,7 @@ const lack = lackOfOpenssl()
 const head = (line: string, token = TOKEN, more = ''): string =>
   `${line} HTTP/1.1\r\nhost: a\r\nauthorization: Bearer ${token}\r\n${more}\r\n`
 
-describeOneMap('the limits of the HTTP port', (served) => {
+describeOneMap('the HTTP server on a TCP port', (served) => {
   const sockets: Socket[] = []
   let directory: string
   let port: HttpPort | undefined
@@ -63,7 +63,7 @@ describeOneMap('the limits of the HTTP port', (served) => {
     return raw
   }
 
-  it('evict unauthenticated connections from the IP address with the most connections', async () => {
+  it('evicts unauthenticated connections from the IP address with the most connections', async () => {
     const client = await start({ connectionsMax: 4 })
     const watch = (await client.watch(utf8('')))[Symbol.asyncIterator]()
     const slow = await open()
@@ -77,7 +77,7 @@ describeOneMap('the limits of the HTTP port', (served) => {
     await watch.return?.()
   })
 
-  it('time out idle connections, slow headers and slow bodies, but not an idle write stream', async () => {
+  it('drops idle connections and slow requests, but keeps an idle write stream open', async () => {
     await start({ headersMs: 400, bodyMs: 100 })
     const stream = await open(head('POST /v1/write', TOKEN, 'transfer-encoding: chunked\r\n'))
     const body = await open(`${head('PUT /v1/keys/k', TOKEN, 'content-length: 9\r\n')}x`)
@@ -89,7 +89,7 @@ describeOneMap('the limits of the HTTP port', (served) => {
     assert.equal(stream.socket.destroyed, false)
   })
 
-  it(`close a TLS handshake that never finishes, on timeout and on shutdown${lack}`, async function () {
+  it(`closes an unfinished TLS handshake on timeout and on shutdown${lack}`, async function () {
     if (lack !== '') this.skip()
     const files = { tlsCertFile: `${directory}/tls.crt`, tlsKeyFile: `${directory}/tls.key` }
     certify(files)
@@ -106,7 +106,7 @@ describeOneMap('the limits of the HTTP port', (served) => {
     port = undefined
   })
 
-  it('close a connection after a few wrong tokens, or with too many pipelined requests', async () => {
+  it('disconnects a client that sends several wrong tokens or pipelines too many requests', async () => {
     await start({ wrongTokensMax: 2, pipelinedMax: 3 })
     const guesser = await open(head('GET /v1/ready', 'a') + head('GET /v1/ready', 'b'))
     await guesser.closed
@@ -125,7 +125,7 @@ describeOneMap('the limits of the HTTP port', (served) => {
     await until('the response has begun', () => socket.bytesRead > 0)
   }
 
-  it('reject requests while the send buffers are full', async () => {
+  it('rejects requests while the send buffers are full', async () => {
     const client = await start({ unsentBytesMax: MiB })
     await stallReader()
     await assert.rejects(
@@ -134,7 +134,7 @@ describeOneMap('the limits of the HTTP port', (served) => {
     )
   })
 
-  it('time out a stalled reader, which frees the send buffers', async () => {
+  it('disconnects a client that stops reading, and frees the send buffers', async () => {
     const limits = { unsentBytesMax: MiB, readStallMs: 500, readBytesPerSecondMin: Infinity }
     const client = await start(limits)
     await stallReader()
@@ -142,7 +142,7 @@ describeOneMap('the limits of the HTTP port', (served) => {
     await client.id()
   })
 
-  it('reserve half of the watchers for the unix sockets', async () => {
+  it('leaves half of the watcher slots to Unix socket clients', async () => {
     const client = await start({})
     const ended = new AbortController()
     const watch = () => client.watch(utf8(''), { signal: ended.signal })
@@ -154,7 +154,7 @@ describeOneMap('the limits of the HTTP port', (served) => {
     await until('a watch begins', () => again.received.startsWith('HTTP/1.1 200'))
   })
 
-  it('reserve half of the request memory for the unix sockets', () => {
+  it('leaves half of the request memory to Unix socket clients', () => {
     const whole = new RequestMemoryBudget()
     whole.setFreeMemoryProbe(() => ({ heap: 100 * MiB, all: 100 * MiB }))
     const half = createPortMemoryBudget(() => whole)

@@ -18,7 +18,7 @@ const [WRITE, READ, NEW] = ['w', 'r', 'n'].map((one) => one.repeat(40)) as [stri
 const ORIGIN = 'https://app.example'
 const lack = lackOfOpenssl()
 
-describe('the HTTP port', function () {
+describe('access over the HTTP port:', function () {
   this.timeout(60_000)
   const daemons = new EmbeddedCluster()
   const replace = useReplacements()
@@ -67,7 +67,7 @@ describe('the HTTP port', function () {
     assert.doesNotMatch(log.text(), /w{20}|r{20}|n{20}/)
   })
 
-  it('needs a token for every path', async () => {
+  it('every path needs a token', async () => {
     for (const path of ['/v1/keys/k', '/v1/ready', '/nothing']) {
       const answer = await fetch(url + path)
       assert.equal(answer.status, 401)
@@ -79,7 +79,7 @@ describe('the HTTP port', function () {
     assert.match(await daemon.metrics(), /^hearsay_http_unauthorized_total [1-9]/m)
   })
 
-  it('allows reads or writes with a bearer token, but leaves administration to the Unix socket', async () => {
+  it('a bearer token allows reads or writes, but administration needs the Unix socket', async () => {
     const { paths, components } = (await (await ask(READ, 'GET /v1/openapi.json')).json()) as {
       paths: Record<string, object>
       components: { securitySchemes: { bearer: { scheme: string } } }
@@ -102,7 +102,7 @@ describe('the HTTP port', function () {
     assert.equal(await outcome(READ, 'GET /v1/keys/k'), 'ok')
   })
 
-  it('accepts a new token at once, and closes the streams of a removed one', async () => {
+  it('a new token works at once, and removing a token closes its streams', async () => {
     const kept = new ControlClient({ url, tokenFile: daemons.path('read') })
     const others = (await kept.watch(utf8('rotation')))[Symbol.asyncIterator]()
     const client = new ControlClient({ url, tokenFile: file('own', WRITE) })
@@ -120,7 +120,7 @@ describe('the HTTP port', function () {
     await client.put(utf8('rotation'), utf8('again'))
   })
 
-  it('rejects all tokens of a file that has become malformed, and doctor reports it', async () => {
+  it('if a token file becomes malformed, its tokens are rejected and "hearsay doctor" reports the file', async () => {
     file('read', `${READ}\n${READ} and more\n`)
     assert.equal(await outcome(NEW, 'GET /v1/id'), '401 UNAUTHORIZED')
     assert.equal(await outcome(READ, 'GET /v1/id'), '401 UNAUTHORIZED')
@@ -132,7 +132,7 @@ describe('the HTTP port', function () {
     assert.match((await type('doctor')).out, /ok +http +http:\S+, 2 tokens/)
   })
 
-  it('allows CORS only for the configured origins', async () => {
+  it('CORS is allowed only for the configured origins', async () => {
     const preflight = (origin: string) =>
       fetch(`${url}/v1/keys/k`, {
         method: 'OPTIONS',
@@ -150,7 +150,7 @@ describe('the HTTP port', function () {
     }
   })
 
-  it('serves CLI commands, except administrative ones', async () => {
+  it('CLI commands work, except for administrative commands', async () => {
     printed(await type('put greeting hello'))
     assert.match(printed(await type('get greeting', 'read')), /^hello/)
     assert.match((await type('put a b', 'read')).err, /token is read-only.*READ_ONLY/)
@@ -162,7 +162,7 @@ describe('the HTTP port', function () {
     }
   })
 
-  it('is used by clients through HEARSAY_URL, unless a socket is given', async () => {
+  it('clients connect to HEARSAY_URL, unless a socket is given', async () => {
     const env = { HEARSAY_URL: url, HEARSAY_TOKEN_FILE: daemons.path('read') }
     replace(process, 'env', { ...process.env, ...env })
     assert.equal((await new ControlClient().id()).peerId, daemon.peerId)
@@ -170,7 +170,7 @@ describe('the HTTP port', function () {
     await (await connect({ socket: daemons.path('a', 'hearsay.sock') })).put('k', 'v')
   })
 
-  it('ignores HEARSAY_URL without a token file, since the URL may be meant for another program', async () => {
+  it('clients ignore HEARSAY_URL if no token file is configured', async () => {
     const env = {
       HEARSAY_URL: 'http://localhost:1',
       HEARSAY_SOCKET: daemons.path('a', 'hearsay.sock'),
@@ -179,7 +179,7 @@ describe('the HTTP port', function () {
     assert.equal((await new ControlClient().id()).peerId, daemon.peerId)
   })
 
-  it('has a client library that by default refuses to send a token unencrypted, and omits the token from errors', () => {
+  it('by default, the client library neither sends a token unencrypted nor shows it in errors', () => {
     const tokenFile = daemons.path('write')
     const refuses = (options: object, message: RegExp) =>
       assert.throws(
@@ -197,7 +197,7 @@ describe('the HTTP port', function () {
     assert.ok(new ControlClient({ url: 'http://[3fff::1]', tokenFile, plainHttp: true }))
   })
 
-  it('does not start with invalid settings', async () => {
+  it('invalid settings prevent the daemon from starting', async () => {
     const refuses = (http: object, message: RegExp) =>
       assert.rejects(start('wrong', http), coded('BAD_CONFIG', message))
     const good = settings()
@@ -228,7 +228,7 @@ describe('the HTTP port', function () {
     }
   })
 
-  it(`serves TLS, and reloads a renewed certificate${lack}`, async function () {
+  it(`TLS works, and a renewed certificate is reloaded${lack}`, async function () {
     if (lack !== '') this.skip()
     const files = { tlsCertFile: daemons.path('tls.crt'), tlsKeyFile: daemons.path('tls.key') }
     certify(files)

@@ -73,7 +73,7 @@ describe('read-only sockets', function () {
     assert.deepEqual(['read', 'redis-read', 'full'].map(at).filter(existsSync), [])
   })
 
-  it('name the setting extraSockets in the error if they cannot be opened', async () => {
+  it('cause a startup error that mentions extraSockets if they cannot be opened', async () => {
     writeFileSync(at('file'), '')
     for (const protocol of ['http', 'redis'] as const) {
       for (const wrong of [
@@ -107,7 +107,7 @@ describe('read-only sockets', function () {
     assert.deepEqual(state(), before)
   })
 
-  it('serve every read route, and reject all others', async () => {
+  it('allow HTTP requests that only read, and reject all other requests', async () => {
     const description = await text(await send('GET', '/v1/openapi.json'))
     const { paths } = JSON.parse(description) as { paths: Record<string, object> }
     const routes = routesOf(paths).flatMap(([path, methods]) =>
@@ -129,7 +129,7 @@ describe('read-only sockets', function () {
     assert.deepEqual(state(), before)
   })
 
-  it('serve the client library and doctor', async () => {
+  it('work with the client library and with "hearsay doctor"', async () => {
     const map = await connect({ socket: at('read') })
     assert.deepEqual([await map.get('k'), await map.smembers('s')], ['v', ['1']])
     await assert.rejects(map.put('k', 'x'.repeat(8_000_000)), { code: 'READ_ONLY' })

@@ -18,7 +18,7 @@ async function get(port: number, path: string, method = 'GET'): Promise<string> 
   return `${answer.status} ${await answer.text()}`.trim()
 }
 
-describe('a daemon that is still syncing', function () {
+describe('during its initial sync, a daemon', function () {
   this.timeout(60_000)
   const daemons = new EmbeddedCluster()
   const world = new RedisWorld()
@@ -75,7 +75,7 @@ describe('a daemon that is still syncing', function () {
     assert.deepEqual([isReady, await map.get('blocked')], [true, 'secret-value'])
   })
 
-  it('accepts SETNX by default although it cannot reach its fleet, and later keeps the conflicting value as a sibling', async () => {
+  it('accepts SETNX by default, even if the key already exists on a peer', async () => {
     const { sync } = await start()
     const client = world.client(redisSocket())
     assert.equal(await client.say('SETNX blocked mine'), ':1')
@@ -84,7 +84,7 @@ describe('a daemon that is still syncing', function () {
     assert.equal(await client.say('HEARSAY.SIBLINGS blocked'), '*["secret-value" "mine"]')
   })
 
-  it('blocks or rejects the reads of a client with waitForReady, also after a disk replacement', async () => {
+  it('serves no reads to a client that sets waitForReady, even after a disk replacement', async () => {
     const { daemon, sync } = await start()
     const options = { socket: socket(), waitForReady: true, retryTimeoutMs: 0 }
     await assert.rejects(connect({ ...options, readyTimeoutMs: 1 }), { code: 'NOT_READY' })
@@ -106,7 +106,7 @@ describe('a daemon that is still syncing', function () {
     }
   })
 
-  it('replies LOADING with redis.loadingUntilReady, and ioredis waits until it is ready', async () => {
+  it('makes Redis clients wait with a LOADING error if redis.loadingUntilReady is set', async () => {
     const { sync } = await start({ redis: { loadingUntilReady: true } })
     const client = world.client(redisSocket())
     for (const [name, { does, arity }] of Object.entries(COMMANDS)) {

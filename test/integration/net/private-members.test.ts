@@ -92,7 +92,7 @@ describe('the compatibility check for patched libp2p internals', () => {
     assert.deepEqual(lan.open(), [])
   })
 
-  it('is backed by exact version pins for the patched packages', async () => {
+  it('requires package.json to pin each patched package to an exact version', async () => {
     const manifest = await readFile(path.join(PROJECT_ROOT, 'package.json'), 'utf8')
     const { dependencies } = JSON.parse(manifest) as { dependencies: Record<string, string> }
     for (const name of [

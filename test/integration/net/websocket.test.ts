@@ -23,7 +23,7 @@ import { EmbeddedCluster } from '../../harness/embedded.ts'
 
 const ANY = 'ws://127.0.0.1:0'
 
-describe('peers over WebSockets', function () {
+describe('the WebSocket transport', function () {
   this.timeout(60_000)
   const daemons = new EmbeddedCluster()
   const cleanups: (() => unknown)[] = []
@@ -89,7 +89,7 @@ describe('peers over WebSockets', function () {
     }
   }
 
-  it('replicate, and keep their port over a restart', async () => {
+  it('replicates data, and keeps its port over a restart', async () => {
     const hub = await start('hub', { listen: [`${ANY}/hearsay`] })
     const address = await addressOf(hub)
     assert.match(address, /^\/ip4\/127\.0\.0\.1\/tcp\/\d+\/ws\/http-path\/hearsay\/p2p\/\w+$/)
@@ -98,14 +98,14 @@ describe('peers over WebSockets', function () {
     assert.equal(await addressOf(await start('hub', { listen: [`${ANY}/hearsay`] })), address)
   })
 
-  it('need the network key, also on loopback', async () => {
+  it('needs the network key, even on loopback', async () => {
     await assert.rejects(daemons.start('keyless', { listen: [ANY] }), /without a network key/)
     const hub = await start('hub', { listen: [ANY] })
     const stranger = await daemons.start('stranger')
     await assert.rejects(stranger.connect(await addressOf(hub)), /another network key/)
   })
 
-  it('are not treated as local when a reverse proxy connects them from loopback', async () => {
+  it('does not treat peers as local when a reverse proxy connects them from loopback', async () => {
     const hub = await start('hub', { listen: [ANY] })
     const announce = ['/ip4/127.0.0.1/tcp/9', '/ip6/3fff::1/tcp/9']
     const bootstrap = [await addressOf(hub)]
@@ -116,7 +116,7 @@ describe('peers over WebSockets', function () {
     assert.deepEqual(addresses, ['/ip6/3fff::1/tcp/9'])
   })
 
-  it('report the HTTP error of a failed upgrade in the log and in doctor', async () => {
+  it('reports the HTTP error of a failed upgrade in the log and in "hearsay doctor"', async () => {
     const server = createServer(({ url = '' }, response) => {
       response.writeHead(Number(url.slice(1))).end()
     })
@@ -134,7 +134,7 @@ describe('peers over WebSockets', function () {
     assert.match(log.text(), /"warn".*the web server answered 502 Bad Gateway/)
   })
 
-  it('send a User-Agent, and report a rate limit and a stripped Upgrade header', async () => {
+  it('sends a User-Agent, and reports when a proxy rate-limits requests or strips the Upgrade header', async () => {
     const agents = new Set<string | undefined>()
     const server = createServer(({ url = '', headers }, response) => {
       agents.add(headers['user-agent'])
@@ -155,13 +155,13 @@ describe('peers over WebSockets', function () {
     assert.match([...agents].join(), /^hearsay\/[\d.]+$/)
   })
 
-  it('reject a /ws address for the metrics port', async () => {
+  it('cannot be configured for the metrics port', async () => {
     const settings = { metrics: { listen: '/ip4/127.0.0.1/tcp/0/ws' } }
     await assert.rejects(start('hub', settings), /metrics.listen: .* not a TCP address/)
   })
 
-  describe('with misbehaving clients', () => {
-    it('close a WebSocket with a long or malformed message, and serve others', async () => {
+  describe('(server side)', () => {
+    it('disconnects a client that sends an oversized or malformed message, and keeps serving other clients', async () => {
       const hub = await start('hub', { listen: [ANY] })
       const faults = [
         (client: WebSocket) => client.send(Buffer.alloc(1024 * 1024)),
@@ -176,7 +176,7 @@ describe('peers over WebSockets', function () {
       assert.equal(await (await start('device', {})).connect(await addressOf(hub)), hub.peerId)
     })
 
-    it('close a connection whose HTTP request never completes', async () => {
+    it('closes a connection whose HTTP request never completes', async () => {
       const world = await libp2pWorld()
       cleanups.push(() => world.end())
       const listen = ['/ip4/127.0.0.1/tcp/0/ws']
@@ -188,7 +188,7 @@ describe('peers over WebSockets', function () {
   })
 
   describe('behind an HTTP proxy', () => {
-    it('read the proxy from the environment, and bypass it for loopback and NO_PROXY', () => {
+    it('reads the proxy from the environment, and bypasses it for loopback and NO_PROXY', () => {
       const of = (url: string): string | undefined => proxyFor(new URL(url))?.href
       assert.equal(of('wss://hub.example'), undefined)
       Object.assign(process.env, { https_proxy: 'proxy.example:3128', NO_PROXY: 'a.test,.b.test' })
@@ -198,7 +198,7 @@ describe('peers over WebSockets', function () {
       }
     })
 
-    it('bypass the proxy for the CIDR ranges, domains and ports listed in NO_PROXY', () => {
+    it('bypasses the proxy for the CIDR ranges, domains and ports listed in NO_PROXY', () => {
       process.env['HTTPS_PROXY'] = 'proxy.example:3128'
       const cases: [list: string, direct: string[], proxied: string[]][] = [
         ['10.0.0.0/8, 192.0.2.7', ['10.9.8.7', '192.0.2.7'], ['11.0.0.1', '192.0.2.70', '10.test']],
@@ -217,7 +217,7 @@ describe('peers over WebSockets', function () {
       }
     })
 
-    it('report an unsupported authentication scheme', async () => {
+    it('reports an unsupported authentication scheme', async () => {
       let challenges: string[] = []
       const server = createServer().on('connect', (_request, socket: Socket) => {
         const headers = challenges.map((one) => `Proxy-Authenticate: ${one}\r\n`).join('')
@@ -235,14 +235,14 @@ describe('peers over WebSockets', function () {
       }
     })
 
-    it('dial unencrypted ws addresses through the proxy too', async () => {
+    it('dials unencrypted ws addresses through the proxy too', async () => {
       const hub = await start('hub', { listen: [ANY] })
       process.env['HTTPS_PROXY'] = `http://me:x@${await proxy('me:x')}`
       const device = await start('device', {})
       assert.equal(await device.connect(`ws://hub.test:${(await urlOf(hub)).port}`), hub.peerId)
     })
 
-    it('report why the proxy connection failed, without the proxy password', async () => {
+    it('reports why the proxy connection failed, without the proxy password', async () => {
       const device = await start('device', {})
       const causes = {
         [`http://me:hunter2@${await proxy('me:other')}`]: /proxy \S+ answered 407 .* password/,
@@ -269,7 +269,7 @@ describe('peers over WebSockets', function () {
       certify(files, '127.0.0.1', 'hub.test')
     })
 
-    it('join by ticket through a proxy that resolves the name', async () => {
+    it("lets a node join a cluster even if only the proxy can resolve the server's host name", async () => {
       const port = await freePort()
       const [listen, announce] = [[`wss://127.0.0.1:${port}`], [`wss://hub.test:${port}`]]
       const hub = await start('hub', { listen, announce, websocket: files })
@@ -286,7 +286,7 @@ describe('peers over WebSockets', function () {
       assert.doesNotMatch(log.text(), /hunter/)
     })
 
-    it('send the name in SNI and Host, and check the certificate against it', async () => {
+    it('sends the host name in SNI and Host, and checks the certificate against that name', async () => {
       const seen: unknown[] = []
       const pair = { cert: readFileSync(files.tlsCertFile), key: readFileSync(files.tlsKeyFile) }
       const server = createHttpsServer(pair, (request: IncomingMessage, response) => {
@@ -304,7 +304,7 @@ describe('peers over WebSockets', function () {
       }
     })
 
-    it('reject invalid settings', async () => {
+    it('rejects invalid settings', async () => {
       const listen = ['wss://127.0.0.1:0']
       const wrong: [Partial<DaemonConfig>, RegExp][] = [
         [{ listen }, /needs websocket.tlsCertFile and websocket.tlsKeyFile/],

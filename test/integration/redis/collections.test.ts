@@ -4,8 +4,8 @@ import { partialShuffle } from '../../../src/redis/db/sampling.ts'
 import { describeAsInRedis, dialogues, WRONG_TYPE } from '../../harness/redis-dialogues.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 
-describeAsInRedis('hashes', {
-  'support HSET and HDEL, which return the number of fields added or removed': `
+describeAsInRedis('hash commands', {
+  'return the number of fields that HSET added or HDEL removed': `
     HSET h f 1 g 2         :2   hset h
     HSET h g 3 i 4         :1   hset h
     HMSET h i 5            +OK  hset h
@@ -16,7 +16,7 @@ describeAsInRedis('hashes', {
     HDEL h x; HDEL none x  :0; :0
     HDEL h f g x           :2   hdel h
     HDEL h i j             :2   hdel h, del h`,
-  'are read with HMGET, HEXISTS, HSTRLEN, HLEN, HKEYS and HVALS': `
+  'read a hash with HMGET, HEXISTS, HSTRLEN, HLEN, HKEYS and HVALS': `
     HSET h f one g two        :2
     HMGET h g x               *["two" $-1]
     HEXISTS h f; HEXISTS h x  :1; :0
@@ -28,7 +28,7 @@ describeAsInRedis('hashes', {
     HINCRBY h n 5                    :5  hincrby h
     HINCRBY h text 1                 -ERR hash value is not an integer
     HINCRBY h n 9223372036854775807  -ERR increment or decrement would overflow`,
-  'have commands that reply WRONGTYPE on a set': `
+  'reply WRONGTYPE if the key is a set': `
     SADD s m       :1
     HGET s m       ${WRONG_TYPE}
     HLEN s         ${WRONG_TYPE}
@@ -89,26 +89,26 @@ describeAsInRedis('sets', {
     SPOP s            "1"  spop s, del s`,
 })
 
-describe('Redis hashes and sets', () => {
+describe('Redis hashes and sets:', () => {
   const redis = MemoryRedis.forEachTest()
   dialogues(redis, {
-    'read as empty once expired': `
+    'an expired hash or set reads as empty': `
       HSET h f 1; SADD s m                 :1; :1
       PEXPIRE h 100; PEXPIRE s 100         :1; :1
       100 ms later                         (nothing)
       HGET h f; HGETALL h; HLEN h          $-1; *[]; :0
       SMEMBERS s; SCARD s; SMISMEMBER s m  *[]; :0; *[:0]
       SISMEMBER s m; SSCAN s 0             :0; *["0" *[]]`,
-    'list members in byte order, including uncommitted ones': `
+    'SMEMBERS and SSCAN return members in byte order, even within the pipeline or MULTI that added them': `
       SADD s b d                                 :2
       SADD s c a; SREM s d; SMEMBERS s; SCARD s  :2; :1; *["a" "b" "c"]; :3
       MULTI; SADD s 1; SSCAN s 0; EXEC           +OK; +QUEUED; +QUEUED; *[:1 *["0" *["1" "a" "b" "c"]]]`,
-    'reject SRANDMEMBER for more than a million members': `
+    'SRANDMEMBER rejects a request for more than a million members': `
       SADD s m                :1
       SRANDMEMBER s -1000001  -ERR value is out of range`,
   })
 
-  it('keep the remaining members after SPOP with a count', async () => {
+  it('SPOP with a count keeps the remaining members', async () => {
     const [client, listener] = [redis.client(), redis.client()]
     await listener.say(
       'CONFIG SET notify-keyspace-events KA; SADD s a b c; SUBSCRIBE __keyspace@0__:s',
@@ -119,7 +119,7 @@ describe('Redis hashes and sets', () => {
     assert.equal((await listener.received()).at(-1), '*["message" "__keyspace@0__:s" "spop"]')
   })
 
-  it('can return any member, in any order, when sampled', async () => {
+  it('SRANDMEMBER can pick every member, and its shuffle can produce every order', async () => {
     const drawn = await redis.client().say('SADD s a b c; SRANDMEMBER s -200')
     assert.deepEqual(new Set(drawn.match(/[a-z]/g)), new Set('abc'))
     const pairs = Array.from({ length: 500 }, () => partialShuffle(['a', 'b', 'c'], 2).join(''))

@@ -52,7 +52,7 @@ describe('the expiry of a Redis key', () => {
       MGET a b                      *["x" $-1]
       1 ms later                    (nothing)
       GET a; TTL a                  $-1; :-2`,
-    'deletes the key at once if it is set to the current time': `
+    'takes effect at once if EXPIRE or GETEX gives the current time': `
       MSET a 1 b 1             +OK  set a, set b
       EXPIRE a 0               :1   del a
       GETEX b EXAT 2000000000  "1"  del b

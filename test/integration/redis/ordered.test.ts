@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describeAsInRedis, dialogues, WRONG_TYPE } from '../../harness/redis-dialogues.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 
-describeAsInRedis('sorted sets, lists and float counters', {
+describeAsInRedis('sorted set, list and float commands', {
   'support a leaderboard with ZADD, ZINCRBY and ZREVRANGE': `
     ZADD z 10 ann 20 ben       :2                         zadd z
     ZADD z GT CH 5 ann 30 ben  :1                         zadd z
@@ -36,7 +36,7 @@ describeAsInRedis('sorted sets, lists and float counters', {
     MULTI; ZCARD z; EXEC; WATCH l             +OK; +QUEUED; *-1; +OK
     other: RPUSH l b                          :2
     MULTI; LLEN l; EXEC                       +OK; +QUEUED; *-1`,
-  'emit keymiss events for the keys of ZUNION, and check numkeys': `
+  'emit a keymiss event for each missing input key of ZUNION': `
     CONFIG SET notify-keyspace-events Em  +OK
     ZUNION 2 a b WEIGHTS 1 2              *[]  keymiss a, keymiss b
     ZUNION 3 a b                          -ERR syntax error`,
@@ -44,21 +44,21 @@ describeAsInRedis('sorted sets, lists and float counters', {
 
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, at) => at)
 
-describe('sorted sets, lists and float counters of a daemon', () => {
+describe('sorted sets, lists and float counters:', () => {
   const redis = MemoryRedis.forEachTest()
 
   dialogues(redis, {
-    'have exact sums, and print scores in the shortest form': `
+    '0.1 plus 0.2 gives exactly "0.3", and an increment that overflows is rejected': `
       ZADD z 0.1 a; ZSCORE z a; ZINCRBY z 0.2 a    :1; "0.1"; "0.3"
       INCRBYFLOAT n 1e308; INCRBYFLOAT n 1e308     "1${'0'.repeat(308)}"; -ERR increment would produce NaN or Infinity`,
-    'emit keyspace events for remote changes': `
+    'remote changes emit keyspace events': `
       remote: ZINCRBY z 1 a      "1"        zadd z
       remote: ZPOPMIN z          *["a" "1"]  zrem z, del z
       remote: LPUSH l a          :1         lpush l
       remote: RPUSH l b          :2         rpush l
       remote: LPOP l             "a"        lrem l
       remote: INCRBYFLOAT n 0.5  "0.5"      incrbyfloat n`,
-    'expire as a whole, and are recreated empty': `
+    'a collection expires as a whole, and is recreated empty': `
       ZADD z 1 a; RPUSH l a; EXPIRE z 5; EXPIRE l 9   :1; :1; :1; :1
       ZINCRBY z 1 b; RPUSH l b; COPY l m; TTL m       "1"; :2; :1; :9
       ZUNIONSTORE y 1 z; TTL y                        :2; :-1
@@ -67,7 +67,7 @@ describe('sorted sets, lists and float counters of a daemon', () => {
       ZINCRBY z 1 b; RPUSH l c; TTL z                 "1"; :1; :-1`,
   })
 
-  it('split changes of thousands of elements into several commits', async () => {
+  it('a command that changes thousands of elements takes several commits', async () => {
     const client = redis.client()
     const all = numbers(2500)
     const reversed = `*[${all.map((at) => `"${2499 - at}"`).join(' ')}]`
@@ -85,14 +85,14 @@ describe('sorted sets, lists and float counters of a daemon', () => {
     }
   })
 
-  it('need only one commit for a pipeline of small LPUSH and LTRIM commands', async () => {
+  it('a pipeline of small LPUSH and LTRIM commands takes only one commit', async () => {
     const pushAndTrim = `LPUSH l ${numbers(30).join(' ')}; LTRIM l 0 9`
     const replies = await redis.client().say(`${`${pushAndTrim}; `.repeat(20)}LLEN l`)
     assert.match(replies, /:40; \+OK; :10$/)
     assert.equal(redis.commits, 1)
   })
 
-  it('never return one element to two clients that pop concurrently', async () => {
+  it('two clients that pop concurrently never get the same element', async () => {
     const [one, other] = [redis.client(), redis.client()]
     await one.say(`RPUSH l ${numbers(2500).join(' ')}`)
     const replies = await Promise.all([one.say('LPOP l 2000'), other.say('LPOP l 2000')])
@@ -103,7 +103,7 @@ describe('sorted sets, lists and float counters of a daemon', () => {
     )
   })
 
-  it('return distinct members in every order from ZRANDMEMBER', async () => {
+  it('ZRANDMEMBER with a count of 2 can return every ordered pair of distinct members', async () => {
     const client = redis.client()
     await client.say('ZADD z 1 a 2 b 3 c')
     const drawn = await client.say(

@@ -126,7 +126,7 @@ describe('the session of a Redis client', () => {
     assert.match(await client.say('INFO server'), /\nuptime_in_seconds:2\r/)
   })
 
-  it('gets the clock used for key expiry from TIME, even after a clock change', async () => {
+  it("gets the daemon's wall clock from TIME, even after a clock change", async () => {
     redis.clock.setSystemTime(2_000_003_600_250)
     assert.equal(await redis.client().say('TIME'), '*["2000003600" "250000"]')
   })

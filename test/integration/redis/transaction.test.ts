@@ -66,7 +66,7 @@ describe('a transaction of a Redis client', () => {
       EXEC                                      -ERR the key has 1025 bytes, at most 1024 are possible
       other:                                    (nothing)
       INCR a                                    :1  incrby a`,
-    'receives its own Pub/Sub messages inside the EXEC reply': `
+    'can subscribe and then publish, and the EXEC reply includes the published message': `
       MULTI; SUBSCRIBE a; PUBLISH a x  +OK; +QUEUED; +QUEUED
       EXEC                             *[*["subscribe" "a" :1] *["message" "a" "x"]]; :1`,
   })
@@ -80,7 +80,7 @@ describe('a transaction of a Redis client', () => {
       '-EXECABORT Transaction discarded because of: a transaction has at most 67108864 bytes; +PONG',
     ],
   ]) {
-    it(`can be ended with ${command} after it exceeds the size limit`, async () => {
+    it(`is discarded by ${command} after exceeding the size limit`, async () => {
       const client = redis.client()
       client.send('MULTI')
       // The words alone are below the limit, but each needs some memory besides its bytes.

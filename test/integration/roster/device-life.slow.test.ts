@@ -17,7 +17,7 @@ import type { Typing } from '../../harness/typing.ts'
 import { until } from '../../harness/waits.ts'
 import { Machine } from '../../unit/roster/machines.ts'
 
-describe('a leaf node', function () {
+describe('leaf nodes:', function () {
   this.timeout(120_000)
   const daemons = new EmbeddedCluster()
   const connections = { ...defaultConfig('').connections, dialBackoffMax: 1_000 }
@@ -63,7 +63,7 @@ describe('a leaf node', function () {
   })
   afterEach(() => daemons.end())
 
-  it('with joinWait enabled keeps trying to join an unreachable cluster, but gives up on shutdown or a used join ticket', async () => {
+  it('with joinWait, a leaf retries joining until it is stopped or its join ticket is rejected', async () => {
     const settings = { join: await ticket('pump --leaf'), joinWait: true }
     await hub.stop()
     const stopping = new AbortController()
@@ -80,7 +80,7 @@ describe('a leaf node', function () {
     await assert.rejects(device('other', settings), /used already/)
   })
 
-  it('keeps trying to join the cluster while the inviting member lacks the admin signing key', async () => {
+  it('a leaf retries joining while the inviting member lacks the admin signing key', async () => {
     const join = await ticket('pump --leaf')
     copy('safe', 'admin.key')
     rmSync(daemons.path('hub', 'admin.key'))
@@ -90,7 +90,7 @@ describe('a leaf node', function () {
     await joining
   })
 
-  it('can use a multi-use join ticket after the issuing server is replaced, and earlier uses still count (F6)', async () => {
+  it('a multi-use join ticket keeps its remaining uses after the issuing server is replaced (F6)', async () => {
     const join = await ticket('pump --leaf --uses 2')
     await device('first', { join })
     copy('successor', 'admin.key', 'roster.json')
@@ -106,7 +106,7 @@ describe('a leaf node', function () {
     await assert.rejects(device('third', { join }), /used already, 2 times/)
   })
 
-  it('can use a join ticket at a server restored from an older backup, once --keep-tickets transfers the ticket (F6)', async () => {
+  it("with --keep-tickets, a replacement server accepts the removed server's join tickets (F6)", async () => {
     copy('successor', 'admin.key', 'roster.json')
     const join = await ticket('pump --leaf --uses 3')
     await device('first', { join })
@@ -125,7 +125,7 @@ describe('a leaf node', function () {
     assert.deepEqual(usesLeft(), [1])
   })
 
-  it('regains its name and map after a reflash, and the shared multi-use join ticket stays valid', async () => {
+  it('a reflashed leaf regains its name and map, and the shared multi-use join ticket stays valid', async () => {
     const batch = await ticket('pump --leaf --own-map --size 128KiB --uses 3')
     const before = await device('pump', { join: batch })
     const { name } = await before.status()
@@ -150,7 +150,7 @@ describe('a leaf node', function () {
     await device('another', { join: batch })
   })
 
-  it('is managed in bulk: a wildcard pattern resizes or exports all matching maps', async () => {
+  it('a wildcard pattern resizes or exports all matching maps at once', async () => {
     for (const words of ['pump-1 --size 1MiB', 'pump-2 --size 8MiB', 'shop --size 1MiB']) {
       printed(await hearsay(`map create ${words}`))
       await hub.map(words.split(' ')[0]!).put(bytes('ä'), bytes(words))
@@ -183,7 +183,7 @@ describe('a leaf node', function () {
     }
   })
 
-  it('can store about as many sensor readings as "fleet invite" estimates for the size of its map', async () => {
+  it('a leaf can store about as many sensor readings as "fleet invite" estimates for the size of its map', async () => {
     const { out, err } = await hearsay('fleet invite pump --leaf --own-map --size 64KiB')
     const promised = Number(/64KiB holds about (\d+) small readings/.exec(err)?.[1])
     const pump = await device('pump', { join: out.replace('hearsayd --join ', '') })

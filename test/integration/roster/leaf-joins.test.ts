@@ -119,7 +119,7 @@ describe('a cluster', function () {
     assert.deepEqual((await open('shop', { join })).roster.maps(), [])
   })
 
-  it('upgrades its data directory and join ticket formats when the first additional map is created (L3)', async () => {
+  it('switches to newer formats for data directories and tickets when the first named map is created (L3)', async () => {
     assert.match(await ticket('early'), /^hearsay1-/)
     assert.equal(read('hub', 'format'), 'hearsay-data 3\n')
     printed(await hearsay('map create orders'))

@@ -275,7 +275,7 @@ describe('a cluster with a signed member list', function () {
     assert.deepEqual([rosterOf(b).view()!.admin, names(b)], [made.admin, ['a', 'b']])
   })
 
-  it('refuses to start a member whose copy of the list is lost, until that member rejoins with a join ticket (F7)', async () => {
+  it('requires a member to rejoin with a ticket if that member loses the list (F7)', async () => {
     const a = await found()
     const { ticket } = await rosterOf(a).invite({ name: 'b' })
     const b = await start('b', { join: ticket })
@@ -369,7 +369,7 @@ describe('a cluster with a signed member list', function () {
     await arrives(await start('b', profile), 'k')
   })
 
-  it('lets a removed node keep reporting its own removal, even after that node has forgotten all peers', async () => {
+  it("keeps a removal visible in the removed node's health check, even after that node forgets all peers", async () => {
     const a = await found()
     const b = await add(a, 'b', { ...BEHIND_NAT, members: { forgetAfter: 1_000 } })
     await until('a copy of the map', () => b.completeness().state === 'complete')
@@ -379,7 +379,7 @@ describe('a cluster with a signed member list', function () {
     assert.match(evaluateChecks(await b.status(), Date.now()).problems.join(), /was removed/)
   })
 
-  describe('whose only reachable server is replaced', () => {
+  describe('survives replacing its only reachable server:', () => {
     /** The device knows the admin machine only at an address where it no longer listens. */
     async function withDeadHub() {
       const admin = await found('admin')
@@ -400,14 +400,14 @@ describe('a cluster with a signed member list', function () {
       return { device, old: hub.peerId, replace }
     }
 
-    it('regains a member behind NAT that had already reported the cluster as unreachable', async () => {
+    it('a member behind NAT reconnects after the outage', async () => {
       const { device, replace } = await withDeadHub()
       await until('the log', () => /nothing listens.*no member is reached/.test(warnings.join()))
       await replace()
       await arrives(device, 'after')
     })
 
-    it("regains a member that forgot the old server, through the address in that member's join ticket", async () => {
+    it('a member reconnects through the address in its join ticket', async () => {
       const { device, old, replace } = await withDeadHub()
       device.membership.forget(old, { fleet: true })
       await device.stop()
@@ -420,7 +420,7 @@ describe('a cluster with a signed member list', function () {
     ['admin.key', 'network.key', 'roster.json'],
     ['admin.key', 'network.key'],
   ]) {
-    it(`restores its only hub from a backup and the files ${kept.join(', ')} (F9)`, async () => {
+    it(`survives the loss of its only hub, given a data backup plus ${kept.join(' and ')} (F9)`, async () => {
       const home = new Home()
       const old = await found('hub')
       const [early, x] = [await add(old, 'early', BEHIND_NAT), await add(old, 'x', BEHIND_NAT)]
@@ -475,10 +475,10 @@ describe('a cluster with a signed member list', function () {
     assert.equal(readFileSync(daemons.path('a', 'network.key'), 'utf8'), networkKey)
   })
 
-  describe('lets an existing member use a new join ticket', () => {
+  describe('lets a member rejoin with a new ticket', () => {
     for (const where of ['b/network.key', 'named.key']) {
       for (const fault of ['is out of date', 'is lost']) {
-        it(`to restore a network key file that ${fault} (${where === 'named.key' ? 'custom' : 'default'} path)`, async () => {
+        it(`if the member's network key ${fault} (${where === 'named.key' ? 'custom' : 'default'} key file)`, async () => {
           let a = await found()
           const file = daemons.path(where)
           const isNamed = where === 'named.key'
@@ -499,7 +499,7 @@ describe('a cluster with a signed member list', function () {
       }
     }
 
-    it('at a later start, if the issuing member is offline at first', async () => {
+    it("on a second attempt, if the ticket's issuer was offline during the first", async () => {
       let a = await found()
       await (await add(a, 'b')).stop()
       const { ticket } = await rosterOf(a).invite({ name: 'b' })

@@ -38,9 +38,9 @@ const CASES: Record<string, Record<string, unknown>> = {
   "let x; if (x === undefined) return 'no ' + x": { sound: 'no undefined' },
 }
 
-describe('the fault injector for mutation testing', () => {
+describe('the mutant generator', () => {
   for (const [body, results] of Object.entries(CASES)) {
-    it(`derives exactly ${Object.keys(results).length - 1} switchable mutant(s) from the code "${body}", and preserves the original behaviour`, async () =>
+    it(`creates ${Object.keys(results).length - 1} mutants of the code "${body}"`, async () =>
       assert.deepEqual(await resultsOf(body), results))
   }
 

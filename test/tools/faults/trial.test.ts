@@ -20,16 +20,16 @@ function verdictIf(secondFails: (order: Order) => boolean): Promise<Verdict> {
   return tryFault({ run, stop: () => undefined }, survey, FAULT, [survey.reaching(FAULT)])
 }
 
-describe('mutation testing of one injected fault', () => {
-  it('reports the test that fails only when the fault is injected', async () => {
+describe('the mutation test runner', () => {
+  it('reports the test that kills a mutant', async () => {
     assert.equal((await verdictIf(({ fault }) => fault === 'f')).noticedBy, 'a.test.ts: wrong')
   })
 
-  it('does not count the fault as detected by a test that also fails without it', async () => {
+  it('does not count a mutant as killed if the test also fails on the original code', async () => {
     assert.deepEqual(await verdictIf(() => true), { passed: [] })
   })
 
-  it('reruns a test together with the earlier tests of its file if it fails in isolation', async () => {
+  it('retries an order-dependent test together with the preceding tests of the same file', async () => {
     const verdict = await verdictIf(({ titles }) => titles![0] !== 'first')
     assert.deepEqual(verdict, { passed: ['v:0', 'v:1'] })
   })

@@ -6,7 +6,7 @@ describe('under fuzzing, the decoder', function () {
   this.timeout(120_000)
 
   for (const target of fuzzTargets()) {
-    it(`for the message or input type "${target.name}" does not crash on any single-bit flip of a valid sample`, () => {
+    it(`for "${target.name}" input does not crash on any single-bit flip of a valid sample`, () => {
       for (const sample of target.samples) {
         const input = Uint8Array.from(sample)
         for (let bit = 0; bit < input.length * 8; bit++) {

@@ -13,7 +13,7 @@ describe('under fuzzing, the decoder', function () {
   this.timeout(120_000 * SCALE)
 
   for (const target of fuzzTargets()) {
-    it(`for the message or input type "${target.name}" accepts valid samples, and does not crash on mutated ones`, () => {
+    it(`for "${target.name}" input accepts valid samples, and does not crash on mutated ones`, () => {
       for (const sample of target.samples) assert.ok(target.run(sample), 'a sample is refused')
       const corpus = corpusOf(target)
       for (const input of corpus) target.run(input)

@@ -27,8 +27,8 @@ function checkEdits(mutation: Mutation): void {
   for (const code of mutated.values()) transformSync(code, { logLevel: 'silent' })
 }
 
-describe('mutation testing', () => {
-  it('has only patches that apply to the compiled core and parse', () => {
+describe('each patch for mutation testing', () => {
+  it('still matches the compiled code, and yields valid JavaScript', () => {
     const mutations = [
       ...RULE_MUTATIONS,
       ...KIND_MUTATIONS,

@@ -66,7 +66,7 @@ function cyclesOf(imports: Map<string, string[]>): string[] {
 
 describe('the layers of the source code', () => {
   // The linter's `import/no-cycle` does not follow dynamic imports.
-  it('have no import cycle, also through types and dynamic imports', () => {
+  it('have no import cycle, not even through type imports or dynamic imports', () => {
     assert.deepEqual(cyclesOf(new Map(sourceFiles().map((file) => [file, importsOf(file)]))), [])
   })
 

@@ -9,8 +9,8 @@ import { PROJECT_ROOT } from '../../harness/daemons.ts'
 
 const read = (...names: string[]): string => readFileSync(path.join(PROJECT_ROOT, ...names), 'utf8')
 
-describe('the packages', () => {
-  it('have man pages with the flags, the examples and the topics of the help', () => {
+describe('packaging:', () => {
+  it('the man pages contain the same flags, examples and topics as the CLI help', () => {
     const pages = renderManPages('/installed')
     const page = (file: string): string => pages.get(file)!.replaceAll('\\-', '-')
     assert.match(page('man1/hearsayd.1'), /^\.TP\n\\fB--join <ticket>\\fR\njoin a fleet/m)
@@ -22,7 +22,7 @@ describe('the packages', () => {
     }
   })
 
-  it('name their maintainer as Debian requires', () => {
+  it('the Debian package names its maintainer in the required format', () => {
     const maintainer = (env: NodeJS.ProcessEnv) =>
       /^Maintainer: (.*)$/m.exec(controlFile('x64', 1, env))![1]!
     assert.match(maintainer({}), /^[\w ]+ <\w+@[\w.]+>$/)
@@ -33,7 +33,7 @@ describe('the packages', () => {
       assert.equal(maintainer(env), 'Ann <ann@example.org>')
   })
 
-  it('pin each dependency whose private members are used', () => {
+  it('package.json pins each monkey-patched dependency to an exact version', () => {
     const { dependencies } = JSON.parse(read('package.json')) as {
       dependencies: Record<string, string>
     }

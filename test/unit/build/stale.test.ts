@@ -9,7 +9,7 @@ describe('a build', () => {
   const project = mkdtempSync(path.join(tmpdir(), 'hearsay-build-'))
   after(() => rmSync(project, { recursive: true }))
 
-  it('deletes the compiled files of removed sources, even without a test directory, as in a container image', () => {
+  it('deletes stale compiled files, even in a source tree that has only src/', () => {
     const dist = path.join(project, 'dist')
     mkdirSync(path.join(dist, 'src'), { recursive: true })
     mkdirSync(path.join(project, 'src'))

@@ -13,7 +13,7 @@ function refuses(parse: () => unknown, message: string): void {
 }
 
 describe('CLI arguments:', () => {
-  it('bytes are text, hexadecimal in either case, or base64 with or without padding', () => {
+  it('a key can be given as text, as case-insensitive hex, or as base64 with optional padding', () => {
     const forms: [string, Encoding][] = [
       ['é', 'text'],
       ['C3a9', 'hex'],
@@ -24,7 +24,7 @@ describe('CLI arguments:', () => {
       assert.deepEqual(parseKey(text, form, 'KEY'), Buffer.from('é'), text)
   })
 
-  it('bytes are rejected if decoding would be lossy', () => {
+  it('a key is rejected if it is invalid UTF-8, hex or base64', () => {
     refuses(
       () => parseKey('\uFFFD', 'text', 'KEY'),
       'KEY is not valid UTF-8 text; give it with --hex or --base64',

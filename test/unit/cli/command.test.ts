@@ -110,7 +110,7 @@ describe('a command', () => {
       })
     }
 
-    it('reports a bug with its stack if the versions are the same', async () => {
+    it('reports a bug and prints a stack trace if the CLI and the daemon have the same version', async () => {
       await serve(200, () => ({ version: VERSION }))
       const { err, ...rest } = await type('peers')
       assert.match(err, /^hearsay: a bug in hearsay: TypeError.*\n +at /)
@@ -118,11 +118,11 @@ describe('a command', () => {
     })
   })
 
-  describe('without a daemon', () => {
+  describe('with an unreachable daemon', () => {
     const failing = (code: string) =>
       connectionError(endpointOf({ socketPath: '/s' }), Object.assign(new Error(), { code }))
 
-    it('exits with 4, and prints how to start one', async () => {
+    it('exits with 4, and prints how to start the daemon', async () => {
       const { err, ...rest } = await type('id')
       assert.match(
         err,
@@ -142,7 +142,7 @@ describe('a command', () => {
     })
 
     for (const code of ['EACCES', 'EPERM']) {
-      it(`does not suggest starting a second daemon after ${code}`, async () => {
+      it(`does not suggest starting the daemon if connecting failed with ${code}`, async () => {
         const error = failing(code)
         await assert.rejects(
           withClient({ socket: file('socket') }, () => Promise.reject(error)),

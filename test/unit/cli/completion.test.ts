@@ -42,7 +42,7 @@ describe('completion', () => {
     await shows('completion fish', { out: fishCompletion(words) })
   })
 
-  it('offers subcommands, choices, and both commands and topics after help', () => {
+  it('offers subcommands, the allowed values of arguments, and the topics of "hearsay help"', () => {
     const commands = new Map(buildCommandModel(program()).commands.map((one) => [one.name, one]))
     assert.deepEqual(
       commands.get('allow')?.commands.map(({ name }) => name),

@@ -24,7 +24,7 @@ describe('the output of "hearsay converged"', () => {
       ['  b: missing there: 2 changes, the first one missing for 3s'],
     ],
     [
-      'has sent deletions that this daemon holds back until an operator approves them',
+      'has sent deletions awaiting operator approval',
       { standing: 'held-removals', lacking: 1 },
       { standing: 'not-asked' },
       ['  b: missing here: removals are held back, see "hearsay removals"; 1 change'],
@@ -36,7 +36,7 @@ describe('the output of "hearsay converged"', () => {
       { standing: 'behind' },
       ['  b: missing here: 1 change', '  b: missing there: changes are still arriving'],
     ],
-    ['was not asked', all, { standing: 'not-asked' }, ['  b: has all']],
+    ['was not asked whether it lacks any changes', all, { standing: 'not-asked' }, ['  b: has all']],
     ['does not answer', { standing: 'no-answer' }, { standing: 'no-answer' }, ['  b: no answer']],
     [
       'reports a state unknown to this version',

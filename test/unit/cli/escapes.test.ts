@@ -21,8 +21,8 @@ const someBytes = fc.oneof(
     .map((parts) => Buffer.from(parts.join(''))),
 )
 
-describe('bytes shown as text', () => {
-  it('round-trip exactly', () => {
+describe("the CLI's text encoding of binary data", () => {
+  it('decodes back to exactly the original bytes', () => {
     fc.assert(
       fc.property(someBytes, (bytes) => {
         const shown = formatKey(bytes, 'text')
@@ -32,7 +32,7 @@ describe('bytes shown as text', () => {
     )
   })
 
-  it('contain no newline or control character', () => {
+  it('contains no newline or control character', () => {
     fc.assert(
       fc.property(someBytes, (bytes) => {
         for (const shown of [escapeBytes(Buffer.from(bytes)), quoteBytes(Buffer.from(bytes))]) {
@@ -43,21 +43,21 @@ describe('bytes shown as text', () => {
     )
   })
 
-  it('are quoted unambiguously', () => {
+  it('uses unambiguous quoting', () => {
     assert.equal(quoteBytes(Buffer.from('job\n')), "$'job\\n'")
     assert.equal(quoteBytes(Buffer.from(BACKSLASH_N)), BACKSLASH_N)
     assert.equal(quoteBytes(Buffer.from("$'job\\n'")), "$'$\\'job\\\\n\\''")
     assert.equal(quoteBytes(Buffer.from([0xff, 0x27])), "$'\\xff\\''")
   })
 
-  it('have escapes only where they are needed', () => {
+  it('uses escapes only where they are needed', () => {
     const text = Buffer.from("À'\\\t\x1b\u202e")
     assert.equal(escapeBytes(text), String.raw`À'\\t\x1b\xe2\x80\xae`)
     assert.equal(quoteBytes(text), String.raw`$'À\'\\\t\x1b\xe2\x80\xae'`)
     assert.equal(escapeBytes(Buffer.from("a'\x00\x80\xff", 'latin1')), String.raw`a'\x00\x80\xff`)
   })
 
-  it('are printed verbatim if they are plain text, even with backslashes and quotes', () => {
+  it('leaves plain text unchanged, even with backslashes and quotes', () => {
     for (const text of [
       BACKSLASH_N,
       'C:\\new\\x41',
@@ -75,7 +75,7 @@ describe('bytes shown as text', () => {
     }
   })
 
-  it('are not unquoted on input if the shell-style quoting is malformed or not canonical', () => {
+  it("treats input as literal text if its $'...' quoting is malformed or non-canonical", () => {
     for (const text of ["$'abc'", "$'a\\x41'", "$'a\\q'", "$'a\\x0A'", "$'a'b'", "$'", "$''"]) {
       assert.equal(Buffer.from(parseKey(text, 'text', 'KEY')).toString(), text)
     }

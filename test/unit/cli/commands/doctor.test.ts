@@ -66,7 +66,7 @@ describe('hearsay doctor', () => {
     assert.match((await withSiblings({ a: 1, b: 9 })).out, /values: b \(9\)\. /)
   })
 
-  it('does not list keys if the totals show that no key can be near the limit of concurrent values', async () => {
+  it('skips the key scan if the whole map has too few siblings for any key to be near the sibling limit', async () => {
     printed(await withSiblings({ a: 1, b: 8 }))
     assert.deepEqual(daemon.asked, ['GET /v1/status'])
   })

@@ -5,7 +5,7 @@ import { formatDefinitions } from '../../../../src/cli/topics/layout.ts'
 import { prompt, said } from '../../../harness/prompt.ts'
 import { printed } from '../../../harness/typing.ts'
 
-describe('help', () => {
+describe('"hearsay help"', () => {
   const { type, shows } = prompt()
   // Commander prints its help without waiting for the reader.
   const text = async (line: string) => printed(await type(line, { slowReader: false }))
@@ -17,7 +17,7 @@ describe('help', () => {
   })
 
   for (const command of ['put', 'rm', 'allow add']) {
-    it(`prints the same text as "${command} --help", including the global options`, async () => {
+    it(`with the argument "${command}" prints the same text as "hearsay ${command} --help"`, async () => {
       const help = await text(`help ${command}`)
       assert.equal(help, await text(`${command} --help`))
       assert.match(help, /^Global Options:[^]*--socket <path>/m)

@@ -70,7 +70,7 @@ describe('hearsay web', () => {
     })
   }
 
-  it('exits with 4 and does not listen if no daemon runs, given the highest valid port', async () => {
+  it('exits with 4 and opens no port if no daemon is running', async () => {
     daemon.close()
     const { code, out } = await web('--port', '65535')
     assert.deepEqual({ code, out, listens: server.listening }, { code: 4, out: '', listens: false })

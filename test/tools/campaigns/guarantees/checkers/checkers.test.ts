@@ -58,7 +58,7 @@ describe('the consistency check of a recorded cluster history', () => {
     assert.match(violations()[0]!, message)
   }
 
-  it('does not pass a guarantee for which the history has nothing to check', () => {
+  it('reports a guarantee as passed only if the history exercises that guarantee', () => {
     assert.deepEqual(check(history).filter(hasPassed), [])
     read('b', at(1))
     assert.deepEqual(check(history).filter(hasPassed), [])
@@ -107,20 +107,20 @@ describe('the consistency check of a recorded cluster history', () => {
     })
   }
 
-  it('flags a replica that stops guaranteeing write order although all daemons run the same release', () => {
+  it('flags a replica that turns write ordering off, which only a mixed-version cluster may do', () => {
     finds('order', /says off/, () => read('b', at(1), { order: 'off' }))
   })
 
   for (const [name, message, wrong] of [
     ['a lost write', /ends at write 0/, () => final(at(0))],
-    ['a write that nobody sent', /ends at write 3/, () => final(at(3))],
+    ['a value that no client wrote', /ends at write 3/, () => final(at(3))],
     [
-      'replicas whose exported data differs',
+      'differences between the replicas',
       /differs/,
       () => final(at(1), { exportHash: 'other' }),
     ],
   ] as const) {
-    it(`flags ${name} at the end of the run`, () => {
+    it(`flags a final state with ${name}`, () => {
       write(1)
       write(2, false)
       final(at(1))
@@ -149,7 +149,7 @@ describe('the consistency check of a recorded cluster history', () => {
     finds('deletes', /2 deleted keys/, () => final(at(0), { bulk: { old: 2, new: 5 } }))
   })
 
-  it('flags a write that is on fewer peers than acknowledged it, even after a peer has crashed', () => {
+  it('flags a peer that acknowledges a write and then loses that write in a crash', () => {
     confirm(2, 1, 'b', 'c')
     read('c', at(0))
     read('b', at(2))
