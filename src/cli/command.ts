@@ -78,8 +78,8 @@ async function withStartHint(
   if (code === 'EACCES' || code === 'EPERM') return error
   const tried = others.length === 0 ? '' : `, and there is none at ${others.join(', ')}`
   // Loaded only here, because it loads everything that reads a daemon's settings.
-  const { startHint } = await import('./output/start-hint.ts')
-  const hint = startHint(socketPath, processEnvironment(), shellCommandFor('hearsayd'))
+  const { formatHowToStartDaemon } = await import('./output/start-hint.ts')
+  const hint = formatHowToStartDaemon(socketPath, processEnvironment(), shellCommandFor('hearsayd'))
   return new HearsayError('NO_DAEMON', `${error.message}${tried}. ${hint}`, { cause: error })
 }
 

@@ -48,7 +48,7 @@ const signal = createTypeChecker(
   (value) => value instanceof Object && 'aborted' in value,
 )
 const listener = createTypeChecker('a function', (value) => typeof value === 'function')
-const parseAsOption: Reader = (value) => {
+const parseTextOrBytesOption: Reader = (value) => {
   if (value === 'text' || value === 'bytes') return value
   throw new TypeError("as must be 'text' or 'bytes'")
 }
@@ -70,17 +70,17 @@ const CONFIRM = { wait: parseNumberOption, timeoutMs: parseNumberOption }
 const GET: Signature = {
   before: 1,
   options: {
-    as: parseAsOption,
+    as: parseTextOrBytesOption,
     after: text,
     staleMs: parseNumberOption,
     timeoutMs: parseNumberOption,
   },
 }
-const WHOLE: Signature = { before: 1, options: { as: parseAsOption } }
+const WHOLE: Signature = { before: 1, options: { as: parseTextOrBytesOption } }
 const RANGE: Signature = {
   before: 1,
   options: {
-    as: parseAsOption,
+    as: parseTextOrBytesOption,
     start: parseNumberOption,
     stop: parseNumberOption,
     reverse: parseBooleanOption,
@@ -147,22 +147,22 @@ export const METHODS = {
   delete: { before: 1, options: { ...CONFIRM, token: text } },
   list: {
     before: 1,
-    options: { as: parseAsOption, ...QUERY, fields: parseBooleanOption },
+    options: { as: parseTextOrBytesOption, ...QUERY, fields: parseBooleanOption },
     streams: true,
   },
   count: { before: 1, options: QUERY },
   watch: {
     before: 1,
-    options: { as: parseAsOption, changesOnly: parseBooleanOption, signal },
+    options: { as: parseTextOrBytesOption, changesOnly: parseBooleanOption, signal },
     streams: true,
   },
-  watchBatches: { before: 1, options: { as: parseAsOption, signal }, streams: true },
+  watchBatches: { before: 1, options: { as: parseTextOrBytesOption, signal }, streams: true },
   batch: { before: 1, options: CONFIRM },
   incr: { before: 2 },
   expire: { before: 2 },
   persist: { before: 1 },
   hset: { before: 2, record: 'the fields' },
-  hget: { before: 2, options: { as: parseAsOption } },
+  hget: { before: 2, options: { as: parseTextOrBytesOption } },
   hgetall: WHOLE,
   hdel: { before: 2 },
   hincr: { before: 3 },

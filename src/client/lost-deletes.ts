@@ -67,7 +67,7 @@ async function* synthesizeMissedDeletes(
     }
     for (const name of pause === undefined ? keys.missing : []) {
       const key = decodeMapKey(name)
-      const exists = await tryCheckKeyExists(control, key)
+      const exists = await keyExistsIfKnown(control, key)
       if (exists === undefined) {
         pause = setTimeout(POLL_MS, undefined, { signal }).catch(() => undefined)
         break
@@ -76,12 +76,12 @@ async function* synthesizeMissedDeletes(
       if (exists) keys.markAwaitingWatchEvent(name)
       else yield keys.recordKeyEvent({ ...key, ...(cursor !== undefined && { cursor }) })
     }
-    yield* keys.drainCheckpointEvents()
+    yield* keys.emitCheckpointsIfNoDeletesPending()
   }
 }
 
 /** Undefined if the daemon cannot tell yet. */
-async function tryCheckKeyExists(
+async function keyExistsIfKnown(
   control: ControlClient,
   { map, key }: MapKey,
 ): Promise<boolean | undefined> {
@@ -123,7 +123,7 @@ class WatchedKeyTracker {
     this.#awaitingWatchEvent.add(encodedKey)
   }
 
-  *drainCheckpointEvents(): Generator<TrackedWatchEvent> {
+  *emitCheckpointsIfNoDeletesPending(): Generator<TrackedWatchEvent> {
     if (this.#notResent !== undefined || this.missing.size + this.#awaitingWatchEvent.size > 0)
       return
     for (const [map, event] of this.#checkpoints) {

@@ -92,13 +92,13 @@ function convertWrite(write: Write): Operation {
 }
 
 function convertArgument({ name, type }: Argument, value: unknown): unknown {
-  if (type === 'integer') return checkInteger(value as number | bigint | undefined)
+  if (type === 'integer') return toBigIntOrThrow(value as number | bigint | undefined)
   if (type === 'decimal' && typeof value === 'number') return String(value)
   const isNumber = type === 'score' || type === 'index'
   if (isNumber && value !== undefined && (typeof value !== 'number' || Number.isNaN(value))) {
     throw wrongTypeError(name, 'a number', value)
   }
-  if (type === 'index' && value !== undefined) return Number(checkInteger(value as number, name))
+  if (type === 'index' && value !== undefined) return Number(toBigIntOrThrow(value as number, name))
   if (type !== 'bytes') return value
   if (name === 'field') return encodeKey(value as string, 'the field')
   return encodeValue(value as Value, `the ${name}`)
@@ -122,7 +122,7 @@ function checkTtl(ttlMs: number): number {
   )
 }
 
-function checkInteger(by: number | bigint = 1, name = 'by'): bigint {
+function toBigIntOrThrow(by: number | bigint = 1, name = 'by'): bigint {
   if (typeof by === 'bigint' || Number.isSafeInteger(by)) return BigInt(by)
   throw new HearsayError('BAD_REQUEST', `${name} must be an integer, not ${quoteValue(by)}`)
 }

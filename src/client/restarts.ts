@@ -1,6 +1,6 @@
 /** Retries calls across a restart of the daemon, or of a proxy in front of it. */
 import { isGatewayError } from '../control/client/proxy-error.ts'
-import { hasCode, retry, wasNotAccepted } from '../control/client/retries.ts'
+import { hasCode, retry, failedBeforeDaemonActed } from '../control/client/retries.ts'
 
 /**
  * Tries again for `retryTimeoutMs` while no daemon accepts the request, then throws the last error.
@@ -12,13 +12,13 @@ export function retryWrite<T>(
   isIdempotent = false,
 ): Promise<T> {
   const mayRepeat = (error: unknown): boolean =>
-    wasNotAccepted(error) || (isIdempotent && isGatewayError(error))
+    failedBeforeDaemonActed(error) || (isIdempotent && isGatewayError(error))
   return retry(retryTimeoutMs, mayRepeat, ask)
 }
 
 /** Retries a read. Unlike a write, it is also repeated if the connection broke after it was sent. */
 export function retryRead<T>(retryTimeoutMs: number, ask: () => Promise<T>): Promise<T> {
   const mayRepeat = (error: unknown): boolean =>
-    wasNotAccepted(error) || hasCode(error, 'DAEMON_FAILED', 'NOT_READY')
+    failedBeforeDaemonActed(error) || hasCode(error, 'DAEMON_FAILED', 'NOT_READY')
   return retry(retryTimeoutMs, mayRepeat, ask)
 }

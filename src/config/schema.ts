@@ -171,7 +171,7 @@ function toMultiaddr(found: unknown): string | undefined {
 }
 
 /** Without a port, an address would get the one for peers. */
-function addressWithPortSetting(example: string) {
+function hostAndPortSchema(example: string) {
   const hasPort = (text: string): boolean => /:\d+\s*$|\/tcp\//.test(text)
   return defineSetting(
     `an address such as ${example}`,
@@ -232,7 +232,7 @@ const unixGroupSetting = () =>
     return typeof found === 'string' && /^[\w.-]{1,64}$/.test(found) ? found : undefined
   })
 
-const section = <S extends z.core.$ZodLooseShape>(shape: S) =>
+const configSectionSchema = <S extends z.core.$ZodLooseShape>(shape: S) =>
   z
     .strictObject(shape, {
       error: (issue) =>
@@ -252,7 +252,7 @@ const mapNameSetting = () =>
 
 /** The setting `extraSockets`. In a variable the list is JSON. */
 function extraSocketsSetting(base: PathBase) {
-  const socket = section({
+  const socket = configSectionSchema({
     path: pathSetting(base, { made: true }).unwrap(),
     protocol: oneOf('http', 'redis'),
     access: oneOf('read', 'full').unwrap(),
@@ -301,17 +301,17 @@ function parseIfJson(found: unknown): unknown {
 const ADDRESS_EXAMPLE = '10.0.0.5:4001 or /ip4/10.0.0.5/tcp/4001'
 
 export function settingsSchema(base: PathBase) {
-  return section({
+  return configSectionSchema({
     data: pathSetting(base),
-    socket: section({
+    socket: configSectionSchema({
       path: pathSetting(base, { made: true }),
       mode: fileModeSetting(),
       group: unixGroupSetting(),
       map: mapNameSetting(),
     }),
     extraSockets: extraSocketsSetting(base),
-    http: section({
-      listen: addressWithPortSetting('0.0.0.0:7480'),
+    http: configSectionSchema({
+      listen: hostAndPortSchema('0.0.0.0:7480'),
       tokens: tokenFilesSetting(base),
       tlsCertFile: pathSetting(base),
       tlsKeyFile: pathSetting(base),
@@ -324,7 +324,7 @@ export function settingsSchema(base: PathBase) {
         ),
       ),
     }),
-    redis: section({
+    redis: configSectionSchema({
       socket: pathOrOffSetting(base),
       listen: defineSetting('an address such as 127.0.0.1:6379', toMultiaddr),
       allowRemote: booleanSetting(),
@@ -334,16 +334,16 @@ export function settingsSchema(base: PathBase) {
       loadingUntilReady: booleanSetting(),
       allowFlush: booleanSetting(),
     }),
-    metrics: section({ listen: addressWithPortSetting('0.0.0.0:9464') }),
+    metrics: configSectionSchema({ listen: hostAndPortSchema('0.0.0.0:9464') }),
     listen: addressListSetting('0.0.0.0:4001 or /ip4/0.0.0.0/tcp/4001'),
     announce: addressListSetting(ADDRESS_EXAMPLE),
     bootstrap: addressListSetting(`${ADDRESS_EXAMPLE}/p2p/12D3KooW…`),
-    websocket: section({
+    websocket: configSectionSchema({
       tlsCertFile: pathSetting(base),
       tlsKeyFile: pathSetting(base),
       tlsCaFile: pathSetting(base),
     }),
-    discovery: section({ mdns: booleanSetting() }),
+    discovery: configSectionSchema({ mdns: booleanSetting() }),
     networkKey: pathSetting(base),
     join: patternSetting('a ticket of "hearsay fleet invite"', /\S/),
     joinFile: pathSetting(base),
@@ -357,16 +357,16 @@ export function settingsSchema(base: PathBase) {
     first: booleanSetting(),
     bootstrapExpect: integerSetting(1, 1_000),
     drainTimeout: durationSetting('20s', 0, HOUR),
-    members: section({
+    members: configSectionSchema({
       leaveOnStop: booleanSetting(),
       forgetAfter: durationSetting('14d', 10 * SECOND, 3650 * DAY),
     }),
-    upgrade: section({
+    upgrade: configSectionSchema({
       format: defineSetting('auto or 1', (found) =>
         found === 'auto' ? 'auto' : String(found) === '1' ? 1 : undefined,
       ),
     }),
-    log: section({
+    log: configSectionSchema({
       level: defineSetting(`one of ${LOG_LEVELS.join(', ')}`, (found) =>
         LOG_LEVELS.find((level) => level === String(found).toLowerCase()),
       ),
@@ -374,7 +374,7 @@ export function settingsSchema(base: PathBase) {
         found === 'auto' ? 'auto' : toBoolean(found),
       ),
     }),
-    repair: section({
+    repair: configSectionSchema({
       interval: durationSetting('5s', 100 * MS, HOUR),
       jitter: decimalSetting(0.5),
       pullDelay: durationSetting('1s', 0, MINUTE),
@@ -386,13 +386,13 @@ export function settingsSchema(base: PathBase) {
       removalsMax: integerSetting(0, 1_000_000_000),
       removalHold: durationSetting('6h', MINUTE, 30 * DAY),
     }),
-    order: section({ wait: durationSetting('10s', 0, DAY) }),
-    gossip: section({
+    order: configSectionSchema({ wait: durationSetting('10s', 0, DAY) }),
+    gossip: configSectionSchema({
       enabled: booleanSetting(),
       inlineBytes: sizeSetting('16KiB', 0, 48 * KiB),
       heartbeat: durationSetting('1s', 100 * MS, MINUTE),
     }),
-    limits: section({
+    limits: configSectionSchema({
       valueBytes: sizeSetting('1MiB', 1, 16 * MiB),
       siblings: integerSetting(1, 64),
       writeQueueBytes: sizeSetting('64MiB', KiB, GiB),
@@ -401,7 +401,7 @@ export function settingsSchema(base: PathBase) {
       watchKeys: integerSetting(1, 1_000_000),
       watchersMax: integerSetting(1, 10_000),
     }),
-    expiry: section({
+    expiry: configSectionSchema({
       skew: durationSetting('1m', SECOND, DAY),
       hold: durationSetting('24h', SECOND, 3650 * DAY),
       grace: durationSetting('10m', MINUTE, 30 * DAY),
@@ -412,7 +412,7 @@ export function settingsSchema(base: PathBase) {
       ),
       purgeInterval: durationSetting('10s', 100 * MS, DAY),
     }),
-    connections: section({
+    connections: configSectionSchema({
       wanted: integerSetting(6, 1_000),
       max: integerSetting(2, 10_000),
       leaves: integerSetting(0, 10_000),
@@ -421,7 +421,7 @@ export function settingsSchema(base: PathBase) {
       metered: booleanSetting(),
       compression: booleanSetting(),
     }),
-    store: section({
+    store: configSectionSchema({
       scrubInterval: durationSetting('24h', 0, 30 * DAY),
     }),
   })

@@ -36,7 +36,7 @@ export function privacyAdvice(file: string, { uid }: Permissions): string {
 }
 
 /** A text that changes when the file is written, replaced or removed, or gets another mode. */
-export function fileVersion(file: string): string {
+export function fileStatFingerprint(file: string): string {
   try {
     const { ino, ctimeMs, size } = statSync(file)
     return `${ino} ${ctimeMs} ${size}`

@@ -8,12 +8,12 @@ const SIZE_UNITS_BYTES = { B: 1, KiB: 1024, MiB: 1024 ** 2, GiB: 1024 ** 3 } as 
 
 /** Milliseconds, or `undefined` if `text` is not a duration. */
 export function parseDuration(text: string): number | undefined {
-  return parse(text, DURATION_UNITS_MS)
+  return parseNumberWithUnit(text, DURATION_UNITS_MS)
 }
 
 /** Bytes, or `undefined` if `text` is not a size. */
 export function parseSize(text: string): number | undefined {
-  return parse(text, SIZE_UNITS_BYTES)
+  return parseNumberWithUnit(text, SIZE_UNITS_BYTES)
 }
 
 export function formatDuration(ms: number): string {
@@ -24,7 +24,7 @@ export function formatSize(bytes: number): string {
   return format(bytes, SIZE_UNITS_BYTES)
 }
 
-function parse(text: string, units: Record<string, number>): number | undefined {
+function parseNumberWithUnit(text: string, units: Record<string, number>): number | undefined {
   const match = /^(\d+(?:\.\d+)?) ?([A-Za-z]+)$/.exec(text)
   const factor = units[match?.[2] ?? '']
   if (match === null || factor === undefined) return undefined

@@ -18,15 +18,19 @@ const GC_SLOWDOWN = { factor: 20, msMax: 10 * 60_000 }
 
 /** The interval between digest comparisons with the same peer. */
 export function comparisonIntervalMs(options: PacingOptions): number {
-  return lengthenIfMapHasLeaves(options, options.settings.repair.interval, COMPARISON_SLOWDOWN)
+  return lengthenIntervalIfMapHasLeaves(
+    options,
+    options.settings.repair.interval,
+    COMPARISON_SLOWDOWN,
+  )
 }
 
 /** The interval between periodic rounds of garbage collection. */
 export function gcIntervalMs(options: PacingOptions): number {
-  return lengthenIfMapHasLeaves(options, options.settings.expiry.purgeInterval, GC_SLOWDOWN)
+  return lengthenIntervalIfMapHasLeaves(options, options.settings.expiry.purgeInterval, GC_SLOWDOWN)
 }
 
-function lengthenIfMapHasLeaves(
+function lengthenIntervalIfMapHasLeaves(
   { members }: PacingOptions,
   intervalMs: number,
   { factor, msMax }: typeof COMPARISON_SLOWDOWN,

@@ -229,7 +229,7 @@ export class PeerLinks implements Component {
    * another process that writes under this daemon's actor id, and schedules a pull for items that
    * were too large to be sent inline.
    */
-  inspectGossip(author: string, deltas: readonly Delta[]): void {
+  recordGossipedDots(author: string, deltas: readonly Delta[]): void {
     const writer = this.#host.writer()
     for (const [index, { dot, announcedBytes }] of deltas.entries()) {
       if (!isSameActorAndEarlier(dot, deltas[index + 1]?.dot))
@@ -328,7 +328,7 @@ export class PeerLinks implements Component {
 
   isCaughtUpWithAnyPeer(): boolean {
     return [...this.peers.values()].some((peer) =>
-      peer.hasEverDeliveredAllDots(this.#host.replica.context),
+      peer.hasLocalReplicaEverCaughtUp(this.#host.replica.context),
     )
   }
 
@@ -343,7 +343,10 @@ export class PeerLinks implements Component {
    * would leave the key empty (R5 atomic-replacement).
    */
   mustHideSecondHandRemovals(): boolean {
-    return this.#catchUp.mayLackReplacementValues(this.#host.replica.context, this.#host.now().mono)
+    return this.#catchUp.mayHaveIncompleteOverwrites(
+      this.#host.replica.context,
+      this.#host.now().mono,
+    )
   }
 
   #onHello(peer: Peer, hello: LinkBodies['hello']): void {

@@ -4,12 +4,12 @@
  */
 const DECAY_MS = 1_000
 
-export class RecentBytes {
+export class DecayingByteSum {
   #bytes = 0
   #at = 0
 
   /** Adds bytes at a monotonic time, and returns the new sum. */
-  add(bytes: number, mono: number): number {
+  addAndGetSum(bytes: number, mono: number): number {
     this.#bytes = bytes + this.#bytes * Math.exp(Math.min(this.#at - mono, 0) / DECAY_MS)
     this.#at = mono
     return this.#bytes

@@ -84,7 +84,7 @@ export class EngineView {
 
   /** Present if this read-only replica has diverged from its upstream (L8 reader-divergence). */
   get divergence(): CoreStatus['divergence'] {
-    return this.#components.reader?.divergence.state()
+    return this.#components.reader?.divergence.describeIfDiverged()
   }
 
   /** The number of missing dots that no peer has either. */

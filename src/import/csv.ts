@@ -7,7 +7,7 @@
 import { CsvError, parse } from 'csv-parse/sync'
 
 import { formatCount } from '../text/quantities.ts'
-import { BadLine, badFileError, withLineInError, keyFromTextPair } from './file-key.ts'
+import { BadLine, badFileError, addLineNumberToErrors, keyFromTextPair } from './file-key.ts'
 import type { FileKey, SkipReport } from './file-key.ts'
 import { rowToHashKey, findColumnIndex, keyColumns, formatColumnNames } from './rows.ts'
 
@@ -127,7 +127,8 @@ function findHeaderWithColumn(
   text: string,
 ): Header | undefined {
   const naming = candidates.filter(({ names }) => keyColumns(names, column) !== undefined)
-  if (naming.length > 0) return naming.find((one) => headerMatchesNextRow(one, text)) ?? naming[0]
+  if (naming.length > 0)
+    return naming.find((one) => nextRowFitsHeaderColumns(one, text)) ?? naming[0]
   const likely = guessHeader(candidates, text)
   return keyColumns(columnNames(likely?.names ?? []), column) === undefined ? undefined : likely
 }
@@ -137,11 +138,11 @@ function guessHeader(candidates: readonly Header[], text: string): Header | unde
   const tables = candidates.filter(
     (one) => countNamedColumns(one) > 1 || (one.names.length === 2 && one.names[0] === ''),
   )
-  return tables.find((one) => headerMatchesNextRow(one, text)) ?? tables[0] ?? candidates[0]
+  return tables.find((one) => nextRowFitsHeaderColumns(one, text)) ?? tables[0] ?? candidates[0]
 }
 
 /** Whether the next row has the columns of this header. If not, the line is a title, or that row has a mistake. */
-function headerMatchesNextRow({ at, separator, names }: Header, text: string): boolean {
+function nextRowFitsHeaderColumns({ at, separator, names }: Header, text: string): boolean {
   const [, cells] = parseFirstRows(text, at, { delimiter: separator, to: 2, relax_quotes: true })
   return cells !== undefined && rowFitsHeader(cells, names)
 }
@@ -325,7 +326,9 @@ function rowsToKeyValues(rows: readonly Row[], { names }: Header): FileKey[] {
     }
     return {
       line,
-      key: withLineInError(line, () => keyFromTextPair(cells[keyAt] ?? '', cells[valueAt] ?? '')),
+      key: addLineNumberToErrors(line, () =>
+        keyFromTextPair(cells[keyAt] ?? '', cells[valueAt] ?? ''),
+      ),
     }
   })
 }

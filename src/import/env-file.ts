@@ -5,7 +5,7 @@
  * without a space before it) it refuses the line, or with `literal` takes the text literally. Messages never show a value,
  * because it may be a password.
  */
-import { BadLine, withLineInError, keyFromTextPair } from './file-key.ts'
+import { BadLine, addLineNumberToErrors, keyFromTextPair } from './file-key.ts'
 import type { FileKey, SkipReport } from './file-key.ts'
 
 const ASSIGNMENT = /[ \t]*(?:export[ \t]+)?([\w.-]+)(?:[ \t]*=|:(?=\s|$))([ \t]*)/y
@@ -44,7 +44,10 @@ export function readEnvFile(content: string, skipReport: SkipReport, literal: bo
         )
       }
       if (keys.delete(name)) skipReport.add('earlier value', ' of a name that is set again')
-      keys.set(name, { line, key: withLineInError(line, () => keyFromTextPair(name, value.text)) })
+      keys.set(name, {
+        line,
+        key: addLineNumberToErrors(line, () => keyFromTextPair(name, value.text)),
+      })
       at = value.end
     } else at += blank[0].length
     line += text.slice(start, at).split('\n').length - 1

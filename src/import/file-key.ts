@@ -85,7 +85,7 @@ export class BadLine extends HearsayError {
 }
 
 /** Calls `read`, and adds the line to its error. */
-export function withLineInError<T>(line: number, read: () => T): T {
+export function addLineNumberToErrors<T>(line: number, read: () => T): T {
   try {
     return read()
   } catch (error) {

@@ -6,7 +6,7 @@ import { HearsayError } from '../errors.ts'
 import { findClosestName } from '../util/nearest.ts'
 import { consul, mayBeConsul } from './consul.ts'
 import { etcd, isEtcdResponse, parseEtcdResponse } from './etcd.ts'
-import { badFileError, withLineInError, keyFromTextPair } from './file-key.ts'
+import { badFileError, addLineNumberToErrors, keyFromTextPair } from './file-key.ts'
 import type { FileKey, JsonForm, SkipReport } from './file-key.ts'
 import { hearsay } from './hearsay.ts'
 import { JSON_SETTINGS, readJsonSettings } from './json-settings.ts'
@@ -50,13 +50,16 @@ export function readDocument(
 ): { form: string; keys: FileKey[]; warning?: string } {
   const values = Array.from(splitJsonValues(text), ({ line, column, text: one }) => ({
     line,
-    value: withLineInError(line, () => parseJson(one, { line, column })),
+    value: addLineNumberToErrors(line, () => parseJson(one, { line, column })),
   }))
   const [first] = values
   if (first === undefined) return { form: 'an empty list', keys: [] }
   const { line, value } = first
   const each = (read: (value: unknown) => ImportedKey): FileKey[] =>
-    values.map((one) => ({ line: one.line, key: withLineInError(one.line, () => read(one.value)) }))
+    values.map((one) => ({
+      line: one.line,
+      key: addLineNumberToErrors(one.line, () => read(one.value)),
+    }))
   const mayBe = (form: JsonForm): boolean => (named ?? form) === form
   const isList = /^\s*\[/.test(text)
   const alone = values.length === 1 && !isList
@@ -67,7 +70,7 @@ export function readDocument(
     !resemblesKeyValueRecord(value)
   ) {
     if (mayBe(etcd) && isEtcdResponse(value)) {
-      const keys = withLineInError(line, () =>
+      const keys = addLineNumberToErrors(line, () =>
         parseEtcdResponse(value, skipReport).map((one) => ({
           line,
           key: readKeyInFormat(etcd, one, skipReport),
@@ -114,7 +117,7 @@ function readObjectAsKeys(
   }
   const keys = pairs.map(([name, value]) => ({
     line,
-    key: withLineInError(line, () => keyFromTextPair(name, value)),
+    key: addLineNumberToErrors(line, () => keyFromTextPair(name, value)),
   }))
   return { form: 'a JSON object of texts', keys }
 }

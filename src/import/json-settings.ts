@@ -2,7 +2,7 @@
 import { visit } from 'jsonc-parser'
 
 import { parseJson } from '../control/format/json.ts'
-import { badFileError, withLineInError } from './file-key.ts'
+import { badFileError, addLineNumberToErrors } from './file-key.ts'
 import type { FileKey, SkipReport } from './file-key.ts'
 import { DEPTH_MAX, flattenSettings, stringSetting, nestingTooDeepError } from './settings.ts'
 import type { Setting } from './settings.ts'
@@ -12,7 +12,7 @@ export const JSON_SETTINGS = 'JSON settings'
 /** If an object has a name twice, the later value counts, as in every common parser. */
 export function readJsonSettings(content: string, skipReport: SkipReport): FileKey[] {
   // The library continues after errors, and takes comments.
-  withLineInError(1, () => parseJson(content))
+  addLineNumberToErrors(1, () => parseJson(content))
   let root: Setting | undefined
   /** For each open object or array: takes its next value. */
   const open: ((value: Setting) => void)[] = [(value) => (root = value)]

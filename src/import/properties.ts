@@ -1,5 +1,5 @@
 /** Java properties, as `Properties.load` reads them. Messages never show a value, because it may be a password. */
-import { badFileError, withLineInError, keyFromTextPair } from './file-key.ts'
+import { badFileError, addLineNumberToErrors, keyFromTextPair } from './file-key.ts'
 import type { FileKey, SkipReport } from './file-key.ts'
 
 /** A name ends at the first white space, `=` or `:` that is not escaped. */
@@ -15,7 +15,7 @@ export function hasJavaEscapes(text: string): boolean {
 export function readProperties(text: string, skipReport: SkipReport): FileKey[] {
   const keys = new Map<string, FileKey>()
   for (const { line, content } of logicalLines(text)) {
-    withLineInError(line, () => {
+    addLineNumberToErrors(line, () => {
       const [before, written = ''] = NAME.exec(content)!
       const name = unescapeProperty(written)
       if (keys.delete(name)) skipReport.add('earlier value', ' of a name that is set again')

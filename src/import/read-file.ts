@@ -19,7 +19,7 @@ import { consul, namedConsul } from './consul.ts'
 import { hasCsvHeader, isSeparatorLine, looksLikeCsv, readCsv } from './csv.ts'
 import { looksLikeEnvFile, readEnvFile } from './env-file.ts'
 import { etcd, rejectKeysOnlyExport } from './etcd.ts'
-import { BadLine, badFileError, SkipReport, withLineInError } from './file-key.ts'
+import { BadLine, badFileError, SkipReport, addLineNumberToErrors } from './file-key.ts'
 import type { FileKey, FileKeys, Format, JsonForm, ReadOptions } from './file-key.ts'
 import { hearsay } from './hearsay.ts'
 import { detectJsonFormat, readDocument, readKeyInFormat } from './json-document.ts'
@@ -192,7 +192,7 @@ async function readObjects(text: Chunks, option: string, isLines: boolean): Prom
   }
   const keys = Array.from(splitJsonValues(await readAllText(text)), ({ text: one, ...start }) => ({
     line: start.line,
-    key: withLineInError(start.line, () => read(one, start)),
+    key: addLineNumberToErrors(start.line, () => read(one, start)),
   }))
   return { form: 'JSON objects', keys }
 }
@@ -305,14 +305,14 @@ async function* readKeysByLine(
   const read = (line: Line): FileKey[] => {
     const { number, fault, bytes } = line
     if (bytes !== undefined) {
-      return [{ line: number, key: withLineInError(number, () => readLong(bytes)) }]
+      return [{ line: number, key: addLineNumberToErrors(number, () => readLong(bytes)) }]
     }
     if (fault === 'too-long') throw new BadLine(number, `longer than ${LONG_LINE_BYTES_MAX} bytes`)
     if (fault !== undefined) throw new BadLine(number, NOT_UTF8)
     // Also characters that JSON does not count as space: a byte-order mark between two joined files, a no-break space.
     const trimmed = line.text.trim()
     if (trimmed === '') return []
-    const key = withLineInError(number, () => readLine(trimmed, number))
+    const key = addLineNumberToErrors(number, () => readLine(trimmed, number))
     return [{ line: number, key }]
   }
   for await (const chunk of text) for (const line of splitter.push(chunk)) yield* read(line)

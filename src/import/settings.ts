@@ -1,5 +1,5 @@
 /** Nested settings, from JSON or YAML, as keys: {"db": {"host": "a"}} becomes db/host. An array stays one value, as JSON text. */
-import { BadLine, withLineInError, keyFromTextPair } from './file-key.ts'
+import { BadLine, addLineNumberToErrors, keyFromTextPair } from './file-key.ts'
 import type { FileKey, SkipReport } from './file-key.ts'
 
 /** YAML can use one node in many places, so this is a graph without cycles, and may be far larger than its file. */
@@ -59,7 +59,7 @@ export function flattenSettings(root: Members, skipReport: SkipReport): FileKey[
       if (value.type === 'null') skipReport.add('setting', ' without a value')
       else if (value.type !== 'object') {
         const text = value.type === 'scalar' ? spend(value.text, depth) : jsonOf(value, depth)
-        keys.push({ line, key: withLineInError(line, () => keyFromTextPair(path, text)) })
+        keys.push({ line, key: addLineNumberToErrors(line, () => keyFromTextPair(path, text)) })
       } else if (value.members.size === 0) skipReport.add('empty object')
       else add(value.members, `${path}/`, depth + 1)
     }

@@ -54,7 +54,7 @@ export async function peek(
     if (next.done === true) ended = true
     else head = head.length === 0 ? next.value : Buffer.concat([head, next.value])
   }
-  async function* allChunks(): Chunks {
+  async function* replayHeadThenRest(): Chunks {
     try {
       if (head.length > 0) yield head
       if (ended) return
@@ -67,7 +67,7 @@ export async function peek(
       await rest.return?.()
     }
   }
-  return { head, all: allChunks() }
+  return { head, all: replayHeadThenRest() }
 }
 
 async function* gunzipChunks(packed: Chunks): Chunks {

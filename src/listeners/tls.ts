@@ -4,7 +4,7 @@ import { readFileSync, statSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
 import type { Server, TlsOptions } from 'node:tls'
 import {
-  fileVersion,
+  fileStatFingerprint,
   isPrivate,
   privacyAdvice,
   currentUserAndGroups,
@@ -99,7 +99,7 @@ class Certificate {
 }
 
 function certificateFileVersion({ tlsCertFile, tlsKeyFile }: TlsFiles): string {
-  return `${fileVersion(tlsCertFile)}, ${fileVersion(tlsKeyFile)}`
+  return `${fileStatFingerprint(tlsCertFile)}, ${fileStatFingerprint(tlsKeyFile)}`
 }
 
 function readCertAndKey(

@@ -33,13 +33,13 @@ export async function assembleTransport(
   const { self, options, tuning, counters, gate, own, dialFailures, log } = host
   const book = await AddressBook.open(options.addressBookFile, log, tuning.forgetAfterMs)
   const { privateKey, listen, announce = [], topic, tls } = options
-  const { encrypters } = gate
+  const { connectionEncrypters: encrypters } = gate
   const addresses = { listen, announce, ports: book, tls }
   const leafSocketsMax = tuning.leavesMax + LEAF_HANDSHAKES_MAX
   const admission = { encrypters, gate, leafSocketsMax }
   const node = await createNode({ ...addresses, ...admission, privateKey, topic, tuning })
   const gossip = new Gossip(node.services.pubsub, topic, counters, (peer, payload) =>
-    links.admitOrQueueGossip(peer, payload),
+    links.maySendGossipNowElseQueue(peer, payload),
   )
   const payloads = new Payloads({
     gossip,
@@ -97,7 +97,7 @@ export async function assembleTransport(
     learned: (peers) => dialler.onAddressesLearned(peers),
     leaving: (peer) => {
       dialler.pause(peer, PRUNE_BACKOFF_MS)
-      dialFailures.recordSurplusLinkClosed(peer)
+      dialFailures.recordPrunedAtLinkLimit(peer)
     },
   })
   const exchangeSchedule = new ExchangeSchedule({

@@ -43,7 +43,7 @@ import type { Running, TransportHost } from './running.ts'
 import { createStartNonce } from './admission/start-nonce.ts'
 import { assertSendable, zeroCounters } from './transport.ts'
 import { TUNING_DEFAULTS } from './tuning.ts'
-import { Upkeep } from './upkeep.ts'
+import { TransportMaintenance } from './upkeep.ts'
 import type {
   Lane,
   Neighbour,
@@ -66,7 +66,7 @@ class Libp2pTransport implements FleetTransport {
   /** The channels of `default`, which lead only to readers. */
   readonly #readers: MapTransport
   #running: Running | undefined
-  #upkeep: Upkeep | undefined
+  #upkeep: TransportMaintenance | undefined
   #started = false
   /** Ends dials in progress. */
   readonly #closing = new AbortController()
@@ -150,7 +150,7 @@ class Libp2pTransport implements FleetTransport {
         return verdict
       },
     })
-    this.#upkeep = new Upkeep(this.#host, running)
+    this.#upkeep = new TransportMaintenance(this.#host, running)
     running.dialler.start()
     running.bootstrap.start()
     await running.discovery?.start()

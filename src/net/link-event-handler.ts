@@ -1,6 +1,6 @@
 /** What the other parts do, and which handlers are called, when a connection or a link changes. */
 import type { Connection, IdentifyResult } from '@libp2p/interface'
-import { addressesOf } from './libp2p/identify.ts'
+import { dialableAddressesOf } from './libp2p/identify.ts'
 import type { LinksEvents } from './link/links.ts'
 import type { TransportHost } from './running.ts'
 import type { PeerId, TransportHandlers } from './transport.ts'
@@ -23,7 +23,7 @@ export class LinkEventHandler implements LinksEvents {
 
   onIdentified(answer: IdentifyResult): void {
     const running = this.#host.running()
-    const { met, reported } = addressesOf(answer)
+    const { met, reported } = dialableAddressesOf(answer)
     running?.book.markSeen(answer.peerId.toString(), met, reported)
     // Only now can its address be advertised.
     running?.exchangeSchedule.broadcastPeerListSoon()

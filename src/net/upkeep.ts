@@ -4,7 +4,7 @@ import { sweepPeerStore } from './libp2p/node.ts'
 import type { Running, TransportHost } from './running.ts'
 import { pruneSurplusLinks } from './link/surplus-links.ts'
 
-export class Upkeep {
+export class TransportMaintenance {
   readonly #host: TransportHost
   readonly #running: Running
   readonly #timers: readonly NodeJS.Timeout[]
@@ -14,7 +14,7 @@ export class Upkeep {
     this.#host = host
     this.#running = running
     this.#timers = [
-      setInterval(() => this.#repairGossipStreams(), tuning.watchdogIntervalMs),
+      setInterval(() => this.#reopenClosedGossipStreams(), tuning.watchdogIntervalMs),
       setInterval(() => void this.#expireStalePeers(), tuning.sweepIntervalMs),
       setInterval(() => running.exchangeSchedule.broadcastPeerList(), tuning.exchangeIntervalMs),
       setInterval(() => this.#pruneSurplusLinks(), tuning.surplusIntervalMs),
@@ -25,7 +25,7 @@ export class Upkeep {
     for (const timer of this.#timers) clearInterval(timer)
   }
 
-  #repairGossipStreams(): void {
+  #reopenClosedGossipStreams(): void {
     const { tuning, counters, log } = this.#host
     const { node, links, gossip } = this.#running
     // gossipsub opens its streams a moment after the link.

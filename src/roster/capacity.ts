@@ -17,7 +17,7 @@ const rosterFullError = (why: string): HearsayError =>
 export function assertRosterCanGrow(roster: Roster, adds: RosterAdditions = {}): void {
   const { maps: table } = roster
   const members = roster.members().length + Number(adds.member === true)
-  const maps = table.sizes.size + Number(adds.map === true)
+  const maps = table.sizeLimitsByMap.size + Number(adds.map === true)
   if (adds.member === true && members > MEMBERS_MAX)
     throw rosterFullError(`it has at most ${MEMBERS_MAX} members`)
   if (adds.leaf === true && table.leafCount >= LEAVES_MAX)

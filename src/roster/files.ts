@@ -189,7 +189,7 @@ function encode(state: RosterState): string {
     pendingTicket,
     secrets: Object.fromEntries(secrets),
     records: roster.recordsMissingFrom([]).map(({ signed }) => signed),
-    receipts: roster.removalReceiptsSince(0),
+    receipts: roster.memberRemovalAcksSince(0),
   }
   return `${JSON.stringify({ ...content, checksum: hashOf(JSON.stringify(content)) })}\n`
 }

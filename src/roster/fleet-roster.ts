@@ -63,7 +63,7 @@ import {
   issueTicket,
   redeemableTickets,
   admitPeerWithTicket,
-  becomeInviterOfTickets,
+  takeOverJoinTickets,
 } from './tickets.ts'
 import {
   peerRemovalConfirmations,
@@ -365,7 +365,7 @@ export class FleetRoster implements RosterAdmin {
   }
 
   #buildMapChangeResult(name: string, changed: boolean): MapChanged {
-    const bytesMax = this.#requireRosterState().roster.maps.sizes.get(name)
+    const bytesMax = this.#requireRosterState().roster.maps.sizeLimitsByMap.get(name)
     return { name, changed, ...(bytesMax !== undefined && { bytesMax }) }
   }
 
@@ -502,7 +502,7 @@ export class FleetRoster implements RosterAdmin {
     const inherited = redeemableTickets(roster, Date.now()).filter(({ ticket }) =>
       secrets.has(ticket),
     )
-    const tickets = await becomeInviterOfTickets(
+    const tickets = await takeOverJoinTickets(
       state,
       { peer: this.#maintainer.self, key },
       inherited,

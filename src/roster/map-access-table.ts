@@ -33,7 +33,7 @@ export class MapAccessTable {
   #writers: Map<string, NamedPeer[]> | undefined
 
   /** The size of each named map, bytes. */
-  get sizes(): ReadonlyMap<string, number> {
+  get sizeLimitsByMap(): ReadonlyMap<string, number> {
     return this.#sizes
   }
 

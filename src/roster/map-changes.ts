@@ -49,14 +49,14 @@ export function statementsToCreateMap(
 ): MapStatement[] {
   assertMapName(roster, name)
   if (bytesMax !== undefined) assertMapSize(bytesMax)
-  const before = roster.maps.sizes.get(name)
+  const before = roster.maps.sizeLimitsByMap.get(name)
   if (before !== undefined && before >= (bytesMax ?? 0)) return []
   assertRosterCanGrow(roster, { map: before === undefined })
   return [{ type: 'map', map: name, bytesMax: bytesMax ?? MAP_BYTES.usual }]
 }
 
 export function mapsMatching({ maps }: Roster, pattern: string): string[] {
-  return [...maps.sizes.keys()].filter((map) => matchesMapPattern(pattern, map))
+  return [...maps.sizeLimitsByMap.keys()].filter((map) => matchesMapPattern(pattern, map))
 }
 
 /**
@@ -79,7 +79,7 @@ export function statementsToResizeMaps(
     throw new HearsayError('NO_SUCH_MAP', message)
   }
   const statements = maps
-    .filter((map) => roster.maps.sizes.get(map)! < bytesMax)
+    .filter((map) => roster.maps.sizeLimitsByMap.get(map)! < bytesMax)
     .map((map): MapStatement => ({ type: 'map', map, bytesMax }))
   if (statements.length > 0) assertRecordsFitRoster(roster, statements)
   return statements

@@ -9,7 +9,7 @@ import { readTicketFile } from '../config/roster-settings.ts'
 import { HearsayError } from '../errors.ts'
 import type { Log } from '../log.ts'
 import type { PeerId } from '../net/transport.ts'
-import { needsRoster, upgradeFormatForRoster } from '../store/data-dir.ts'
+import { hasEverStoredRoster, upgradeFormatForRoster } from '../store/data-dir.ts'
 import type { DataDirectory } from '../store/data-dir.ts'
 import { RosterFiles } from './files.ts'
 import type { RosterState } from './files.ts'
@@ -79,7 +79,7 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
     inviter = { peer: joined.redeemer, addresses: joining.ticket.addresses }
   } else if (isOwn && joining !== undefined) state = await rejoinWithNewTicket(joining, stored)
   if (state === undefined) {
-    if (await needsRoster(data)) throw files.unusableRosterError('is missing')
+    if (await hasEverStoredRoster(data)) throw files.unusableRosterError('is missing')
     return { files, state: undefined, config: given }
   }
   const { roster } = state
@@ -220,7 +220,7 @@ async function joinFleetWithTicket(
   if (before?.roster.label === roster.label) {
     // The earlier roster may have a removal that the inviter does not, and tickets that were made here.
     for (const { signed } of before.roster.recordsMissingFrom([])) await roster.mergeRecord(signed)
-    for (const signed of before.roster.removalReceiptsSince(0))
+    for (const signed of before.roster.memberRemovalAcksSince(0))
       await roster.mergeRemovalReceipt(signed)
     state.secrets = before.secrets
     // A removed redeemer leaves its own removal out.

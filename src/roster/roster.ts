@@ -204,7 +204,7 @@ export class Roster {
   }
 
   /** @param peerBucketDigests the receipts of a bucket are left out if its digest is the same here */
-  removalReceiptsSince(revision: number, peerBucketDigests: readonly string[] = []): Signed[] {
+  memberRemovalAcksSince(revision: number, peerBucketDigests: readonly string[] = []): Signed[] {
     const same = new Set(
       this.digests()
         .buckets.filter((one) => peerBucketDigests.includes(one))
@@ -281,12 +281,13 @@ export class Roster {
       case 'inviteLeaf': {
         const { ticket, inviter } = statement
         this.#getOrCreateTicket(ticket).invite = statement
-        if (inviter !== undefined) this.#applyTicketHandover({ ticket, peer: inviter, epoch: 0 })
+        if (inviter !== undefined)
+          this.#reassignJoinTicketToMember({ ticket, peer: inviter, epoch: 0 })
         if (statement.type === 'inviteLeaf') this.maps.apply(hash, statement)
         return
       }
       case 'handover':
-        return this.#applyTicketHandover(statement)
+        return this.#reassignJoinTicketToMember(statement)
       case 'revoke':
         this.#getOrCreateTicket(statement.ticket).isRevoked = true
         return
@@ -300,7 +301,11 @@ export class Roster {
   }
 
   /** The peer id breaks the tie of two concurrent handovers. */
-  #applyTicketHandover({ ticket, peer, epoch }: Omit<StatementOf<'handover'>, 'type'>): void {
+  #reassignJoinTicketToMember({
+    ticket,
+    peer,
+    epoch,
+  }: Omit<StatementOf<'handover'>, 'type'>): void {
     const state = this.#getOrCreateTicket(ticket)
     const before = state.redeemer ?? { peer, epoch: -1 }
     if (epoch > before.epoch || (epoch === before.epoch && peer < before.peer))

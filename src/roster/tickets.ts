@@ -72,7 +72,7 @@ function deriveSecret({ raw }: PrivateKey, ticket: string): string {
  * Makes `admin` the redeemer of those tickets whose secrets it has or can derive, and returns their
  * number. The caller saves the state.
  */
-export async function becomeInviterOfTickets(
+export async function takeOverJoinTickets(
   { roster, secrets }: RosterState,
   { peer, key }: Admin,
   tickets: readonly OpenTicket[],
@@ -140,7 +140,7 @@ function resolveLeafMapSizeLimit(roster: Roster, request: InviteRequest): number
   if (!ownMap) return undefined
   if (uses === 1) assertMapName(roster, name)
   if (bytesMax !== undefined) assertMapSize(bytesMax)
-  const inherited = uses === 1 ? roster.maps.sizes.get(name) : undefined
+  const inherited = uses === 1 ? roster.maps.sizeLimitsByMap.get(name) : undefined
   return bytesMax ?? inherited ?? MAP_BYTES.own
 }
 

@@ -34,7 +34,7 @@ export function peerRemovalConfirmations(roster: Roster): RemovalConfirmations {
     const latest = receipt?.latest ?? []
     const key = latest.toSorted().join()
     const group = groups.get(key) ?? {
-      lacks: removedPeersNotCoveredBy(roster, latest),
+      lacks: removedPeersMissingFromHistory(roster, latest),
       members: [],
     }
     groups.set(key, group)
@@ -61,7 +61,7 @@ export function peerRemovalConfirmations(roster: Roster): RemovalConfirmations {
 const byName = (a: { name: string }, b: { name: string }): number => a.name.localeCompare(b.name)
 
 /** The removed peers of which a member with these latest removals does not know. */
-function removedPeersNotCoveredBy(
+function removedPeersMissingFromHistory(
   roster: Roster,
   confirmedRecordHashes: readonly string[],
 ): Set<PeerId> {
@@ -83,7 +83,7 @@ export function mapsViewOf({ maps }: Roster): MapsView {
   return {
     leaves: maps.leafNodes().sort(byName),
     grants: maps.grants(),
-    maps: [...maps.sizes].map(([name, bytesMax]) => ({ name, bytesMax })).sort(byName),
+    maps: [...maps.sizeLimitsByMap].map(([name, bytesMax]) => ({ name, bytesMax })).sort(byName),
     droppedMaps: [...maps.droppedMaps].sort(),
   }
 }
@@ -99,7 +99,7 @@ export function summariseRoster({ maps }: Roster, view: MembersView): RosterSumm
       invited: invited.length,
       removed: removed.length,
       pending: pending.length,
-      ...(maps.isUsed && { leaves: maps.leafCount, maps: maps.sizes.size }),
+      ...(maps.isUsed && { leaves: maps.leafCount, maps: maps.sizeLimitsByMap.size }),
     },
     invited: invited.slice(0, LISTED_MAX),
     removed: unconfirmedFirst.slice(0, LISTED_MAX),
@@ -139,12 +139,14 @@ export function mapsToHost(roster: Roster | undefined, leaf: PeerId | undefined)
   const table = roster?.maps
   const wanted = (name: string, role: MapRole): WantedMap => ({
     name,
-    bytesMax: table?.sizes.get(name),
+    bytesMax: table?.sizeLimitsByMap.get(name),
     role,
     resyncs: table?.resyncRequestCount(name) ?? 0,
   })
   if (leaf === undefined)
-    return [DEFAULT_MAP, ...(table?.sizes.keys() ?? [])].map((name) => wanted(name, 'member'))
+    return [DEFAULT_MAP, ...(table?.sizeLimitsByMap.keys() ?? [])].map((name) =>
+      wanted(name, 'member'),
+    )
   return [...table!.accessOf(leaf)].map(([name, access]) =>
     wanted(name, access === 'write' ? 'writer' : 'reader'),
   )

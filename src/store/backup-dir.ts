@@ -34,8 +34,8 @@ export const IDENTITY_FILE = 'identity.key'
 const MAPS_FORMAT = 3
 
 /** The store of the map that has this place in the manifest. */
-export const storePath = (directory: string, place: number): string =>
-  path.join(directory, place === 0 ? 'store' : `store.${place}`)
+export const pathOfMapStore = (directory: string, mapIndex: number): string =>
+  path.join(directory, mapIndex === 0 ? 'store' : `store.${mapIndex}`)
 
 /** The contents of the manifest file. */
 export function combineManifests(maps: readonly BackupManifest[]): object {
@@ -48,7 +48,7 @@ export class RecordsChecksum {
   readonly #hash = createHash('sha256')
   #records = 0
 
-  get records(): number {
+  get recordCount(): number {
     return this.#records
   }
 
@@ -141,7 +141,7 @@ export class Backup {
   static async open({ directory, place, manifest }: BackedUpMap): Promise<Backup> {
     const scratch = await makeTempDirectory()
     try {
-      await shallowCopyStore(storePath(directory, place), scratch)
+      await shallowCopyStore(pathOfMapStore(directory, place), scratch)
       return new Backup(directory, manifest, await openLevelStore(scratch), scratch)
     } catch (error) {
       await rm(scratch, { recursive: true, force: true })
@@ -165,8 +165,8 @@ export class Backup {
       yield records
     }
     const { records, checksum: expected } = this.manifest
-    if (checksum.records !== records) {
-      refuse(`it has ${checksum.records} records, but should have ${records}`)
+    if (checksum.recordCount !== records) {
+      refuse(`it has ${checksum.recordCount} records, but should have ${records}`)
     }
     if (checksum.digest() !== expected) refuse('its checksum is wrong')
   }

@@ -11,7 +11,7 @@ import {
   MANIFEST_FILE,
   combineManifests,
   RecordsChecksum,
-  storePath,
+  pathOfMapStore,
 } from './backup-dir.ts'
 
 const DIRECTORY_MODE = 0o700
@@ -34,13 +34,13 @@ export async function writeBackup(
   try {
     const maps: BackupManifest[] = []
     for (const [place, parts] of snapshots.entries())
-      maps.push(await writeRecords(storePath(directory, place), parts))
+      maps.push(await writeRecords(pathOfMapStore(directory, place), parts))
     if (identity !== undefined) await writeFileAtomic(file(IDENTITY_FILE), identity, FILE_MODE)
     const manifest = JSON.stringify(combineManifests(maps), null, 2)
     await writeFileAtomic(file(MANIFEST_FILE), `${manifest}\n`, FILE_MODE)
     return maps
   } catch (error) {
-    const stores = snapshots.map((_, place) => storePath(directory, place))
+    const stores = snapshots.map((_, place) => pathOfMapStore(directory, place))
     for (const one of isNew ? [directory] : [...stores, file(IDENTITY_FILE)])
       await rm(one, { recursive: true, force: true })
     throw error

@@ -55,11 +55,11 @@ export class DiskReserve {
         .catch(() => void (this.#retryAt = performance.now() + RETRY_MS))
         .finally(() => (this.#growing = undefined))
     }
-    return this.settled()
+    return this.waitForPendingWrite()
   }
 
   /** Resolves when nothing is being written. */
-  async settled(): Promise<void> {
+  async waitForPendingWrite(): Promise<void> {
     await this.#growing
   }
 

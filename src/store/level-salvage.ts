@@ -56,7 +56,7 @@ export async function findStoreCorruption(directory: string): Promise<string[]> 
   const listener = (name: string, fault: string): number => damage.push(`${name}: ${fault}`)
   for await (const _bytes of scanFilesForDamage(directory, { unreadable, damaged: listener }))
     continue
-  const death = damage.length === 0 ? undefined : await detectCrashOnOpen(directory)
+  const death = damage.length === 0 ? undefined : await probeWhetherOpeningCrashes(directory)
   if (death === undefined) return damage
   throw storeDamagedError(
     directory,
@@ -155,7 +155,7 @@ const PROGRAM = fileURLToPath(new URL('level-trial.js', import.meta.url))
 const TEXT_CHARACTERS_MAX = 500
 
 /** Describes the signal that killed the process. Undefined if the process survived, or could not be started. */
-function detectCrashOnOpen(directory: string): Promise<string | undefined> {
+function probeWhetherOpeningCrashes(directory: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const child = fork(PROGRAM, [directory], {
       execArgv: [],

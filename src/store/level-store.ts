@@ -281,12 +281,12 @@ class LevelStore implements Store {
   /** Compacts a range without records: LevelDB begins every compaction by flushing its memtable. */
   readonly #flush = (): Promise<void> => this.#level.compactRange(BEHIND_RECORDS, BEHIND_RECORDS)
 
-  async *inspect(damaged: (what: string) => void): AsyncIterable<number> {
+  async *inspect(reportDamage: (what: string) => void): AsyncIterable<number> {
     this.#assertOpen()
     await this.#share.io(this.#flush)
     yield* scanFilesForDamage(this.#directory, {
-      unreadable: damaged,
-      damaged: (name, fault) => damaged(`${name}: ${fault}`),
+      unreadable: reportDamage,
+      damaged: (name, fault) => reportDamage(`${name}: ${fault}`),
     })
   }
 

@@ -25,7 +25,7 @@ type MakeSides = (context: Mocha.Context) => Promise<Sides>
 
 /** A test for the suite that calls this function, like the next one. */
 export function healsBothWays(sides: MakeSides): void {
-  it('(symmetric) leaves both sides writable, and converges with the siblings of both', async function () {
+  it('leaves both sides writable, and conflicting writes become siblings after it heals', async function () {
     const { network, daemons, left, right } = await sides(this)
     const [a, b] = daemons
     assert.ok(a !== undefined && b !== undefined)
@@ -69,7 +69,7 @@ export function healsBothWays(sides: MakeSides): void {
 }
 
 export function healsOneWay(sides: MakeSides): void {
-  it('(asymmetric) leaves both sides writable, and converges afterwards', async function () {
+  it('leaves both sides writable if one direction is blocked, and the replicas converge later', async function () {
     const { network, daemons, left, right } = await sides(this)
     const [a, b] = daemons
     assert.ok(a !== undefined && b !== undefined)

@@ -107,11 +107,11 @@ export async function runChild(words: readonly string[], options: RunOptions): P
 }
 
 /** Runs a command that is one step of many. If this process was asked to exit meanwhile, it exits afterwards. */
-export async function runStep(
-  words: readonly string[],
+export async function runChildAndExitIfSignalled(
+  argv: readonly string[],
   options: Pick<RunOptions, 'input' | 'limitMs' | 'name'>,
 ): Promise<Outcome> {
-  const name = options.name ?? sanitizeForTerminal(words[0] ?? '')
+  const name = options.name ?? sanitizeForTerminal(argv[0] ?? '')
   const advice = options.limitMs === undefined ? '; --command-timeout sets a limit' : ''
   const slow = setTimeout(
     () =>
@@ -120,7 +120,7 @@ export async function runStep(
       ),
     SLOW_MS,
   )
-  const outcome = await runChild(words, { input: [], ...options }).finally(() => clearTimeout(slow))
+  const outcome = await runChild(argv, { input: [], ...options }).finally(() => clearTimeout(slow))
   const { stoppedBy: signal } = outcome
   if (signal !== undefined) exitWithChildStatus({ code: exitCodeForSignal(signal), signal })
   return outcome

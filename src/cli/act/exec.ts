@@ -7,7 +7,7 @@ import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { formatBytesField } from '../../control/format/json.ts'
 import { printToStderr } from '../output/output.ts'
-import { exitWithChildStatus, runStep } from './child.ts'
+import { exitWithChildStatus, runChildAndExitIfSignalled } from './child.ts'
 import { runOnChanges } from './react.ts'
 import type { Timing } from './react.ts'
 import type { Item } from './tracked-map-view.ts'
@@ -27,7 +27,7 @@ export function execOnChange(
       for (const piece of formatItemsJson(items)) hash.update(piece)
       const digest = hash.digest('hex')
       if (digest === latest) return 'done'
-      const outcome = await runStep(command, {
+      const outcome = await runChildAndExitIfSignalled(command, {
         input: formatItemsJson(items),
         limitMs: timing.commandTimeoutMs,
       })

@@ -31,7 +31,7 @@ export class SnapshotReader {
         begin?.()
         view = await this.#client.openView()
         const result = await task(view.client)
-        this.#reportInconsistency(
+        this.#logConsistencyChange(
           view.order === 'kept' ? undefined : `the order of writes is not kept (${view.order})`,
         )
         return result
@@ -46,19 +46,19 @@ export class SnapshotReader {
     }
     begin?.()
     const result = await task(this.#client)
-    this.#reportInconsistency(
+    this.#logConsistencyChange(
       `the daemon gave no read view (${reason}), and the keys were read one by one`,
     )
     return result
   }
 
-  #reportInconsistency(doubt: string | undefined): void {
-    if (doubt === this.#doubt) return
-    this.#doubt = doubt
+  #logConsistencyChange(inconsistencyReason: string | undefined): void {
+    if (inconsistencyReason === this.#doubt) return
+    this.#doubt = inconsistencyReason
     printToStderr(
-      doubt === undefined
+      inconsistencyReason === undefined
         ? 'writes are whole and in order again'
-        : `warning: ${doubt}, so the result may have a part of a write`,
+        : `warning: ${inconsistencyReason}, so the result may have a part of a write`,
     )
   }
 }

@@ -39,7 +39,7 @@ export async function runOnChanges<T>(
   reaction: Reaction<T>,
 ): Promise<never> {
   const reader = new SyncedMapReader(client, timeoutMs)
-  const changes = new ReadKeysWatcher(client, () => reader.onConnectionLost())
+  const changes = new KeyDependencyWatcher(client, () => reader.onConnectionLost())
   const delayMs = DEBOUNCES_MAX * debounceMs
   let dueAt = performance.now() + delayMs
   let retryMs = RETRY_MS.first
@@ -64,7 +64,7 @@ export async function runOnChanges<T>(
 }
 
 /** Watches the keys that the latest view has read. */
-class ReadKeysWatcher {
+class KeyDependencyWatcher {
   readonly #client: ControlClient
   readonly #onConnectionLost: () => void
   /** The open watches, by their prefix as Latin-1. */

@@ -9,7 +9,7 @@ import { sanitizeForTerminal } from '../options/bytes.ts'
 import { formatErrorLine } from '../exit.ts'
 import { writeOutputFile } from '../output/output-file.ts'
 import { print, printLine, printToStderr } from '../output/output.ts'
-import { exitWithChildStatus, runStep } from './child.ts'
+import { exitWithChildStatus, runChildAndExitIfSignalled } from './child.ts'
 import type { Outcome } from './child.ts'
 import { SyncedMapReader } from './synced-map-reader.ts'
 import { runOnChanges } from './react.ts'
@@ -34,7 +34,7 @@ export async function renderOnce(client: ControlClient, rendering: Rendering): P
   if (file === '-') return print(text)
   const changed = await writeIfChanged(rendering, text)
   await printRenderResult(file, changed, json)
-  if (command.length === 0 || !(changed || (await hasFailedBefore(file)))) return
+  if (command.length === 0 || !(changed || (await didLastReloadCommandFail(file)))) return
   const outcome = await runCommand(rendering)
   if (outcome.problem === undefined) return
   printToStderr(outcome.problem)
@@ -57,7 +57,8 @@ export function renderOnChange(client: ControlClient, rendering: Rendering): Pro
     try {
       const changed = await writeIfChanged(rendering, text)
       if (changed || isFirst || problem !== undefined) await printRenderResult(file, changed, json)
-      if (changed || (isFirst && (await hasFailedBefore(file)))) isCommandDue = command.length > 0
+      if (changed || (isFirst && (await didLastReloadCommandFail(file))))
+        isCommandDue = command.length > 0
       isFirst = false
       problem = undefined
       return true
@@ -85,7 +86,7 @@ export function renderOnChange(client: ControlClient, rendering: Rendering): Pro
 
 /** Leaves a marker after a failure. Otherwise the next `render` would find the file up to date, and never reload. */
 async function runCommand({ file, command, commandTimeoutMs }: Rendering): Promise<Outcome> {
-  const outcome = await runStep(command, { limitMs: commandTimeoutMs })
+  const outcome = await runChildAndExitIfSignalled(command, { limitMs: commandTimeoutMs })
   const marker = await failureMarkerPath(file)
   if (marker === undefined) return outcome
   const hasFailed = outcome.problem !== undefined
@@ -94,8 +95,8 @@ async function runCommand({ file, command, commandTimeoutMs }: Rendering): Promi
   return outcome
 }
 
-async function hasFailedBefore(file: string): Promise<boolean> {
-  const marker = await failureMarkerPath(file)
+async function didLastReloadCommandFail(outputFile: string): Promise<boolean> {
+  const marker = await failureMarkerPath(outputFile)
   return marker !== undefined && (await stat(marker).catch(() => undefined)) !== undefined
 }
 
@@ -142,7 +143,7 @@ async function validateRenderedFile(
   // The shell never reads the path itself, which may have any character.
   const line = checkCommand.replaceAll(/(["']?)\{\}\1/g, () => '"$1"')
   const words = ['/bin/sh', '-c', line, 'sh', path.resolve(newFile)]
-  const { problem } = await runStep(words, { limitMs, name: 'the check' })
+  const { problem } = await runChildAndExitIfSignalled(words, { limitMs, name: 'the check' })
   if (problem !== undefined)
     throw new HearsayError('BAD_TEMPLATE', `the result is refused: ${problem}`)
 }

@@ -20,7 +20,7 @@ import {
   ComparableValue,
   Decimal,
   toDecimal,
-  TextBoolean,
+  BooleanParsedFromText,
   coerceByDefaultType,
 } from './template-values.ts'
 
@@ -64,14 +64,14 @@ export function createStrictLiquid(warn: Warn): Liquid {
   return liquid
 }
 
-/** A `Decimal` or a `TextBoolean` as its stored text, for filters that work on characters. */
+/** A `Decimal` or a `BooleanParsedFromText` as its stored text, for filters that work on characters. */
 function stringifyIfComparable(value: unknown): unknown {
   return value instanceof ComparableValue ? String(value) : value
 }
 
 /** Liquid would write "[object Object]", and the set of 443 and 80 as 44380. It makes the text of what this returns. */
 function toPrintable(value: unknown, warn: Warn): unknown {
-  if (value instanceof TextBoolean) return value.toString()
+  if (value instanceof BooleanParsedFromText) return value.toString()
   if (Array.isArray(value)) {
     const advice = 'loop over it, or add "| join" or "| json"'
     const texts = value.map((one) => toPrintable(one, warn))
@@ -91,7 +91,7 @@ function addFilterTypeChecks(liquid: Liquid, warn: Warn): void {
     const handler = typeof filter === 'function' ? filter : filter.handler
     liquid.registerFilter(name, function (input: unknown, ...args: unknown[]): unknown {
       if (TO_JSON.has(name)) {
-        if (input instanceof TextBoolean && input.hasNumericText) {
+        if (input instanceof BooleanParsedFromText && input.isSourceTextNumeric) {
           warn(`${name} writes 0 and 1 as texts; read them with "| to_boolean" or "| to_number"`)
         }
         return handler.call(this, input, ...args)
@@ -201,7 +201,7 @@ function warnIfMisleadinglyTruthy(condition: unknown, warn: Warn): void {
 function registerStrictTags(liquid: Liquid, warn: Warn): void {
   const guardConditions = (branches: readonly { value: Value }[]): void => {
     for (const { value } of branches) {
-      mapResult(value, (result) => {
+      addTransformAfterEvaluation(value, (result) => {
         warnIfMisleadinglyTruthy(result, warn)
         return result
       })
@@ -232,20 +232,20 @@ function registerStrictTags(liquid: Liquid, warn: Warn): void {
     class extends CaseTag {
       constructor(...args: ConstructorParameters<typeof CaseTag>) {
         super(...args)
-        mapResult(this.value, (result) =>
+        addTransformAfterEvaluation(this.value, (result) =>
           result instanceof Drop ? new WrappedDrop(result) : result,
         )
       }
     },
   )
-  // `echo` would print a `TextBoolean` as true or false, before `outputEscape` sees it.
+  // `echo` would print a `BooleanParsedFromText` as true or false, before `outputEscape` sees it.
   liquid.registerTag(
     'echo',
     class extends EchoTag {
       constructor(...args: ConstructorParameters<typeof EchoTag>) {
         super(...args)
         for (const value of this.arguments())
-          mapResult(value as Value, (result) => toPrintable(result, warn))
+          addTransformAfterEvaluation(value as Value, (result) => toPrintable(result, warn))
       }
     },
   )
@@ -264,10 +264,10 @@ class WrappedDrop extends Drop {
   }
 }
 
-function mapResult(value: Value, map: (result: unknown) => unknown): void {
+function addTransformAfterEvaluation(value: Value, transform: (result: unknown) => unknown): void {
   const evaluate = value.value.bind(value)
   value.value = function* (context: Context, lenient?: boolean): Generator<unknown, unknown> {
-    return map(yield evaluate(context, lenient))
+    return transform(yield evaluate(context, lenient))
   }
 }
 

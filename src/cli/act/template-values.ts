@@ -86,7 +86,7 @@ export class Decimal extends ComparableValue {
 }
 
 /** A text such as `off` that was read with a boolean default. It is a boolean in conditions, and is printed as it is stored. */
-export class TextBoolean extends ComparableValue {
+export class BooleanParsedFromText extends ComparableValue {
   readonly #text: string
 
   constructor(text: string) {
@@ -103,12 +103,12 @@ export class TextBoolean extends ComparableValue {
   }
 
   /** `get: false` may also stand for "a number, or none". */
-  get hasNumericText(): boolean {
+  get isSourceTextNumeric(): boolean {
     return toDecimal(this.#text) !== undefined
   }
 
   override toJSON(): unknown {
-    return this.hasNumericText ? this.#text : this.valueOf()
+    return this.isSourceTextNumeric ? this.#text : this.valueOf()
   }
 
   override valueOf(): boolean {
@@ -121,14 +121,14 @@ export class TextBoolean extends ComparableValue {
 }
 
 /**
- * Makes a `TextBoolean` of a value that was read with a boolean default. Other text stays text,
+ * Makes a `BooleanParsedFromText` of a value that was read with a boolean default. Other text stays text,
  * because `get: false` may also stand for "a path, or none".
  */
 export function coerceByDefaultType(value: unknown, fallback: unknown): unknown {
   if (typeof fallback !== 'boolean') return value
   // Every other counter is true already.
-  if (value instanceof Decimal && value.equals(0)) return new TextBoolean(String(value))
+  if (value instanceof Decimal && value.equals(0)) return new BooleanParsedFromText(String(value))
   return typeof value === 'string' && parseBoolean(value) !== undefined
-    ? new TextBoolean(value)
+    ? new BooleanParsedFromText(value)
     : value
 }

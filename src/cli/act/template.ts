@@ -18,7 +18,7 @@ import {
   parseBoolean,
   Decimal,
   toDecimal,
-  TextBoolean,
+  BooleanParsedFromText,
   coerceByDefaultType,
 } from './template-values.ts'
 import type { Item, TrackedMapView } from './tracked-map-view.ts'
@@ -100,7 +100,9 @@ export async function loadTemplate(file: string): Promise<Template> {
 
 function requireTextInput(input: unknown, filter: string): Uint8Array {
   const text: unknown =
-    input instanceof Decimal || input instanceof TextBoolean ? String(input) : toValue(input)
+    input instanceof Decimal || input instanceof BooleanParsedFromText
+      ? String(input)
+      : toValue(input)
   if (typeof text === 'string') return Buffer.from(text)
   throw new Error(`${filter} needs a text before it, as in "services/" | ${filter}`)
 }
@@ -177,7 +179,7 @@ function toBoolean(input: unknown): boolean {
 }
 
 function requireNumberInput(input: unknown, filter: string): Big {
-  const number = toDecimal(input instanceof TextBoolean ? String(input) : toValue(input))
+  const number = toDecimal(input instanceof BooleanParsedFromText ? String(input) : toValue(input))
   if (number === undefined) throw new Error(`${filter}: the value is no decimal number`)
   return number
 }

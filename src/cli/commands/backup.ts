@@ -10,7 +10,7 @@ import type { GlobalOptions } from '../command.ts'
 import { clientsByMap } from '../options/all-maps.ts'
 import { printJson, printToStderr, warnIfNotFullySynced } from '../output/output.ts'
 import { formatCount } from '../../text/quantities.ts'
-import { formatFirstNames } from '../../text/some-of.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 
 type Options = GlobalOptions & { withIdentity?: boolean }
 
@@ -59,7 +59,7 @@ async function runBackup(dir: string, options: Options): Promise<void> {
     return [found, await writeBackup(dir, snapshots, identity)] as const
   })
   const namesOf = (is: (map: BackupManifest) => boolean): string =>
-    formatFirstNames(maps.filter(is).map(mapNameOf))
+    formatTruncatedList(maps.filter(is).map(mapNameOf))
   const behind = namesOf(({ completeness }) => completeness.state !== 'complete')
   if (maps.length > 1 && behind !== '')
     printToStderr(`this daemon may lack the latest changes of these maps: ${behind}`)

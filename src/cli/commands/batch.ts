@@ -57,7 +57,7 @@ merge key by key.`,
 
 async function runBatch(file: string, options: Options): Promise<void> {
   const name = file === '-' ? 'standard input' : file
-  const all = await withFileInError(name, async () =>
+  const all = await prefixErrorsWithFileName(name, async () =>
     writeBatch(
       options,
       parseMutationLines(file === '-' ? await readInput() : await readFile(file)),
@@ -77,7 +77,7 @@ const LINE_ERRORS = new Set<ErrorCode>([
   'FIXED_TTL',
 ])
 
-async function withFileInError<T>(name: string, task: () => Promise<T>): Promise<T> {
+async function prefixErrorsWithFileName<T>(name: string, task: () => Promise<T>): Promise<T> {
   try {
     return await task()
   } catch (error) {

@@ -25,7 +25,7 @@ import {
   printIfTerminal,
   warnIfNotFullySynced,
 } from '../output/output.ts'
-import { withFlagInTokenError, parseToken } from '../options/tokens.ts'
+import { withFlagInTokenError, parseVersionToken } from '../options/tokens.ts'
 import { formatCount } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions, EncodingOptions, WaitOptions, KeyRangeOptions {
@@ -220,7 +220,7 @@ async function deleteKeysAndReport(client: ControlClient, keys: Uint8Array[], op
 function deleteOne(client: ControlClient, key: Uint8Array, options: Options): Promise<Written> {
   const token = options.versionToken
   const deleted = client.delete(key, {
-    ...(token === undefined ? {} : { token: parseToken('--version-token', token) }),
+    ...(token === undefined ? {} : { token: parseVersionToken('--version-token', token) }),
     ...parseConfirmOptions(options),
   })
   return withFlagInTokenError('--version-token', deleted)

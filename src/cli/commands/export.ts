@@ -2,7 +2,7 @@ import { StringDecoder } from 'node:string_decoder'
 import { Command } from 'commander'
 
 import type { ControlClient, Stream } from '../../control/client/client.ts'
-import { isPartialRange } from '../../control/format/headers.ts'
+import { isKeyRangeRestricted } from '../../control/format/headers.ts'
 import type { Completeness, KeyRange } from '../../api/daemon.ts'
 import { matchesMapPattern } from '../../api/maps.ts'
 import { HearsayError } from '../../errors.ts'
@@ -110,7 +110,7 @@ async function writeKeys(client: ControlClient, write: Write, range: KeyRange): 
   const bytes = await openExportStream(client, range)
   warnIfNotFullySynced(bytes.completeness)
   const bar = process.stderr.isTTY && !process.stdout.isTTY
-  const total = bar && !isPartialRange(range) ? (await client.status()).keys : undefined
+  const total = bar && !isKeyRangeRestricted(range) ? (await client.status()).keys : undefined
   const progress = bar ? new Progress('exporting', total) : undefined
   const counter = new KeyCounter()
   try {

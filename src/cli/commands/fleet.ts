@@ -16,7 +16,7 @@ import { appendSystemdHints, RESTART, settingsFileOf } from '../output/systemd-a
 import { formatPeerNames } from '../../text/roster.ts'
 import { shellQuote, shellCommandFor } from '../output/shell-words.ts'
 import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
-import { formatFirstNames } from '../../text/some-of.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 import { describeMapCapacity } from '../output/map-capacity.ts'
 import { grantCommand } from './grant.ts'
 import { withKeptTickets, withMaps, withRoster } from './with-roster.ts'
@@ -134,7 +134,7 @@ function formatInitResult(
     lines.splice(
       1,
       0,
-      `It has ${formatCount(maps.length, 'named map')}: ${formatFirstNames(sized)}.`,
+      `It has ${formatCount(maps.length, 'named map')}: ${formatTruncatedList(sized)}.`,
     )
   }
   if (members.length > 1 && keptAdminKey !== true) {

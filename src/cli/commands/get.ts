@@ -83,10 +83,10 @@ async function get(text: string, options: Options): Promise<void> {
   const form = encodingOf(options)
   const key = parseKey(text, form, 'KEY')
   if (options.all === true || options.json === true) await getAll(key, form, options)
-  else await getWinner(key, form, options)
+  else await printLatestValue(key, form, options)
 }
 
-async function getWinner(key: Uint8Array, form: Encoding, options: Options): Promise<void> {
+async function printLatestValue(key: Uint8Array, form: Encoding, options: Options): Promise<void> {
   const found = await withClient(
     options,
     (client) => withFlagInTokenError('--after', client.get(key, parseReadOptions(options))),

@@ -113,7 +113,7 @@ merge with the one that arrives later; after --timeout the exit code is 5.`,
 async function runImport(file: string, options: Options): Promise<void> {
   const { fromLine, prefix, document, ttl, ...flags } = options
   checkFlags(options)
-  const awaitWholeMap = createInitialSyncWaiter(options)
+  const waitForInitialSync = createInitialSyncWaiter(options)
   // Loaded only here, because its parsers would slow down the start of every command.
   const { ImportSource } = await import('../../import/source.ts')
   const source = new ImportSource(file, {
@@ -130,7 +130,7 @@ async function runImport(file: string, options: Options): Promise<void> {
       options.dryRun === true
         ? await previewKeys(source, options)
         : await withClient(options, (client) =>
-            importTo(client, source, () => awaitWholeMap(client)),
+            importIntoDaemon(client, source, () => waitForInitialSync(client)),
           )
   } finally {
     source.close()
@@ -188,10 +188,10 @@ async function openSource(source: ImportSource, isFormat1 = false): Promise<void
   }
 }
 
-async function importTo(
+async function importIntoDaemon(
   client: ControlClient,
   source: ImportSource,
-  awaitWholeMap: () => Promise<void>,
+  waitForInitialSync: () => Promise<void>,
 ): Promise<number> {
   await client.ready()
   let run: ImportRun | undefined
@@ -208,7 +208,7 @@ async function importTo(
       onClockDoubt: warnIfClockSuspect,
     })
     progress = new Progress('importing', source.progress.total)
-    return await run.run(delayNonStringKeys(source.keys(), awaitWholeMap), (keys) =>
+    return await run.run(delayNonStringKeys(source.keys(), waitForInitialSync), (keys) =>
       progress?.update(source.progress.done, keys),
     )
   } finally {

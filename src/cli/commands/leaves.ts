@@ -3,7 +3,7 @@ import { Command } from 'commander'
 import type { LeafList } from '../../api/leaves.ts'
 import { formatLeafRow, formatLeafProblem, describeLeafNodeProblem } from '../../text/leaves.ts'
 import { formatCount, formatNumber } from '../../text/quantities.ts'
-import { formatFirstNames } from '../../text/some-of.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
@@ -75,7 +75,7 @@ function formatLeafList({ listed, connected, leaves: some, unheard }: LeafList):
   ]
   if (unheard.length > 0) {
     totals.push(
-      `Leaves of ${sanitizeForTerminal(formatFirstNames(unheard))} look offline: a member that is away or runs 0.4.0 reports none.`,
+      `Leaves of ${sanitizeForTerminal(formatTruncatedList(unheard))} look offline: a member that is away or runs 0.4.0 reports none.`,
     )
   }
   const sections = [some.length > 0 ? formatTable([header, ...rows]) : [], causes, advice, totals]

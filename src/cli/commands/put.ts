@@ -21,7 +21,7 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { printJson, printIfTerminal, warnIfClockSuspect } from '../output/output.ts'
-import { withFlagInTokenError, parseToken } from '../options/tokens.ts'
+import { withFlagInTokenError, parseVersionToken } from '../options/tokens.ts'
 import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { readValue } from '../input-value.ts'
 
@@ -81,7 +81,7 @@ async function put(key: string, value: string, options: Options): Promise<void> 
         '--version-token',
         client.put(keyBytes, valueBytes, {
           ...(ttl === undefined ? {} : { ttlMs: ttl, fixed }),
-          ...(token === undefined ? {} : { token: parseToken('--version-token', token) }),
+          ...(token === undefined ? {} : { token: parseVersionToken('--version-token', token) }),
           ...parseConfirmOptions(options),
         }),
       ),

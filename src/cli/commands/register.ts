@@ -64,7 +64,7 @@ export function registerCommand(): Command {
     )
     .option('--check-ca <file>', 'https://: trust the certificates of this CA')
     .option('--tolerate <n>', 'so many failed checks in a row leave the key in place (0)')
-    .action(async (...all: unknown[]) => register(all.at(-1) as Command))
+    .action(async (...all: unknown[]) => runRegisterCommand(all.at(-1) as Command))
     .addHelpText(
       'after',
       `
@@ -87,10 +87,10 @@ there is one.`,
   ])
 }
 
-async function register(self: Command): Promise<void> {
-  const options = self.optsWithGlobals<Options>()
+async function runRegisterCommand(cliCommand: Command): Promise<void> {
+  const options = cliCommand.optsWithGlobals<Options>()
   const expected = { usage: USAGE, least: 2, most: 2, needsCommand: false }
-  const { own, command } = splitAtDashes(self, expected)
+  const { own, command } = splitAtDashes(cliCommand, expected)
   const form = encodingOf(options)
   const key = parseKey(own[0]!, form, 'KEY')
   const name = formatKey(key, form)

@@ -80,7 +80,7 @@ export function legacyForgetCommand(): Command {
     .option('--away <duration>', AWAY_ABOUT)
     .option('--fleet', 'on every member, not only on this daemon')
     .action(async (peer: string | undefined, _options: unknown, self: Command) =>
-      forgetNamedOrAbsentPeers(peer, self.optsWithGlobals<Options>()),
+      runForgetCommand(peer, self.optsWithGlobals<Options>()),
     )
   return withExamples(command, ['hearsay forget edge-7    # only on this daemon'])
 }
@@ -96,14 +96,14 @@ async function runRemovePeer(peer: string | undefined, options: RemoveOptions): 
   if (options.keepTickets === true) {
     throw new HearsayError('BAD_ARGUMENT', '--keep-tickets: works only with --revoke')
   }
-  await forgetNamedOrAbsentPeers(peer, { ...options, fleet: true })
+  await runForgetCommand(peer, { ...options, fleet: true })
   if (peer === undefined || options.json === true) return
   const { roster } = await withClient(options, (client) => client.status())
   if (roster !== undefined)
     printToStderr('the roster is unchanged; to keep the machine out, add --revoke')
 }
 
-function forgetNamedOrAbsentPeers(peer: string | undefined, options: Options): Promise<void> {
+function runForgetCommand(peer: string | undefined, options: Options): Promise<void> {
   if ((peer === undefined) === (options.away === undefined)) {
     throw new HearsayError('BAD_ARGUMENT', 'name one daemon, or say --away DURATION')
   }
@@ -131,7 +131,7 @@ async function forgetNamedPeer(text: string, options: Options): Promise<void> {
     const members = await (isId ? client.members().catch(() => []) : client.members())
     // A listed daemon may have the name of a silent one.
     const silent =
-      members.some(({ name }) => name === text) || isId ? [] : await fetchSilentMembers(client)
+      members.some(({ name }) => name === text) || isId ? [] : await fetchLongOfflineMembers(client)
     const found = isId ? text : findPeer([...members, ...silent], text)
     const member = members.find((one) => one.peer === found)
     await forget(client, found, options)
@@ -145,7 +145,7 @@ async function forgetNamedPeer(text: string, options: Options): Promise<void> {
 async function forgetAbsentMembers(options: Options): Promise<void> {
   const awayMs = parseDurationFlag('--away', options.away ?? '', { like: '7d or 12h' })
   const [members, gone] = await withClient(options, async (client) => {
-    const all = [...(await client.members()), ...(await fetchSilentMembers(client))]
+    const all = [...(await client.members()), ...(await fetchLongOfflineMembers(client))]
     const dead = all.filter((member) => isAbsentFor(member, awayMs))
     for (const { peer } of dead) await forget(client, peer, options)
     return [all, dead]
@@ -158,7 +158,7 @@ async function forgetAbsentMembers(options: Options): Promise<void> {
   }
 }
 
-async function fetchSilentMembers(client: ControlClient): Promise<Member[]> {
+async function fetchLongOfflineMembers(client: ControlClient): Promise<Member[]> {
   return (await client.status()).members?.silent ?? []
 }
 

@@ -8,7 +8,7 @@ import { resolveMapName } from '../../config/find-daemon.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import type { BackedUpMap } from '../../store/backup-dir.ts'
-import { formatFirstNames } from '../../text/some-of.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 import { clientsByMap } from '../options/all-maps.ts'
 import { encodingOf, parseKey, withEncodingOptions } from '../options/bytes.ts'
 import type { EncodingOptions } from '../options/bytes.ts'
@@ -163,7 +163,7 @@ async function forEachBackedUpMap<T extends object>(
     await printJson(maps.length === 1 ? only : { ...results.get(DEFAULT_MAP), maps: each })
   }
   if (lacking.length === 0) return
-  const message = `left out, because this daemon has no such map: ${formatFirstNames(lacking)}. "hearsay map create" makes one, and "--map NEW --revive --from OLD" writes the values of a dropped map into another`
+  const message = `left out, because this daemon has no such map: ${formatTruncatedList(lacking)}. "hearsay map create" makes one, and "--map NEW --revive --from OLD" writes the values of a dropped map into another`
   throw new HearsayError('NO_SUCH_MAP', message)
 }
 

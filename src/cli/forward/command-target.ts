@@ -1,5 +1,5 @@
 /** A command as the target. It reads NDJSON, and exit code 0 is its only acknowledgement. */
-import { runStep } from '../act/child.ts'
+import { runChildAndExitIfSignalled } from '../act/child.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
 import { toNdjson, TargetError } from './target.ts'
 import type { Target } from './target.ts'
@@ -9,7 +9,7 @@ export function createSubprocessTarget(argv: readonly string[], timeoutMs: numbe
   return {
     name: sanitizeForTerminal(argv[0]!),
     async send(values) {
-      const { problem, started } = await runStep(argv, {
+      const { problem, started } = await runChildAndExitIfSignalled(argv, {
         input: [toNdjson(values)],
         limitMs: timeoutMs,
       })

@@ -83,7 +83,8 @@ export class Outbox {
       this.#warnOfNonStringKey(map, key, other.kind)
       return []
     }
-    if (siblings.some(({ expiresAt }) => expiresAt !== undefined)) this.#warnOfTtl(map, key)
+    if (siblings.some(({ expiresAt }) => expiresAt !== undefined))
+      this.#warnThatKeyMayExpireUnsent(map, key)
     const version = { token, undelivered: siblings.length }
     return siblings.map(({ dot, value, time, writer }) => {
       const id = `${map}/${dot.actor}:${dot.counter}`
@@ -91,7 +92,7 @@ export class Outbox {
     })
   }
 
-  #warnOfTtl(map: string, key: Uint8Array): void {
+  #warnThatKeyMayExpireUnsent(map: string, key: Uint8Array): void {
     if (this.#mapsWithTtl.has(map)) return
     this.#mapsWithTtl.add(map)
     this.#say(

@@ -59,7 +59,7 @@ const LEAF_CHECKS = [
 ]
 
 /** A daemon without a roster, leaves, maps or an HTTP port gets no check of them. */
-export function checksFor(status: Status): readonly Check[] {
+export function selectHealthChecks(status: Status): readonly Check[] {
   const { roster, http, leaf } = status
   const ofLeaf = isLeafWithoutDefaultMap(status) ? [link, space, loop, heap] : LEAF_CHECKS
   const checks = [
@@ -81,7 +81,7 @@ export function evaluateChecks(
 ): { problems: string[]; notes: string[] } {
   const problems: string[] = []
   const notes: string[] = []
-  for (const check of checksFor(status)) {
+  for (const check of selectHealthChecks(status)) {
     const problem = check.problem(status, now)
     const note = problem === undefined ? check.note?.(status, now) : undefined
     if (problem !== undefined) problems.push(problem)

@@ -6,7 +6,7 @@ import { connect } from 'node:net'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { VERSION } from '../../version.ts'
-import { checksFor } from './checks.ts'
+import { selectHealthChecks } from './checks.ts'
 import { diagnoseLockConflicts, diagnoseRefusedCommands } from './redis-findings.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
 import { missingMembers } from '../output/names.ts'
@@ -29,7 +29,7 @@ export interface Probes {
 }
 
 export function diagnose(status: Status, probes: Probes, now: number): Finding[] {
-  const checked = checksFor(status).map((check): Finding => {
+  const checked = selectHealthChecks(status).map((check): Finding => {
     const problem = check.problem(status, now)
     if (problem !== undefined) return { check: check.name, level: 'problem', text: problem }
     const note = check.note?.(status, now)

@@ -2,7 +2,7 @@
 import type { Status } from '../../api/daemon.ts'
 import { leavesWithExpiredArrivals } from '../../api/map-health.ts'
 import { formatByteSize, formatCount } from '../../text/quantities.ts'
-import { formatFirstNames } from '../../text/some-of.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
 import type { Check } from './check.ts'
 import { formatTruncatedNames } from '../output/names.ts'
@@ -57,7 +57,7 @@ export const expired: Check = {
 }
 
 function describeValuesExpiredOnArrival(countsByWriter: Status['expiredOnArrival'] = []): string {
-  return formatFirstNames(
+  return formatTruncatedList(
     countsByWriter.map(
       (one) =>
         `${formatCount(one.count, 'value')} of ${sanitizeForTerminal(one.name ?? one.writer)}`,

@@ -114,7 +114,11 @@ export function createLeafProblemChecks({ leaves: all }: Status): Check[] {
     const { what, advice } = describeLeafNodeProblem(kind)
     const who = `${formatCount(many, 'leaf', 'leaves')}, ${formatNameList(names, many)}`
     const text = `${who}: ${sanitizeForTerminal(what)}. ${advice} "hearsay leaves --problems" says more.`
-    return createFixedTextCheck(`leaves ${sanitizeForTerminal(kind)}`, text, kind === 'silent')
+    return createCheckWithConstantResult(
+      `leaves ${sanitizeForTerminal(kind)}`,
+      text,
+      kind === 'silent',
+    )
   })
 }
 
@@ -125,7 +129,7 @@ function formatNameList(names: readonly string[], total: number): string {
   )
 }
 
-function createFixedTextCheck(name: string, text: string, isNote: boolean): Check {
+function createCheckWithConstantResult(name: string, text: string, isNote: boolean): Check {
   return { name, problem: () => (isNote ? undefined : text), note: () => text, fine: () => text }
 }
 
@@ -180,7 +184,7 @@ function mapProblemToCheck({ kind, count: many, names, reason }: MapProblem): Ch
   const [what, advice] = PROBLEMS[kind as MapProblemKind] ?? [sanitizeForTerminal(kind), ASK]
   const why = reason === undefined ? '' : ` (${sanitizeForTerminal(reason)})`
   const text = `${what}: ${formatCount(many, 'map')}, ${formatNameList(names, many)}${why}. ${advice}`
-  return createFixedTextCheck(
+  return createCheckWithConstantResult(
     `maps ${kind}`,
     text,
     MAP_RULES[kind as MapProblemKind]?.isNote === true,

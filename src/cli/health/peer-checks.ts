@@ -56,14 +56,19 @@ function describeSyncProblem(status: Status, now: number): string | undefined {
     )
   }
   if (status.formation !== undefined && !peers.some(({ complete }) => complete === true)) {
-    return `Syncing: ${describeAwaitedMembers(status.formation)}`
+    return `Syncing: ${describeClusterBootstrapProgress(status.formation)}`
   }
   return `Syncing: data is still being copied, so missing keys may arrive soon. ${peers.length === 0 ? describeNoPeers(status) : describeInitialSync(status)}`
 }
 
 const NAMED_MAX = 5
 
-function describeAwaitedMembers({ expected, met, unanswered, existing }: Formation): string {
+function describeClusterBootstrapProgress({
+  expected,
+  met,
+  unanswered,
+  existing,
+}: Formation): string {
   const some = (texts: readonly string[]): string =>
     texts.slice(0, NAMED_MAX).map(sanitizeForTerminal).join('; ') +
     (texts.length > NAMED_MAX ? `; and ${texts.length - NAMED_MAX} more` : '')

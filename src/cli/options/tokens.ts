@@ -2,7 +2,7 @@
 import { HearsayError } from '../../errors.ts'
 
 /** Checks the form of a token; only the daemon can check that it belongs to the key. Throws BAD_TOKEN. */
-export function parseToken(flag: string, text: string): string {
+export function parseVersionToken(flag: string, text: string): string {
   if (/^[\w-]+$/.test(text)) return text
   const message = `${flag}: expected a token, as "put --json" and "get --all" print it, found ${JSON.stringify(text)}`
   throw new HearsayError('BAD_TOKEN', message)

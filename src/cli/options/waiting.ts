@@ -6,7 +6,7 @@ import { PEERS_WAITED_FOR_MAX, WAIT_MS_MAX } from '../../api/limits.ts'
 import { HearsayError } from '../../errors.ts'
 import { parseCount } from './numbers.ts'
 import { parseDurationFlag } from './durations.ts'
-import { parseToken } from './tokens.ts'
+import { parseVersionToken } from './tokens.ts'
 
 export interface WaitOptions {
   wait?: string
@@ -61,7 +61,7 @@ export function parseReadOptions(options: {
     throw new HearsayError('BAD_ARGUMENT', message)
   }
   return {
-    ...(after === undefined ? {} : { after: parseToken('--after', after) }),
+    ...(after === undefined ? {} : { after: parseVersionToken('--after', after) }),
     ...(staleMs === undefined ? {} : { staleMs }),
     ...parseTimeoutOption(timeout),
   }

@@ -18,21 +18,25 @@ const SYSTEM_DATA = '/var/lib/hearsay'
 const NEIGHBOURS_MAX = 1000
 
 /** @param hearsayd how to type the program here */
-export function startHint(named: string, at: HostEnvironment, hearsayd: string): string {
+export function formatHowToStartDaemon(
+  socketOrDirectory: string,
+  host: HostEnvironment,
+  hearsayd: string,
+): string {
   // Only a directory has this entry.
-  const isDirectory = existsSync(`${named}/.`)
-  const socket = isDirectory ? path.join(named, 'hearsay.sock') : named
+  const isDirectory = existsSync(`${socketOrDirectory}/.`)
+  const socket = isDirectory ? path.join(socketOrDirectory, 'hearsay.sock') : socketOrDirectory
   if (isDirectory && existsSync(socket)) return `The socket in it is ${socket}`
   const systemctl = 'systemctl start hearsayd'
-  const linux = at.platform === 'linux'
-  if (linux && socket === systemSocket(at)) {
-    return `Start it with: ${systemctl}${at.root ? ` (without systemd: ${hearsayd})` : ''}`
+  const linux = host.platform === 'linux'
+  if (linux && socket === systemSocket(host)) {
+    return `Start it with: ${systemctl}${host.root ? ` (without systemd: ${hearsayd})` : ''}`
   }
   const dir = path.dirname(socket)
-  const own = localDaemonConfig(at)
+  const own = localDaemonConfig(host)
   // If a socket is not in the directory of a map, only the settings here can tell to which map it belongs.
-  const isApart = defaultSocket(at, own.data) !== own.socket.path
-  const isOwn = own.socket.path === socket && !(isApart && own.data === defaultDataDir(at))
+  const isApart = defaultSocket(host, own.data) !== own.socket.path
+  const isOwn = own.socket.path === socket && !(isApart && own.data === defaultDataDir(host))
   const key = own.networkKey === undefined ? ' (with --network-key FILE, if it had one)' : ''
   if (isOwn && (isDataDirectory(own.data) || !isDataDirectory(dir))) {
     if (isDataDirectory(own.data)) return `Start it with: ${hearsayd}${key}`
@@ -40,16 +44,16 @@ export function startHint(named: string, at: HostEnvironment, hearsayd: string):
     return `Start one, with a new map in ${own.data}: ${hearsayd}`
   }
   if (isDataDirectory(dir)) {
-    const isUsual = localDaemonConfig(at, dir).socket.path === socket
+    const isUsual = localDaemonConfig(host, dir).socket.path === socket
     const rest = isUsual ? '' : ` --socket ${shellQuote(socket)}`
     return `Start it with: ${hearsayd} --data ${shellQuote(dir)}${rest}${key}`
   }
-  if (defaultSocket(at, dir) !== socket) {
+  if (defaultSocket(host, dir) !== socket) {
     return `Start it with: ${hearsayd} --data DIR --socket ${shellQuote(socket)}, where DIR is the directory of its map`
   }
   const near = [own.data, ...siblingDirectories(dir)].filter(isDataDirectory)
   if (near.length === 0) return `Start one, with a new map: ${hearsayd} --data ${shellQuote(dir)}`
-  const sockets = new Set(near.map((data) => `--socket ${shellQuote(defaultSocket(at, data))}`))
+  const sockets = new Set(near.map((data) => `--socket ${shellQuote(defaultSocket(host, data))}`))
   return `There is no map in ${dir}. Did you mean ${[...sockets].join(' or ')}?`
 }
 

@@ -6,7 +6,7 @@ import { HearsayError } from '../../errors.ts'
 import { combineManifests, readBackupMaps } from '../../store/backup-dir.ts'
 import type { BackedUpMap } from '../../store/backup-dir.ts'
 import { formatCount } from '../../text/quantities.ts'
-import { formatFirstNames } from '../../text/some-of.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 
 export const mapNameOf = ({ mapName }: BackupManifest): string => mapName ?? DEFAULT_MAP
 
@@ -20,7 +20,7 @@ export async function chooseMaps(directory: string, name?: string): Promise<Back
   }
   const chosen = all.filter(({ manifest }) => name === undefined || mapNameOf(manifest) === name)
   if (chosen.length > 0) return chosen
-  const names = formatFirstNames(all.map(({ manifest }) => mapNameOf(manifest)))
+  const names = formatTruncatedList(all.map(({ manifest }) => mapNameOf(manifest)))
   const message = `the backup in ${directory} has no map ${JSON.stringify(name)}, only ${names}`
   throw new HearsayError('NO_SUCH_MAP', message)
 }

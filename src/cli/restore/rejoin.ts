@@ -17,7 +17,7 @@ import { mapPath, openMapDirectory, writeMapMetadata } from '../../store/map-dir
 import { writeRestoredAt } from '../../store/restored-at.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import type { StoreBatch } from '../../store/store.ts'
-import { formatFirstNames } from '../../text/some-of.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 import { onInterrupt } from '../interrupt.ts'
 import { printToStderr } from '../output/output.ts'
 import { mapNameOf } from './manifests.ts'
@@ -36,7 +36,7 @@ export async function restoreDataDirectory(
   data: string,
   withIdentity: boolean,
 ): Promise<BackupManifest[]> {
-  const maps = excludeReaderMaps(chosen)
+  const maps = excludeReadOnlyMaps(chosen)
   const identity = withIdentity ? await loadBackupIdentity(maps[0]!.directory, data) : undefined
   // Opening gives the directory a private key, which would be in the way of the next attempt with another backup.
   await forEachMap(maps, (map) => withBackup(map, verifyBackup))
@@ -65,9 +65,9 @@ export async function restoreDataDirectory(
  * A reader holds keys from behind the fence, and expiry records that others have freed. No peer may
  * get them (L7 defer-early-removals, L9 fixed-role).
  */
-function excludeReaderMaps(maps: readonly BackedUpMap[]): BackedUpMap[] {
+function excludeReadOnlyMaps(maps: readonly BackedUpMap[]): BackedUpMap[] {
   const read = maps.filter(({ manifest }) => manifest.role === 'reader')
-  const names = formatFirstNames(read.map(({ manifest }) => mapNameOf(manifest)))
+  const names = formatTruncatedList(read.map(({ manifest }) => mapNameOf(manifest)))
   const message = `not restored, because the leaf could only read them: ${names}. A reader copies its maps from a member. If no member has the values, use --revive`
   if (read.length === maps.length) throw new HearsayError('BAD_ARGUMENT', message)
   if (read.length > 0) printToStderr(message)

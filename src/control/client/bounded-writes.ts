@@ -16,7 +16,7 @@ import { formatMutationJson } from '../format/mutation-json.ts'
 import { readBodyLines, connectionLostError } from './http.ts'
 import { isGatewayError, isRateLimited, ProxyError } from './proxy-error.ts'
 import type { RequestSender } from './requests.ts'
-import { hasCode, isIdempotent, retry, wasNotAccepted } from './retries.ts'
+import { hasCode, isIdempotent, retry, failedBeforeDaemonActed } from './retries.ts'
 import { writeRequestPath } from './streaming-writes.ts'
 import type { GroupedWriteResult, WriteAnswer, WriteCall } from './streaming-writes.ts'
 
@@ -27,7 +27,7 @@ interface MutationLine {
   isIdempotent: boolean
 }
 
-export async function* sendWritesInBoundedRequests<A extends WriteAnswer | GroupedWriteResult>(
+export async function* sendWritesInSizeLimitedRequests<A extends WriteAnswer | GroupedWriteResult>(
   requests: RequestSender,
   timeoutMs: number,
   mutations: Mutations,
@@ -79,7 +79,7 @@ export async function* sendWritesInBoundedRequests<A extends WriteAnswer | Group
       } finally {
         // Also before an error, so that the caller knows how far the write came.
         for (const answer of resultsSoFar)
-          yield { ...answer, line: (line += countAcknowledgedLines(answer)) }
+          yield { ...answer, line: (line += countWritesInResponse(answer)) }
       }
     }
   } finally {
@@ -87,7 +87,7 @@ export async function* sendWritesInBoundedRequests<A extends WriteAnswer | Group
   }
 }
 
-function countAcknowledgedLines(answer: WriteAnswer | GroupedWriteResult): number {
+function countWritesInResponse(answer: WriteAnswer | GroupedWriteResult): number {
   return 'writes' in answer ? answer.writes : 1
 }
 
@@ -95,13 +95,11 @@ function unacknowledgedLines(
   requestLines: MutationLine[],
   answers: (WriteAnswer | GroupedWriteResult)[],
 ): MutationLine[] {
-  return requestLines.slice(
-    answers.reduce((sum, answer) => sum + countAcknowledgedLines(answer), 0),
-  )
+  return requestLines.slice(answers.reduce((sum, answer) => sum + countWritesInResponse(answer), 0))
 }
 
 function mayRetry(error: unknown, lines: MutationLine[]): boolean {
-  if (wasNotAccepted(error) || hasCode(error, 'OVERLOADED')) return true
+  if (failedBeforeDaemonActed(error) || hasCode(error, 'OVERLOADED')) return true
   const isAnswerLost =
     error instanceof ProxyError ? isGatewayError(error) : hasCode(error, 'DAEMON_FAILED')
   return isAnswerLost && lines.every((line) => line.isIdempotent)

@@ -25,7 +25,7 @@ import type {
   Written,
 } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { sendWritesInBoundedRequests } from './bounded-writes.ts'
+import { sendWritesInSizeLimitedRequests } from './bounded-writes.ts'
 import { DaemonClient } from './daemon-client.ts'
 import { readBodyChunks, readBodyLines, readBody } from './http.ts'
 import type { Answer } from './http.ts'
@@ -182,7 +182,7 @@ export class ControlClient extends DaemonClient {
     const body = await readBody(answer)
     const completeness = readSyncStateHeader(answer)
     if (answer.status === 404) {
-      const message = call.method === 'HEAD' ? 'the key is not there' : parseMessage(body)
+      const message = call.method === 'HEAD' ? 'the key is not there' : parseErrorMessage(body)
       return { found: false, completeness, message }
     }
     const size = answer.header(header.SIZE_HEADER)
@@ -212,7 +212,7 @@ export class ControlClient extends DaemonClient {
     })
     const body = await readBody(answer)
     const completeness = readSyncStateHeader(answer)
-    if (answer.status === 404) return { completeness, message: parseMessage(body) }
+    if (answer.status === 404) return { completeness, message: parseErrorMessage(body) }
     const { entry } = parseWatchEventJson(parseObject(body.toString('utf8')))
     return entry === undefined ? { completeness } : { completeness, entry }
   }
@@ -345,7 +345,7 @@ export class ControlClient extends DaemonClient {
       throw new HearsayError('BAD_REQUEST', 'an export takes no whereJson; list has filters')
     }
     const { prefix, from, before } = range
-    const isPartial = header.isPartialRange(range)
+    const isPartial = header.isKeyRangeRestricted(range)
     const path = `/v1/export${isPartial ? formatQueryString({ prefix, from, before }) : ''}`
     const answer = await this.#requests.open({ method: 'GET', path, stream: true })
     if (!isPartial || answer.header(header.PARTIAL_HEADER) === 'true') return answer
@@ -423,7 +423,7 @@ export class ControlClient extends DaemonClient {
       call.wait === undefined ? this.#requests.timeoutMs : this.#requests.totalTimeoutMs(call)
     const { endpoint } = this.#requests
     return endpoint.isRemote
-      ? sendWritesInBoundedRequests(this.#requests, timeoutMs, mutations, call)
+      ? sendWritesInSizeLimitedRequests(this.#requests, timeoutMs, mutations, call)
       : streamWrites(endpoint, timeoutMs, mutations, call)
   }
 
@@ -443,7 +443,7 @@ function mergeSummaries(sum: ListingSummary | undefined, next: ListingSummary): 
   return { ...total, candidates: candidates + next.candidates }
 }
 
-function parseMessage(body: Buffer): string {
+function parseErrorMessage(body: Buffer): string {
   return String(parseJsonResponse(body).message)
 }
 

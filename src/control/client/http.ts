@@ -68,7 +68,7 @@ export interface Answer {
   message: IncomingMessage
 }
 
-interface Sent {
+interface InFlightRequest {
   sent: ClientRequest
   /** Rejects with every failure until the headers have arrived. */
   answered: Promise<Answer>
@@ -82,31 +82,39 @@ interface Sent {
 export async function sendAndAwaitHeaders(
   endpoint: Endpoint,
   call: Call,
-  kept?: Agent,
+  keepAliveAgent?: Agent,
 ): Promise<Answer> {
   for (const backoffMs of RATE_LIMIT_BACKOFFS_MS) {
     try {
-      return await sendWithRetry(endpoint, call, kept)
+      return await sendWithRetry(endpoint, call, keepAliveAgent)
     } catch (error) {
       if (!isRateLimited(error)) throw error
     }
     await sleep(backoffMs, undefined, { signal: call.signal })
   }
-  return sendWithRetry(endpoint, call, kept)
+  return sendWithRetry(endpoint, call, keepAliveAgent)
 }
 
-async function sendWithRetry(endpoint: Endpoint, call: Call, kept?: Agent): Promise<Answer> {
-  const first = sendWithBody(endpoint, call, kept)
+async function sendWithRetry(
+  endpoint: Endpoint,
+  call: Call,
+  keepAliveAgent?: Agent,
+): Promise<Answer> {
+  const first = sendRequestWithBody(endpoint, call, keepAliveAgent)
   try {
     return await first.answered
   } catch (error) {
     if (!isSafeToResend(first.sent, call, error)) throw error
   }
-  return sendWithBody(endpoint, call).answered
+  return sendRequestWithBody(endpoint, call).answered
 }
 
-function sendWithBody(endpoint: Endpoint, call: Call, kept?: Agent): Sent {
-  const all = send(endpoint, call, kept)
+function sendRequestWithBody(
+  endpoint: Endpoint,
+  call: Call,
+  keepAliveAgent?: Agent,
+): InFlightRequest {
+  const all = send(endpoint, call, keepAliveAgent)
   all.sent.end(call.body)
   return all
 }
@@ -126,13 +134,13 @@ function isSafeToResend(
 }
 
 /** Begins a request whose body the caller writes. */
-export function send(endpoint: Endpoint, call: Call, kept?: Agent): Sent {
+export function send(endpoint: Endpoint, call: Call, keepAliveAgent?: Agent): InFlightRequest {
   const { method, path, signal } = call
   const body = call.body === undefined ? {} : { 'content-length': Buffer.byteLength(call.body) }
   // The client closes the connection, even if it is for one request only. If a daemon refuses a body before its end and
   // closes the connection while data is unread, the refusal is lost.
   const headers = { connection: 'keep-alive', ...call.headers, ...body }
-  const sent = endpoint.request({ path, method, headers, agent: kept ?? false })
+  const sent = endpoint.request({ path, method, headers, agent: keepAliveAgent ?? false })
   const abort = (): void => void sent.destroy()
   if (signal?.aborted === true) abort()
   signal?.addEventListener('abort', abort)

@@ -31,7 +31,7 @@ export function hasCode(error: unknown, ...codes: ErrorCode[]): boolean {
 }
 
 /** Whether no daemon has acted on the request, so that even an increment can be repeated. */
-export function wasNotAccepted(error: unknown): boolean {
+export function failedBeforeDaemonActed(error: unknown): boolean {
   return hasCode(error, 'NO_DAEMON', 'STOPPING') || isRateLimited(error)
 }
 

@@ -17,7 +17,7 @@ export function encodeLineError(line: number, error: unknown): string {
 }
 
 /** `lines`: the number of each outcome's line. The text has no last line feed. */
-export function encodeBlockResponses(lines: readonly number[], block: BlockWritten): string {
+export function encodeGroupedWriteResults(lines: readonly number[], block: BlockWritten): string {
   const { outcomes, clockDoubt } = block
   const answers: string[] = []
   let [writes, changed] = [0, 0]

@@ -76,7 +76,7 @@ export function parseSyncStateHeader(text: string | undefined): Completeness | u
 }
 
 /** Whether the export of this range is less than the whole map. */
-export function isPartialRange({ prefix, from, before }: KeyRange): boolean {
+export function isKeyRangeRestricted({ prefix, from, before }: KeyRange): boolean {
   return (prefix?.length ?? 0) > 0 || (from ?? before) !== undefined
 }
 

@@ -96,7 +96,7 @@ export class Connections {
     // A client that has changed to a new token must not lose its connection when the old one is removed.
     if (connection.requests === 1) connection.grants.clear()
     connection.grants.add(grant)
-    this.#removeAnonymous(connection)
+    this.#untrackUnauthenticatedConnection(connection)
   }
 
   closeRevoked(isValid: (grant: Grant) => boolean): void {
@@ -155,11 +155,11 @@ export class Connections {
     const ends = this.#ends.get(connection) ?? ''
     if (this.#all.get(ends) === connection) this.#all.delete(ends)
     this.#busy.delete(connection)
-    this.#removeAnonymous(connection)
+    this.#untrackUnauthenticatedConnection(connection)
     connection.socket.destroy()
   }
 
-  #removeAnonymous(connection: Connection): void {
+  #untrackUnauthenticatedConnection(connection: Connection): void {
     const ofAddress = this.#anonymous.get(connection.address)
     ofAddress?.delete(connection)
     if (ofAddress?.size === 0) this.#anonymous.delete(connection.address)

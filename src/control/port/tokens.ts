@@ -9,7 +9,7 @@ import { statSync } from 'node:fs'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { TokenFile } from '../../config/config.ts'
 import {
-  fileVersion,
+  fileStatFingerprint,
   isPrivate,
   privacyAdvice,
   currentUserAndGroups,
@@ -72,7 +72,8 @@ export class Tokens {
   /** Reads the files that have changed, and those that could not be read. */
   reload(): void {
     for (const [index, before] of this.#files.entries()) {
-      if (before.fault === undefined && fileVersion(before.file) === before.version) continue
+      if (before.fault === undefined && fileStatFingerprint(before.file) === before.version)
+        continue
       const after = loadTokenFile(before)
       this.#files[index] = after
       if (after.fault === undefined) {
@@ -101,7 +102,7 @@ function hashToken(token: string): Buffer {
 }
 
 function loadTokenFile({ file, access, map = DEFAULT_MAP }: TokenFile): Loaded {
-  const version = fileVersion(file)
+  const version = fileStatFingerprint(file)
   try {
     const stat = statSync(file)
     if (!stat.isFile()) throw new Error('it is not a regular file')

@@ -150,7 +150,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       const member = queryParamBytes(request.originalUrl, 'member')
       if (field !== undefined) return sendField(reply, map, entry, field)
       if (member !== undefined) {
-        const send = request.query.parts === 'scores' ? sendScore : sendMember
+        const send = request.query.parts === 'scores' ? sendScore : replyWhetherSetHasMember
         return send(reply, map, entry, member)
       }
       sendEntryHeaders(reply, entry, entry.siblings)
@@ -234,7 +234,7 @@ function sendField(
   return sendValue(reply, field.siblings)
 }
 
-function sendMember(
+function replyWhetherSetHasMember(
   reply: FastifyReply,
   map: MapReader,
   entry: EntryView,

@@ -12,7 +12,7 @@ import {
   END_MARKER,
   END_MARKER_HEADER,
   EVENT_STREAM,
-  isPartialRange,
+  isKeyRangeRestricted,
   NDJSON,
   PARTIAL_HEADER,
   UNBUFFERED,
@@ -169,7 +169,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
   const { daemon } = context
 
   /** One for each map of a listing. Also prepares the reply. */
-  function prepareKeyListings(reply: FastifyReply, query: z.infer<typeof ListQuery>): MapListing[] {
+  function resolveMapsToList(reply: FastifyReply, query: z.infer<typeof ListQuery>): MapListing[] {
     const signal = context.createStreamSignal(reply)
     const listingOf = (map: MapReader): MapListing => ({
       map,
@@ -204,7 +204,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
     (request, reply) => {
       sendNdjson(
         reply,
-        concatStreams(prepareKeyListings(reply, request.query).map(listingLinesOfMap)),
+        concatStreams(resolveMapsToList(reply, request.query).map(listingLinesOfMap)),
       )
     },
   )
@@ -223,7 +223,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
       const cursor = query.cursor ? decodeCursor(query.cursor) : undefined
       sendNdjson(
         reply,
-        streamListingPage(prepareKeyListings(reply, query), cursor),
+        streamListingPage(resolveMapsToList(reply, query), cursor),
         'application/json',
       )
     },
@@ -256,8 +256,8 @@ export function streamRoutes(app: App, context: ControlContext): void {
       const range = parseKeyRange(request.originalUrl)
       const line = (entry: EntryView): Iterable<string> => formatExportLines(map, entry)
       const options = { signal: context.createStreamSignal(reply), line, isLong: isLargeCollection }
-      void reply.header(PARTIAL_HEADER, String(isPartialRange(range)))
-      if (isPartialRange(range))
+      void reply.header(PARTIAL_HEADER, String(isKeyRangeRestricted(range)))
+      if (isKeyRangeRestricted(range))
         return sendNdjson(reply, streamListings(map, { ...options, ...range }))
       // A listing has keys of the other databases of Redis clients only where it is asked for them.
       sendNdjson(

@@ -53,7 +53,8 @@ const WRITES = new Set([
 
 /** The READ_ONLY error, unless the route of the request only reads. */
 export function checkReadOnlyAccess(request: FastifyRequest): HearsayError | undefined {
-  if (isRead(request, READS) || isRead(request, ADMINISTRATION_READS)) return undefined
+  if (matchesAnyRoute(request, READS) || matchesAnyRoute(request, ADMINISTRATION_READS))
+    return undefined
   const message = `this socket is read-only, and does not accept ${methodAndPath(request)}: use the daemon's main socket`
   return new HearsayError('READ_ONLY', message)
 }
@@ -63,7 +64,8 @@ export function checkMapSocketAccess(
   request: FastifyRequest,
   map: string,
 ): HearsayError | undefined {
-  if (isRead(request, READS) || isWrite(request)) return restrictToMap(request, map, 'socket')
+  if (matchesAnyRoute(request, READS) || isWrite(request))
+    return restrictToMap(request, map, 'socket')
   const message = `${methodAndPath(request)} is administration, and this socket is only for the map ${map}: use the daemon's main socket`
   return new HearsayError('NEEDS_SOCKET', message)
 }
@@ -73,7 +75,7 @@ export function checkTokenAccess(
   request: FastifyRequest,
   { access, map }: Required<Omit<TokenFile, 'file'>>,
 ): HearsayError | undefined {
-  if (isRead(request, READS) || (access === 'write' && isWrite(request)))
+  if (matchesAnyRoute(request, READS) || (access === 'write' && isWrite(request)))
     return restrictToMap(request, map, 'token')
   if (!isWrite(request)) {
     const message = `${methodAndPath(request)} is administration, which no token allows: it needs the unix socket, on the machine of the daemon`
@@ -87,7 +89,7 @@ function isWrite({ method, routeOptions }: FastifyRequest): boolean {
   return WRITES.has(`${method} ${routeOptions.url}`)
 }
 
-function isRead({ method, routeOptions }: FastifyRequest, routes: Set<string>): boolean {
+function matchesAnyRoute({ method, routeOptions }: FastifyRequest, routes: Set<string>): boolean {
   const { url = '' } = routeOptions
   return routes.has(method === 'GET' || method === 'HEAD' ? url : `${method} ${url}`)
 }

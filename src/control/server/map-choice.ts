@@ -43,7 +43,10 @@ export type MapOpening = (map?: string) => Promise<void> | undefined
  * The sockets open before the named maps. This hook holds a request until the maps of its answer
  * are open, so that no client misses a map, or gets a partial list. It must run after `restrictToMap`.
  */
-export function awaitMaps(opening: MapOpening, socketMap: string): onRequestHookHandler {
+export function createWaitForOpenMapsHook(
+  opening: MapOpening,
+  socketMap: string,
+): onRequestHookHandler {
   return (request, _reply, proceed) => {
     const { url = '' } = request.routeOptions
     if (WITHOUT_MAPS.has(url)) return proceed()

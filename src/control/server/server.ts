@@ -53,7 +53,7 @@ import { abortWhenStalled } from './request-body.ts'
 import { installSchemaSupport } from '../schemas/openapi.ts'
 import { listenOnSocket } from '../../listeners/socket-file.ts'
 import { mapsMatching, worstSyncStateOf } from './many-maps.ts'
-import { awaitMaps } from './map-choice.ts'
+import { createWaitForOpenMapsHook } from './map-choice.ts'
 import type { MapOpening } from './map-choice.ts'
 import { sendNoRouteError, refuseMalformed } from './no-route.ts'
 
@@ -198,7 +198,8 @@ function createApp(
       (isReadOnly === true ? checkReadOnlyAccess(request) : undefined)
     done(refusal)
   })
-  if (opening !== undefined) app.addHook('onRequest', awaitMaps(opening, context.mapName))
+  if (opening !== undefined)
+    app.addHook('onRequest', createWaitForOpenMapsHook(opening, context.mapName))
   app.addHook('onRequest', (request, reply, done) => {
     // A program may keep its stream of writes open, and write occasionally.
     if (request.routeOptions.url !== WRITE_ROUTE) abortWhenStalled(request, reply, bodyStallMs)

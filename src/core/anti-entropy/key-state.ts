@@ -138,7 +138,7 @@ export function decodeKeyState(
   if (key === undefined) {
     return wire.items.length > 0 ? makeMalformedKeyPlaceholder(held, wire.items.length) : undefined
   }
-  const items = filterIfNeeded(decoded, (item): item is Item => item?.key === key)
+  const items = filterOrReuseArray(decoded, (item): item is Item => item?.key === key)
   const itemsRefused = decoded.length - items.length
   return { key, held, items, removed, logged, hearsay, itemsRefused }
 }
@@ -178,7 +178,7 @@ export function makeMalformedKeyPlaceholder(held: readonly Dot[], itemsRefused: 
  * Like `filter`, but returns the same array if all elements match, as they nearly always do. V8
  * would allocate a new array with room for 17 elements.
  */
-function filterIfNeeded<T, U extends T>(
+function filterOrReuseArray<T, U extends T>(
   array: readonly T[],
   predicate: (one: T) => one is U,
 ): readonly U[] {

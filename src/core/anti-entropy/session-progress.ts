@@ -58,7 +58,7 @@ export class SessionProgress {
    * Whether a retry would only find the same pending removals again. A removal is pending if the
    * mass-deletion guard has blocked it, or if the item has expired only by the peer's clock.
    */
-  get foundOnlyHeldBackRemovals(): boolean {
+  get wouldRetryFindSameRemovals(): boolean {
     const hasNewHeldBack = this.#channel.host.quarantinedItemCount() > this.#heldBackCountAtStart
     const isRepeated = this.hasHeldBackRemovals || this.#hasItemsExpiredAtPeer
     return isRepeated && this.#channel.result.itemsRemoved === 0 && !hasNewHeldBack

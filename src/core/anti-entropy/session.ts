@@ -153,8 +153,8 @@ export class RepairSession {
     return this.#progress.hasHeldBackRemovals
   }
 
-  get foundOnlyHeldBackRemovals(): boolean {
-    return this.#progress.foundOnlyHeldBackRemovals
+  get wouldRetryFindSameRemovals(): boolean {
+    return this.#progress.wouldRetryFindSameRemovals
   }
 
   /** Sends the local digest and requests the peer's. This starts a session. */
@@ -192,7 +192,7 @@ export class RepairSession {
 
   /** Called when a fragment of a large message has arrived, so that a pull can check its limits. */
   onFragmentReceived(): void {
-    this.#pullPhase?.onDataReceived()
+    this.#pullPhase?.commitBufferedChunksIfOverLimit()
   }
 
   /** Frees the uncommitted chunks of an ended session. Returns how many ms they were buffered. */

@@ -138,7 +138,7 @@ export class FleetConvergenceCheck {
   }
 
   /** Catches up with the parent in the spanning tree, and then asks the children to do the same. */
-  onCatchUpRequest(peer: Peer, wire: LinkBodies['tourSpread']): void {
+  onSpreadPhaseRequest(peer: Peer, wire: LinkBodies['tourSpread']): void {
     const check = this.#checks.get(toBinary(wire.tour))
     if (check?.parent !== peer || check.gather?.isFinished !== true) return
     if (check.isCatchUpRequested) return
@@ -337,7 +337,7 @@ export class FleetConvergenceCheck {
   #selfAsLaggard(peer: Peer, why: SyncState): Laggard {
     const { context } = this.#host.replica
     const lacking = peer.dotsBehind(context)
-    const since = peer.dotsMissingSince(context)
+    const since = peer.lagStartTime(context)
     return {
       ...this.#host.self,
       why,

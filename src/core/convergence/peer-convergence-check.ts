@@ -281,16 +281,16 @@ export class PeerConvergenceCheck {
     return deadline
   }
 
-  #syncStatusRelativeTo(peer: Peer, standing: SyncState): SyncStatus {
-    if (standing === 'has-all') return { standing, lacking: 0 }
+  #syncStatusRelativeTo(peer: Peer, syncState: SyncState): SyncStatus {
+    if (syncState === 'has-all') return { standing: syncState, lacking: 0 }
     const { mono } = this.#host.now()
     const { context } = this.#host.replica
     const lacking = peer.dotsBehind(context)
-    const since = peer.dotsMissingSince(context)
-    const silent = standing === 'late' && peer.unansweredSince !== undefined
-    const behind = standing === 'late' && (lacking ?? 0) > 0
+    const since = peer.lagStartTime(context)
+    const silent = syncState === 'late' && peer.unansweredSince !== undefined
+    const behind = syncState === 'late' && (lacking ?? 0) > 0
     return {
-      standing: silent ? 'no-answer' : behind ? 'behind' : standing,
+      standing: silent ? 'no-answer' : behind ? 'behind' : syncState,
       ...(lacking === undefined ? {} : { lacking }),
       ...(since === undefined ? {} : { missingMs: Math.round(mono - since) }),
     }

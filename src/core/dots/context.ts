@@ -276,8 +276,8 @@ export class CausalContext extends CausalContextView {
   #storeSeenCounters(actor: ActorId, counters: Intervals): void {
     const bucket = (this.open[bucketOf(actor)] ??= new Map())
     const before = bucket.get(actor)
-    if (before !== undefined && isContiguousFromOne(before)) this.#gaplessActorCount--
-    if (isContiguousFromOne(counters)) this.#gaplessActorCount++
+    if (before !== undefined && hasNoGaps(before)) this.#gaplessActorCount--
+    if (hasNoGaps(counters)) this.#gaplessActorCount++
     this.#openBytes +=
       estimateEntryMemoryBytes(counters) -
       (before === undefined ? 0 : estimateEntryMemoryBytes(before))
@@ -289,7 +289,7 @@ export class CausalContext extends CausalContextView {
     for (const bucket of this.open) {
       if (bucket === undefined) continue
       for (const [actor, set] of bucket) {
-        if (!isContiguousFromOne(set)) continue
+        if (!hasNoGaps(set)) continue
         gapless.push([actor, intervals.maxCounter(set)])
         bucket.delete(actor)
         this.#openBytes -= estimateEntryMemoryBytes(set)
@@ -325,7 +325,7 @@ function estimateEntryMemoryBytes(counters: Intervals): number {
   return ACTOR_ENTRY_BYTES + (INTERVAL_BYTES * counters.length) / 2
 }
 
-function isContiguousFromOne(counters: Intervals): boolean {
+function hasNoGaps(counters: Intervals): boolean {
   return counters.length === 2 && counters[0] === 1
 }
 

@@ -261,7 +261,7 @@ export class KeyGenerationIndex {
     if (generation.subkeys === undefined) {
       generation.subkeys = new ElementStats()
       this.#collectionCount++
-      this.#table.updateListWithElements(generation)
+      this.#table.trackWhetherGenerationHasElements(generation)
     }
     const { subkeys } = generation
     subkeys.recordItemChange(item, tag, delta)
@@ -286,11 +286,11 @@ export class KeyGenerationIndex {
   #markDirty(generation: KeyGeneration): void {
     if (this.#dirty.has(generation)) return
     this.#dirty.add(generation)
-    if (this.#withoutValues.delete(generation)) this.#updateWithoutValuesSize(generation, -1)
+    if (this.#withoutValues.delete(generation)) this.#adjustSizeOfEmptyGenerations(generation, -1)
     else if (generation.deadline !== NEVER) this.#byDeadline.delete(generation)
   }
 
-  #updateWithoutValuesSize({ records, bytes }: KeyGeneration, delta: 1 | -1): void {
+  #adjustSizeOfEmptyGenerations({ records, bytes }: KeyGeneration, delta: 1 | -1): void {
     this.#withoutValuesSize.items += delta * records
     this.#withoutValuesSize.bytes += delta * bytes
   }
@@ -308,7 +308,7 @@ export class KeyGenerationIndex {
         if (deadline !== NEVER) this.#byDeadline.insert(generation)
       } else if (records > 0) {
         this.#withoutValues.add(generation)
-        this.#updateWithoutValuesSize(generation, 1)
+        this.#adjustSizeOfEmptyGenerations(generation, 1)
       } else if (subkeys === undefined) this.#table.delete(generation)
     }
     this.#dirty.clear()
@@ -317,7 +317,7 @@ export class KeyGenerationIndex {
   #dropElementStats(generation: KeyGeneration): void {
     generation.subkeys = undefined
     this.#collectionCount--
-    this.#table.updateListWithElements(generation)
+    this.#table.trackWhetherGenerationHasElements(generation)
   }
 
   #stringItemsOf(generation: KeyGeneration): Item[] {

@@ -67,7 +67,7 @@ export class KeyGenerationTable<T extends KeyGenerationEntry> {
    * Keeps the cached result of `listWithElements` current. Call it when a key generation gains its
    * first collection element, or loses its last.
    */
-  updateListWithElements(entry: T): void {
+  trackWhetherGenerationHasElements(entry: T): void {
     const found = this.#byKey.get(entry.key)
     if (!(found instanceof KeyGenerationsById)) return
     const others = found.withElements.filter((one) => one !== entry)

@@ -110,7 +110,7 @@ export class ExpiryPurger {
     // Skip the scan within the same millisecond: this method runs on every event.
     if (!this.#replica.expires) this.#notifiedBefore = until
     else if (compareBounds(this.#notifiedBefore, until) !== 0) {
-      const { keys, before } = advanceExpiryCursor(this.#replica, this.#notifiedBefore, until)
+      const { keys, before } = collectExpiredKeysBetween(this.#replica, this.#notifiedBefore, until)
       this.#notifiedBefore = before
       if (keys.size > 0) host.onKeysChanged(keys)
     }
@@ -188,7 +188,7 @@ export class ExpiryPurger {
  * back, the cursor moves backwards, latest expiry first, and the keys are those whose items are
  * visible again.
  */
-export function advanceExpiryCursor(
+export function collectExpiredKeysBetween(
   replica: Replica,
   notified: RangeBound,
   until: RangeBound,

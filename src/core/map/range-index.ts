@@ -273,22 +273,22 @@ export class RangeIndex<T> implements Iterable<T> {
       const at = node.children === undefined ? below : Math.max(below - 1, 0)
       // Sum from the nearer end of the node.
       if (at <= node.length / 2) {
-        for (let i = 0; i < at; i++) this.#addSlot(totals, node, i)
+        for (let i = 0; i < at; i++) this.#addSlotToTotals(totals, node, i)
       } else {
         addAggregate(totals, node)
-        for (let i = at; i < node.length; i++) this.#subtractSlot(totals, node, i)
+        for (let i = at; i < node.length; i++) this.#subtractSlotFromTotals(totals, node, i)
       }
       if (node.children === undefined) return totals
       node = node.children[at]!
     }
   }
 
-  #addSlot(totals: Aggregate, node: Node<T>, i: number): void {
+  #addSlotToTotals(totals: Aggregate, node: Node<T>, i: number): void {
     if (node.children !== undefined) addAggregate(totals, node.children[i]!)
     else this.#addItem(totals, node.slots[i]!)
   }
 
-  #subtractSlot(totals: Aggregate, node: Node<T>, i: number): void {
+  #subtractSlotFromTotals(totals: Aggregate, node: Node<T>, i: number): void {
     if (node.children !== undefined) subtractAggregate(totals, node.children[i]!)
     else this.#subtractItem(totals, node.slots[i]!)
   }
@@ -306,7 +306,7 @@ export class RangeIndex<T> implements Iterable<T> {
   /** Recomputes the aggregate of a node from its slots. */
   #recomputeAggregate(node: Node<T>): void {
     const totals = new Aggregate()
-    for (let i = 0; i < node.length; i++) this.#addSlot(totals, node, i)
+    for (let i = 0; i < node.length; i++) this.#addSlotToTotals(totals, node, i)
     node.count = totals.count
     node.lane0 = totals.lane0
     node.lane1 = totals.lane1

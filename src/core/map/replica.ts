@@ -80,7 +80,7 @@ export function compareBounds(a: RangeBound, b: RangeBound): number {
   return a.space - b.space || compareStamps(a, b) || compareDots(a, b)
 }
 
-function compareByExpiryOrStamp(a: Item, b: Item): number {
+function compareInReconciliationOrder(a: Item, b: Item): number {
   if (a.expiry === 0) {
     return b.expiry === 0 ? a.compareStamp(b) || compareDots(a, b) : -1
   }
@@ -105,7 +105,7 @@ const BY_KEY: RangeIndexOptions<Item> = {
 }
 const BY_DOT: RangeIndexOptions<Item> = { compare: compareDots, isMostlyAppended: true }
 const BY_TIME: RangeIndexOptions<Item> = {
-  compare: compareByExpiryOrStamp,
+  compare: compareInReconciliationOrder,
   lanes: true,
   isMostlyAppended: true,
 }
@@ -387,7 +387,7 @@ export class Replica {
   #buildIndexes(items: Item[]): void {
     this.#byDot = RangeIndex.fromSorted(items, BY_DOT)
     this.#byKey = RangeIndex.fromSorted(sortedByKey(items), BY_KEY)
-    this.#byTime = RangeIndex.fromSorted(items.sort(compareByExpiryOrStamp), BY_TIME)
+    this.#byTime = RangeIndex.fromSorted(items.sort(compareInReconciliationOrder), BY_TIME)
   }
 
   /** Stores an item and indexes it. Only `Change.apply` may call this, after the commit. */

@@ -13,12 +13,12 @@ import type { DotsByActor } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
 import { subtract, union } from '../dots/intervals.ts'
 import { TentativeRecord } from '../wire/messages.ts'
-import { encodeNumberedRecord, decodeNumberedRecord } from './change-log/change-log.ts'
+import { encodeAuxiliaryRecord, decodeAuxiliaryRecord } from './change-log/change-log.ts'
 import type { RawBatch, RawRecord } from './records/raw-batch.ts'
 
 /**
  * This log and the change log store their entries under the same key prefix, followed by a record
- * number (`encodeNumberedRecord`). This log starts at a high number, so that the keys never
+ * number (`encodeAuxiliaryRecord`). This log starts at a high number, so that the keys never
  * collide.
  */
 const FIRST_RECORD_NUMBER = 2 ** 31
@@ -72,7 +72,7 @@ export class TentativeRemovalLog {
 
   /** Loads a record from the store. False if it is not an entry of this log. */
   tryLoadRecord(record: RawRecord): boolean {
-    const found = decodeNumberedRecord(
+    const found = decodeAuxiliaryRecord(
       record,
       FIRST_RECORD_NUMBER,
       FIRST_RECORD_NUMBER + ENTRIES_MAX,
@@ -167,5 +167,5 @@ function estimateEntryBytes({ dots }: TentativeRemovalEntry): number {
 }
 
 function encodeLogEntryAsRecord(recordNumber: number, entry: TentativeRemovalEntry): RawRecord {
-  return encodeNumberedRecord(recordNumber, TentativeRecord.encode(entry))
+  return encodeAuxiliaryRecord(recordNumber, TentativeRecord.encode(entry))
 }

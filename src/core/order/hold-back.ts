@@ -354,7 +354,7 @@ export class HoldBackQueue {
       if (queue.author !== peer) continue
       if (mono - queue.heardAt >= holdBackTimeoutMs(this.#host.settings)) queue.returnedAt ??= mono
       queue.heardAt = mono
-      if (mono >= this.#applyOutOfOrderAt(queue)) this.#scheduleOutOfOrderApply(queue)
+      if (mono >= this.#holdBackDeadline(queue)) this.#scheduleOutOfOrderApply(queue)
     }
   }
 
@@ -363,7 +363,7 @@ export class HoldBackQueue {
    * while the author is silent. A dead author might never send the missing writes, so clients would
    * see later writes without earlier ones forever.
    */
-  #applyOutOfOrderAt({
+  #holdBackDeadline({
     hidden,
     messages,
     heardAt,
@@ -387,7 +387,7 @@ export class HoldBackQueue {
     const { mono } = this.#host.now()
     for (const [actor, queue] of this.#queues) {
       if (mono >= queue.heardAt + SILENT_MS_MAX) this.#abandonQueue(actor, queue)
-      else if (mono >= this.#applyOutOfOrderAt(queue)) this.#scheduleOutOfOrderApply(queue)
+      else if (mono >= this.#holdBackDeadline(queue)) this.#scheduleOutOfOrderApply(queue)
       else if (mono >= queue.pullAt) this.#requestPull(queue, mono)
     }
   }
@@ -396,7 +396,7 @@ export class HoldBackQueue {
     let deadline = Infinity
     for (const queue of this.#queues.values()) {
       const { pullAt, heardAt } = queue
-      deadline = Math.min(deadline, pullAt, heardAt + SILENT_MS_MAX, this.#applyOutOfOrderAt(queue))
+      deadline = Math.min(deadline, pullAt, heardAt + SILENT_MS_MAX, this.#holdBackDeadline(queue))
     }
     return deadline
   }

@@ -15,7 +15,7 @@ import type { DotRange } from '../dots/codec.ts'
 import type { Dot } from '../dots/dot.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
-import { encodeLogEntry } from './superseded-log.ts'
+import { encodeSupersededLogEntry } from './superseded-log.ts'
 import { isActorInOrder, lastDotOf, WATERMARK_ENTRIES_MAX, NO_WATERMARKS } from './watermarks.ts'
 import type {
   ActorWatermarks,
@@ -211,7 +211,10 @@ export class PendingWatermarks {
   }
 
   get supersededLogEntry(): Uint8Array {
-    return encodeLogEntry(this.#appliedMutations, groupRangesByActor(this.#supersededDots))
+    return encodeSupersededLogEntry(
+      this.#appliedMutations,
+      groupRangesByActor(this.#supersededDots),
+    )
   }
 
   /** The watermarks of all actors after the commit. */

@@ -24,11 +24,13 @@ import { Superseded } from '../wire/messages.ts'
 /** The limit of intervals in one response: a few hundred kilobytes. */
 const INTERVALS_MAX = 65_536
 
-export function encodeLogEntry(by: DotsByActor, dots: DotsByActor): Uint8Array {
-  return Superseded.encode({ by: encodeContext(by), dots: encodeContext(dots) })
+export function encodeSupersededLogEntry(mutations: DotsByActor, dots: DotsByActor): Uint8Array {
+  return Superseded.encode({ by: encodeContext(mutations), dots: encodeContext(dots) })
 }
 
-function decodeLogEntry(bytes: Uint8Array): { by: DotsByActor; dots: DotsByActor } | undefined {
+function decodeSupersededLogEntry(
+  bytes: Uint8Array,
+): { by: DotsByActor; dots: DotsByActor } | undefined {
   try {
     const wire = Superseded.decode(bytes)
     const [by, dots] = [decodeContext(wire.by), decodeContext(wire.dots)]
@@ -51,7 +53,7 @@ export function findSupersededDots(
   const found: DotRange[] = []
   for (const bytes of replica.changes.supersededDotsNewestFirst()) {
     if (missing.size === 0) break
-    const entry = bytes && decodeLogEntry(bytes)
+    const entry = bytes && decodeSupersededLogEntry(bytes)
     if (entry === undefined) return undefined
     let isNeeded = false
     for (const [actor, logged] of entry.by) {

@@ -48,7 +48,7 @@ export class CatchUpTracker {
    * Whether an overwrite may have arrived only in part: the old value is known to be removed, but
    * the new value is still missing here.
    */
-  mayLackReplacementValues(context: CausalContext, mono: number): boolean {
+  mayHaveIncompleteOverwrites(context: CausalContext, mono: number): boolean {
     const hasJustRestarted =
       this.#restartedAt !== undefined && mono - this.#restartedAt <= PERSISTENT_DIFFERENCE_MS
     return hasJustRestarted || this.isCatchingUp(context, mono)

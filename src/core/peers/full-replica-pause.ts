@@ -23,7 +23,7 @@ const RETRY_MS_MAX = 60 * 60_000
  */
 export type PausePhase = 'none' | 'moving' | 'due' | 'reached'
 
-export class FullReplicaPause {
+export class OutOfMemorySyncPause {
   phase: PausePhase = 'none'
   /**
    * The state of both replicas at the last digest exchange, joined into a string to detect a

@@ -96,7 +96,7 @@ export class LeafMessageGuard {
     handle: () => void,
   ): boolean {
     if (bytes > CONTROL_BYTES_MAX && !ANTI_ENTROPY_TYPES.has(message.type)) return false
-    if (countKeys(message) > KEYS_MAX) return false
+    if (countMapKeysInMessage(message) > KEYS_MAX) return false
     const cost = {
       bytes: bytes + MESSAGE_OVERHEAD_BYTES,
       growth: this.#maxContextGrowthBytes(message),
@@ -184,7 +184,7 @@ export class LeafMessageGuard {
   }
 }
 
-function countKeys({ type, body }: LinkMessage): number {
+function countMapKeysInMessage({ type, body }: LinkMessage): number {
   if (type === 'chunk') return countChunkKeys(body)
   return type === 'resolved' ? body.keys.length : 0
 }

@@ -18,7 +18,7 @@ import type { Intervals } from '../dots/intervals.ts'
 import type { Now } from '../now.ts'
 import type * as messages from '../wire/messages.ts'
 import type { GapReport } from './gaps.ts'
-import { FullReplicaPause } from './full-replica-pause.ts'
+import { OutOfMemorySyncPause } from './full-replica-pause.ts'
 
 /** A pending request to verify that this replica has all changes of a peer. */
 export interface CatchUpCheck {
@@ -116,7 +116,7 @@ export class Peer {
    * skipped for lack of memory (R19 skip-when-full).
    */
   canOmitSkippedItems = false
-  readonly fullReplicaPause = new FullReplicaPause()
+  readonly fullReplicaPause = new OutOfMemorySyncPause()
   /** The highest data format that the peer offers; 0 before its hello. */
   formatMax = 0
   /** Whether the failure detector suspects the link. */
@@ -365,7 +365,7 @@ export class Peer {
   }
 
   /** Monotonic time since which this replica has lacked a dot that the peer reported, if any. */
-  dotsMissingSince(localContext: CausalContext): number | undefined {
+  lagStartTime(localContext: CausalContext): number | undefined {
     if ((this.dotsBehind(localContext) ?? 0) === 0) return undefined
     const first = this.#oldestMissing
     const isStillMissing = first !== undefined && countStillMissing(first.missing, localContext) > 0
@@ -399,11 +399,11 @@ export class Peer {
     const partialContextAt = this.#sentPartialContext ? this.#missingReportedAt : undefined
     // `#awaitingContextSince` covers the time between a digest mismatch and the pull that lists the
     // missing dots. That can be long, because a pull from another peer may have to finish first.
-    return this.dotsMissingSince(localContext) ?? partialContextAt ?? this.#awaitingContextSince
+    return this.lagStartTime(localContext) ?? partialContextAt ?? this.#awaitingContextSince
   }
 
   /** Whether this replica has caught up with the peer at least once since the link opened. */
-  hasEverDeliveredAllDots(localContext: CausalContext): boolean {
+  hasLocalReplicaEverCaughtUp(localContext: CausalContext): boolean {
     return (this.#hasDeliveredAllDots ||=
       !this.#sentPartialContext && this.dotsBehind(localContext) === 0)
   }

@@ -156,7 +156,7 @@ export class AntiEntropySchedule {
    * Makes peers pull a large item that this replica has just pulled from `source`, by sending them
    * a digest. Skips the peers that are linked to `source`, which learn of the item from there.
    */
-  announceLargeItems(source: Peer): void {
+  promptPeersToPullLargeItems(source: Peer): void {
     for (const peer of this.#peers.values()) {
       const linked = peer.hello !== undefined && source.neighbourNonces.has(peer.hello.nonce)
       if (peer !== source && !linked) this.#compareDigestsSoon(peer)

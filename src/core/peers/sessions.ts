@@ -289,14 +289,14 @@ export class AntiEntropySessions {
         const { mono } = this.#host.now()
         peer.recordMissingDots(part, replica.context, { mono, isPart: !wholeContext })
         if (wholeContext) peer.gapReport = { gaps, offered: part }
-        const asOf = this.#syncedAsOfAfterPull(peer, startedAt)
+        const asOf = this.#syncTimeIfPullCompletes(peer, startedAt)
         if (wholeContext && asOf !== undefined) completeness.onPullStarted(peer.id, asOf, part)
       },
       onPullCommitted: (complete) => {
         peer.includeRecent = false
         replica.memory.skipped.prune(replica.context)
         this.#abortedStagingMs.delete(peer.id)
-        if (complete && this.#syncedAsOfAfterPull(peer, startedAt) !== undefined)
+        if (complete && this.#syncTimeIfPullCompletes(peer, startedAt) !== undefined)
           completeness.onPullFinished(peer.id)
         completeness.markSyncedIfCaughtUp(replica.context)
       },
@@ -333,7 +333,7 @@ export class AntiEntropySessions {
     if (fingerprintsEqual) trust.onPeerInSync(peer.id)
     reader?.divergence.onDigestsCompared(comparison, theirs)
     if (contextsEqual) {
-      this.tentativeRemovals.closeRevocationsIfSynced(peer)
+      this.tentativeRemovals.stopAwaitingPurgedItemsIfSynced(peer)
       this.#pruneSkippedItems()
       if (fingerprintsEqual) reader?.earlyRemovals.applyAll()
     }
@@ -341,7 +341,7 @@ export class AntiEntropySessions {
     const isPaused = peer.fullReplicaPause.phase === 'reached' && !contextsEqual
     const hasAll = contextsEqual || (isPaused && !peer.mayHaveUnpulledDots(replica.context))
     const plan = peer.planSessionFromDigest(theirs, comparison, now, options.sizes.fill)
-    const asOf = hasAll ? this.#syncedAsOfAfterPull(peer, startedAt) : undefined
+    const asOf = hasAll ? this.#syncTimeIfPullCompletes(peer, startedAt) : undefined
     if (asOf !== undefined) completeness.markFullySyncedAsOf(asOf)
     else if (hasAll && theirs.complete) completeness.onCaughtUpWithSyncedPeer()
     if (!peer.isLeaf && theirs.age?.isStale === true) completeness.onUpstreamOutOfDate()
@@ -358,7 +358,7 @@ export class AntiEntropySessions {
    * - this replica is a read-only leaf that may have diverged (L8 reader-divergence);
    * - this replica skips items for lack of memory.
    */
-  #syncedAsOfAfterPull(
+  #syncTimeIfPullCompletes(
     { complete, isLeaf, age, session }: Peer,
     startedAt: Now,
   ): SyncTime | undefined {
@@ -409,8 +409,8 @@ export class AntiEntropySessions {
   #onSessionEnded(peer: Peer, receipt: RepairResult): void {
     const { peers, schedule, catchUpChecks } = this.#deps
     const { session } = peer
-    if (session?.receivedLargeItem === true) schedule.announceLargeItems(peer)
-    peer.foundOnlyQuarantined = session?.foundOnlyHeldBackRemovals === true
+    if (session?.receivedLargeItem === true) schedule.promptPeersToPullLargeItems(peer)
+    peer.foundOnlyQuarantined = session?.wouldRetryFindSameRemovals === true
     peer.isDiverging = this.#host.reader?.divergence.isSuspected === true
     if (session?.fruitlessReconciliation !== undefined)
       peer.fullReplicaPause.recordEmptyReconciliation(

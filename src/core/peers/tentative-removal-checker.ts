@@ -86,7 +86,7 @@ export class TentativeRemovalChecker {
    * the items are back, or if no member can resend them. Call it when a peer's causal context
    * equals the local context: such a peer has nothing to resend.
    */
-  closeRevocationsIfSynced(peer: Peer): void {
+  stopAwaitingPurgedItemsIfSynced(peer: Peer): void {
     if (!this.#entries.some(({ isRevoked }) => isRevoked)) return
     const { options, replica } = this.#host
     this.#peersInSync.add(peer.id).add(options.peerId)

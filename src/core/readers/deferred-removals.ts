@@ -69,7 +69,7 @@ export class DeferredRemovals {
    * of those TTLs. Watchers must be notified, because removing a TTL makes an expired value visible
    * again. Must be called before `change.apply`.
    */
-  findKeysLosingTtl(change: Change): string[] {
+  findKeysWhoseTtlIsRemoved(change: Change): string[] {
     return change.subkeys.hasNonStringItems
       ? Array.from(findExpiryRecordsRemovedTooEarly(change), ({ key }) => key)
       : []

@@ -125,7 +125,7 @@ export class DivergenceDetector {
   }
 
   /** Undefined unless this leaf has diverged. */
-  state(): DivergenceState | undefined {
+  describeIfDiverged(): DivergenceState | undefined {
     if (!this.isDiverged) return undefined
     return {
       since: Math.floor(Math.min(this.localOnly.firstSeenAt, this.unmatched.firstSeenAt)),
@@ -169,7 +169,7 @@ export class DivergenceDetector {
       level: 'error',
       message:
         'this copy differs from that of the members, and repair cannot end that: they were restored from a backup, or this store has lost values. "hearsay map resync" makes it equal to theirs',
-      fields: { code: 'DIVERGED', ...this.state() },
+      fields: { code: 'DIVERGED', ...this.describeIfDiverged() },
     })
   }
 }

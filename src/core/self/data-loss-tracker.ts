@@ -15,7 +15,7 @@ import type { Replica } from '../map/replica.ts'
 
 interface SourcePeer {
   /** Whether this replica has caught up with this peer at least once since they connected. */
-  hasEverDeliveredAllDots(context: CausalContext): boolean
+  hasLocalReplicaEverCaughtUp(context: CausalContext): boolean
 }
 
 export class DataLossTracker {
@@ -50,7 +50,8 @@ export class DataLossTracker {
     if (!this.#hasPeers() && this.#peers.size === 0) return true
     const peers = [...this.#peers.values()]
     return (
-      peers.length > 0 && peers.every((peer) => peer.hasEverDeliveredAllDots(this.#replica.context))
+      peers.length > 0 &&
+      peers.every((peer) => peer.hasLocalReplicaEverCaughtUp(this.#replica.context))
     )
   }
 }

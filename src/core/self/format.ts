@@ -2,10 +2,10 @@
  * Decides which data format this daemon writes, and when a fleet switches to the next one
  * (E13 format-switch).
  *
- * Each member advertises ("offers") the highest format that it is ready to use. When all members,
- * including absent ones, offer the next format, any fully synced daemon may switch. A daemon also
- * switches as soon as one of its peers has switched. From then on the fleet rejects daemons that
- * cannot read the format.
+ * Each member advertises ("offers") the highest format that it is ready to use. When all members
+ * offer the next format, any fully synced daemon may switch. An absent member counts until it has
+ * been silent for `members.forgetAfter`. A daemon also switches as soon as one of its peers has
+ * switched. From then on the fleet rejects daemons that cannot read the format.
  *
  * A daemon that knows no other member switches at once, but only provisionally. It may be a seed
  * node that has lost its disk, and its fleet may still use the old format. If its first peer uses
@@ -239,7 +239,7 @@ export class DataFormatSwitch {
     this.#isDowngrading = true
     let blockingKey: string | undefined
     const done = (): void => {
-      if (blockingKey !== undefined) return this.#cancelDowngradeBlockedBy(blockingKey)
+      if (blockingKey !== undefined) return this.#cancelDowngradeAndWarn(blockingKey)
       if (replica.hasFormat2) {
         const message =
           'the values cannot be written again in format 1, so older daemons stay out: free memory and restart'
@@ -269,7 +269,7 @@ export class DataFormatSwitch {
    * Cancels a downgrade because data format 1 cannot store `key`. The daemon retries at the next
    * hello from a format 1 peer. If a format 2 peer connects first, the daemon stays in format 2.
    */
-  #cancelDowngradeBlockedBy(key: string): void {
+  #cancelDowngradeAndWarn(key: string): void {
     this.#isDowngrading = false
     if (key === this.#blockingKey) return
     this.#blockingKey = key

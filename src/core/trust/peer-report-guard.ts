@@ -113,7 +113,7 @@ export class PeerReportGuard {
   createReportChecksForPeer(peer: string): PeerReportChecks {
     return {
       judgeUnprovenRemovals: (items, isFirstHand) =>
-        this.#judgeReportedRemoval({ peer, items, isFirstHand }),
+        this.#decideWhetherToApplyRemoval({ peer, items, isFirstHand }),
       filterImplausibleRange: (range, localMaxCounter) =>
         this.#filterImplausibleRange(peer, range, localMaxCounter),
       reportDotConflict: (kept, lost) => this.#reportDotConflict(peer, kept, lost),
@@ -123,7 +123,7 @@ export class PeerReportGuard {
     }
   }
 
-  #judgeReportedRemoval(report: ReportedRemoval): 'hold' | 'heard' | 'confirmed' {
+  #decideWhetherToApplyRemoval(report: ReportedRemoval): 'hold' | 'heard' | 'confirmed' {
     const { peer } = report
     const verdict = this.#removalGuard.evaluateReportedRemoval(report, this.#host.now().mono)
     if (verdict === 'confirmed') return 'confirmed'
@@ -208,7 +208,7 @@ export class PeerReportGuard {
    * Handles an operator's refusal of a quarantined mass removal. Returns the items to rewrite under
    * new dots, which restores them on the peers that have removed the old dots.
    */
-  refuseQuarantinedRemovals(): QuarantinedKey[] {
+  refuseRemovalsAndGetKeysToRewrite(): QuarantinedKey[] {
     return this.#removalGuard.refuseQuarantinedRemovals()
   }
 

@@ -19,7 +19,7 @@ export function checkTypes(operation: Operation): void {
     const { fixed = false } = operation
     if (typeof fixed !== 'boolean') throw wrongTypeError('fixed', 'a boolean', fixed)
   }
-  return checkToken(operation.token)
+  return checkVersionTokenType(operation.token)
 }
 
 const CHECKS: Record<ArgumentType, (name: string, value: unknown) => void> = {
@@ -57,7 +57,7 @@ function checkBytes(name: string, value: unknown): void {
   if (!types.isUint8Array(value)) throw wrongTypeError(name, 'a Uint8Array', value)
 }
 
-function checkToken(value: unknown): void {
+function checkVersionTokenType(value: unknown): void {
   if (value !== undefined && typeof value !== 'string')
     throw wrongTypeError('token', 'a string', value)
 }

@@ -23,7 +23,7 @@ import type { ReplicationWaiter } from './replication-waiter.ts'
 import { hasTtl, toCoreOperation } from './writes.ts'
 
 /** Implements `DaemonMap.writeBlock`. */
-export async function writeIndependently(
+export async function writeNonAtomicBatch(
   driver: CoreDriver,
   operations: readonly Operation[],
   limits: WriteLimits,

@@ -59,7 +59,7 @@ export async function* streamSnapshot(
       format,
       at,
       ...origin,
-      records: checksum.records,
+      records: checksum.recordCount,
       items,
       dots,
       actors,

@@ -44,7 +44,7 @@ import type { EntryReader } from '../data/entry-reader.ts'
 import { PointInTimeViews } from '../data/point-in-time-views.ts'
 import { ReplicationWaiter } from '../data/replication-waiter.ts'
 import { Watchers } from '../data/watchers.ts'
-import { writeIndependently } from '../data/write-block.ts'
+import { writeNonAtomicBatch } from '../data/write-block.ts'
 import { writeAll } from '../data/writes.ts'
 import type { Cluster } from '../engine/cluster.ts'
 import { CoreDriver, stoppingError } from '../engine/core-driver.ts'
@@ -240,7 +240,7 @@ export class HostedMap implements DaemonMap {
   writeBlock(operations: readonly Operation[], stream?: object): Promise<BlockWritten> {
     if (this.#host.isStopping()) return Promise.reject(stoppingError())
     const { limits } = this.#parts.options.settings
-    return writeIndependently(this.driver, operations, limits, this.waits, stream)
+    return writeNonAtomicBatch(this.driver, operations, limits, this.waits, stream)
   }
 
   async put(key: Uint8Array, value: Uint8Array, options: WriteOptions = {}): Promise<Written> {

@@ -160,7 +160,7 @@ export class HostedMaps {
    * Makes this member's copy of a map complete, on disk. Its record is signed afterwards
    * (N1 map-creation).
    */
-  createFirstReplica(name: string): Promise<void> {
+  bootstrapNewMap(name: string): Promise<void> {
     return this.runExclusively(async () => {
       if (this.#isFrozen) throw stoppingError()
       const running = this.#named.get(name)

@@ -26,7 +26,7 @@ import {
 import { readRestoredAt } from '../../store/restored-at.ts'
 import { StoreResourceBudget } from '../../store/store-budget.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
-import { formatFirstNames } from '../../text/some-of.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 import { VERSION } from '../../version.ts'
 import { mapId } from '../engine/cluster.ts'
 import type { Cluster } from '../engine/cluster.ts'
@@ -191,13 +191,13 @@ export class RosterMaps implements MapSource {
     if (dropped.length > 0) {
       log.warn(
         { code: 'NO_SUCH_MAP' },
-        `restored maps are deleted, because the fleet has dropped them: ${formatFirstNames(dropped)}. "hearsay --map NEW restore BACKUP --revive --from OLD" writes their values into another map`,
+        `restored maps are deleted, because the fleet has dropped them: ${formatTruncatedList(dropped)}. "hearsay --map NEW restore BACKUP --revive --from OLD" writes their values into another map`,
       )
     }
     if (unlisted.length > 0) {
       log.warn(
         { code: 'NO_SUCH_MAP' },
-        `restored maps are kept, but not served until the roster gives them to this daemon: ${formatFirstNames(unlisted)}. After the loss of all disks run "hearsay fleet init", or else "hearsay map create NAME"`,
+        `restored maps are kept, but not served until the roster gives them to this daemon: ${formatTruncatedList(unlisted)}. After the loss of all disks run "hearsay fleet init", or else "hearsay map create NAME"`,
       )
     }
   }

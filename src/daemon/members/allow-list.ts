@@ -114,7 +114,7 @@ export class AllowList {
 
   async #apply(change: AllowChange, linked: readonly PeerId[]): Promise<void> {
     const overrides =
-      'off' in change ? this.#overridesToDisableList() : this.#computeOverrides(change, linked)
+      'off' in change ? this.#overridesForAllowAll() : this.#computeOverrides(change, linked)
     if (overrides.added.size + overrides.removed.size > PEERS_MAX) {
       throw new HearsayError('BAD_ARGUMENT', `an allow list has at most ${PEERS_MAX} peers`)
     }
@@ -171,7 +171,7 @@ export class AllowList {
     )
   }
 
-  #overridesToDisableList(): Overrides {
+  #overridesForAllowAll(): Overrides {
     if (this.#configured !== undefined) {
       throw new HearsayError(
         'BAD_ARGUMENT',

@@ -94,7 +94,7 @@ export class FleetAdmin implements Membership, MapMembership {
   }
 
   /** The member list, with this daemon. */
-  entries(): MemberEntry[] {
+  memberListEntries(): MemberEntry[] {
     return [...this.#parts.members.list.entries()]
   }
 

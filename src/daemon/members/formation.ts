@@ -29,16 +29,16 @@ export function fleetBootstrapProgress(
     expected,
     met: reachable.filter(({ record }) => record.isNew && !record.isGone).length,
     unanswered: unanswered.slice(0, NAMED_MAX),
-    existing: preexistingMemberNames(entries).slice(0, NAMED_MAX),
+    existing: namesOfEstablishedMembers(entries).slice(0, NAMED_MAX),
   }
 }
 
 /** Whether nothing is known of an existing fleet. */
 export function isNewFleet(entries: readonly MemberEntry[]): boolean {
-  return preexistingMemberNames(entries).length === 0
+  return namesOfEstablishedMembers(entries).length === 0
 }
 
-function preexistingMemberNames(entries: readonly MemberEntry[]): string[] {
+function namesOfEstablishedMembers(entries: readonly MemberEntry[]): string[] {
   return entries
     .filter((entry) => !entry.record.isNew && !isHiddenFromLists(entry))
     .filter(({ record, isReachable }) => isReachable || record.replacedBy === undefined)

@@ -17,7 +17,7 @@ import { HearsayError } from '../../errors.ts'
 import { parseToMultiaddr } from '../../net/address/address-text.ts'
 import type { MemberImpairment } from '../../net/channels/messages.ts'
 import type { FleetTransport } from '../../net/fleet-transport.ts'
-import { formatFirstNames } from '../../text/some-of.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 import { runEverySecond } from '../every-second.ts'
 import type { Fleet, FleetHost } from '../fleet.ts'
 import { listLeaves, summariseLeafProblems } from '../leaves/leaf-list.ts'
@@ -30,7 +30,7 @@ import type { RosterMaps } from '../maps/roster-maps.ts'
 import type { FleetAdmin } from './fleet-admin.ts'
 import { pollUntilFleetForms, fleetBootstrapProgress } from './formation.ts'
 import { awaitHandshake } from './greet.ts'
-import { awaitBootstrapDials } from './search.ts'
+import { onBootstrapAddressesTried } from './search.ts'
 import { networkTuning } from '../network-tuning.ts'
 
 type FollowedMaps = MapSource &
@@ -75,7 +75,7 @@ export class MemberFleet implements Fleet {
     await this.membership.roster?.start({
       transport: this.#transport,
       members: { all: () => this.membership.members() },
-      createMap: (name) => maps.createFirstReplica(name),
+      createMap: (name) => maps.bootstrapNewMap(name),
       restoredMaps: () => this.maps.findRestoredMapsNotInRoster(),
       leavesSeen: () => this.#leafPresence(),
       applied: () => maps.reconcileWithRoster(),
@@ -99,7 +99,7 @@ export class MemberFleet implements Fleet {
     this.#stopPolling = runEverySecond(() => {
       if (!this.hasMaps()) return
       this.#tracker.refreshAndShareStatus()
-      const gone = this.membership.entries().filter(hasDeparted)
+      const gone = this.membership.memberListEntries().filter(hasDeparted)
       const now = gone.map(({ record }) => record.peer).join()
       if (now !== known) this.maps.refreshMemberLists()
       known = now
@@ -152,7 +152,9 @@ export class MemberFleet implements Fleet {
 
   /** The listed members that have not offered maps, each with its record if one has arrived. */
   #membersWithoutMapSupport(): (NamedPeer & { record: MemberEntry['record'] | undefined })[] {
-    const records = new Map(this.membership.entries().map(({ record }) => [record.peer, record]))
+    const records = new Map(
+      this.membership.memberListEntries().map(({ record }) => [record.peer, record]),
+    )
     return (this.membership.roster?.listedMembers() ?? []).flatMap(({ peer, name }) => {
       const record = records.get(peer)
       const { holdsMaps = false, format = 1, isGone = false } = record ?? {}
@@ -167,7 +169,7 @@ export class MemberFleet implements Fleet {
   #assertMapSupport(): void {
     const older = this.#membersWithoutMapSupport()
     if (older.length === 0) return
-    const names = formatFirstNames(older.map(({ name }) => name))
+    const names = formatTruncatedList(older.map(({ name }) => name))
     throw new HearsayError(
       'NEEDS_UPGRADE',
       `leaves and named maps need 0.4.0 or later on every member, without the setting upgrade.format. This daemon has not heard that of ${names}. Upgrade and start them, or run "hearsay remove --revoke NAME"`,
@@ -179,7 +181,7 @@ export class MemberFleet implements Fleet {
     const searched = (): void => this.#default.driver.handle({ type: 'searched' })
     this.#endSearch =
       bootstrapExpect === undefined
-        ? awaitBootstrapDials(this.#transport, bootstrap, searched)
+        ? onBootstrapAddressesTried(this.#transport, bootstrap, searched)
         : pollUntilFleetForms(() => this.#fleetBootstrapProgress(), searched)
   }
 
@@ -223,6 +225,6 @@ export class MemberFleet implements Fleet {
     if (bootstrapExpect === undefined || this.#default.completeness().state !== 'syncing')
       return undefined
     const endpoints = this.#transport.bootstrapEndpoints()
-    return fleetBootstrapProgress(bootstrapExpect, this.membership.entries(), endpoints)
+    return fleetBootstrapProgress(bootstrapExpect, this.membership.memberListEntries(), endpoints)
   }
 }

@@ -196,7 +196,7 @@ export class Members implements MemberView {
     this.list.reportLegacy(legacy.running)
     this.#recordPeerDetails(host, linked)
     this.#announceRemovedMembers(host)
-    this.#reportIfLastMember(host)
+    this.#tellEngineIfLastMember(host)
     this.#purgeAddresses(transport, linked)
     // After the purge: a member that was forgotten only here makes no survivor when its record expires.
     this.#hadOthers = this.#hasOtherMembers
@@ -269,7 +269,7 @@ export class Members implements MemberView {
     }
   }
 
-  #reportIfLastMember(host: MembersHost): void {
+  #tellEngineIfLastMember(host: MembersHost): void {
     this.#isSurvivor = !this.#hasOtherMembers && (this.#isSurvivor || this.#hadOthers)
     const isLast = this.isLastMember()
     // Repeated, because a store that is opened again brings a new engine.

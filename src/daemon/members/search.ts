@@ -11,7 +11,7 @@ const POLL_MS = 50
 const SEARCH_MS_MAX = 30_000
 
 /** Calls `done` when every address was tried, or the time is over. The returned function cancels that. */
-export function awaitBootstrapDials(
+export function onBootstrapAddressesTried(
   transport: Pick<FleetTransport, 'addressBookEntries' | 'wasTried'>,
   bootstrap: readonly string[],
   done: () => void,

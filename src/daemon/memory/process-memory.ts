@@ -15,7 +15,7 @@ export const processMemory = {
   youngUsed: youngGenerationUsed,
   youngSize: youngGenerationSize,
   external: externalMemoryUsed,
-  machineMemory,
+  machineMemory: totalMemoryOrCgroupLimit,
   collect: collectGarbage,
   onCollections: observeGarbageCollections,
 }
@@ -51,7 +51,7 @@ function externalMemoryUsed(): number {
 }
 
 /** Memory of the machine, or the least that a container, pod or slice allows. */
-function machineMemory(): number {
+function totalMemoryOrCgroupLimit(): number {
   return Math.min(memorySeenByNode(), cgroupLimit())
 }
 

@@ -137,7 +137,7 @@ export class CommandReplay {
       if (found === undefined) continue
       const value =
         'entries' in found.value
-          ? { ...found.value, entries: this.#resolveFieldAliases(found.value.entries) }
+          ? { ...found.value, entries: this.#restoreOversizedFieldNames(found.value.entries) }
           : found.value
       const expiresAt = tracked.expiresAt ?? found.expiresAt
       yield { key: { database, name, expiresAt, value }, line: tracked.line }
@@ -195,7 +195,7 @@ export class CommandReplay {
     const trackedKeys = this.#trackedKeysOf(condition)
     const unknown = firstSkipReason(trackedKeys)
     if (unknown === undefined) {
-      const { words } = this.#aliasKeysAndLongFields(condition, trackedKeys)
+      const { words } = this.#substitutePlaceholdersForNames(condition, trackedKeys)
       return condition.holds(this.#map.read(COMMANDS[condition.name] as ReadCommand, words))
     }
     for (const tracked of calls.flatMap((call) => this.#trackedKeysOf(call)))
@@ -217,7 +217,7 @@ export class CommandReplay {
       unknown ??
       skipReasonForLongMember(call) ??
       this.#executeWrite(
-        this.#rewriteIncrementAsZadd(this.#aliasKeysAndLongFields(call, trackedKeys)),
+        this.#rewriteIncrementAsZadd(this.#substitutePlaceholdersForNames(call, trackedKeys)),
       )
     for (const tracked of targets) {
       tracked.line = this.#line
@@ -302,10 +302,13 @@ export class CommandReplay {
     }
   }
 
-  #aliasKeysAndLongFields(call: CommandCall, trackedKeys: readonly TrackedKey[]): CommandCall {
+  #substitutePlaceholdersForNames(
+    call: CommandCall,
+    trackedKeys: readonly TrackedKey[],
+  ): CommandCall {
     const words = call.words.map((word, at) =>
       word.length > NAME_BYTES_MAX && isFieldOrMemberArg(call.name, at)
-        ? this.#aliasForLongField(word)
+        ? this.#placeholderForOversizedField(word)
         : word,
     )
     for (const [index, at] of keyPositions(call).entries()) {
@@ -314,7 +317,7 @@ export class CommandReplay {
     return { name: call.name, words }
   }
 
-  #aliasForLongField(field: Uint8Array): Uint8Array {
+  #placeholderForOversizedField(field: Uint8Array): Uint8Array {
     const name = latin1Of(field)
     let alias = this.#longNameAliases.get(name)
     if (alias === undefined) {
@@ -325,7 +328,7 @@ export class CommandReplay {
     return alias
   }
 
-  *#resolveFieldAliases(entries: Iterable<Entry>): Generator<Entry> {
+  *#restoreOversizedFieldNames(entries: Iterable<Entry>): Generator<Entry> {
     for (const entry of entries) {
       if (entry.name.length <= NAME_BYTES_MAX) yield entry
       else yield { ...entry, name: bytesOfLatin1(this.#longNames[Number(latin1Of(entry.name))]!) }

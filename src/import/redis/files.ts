@@ -34,11 +34,11 @@ export async function readPipedSnapshot(
   skipReport: SkipReport,
   options: ReadOptions,
 ): Promise<FileKeys> {
-  const file = { fd: withTempFileError(openUnlinkedTempFile), size: 0 }
+  const file = { fd: translateTempFileErrors(openUnlinkedTempFile), size: 0 }
   try {
     for await (const chunk of chunks) {
       for (let at = 0; at < chunk.length;) {
-        at += withTempFileError(() => writeSync(file.fd, chunk, at))
+        at += translateTempFileErrors(() => writeSync(file.fd, chunk, at))
       }
       file.size += chunk.length
     }
@@ -59,7 +59,7 @@ function openUnlinkedTempFile(): number {
   }
 }
 
-function withTempFileError<T>(task: () => T): T {
+function translateTempFileErrors<T>(task: () => T): T {
   try {
     return task()
   } catch (cause) {

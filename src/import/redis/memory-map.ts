@@ -19,7 +19,7 @@ import { Arguments } from '../../redis/commands/arguments.ts'
 import type { ReadCommand, WriteCommand } from '../../redis/commands/command.ts'
 import { committedView } from '../../redis/db/read-view.ts'
 import type { Reply } from '../../redis/resp/reply.ts'
-import { bytesAt, expiryAt } from '../../redis/db/values.ts'
+import { readStringValueBytes, expiryAt } from '../../redis/db/values.ts'
 import { readCollectionEntries } from '../../redis/db/results.ts'
 import type { Entry, RedisKey } from './keys.ts'
 
@@ -81,7 +81,7 @@ export class MemoryMap {
     if (type === undefined) return undefined
     const expiresAt = expiryAt(this.#view, key) || undefined
     if (type === 'string' || type === 'counter') {
-      return { expiresAt, value: { type: 'string', bytes: bytesAt(this.#view, key)! } }
+      return { expiresAt, value: { type: 'string', bytes: readStringValueBytes(this.#view, key)! } }
     }
     return { expiresAt, value: { type, entries: this.#entries(key, type) } }
   }

@@ -88,7 +88,7 @@ export class RdbReader {
   }
 
   /** Reads a string that holds many elements. */
-  readPacked(decode: (bytes: Buffer) => Buffer[]): Buffer[] {
+  readPackedCollection(decode: (bytes: Buffer) => Buffer[]): Buffer[] {
     const at = this.position
     const bytes = this.#readStringUpTo(PACKED_BYTES_MAX)
     if (bytes === undefined) {

@@ -91,7 +91,7 @@ export class RdbParser {
       reader.skipString()
       this.functions++
     } else if (opcode === OPCODE.keyMetadata && !isValkey) {
-      skipEach(reader, () => {
+      skipLengthPrefixedList(reader, () => {
         reader.skip(4)
         skipModuleFields(reader)
       })
@@ -132,34 +132,34 @@ const SHARED_TYPES: Types = {
   3: (reader) => ({ type: 'zset', entries: readScoredEntries(reader, readTextScore) }),
   4: (reader) => ({ type: 'hash', entries: readPlainEntries(reader, 'hash') }),
   5: (reader) => ({ type: 'zset', entries: readScoredEntries(reader, readBinaryScore) }),
-  7: createSkipper(MODULE_VALUE, skipModuleValue),
+  7: createUnsupportedTypeReader(MODULE_VALUE, skipModuleValue),
   10: (reader) => ({
     type: 'list',
-    entries: reader.readPacked(decodeZiplist).map(listElementEntry),
+    entries: reader.readPackedCollection(decodeZiplist).map(listElementEntry),
   }),
-  11: (reader) => setFromElements(reader.readPacked(decodeIntset)),
-  12: (reader) => zsetFromElements(reader, reader.readPacked(decodeZiplist)),
-  13: (reader) => hashFromElements(reader, reader.readPacked(decodeZiplist), 2),
-  14: (reader) => readList(reader, () => reader.readPacked(decodeZiplist)),
-  15: createSkipper(STREAM, (reader) => skipStream(reader, 1)),
-  16: (reader) => hashFromElements(reader, reader.readPacked(decodeListpack), 2),
-  17: (reader) => zsetFromElements(reader, reader.readPacked(decodeListpack)),
+  11: (reader) => setFromElements(reader.readPackedCollection(decodeIntset)),
+  12: (reader) => zsetFromElements(reader, reader.readPackedCollection(decodeZiplist)),
+  13: (reader) => hashFromElements(reader, reader.readPackedCollection(decodeZiplist), 2),
+  14: (reader) => readList(reader, () => reader.readPackedCollection(decodeZiplist)),
+  15: createUnsupportedTypeReader(STREAM, (reader) => skipStream(reader, 1)),
+  16: (reader) => hashFromElements(reader, reader.readPackedCollection(decodeListpack), 2),
+  17: (reader) => zsetFromElements(reader, reader.readPackedCollection(decodeListpack)),
   18: (reader) =>
     readList(reader, () =>
       reader.readLength() === PLAIN_NODE
         ? [reader.readString()]
-        : reader.readPacked(decodeListpack),
+        : reader.readPackedCollection(decodeListpack),
     ),
-  19: createSkipper(STREAM, (reader) => skipStream(reader, 2)),
-  20: (reader) => setFromElements(reader.readPacked(decodeListpack)),
-  21: createSkipper(STREAM, (reader) => skipStream(reader, 3)),
+  19: createUnsupportedTypeReader(STREAM, (reader) => skipStream(reader, 2)),
+  20: (reader) => setFromElements(reader.readPackedCollection(decodeListpack)),
+  21: createUnsupportedTypeReader(STREAM, (reader) => skipStream(reader, 3)),
 }
 
 /** From 22 on, Redis and Valkey use the same numbers for different layouts. */
 const REDIS_TYPES: Types = {
-  24: createSkipper(FIELD_TTL, (reader) => {
+  24: createUnsupportedTypeReader(FIELD_TTL, (reader) => {
     reader.skip(8)
-    skipEach(reader, () => {
+    skipLengthPrefixedList(reader, () => {
       reader.readLength()
       reader.skipString()
       reader.skipString()
@@ -168,17 +168,17 @@ const REDIS_TYPES: Types = {
   // A hash keeps this encoding when its last field TTL is gone. Each field has a third element, its expiry or 0.
   25: (reader) => {
     reader.skip(8)
-    const elements = reader.readPacked(decodeListpack)
+    const elements = reader.readPackedCollection(decodeListpack)
     const hasTtl = elements.some((element, at) => at % 3 === 2 && String(element) !== '0')
     return hasTtl ? FIELD_TTL : hashFromElements(reader, elements, 3)
   },
-  26: createSkipper(STREAM, (reader) => skipStream(reader, 4)),
-  27: createSkipper(STREAM, (reader) => skipStream(reader, 5)),
-  28: createSkipper(ARRAY, skipArray),
+  26: createUnsupportedTypeReader(STREAM, (reader) => skipStream(reader, 4)),
+  27: createUnsupportedTypeReader(STREAM, (reader) => skipStream(reader, 5)),
+  28: createUnsupportedTypeReader(ARRAY, skipArray),
 }
 
 const VALKEY_TYPES: Types = {
-  22: createSkipper(FIELD_TTL, (reader) =>
+  22: createUnsupportedTypeReader(FIELD_TTL, (reader) =>
     skipPairs(reader, () => {
       reader.skipString()
       reader.skip(8)
@@ -252,15 +252,18 @@ function readTextScore(reader: RdbReader): string {
   return ['nan', 'inf', '-inf'][length - 253] ?? String(reader.readBytes(length))
 }
 
-function createSkipper(value: SkipReason, skip: (reader: RdbReader) => void): ReadValue {
+function createUnsupportedTypeReader(
+  reason: SkipReason,
+  skip: (reader: RdbReader) => void,
+): ReadValue {
   return (reader) => {
     skip(reader)
-    return value
+    return reason
   }
 }
 
 /** A count, then so many elements. */
-function skipEach(reader: RdbReader, skipOne: () => void): void {
+function skipLengthPrefixedList(reader: RdbReader, skipOne: () => void): void {
   for (let left = reader.readCount(); left > 0; left--) skipOne()
 }
 
@@ -270,7 +273,7 @@ function skipLengths(reader: RdbReader, count: number): void {
 
 /** A count, then for each element a string and something else. */
 function skipPairs(reader: RdbReader, skipRest: () => void): void {
-  skipEach(reader, () => {
+  skipLengthPrefixedList(reader, () => {
     reader.skipString()
     skipRest()
   })
@@ -280,14 +283,14 @@ const STREAM_ID_BYTES = 16
 const TIME_BYTES = 8
 
 function skipStream(reader: RdbReader, version: number): void {
-  const skipIds = (): void => skipEach(reader, () => reader.skip(STREAM_ID_BYTES))
+  const skipIds = (): void => skipLengthPrefixedList(reader, () => reader.skip(STREAM_ID_BYTES))
   // Nodes; the length and the last id; then the first id, the last deleted id, and the number of entries ever added.
   skipPairs(reader, () => reader.skipString())
   skipLengths(reader, version >= 2 ? 8 : 3)
   // Consumer groups: the position, pending entries, consumers, and entries that were given back.
   skipPairs(reader, () => {
     skipLengths(reader, version >= 2 ? 3 : 2)
-    skipEach(reader, () => {
+    skipLengthPrefixedList(reader, () => {
       reader.skip(STREAM_ID_BYTES + TIME_BYTES)
       reader.readLength()
     })

@@ -66,7 +66,7 @@ export interface BookEntry {
   lastSeen: number
 }
 
-interface Known {
+interface PeerAddressRecord {
   peer: PeerId
   /** Addresses that have worked, the latest first. */
   met: string[]
@@ -82,7 +82,7 @@ export class AddressBook {
   readonly #file: CacheFile<BookFile> | undefined
   readonly #forgetAfterMs: number
   /** In the order in which they were last seen, the oldest first. */
-  readonly #entries = new Map<PeerId, Known>()
+  readonly #entries = new Map<PeerId, PeerAddressRecord>()
   readonly #ports = new Map<string, number>()
   #saveTimer: NodeJS.Timeout | undefined
 
@@ -117,7 +117,13 @@ export class AddressBook {
       const all = [...addresses, ...more].slice(0, BOOK_ADDRESSES_PER_PEER_MAX)
       const seenAt = now - (latest - lastSeen)
       if (seenAt < now - this.#forgetAfterMs) continue
-      this.#put({ peer, met: all.slice(0, met), reported: all.slice(met), seenAt, offMs })
+      this.#putAndEvictOldest({
+        peer,
+        met: all.slice(0, met),
+        reported: all.slice(met),
+        seenAt,
+        offMs,
+      })
     }
   }
 
@@ -135,10 +141,14 @@ export class AddressBook {
   }
 
   /** Notes that a peer was met, the addresses that worked, and others that it reports. All without peer id. */
-  markSeen(peer: PeerId, met: readonly string[], reported: readonly string[] = []): void {
-    this.#put({
+  markSeen(
+    peer: PeerId,
+    verifiedAddresses: readonly string[],
+    reportedAddresses: readonly string[] = [],
+  ): void {
+    this.#putAndEvictOldest({
       peer,
-      ...this.#mergeAddresses(peer, met, reported),
+      ...this.#mergeAddresses(peer, verifiedAddresses, reportedAddresses),
       seenAt: performance.now(),
       offMs: 0,
     })
@@ -168,7 +178,7 @@ export class AddressBook {
     peer: PeerId,
     met: readonly string[],
     reported: readonly string[],
-  ): Pick<Known, 'met' | 'reported'> {
+  ): Pick<PeerAddressRecord, 'met' | 'reported'> {
     const known = this.#entries.get(peer)
     const worked = [...new Set([...met, ...(known?.met ?? [])])]
     const first = worked.slice(0, MET_ADDRESSES_MAX)
@@ -212,7 +222,7 @@ export class AddressBook {
       if (!isPresent(known.peer)) {
         if (known.seenAt < now - this.#forgetAfterMs) this.forget(known.peer)
       } else if (known.seenAt < now - SEEN_EVERY_MS) {
-        this.#put({ ...known, seenAt: now, offMs: 0 })
+        this.#putAndEvictOldest({ ...known, seenAt: now, offMs: 0 })
         this.#saveSoon()
       }
     }
@@ -223,9 +233,9 @@ export class AddressBook {
     this.#saveTimer ??= setTimeout(() => this.#save(), SAVE_DELAY_MS)
   }
 
-  #put(known: Known): void {
-    this.#entries.delete(known.peer)
-    this.#entries.set(known.peer, known)
+  #putAndEvictOldest(record: PeerAddressRecord): void {
+    this.#entries.delete(record.peer)
+    this.#entries.set(record.peer, record)
     if (this.#entries.size <= BOOK_PEERS_MAX) return
     const oldest = this.#entries.keys().next()
     if (oldest.done !== true) this.#entries.delete(oldest.value)
@@ -256,7 +266,10 @@ export class AddressBook {
   }
 }
 
-function toStoredAddresses(addresses: string[], { met }: Known): z.infer<typeof Addresses> {
+function toStoredAddresses(
+  addresses: string[],
+  { met }: PeerAddressRecord,
+): z.infer<typeof Addresses> {
   return {
     addresses: addresses.slice(0, ADVERTISED_ADDRESSES_MAX),
     more: addresses.slice(ADVERTISED_ADDRESSES_MAX),
@@ -264,7 +277,7 @@ function toStoredAddresses(addresses: string[], { met }: Known): z.infer<typeof 
   }
 }
 
-function toEntry({ peer, met, reported, seenAt, offMs }: Known): BookEntry {
+function toEntry({ peer, met, reported, seenAt, offMs }: PeerAddressRecord): BookEntry {
   const lastSeen = Math.round(Date.now() - (performance.now() - seenAt) - offMs)
   return { peer, addresses: [...met, ...reported], lastSeen }
 }

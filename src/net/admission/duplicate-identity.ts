@@ -96,7 +96,7 @@ export class DuplicateIdentity {
       if (isCopy) {
         const address = String(connection.remoteAddr)
         this.#host.log.warn({ peer, address }, 'two processes run with the identity of this peer')
-        if (this.#processes.leadsToNewerProcess(connection, linked[0]!)) {
+        if (this.#processes.hasNewerRemoteProcess(connection, linked[0]!)) {
           return this.#rejectDuplicate(peer, connection, stream)
         }
         this.#host.send(peer, duplicateRejectionMessage(peer))
@@ -157,7 +157,7 @@ class PeerProcessTracker {
   }
 
   /** Whether the process behind `connection` was started later than the one behind `other`. */
-  leadsToNewerProcess(connection: Connection, other: Connection): boolean {
+  hasNewerRemoteProcess(connection: Connection, other: Connection): boolean {
     return (this.#nonces.get(connection) ?? '') > (this.#nonces.get(other) ?? '')
   }
 }

@@ -37,7 +37,7 @@ export class FleetGate {
     this.#admission = new Admission(options.admission, host.nonce, host.handshake, roster)
   }
 
-  get encrypters(): ReturnType<Admission['encrypters']> {
+  get connectionEncrypters(): ReturnType<Admission['encrypters']> {
     return this.#admission.encrypters()
   }
 

@@ -158,7 +158,7 @@ export class ChannelLink {
     }
     if (!isMessage) channel.unsent++
     const bytes = payload.bytes.byteLength + PAYLOAD_OVERHEAD_BYTES
-    if (this.#link.admitOrQueueGossip({ bytes, isMessage, send })) send()
+    if (this.#link.maySendGossipNowElseQueue({ bytes, isMessage, send })) send()
   }
 
   sendRoster(bytes: Uint8Array): void {

@@ -101,7 +101,7 @@ export class Channels implements ChannelHost {
   }
 
   wantedRole(link: ChannelLink, map: string): MapRole | undefined {
-    const own = this.#maps.get(map)?.ownRoleForChannelTo(link.peer)
+    const own = this.#maps.get(map)?.localRoleIfPeerAllowed(link.peer)
     if (own === undefined || this.#links.get(link.peer) !== link) return undefined
     if (link.isPeerLeaf) return this.#roleOf(link.peer, map)
     // Between members, `default` has the link of `link/links.ts`.

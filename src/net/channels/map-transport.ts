@@ -137,7 +137,7 @@ export class MapTransport implements Transport {
   }
 
   /** The role of this daemon, if the map takes a channel to the peer now. */
-  ownRoleForChannelTo(peer: PeerId): MapRole | undefined {
+  localRoleIfPeerAllowed(peer: PeerId): MapRole | undefined {
     return this.#blockedPeers.has(peer) ? undefined : this.#running?.role
   }
 

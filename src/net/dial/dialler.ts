@@ -149,7 +149,7 @@ export class Dialler {
       this.#cutOffReasons.clear()
       Object.assign(this.#fallback, { rounds: 0, pauseMs: 0 })
     }
-    for (const target of this.#targetsOf(peer)) {
+    for (const target of this.#dialTargetsForPeer(peer)) {
       if (stable) target.failures = 0
       else target.failures++
       target.dueAt = performance.now() + this.#backoffMs(target.failures)
@@ -202,7 +202,7 @@ export class Dialler {
     this.#tick()
   }
 
-  *#targetsOf(peer: PeerId): Generator<Target> {
+  *#dialTargetsForPeer(peer: PeerId): Generator<Target> {
     for (const target of this.#bootstrap) if (target.peer === peer) yield target
     const target = this.#byPeer.get(peer)
     if (target !== undefined) yield target

@@ -25,7 +25,7 @@ export interface Report {
   at: number
 }
 
-export interface OldReleaseLivenessHost {
+export interface LegacyPeerLivenessHost {
   self: PeerId
   reports(): Report[]
   isInBook(peer: PeerId): boolean
@@ -33,12 +33,12 @@ export interface OldReleaseLivenessHost {
   isReachable(peer: PeerId): boolean
 }
 
-export class OldReleaseLiveness {
-  readonly #host: OldReleaseLivenessHost
+export class LegacyPeerLiveness {
+  readonly #host: LegacyPeerLivenessHost
   /** When each peer's link with this daemon was lost; monotonic. */
   readonly #lostAt = new Map<PeerId, number>()
 
-  constructor(host: OldReleaseLivenessHost) {
+  constructor(host: LegacyPeerLivenessHost) {
     this.#host = host
   }
 

@@ -28,7 +28,7 @@ import {
   isDialable,
 } from '../address/addresses.ts'
 import type { PeerNameAndRelease, MemberView } from '../fleet-transport.ts'
-import { OldReleaseLiveness, LOST_MAX } from './legacy-peers.ts'
+import { LegacyPeerLiveness, LOST_MAX } from './legacy-peers.ts'
 import type { Report } from './legacy-peers.ts'
 import { shuffled } from './neighbourhood.ts'
 import { read, send } from '../libp2p/streams.ts'
@@ -93,7 +93,7 @@ export interface ExchangeDeps {
 }
 
 export class PeerExchange {
-  readonly legacy: OldReleaseLiveness
+  readonly legacy: LegacyPeerLiveness
   readonly #deps: ExchangeDeps
   /** The latest message of each linked peer. */
   readonly #reports = new Map<PeerId, ExchangeMessage & Report>()
@@ -102,7 +102,7 @@ export class PeerExchange {
 
   constructor(deps: ExchangeDeps) {
     this.#deps = deps
-    this.legacy = new OldReleaseLiveness({
+    this.legacy = new LegacyPeerLiveness({
       self: deps.self,
       reports: () => [...this.#reports.values()],
       isInBook: (peer) => deps.book.get(peer) !== undefined,

@@ -47,10 +47,10 @@ export class FailureDetector {
    * Called every `stepMs`. `silentMs`: since the last frame. A peer whose gossip saturates the link is still pinged, because
    * it may hear nothing else.
    */
-  check(silentMs: number, stepMs: number): void {
+  pingOrDeclareDead(silentMs: number, checkIntervalMs: number): void {
     if (silentMs < this.#pingAfterMs) return
     if (this.#unansweredMs >= this.#pingAfterMs) return this.#host.dead()
-    this.#unansweredMs += stepMs
+    this.#unansweredMs += checkIntervalMs
     const now = performance.now()
     if (now - this.#pingedAt < this.#pingAfterMs) return
     this.#pingedAt = now

@@ -95,7 +95,7 @@ export class LeafConnection implements LeafLink {
     if (link.isUp) channels.add(link)
   }
 
-  setImpairment(impairment: MemberImpairment | undefined): void {
+  reportMemberHealthProblem(impairment: MemberImpairment | undefined): void {
     if (impairment !== this.#impairment) this.link.sendStatus({ impairment })
     this.#impairment = impairment
   }

@@ -9,7 +9,7 @@ import type { Log } from '../../log.ts'
 import type { Channels } from '../channels/channels.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import type { LeavesOptions } from '../fleet-transport.ts'
-import { takeOverConnection } from '../libp2p/hand-over.ts'
+import { markTakenOverAndCreateError } from '../libp2p/hand-over.ts'
 import { refuseEmptyPackets } from '../libp2p/patches/empty-packets.ts'
 import type { Neighbour, PeerId, TransportCounters } from '../transport.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
@@ -62,7 +62,7 @@ export class LeafServer {
           return Promise.reject(new Error('no leaf is accepted now'))
         }
         void this.#admit(connection, encrypter)
-        return Promise.reject(takeOverConnection(connection))
+        return Promise.reject(markTakenOverAndCreateError(connection))
       },
       // A member offers this last, to a peer that has none of its secrets.
       secureOutbound: () => Promise.reject(new Error('could not negotiate /noise')),
@@ -90,7 +90,7 @@ export class LeafServer {
     if (this.#connections.size === 0) return
     const impairmentOf = this.#options.impairments?.()
     for (const [peer, connection] of this.#connections) {
-      connection.setImpairment(impairmentOf?.(peer))
+      connection.reportMemberHealthProblem(impairmentOf?.(peer))
       connection.link.checkLiveness(stepMs)
     }
   }

@@ -9,12 +9,12 @@ import type { MessageStream, Transport, Upgrader } from '@libp2p/interface'
 const taken = new WeakSet<MessageStream>()
 
 /** An encrypter rejects with the result, and must close the connection itself. */
-export function takeOverConnection(connection: MessageStream): Error {
+export function markTakenOverAndCreateError(connection: MessageStream): Error {
   taken.add(connection)
   return new Error('the connection was handed over')
 }
 
-export function withTakeoverByEncrypter<Components>(
+export function letEncryptersTakeOverConnections<Components>(
   createTransport: (components: Components) => Transport,
 ): typeof createTransport {
   return (components) => {

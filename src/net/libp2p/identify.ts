@@ -24,7 +24,7 @@ export function identifyPeers(node: IdentifyingNode): void {
 }
 
 /** Where a peer that has answered can be dialled. `met` is the address in the network on which the two are connected. */
-export function addressesOf({ listenAddrs, connection }: IdentifyResult): {
+export function dialableAddressesOf({ listenAddrs, connection }: IdentifyResult): {
   met: string[]
   reported: string[]
 } {

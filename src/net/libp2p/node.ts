@@ -12,9 +12,9 @@ import { gossipService } from '../gossip/gossip.ts'
 import type { GossipService, GossipTuning } from '../gossip/gossip.ts'
 import { webSockets } from '../websocket/transport.ts'
 import type { WebSocketTls } from '../websocket/settings.ts'
-import { withTakeoverByEncrypter } from './hand-over.ts'
+import { letEncryptersTakeOverConnections } from './hand-over.ts'
 import { identifyPeers } from './identify.ts'
-import { withLastPortReuse } from './patches/last-ports.ts'
+import { withStableListenPorts } from './patches/last-ports.ts'
 import type { LastPorts } from './patches/last-ports.ts'
 import { createMuxer } from './patches/muxer.ts'
 import { advertisedAddresses, rawTransport } from './raw-transport.ts'
@@ -117,9 +117,10 @@ export async function createNode(options: {
       // libp2p does not announce a public address or name until a third party has confirmed it, and there is none.
       announceFilter: (confirmed) => (announce.length > 0 ? confirmed : advertisedAddresses(node)),
     },
-    transports: [withTakeoverByEncrypter(sockets), withTakeoverByEncrypter(overHttp)].map((make) =>
-      ports === undefined ? make : withLastPortReuse(make, ports),
-    ),
+    transports: [
+      letEncryptersTakeOverConnections(sockets),
+      letEncryptersTakeOverConnections(overHttp),
+    ].map((make) => (ports === undefined ? make : withStableListenPorts(make, ports))),
     connectionEncrypters: options.encrypters,
     ...(options.gate === undefined ? {} : { connectionGater: createConnectionGater(options.gate) }),
     streamMuxers: [createMuxer()],

@@ -8,7 +8,7 @@
  * If they wait for long, the link is *behind*. Deltas are then dropped, and anti-entropy sends the current state instead. Pub/Sub
  * messages cannot be fetched, so they go on waiting, within a limit.
  */
-import { RecentBytes } from '../../core/recent-bytes.ts'
+import { DecayingByteSum } from '../../core/recent-bytes.ts'
 
 /** The smallest window: two seconds at 64 kbit/s. */
 const WINDOW_BYTES_MIN = 16 * 1024
@@ -46,7 +46,7 @@ export interface GossipWindowHost {
 export class GossipWindow {
   readonly #host: GossipWindowHost
   readonly #waitingBytesMax: number
-  readonly #recent = new RecentBytes()
+  readonly #recent = new DecayingByteSum()
   /** Bytes of gossip since the link came up. */
   #sent = 0
   #confirmed = 0
@@ -90,7 +90,7 @@ export class GossipWindow {
     const now = performance.now()
     while (this.#pings[0] !== undefined && this.#pings[0].position <= position) {
       const { sent } = this.#pings.shift()!
-      this.#recent.add(sent - this.#confirmed, now)
+      this.#recent.addAndGetSum(sent - this.#confirmed, now)
       this.#confirmed = sent
     }
     this.flushQueue()
@@ -101,7 +101,7 @@ export class GossipWindow {
   }
 
   #windowBytes(now: number): number {
-    return WINDOW_BYTES_MIN + this.#recent.add(0, now)
+    return WINDOW_BYTES_MIN + this.#recent.addAndGetSum(0, now)
   }
 
   #hasRoom(now: number): boolean {

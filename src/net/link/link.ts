@@ -387,7 +387,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   checkLiveness(stepMs: number): void {
-    this.#acks?.detector.check(performance.now() - this.#frameAt, stepMs)
+    this.#acks?.detector.pingOrDeclareDead(performance.now() - this.#frameAt, stepMs)
   }
 
   /** Checks the link soon, because gossip was published that the peer should have got. */
@@ -413,7 +413,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   /** Whether a gossip payload may be sent now. If not, `GossipWindow` sends it later or drops it. A link without acknowledgements admits all. */
-  admitOrQueueGossip(payload: GossipPayload): boolean {
+  maySendGossipNowElseQueue(payload: GossipPayload): boolean {
     return this.#state !== 'up' || this.#acks?.gossip.admitOrQueue(payload) !== false
   }
 
@@ -442,7 +442,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#writing = true
     while (this.#state !== 'down') {
       const now = performance.now()
-      const allowance = this.#isLeaving() ? undefined : flow?.sendAllowance(now)
+      const allowance = this.#isClosingGracefully() ? undefined : flow?.sendAllowance(now)
       const chunk = this.#queue.takeFramesToSend(allowance, this.#compressor)
       if (chunk === undefined) break
       flow?.recordSent(chunk.frameBytes, now)
@@ -457,7 +457,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     }
     this.#writing = false
     // The peer closes its side when it has read everything.
-    if (this.#isLeaving()) await stream.close()
+    if (this.#isClosingGracefully()) await stream.close()
   }
 
   /** Ends a link that still has messages to send when the peer has read it, or after `withinMs`. Then calls `left`. */
@@ -471,7 +471,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#events.down(reason, false)
   }
 
-  #isLeaving(): boolean {
+  #isClosingGracefully(): boolean {
     return this.#state === 'leaving'
   }
 
@@ -481,7 +481,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#cancelWait()
     this.#acks?.detector.stop()
     this.#acks?.gossip.stop()
-    const wasLeaving = this.#isLeaving()
+    const wasLeaving = this.#isClosingGracefully()
     this.#state = 'down'
     for (const ping of this.#pings) ping.settle(false)
     this.#counters.messagesDropped += this.#queue.messageCount

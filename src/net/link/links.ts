@@ -138,8 +138,8 @@ export class Links {
   }
 
   /** Whether a gossip payload may be sent to a peer now (`GossipWindow`). */
-  admitOrQueueGossip(peer: PeerId, payload: GossipPayload): boolean {
-    return this.#peers.get(peer)?.link?.admitOrQueueGossip(payload) ?? true
+  maySendGossipNowElseQueue(peer: PeerId, payload: GossipPayload): boolean {
+    return this.#peers.get(peer)?.link?.maySendGossipNowElseQueue(payload) ?? true
   }
 
   checkLiveness(stepMs: number): void {

@@ -16,7 +16,7 @@ export function validateClientName(name: string): string {
   return name
 }
 
-function setInfo(client: Caller, args: Arguments): Reply {
+function runClientSetInfo(client: Caller, args: Arguments): Reply {
   const attribute = args.text(2).toLowerCase()
   if (attribute !== 'lib-name' && attribute !== 'lib-ver') {
     throw new Failure(`ERR Unrecognized option '${args.text(2)}'`)
@@ -135,7 +135,7 @@ export const CLIENT_COMMANDS: Commands = {
     client.name = validateClientName(args.text(2))
     return OK
   }),
-  'client|setinfo': defineConnectionCommand(4, setInfo),
+  'client|setinfo': defineConnectionCommand(4, runClientSetInfo),
   'client|info': defineConnectionCommand(2, (client) =>
     aggregateReply('text', [formatClientInfo(client)]),
   ),

@@ -13,13 +13,13 @@ import { compileGlob } from '../resp/glob.ts'
 import { Failure } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import type { Entry } from '../db/sampling.ts'
-import { existsWithType, keyExists } from '../db/values.ts'
+import { existsOrThrowIfWrongType, keyExists } from '../db/values.ts'
 import { COUNT_OUT_OF_RANGE, pageOfEntries, randomEntries } from '../db/results.ts'
 
 export type { Entry }
 
 export function collectionSizeAt(view: ReadView, key: string, tag: PartTag): number {
-  return existsWithType(view, key, BY_TAG[tag].kind) ? countElements(view, key, tag) : 0
+  return existsOrThrowIfWrongType(view, key, BY_TAG[tag].kind) ? countElements(view, key, tag) : 0
 }
 
 /** HDEL and SREM. */
@@ -29,7 +29,7 @@ export function defineRemoveElementsCommand(tag: PartTag, event: string): WriteC
     const fields = args.texts(2)
     return (txn) => {
       // Only for WRONGTYPE: a key that has expired here may have been extended elsewhere.
-      existsWithType(txn, key, BY_TAG[tag].kind)
+      existsOrThrowIfWrongType(txn, key, BY_TAG[tag].kind)
       let removed = 0
       for (const field of fields) if (removeCollectionElement(txn, key, tag, field)) removed++
       if (removed > 0) notify(event, key)
@@ -86,7 +86,7 @@ export function scanEntries(
   const of = `${tag}${key}`
   const cursor = parseCursorArgument(args, 2)
   const { count, matches } = parseScanOptions(args, 3)
-  if (!existsWithType(view, key, BY_TAG[tag].kind)) return ['0', []]
+  if (!existsOrThrowIfWrongType(view, key, BY_TAG[tag].kind)) return ['0', []]
   const after = cursors.lastScannedName(cursor, of)
   const { found, last } = pageOfEntries(view, key, tag, { after, count }, matches)
   return [last === undefined ? '0' : cursors.createCursor(of, last), found.flatMap(show)]

@@ -9,7 +9,7 @@ import type { Caller, Commands } from './command.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, aggregateReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
-import { existsWithType, stringAt } from '../db/values.ts'
+import { existsOrThrowIfWrongType, stringAt } from '../db/values.ts'
 
 async function statusReply({ shared }: Caller): Promise<Reply> {
   const { name, version, peerId, completeness, peers, members } = await shared.fleet.status()
@@ -27,7 +27,7 @@ async function statusReply({ shared }: Caller): Promise<Reply> {
 }
 
 /** HEARSAY.CONVERGED. Without a timeout it asks once. */
-async function convergedReply(client: Caller, args: Arguments): Promise<Reply> {
+async function runConvergedCommand(client: Caller, args: Arguments): Promise<Reply> {
   const withinMs =
     args.length > 1 ? args.integer(1, 'ERR timeout is not an integer or out of range') : 0
   if (withinMs < 0) throw new Failure('ERR timeout is negative')
@@ -45,7 +45,9 @@ async function convergedReply(client: Caller, args: Arguments): Promise<Reply> {
 function siblingsReply(view: ReadView, args: Arguments): Reply {
   const key = args.key(1)
   const isField = args.length > 2
-  const isHere = isField ? existsWithType(view, key, 'hash') : stringAt(view, key) !== undefined
+  const isHere = isField
+    ? existsOrThrowIfWrongType(view, key, 'hash')
+    : stringAt(view, key) !== undefined
   if (!isHere) return []
   const name = isField ? encodeSubkey(key, 'f', args.text(2)) : key
   const items = unexpiredSiblings(view, key, name, view.wall)
@@ -54,7 +56,7 @@ function siblingsReply(view: ReadView, args: Arguments): Reply {
 
 export const FLEET: Commands = {
   'hearsay.status': defineConnectionCommand(1, statusReply, { isRefusedInMulti: true }),
-  'hearsay.converged': defineConnectionCommand(-1, convergedReply, {
+  'hearsay.converged': defineConnectionCommand(-1, runConvergedCommand, {
     isRefusedInMulti: true,
     waitsForWrites: true,
   }),

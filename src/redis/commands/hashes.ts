@@ -23,11 +23,11 @@ import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, OK, aggregateReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
-import { existsWithType } from '../db/values.ts'
+import { existsOrThrowIfWrongType } from '../db/values.ts'
 import { readCollectionEntries, readElementNames } from '../db/results.ts'
 
 function readHashField(view: ReadView, key: string, field: string): Uint8Array | null {
-  if (!existsWithType(view, key, 'hash')) return null
+  if (!existsOrThrowIfWrongType(view, key, 'hash')) return null
   const value = readMergedValue(view, key, encodeSubkey(key, 'f', field), view.wall)
   return value === undefined ? null : mergedValueBytes(value)
 }

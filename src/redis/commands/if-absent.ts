@@ -15,20 +15,20 @@ function hasOption(args: Arguments, option: string): boolean {
   return false
 }
 
-const alwaysTrue: ArgumentsPredicate = () => true
+const isAlwaysConditional: ArgumentsPredicate = () => true
 const hasNxOption: ArgumentsPredicate = (args) => hasOption(args, 'NX')
 
 const OF_STRINGS = new Map<Command | undefined, ArgumentsPredicate>([
   [STRINGS['set'], hasNxOption],
-  [STRINGS['setnx'], alwaysTrue],
-  [STRINGS['msetnx'], alwaysTrue],
+  [STRINGS['setnx'], isAlwaysConditional],
+  [STRINGS['msetnx'], isAlwaysConditional],
 ])
 
 const ALL = new Map<Command | undefined, ArgumentsPredicate>([
   ...OF_STRINGS,
-  [HASHES['hsetnx'], alwaysTrue],
+  [HASHES['hsetnx'], isAlwaysConditional],
   [SORTED_SETS['zadd'], (args) => parseZaddFlags(args).includes('NX')],
-  [COPYING['renamenx'], alwaysTrue],
+  [COPYING['renamenx'], isAlwaysConditional],
   [COPYING['copy'], (args) => !hasOption(args, 'REPLACE')],
   ...Object.values(EXPIRY).map((command) => [command, hasNxOption] as const),
 ])

@@ -37,7 +37,7 @@ import type { ScanCursors } from '../db/scan-cursors.ts'
 /** Elements that MEMORY USAGE reads. */
 const SAMPLES_MAX = 100
 
-function typeAt(view: ReadView, key: string): string {
+function redisTypeOfKey(view: ReadView, key: string): string {
   const kind = visibleKeyType(view, key, view.wall)
   return kind === 'counter' ? 'string' : (kind ?? 'none')
 }
@@ -76,7 +76,7 @@ function* scan(view: IndexedView, args: Arguments, cursors: ScanCursors): Genera
   const of = `k${args.database}`
   const range = { start: literalPrefix(pattern), after: cursors.lastScannedName(cursor, of), count }
   const { found, last } = pageOfKeys(view, args.database, range, (name, key) => {
-    const shown = typeAt(view, key)
+    const shown = redisTypeOfKey(view, key)
     return (type === undefined ? shown !== 'none' : shown === type) && matches(name)
   })
   return [last === undefined ? '0' : cursors.createCursor(of, last), found]
@@ -135,7 +135,7 @@ function prepareDatabaseFlush(args: Arguments, notify: Notify, databases = [args
   let at = 0
   return (txn) => {
     list(txn)
-    txn.step.splitIfTooLarge(found.length)
+    txn.step.allowMultipleCommitsIfLarge(found.length)
     for (; at < found.length; at++) {
       txn.step.yieldIfFull()
       removeKey(txn, found[at]!)
@@ -148,7 +148,7 @@ function prepareDatabaseFlush(args: Arguments, notify: Notify, databases = [args
 /** The encodings that Redis has for large collections, by the order of their elements. */
 const ENCODINGS = { unordered: 'hashtable', score: 'skiplist', name: 'quicklist' }
 
-function encodingAt(view: ReadView, key: string): string | null {
+function objectEncodingOfKey(view: ReadView, key: string): string | null {
   const kind: KeyType | undefined = visibleKeyType(view, key, view.wall)
   if (kind === undefined) return null
   if (isCollection(kind)) return ENCODINGS[COLLECTIONS[kind].order ?? 'unordered']
@@ -177,7 +177,7 @@ export const KEYSPACE: Commands = {
   unlink: defineWriteCommand(-2, prepareDel, ALL_KEYS),
   exists: defineReadCommand(-2, countExistingKeys, ALL_KEYS),
   touch: defineReadCommand(-2, countExistingKeys, ALL_KEYS),
-  type: defineReadCommand(2, (view, args) => new Status(typeAt(view, args.key(1)))),
+  type: defineReadCommand(2, (view, args) => new Status(redisTypeOfKey(view, args.key(1)))),
   randomkey: defineReadCommand(1, randomKey, NO_KEYS),
   keys: defineScanCommand(2, keys, NO_KEYS),
   dbsize: defineReadCommand(1, (view, { database }) => view.keyCount(database), NO_KEYS),
@@ -188,7 +188,11 @@ export const KEYSPACE: Commands = {
     (args, notify) => prepareDatabaseFlush(args, notify, DATABASES),
     NO_KEYS,
   ),
-  'object|encoding': defineReadCommand(3, (view, args) => encodingAt(view, args.key(2)), [2, 2, 1]),
+  'object|encoding': defineReadCommand(
+    3,
+    (view, args) => objectEncodingOfKey(view, args.key(2)),
+    [2, 2, 1],
+  ),
   'memory|usage': defineReadCommand(
     -3,
     (view, args) => estimateKeyMemory(view, args.key(2)),

@@ -29,7 +29,7 @@ import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, aggregateReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
-import { existsWithType, keyExists } from '../db/values.ts'
+import { existsOrThrowIfWrongType, keyExists } from '../db/values.ts'
 import {
   collectMembers,
   readElementNames,
@@ -132,7 +132,7 @@ function smove(args: Arguments, notify: Notify): Write {
   const [from, to, member] = [args.nonEmptyKey(1), args.nonEmptyKey(2), args.text(3)]
   return (txn) => {
     if (!keyExists(txn, from)) return 0
-    for (const key of [from, to]) existsWithType(txn, key, 'set')
+    for (const key of [from, to]) existsOrThrowIfWrongType(txn, key, 'set')
     if (hasMember(txn, from, member) === 0) return 0
     if (from === to) return 1
     // First, because it may have to be called again.
@@ -181,11 +181,11 @@ export const SETS: Commands = {
   ),
   sismember: defineReadCommand(3, (view, args) => {
     const key = args.key(1)
-    return existsWithType(view, key, 'set') ? hasMember(view, key, args.text(2)) : 0
+    return existsOrThrowIfWrongType(view, key, 'set') ? hasMember(view, key, args.text(2)) : 0
   }),
   smismember: defineReadCommand(-3, (view, args) => {
     const key = args.key(1)
-    const isSet = existsWithType(view, key, 'set')
+    const isSet = existsOrThrowIfWrongType(view, key, 'set')
     return args.texts(2).map((member) => (isSet ? hasMember(view, key, member) : 0))
   }),
   scard: defineReadCommand(2, (view, args) => collectionSizeAt(view, args.key(1), 'm')),

@@ -13,7 +13,7 @@ import type { ReadView } from '../db/read-view.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import { Failure, OK } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
-import { bytesAt, keyExists } from '../db/values.ts'
+import { readStringValueBytes, keyExists } from '../db/values.ts'
 
 const NOTHING = new Uint8Array(0)
 const TOO_LONG = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)'
@@ -59,7 +59,7 @@ function prepareSetCommand(
   let decided: { until: number | 'keep'; reply: Reply } | undefined
   return (txn) => {
     if (decided === undefined) {
-      const before = returnsOld === true ? bytesAt(txn, key) : null
+      const before = returnsOld === true ? readStringValueBytes(txn, key) : null
       const isMet = onlyIf === undefined || keyExists(txn, key) === (onlyIf === 'key')
       if (!isMet) return before
       const until = deadline?.(txn.wall) ?? (keepsTtl === true ? 'keep' : 0)
@@ -106,7 +106,7 @@ function sliceInclusive(value: Uint8Array, from: number, to: number): Uint8Array
 
 function getrange(view: ReadView, args: Arguments): Uint8Array {
   const [from, to] = [args.integer(2), args.integer(3)]
-  return sliceInclusive(bytesAt(view, args.key(1)) ?? NOTHING, from, to)
+  return sliceInclusive(readStringValueBytes(view, args.key(1)) ?? NOTHING, from, to)
 }
 
 function parseDecrement(args: Arguments): bigint {
@@ -166,7 +166,7 @@ function prepareStringEdit(
   let next: Uint8Array | undefined
   return (txn) => {
     if (next === undefined) {
-      const old = bytesAt(txn, key) ?? NOTHING
+      const old = readStringValueBytes(txn, key) ?? NOTHING
       const value = change(old)
       if (value === old) return old.length
       next = value
@@ -193,7 +193,7 @@ function getex(args: Arguments, notify: Notify): Write {
   let value: Uint8Array | null | undefined
   let change: Write | undefined
   return (txn) => {
-    value ??= bytesAt(txn, key)
+    value ??= readStringValueBytes(txn, key)
     if (value === null || word === undefined) return value
     // Redis looks at the number only if there is a value.
     change ??= prepareExpireOrPersist(
@@ -207,13 +207,13 @@ function getex(args: Arguments, notify: Notify): Write {
 }
 
 export const STRINGS: Commands = {
-  get: defineReadCommand(2, (view, args) => bytesAt(view, args.key(1))),
+  get: defineReadCommand(2, (view, args) => readStringValueBytes(view, args.key(1))),
   mget: defineReadCommand(
     -2,
     (view, args) =>
       args.keys().map((key) => {
         try {
-          return bytesAt(view, key)
+          return readStringValueBytes(view, key)
         } catch (error) {
           if (error instanceof Failure) return null
           throw error
@@ -221,7 +221,10 @@ export const STRINGS: Commands = {
       }),
     ALL_KEYS,
   ),
-  strlen: defineReadCommand(2, (view, args) => bytesAt(view, args.key(1))?.length ?? 0),
+  strlen: defineReadCommand(
+    2,
+    (view, args) => readStringValueBytes(view, args.key(1))?.length ?? 0,
+  ),
   getrange: defineReadCommand(4, getrange),
   substr: defineReadCommand(4, getrange),
   set: defineWriteCommand(-3, (args, notify) =>
@@ -240,7 +243,7 @@ export const STRINGS: Commands = {
     const key = args.nonEmptyKey(1)
     let value: Uint8Array | null | undefined
     return (txn) => {
-      value ??= bytesAt(txn, key)
+      value ??= readStringValueBytes(txn, key)
       // Also if it has expired here: elsewhere it may have been extended.
       removeKey(txn, key)
       if (value === null) return null

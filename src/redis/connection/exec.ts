@@ -16,7 +16,7 @@ export function exec(client: Client): Reply | Promise<Reply> {
   const { transaction, database } = client
   if (transaction === undefined) return new Failure('ERR EXEC without MULTI')
   client.transaction = undefined
-  const isTouched = client.watches.takeModificationCheck()
+  const isTouched = client.watches.unwatchAndGetDirtyCheck()
   const { queue, bytes, isAborted } = transaction
   if (isAborted) {
     return new Failure('EXECABORT Transaction discarded because of previous errors.')

@@ -8,7 +8,7 @@
  * GET has a fast path, which must equal the general one: `test/unit/redis/plain-get.test.ts` compares them.
  */
 import { outOfMemoryMessage, SMALL_REQUEST_BYTES } from '../../core/map/request-memory.ts'
-import { checkLoadingState, checkReadOnlyAccess } from './access.ts'
+import { loadingErrorUnlessAllowed, checkReadOnlyAccess } from './access.ts'
 import { Arguments, wrongArityError } from '../commands/arguments.ts'
 import { Client } from './client.ts'
 import type { ClientHost } from './client.ts'
@@ -216,7 +216,7 @@ export class Execution {
     if (refusal !== undefined || !this.#serverState.isLoading()) return refusal
     // The first daemon of a fleet syncs again when it meets a peer that has more.
     const queued = name === 'exec' ? (transaction?.queue ?? []) : []
-    return checkLoadingState([name, ...queued.map((one) => one.name)])
+    return loadingErrorUnlessAllowed([name, ...queued.map((one) => one.name)])
   }
 
   /** Starts a command. A write joins the client's batch. A read is answered at once, unless it must see writes of that batch. */

@@ -30,24 +30,24 @@ class Watch {
   /** Whether one of them was written, here or elsewhere, or has expired. */
   isTouched(txn: WriteTransaction): boolean {
     return (
-      this.#isChanged(txn.namesChanged()) ||
+      this.#includesWatchedKey(txn.namesChanged()) ||
       this.#there.some((key) => !keyExists(txn, key)) ||
-      this.#isTouchedSince(txn.committed)
+      this.#hasWatchedKeyChangedIn(txn.committed)
     )
   }
 
-  #isTouchedSince(replica: Replica): boolean {
+  #hasWatchedKeyChangedIn(replica: Replica): boolean {
     const { changes } = replica
     for (let state = this.#state; state !== changes.state;) {
       const missed = changes.since(state, replica, Infinity)
-      if (missed === undefined || this.#isChanged(missed.keys)) return true
+      if (missed === undefined || this.#includesWatchedKey(missed.keys)) return true
       state = missed.state
     }
     return false
   }
 
-  #isChanged(names: Iterable<string>): boolean {
-    for (const name of names) if (this.#keys.has(userKeyOf(name))) return true
+  #includesWatchedKey(internalKeys: Iterable<string>): boolean {
+    for (const name of internalKeys) if (this.#keys.has(userKeyOf(name))) return true
     return false
   }
 }
@@ -64,7 +64,7 @@ export class WatchedKeys {
   }
 
   /** Ends the watches. Returns the test whether one of their keys has changed, for EXEC. */
-  takeModificationCheck(): (txn: WriteTransaction) => boolean {
+  unwatchAndGetDirtyCheck(): (txn: WriteTransaction) => boolean {
     const watches = this.#watches
     this.#watches = []
     return (txn) => watches.some((watch) => watch.isTouched(txn))

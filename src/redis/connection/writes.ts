@@ -73,7 +73,8 @@ export class Writes {
     void outcome.then((refusal) => {
       if (refusal === undefined) return batch.sendReplies()
       const { map } = this.#port
-      if (batch.truncateToDurableReplies(map) > 0) this.#acks.recordWritesWithUnknownDots()
+      if (batch.dropUncommittedRepliesAndCountRest(map) > 0)
+        this.#acks.recordWritesWithUnknownDots()
       // A read must not see a later write of its client.
       return batch.rejectRemaining(refusal, this.#begun > number ? undefined : map)
     })
@@ -174,7 +175,7 @@ class WriteBatch {
   }
 
   /** After a refusal, drops the replies of the step that is not on the disk. Returns how many stay. */
-  truncateToDurableReplies({ context }: Replica): number {
+  dropUncommittedRepliesAndCountRest({ context }: Replica): number {
     const step = this.#unfinished
     // Another commit may have failed between two steps.
     const isCommitted = step !== undefined && context.covers(step.dot.actor, step.dot.counter)

@@ -13,14 +13,14 @@ import { databasePrefix, withoutDatabasePrefix } from './databases.ts'
 import { countElements } from './read-view.ts'
 import type { IndexedView, ReadView } from './read-view.ts'
 import {
-  isWorthSampling,
+  isSamplingFasterThanFullScan,
   sampleEntries,
   sampleRanks,
   sampleWithRepeats,
   partialShuffle,
 } from './sampling.ts'
 import type { Entry } from './sampling.ts'
-import { existsWithType, keyExists } from './values.ts'
+import { existsOrThrowIfWrongType, keyExists } from './values.ts'
 
 /** The heap of one element of a result. A key shares its bytes with the map, and a pair is an element with its value or score. */
 const KEY_BYTES = 48
@@ -124,7 +124,7 @@ function* readEntriesReservingMemory(
   typeTag: PartTag,
   bytesPerEntry: number,
 ): Generator<Entry> {
-  if (!existsWithType(view, key, BY_TAG[typeTag].kind)) return
+  if (!existsOrThrowIfWrongType(view, key, BY_TAG[typeTag].kind)) return
   for (const entry of visibleElementsSorted(view, key, typeTag, view.wall)) {
     view.budget.reserve(bytesPerEntry)
     yield entry
@@ -146,7 +146,7 @@ export function snapshotOfMembers(view: ReadView, key: string): Iterable<string>
 }
 
 /** A set as a sorted set whose scores are 1. Later writes do not change the result. */
-export function snapshotSetAsSortedSet(view: ReadView, key: string): Iterable<RankedElement> {
+export function copySetMembersWithScoreOne(view: ReadView, key: string): Iterable<RankedElement> {
   view.budget.reserve(PAIR_BYTES * countElements(view, key, 'm'))
   return withDefaultScore(snapshotSetMembers(view, key, view.wall))
 }
@@ -185,11 +185,11 @@ export function readRankRange(
 
 /** Different elements of a hash or a set at random; with a negative count, ones that may repeat. Throws WRONGTYPE. */
 export function randomEntries(view: ReadView, key: string, tag: PartTag, count: number): Entry[] {
-  if (!existsWithType(view, key, BY_TAG[tag].kind)) return []
+  if (!existsOrThrowIfWrongType(view, key, BY_TAG[tag].kind)) return []
   const size = view.committed.subkeyCounts.of(key)?.[tag] ?? 0
   view.budget.reserve(randomReplyLength(count, size) * replyBytesPerEntry(tag))
   const wanted = Math.abs(count)
-  if (isWorthSampling(view, key, tag, wanted)) {
+  if (isSamplingFasterThanFullScan(view, key, tag, wanted)) {
     view.budget.reserve(wanted * ENTRY_BYTES)
     const sample = sampleEntries(view, key, tag, { count: wanted, mayRepeat: count < 0 })
     if (sample !== undefined) return sample

@@ -28,7 +28,12 @@ interface RankRange {
 const randomIndex = (count: number): number => Math.floor(Math.random() * count)
 
 /** Whether to draw `count` entries of a collection is quicker than to read all. */
-export function isWorthSampling(view: ReadView, key: string, tag: PartTag, count: number): boolean {
+export function isSamplingFasterThanFullScan(
+  view: ReadView,
+  key: string,
+  tag: PartTag,
+  count: number,
+): boolean {
   return view.committed.ranksWith(subkeyPrefix(key, tag)).count >= MISSES_MAX + MISSES_EACH * count
 }
 

@@ -20,13 +20,13 @@ export function stringAt(view: ReadView, key: string): MergedValue | undefined {
   return value
 }
 
-export function bytesAt(view: ReadView, key: string): Uint8Array | null {
+export function readStringValueBytes(view: ReadView, key: string): Uint8Array | null {
   const value = stringAt(view, key)
   return value === undefined ? null : mergedValueBytes(value)
 }
 
 /** Whether the key exists. Throws WRONGTYPE if it has another type. */
-export function existsWithType(view: ReadView, key: string, kind: KeyType): boolean {
+export function existsOrThrowIfWrongType(view: ReadView, key: string, kind: KeyType): boolean {
   const found = visibleKeyType(view, key, view.wall)
   if (found === undefined) return false
   if (found !== kind) throw new Failure(WRONG_TYPE)

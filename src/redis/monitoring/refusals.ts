@@ -81,11 +81,15 @@ export class RefusalLog {
     this.#log = new ThrottledLog(log)
   }
 
-  get all(): RedisStatus['refused'] {
+  get countsByCommand(): RedisStatus['refused'] {
     return [...this.#counted.values()]
   }
 
-  note({ id, address, name, isAuthenticated }: Sender, command: string, refusal: Refusal): void {
+  recordRejectedCommand(
+    { id, address, name, isAuthenticated }: Sender,
+    command: string,
+    refusal: Refusal,
+  ): void {
     // Before the password, an unknown word may be the password.
     if (PROBES.has(command) || (!isAuthenticated && refusal instanceof UnknownCommand)) return
     const shown = NAME.test(command) ? command.replace('|', ' ').toUpperCase() : '(unreadable)'

@@ -5,7 +5,7 @@ import type { Arguments } from '../commands/arguments.ts'
 import { CommandStats } from './command-stats.ts'
 import type { IndexedView } from '../db/read-view.ts'
 import type { Reply } from '../resp/reply.ts'
-import { bytesAt, keyExists } from '../db/values.ts'
+import { readStringValueBytes, keyExists } from '../db/values.ts'
 
 /** What is needed of a `ReadCommand`. */
 interface Read extends KeySpec {
@@ -41,7 +41,7 @@ export class KeyspaceHitStats {
   runGetAndCountHit(view: IndexedView, key: string): Uint8Array | null {
     let value: Uint8Array | null | undefined
     try {
-      return (value = bytesAt(view, key))
+      return (value = readStringValueBytes(view, key))
     } finally {
       // A key of the wrong type is a hit.
       if (value === null) this.#recordMiss(key)

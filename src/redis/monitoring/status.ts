@@ -35,7 +35,7 @@ export function redisStatusOf(serverState: ServerState): RedisStatus {
       totalMs: us / 1000,
     })),
     latency: latency.filter(({ count }) => count > 0),
-    refused: serverState.refusals.all,
+    refused: serverState.refusals.countsByCommand,
     nxConflicts: serverState.claims.conflicts,
   }
 }

@@ -161,7 +161,7 @@ export class Output {
     writeBulkHeaderToPool(length)
     pool.set(bytes, used)
     used += length
-    writeCrlfToPool()
+    appendCrlfToOutputBuffer()
   }
 
   #writeBulkText(text: string): void {
@@ -170,7 +170,7 @@ export class Output {
     this.#ensureSpace(length + HEAD_BYTES_MAX + 2)
     writeBulkHeaderToPool(length)
     writeTextToPool(text)
-    writeCrlfToPool()
+    appendCrlfToOutputBuffer()
   }
 
   #writeText(text: string): void {
@@ -219,7 +219,7 @@ function writeBulkHeaderToPool(length: number): void {
     pool[used++] = 0x30 + digit
     rest -= digit * unit
   }
-  writeCrlfToPool()
+  appendCrlfToOutputBuffer()
 }
 
 function writeTextToPool(text: string): void {
@@ -227,7 +227,7 @@ function writeTextToPool(text: string): void {
   else for (let at = 0; at < text.length; at++) pool[used++] = text.charCodeAt(at)
 }
 
-function writeCrlfToPool(): void {
+function appendCrlfToOutputBuffer(): void {
   pool[used++] = 0x0d
   pool[used++] = 0x0a
 }

@@ -21,7 +21,7 @@ export type Tokens = (string | number | bigint)[]
 
 const HEAD_BYTES = 5
 
-function encodeUint32(value: number): string {
+function uint32ToBinaryStringLE(value: number): string {
   return String.fromCharCode(
     value & 0xff,
     (value >>> 8) & 0xff,
@@ -31,14 +31,15 @@ function encodeUint32(value: number): string {
 }
 
 export function encodeText(tag: number, text: string): string {
-  return String.fromCharCode(tag) + encodeUint32(text.length) + text
+  return String.fromCharCode(tag) + uint32ToBinaryStringLE(text.length) + text
 }
 
 export const NULL = encodeText(TAGS.null, '')
 
 export function encodeInteger(value: number | bigint): string {
   const wide = BigInt(value)
-  const halves = encodeUint32(Number(wide & 0xffffffffn)) + encodeUint32(Number(wide >> 32n))
+  const halves =
+    uint32ToBinaryStringLE(Number(wide & 0xffffffffn)) + uint32ToBinaryStringLE(Number(wide >> 32n))
   return encodeText(TAGS.integer, halves)
 }
 
@@ -49,19 +50,19 @@ export function encodeDouble(value: number): string {
 }
 
 export function encodeVerbatim(text: string): string {
-  return encodeText(TAGS.verbatim, `${encodeUint32(3)}txt${text}`)
+  return encodeText(TAGS.verbatim, `${uint32ToBinaryStringLE(3)}txt${text}`)
 }
 
 /** An array, a set or a map of encoded items. A map has keys and values in turn. */
 export function encodeItems(tag: number, items: readonly string[]): string {
   const count = tag === TAGS.map ? items.length / 2 : items.length
-  return String.fromCharCode(tag) + encodeUint32(count) + items.join('')
+  return String.fromCharCode(tag) + uint32ToBinaryStringLE(count) + items.join('')
 }
 
 /** KEYS and ARGV: their count, and each argument after its length. */
 export function encodeArguments(words: readonly string[]): string {
-  let text = encodeUint32(words.length)
-  for (const word of words) text += encodeUint32(word.length) + word
+  let text = uint32ToBinaryStringLE(words.length)
+  for (const word of words) text += uint32ToBinaryStringLE(word.length) + word
   return text
 }
 

@@ -3,7 +3,7 @@ import { useMemo, useState } from 'preact/hooks'
 import type { Leaf, LeafList } from '../../api/daemon.ts'
 import { formatLeafRow, formatLeafProblem, describeLeafNodeProblem } from '../../text/leaves.ts'
 import { formatNumber } from '../../text/quantities.ts'
-import { formatFirstNames } from '../../text/some-of.ts'
+import { formatTruncatedList } from '../../text/some-of.ts'
 import { usePolling } from '../hooks.ts'
 import { fetchJson } from '../server.ts'
 import { Sign } from '../signs.tsx'
@@ -52,7 +52,7 @@ export function LeavesView() {
       />
       {list.unheard.length > 0 && (
         <p>
-          Leaves of {formatFirstNames(list.unheard)} look offline: a member that is away or runs
+          Leaves of {formatTruncatedList(list.unheard)} look offline: a member that is away or runs
           0.4.0 reports none.
         </p>
       )}

@@ -51,7 +51,7 @@ export function storeContract(
       store = await fixture.open()
     }
 
-    it('loads nothing from a new store', async () => {
+    it('is empty when it is first opened', async () => {
       assert.deepEqual(await contentOf(store), [])
       await reopen()
       assert.deepEqual(await contentOf(store), [])

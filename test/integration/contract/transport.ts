@@ -299,7 +299,7 @@ export function transportContract(
     })
 
     for (const verdict of ['forward', 'ignore'] as const) {
-      it(`counts duplicate gossip messages when every peer's validator returns "${verdict}"`, async () => {
+      it(`counts ${verdict === 'forward' ? 'duplicates if peers relay' : 'no duplicates if peers do not relay'} gossip messages`, async () => {
         const [a, b, c] = [await world.peer('a'), await world.peer('b'), await world.peer('c')]
         for (const peer of [a, b, c]) peer.verdict = () => verdict
         await world.settled(b.transport.connect(a.address))

@@ -106,7 +106,8 @@ describe('the shutdown image (snapshot file) of a map', () => {
       return bytes
     },
     'it is empty': () => Buffer.alloc(0),
-    'it is truncated after its first block': (bytes) => bytes.subarray(0, 8 + bytes.readUInt32BE(0)),
+    'it is truncated after its first block': (bytes) =>
+      bytes.subarray(0, 8 + bytes.readUInt32BE(0)),
   }
   for (const [what, damage] of Object.entries(DAMAGES)) {
     it(`is not used if ${what}`, async () => {

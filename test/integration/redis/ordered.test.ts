@@ -134,7 +134,10 @@ describe('a cluster on the old data format 1', () => {
     it(`rejects ${command} if it would create a data type that needs format 2, and writes nothing`, async () => {
       assert.match(await redis.client().say(line), replies)
       redis.log.take('warn', new RegExp(`command ${command}: .* need format 2, but `))
-      const counted = redis.serverState.refusals.all.map((one) => [one.command, one.count])
+      const counted = redis.serverState.refusals.countsByCommand.map((one) => [
+        one.command,
+        one.count,
+      ])
       assert.deepEqual(counted, [[command, 1]])
     })
   }

@@ -5,7 +5,7 @@ import type { Regression } from './history.ts'
 
 export const HEARSAY: Regression[] = [
   [
-    'removals still reach every node if a disk restored from a backup has lost some writes for good (R5, R16)',
+    'deletes reach every node, even after one node is restored from an outdated backup (R5, R16)',
     scenario(
       9_060_571,
       {
@@ -72,7 +72,7 @@ export const HEARSAY: Regression[] = [
     ),
   ],
   [
-    'a node that restarts during a sync does not pass on removals whose replacement values it may still lack (R5)',
+    'a node that restarts during a sync does not replicate an overwrite as a plain delete (R5)',
     scenario(
       12_035_920,
       {

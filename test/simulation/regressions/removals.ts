@@ -5,7 +5,7 @@ import type { Regression } from './history.ts'
 
 export const REMOVALS: Regression[] = [
   [
-    'anti-entropy does not report a value as removed if the value is overwritten while the session runs (R5)',
+    'anti-entropy does not mistake an overwrite during the session for a delete (R5)',
     scenario(
       600_376,
       {
@@ -38,7 +38,8 @@ export const REMOVALS: Regression[] = [
     ),
   ],
   [
-    'anti-entropy does not remove a value whose replacement may still arrive by gossip (R5; also seeds 730462 and 775372)',
+    'anti-entropy does not remove a value whose replacement may still arrive by gossip (R5)',
+    // Seeds 730462 and 775372 found the same bug.
     scenario(
       735_988,
       {
@@ -57,7 +58,8 @@ export const REMOVALS: Regression[] = [
     ),
   ],
   [
-    'a peer with a corrupt causal context cannot make a key disappear while an overwrite is still in transit (R15; also seeds 700099 and 789641)',
+    'a peer with a corrupt causal context cannot make a key disappear while an overwrite is still in transit (R15)',
+    // Seeds 700099 and 789641 found the same bug.
     scenario(
       792_574,
       {

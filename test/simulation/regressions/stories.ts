@@ -53,7 +53,7 @@ export const STORIES: readonly Story[] = [
     steps: `${ROUND} | 0: SET k 1 PX 5000 | pass 500 | split 2 | 2: PERSIST k | sleep ${DAY_MS + 60_000} | pass 60000 | heal | expect k nil`,
   },
   {
-    name: 'an expired key is not garbage-collected while a node that briefly reconnected and received the key is offline again',
+    name: 'garbage collection of a key waits for an offline node that received the key during a brief reconnect',
     nodes: 3,
     steps: `split 2 | ${ROUND} | 0: SET k 1 PX 9000 | pass 100 | heal | pass 2500 | split 2 | 2: PERSIST k | pass 60000 | heal | expect k 1`,
   },
@@ -103,13 +103,13 @@ export const STORIES: readonly Story[] = [
       'split 0 | 0: INCRBY k 1; PEXPIRE k 20000 | 1: INCRBY k 4; PEXPIRE k 60000 | pass 100 | heal | expect k 5 | split 0 | 0: INCRBY k 16 | pass 21000 | 1: DEL k | pass 100 | heal | expect k 16',
   },
   {
-    name: 'if two nodes create a counter concurrently, PERSIST preserves only the increments of the version that it saw',
+    name: 'PERSIST does not protect the increments of a node that created the same counter concurrently',
     nodes: 3,
     steps:
       '0: INCRBY k 1; PEXPIRE k 20000 | split 1 | 1: INCRBY k 4; PEXPIRE k 60000 | pass 100 | split 2 | 2: PERSIST k | pass 100 | crash 2 | heal | expect k 5 | 0: INCRBY k 16 | pass 100 | start 2 | pass 70000 | expect k 1',
   },
   {
-    name: 'two nodes that resume from suspend together still garbage-collect while a third is absent',
+    name: 'after a system suspend, two nodes still garbage-collect expired keys without the absent third node',
     seed: 3374,
     nodes: 3,
     isStar: true,
@@ -122,7 +122,7 @@ export const STORIES: readonly Story[] = [
       '0: SET a 1 PX 1000; SET b 1 PX 1000; SET c 1 PX 1000; SET d 1 PX 1000 | pass 1100 | memory 1000 | 0: SET k 1 | pass 6000 | expect k 1',
   },
   {
-    name: 'watchers are notified when a key disappears because the metadata of a PEXPIRE is removed',
+    name: 'watchers are notified when a key falls back to an older TTL and expires',
     seed: 301,
     nodes: 3,
     steps:
@@ -179,7 +179,7 @@ export const STORIES: readonly Story[] = [
     steps: 'crash 2 | upgrade 0 | pass 5000 | upgrade 1 | pass 120000',
   },
   {
-    name: 'garbage collection keeps the TTL metadata of a key that is deleted while the collection runs',
+    name: 'garbage collection keeps the TTL of a just-deleted hash, because a concurrent HSET may still need that TTL',
     nodes: 2,
     steps:
       '0: HSET k a 1; PEXPIRE k 600000 | pass 500 | gossip 1 | delay 1500 | 0: SET early 1 PX 100 | pass 20000 | 0: PEXPIRE k 60000; DEL k | pass 10 | 1: HSET k b 4 | pass 20000',
@@ -192,20 +192,20 @@ export const STORIES: readonly Story[] = [
       '0: SET k 1 PX 3000 | pass 500 | only 0 | pass 30000 | only 0 1 | pass 4000 | only 0 | pass 11000 | only 0 2 | pass 4000 | only 0 | pass 11000 | only 0 3 | pass 4000 | freed 0',
   },
   {
-    name: 'an expired key is garbage-collected once a quorum has agreed, even if its members connect one at a time',
+    name: 'a quorum can garbage-collect an expired key even if the voting nodes connect one at a time',
     nodes: 5,
     ...HOLD,
     steps:
       '0: SET k 1 PX 3000 | pass 500 | only 0 | pass 30000 | only 0 1 | pass 15000 | only 0 2 | pass 15000 | freed 0',
   },
   {
-    name: "a node's consent to garbage collection does not cover a key whose shortened TTL the node has not seen",
+    name: "a node's vote for garbage collection applies only to keys that the node knows to be expired",
     nodes: 3,
     steps:
       '0: SET k 1 PX 600000; SET warm 1 PX 1000 | pass 500 | only 0 | 1: PEXPIRE k 2000 | pass 15000 | only 0 2 | pass 5000 | only 0 | pass 15000 | only 0 1 | pass 5000 | 2: PERSIST k | pass 100 | heal | expect k 1',
   },
   {
-    name: "a node's consent to garbage collection does not cover keys that expire after the consent was given",
+    name: "a node's vote for garbage collection applies only to keys that expired before the vote",
     nodes: 3,
     steps:
       '0: SET k 1 PX 40000; SET warm 1 PX 1000 | pass 500 | only 0 | pass 15000 | only 0 2 | pass 5000 | only 0 | 2: PERSIST k | pass 30000 | only 0 1 | pass 5000 | heal | expect k 1',
@@ -227,31 +227,31 @@ export const STORIES: readonly Story[] = [
     steps: `${EXTENDED_BY_1} | only 0 | pass 15000 | only 0 2 | pass 5000 | only 1 2 | pass 5000 | leave 1 | pass 3000 | forget 1 | pass 60000 | heal | expect k 1`,
   },
   {
-    name: 'a node that rejoins after being forgotten raises an alarm if a key expired despite its offline PERSIST',
+    name: 'a PERSIST lost to garbage collection is reported when its writer rejoins after being forgotten',
     nodes: 3,
     steps: `${EXTENDED_BY_1} | pass 3000 | ignore 1 0 2 | pass 60000 | heal | expect k nil`,
   },
   {
-    name: 'a node raises an alarm when a key expires despite a PERSIST that it received from a node that has left',
+    name: 'a PERSIST lost to garbage collection is reported, even if its writer has left the cluster',
     nodes: 5,
     ...HOLD,
     steps:
       '0: SET k 1 PX 5000 | pass 500 | split 3 4 | 4: PERSIST k | pass 500 | leave 4 | pass 60000 | heal | expect k nil',
   },
   {
-    name: 'an alarm is raised when a key expired despite a PERSIST on a partitioned node, even if the other nodes restarted',
+    name: 'a PERSIST lost to garbage collection during a partition is reported, even after the other nodes restart',
     nodes: 3,
     ...HOLD,
     steps: `${EXTENDED_BY_1} | pass 60000 | crash 0 | crash 2 | start 0 | start 2 | heal | expect k nil`,
   },
   {
-    name: 'an alarm is raised when a gossiped eviction deletes a key despite a concurrent PERSIST',
+    name: 'a PERSIST lost to eviction on a peer is reported when the delete arrives by gossip',
     seed: 6,
     nodes: 2,
     steps: `${EXTENDED_BY_1} | pass 6000 | crash 0 | start 0 | delay 3000 | heal | pass 1000 | room 0 800 | 0: SET other 1 | pass 20000`,
   },
   {
-    name: "a partitioned node at its memory limit evicts an expired key that it wrote, and a peer's concurrent PERSIST raises an alarm",
+    name: 'data loss is reported if a partitioned node evicts an expired key despite a concurrent PERSIST',
     nodes: 2,
     steps: `${EXTENDED_BY_1} | pass 6000 | crash 0 | start 0 | room 0 800 | 0: SET other 1 | pass 6000 | heal | expect other 1 | expect k nil`,
   },
@@ -262,7 +262,7 @@ export const STORIES: readonly Story[] = [
       '1: SET k 1 PX 5000 | pass 500 | split 1 | 1: PERSIST k | pass 6000 | room 0 800 | 0: SET other 1 | pass 6000 | room 0 0 | heal | expect k 1',
   },
   {
-    name: 'a daemon at its memory limit evicts its most recently written expired key first',
+    name: 'a full daemon evicts the newest expired key first, because peers are least likely to have extended its TTL',
     nodes: 2,
     steps: `${EXTENDED_BY_1} | 0: SET reading 1 PX 6000 | pass 100 | crash 0 | pass 7000 | start 0 | room 0 1200 | 0: SET other 1 | pass 6000 | heal | expect other 1 | expect k 1`,
   },
@@ -369,13 +369,13 @@ export const STORIES: readonly Story[] = [
       '1: HINCRBY profile b * | 0: HSET profile b * | pass 6 | 1: HDEL profile b | 0: PEXPIRE profile 4000 | pass 50 | split 0 | 0: PEXPIRE profile 300000 | ignore 0 0 1 | pass 40000',
   },
   {
-    name: 'an RPUSH survives a concurrent LTRIM, even while a concurrent HSET on the same key hides the list',
+    name: 'an RPUSH survives a concurrent LTRIM, even during a type conflict between the list and a hash',
     nodes: 3,
     steps:
       'split 2 | 2: HSET k a 1 | 0: RPUSH k # # | pass 500 | split 0 | 0: LTRIM k 1 0 | 1: RPUSH k # | pass 500 | heal | expect k a=1 | 0: HDEL k a | pass 500 | expect k e3',
   },
   {
-    name: 'a read-only replica notifies watchers when a value reappears because the metadata of a PEXPIRE is removed',
+    name: 'a read-only replica notifies watchers when the removal of a TTL makes an expired value visible again',
     seed: 2131,
     nodes: 3,
     isStar: true,
@@ -405,7 +405,7 @@ export const STORIES: readonly Story[] = [
       'only 0 4 | 0: INCRBY limiter *; PEXPIRE limiter 1000 NX | pass 12000 | 4: SET sensor2 * PX 2000 | pass 12 | 3: SET sensor2 * PX 5000',
   },
   {
-    name: "a majority of nodes can garbage-collect a key's old TTL metadata as soon as the key is overwritten",
+    name: 'a quorum suffices to garbage-collect the old TTL metadata of an overwritten key at once',
     seed: 2309,
     nodes: 3,
     writers: 1,
@@ -425,7 +425,7 @@ export const STORIES: readonly Story[] = [
       '1: ZREMRANGEBYSCORE window 0 5000; ZADD window * b; PEXPIRE window 175000 | pass 355 | move 1 - | 1: ZREMRANGEBYSCORE window 0 5000; ZADD window * b; PEXPIRE window 116000 | 0: ZREMRANGEBYSCORE window 0 5000; ZADD window * a; PEXPIRE window 173000 | pass 15152 | 0: PEXPIRE window 4000 | pass 30000 | move 1 0 | pass 5464 | 1: PERSIST window',
   },
   {
-    name: 'when a key expires despite a concurrent PERSIST, a read-only replica may drop the key before the alarm is raised',
+    name: 'if a PERSIST is lost to eviction, a read-only replica is allowed to drop the key before that loss is reported',
     seed: 7935,
     nodes: 2,
     readers: 1,
@@ -434,7 +434,7 @@ export const STORIES: readonly Story[] = [
       '0: HINCRBYFLOAT totals b *.5 | 1: HINCRBY totals a * | move 2 1 | pass 13 | 0: HSET totals c *.5 | pass 50 | 0: PEXPIRE totals 2000 | pass 50 | split 0 | 1: PERSIST totals | pass 2500 | room 0 4000 | 0: HINCRBYFLOAT totals c *.5 | pass 450 | 0: HINCRBYFLOAT totals c *.5 | pass 273 | move 2 0',
   },
   {
-    name: 'a single node and its read-only replicas stay consistent if the replicas purge expired keys first',
+    name: 'a single node and its read-only replicas stay consistent, even if the replicas purge expired keys first',
     seed: 8810,
     nodes: 1,
     readers: 2,

@@ -41,7 +41,7 @@ export const VERDICTS: readonly Story[] = [
     steps: 'split 0 | stop 0 | start 0 | put 1 1 1 4 | pass 120000',
   },
   {
-    name: 'a replica that restarts without its change log acknowledges a write only after applying all earlier writes (O10)',
+    name: "a replica never acknowledges a peer's write while earlier writes are missing, even after losing its change log (O10)",
     nodes: 2,
     repair: { bytesPerSecond: 2_000, windowBytes: 1 },
     steps:
@@ -54,7 +54,7 @@ export const VERDICTS: readonly Story[] = [
     steps: 'split 1 | 1: SET price 4 | pass 240000',
   },
   {
-    name: 'a partitioned member and its writable leaf node do not report themselves fully synced just because they agree (L10)',
+    name: 'during a partition, a member and its leaf node cannot become fully synced by syncing only with each other (L10)',
     nodes: 3,
     writers: 1,
     steps: 'split 1 | 1: SET price 4 | pass 420000',
@@ -156,14 +156,14 @@ export const VERDICTS: readonly Story[] = [
       '0: SET k 1 PX 600000 | pass 500 | split 0 | 0: DEL k | pass 50 | put 0 1 1 4 | pass 50 | stop 0 | clock 0 86400000 | start 0 | heal | pass 20000',
   },
   {
-    name: 'keys that an offline leaf node expired early because of a fast clock survive upstream (clock still fast on reconnecting) (E19)',
+    name: "a leaf node's fast clock deletes no live keys upstream, even if the clock is still fast on reconnect (E19)",
     nodes: 2,
     writers: 1,
     steps:
       '1: SET k 1 PX 7200000 | pass 500 | split 1 | crash 1 | clock 1 86400000 | start 1 | room 1 100 | 1: SET other 1 | pass 6000 | heal | pass 60000 | clock 1 0 | room 1 0 | expect k 1',
   },
   {
-    name: 'keys that an offline leaf node expired early because of a fast clock survive upstream (clock corrected before reconnecting) (E19)',
+    name: "a leaf node's fast clock deletes no live keys upstream, even if the clock is corrected before reconnecting (E19)",
     nodes: 2,
     writers: 1,
     steps:

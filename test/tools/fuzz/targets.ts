@@ -428,7 +428,7 @@ function peerExchangeTarget(): Target {
     { links: 3, accepts: ['e96ed4c29821abf5'], leaving: true, peers: [{ peer, addresses }] },
   ]
   return {
-    name: 'telling',
+    name: 'peer exchange',
     samples: exchangeSchedule.map((telling) => Buffer.from(JSON.stringify(telling))),
     mutate: mutateText,
     run: (input) => {

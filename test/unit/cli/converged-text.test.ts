@@ -36,7 +36,12 @@ describe('the output of "hearsay converged"', () => {
       { standing: 'behind' },
       ['  b: missing here: 1 change', '  b: missing there: changes are still arriving'],
     ],
-    ['was not asked whether it lacks any changes', all, { standing: 'not-asked' }, ['  b: has all']],
+    [
+      'was not asked whether it lacks any changes',
+      all,
+      { standing: 'not-asked' },
+      ['  b: has all'],
+    ],
     ['does not answer', { standing: 'no-answer' }, { standing: 'no-answer' }, ['  b: no answer']],
     [
       'reports a state unknown to this version',

@@ -7,7 +7,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 
-import { startHint } from '../../../src/cli/output/start-hint.ts'
+import { formatHowToStartDaemon } from '../../../src/cli/output/start-hint.ts'
 import { findSocket } from '../../../src/config/find-socket.ts'
 import { systemSocket } from '../../../src/config/config.ts'
 import type { HostEnvironment } from '../../../src/config/config.ts'
@@ -42,7 +42,7 @@ describe('if no daemon is running, the CLI', () => {
   const KEY = ' (with --network-key FILE, if it had one)'
 
   const hint = (socket: string, where = at()) =>
-    startHint(socket, where, 'hearsayd').replace(KEY, '')
+    formatHowToStartDaemon(socket, where, 'hearsayd').replace(KEY, '')
 
   it('looks for both the user and the system socket, but as root only for the system socket', () => {
     const [own, system] = [path.join(home, 'hearsay.sock'), systemSocket(at())]
@@ -74,9 +74,9 @@ describe('if no daemon is running, the CLI', () => {
 
   it('mentions --network-key unless a network key is configured', () => {
     const socket = path.join(makeMap('.local/state/hearsay'), 'hearsay.sock')
-    assert.equal(startHint(socket, at(), 'hearsayd'), `Start it with: hearsayd${KEY}`)
+    assert.equal(formatHowToStartDaemon(socket, at(), 'hearsayd'), `Start it with: hearsayd${KEY}`)
     const set = at({ HEARSAY_NETWORK_KEY: path.join(home, 'fleet.key') })
-    assert.equal(startHint(socket, set, 'hearsayd'), 'Start it with: hearsayd')
+    assert.equal(formatHowToStartDaemon(socket, set, 'hearsayd'), 'Start it with: hearsayd')
   })
 
   it('does not guess the data directory of a socket that lies outside of it', () => {

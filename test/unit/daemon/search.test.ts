@@ -1,6 +1,6 @@
 /** At startup a daemon waits until it has tried each known address. */
 import assert from 'node:assert/strict'
-import { awaitBootstrapDials } from '../../../src/daemon/members/search.ts'
+import { onBootstrapAddressesTried } from '../../../src/daemon/members/search.ts'
 import { useStoppedTime } from '../../harness/stopped-time.ts'
 
 describe('initial peer discovery', () => {
@@ -15,7 +15,7 @@ describe('initial peer discovery', () => {
     }
     const began = Date.now()
     const doneAfter: number[] = []
-    const end = awaitBootstrapDials(transport, [CONFIGURED], () =>
+    const end = onBootstrapAddressesTried(transport, [CONFIGURED], () =>
       doneAfter.push(Date.now() - began),
     )
     return { tried, doneAfter, end }

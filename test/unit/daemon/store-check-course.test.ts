@@ -174,11 +174,7 @@ describe('the store checker', () => {
 
   for (const [title, sizeBytes, mibMs] of [
     ['at 4 MiB a second', MiB, 250],
-    [
-      'a large store faster, to finish within half of the scrub interval',
-      18_000 * MiB,
-      100,
-    ],
+    ['a large store faster, to finish within half of the scrub interval', 18_000 * MiB, 100],
   ] as const) {
     it(`scrubs ${title}`, async () => {
       let loadedAt = 0

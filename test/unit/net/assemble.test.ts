@@ -14,7 +14,7 @@ import { decodeExchangeMessage, PEERS_PROTOCOL } from '../../../src/net/discover
 import type { Running, TransportHost } from '../../../src/net/running.ts'
 import { zeroCounters } from '../../../src/net/transport.ts'
 import { TUNING_DEFAULTS } from '../../../src/net/tuning.ts'
-import { Upkeep } from '../../../src/net/upkeep.ts'
+import { TransportMaintenance } from '../../../src/net/upkeep.ts'
 import { notingLog, SECRET } from '../../integration/contract/libp2p-world.ts'
 import type { LogLine } from '../../integration/contract/libp2p-world.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
@@ -231,7 +231,7 @@ describe('the peer-to-peer transport', () => {
     const err = new Error('busy')
     const b = await link(B)
     b.negotiate = running.node.peerStore.all = () => Promise.reject(err)
-    const upkeep = new Upkeep(host, running)
+    const upkeep = new TransportMaintenance(host, running)
     await time.pass(2_000)
     upkeep.stop()
     await time.pass(2_000)
@@ -257,7 +257,7 @@ describe('the peer-to-peer transport', () => {
       tuning: { linksWanted: 5, linksMax: 4, linkGraceMs: 500, surplusIntervalMs: 500 },
     })
     for (let number = 1; number <= 5; number++) await hear(await link(peerId(number)), {})
-    const upkeep = new Upkeep(host, running)
+    const upkeep = new TransportMaintenance(host, running)
     await time.pass(500)
     upkeep.stop()
     await time.pass(MINUTE_MS)
@@ -274,7 +274,7 @@ describe('the peer-to-peer transport', () => {
 
   it('drops a connection whose gossip stream stays closed after three attempts to reopen it', async () => {
     await start({ tuning: { watchdogIntervalMs: 1_000 } })
-    const upkeep = new Upkeep(host, running)
+    const upkeep = new TransportMaintenance(host, running)
     const b = await link(B)
     await time.pass(1)
     const c = await link(C)

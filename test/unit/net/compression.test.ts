@@ -169,7 +169,12 @@ describe('compression on a link', () => {
         'truncated deflate data',
         'a piece that cannot be inflated',
         () =>
-          encodeFrame('bulk', true, deflateRawSync(documents(KiB)).subarray(0, 99), true).subarray(),
+          encodeFrame(
+            'bulk',
+            true,
+            deflateRawSync(documents(KiB)).subarray(0, 99),
+            true,
+          ).subarray(),
       ],
       [
         'an undersized fragment in the middle of a message',

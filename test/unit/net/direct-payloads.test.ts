@@ -220,15 +220,12 @@ describe('the gossip fast path', () => {
       'two messages in one frame': [framed(rpc(own(), own()))],
       'two frames in one packet': [Buffer.concat([whole, whole])],
       'a frame split inside its length prefix': cut(long, 1),
-      'a two-message frame that arrives in two packets': cut(framed(rpc(own(), own())), whole.length),
-      'a packet that starts mid-frame': cut(
-        Buffer.concat([whole, whole]),
-        5,
+      'a two-message frame that arrives in two packets': cut(
+        framed(rpc(own(), own())),
+        whole.length,
       ),
-      'a packet that ends mid-frame': cut(
-        Buffer.concat([whole, long]),
-        whole.length + 1,
-      ),
+      'a packet that starts mid-frame': cut(Buffer.concat([whole, whole]), 5),
+      'a packet that ends mid-frame': cut(Buffer.concat([whole, long]), whole.length + 1),
       'a frame body that itself looks like a complete frame': cut(
         frame.single(whole).subarray(),
         1,

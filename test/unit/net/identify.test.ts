@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import type { IdentifyResult } from '@libp2p/interface'
-import { addressesOf, identifyPeers } from '../../../src/net/libp2p/identify.ts'
+import { dialableAddressesOf, identifyPeers } from '../../../src/net/libp2p/identify.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
 import { HOUR_MS } from '../../harness/stopped-time.ts'
 import { turns } from '../../harness/turns.ts'
@@ -12,8 +12,11 @@ const LOOPBACK = '/ip4/127.0.0.1/tcp/4001'
 const LAN = '/ip4/10.0.0.5/tcp/4001'
 const OTHER = '/ip4/192.0.2.5/tcp/4001'
 
-function named(from: string, ...listenAddrs: string[]): ReturnType<typeof addressesOf> {
-  return addressesOf({ listenAddrs, connection: { remoteAddr: from } } as unknown as IdentifyResult)
+function named(from: string, ...listenAddrs: string[]): ReturnType<typeof dialableAddressesOf> {
+  return dialableAddressesOf({
+    listenAddrs,
+    connection: { remoteAddr: from },
+  } as unknown as IdentifyResult)
 }
 
 describe('the addresses that a peer advertises', () => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { Transport } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { Multiaddr } from '@multiformats/multiaddr'
-import { withLastPortReuse } from '../../../src/net/libp2p/patches/last-ports.ts'
+import { withStableListenPorts } from '../../../src/net/libp2p/patches/last-ports.ts'
 import { advertisedAddresses } from '../../../src/net/libp2p/raw-transport.ts'
 import { turns } from '../../harness/turns.ts'
 import { peerId } from './peer-ids.ts'
@@ -35,7 +35,7 @@ describe('a daemon', () => {
         createListener: () => ({ listen, getAddrs: () => bound }),
       } as unknown as Transport
       const noted: unknown[] = []
-      const make = withLastPortReuse(() => sockets, {
+      const make = withStableListenPorts(() => sockets, {
         lastListenPort: () => last,
         rememberListenPort: (...port) => noted.push(...port),
       })

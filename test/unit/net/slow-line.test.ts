@@ -72,7 +72,7 @@ describe('a peer link on a simulated network', () => {
     const bytes = new Uint8Array(20_000)
     const send = (): void => void near!.send('control', bytes)
     for (let i = 0; i < 60; i++) {
-      if (near!.admitOrQueueGossip({ bytes: bytes.length, isMessage: false, send })) send()
+      if (near!.maySendGossipNowElseQueue({ bytes: bytes.length, isMessage: false, send })) send()
       await time.pass(500)
     }
     await time.pass(15_000)

@@ -7,7 +7,7 @@ import { AddressBook, FORGET_AFTER_MS } from '../../../src/net/address/address-b
 import type { Running, TransportHost } from '../../../src/net/running.ts'
 import { zeroCounters } from '../../../src/net/transport.ts'
 import { TUNING_DEFAULTS } from '../../../src/net/tuning.ts'
-import { Upkeep } from '../../../src/net/upkeep.ts'
+import { TransportMaintenance } from '../../../src/net/upkeep.ts'
 import { notingLog, until } from '../../integration/contract/libp2p-world.ts'
 import type { LogLine } from '../../integration/contract/libp2p-world.ts'
 
@@ -59,7 +59,7 @@ describe('the periodic maintenance of a transport', () => {
     } as unknown as Running
     const counters = zeroCounters()
     const tuning = { ...TUNING_DEFAULTS, ...SOON }
-    const upkeep = new Upkeep(
+    const upkeep = new TransportMaintenance(
       { options: {}, tuning, counters, log: lines } as unknown as TransportHost,
       running,
     )

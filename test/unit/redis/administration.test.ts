@@ -111,7 +111,7 @@ describe('the statistics of Redis commands', () => {
 
   it('list at most 100 rejected commands by name', async () => {
     await redis.client().say(Array.from({ length: 150 }, (_, at) => `X${at}`).join('; '))
-    const { all } = redis.serverState.refusals
+    const { countsByCommand: all } = redis.serverState.refusals
     assert.deepEqual([all.length, all.at(-1)!.command, all.at(-1)!.count], [101, '(others)', 50])
   })
 

@@ -44,7 +44,7 @@ describe('keyspace events', () => {
     'report the DEL of a counter exactly once': `
       INCR n                :1  incrby n
       DEL n                 :1  del n
-      90000000 ms later     (nothing)`,
+      700000000 ms later    (nothing)`,
     'report no second expiry after an expired hash is recreated': `
       HSET h f 1; PEXPIRE h 1000  :1; :1     hset h, expire h
       1100 ms later               (nothing)  expired h

@@ -116,7 +116,7 @@ describe('writes of a Redis client', () => {
       const replies = (await client.say(line)).match(/-OOM /g)?.length
       const { refusals, stats } = redis.serverState
       assert.deepEqual(
-        [replies, memory.writesRefused, refusals.all[0]?.count, stats.errorReplies],
+        [replies, memory.writesRefused, refusals.countsByCommand[0]?.count, stats.errorReplies],
         Array(4).fill(refused),
       )
     })

@@ -160,7 +160,10 @@ describe('the signed membership roster', function () {
     await first.remove(old)
     const next = await first.add('pump', OWN)
     assert.deepEqual([accessOf(first, old), accessOf(first, next)], [{}, { pump: 'write' }])
-    assert.deepEqual([first.created, first.roster.maps.sizes.get('pump')], [['pump'], 2 ** 22])
+    assert.deepEqual(
+      [first.created, first.roster.maps.sizeLimitsByMap.get('pump')],
+      [['pump'], 2 ** 22],
+    )
   })
 
   it('rejects a joining leaf node whose generated name collides with the name of an existing map', async () => {

@@ -5,7 +5,7 @@ import { decodeMessage, exchangeRoster } from '../../../src/roster/exchange.ts'
 import { MESSAGE_BYTES_MAX } from '../../../src/roster/limits.ts'
 import { sign } from '../../../src/roster/signed.ts'
 import { formatTicket, parseTicket } from '../../../src/roster/ticket.ts'
-import { redeemableTickets, becomeInviterOfTickets } from '../../../src/roster/tickets.ts'
+import { redeemableTickets, takeOverJoinTickets } from '../../../src/roster/tickets.ts'
 import { peerRemovalConfirmations } from '../../../src/roster/views.ts'
 import { mutateText } from '../../tools/fuzz/mutate.ts'
 import { Seeded } from '../../harness/seeded.ts'
@@ -172,7 +172,7 @@ describe('the signed membership roster', function () {
     const redeemers = ({ roster }: Machine) =>
       [first, b, c].filter(({ peer }) => roster.mayRedeem(peer, ticket))
     const take = ({ state, roster, peer, admin }: Machine) =>
-      becomeInviterOfTickets(state, { peer, key: admin }, redeemableTickets(roster, 0))
+      takeOverJoinTickets(state, { peer, key: admin }, redeemableTickets(roster, 0))
     assert.deepEqual(redeemers(c), [first])
     await Promise.all([take(b), take(c)])
     assert.equal(b.state.secrets.get(ticket), first.state.secrets.get(ticket))
@@ -184,7 +184,7 @@ describe('the signed membership roster', function () {
     assert.deepEqual(redeemers(b), [first])
   })
 
-  it("lets two members connect by presenting their signed records, even if neither knows the other yet (F9)", async () => {
+  it('lets two members connect by presenting their signed records, even if neither knows the other yet (F9)', async () => {
     const first = await Machine.found()
     const second = await first.add('second')
     const [a, b] = [await first.add('a'), await second.add('b')]

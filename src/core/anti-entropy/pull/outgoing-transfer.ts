@@ -8,7 +8,7 @@
 import { intervalsOfActor } from '../../dots/context.ts'
 import type { DotsByActor } from '../../dots/context.ts'
 import * as intervals from '../../dots/intervals.ts'
-import { RecentBytes } from '../../recent-bytes.ts'
+import { DecayingByteSum } from '../../recent-bytes.ts'
 
 /** The smallest window has room for two chunks. */
 const WINDOW_BYTES_MIN = 64 * 1024
@@ -38,7 +38,7 @@ export class OutgoingTransfer {
   /** Monotonic time when the pull opened. */
   readonly startedAt: number
   readonly #windowBytesMax: number
-  readonly #recentlyAcked = new RecentBytes()
+  readonly #recentlyAcked = new DecayingByteSum()
   #windowBytes: number
   #sentBytes = 0
   #ackedBytes = 0
@@ -85,7 +85,7 @@ export class OutgoingTransfer {
   recordAckedBytes(bytes: number, mono: number): void {
     this.#ackedBytes += bytes
     this.#windowBytes = Math.min(
-      WINDOW_BYTES_MIN + this.#recentlyAcked.add(bytes, mono),
+      WINDOW_BYTES_MIN + this.#recentlyAcked.addAndGetSum(bytes, mono),
       this.#windowBytesMax,
     )
   }

@@ -208,7 +208,7 @@ export class PeerWatermarks {
   }
 
   /** Returns the responder's `applied` watermarks that are higher than the local ones. */
-  appliedCountersAheadOf(local: Change | Replica): Map<ActorId, number> {
+  findWatermarksAheadOf(local: Change | Replica): Map<ActorId, number> {
     const { watermarks } = local
     const ahead = new Map<ActorId, number>()
     // If neither replica knew its watermarks at the time of the request, the responder sent none.
@@ -251,12 +251,12 @@ export class PeerWatermarks {
   ): { removed: Item[]; next?: 'commit' | 'reconcile' } {
     const { watermarks } = change
     if (!watermarks.isWriteOrderKnown) return { removed: [], next: 'reconcile' }
-    const ahead = this.appliedCountersAheadOf(change)
+    const ahead = this.findWatermarksAheadOf(change)
     if (ahead.size === 0) return { removed: [] }
     // The responder listed what was superseded after the watermarks in the request. If the local
     // watermarks were rebuilt during the pull, they may now be lower. The list is then incomplete.
     const isBehindRequest = [...ahead.keys()].some(
-      (actor) => watermarks.forActor(actor).applied < this.#pull.appliedCounterInRequest(actor),
+      (actor) => watermarks.forActor(actor).applied < this.#pull.watermarkSentInPullRequest(actor),
     )
     if (this.#superseded === undefined || isBehindRequest) return { removed: [], next: 'reconcile' }
     const items = this.findSupersededItems(change, itemsMax + 1)
@@ -273,7 +273,7 @@ export class PeerWatermarks {
    * pull began (O9 order-recovery).
    */
   advanceLocalWatermarks(change: Change): void {
-    for (const [actor, applied] of this.appliedCountersAheadOf(change))
+    for (const [actor, applied] of this.findWatermarksAheadOf(change))
       change.watermarks.markAppliedUpTo(actor, applied)
     this.markPeerWritesVisible(change)
   }

@@ -98,7 +98,7 @@ export class PullInitiator {
    * The counter up to which the initiator had applied an actor's writes in order, according to its
    * pull request.
    */
-  appliedCounterInRequest(actor: ActorId): number {
+  watermarkSentInPullRequest(actor: ActorId): number {
     return watermarkOrDefault(
       this.sentWatermarks,
       actor,

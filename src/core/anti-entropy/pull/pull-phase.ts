@@ -157,7 +157,7 @@ export class PullPhase {
     if (this.peerWatermarks === undefined) return this.#channel.abortAsMalformed('opening')
     const actorsAhead = [
       ...this.missingDots.keys(),
-      ...this.peerWatermarks.appliedCountersAheadOf(host.replica).keys(),
+      ...this.peerWatermarks.findWatermarksAheadOf(host.replica).keys(),
     ]
     host.onPeerWatermarks(this.peerWatermarks.isVerified, actorsAhead)
     if (!this.peerWatermarks.isAtomic || host.bufferingBudgetMs < 0) return
@@ -168,7 +168,7 @@ export class PullPhase {
    * Records that data is still arriving. Commits the buffered chunks if buffering has exceeded its
    * time or memory limit.
    */
-  onDataReceived(): void {
+  commitBufferedChunksIfOverLimit(): void {
     const { host } = this.#channel
     const [pull, buffered] = [this.#pull, this.#buffered]
     if (pull === undefined || buffered === undefined) return
@@ -210,7 +210,7 @@ export class PullPhase {
       states.push(state)
     }
     this.peerWatermarks?.recordWatermarkUpdate(wire.exposure)
-    this.onDataReceived()
+    this.commitBufferedChunksIfOverLimit()
     const chunk = { states, ranges, bytes }
     const credit = (): void => this.#channel.send('credit', { session: id, bytes })
     if (this.#buffered === undefined) {

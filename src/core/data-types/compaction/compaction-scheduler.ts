@@ -17,7 +17,7 @@ import { keyTtlOf } from '../keys/ttl-subkey.ts'
 import { visibleKeyType, createCommittedView } from '../read/reading.ts'
 import { peerHashOfActor } from '../../dots/dot.ts'
 import { compactInternalKey } from './compaction.ts'
-import { internalKeysAfter } from '../keys/subkey-items.ts'
+import { iterateKeyAndSubkeys } from '../keys/subkey-items.ts'
 import {
   shouldCleanUpExpiredKeyTtl,
   removeOrphanTtl,
@@ -114,7 +114,7 @@ export class CompactionScheduler {
     for (const item of change.added) {
       const name = item.key
       if (this.#isWrittenByThisDaemon(item)) {
-        if (item.hasCounts) this.#queueCounterForTimestamp(name)
+        if (item.hasCounts) this.#trackCounterWithoutTimestamp(name)
         continue
       }
       const subkey = isSubkey(name) ? parseSubkey(name) : undefined
@@ -145,7 +145,7 @@ export class CompactionScheduler {
     if (now.mono < this.nextWakeupAt()) return
     const fromKeyScans = this.#findQueuedKeysToCompact(now)
     if (fromKeyScans.length > 0) this.#host.submit(makeCompactCommand(fromKeyScans))
-    this.#timestampQueuedCounters(now)
+    this.#backfillCounterTimestamps(now)
     if (this.#periodicScanAt === undefined || now.mono < this.#periodicScanAt) return
     const fromPeriodicScan = this.#findExpiringKeysToCompact(now)
     if (fromPeriodicScan.length > 0) this.#host.submit(makeCompactCommand(fromPeriodicScan))
@@ -165,7 +165,7 @@ export class CompactionScheduler {
     for (;;) {
       const scan = (this.#currentKeyScan ??= this.#dequeueKeyScan(mono))
       if (scan === undefined || scan.dueAt > mono) return internalKeys
-      for (const internalKey of internalKeysAfter(view, scan.key, scan.lastVisited)) {
+      for (const internalKey of iterateKeyAndSubkeys(view, scan.key, scan.lastVisited)) {
         if (left-- === 0) {
           scan.dueAt = mono + SCAN_PAUSE_MS
           return internalKeys
@@ -199,7 +199,7 @@ export class CompactionScheduler {
     return undefined
   }
 
-  #queueCounterForTimestamp(internalKey: string): void {
+  #trackCounterWithoutTimestamp(internalKey: string): void {
     const queue = this.#countersToTimestamp
     if (queue === undefined || queue.has(internalKey)) return
     if (
@@ -216,7 +216,7 @@ export class CompactionScheduler {
    * adds the missing timestamps, without which compaction cannot tell that increments are old
    * (K6 delayed-compaction).
    */
-  #timestampQueuedCounters({ mono }: Now): void {
+  #backfillCounterTimestamps({ mono }: Now): void {
     if (
       this.#countersToTimestamp === undefined ||
       this.#countersToTimestamp.size === 0 ||
@@ -252,7 +252,7 @@ export class CompactionScheduler {
         this.#periodicScanCursor = itemToBound(item)
         return [...internalKeys]
       }
-      if (item.hasCounts || this.#expiresBeforeKey(item)) internalKeys.add(item.key)
+      if (item.hasCounts || this.#needsExpiryExtension(item)) internalKeys.add(item.key)
     }
     this.#periodicScanCursor = undefined
     return [...internalKeys]
@@ -262,7 +262,7 @@ export class CompactionScheduler {
    * Whether this daemon must extend the expiry of an item that it wrote. In data format 1 each item
    * has its own expiry, which can fall behind when the key's TTL is extended.
    */
-  #expiresBeforeKey(item: Item): boolean {
+  #needsExpiryExtension(item: Item): boolean {
     if (!this.#isWrittenByThisDaemon(item) || parseSubkey(item.key)?.tag === 't') return false
     const keyTtl = keyTtlOf(createCommittedView(this.#host.replica), userKeyOf(item.key))
     return keyTtl !== undefined && (keyTtl.until === 0 || item.expiry < keyTtl.until)

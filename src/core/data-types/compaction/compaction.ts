@@ -22,7 +22,7 @@ import { userKeyOf } from '../keys/subkeys.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { unexpiredSiblings } from '../../expiry/item-expiry.ts'
 import { keyTtlOf } from '../keys/ttl-subkey.ts'
-import { selectInputsForCounterWrite } from '../counter/increments.ts'
+import { selectCounterItemsToMerge } from '../counter/increments.ts'
 import { counterStateOfItem, isTombstone, isVisible } from '../read/reading.ts'
 import {
   hasLiveIncrements,
@@ -73,7 +73,7 @@ export function compactInternalKey(txn: WriteTransaction, internalKey: string): 
       continue
     }
     const { plus } = mergeCounterStates(
-      selectInputsForCounterWrite(txn, items, txn.rules.generationOf(item)).map(counterStateOfItem),
+      selectCounterItemsToMerge(txn, items, txn.rules.generationOf(item)).map(counterStateOfItem),
     )
     const ownState = {
       plus: shardsOfPeer(plus, txn.localPeerHash),

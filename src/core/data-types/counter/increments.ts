@@ -30,7 +30,7 @@ import { counterStateOfItem, isTombstone } from './item-state.ts'
  * If this daemon has increments old enough to be summed into a rollup, selects all items. A rollup
  * must cover every generation (K6 delayed-compaction).
  */
-export function selectInputsForCounterWrite(
+export function selectCounterItemsToMerge(
   txn: WriteTransaction,
   items: Item[],
   generation: string,

@@ -6,7 +6,7 @@
  */
 import { KIND_COUNTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { internalKeysAfter, newTombstoneExpiry } from '../keys/subkey-items.ts'
+import { iterateKeyAndSubkeys, newTombstoneExpiry } from '../keys/subkey-items.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
 import type { MapView } from '../keys/map-view.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
@@ -62,7 +62,7 @@ function startKeyGeneration(txn: WriteTransaction, key: string): void {
   const generations = new Set(ended)
   const isUnawareOfTtl = (item: Item): boolean =>
     isVisible(item, txn.wall) && !isInKeyGenerations(item, generationIds) && !isTombstone(item)
-  for (const name of internalKeysAfter(txn, key, undefined, isUnawareOfTtl)) {
+  for (const name of iterateKeyAndSubkeys(txn, key, undefined, isUnawareOfTtl)) {
     for (const item of txn.siblings(name).filter(isUnawareOfTtl)) {
       txn.step.yieldIfFull()
       rewriteWithNewDot(txn, name, item, { expiry })
@@ -104,7 +104,11 @@ export function readKeyGenerations(txn: WriteTransaction, key: string): KeyGener
  * last four digits of an expiry identify a key generation (lifetime of the key). Reads hide the
  * items of ended generations, so the result avoids their digits.
  */
-export function pickNonCollidingExpiry(txn: WriteTransaction, key: string, until: number): number {
+export function pickExpiryAvoidingEndedGenerations(
+  txn: WriteTransaction,
+  key: string,
+  until: number,
+): number {
   return encodeKeyGenerationInExpiry(until, undefined, readKeyGenerations(txn, key).ended)
 }
 
@@ -136,7 +140,7 @@ export function deleteItemsOutlivingTtl(
   includeAll = false,
 ): void {
   const outlivesTtl = makeOutlivesTtlPredicate(txn, key, txn.wall, includeAll)
-  for (const name of internalKeysAfter(txn, key, undefined, outlivesTtl)) {
+  for (const name of iterateKeyAndSubkeys(txn, key, undefined, outlivesTtl)) {
     const outliving = txn.siblings(name).filter(outlivesTtl)
     if (outliving.length === 0) continue
     txn.step.yieldIfFull()
@@ -177,7 +181,7 @@ export function shouldCleanUpExpiredKeyTtl(
   // If the key was recreated or got a later TTL, its values are live and need no cleanup.
   if (!isKeyTtlExpired(view, key, wall)) return false
   const outlivesTtl = makeOutlivesTtlPredicate(view, key, wall)
-  for (const name of internalKeysAfter(view, key, undefined, outlivesTtl)) {
+  for (const name of iterateKeyAndSubkeys(view, key, undefined, outlivesTtl)) {
     if (view.siblings(name).some(outlivesTtl)) return true
   }
   return false

@@ -9,7 +9,7 @@ import { isKeyTooLongForDataFormat1 } from '../../map/key-length.ts'
 import type { Replica } from '../../map/replica.ts'
 import { encodeSubkey, isExpiryRecordSubkey, userKeyOf, parseSubkey } from '../keys/subkeys.ts'
 import { BY_TAG, isPartTag } from '../../../api/data-types.ts'
-import { internalKeysAfter } from '../keys/subkey-items.ts'
+import { iterateKeyAndSubkeys } from '../keys/subkey-items.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
 import { keyGenerationsWithElements } from '../../expiry/item-expiry.ts'
 import { keyGenerationIdOf } from '../../expiry/key-generation.ts'
@@ -47,7 +47,7 @@ export function upgradeTtlToDataFormat2(
     ({ counts }) => (hasDeadline ? counts.format1Count : counts.format1WithTtlCount) > 0,
   )
   for (const name of hasSubkeys
-    ? internalKeysAfter(txn, key, progress.converted, shouldConvert)
+    ? iterateKeyAndSubkeys(txn, key, progress.converted, shouldConvert)
     : [key]) {
     txn.step.yieldIfFull()
     for (const item of txn.siblings(name).filter(shouldConvert)) {
@@ -109,7 +109,7 @@ export function makeFormatDowngradeCommand(onBlockingKey: (key: string) => void)
           deadline,
         )
       }
-      for (const name of internalKeysAfter(txn, key, cursor, isWanted)) {
+      for (const name of iterateKeyAndSubkeys(txn, key, cursor, isWanted)) {
         if (cursor !== undefined) txn.step.yieldIfFull()
         for (const item of txn.siblings(name).filter(isWanted)) {
           if (isExpired) txn.replaceItems(name, [item])

@@ -10,5 +10,5 @@ export {
   removeKeyTtl,
   removeOrphanTtl,
   cleanUpExpiredKeyTtl,
-  pickNonCollidingExpiry,
+  pickExpiryAvoidingEndedGenerations,
 } from './expiry-writes.ts'

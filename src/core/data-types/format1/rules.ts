@@ -37,8 +37,8 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
   removeElement: writing.removeElement,
   removeAllElements: writing.removeAllElements,
 
-  prepareIncrement(txn, { key, name }) {
-    const { items, expiry } = writing.prepareIncrement(txn, key, name)
+  resolveCounterItemsAndTtl(txn, { key, name }) {
+    const { items, expiry } = writing.resolveCounterItemsAndTtl(txn, key, name)
     return {
       items,
       gone: items.filter((item) => hasOnlyCounterShardsOf(item, txn.localPeerHash)),

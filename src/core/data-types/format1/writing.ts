@@ -10,7 +10,7 @@
 import { KIND_COUNTER, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import {
-  internalKeysAfter,
+  iterateKeyAndSubkeys,
   newTombstoneExpiry,
   shouldTreatAsUnexpired,
 } from '../keys/subkey-items.ts'
@@ -68,7 +68,7 @@ function filterUnexpiredItems(
 /**
  * Returns the counter's current items, and the expiry for the item that will store the increment.
  */
-export function prepareIncrement(
+export function resolveCounterItemsAndTtl(
   txn: WriteTransaction,
   key: string,
   internalKey: string,
@@ -106,7 +106,11 @@ export function replaceString(
     if (hasTtl) writeKeyTtl(txn, key, { until, live: [], ended })
     return dot
   }
-  const expiry = encodeKeyGenerationInExpiry(addSlackToDeadline(txn, until), undefined, ended)
+  const expiry = encodeKeyGenerationInExpiry(
+    padDeadlineForTtlExtensions(txn, until),
+    undefined,
+    ended,
+  )
   txn.replaceItems(key, items, { value, expiry, isFixed, counts })
   writeKeyTtl(txn, key, { until, live: [], ended }, expiry)
   return dot
@@ -223,7 +227,10 @@ export function setExpiry(
   }
   const { live, ended } = readKeyGenerations(txn, key)
   // The item that stores the TTL must not expire before any of the key's values.
-  const earliestExpiry = Math.max(progress.expiry ?? addSlackToDeadline(txn, until), ...live)
+  const earliestExpiry = Math.max(
+    progress.expiry ?? padDeadlineForTtlExtensions(txn, until),
+    ...live,
+  )
   const expiry =
     until === 0 ? 0 : encodeKeyGenerationInExpiry(earliestExpiry, progress.expiry ?? live[0], ended)
   progress.expiry = expiry
@@ -284,7 +291,7 @@ function rewriteItemExpiries(
   const { expiredGenerationIds: hidden } = keyTtlState(txn, key, txn.wall)
   const shouldRewrite = ({ expiry: itemExpiry }: Item): boolean =>
     !mayKeepExpiry(itemExpiry) && !hasKeyGenerationId(itemExpiry, hidden)
-  for (const name of internalKeysAfter(txn, key, progress.subkey, shouldRewrite)) {
+  for (const name of iterateKeyAndSubkeys(txn, key, progress.subkey, shouldRewrite)) {
     for (const item of filterUnexpiredItems(
       txn,
       name,
@@ -329,7 +336,7 @@ function expiryOfRegister(items: readonly Item[]): number {
  * The deadline plus half of the time left until it. With this slack, a small extension of the TTL
  * need not rewrite the key's items.
  */
-function addSlackToDeadline(txn: WriteTransaction, deadline: number): number {
+function padDeadlineForTtlExtensions(txn: WriteTransaction, deadline: number): number {
   const later = Math.ceil(deadline + Math.max(0, deadline - txn.wall) / 2)
   return Math.min(EXPIRY_MAX, later)
 }

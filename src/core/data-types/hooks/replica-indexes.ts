@@ -169,7 +169,10 @@ export class ReplicaIndexes {
     if (!isSubkey(name)) return
     const hasTombstones = this.#tombstoneCounts.has(name)
     if (hasTombstones || isTombstone(item))
-      this.subkeyCounts.setMayBeHiddenByReset(name, hasTombstones && !this.hasOnlyTombstones(name))
+      this.subkeyCounts.setElementMayBeTombstoned(
+        name,
+        hasTombstones && !this.hasOnlyTombstones(name),
+      )
   }
 
   /** Whether a string or counter value is stored for the key. Tombstones do not count. */

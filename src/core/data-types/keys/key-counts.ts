@@ -74,7 +74,7 @@ export class KeyCounts {
     const isPlain = item.kind === KIND_REGISTER && item.expiry === 0 && !isNonStringItem(item)
     if (!isPlain || (this.#expiryByKey.size > 0 && this.#expiryByKey.has(key)))
       this.dirtyKeys.add(key)
-    if (item.isFixed) this.#removeReusedExpiryEntry(item)
+    if (item.isFixed) this.#removeFromExpiryIndex(item)
     if (keyCountDelta !== 0 && isSubkey(key))
       this.#storedKeyCounts[databaseIndexOf(key)]! += keyCountDelta
   }
@@ -85,7 +85,7 @@ export class KeyCounts {
    */
   invalidateKeyExpiry(generation: KeyExpiry): void {
     this.dirtyKeys.add(generation.key)
-    this.#removeReusedExpiryEntry(generation)
+    this.#removeFromExpiryIndex(generation)
   }
 
   /**
@@ -97,7 +97,7 @@ export class KeyCounts {
     let reusedEntry: KeyExpiry | undefined
     for (const item of stringItems) {
       const itemEntry = item.isFixed ? item : this.#generationOf(item)
-      if (itemEntry !== undefined) this.#removeReusedExpiryEntry(itemEntry)
+      if (itemEntry !== undefined) this.#removeFromExpiryIndex(itemEntry)
       if (stringItems.length === 1 && itemEntry?.expiry === expiry) reusedEntry = itemEntry
     }
     const old = this.#expiryByKey.get(key)
@@ -115,7 +115,7 @@ export class KeyCounts {
   }
 
   /** Removes an `Item` or a `KeyGeneration` from the expiry index, if the index holds it. */
-  #removeReusedExpiryEntry(entry: KeyExpiry): void {
+  #removeFromExpiryIndex(entry: KeyExpiry): void {
     if (entry.expiry !== NEVER && !this.#expiryByKey.has(entry.key))
       this.#expiryIndexes[databaseIndexOf(entry.key)]?.delete(entry)
   }

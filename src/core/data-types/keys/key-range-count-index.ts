@@ -58,7 +58,7 @@ export class KeyRangeCountIndex {
    * The number of stored keys before `bound`, minus the number of their string and counter items.
    * Adding this to a count of such items gives a count of keys.
    */
-  keysMinusItemsBefore(bound: string): number {
+  keyCountCorrectionBefore(bound: string): number {
     const collections = this.#collectionKeys.rank((key) => (key < bound ? -1 : 1))
     return collections - this.#extraItems.rank(({ key }) => (key < bound ? -1 : 1))
   }

@@ -92,7 +92,7 @@ export class RankIndex implements ReadonlyRankIndex {
    * Records that a score changes at `scoreChangesAt` without a write. The index is then valid only
    * on the side of that time on which the current time `wallMs` lies.
    */
-  narrowValidInterval(scoreChangesAt: number, wallMs: number): void {
+  invalidateAtScoreChange(scoreChangesAt: number, wallMs: number): void {
     if (scoreChangesAt > wallMs) this.#validUntil = Math.min(this.#validUntil, scoreChangesAt)
     else this.#validFrom = Math.max(this.#validFrom, scoreChangesAt)
   }

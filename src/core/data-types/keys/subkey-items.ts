@@ -36,14 +36,14 @@ export function unexpiredSiblingsForWrite(
  * Yields `key`, and then the subkeys of its elements. Pass `last` to resume after that internal
  * key. `isWanted` filters the elements by their items, but modified elements are always yielded.
  */
-export function* internalKeysAfter(
+export function* iterateKeyAndSubkeys(
   view: MapView,
   key: string,
-  last: string | undefined,
+  resumeAfter: string | undefined,
   isWanted: (item: Item) => boolean = () => true,
 ): Generator<string> {
-  if (last === undefined) yield key
-  const after = last === key ? undefined : last
+  if (resumeAfter === undefined) yield key
+  const after = resumeAfter === key ? undefined : resumeAfter
   for (const tag of PART_TAGS) yield* findSubkeys(view, { key, tag, after }, isWanted)
 }
 

@@ -57,11 +57,11 @@ function computeKeyExpiry(
     }
   }
   const view = createCommittedView(replica)
-  const until = visibleUntil(view, key, wallMs)
+  const until = findNextExpiryTime(view, key, wallMs)
   if (until > wallMs) return until
   // The key has already expired. Find out when, because it is visible again if the clock is set
   // back to before that time.
-  const expiredAt = visibleUntil(view, key, 0)
+  const expiredAt = findNextExpiryTime(view, key, 0)
   return expiredAt <= wallMs ? expiredAt : 0
 }
 
@@ -69,8 +69,8 @@ function computeKeyExpiry(
  * Returns the first time, at or after `from`, at which the key is invisible. The loop is needed
  * because a concurrent value may become visible when the winning value expires.
  */
-function visibleUntil(view: MapView, key: string, from: number): number {
-  let moment = from
+function findNextExpiryTime(view: MapView, key: string, notBeforeMs: number): number {
+  let moment = notBeforeMs
   while (visibleKeyType(view, key, moment) !== undefined) {
     const ttl = keyExpiryTime(view, key, moment) || maxItemExpiry(view, key)
     const expiry = Math.min(ttl, nextConcurrentExpiry(view, key, moment))

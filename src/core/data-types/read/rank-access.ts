@@ -47,7 +47,8 @@ export function getRankIndex(
   const indexElement = (target: RankIndex, name: string): void => {
     const items = view.siblings(name).filter(isUnexpired)
     target.setScore(name.slice(prefix.length), elementScoreOf(items, tag, wallMs))
-    for (const moment of scoreChangeTimes(items, tag)) target.narrowValidInterval(moment, wallMs)
+    for (const moment of scoreChangeTimes(items, tag))
+      target.invalidateAtScoreChange(moment, wallMs)
   }
   let index = orders.byPrefix.get(prefix)
   if (

@@ -124,7 +124,7 @@ export function incrementFloat(
 export function writeIncrement(txn: WriteTransaction, target: WriteTarget, by: Increment): void {
   const { key, name } = target
   if (name === key) requireChangeableTtl(txn, key)
-  const { items, gone, ttl } = txn.rules.prepareIncrement(txn, target)
+  const { items, gone, ttl } = txn.rules.resolveCounterItemsAndTtl(txn, target)
   const counts = computeIncrementedState(
     txn,
     name,

@@ -114,7 +114,7 @@ export class CommitWorkLimit {
    * Declares a lower bound on the command's total mutations. Returns whether that is too many for
    * one commit. If so, each commit is kept short, to limit the latency of other clients.
    */
-  splitIfTooLarge(minMutationCount: number): boolean {
+  allowMultipleCommitsIfLarge(minMutationCount: number): boolean {
     if (minMutationCount <= this.singleCommitMutationsMax) return false
     this.#useShortSteps = this.#maySplit = true
     return true

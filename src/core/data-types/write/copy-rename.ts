@@ -55,7 +55,7 @@ export function makeCopyOrRenameCommand(request: CopyOrRename): Command<void> {
       mutationCount = estimateElementCount(txn, from, txn.wall) * (isMove ? 2 : 1)
       if (mustClear) mutationCount += estimateElementCount(txn, to)
     }
-    txn.step.splitIfTooLarge(mutationCount)
+    txn.step.allowMultipleCommitsIfLarge(mutationCount)
     if (mustClear) removeKey(txn, to)
     mustClear = false
     if (copyElements === undefined) {
@@ -86,7 +86,7 @@ function makeCopyOrMoveElementsCommand(
   const until = keyExpiryTime(start, from, start.wall)
   // Determine the last element up front, so that the command terminates however fast other clients
   // add to the key.
-  const last = greatestElementName(start, from, tag)
+  const last = lastFieldInByteOrder(start, from, tag)
   const progress = {}
   let needsTtl = until !== 0
   let after: string | undefined
@@ -117,7 +117,7 @@ function makeCopyOrMoveElementsCommand(
 }
 
 /** The name of the key's last element in byte order, whether it is visible or not. */
-function greatestElementName(txn: WriteTransaction, key: string, tag: PartTag): string {
+function lastFieldInByteOrder(txn: WriteTransaction, key: string, tag: PartTag): string {
   const { committed } = txn
   const prefix = subkeyPrefix(key, tag)
   const { first, count } = committed.ranksWith(prefix)

@@ -81,7 +81,7 @@ export interface FormatRules<Txn> {
   removeElement(txn: Txn, key: string, subkey: string): boolean
   removeAllElements(txn: Txn, key: string): void
 
-  prepareIncrement(txn: Txn, target: WriteTarget): IncrementBase
+  resolveCounterItemsAndTtl(txn: Txn, target: WriteTarget): IncrementBase
 
   /** DEL. Returns whether the key was visible. */
   removeKey(txn: Txn, key: string): boolean

@@ -25,9 +25,13 @@ import { findSubkeys } from '../keys/map-view.ts'
 import { unexpiredSiblingsForWrite, hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { isTombstone } from '../counter/item-state.ts'
 import { replaceWithTombstones } from '../counter/resets.ts'
-import { selectInputsForCounterWrite } from '../counter/increments.ts'
+import { selectCounterItemsToMerge } from '../counter/increments.ts'
 import { hasFormat1Ttl } from '../keys/ttl-subkey.ts'
-import { upgradeTtlToDataFormat2, removeKeyTtl, pickNonCollidingExpiry } from '../format1/index.ts'
+import {
+  upgradeTtlToDataFormat2,
+  removeKeyTtl,
+  pickExpiryAvoidingEndedGenerations,
+} from '../format1/index.ts'
 import {
   hasVisibleValue,
   visibleKeyType,
@@ -54,7 +58,7 @@ export const FORMAT_2: FormatRules<WriteTransaction> = {
   addElement,
   removeElement,
   removeAllElements: removeAllElements,
-  prepareIncrement,
+  resolveCounterItemsAndTtl,
   removeKey,
   setExpiry,
   prepareReplacement: () => () => undefined,
@@ -97,7 +101,9 @@ function putStringWithFixedTtl(
   until: number,
   observed?: readonly Item[],
 ): Dot {
-  const expiry = hasFormat1Ttl(txn, key) ? pickNonCollidingExpiry(txn, key, until) : until
+  const expiry = hasFormat1Ttl(txn, key)
+    ? pickExpiryAvoidingEndedGenerations(txn, key, until)
+    : until
   return putStringItem(txn, key, { value, expiry, isFixed: true }, observed)
 }
 
@@ -162,7 +168,7 @@ export function putElement(
   kind: Collection,
   value?: Uint8Array,
 ): void {
-  const lifetime = cachedTypeAndLifetime(txn, key)?.lifetime ?? chooseKeyLifetime(txn, key, exists)
+  const lifetime = getCachedElementWrite(txn, key)?.lifetime ?? chooseKeyLifetime(txn, key, exists)
   const gone = replaceWithTombstones(txn, key, name, unexpiredItems(txn, key, name))
   txn.replaceItems(name, gone, value === undefined ? { lifetime } : { value, lifetime })
   // `OWN_GENERATION` cannot be cached, because it is only a placeholder for a new id. Neither can
@@ -175,7 +181,7 @@ export function putElement(
  * The key's data type and lifetime, if the transaction's last mutation was a `putElement` on this
  * key. The cache saves a lookup for each element of a large write.
  */
-export function cachedTypeAndLifetime(
+export function getCachedElementWrite(
   txn: WriteTransaction,
   key: string,
 ): WriteTransaction['lastElementWrite'] {
@@ -200,12 +206,12 @@ function putReplacementMember(
   return { ...lifetime, generation: keyGenerationIdOf(item) }
 }
 
-function prepareIncrement(
+function resolveCounterItemsAndTtl(
   txn: WriteTransaction,
   { key, name, exists }: WriteTarget,
 ): IncrementBase {
   const lifetime = chooseKeyLifetime(txn, key, exists)
-  const items = selectInputsForCounterWrite(
+  const items = selectCounterItemsToMerge(
     txn,
     unexpiredSiblingsForWrite(txn, key, name),
     lifetime.generation,
@@ -240,7 +246,7 @@ function removeAllElements(txn: WriteTransaction, key: string): void {
     // Resume from a cursor, so that a multi-commit delete does not rescan its own tombstones in
     // every commit.
     const cursor = subkeyCounts.of(key)?.cleared
-    const isMultiCommit = txn.step.splitIfTooLarge(
+    const isMultiCommit = txn.step.allowMultipleCommitsIfLarge(
       cursor === undefined ? estimateElementCount(txn, key) : Infinity,
     )
     for (const tag of PART_TAGS) {

@@ -71,7 +71,7 @@ export function makeReplaceCommand<T>(
       outcome.existed = visibleKeyType(txn, key, txn.wall) !== undefined
       replacement = new KeyReplacement(txn, { key, tag, size: page.length }, newMembers)
     }
-    replacement.prepareKey(txn)
+    replacement.beginReplacement(txn)
     for (; page.length > 0; page = take(rest, ELEMENTS_PER_PAGE), at = 0) {
       for (; at < page.length; at++, outcome.size++) {
         replacement.putMember(txn, collection.name(page[at]!), collection.value?.(page[at]!))
@@ -83,7 +83,7 @@ export function makeReplaceCommand<T>(
 }
 
 /**
- * Overwrites one key with a new set or sorted set. Call `prepareKey`, then `putMember` for each
+ * Overwrites one key with a new set or sorted set. Call `beginReplacement`, then `putMember` for each
  * member, then `removeOldValue`. If a call yields, repeat it in the next commit.
  */
 class KeyReplacement {
@@ -119,11 +119,11 @@ class KeyReplacement {
       )
   }
 
-  prepareKey(txn: WriteTransaction): void {
-    txn.step.splitIfTooLarge(this.#mutationsMin)
+  beginReplacement(txn: WriteTransaction): void {
+    txn.step.allowMultipleCommitsIfLarge(this.#mutationsMin)
     if (this.#isOldItem === undefined) {
       this.#prepare(txn)
-      this.#isOldItem = makeExistedBeforePredicate(txn, this.#key)
+      this.#isOldItem = snapshotExistingItems(txn, this.#key)
     }
     this.#makeRoom?.(txn)
   }
@@ -200,7 +200,7 @@ function isValidSetOperationInput(tag: PartTag, resultTag: PartTag): boolean {
  * Returns a predicate that tells whether an item of the key already existed at the time of this
  * call. The predicate may be used in later commits.
  */
-function makeExistedBeforePredicate(txn: WriteTransaction, key: string): (item: Item) => boolean {
+function snapshotExistingItems(txn: WriteTransaction, key: string): (item: Item) => boolean {
   const { committed } = txn
   const seen =
     committed.subkeyCounts.of(key) === undefined ? undefined : committed.context.snapshot()

@@ -16,7 +16,7 @@ import type { PartTag } from '../../../api/data-types.ts'
 import type { WriteTransaction } from './transaction.ts'
 import { RefusedWrite } from './refusals.ts'
 import { STEP_MUTATIONS_MAX } from './commit-work-limit.ts'
-import { removeItems, cachedTypeAndLifetime } from './format2.ts'
+import { removeItems, getCachedElementWrite } from './format2.ts'
 import type { WriteProgress } from './progress.ts'
 
 /**
@@ -50,7 +50,7 @@ export function removeElementsByRank(
   // A yield ends the commit. If small removals yielded too, a pipeline of them could take one
   // commit per command.
   const isLarge = state.parts.length > STEP_MUTATIONS_MAX
-  txn.step.splitIfTooLarge(state.parts.length)
+  txn.step.allowMultipleCommitsIfLarge(state.parts.length)
   for (; state.at < state.parts.length; state.at++) {
     if (isLarge) txn.step.yieldIfFull()
     const { field, score } = state.parts[state.at]!
@@ -96,7 +96,7 @@ export function checkKeyType(
   key: string,
   allowedTypes: readonly KeyType[],
 ): boolean {
-  const kind = cachedTypeAndLifetime(txn, key)?.kind ?? visibleKeyType(txn, key, txn.wall)
+  const kind = getCachedElementWrite(txn, key)?.kind ?? visibleKeyType(txn, key, txn.wall)
   if (kind === undefined || allowedTypes.includes(kind)) return kind !== undefined
   throw new RefusedWrite(
     'WRONG_KIND',

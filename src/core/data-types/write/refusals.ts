@@ -40,7 +40,7 @@ export function checkValueSize({ length }: Uint8Array, limits: WriteLimits): voi
 export function checkKeyLengthLimit(view: MapView, internalKey: string): void {
   const length = lengthWithoutDbPrefix(internalKey)
   if (length > KEY_BYTES_MAX)
-    throw new RefusedWrite('KEY_TOO_LARGE', formatKeyLengthError(internalKey, length))
+    throw new RefusedWrite('KEY_TOO_LARGE', buildKeyTooLongMessage(internalKey, length))
   if (view.format > 1) return
   throw new RefusedWrite('KEY_TOO_LARGE', keyTooLongMessage(view.committed.whyFormat1()))
 }
@@ -50,7 +50,7 @@ export function checkKeyLengthLimit(view: MapView, internalKey: string): void {
  * that the client never sees. So the message subtracts those bytes from both the actual length and
  * the maximum length.
  */
-function formatKeyLengthError(internalKey: string, length: number): string {
+function buildKeyTooLongMessage(internalKey: string, length: number): string {
   const subkey = parseSubkey(internalKey)
   const describeExcess = (given: number): string =>
     `${given} bytes, at most ${Math.max(0, KEY_BYTES_MAX - length + given)} are possible`

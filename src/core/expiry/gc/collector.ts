@@ -35,7 +35,7 @@ import { MemberWatcher } from './member-changes.ts'
 import { GcRoundProtocol } from './round.ts'
 import type { GcRoundHost } from './round.ts'
 import {
-  maxCountersBeforeIsolation,
+  highestDotsAbsentMembersMayKnow,
   GARBAGE_HIGH_FRACTION,
   selectKeyGenerationsToDelete,
   dropParticipantsWithSlowClocks,
@@ -142,7 +142,7 @@ export class GarbageCollector {
     this.#rounds = new GcRoundProtocol({
       ...host,
       describeSelfAsParticipant: () => this.#describeSelfAsParticipant(),
-      isSkippingItems: () => replica.memory.isSkippingOnlyNonTtlItems,
+      isSkippingItems: () => replica.memory.isSkippingItemsButNoTtlChanges,
       minRoundIntervalMs: (peer) => this.#minRoundIntervalMs([peer]),
       onJoinedRemoteRound: () => this.#deferToOtherCollector(),
       onIsolatedGroupFormed: (round, members, since) => {
@@ -223,7 +223,7 @@ export class GarbageCollector {
    * is applied.
    */
   detectLostTtlExtensions(change: Change): void {
-    this.#lostExtensions.logRemovalsOfLiveKeys(change, this.#forcedGcMark.timestampMs)
+    this.#lostExtensions.logRemovalsOfLiveKeys(change, this.#forcedGcMark.latestAffectedWriteMs)
   }
 
   /**
@@ -465,7 +465,7 @@ export class GarbageCollector {
       if (present[0]?.peer !== options.peerId || clock.jumpCount !== jumps)
         return this.#finishGcRound(0, idleMs, false)
       const { attendance, hasAllMembers } = this.#recordExpiryConfirmations(present, version)
-      if (!hasAllMembers && maxCountersBeforeIsolation(present) === undefined)
+      if (!hasAllMembers && highestDotsAbsentMembersMayKnow(present) === undefined)
         this.#rounds.announceIsolatedGroup(
           id,
           present.map(({ peer }) => peer),

@@ -90,7 +90,7 @@ export function dropParticipantsWithSlowClocks(
  * cut off from all other daemons. No absent member can have seen a later dot (E7 collection-fence).
  * Undefined if the participants do not form exactly one `IsolatedGroup`.
  */
-export function maxCountersBeforeIsolation(
+export function highestDotsAbsentMembersMayKnow(
   present: readonly Participant[],
 ): Map<string, number> | undefined {
   const rounds = new Set(present.map(({ fence }) => toBinary(fence)))
@@ -109,7 +109,7 @@ export function selectKeyGenerationsToDelete(
   { skew, grace, hold = EXPIRY_HOLD_MS }: CoreSettings['expiry'],
 ): { safe: KeyGeneration[]; forced: KeyGeneration[] } {
   const earliestClock = Math.min(...present.map(({ clock }) => clock))
-  const maxCounters = maxCountersBeforeIsolation(present)
+  const maxCounters = highestDotsAbsentMembersMayKnow(present)
   const safe: KeyGeneration[] = []
   const confirmedByQuorum: GcCandidate[] = []
   let waitingBytes = 0

@@ -34,7 +34,7 @@ export class ForcedGcHighWaterMark {
    * Values written up to this wall-clock time may have been garbage collected without every
    * member's consent. 0 if that has never happened.
    */
-  get timestampMs(): number {
+  get latestAffectedWriteMs(): number {
     return this.#history.forcedAt
   }
 
@@ -45,7 +45,7 @@ export class ForcedGcHighWaterMark {
    */
   raiseTo(ms: number): void {
     this.raiseAndBroadcast(
-      Math.min(Math.max(this.timestampMs + 1, Math.floor(ms)), Number.MAX_SAFE_INTEGER),
+      Math.min(Math.max(this.latestAffectedWriteMs + 1, Math.floor(ms)), Number.MAX_SAFE_INTEGER),
     )
   }
 
@@ -62,15 +62,15 @@ export class ForcedGcHighWaterMark {
   }
 
   raiseAndBroadcast(timestampMs: number, from?: Peer): void {
-    if (timestampMs <= this.timestampMs) return
+    if (timestampMs <= this.latestAffectedWriteMs) return
     this.#history.forcedAt = timestampMs
     this.#host.persistMark()
     for (const peer of this.#host.peers.values()) if (peer !== from) this.sendTo(peer)
   }
 
   sendTo(peer: Peer): void {
-    if (this.timestampMs === 0 || peer.hello === undefined || peer.formatMax === 1) return
+    if (this.latestAffectedWriteMs === 0 || peer.hello === undefined || peer.formatMax === 1) return
     // Always send `quorumNumber`: without it, release 0.3.0 does not forward the high-water mark.
-    this.#host.send(peer, 'roundHistory', { quorumNumber: 1, forcedAt: this.timestampMs })
+    this.#host.send(peer, 'roundHistory', { quorumNumber: 1, forcedAt: this.latestAffectedWriteMs })
   }
 }

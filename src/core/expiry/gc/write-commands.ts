@@ -3,7 +3,7 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { internalKeysAfter } from '../../data-types/keys/subkey-items.ts'
+import { iterateKeyAndSubkeys } from '../../data-types/keys/subkey-items.ts'
 import { isExpiryRecordSubkey, parseSubkey } from '../../data-types/keys/subkeys.ts'
 import { makeRestoreTombstonesCommand } from '../../data-types/counter/tombstone-commands.ts'
 import type { Command, WriteTransaction } from '../../data-types/write/transaction.ts'
@@ -48,7 +48,7 @@ export function makeDeleteKeyGenerationsCommand(
       const names =
         generation.subkeys === undefined
           ? [key]
-          : internalKeysAfter(txn, key, resumePoint?.last, isWanted)
+          : iterateKeyAndSubkeys(txn, key, resumePoint?.last, isWanted)
       for (const internalKey of names) {
         if (resumePoint !== undefined) txn.step.yieldIfFull()
         count += deleteEachItem(txn, internalKey, txn.siblings(internalKey).filter(isWanted))

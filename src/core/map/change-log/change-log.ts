@@ -274,12 +274,12 @@ export function isChangeLogRecord({ key }: RawRecord): boolean {
  * log entry, because older releases ignore those entries. `recordNumber` must lie outside the log's
  * ring buffer.
  */
-export function encodeNumberedRecord(recordNumber: number, bytes: Uint8Array): RawRecord {
+export function encodeAuxiliaryRecord(recordNumber: number, bytes: Uint8Array): RawRecord {
   return encodeBase64Record(recordNumber, toBinary(bytes))
 }
 
 /** Decodes auxiliary data. Undefined if the record's number is outside the given range. */
-export function decodeNumberedRecord(
+export function decodeAuxiliaryRecord(
   { key, value }: RawRecord,
   minNumber: number,
   maxNumber = minNumber,
@@ -290,12 +290,12 @@ export function decodeNumberedRecord(
 }
 
 export function encodeWatermarksRecord(bytes: Uint8Array): RawRecord {
-  return encodeNumberedRecord(WATERMARKS_RECORD_NUMBER, bytes)
+  return encodeAuxiliaryRecord(WATERMARKS_RECORD_NUMBER, bytes)
 }
 
 /** The encoded watermarks, or undefined if this is not the watermarks record. */
 export function decodeWatermarksRecord(record: RawRecord): Uint8Array | undefined {
-  return decodeNumberedRecord(record, WATERMARKS_RECORD_NUMBER)?.bytes
+  return decodeAuxiliaryRecord(record, WATERMARKS_RECORD_NUMBER)?.bytes
 }
 
 function recordNumberOfKey(key: Uint8Array): number {

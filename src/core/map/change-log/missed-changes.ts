@@ -1,5 +1,5 @@
 /** Finds the changes that a watcher missed while it was disconnected or too slow. */
-import { advanceExpiryCursor } from '../expiry-purger.ts'
+import { collectExpiredKeysBetween } from '../expiry-purger.ts'
 import { rangeBoundAtTime, compareBounds } from '../replica.ts'
 import type { RangeBound, Replica } from '../replica.ts'
 
@@ -50,7 +50,7 @@ export function findMissedKeys(
   const latest = now.expiredBefore.ms - 1
   const ended = keyDeadlines.keysExpiredBetween(position.expiredBefore.ms - 1, latest)
   const until = ended.until === latest ? now.expiredBefore : rangeBoundAtTime(1, ended.until + 1)
-  const expired = advanceExpiryCursor(replica, position.expiredBefore, until)
+  const expired = collectExpiredKeysBetween(replica, position.expiredBefore, until)
   for (const key of [...ended.keys, ...expired.keys]) keys.add(key)
   const isAll = compareBounds(expired.before, now.expiredBefore) === 0
   return { keys, position: { state, expiredBefore: expired.before }, isAll }

@@ -127,9 +127,9 @@ export class PatchedGossipsub {
     this.#internals.opts.idontwantMinDataSize = isOn ? IDONTWANT_BYTES_MIN : Infinity
   }
 
-  clearBackoffsBeyond(latest: number): void {
+  clearBackoffsEndingAfter(cutoffTime: number): void {
     for (const peers of this.#internals.backoff.values()) {
-      for (const [peer, until] of peers) if (until > latest) peers.delete(peer)
+      for (const [peer, until] of peers) if (until > cutoffTime) peers.delete(peer)
     }
   }
 }

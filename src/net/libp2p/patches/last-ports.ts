@@ -15,7 +15,7 @@ export interface LastPorts {
 
 const ANY_PORT = /\/tcp\/0(?=$|\/)/
 
-export function withLastPortReuse<Components>(
+export function withStableListenPorts<Components>(
   make: (components: Components) => Transport,
   ports: LastPorts,
 ): typeof make {

@@ -11,7 +11,7 @@ import {
   iterateSetAsSortedSet,
   iterateElementsByRank,
   readRankRange,
-  snapshotSetAsSortedSet,
+  copySetMembersWithScoreOne,
 } from '../../db/results.ts'
 import { Failure } from '../../resp/reply.ts'
 import { SYNTAX } from '../arguments.ts'
@@ -40,7 +40,7 @@ function readSetOperand(view: ReadView, key: string): SetOperand {
       scoreOf: (member) =>
         readMergedValue(view, key, encodeSubkey(key, 'm', member), view.wall) && 1,
       members: () => iterateSetAsSortedSet(view, key),
-      snapshot: () => snapshotSetAsSortedSet(view, key),
+      snapshot: () => copySetMembersWithScoreOne(view, key),
     }
   }
   const ranks = rankIndexOfKey(view, key, 'zset')

@@ -9,7 +9,7 @@ import {
 import type { ListEnd, RankedElement } from '../../../core/data-types/index.ts'
 import { sameBytes } from '../../../core/dots/bytes.ts'
 import type { ReadView } from '../../db/read-view.ts'
-import { existsWithType } from '../../db/values.ts'
+import { existsOrThrowIfWrongType } from '../../db/values.ts'
 import { readRankRange } from '../../db/results.ts'
 import { aggregateReply, Failure, OK } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
@@ -46,7 +46,7 @@ function defineListPushCommand(end: ListEnd, { needsKey = false } = {}): WriteCo
   return defineWriteCommand(-3, (args, notify) => {
     const key = args.nonEmptyKey(1)
     return (txn) => {
-      if (needsKey && !existsWithType(txn, key, 'list')) return 0
+      if (needsKey && !existsOrThrowIfWrongType(txn, key, 'list')) return 0
       const length = pushElements(txn, key, end, args.all.slice(2))
       notify(end === 'left' ? 'lpush' : 'rpush', key)
       return length
@@ -62,7 +62,7 @@ function defineListPopCommand(end: PopEnd<Uint8Array>): WriteCommand {
     return (txn) => {
       const values = take(txn)
       if (count === undefined) return values[0] ?? null
-      return values.length > 0 || existsWithType(txn, key, 'list')
+      return values.length > 0 || existsOrThrowIfWrongType(txn, key, 'list')
         ? values
         : aggregateReply('none', [])
     }
@@ -133,7 +133,7 @@ export const LISTS: Commands = {
     const progress = {}
     let wasThere: boolean | undefined
     return (txn) => {
-      wasThere ??= existsWithType(txn, key, 'list')
+      wasThere ??= existsOrThrowIfWrongType(txn, key, 'list')
       trimList(txn, key, start, stop, progress)
       if (wasThere) notifyRemoval(txn, notify, 'ltrim', key)
       return OK

@@ -13,7 +13,7 @@ import type {
 } from '../../../core/data-types/index.ts'
 import { COLLECTIONS } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
-import { existsWithType, keyExists } from '../../db/values.ts'
+import { existsOrThrowIfWrongType, keyExists } from '../../db/values.ts'
 import { readRankRange } from '../../db/results.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
 import { aggregateReply, Failure } from '../../resp/reply.ts'
@@ -42,7 +42,7 @@ const EMPTY: ReadonlyRankIndex = {
 
 /** Empty if the key does not exist. Throws WRONGTYPE for a key of another type. */
 export function rankIndexOfKey(view: ReadView, key: string, kind: OrderedType): ReadonlyRankIndex {
-  return existsWithType(view, key, kind)
+  return existsOrThrowIfWrongType(view, key, kind)
     ? getRankIndex(view, key, COLLECTIONS[kind].tag, view.wall)
     : EMPTY
 }
@@ -78,7 +78,7 @@ export function preparePop<T>(
       const { size } = ranks
       const left = Math.min(count - popped.length, size)
       isLarge ||= left > STEP
-      txn.step.splitIfTooLarge(popped.length + left)
+      txn.step.allowMultipleCommitsIfLarge(popped.length + left)
       const some = isLarge ? Math.min(left, SHORT_STEP) : left
       const first = isLast ? size - some : 0
       const parts = readRankRange(txn, ranks, first, first + some)
@@ -118,7 +118,7 @@ export function defineMultiPopCommand(ends: ReadonlyMap<string, PopEnd<Reply>>):
       let pop: ((txn: WriteTransaction) => Reply) | undefined
       return (txn) => {
         if (pop === undefined) {
-          while (at < endAt && !existsWithType(txn, args.key(at), end.kind)) at++
+          while (at < endAt && !existsOrThrowIfWrongType(txn, args.key(at), end.kind)) at++
           if (at === endAt) return aggregateReply('none', [])
           pop = preparePop(end, args.key(at), count, notify)
         }

@@ -9,7 +9,7 @@ import {
 import type { RankedElement } from '../../../core/data-types/index.ts'
 import { formatScore } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
-import { existsWithType } from '../../db/values.ts'
+import { existsOrThrowIfWrongType } from '../../db/values.ts'
 import { randomSortedSetMembers } from '../../db/results.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
 import { aggregateReply, Failure } from '../../resp/reply.ts'
@@ -67,7 +67,7 @@ function parseZaddArguments(args: Arguments, ...impliedFlags: string[]): ZaddArg
 
 /** Throws WRONGTYPE for a key of another type. */
 function readScore(view: ReadView, key: string, member: string): number | undefined {
-  return existsWithType(view, key, 'zset')
+  return existsOrThrowIfWrongType(view, key, 'zset')
     ? readMemberScore(view, key, member, view.wall)
     : undefined
 }
@@ -136,19 +136,19 @@ function defineZrankCommand({ isReverse }: { isReverse: boolean }): ReadCommand 
   })
 }
 
-const readMemberAndScore = (_view: ReadView, _key: string, member: RankedElement): Reply[] =>
+const poppedMemberReply = (_view: ReadView, _key: string, member: RankedElement): Reply[] =>
   memberScoreReply(member)
 const MIN: PopEnd<Reply[]> = {
   kind: 'zset',
   isLast: false,
   event: 'zpopmin',
-  read: readMemberAndScore,
+  read: poppedMemberReply,
 }
 const MAX: PopEnd<Reply[]> = {
   kind: 'zset',
   isLast: true,
   event: 'zpopmax',
-  read: readMemberAndScore,
+  read: poppedMemberReply,
 }
 
 function defineZpopCommand(end: PopEnd<Reply[]>): WriteCommand {

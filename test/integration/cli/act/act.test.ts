@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 import FakeTimers from '@sinonjs/fake-timers'
 
-import { runStep } from '../../../../src/cli/act/child.ts'
+import { runChildAndExitIfSignalled } from '../../../../src/cli/act/child.ts'
 import { SyncedMapReader } from '../../../../src/cli/act/synced-map-reader.ts'
 import { runOnChanges } from '../../../../src/cli/act/react.ts'
 import { loadTemplate } from '../../../../src/cli/act/template.ts'
@@ -156,7 +156,7 @@ describe('CLI templates and on-change commands:', function () {
     const clock = FakeTimers.install({ toFake: ['setTimeout', 'clearTimeout'] })
     let said = ''
     replace(process.stderr, 'write', (text: unknown) => (said += String(text)) !== '')
-    const running = runStep(['true'], {})
+    const running = runChildAndExitIfSignalled(['true'], {})
     clock.tick(60_000)
     await running.finally(() => clock.uninstall())
     assert.match(said, /true has run for .*--command-timeout/)

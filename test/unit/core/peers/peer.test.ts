@@ -92,16 +92,16 @@ describe('per-peer anti-entropy state:', () => {
     const actor = 'a'.repeat(16)
     const tells = (missing: [number, number], mono: number): void =>
       peer.recordMissingDots(new Map([[actor, missing]]), context, { mono })
-    assert.equal(peer.dotsMissingSince(context), undefined)
+    assert.equal(peer.lagStartTime(context), undefined)
     tells([3, 7], 10)
-    assert.equal(peer.dotsMissingSince(context), 10)
+    assert.equal(peer.lagStartTime(context), 10)
     context.add(actor, [1, 6])
     tells([7, 20], 20)
-    assert.equal(peer.dotsMissingSince(context), 10)
+    assert.equal(peer.lagStartTime(context), 10)
     context.add(actor, [7, 7])
-    assert.equal(peer.dotsMissingSince(context), 20)
+    assert.equal(peer.lagStartTime(context), 20)
     context.add(actor, [8, 20])
-    assert.equal(peer.dotsMissingSince(context), undefined)
+    assert.equal(peer.lagStartTime(context), undefined)
   })
 
   it('range reconciliation starts after two unexplained digest mismatches, and is rate-limited', () => {
@@ -145,11 +145,11 @@ describe('per-peer anti-entropy state:', () => {
     const actor = 'a'.repeat(16)
     context.add(actor, [1, 7])
     peer.recordMissingDots(new Map([[actor, [3, 7]]]), context, { mono: 0, isPart: true })
-    assert.equal(peer.hasEverDeliveredAllDots(context), false)
+    assert.equal(peer.hasLocalReplicaEverCaughtUp(context), false)
     peer.recordMissingDots(new Map([[actor, [3, 9]]]), context, { mono: 0 })
-    assert.equal(peer.hasEverDeliveredAllDots(context), false)
+    assert.equal(peer.hasLocalReplicaEverCaughtUp(context), false)
     context.add(actor, [8, 9])
-    assert.equal(peer.hasEverDeliveredAllDots(context), true)
+    assert.equal(peer.hasLocalReplicaEverCaughtUp(context), true)
   })
 
   it("after a digest mismatch, a replica waits for the peer's list of missing changes, up to a timeout", () => {

@@ -114,11 +114,7 @@ describe('the consistency check of a recorded cluster history', () => {
   for (const [name, message, wrong] of [
     ['a lost write', /ends at write 0/, () => final(at(0))],
     ['a value that no client wrote', /ends at write 3/, () => final(at(3))],
-    [
-      'differences between the replicas',
-      /differs/,
-      () => final(at(1), { exportHash: 'other' }),
-    ],
+    ['differences between the replicas', /differs/, () => final(at(1), { exportHash: 'other' })],
   ] as const) {
     it(`flags a final state with ${name}`, () => {
       write(1)
