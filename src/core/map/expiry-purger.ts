@@ -7,6 +7,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import { isRedundantTombstone } from '../data-types/hooks/item-rules.ts'
 import { rangeBoundAtTime, itemToBound, compareBounds } from './replica.ts'
 import type { RangeBound, Replica } from './replica.ts'
 import type { Item } from './item.ts'
@@ -29,7 +30,7 @@ const EXPIRY_INDEX_START = rangeBoundAtTime(1, 0)
  * differ.
  */
 const FIXED_TTL_GRACE_MS = 60_000
-/** Maximum number of expired keys that are reported to watchers at a time. */
+/** Maximum number of expired items that are examined for watchers at a time. */
 const EXPIRIES_PER_CALL = 10_000
 
 interface ExpiryPurgerHost {
@@ -183,7 +184,7 @@ export class ExpiryPurger {
 }
 
 /**
- * Moves the watchers' expiry cursor from `notified` towards `until`, by a limited number of keys.
+ * Moves the watchers' expiry cursor from `notified` towards `until`, by a limited number of items.
  * Returns the keys with an item that expired in between, and the new cursor. If the clock was set
  * back, the cursor moves backwards, latest expiry first, and the keys are those whose items are
  * visible again.
@@ -198,16 +199,20 @@ export function collectExpiredKeysBetween(
     const end = replica.rank(notified)
     const first = replica.rank(until)
     const from = Math.max(first, end - EXPIRIES_PER_CALL)
-    for (let rank = from; rank < end; rank++) keys.add(replica.atRank(rank)!.key)
+    for (let rank = from; rank < end; rank++) {
+      const item = replica.atRank(rank)!
+      if (!isRedundantTombstone(item, replica)) keys.add(item.key)
+    }
     return { keys, before: from > first ? itemToBound(replica.atRank(from)!) : until }
   }
+  let scanned = 0
   for (const item of replica.fromBound(notified)) {
     if (item.expiry > until.ms) break
     const bound = itemToBound(item)
     if (compareBounds(bound, until) >= 0) break
-    keys.add(item.key)
+    if (!isRedundantTombstone(item, replica)) keys.add(item.key)
     // Resume at the next item, not the next millisecond: any number of items can share an expiry.
-    if (keys.size >= EXPIRIES_PER_CALL)
+    if (++scanned >= EXPIRIES_PER_CALL)
       return { keys, before: { ...bound, counter: item.counter + 1 } }
   }
   return { keys, before: until }

@@ -45,6 +45,14 @@ describe('keyspace events', () => {
       INCR n                :1  incrby n
       DEL n                 :1  del n
       700000000 ms later    (nothing)`,
+    'report nothing when the tombstone of a deleted counter field expires': `
+      HINCRBY h f 1; HSET h g 1  :1; :1     hincrby h, hset h
+      HDEL h f                   :1         hdel h
+      700000000 ms later         (nothing)`,
+    'report nothing when the tombstone of a counter expires that a peer has created again': `
+      INCR n; DEL n       :1; :1     incrby n, del n
+      remote: INCR n      :1         incrby n
+      700000000 ms later  (nothing)`,
     'report no second expiry after an expired hash is recreated': `
       HSET h f 1; PEXPIRE h 1000  :1; :1     hset h, expire h
       1100 ms later               (nothing)  expired h

@@ -7,7 +7,12 @@ import { compareStamps, KIND_COUNTER, KIND_EXPIRY_RECORD, KIND_REGISTER } from '
 import type { Item } from '../../map/item.ts'
 import { isNonStringItem, isExpiryRecordSubkey } from '../keys/subkeys.ts'
 import { counterStateOfItem, isTombstone } from '../counter/item-state.ts'
-import { includesAllIncrements, mergeCounterStates } from '../counter/shards.ts'
+import {
+  contributingPeers,
+  includesAllIncrements,
+  mergeCounterStates,
+  shardsOfPeer,
+} from '../counter/shards.ts'
 
 /** Whether the item is the value of a string in database 0: no counter, element or TTL. */
 export function isStringValue(item: Item): boolean {
@@ -56,6 +61,25 @@ export function isSupersededBy(localItem: Item, peerItems: readonly Item[]): boo
       compareStamps(peerItem, localItem) > 0 &&
       !isIncrement(peerItem),
   )
+}
+
+/**
+ * Whether an item is a tombstone that can expire without a visible change. That holds unless a
+ * sibling has increments that only the tombstone cancels (K3 repeat-resets).
+ */
+export function isRedundantTombstone(
+  item: Item,
+  replica: { siblings(key: string): readonly Item[] },
+): boolean {
+  if (!isTombstone(item)) return false
+  const cancelled = counterStateOfItem(item).minus
+  return replica.siblings(item.key).every((sibling) => {
+    const { plus, minus } = counterStateOfItem(sibling)
+    const incrementers = contributingPeers({ plus, minus: new Map() })
+    return [...incrementers].every((peer) =>
+      includesAllIncrements(minus, shardsOfPeer(cancelled, peer)),
+    )
+  })
 }
 
 function isIncrement(item: Item): boolean {
