@@ -162,7 +162,7 @@ export class EngineView {
       rangeBoundAtTime(1, 0),
       rangeBoundAtTime(1, Math.floor(wall) + 1),
     ).count
-    return ofFormat1 + replica.generations.garbageSize(wall).items
+    return ofFormat1 + replica.incarnations.garbageSize(wall).items
   }
 
   /** What garbage collection has not deleted yet. */

@@ -116,7 +116,7 @@ async function loadBackupKeys(
   const replica = new Replica(deriveClusterIdentity(undefined).hash)
   replica.load([...items])
   const isExpired = (item: Item): boolean =>
-    (replica.generations.of(item)?.deadline ?? Infinity) <= Date.now()
+    (replica.incarnations.of(item)?.deadline ?? Infinity) <= Date.now()
   return {
     replica,
     expired: expired + items.filter((item) => !isNonStringItem(item) && isExpired(item)).length,

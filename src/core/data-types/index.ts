@@ -25,7 +25,7 @@ export {
 export type { UserKeyRange } from './keys/user-keys.ts'
 export { parseDecimal } from './counter/decimals.ts'
 export { isTombstone } from './counter/item-state.ts'
-export { isInKeyGenerations, isKeyTtlExpired, keyTtlOf, keyTtlState } from './keys/ttl-subkey.ts'
+export { isInKeyIncarnations, isKeyTtlExpired, keyTtlOf, keyTtlState } from './keys/ttl-subkey.ts'
 export { countKeysFromIndexes } from './read/count-keys.ts'
 export { updateKeyIndexes } from './read/key-expiry.ts'
 export { SnapshotView } from './read/snapshot-view.ts'

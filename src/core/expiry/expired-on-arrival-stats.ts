@@ -46,7 +46,7 @@ export class ExpiredOnArrivalStats {
     // Count nothing during the initial sync, which also copies items that expired at the peer.
     if (!this.#wasComplete()) return
     for (const item of added) {
-      const deadline = item.expiry || (replica.generations.of(item)?.deadline ?? NEVER)
+      const deadline = item.expiry || (replica.incarnations.of(item)?.deadline ?? NEVER)
       if (deadline > wall || item.actor.endsWith(this.#ownPeerHash)) continue
       if (!isExpiryRecord(item) && !isTombstone(item)) this.#countExpiredItem(item.actor, wall)
     }

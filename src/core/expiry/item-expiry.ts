@@ -9,18 +9,18 @@ import type { Item } from '../map/item.ts'
 import { isHiddenByKeyTtl, keyTtlOf, keyTtlState } from '../data-types/keys/ttl-subkey.ts'
 import {
   ElementItemCounts,
-  expiresWithKeyGeneration,
-  keyGenerationIdOf,
+  expiresWithKeyIncarnation,
+  keyIncarnationIdOf,
   latestDeadline,
   expiryRecordSubkey,
-} from './key-generation.ts'
+} from './key-incarnation.ts'
 import type { MapView } from '../data-types/keys/map-view.ts'
 
 /**
- * When a key generation (one lifetime of a key) expires. If the index does not know the generation,
+ * When a key incarnation (one lifetime of a key) expires. If the index does not know the incarnation,
  * the result is `fallbackDeadline()`: the deadline that its values carry.
  */
-function keyGenerationDeadline(
+function keyIncarnationDeadline(
   view: MapView,
   key: string,
   id: string,
@@ -34,7 +34,7 @@ function keyGenerationDeadline(
     const records = view.siblings(expiryRecordSubkey(key, id))
     if (records.length > 0) return latestDeadline(records)
   }
-  const indexed = view.committed.generations.get(key, id)
+  const indexed = view.committed.incarnations.get(key, id)
   return indexed === undefined || indexed.valueCount + indexed.records === 0
     ? fallbackDeadline()
     : indexed.deadline
@@ -42,15 +42,15 @@ function keyGenerationDeadline(
 
 /** The wall-clock time at which `item` expires, given the TTL of its user key `key`. */
 export function deadlineOfItem(view: MapView, key: string, item: Item): number {
-  if (item.generation !== undefined) {
-    return keyGenerationDeadline(view, key, keyGenerationIdOf(item), () => item.deadline())
+  if (item.incarnation !== undefined) {
+    return keyIncarnationDeadline(view, key, keyIncarnationIdOf(item), () => item.deadline())
   }
   const until = keyTtlOf(view, key)?.until
   if (item.expiry !== 0) return (until ?? item.expiry) || NEVER
   if (view.format === 1 || !view.hasKinds) return until || NEVER
   return Math.min(
     until || NEVER,
-    keyGenerationDeadline(view, key, keyGenerationIdOf(item), () => NEVER),
+    keyIncarnationDeadline(view, key, keyIncarnationIdOf(item), () => NEVER),
   )
 }
 
@@ -68,13 +68,13 @@ export function createUnexpiredFilter(
   let lastId: string | undefined
   let lastIsLive = true
   return (item) => {
-    if (item.generation === undefined) {
+    if (item.incarnation === undefined) {
       if (isHiddenByKeyTtl(format1Ttl, item)) return false
-      if (!mayHaveRecords || !expiresWithKeyGeneration(item)) return true
+      if (!mayHaveRecords || !expiresWithKeyIncarnation(item)) return true
     }
-    const id = keyGenerationIdOf(item)
+    const id = keyIncarnationIdOf(item)
     if (id !== lastId)
-      lastIsLive = keyGenerationDeadline(view, key, id, () => item.deadline()) > wallMs
+      lastIsLive = keyIncarnationDeadline(view, key, id, () => item.deadline()) > wallMs
     lastId = id
     return lastIsLive
   }
@@ -89,40 +89,40 @@ export function unexpiredSiblings(
 ): readonly Item[] {
   const items = view.siblings(internalKey)
   // Fast path: most reads are on a map of plain strings.
-  if (items.length === 0 || (!view.hasKinds && items.every(hasNoKeyGeneration))) {
+  if (items.length === 0 || (!view.hasKinds && items.every(hasNoKeyIncarnation))) {
     return items
   }
   return items.filter(createUnexpiredFilter(view, key, wallMs))
 }
 
-function hasNoKeyGeneration({ generation }: Item): boolean {
-  return generation === undefined
+function hasNoKeyIncarnation({ incarnation }: Item): boolean {
+  return incarnation === undefined
 }
 
-export interface KeyGenerationSummary {
+export interface KeyIncarnationSummary {
   id: string
   deadline: number
   counts: ElementItemCounts
 }
 
 /**
- * Returns the key generations (lifetimes of a key) in which the key has collection elements, each
+ * Returns the key incarnations (lifetimes of a key) in which the key has collection elements, each
  * with its deadline and item counts. Includes the view's uncommitted changes.
  */
-export function keyGenerationsWithElements(view: MapView, key: string): KeyGenerationSummary[] {
-  const all = new Map<string, KeyGenerationSummary>()
+export function keyIncarnationsWithElements(view: MapView, key: string): KeyIncarnationSummary[] {
+  const all = new Map<string, KeyIncarnationSummary>()
   const add = (id: string, counts: ElementItemCounts, deadline: number): void => {
     let one = all.get(id)
     if (one === undefined) all.set(id, (one = { id, deadline, counts: new ElementItemCounts() }))
     one.counts.add(counts)
     one.deadline = Math.max(one.deadline, deadline)
   }
-  for (const { id, subkeys } of view.committed.generations.withSubkeys(key)) add(id, subkeys!, 0)
+  for (const { id, subkeys } of view.committed.incarnations.withSubkeys(key)) add(id, subkeys!, 0)
   for (const changes of view.countChanges(key)) {
     for (const [id, change] of changes ?? []) add(id, change, change.deadline)
   }
   const found = [...all.values()].filter(({ counts }) => !counts.isEmpty)
   for (const one of found)
-    one.deadline = keyGenerationDeadline(view, key, one.id, () => one.deadline || NEVER)
+    one.deadline = keyIncarnationDeadline(view, key, one.id, () => one.deadline || NEVER)
   return found
 }

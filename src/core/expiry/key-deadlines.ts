@@ -1,6 +1,6 @@
 /**
  * Tracks when keys expire, so that watchers are notified on time. It reads deadlines from the
- * replica's `KeyGenerationIndex`, and itself indexes the TTLs of the old data format 1.
+ * replica's `KeyIncarnationIndex`, and itself indexes the TTLs of the old data format 1.
  */
 import type { Change } from '../map/change.ts'
 import { RangeIndex } from '../map/range-index.ts'
@@ -57,9 +57,9 @@ export class KeyDeadlines {
       this.#format1ByKey.size === 0
         ? undefined
         : this.#format1ExpiringAfter(this.#expiriesNotifiedUntil).nextItem()
-    const { generations } = this.#replica
-    const next = generations.hasDeadlinesOrGarbage
-      ? generations.expiringAfter(this.#expiriesNotifiedUntil).nextItem()
+    const { incarnations } = this.#replica
+    const next = incarnations.hasDeadlinesOrGarbage
+      ? incarnations.expiringAfter(this.#expiriesNotifiedUntil).nextItem()
       : undefined
     const first = Math.min(nextFormat1?.deadline ?? Infinity, next?.deadline ?? Infinity)
     return mono + Math.max(first - wall, 0)
@@ -79,7 +79,7 @@ export class KeyDeadlines {
   afterEvents({ wall }: Now): void {
     const now = Math.floor(wall)
     // Fast path: this runs on every event, often many times per millisecond.
-    if (this.#format1ByKey.size === 0 && !this.#replica.generations.hasDeadlinesOrGarbage)
+    if (this.#format1ByKey.size === 0 && !this.#replica.incarnations.hasDeadlinesOrGarbage)
       this.#expiriesNotifiedUntil = now
     if (now === this.#expiriesNotifiedUntil) return
     const { keys, until } = this.keysExpiredBetween(this.#expiriesNotifiedUntil, now)
@@ -101,7 +101,7 @@ export class KeyDeadlines {
     return {
       keys,
       until: collectExpiredKeys(
-        this.#replica.generations.expiringAfter(from),
+        this.#replica.incarnations.expiringAfter(from),
         keys,
         notified,
         reached,

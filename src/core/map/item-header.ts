@@ -12,7 +12,7 @@ import { sliceToBinary } from '../dots/bytes.ts'
 
 /**
  * The fields of an encoded item (`Envelope` in `wire/messages.proto`), with only the lengths of
- * `field` and `value`. Absent byte fields default to empty, except `generation`.
+ * `field` and `value`. Absent byte fields default to empty, except `incarnation`.
  */
 export class ItemHeader {
   actor = ''
@@ -25,13 +25,13 @@ export class ItemHeader {
   expiry = 0
   valueBytes = 0
   hasCounterShards = false
-  generation: string | undefined = undefined
+  incarnation: string | undefined = undefined
   deadline = 0
   isFixed = false
 }
 
 /**
- * Decoded keys, actor ids and key generation ids are truncated to this length, so that a malformed
+ * Decoded keys, actor ids and key incarnation ids are truncated to this length, so that a malformed
  * item cannot allocate a large string. Every valid one is shorter.
  */
 const STRING_BYTES_MAX = 8192
@@ -52,7 +52,7 @@ export function decodeItemHeader(encodedItem: Uint8Array): ItemHeader {
     else if (fieldNumber === 8) header.expiry = input.uint64Number()
     else if (fieldNumber === 9) header.valueBytes = skipBytes(input)
     else if (fieldNumber === 10) header.hasCounterShards = skipBytes(input) >= 0
-    else if (fieldNumber === 11) header.generation = readBinaryString(input, encodedItem)
+    else if (fieldNumber === 11) header.incarnation = readBinaryString(input, encodedItem)
     else if (fieldNumber === 12) header.deadline = input.uint64Number()
     else if (fieldNumber === 13) header.isFixed = input.bool()
     else input.skipType(tag & 7)

@@ -156,7 +156,9 @@ export class Replica {
   readonly cellCounts = this.subkeyCounts
   readonly orders = this.#indexes.rankIndexes
   readonly keyCounts = this.#indexes.keyCounts
-  readonly generations = this.#indexes.generations
+  readonly incarnations = this.#indexes.incarnations
+  /** The name of `incarnations` up to 0.4.0, for users of the library. */
+  readonly generations = this.incarnations
   readonly tombstones = this.#indexes.tombstones
   /** The data format version in which this replica writes. It can read versions 1 and 2. */
   format: Format = 1

@@ -55,8 +55,8 @@ export function encodeToken(
  */
 export function latestDotsOfKey(replica: Replica, key: string): Dot[] {
   const ofParts: Dot[] = replica.subkeyCounts.of(key)?.latestWrites ?? []
-  const records = [...replica.generations.withSubkeys(key)].flatMap((generation) =>
-    generation.records > 0 ? replica.siblings(generation.name) : [],
+  const records = [...replica.incarnations.withSubkeys(key)].flatMap((incarnation) =>
+    incarnation.records > 0 ? replica.siblings(incarnation.name) : [],
   )
   return ofParts.concat(records).sort(compareDots)
 }

@@ -10,7 +10,7 @@ import {
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
 import { isOrderedPartTag } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
-import { keyGenerationsWithElements } from '../../core/expiry/item-expiry.ts'
+import { keyIncarnationsWithElements } from '../../core/expiry/item-expiry.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { outOfMemoryMessage } from '../../core/map/request-memory.ts'
 import type { MemoryFootprint, RequestMemoryBudget } from '../../core/map/request-memory.ts'
@@ -140,9 +140,9 @@ export function countElements(view: ReadView, key: string, tag: PartTag): number
 function hasUncommittedTtlChange(view: ReadView, key: string): boolean {
   if (view.changed(key, 't').some(({ size }) => size > 0)) return true
   const deadlines = new Map(
-    keyGenerationsWithElements(view, key).map(({ id, deadline }) => [id, deadline]),
+    keyIncarnationsWithElements(view, key).map(({ id, deadline }) => [id, deadline]),
   )
-  return view.committed.generations
+  return view.committed.incarnations
     .withSubkeys(key)
     .some(
       ({ id, deadline }) => deadline > view.wall !== (deadlines.get(id) ?? deadline) > view.wall,

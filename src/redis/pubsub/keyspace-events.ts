@@ -15,11 +15,11 @@ import {
   pushSideOfElement,
   readMergedValue,
   keyTtlState,
-  isInKeyGenerations,
+  isInKeyIncarnations,
 } from '../../core/data-types/index.ts'
 import type { ParsedSubkey } from '../../core/data-types/index.ts'
 import { unexpiredSiblings } from '../../core/expiry/item-expiry.ts'
-import type { KeyGeneration } from '../../core/expiry/key-generation-index.ts'
+import type { KeyIncarnation } from '../../core/expiry/key-incarnation-index.ts'
 import type { Item } from '../../core/map/item.ts'
 import { databaseOf, withoutDatabasePrefix } from '../db/databases.ts'
 import type { ReadView } from '../db/read-view.ts'
@@ -63,8 +63,8 @@ export class KeyspaceEvents {
   readonly #pendingByKey = new Map<string, number>()
   /** Keys with pending events that the core has reported as changed. They may have expired before their write was answered. */
   readonly #changedWhilePending = new Map<string, () => ReadView>()
-  /** The deadlines that were published as `expired`: of generations, and of TTLs of data format 1. */
-  readonly #notifiedDeadlines = new WeakMap<KeyGeneration | Item, number>()
+  /** The deadlines that were published as `expired`: of incarnations, and of TTLs of data format 1. */
+  readonly #notifiedDeadlines = new WeakMap<KeyIncarnation | Item, number>()
 
   constructor(deliver: (channel: string, text: string) => void) {
     this.#deliver = deliver
@@ -159,18 +159,18 @@ export class KeyspaceEvents {
   }
 }
 
-/** The expired generation, or the TTL of data format 1, that may be why the core has named a key or one of its subkeys. */
+/** The expired incarnation, or the TTL of data format 1, that may be why the core has named a key or one of its subkeys. */
 function causeOfExpiry(
   view: ReadView,
   key: string,
   subkey: ParsedSubkey | undefined,
-): KeyGeneration | Item | undefined {
-  const { generations } = view.committed
+): KeyIncarnation | Item | undefined {
+  const { incarnations } = view.committed
   const isOfKey = subkey === undefined || subkey.tag === 'e'
   const values = view.siblings(isOfKey ? key : encodeSubkey(key, subkey.tag, subkey.field))
   const all = [
-    ...values.flatMap((item) => (isTombstone(item) ? [] : (generations.of(item) ?? []))),
-    ...(isOfKey ? generations.withSubkeys(key) : []),
+    ...values.flatMap((item) => (isTombstone(item) ? [] : (incarnations.of(item) ?? []))),
+    ...(isOfKey ? incarnations.withSubkeys(key) : []),
   ]
   const expired = all.filter(({ deadline }) => deadline <= view.wall)
   const [latest] = expired.sort((a, b) => b.deadline - a.deadline)
@@ -211,6 +211,6 @@ function wasElementAlreadyExpired(view: ReadView, key: string, elementSubkey: st
     return true
   const wasHidden = (item: Item): boolean =>
     !isVisible(item, view.wall) &&
-    isInKeyGenerations(item, keyTtlState(view, key, item.expiry - 1).expiredGenerationIds)
+    isInKeyIncarnations(item, keyTtlState(view, key, item.expiry - 1).expiredIncarnationIds)
   return items.length > 0 && items.every(wasHidden)
 }

@@ -1,7 +1,7 @@
 /** What a single node collects because its clock is fast stays on its peers until it really expires (E19). */
 import { isExpiryRecordSubkey, userKeyOf } from '../../../src/core/data-types/keys/subkeys.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
-import { keyGenerationIdOf } from '../../../src/core/expiry/key-generation.ts'
+import { keyIncarnationIdOf } from '../../../src/core/expiry/key-incarnation.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import { dotToMapKey } from '../../../src/core/map/item.ts'
 import { readBatch } from '../../harness/checks/batch-account.ts'
@@ -41,7 +41,7 @@ export class FastClockChecker implements Observer {
         const item = isCollected === true ? replica.held(dot.actor, dot.counter) : undefined
         const isValue = item !== undefined && !isExpiryRecordSubkey(item.key)
         const deadline = isValue
-          ? (replica.generations.get(userKeyOf(item.key), keyGenerationIdOf(item))?.deadline ?? 0)
+          ? (replica.incarnations.get(userKeyOf(item.key), keyIncarnationIdOf(item))?.deadline ?? 0)
           : 0
         // An item that any other write has removed may go.
         this.#early.set(

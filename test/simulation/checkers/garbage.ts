@@ -50,7 +50,7 @@ export class GarbageChecker {
       ({ live }) => live.replica.siblings('fresh').length,
     )
     if (peers.length <= fleet.peers.length / 2) return
-    // A fast clock may have dated the last TTL of a generation.
+    // A fast clock may have dated the last TTL of an incarnation.
     const from = Math.max(commands.lastDeadline - fleet.now(node).wall, causes.clockErrorMs)
     this.#wait(from + fleet.settings.expiry.hold!)
     this.#freed('expired items of a quorum', (one) => this.#expired(one))

@@ -43,7 +43,7 @@ export interface Member extends Reader {
 }
 
 /** It begins with a SET, or with a write to a key that shows nothing. A TTL belongs to it. */
-interface Generation {
+interface Incarnation {
   deadline: number
   /** A quorum may have collected values of it. */
   isPastHold: boolean
@@ -61,11 +61,11 @@ interface Write extends Timed {
   /** It has a fixed TTL: no EXPIRE is for it, and each node frees it by itself. */
   isFixed: boolean
   /** It is in one of these. */
-  generations: Generation[]
+  incarnations: Incarnation[]
   /** Commands that saw it and removed it, and those that may have. */
   removedBy: { stamp: Stamp; label: string; isSeen: boolean }[]
   mayBeRemovedBy: Stamp[]
-  /** EXPIRE and PERSIST that are for its generation. `isLate`: the write may have been collected before. */
+  /** EXPIRE and PERSIST that are for its incarnation. `isLate`: the write may have been collected before. */
   ttls: { ttl: Ttl; isSure: boolean; isLate: boolean }[]
   mayBeCollected: boolean
   /** Members on which it has expired at some time. */
@@ -77,9 +77,9 @@ interface Ttl {
   /** The clock of its writer. */
   wall: number
   deadline: number
-  sureFor: Set<Generation>
-  maybeFor: Set<Generation>
-  /** A quorum may have collected it with its whole generation, while an absent member wrote to that. */
+  sureFor: Set<Incarnation>
+  maybeFor: Set<Incarnation>
+  /** A quorum may have collected it with its whole incarnation, while an absent member wrote to that. */
   mayBeGone: boolean
 }
 
@@ -108,7 +108,7 @@ export class KeyOracle {
   readonly #key: string
   readonly #writes: Write[] = []
   readonly #ttls: Ttl[] = []
-  readonly #generations: Generation[] = []
+  readonly #incarnations: Incarnation[] = []
   readonly #order = new ListOrder()
 
   constructor(key: string) {
@@ -125,7 +125,7 @@ export class KeyOracle {
       ({ write, ban }) => ban === undefined && hides(type, write.type),
     )
     const mayOutlast = verdicts.some(({ write, ban }) => ban === undefined && write.isFixed)
-    const hasSeveral = this.#generations.length > 1
+    const hasSeveral = this.#incarnations.length > 1
     const effect = checkAsRedis(label, exchange, { hasSeveral, mayUncover, mayOutlast })
     const live = verdicts.filter((one) => one.mustBeLive || shown.has(one.write))
     const possible = verdicts.filter(({ ban }) => ban === undefined)
@@ -137,9 +137,9 @@ export class KeyOracle {
     if (effect.does === 'remove') return
     const joined = possible
       .filter(({ earliest, latest }) => earliest <= before.deadline && before.deadline <= latest)
-      .flatMap(({ write }) => write.generations)
+      .flatMap(({ write }) => write.incarnations)
     const isNew = effect.does === 'replace' || before.subkeys.size === 0
-    const generations = isNew
+    const incarnations = isNew
       ? [this.#begin(effect.does === 'replace' ? effect.deadline : Infinity)]
       : [...new Set(joined)]
     const heard = this.#writes.filter((write) => mayKnow(stamp.knew, write.stamp))
@@ -161,7 +161,7 @@ export class KeyOracle {
         keeps: effect.does === 'put' ? effect.keeps : undefined,
         isIncrement: effect.does === 'add',
         isFixed,
-        generations,
+        incarnations,
         removedBy: [],
         mayBeRemovedBy: [],
         ttls: [],
@@ -204,36 +204,36 @@ export class KeyOracle {
       isForced ||= isPastHold && write.expiredOn.size >= 2
       write.mayBeCollected ||= isForced || (isExpired && !isKnownLive)
       this.mayBeForced ||= isForced
-      if (isForced) for (const one of write.generations) one.isPastHold = true
+      if (isForced) for (const one of write.incarnations) one.isPastHold = true
     }
-    for (const generation of this.#generations) {
-      const ttls = this.#ttls.filter((ttl) => !ttl.mayBeGone && ttl.maybeFor.has(generation))
+    for (const incarnation of this.#incarnations) {
+      const ttls = this.#ttls.filter((ttl) => !ttl.mayBeGone && ttl.maybeFor.has(incarnation))
       if (ttls.length === 0) continue
-      const empty = members.filter(({ known }) => !this.#holdsSome(generation, known))
+      const empty = members.filter(({ known }) => !this.#holdsSome(incarnation, known))
       for (const ttl of ttls) {
         const knowing = empty.filter(({ known }) => mayKnow(known, ttl.stamp))
         const quorum = knowing.filter(
-          ({ wall }) => generation.isPastHold || ttl.wall + hold <= wall,
+          ({ wall }) => incarnation.isPastHold || ttl.wall + hold <= wall,
         )
         ttl.mayBeGone = quorum.length >= 2 || knowing.some(({ mayForce }) => mayForce)
       }
     }
   }
 
-  #holdsSome(generation: Generation, known: Known): boolean {
+  #holdsSome(incarnation: Incarnation, known: Known): boolean {
     return this.#writes.some(
-      ({ stamp, generations, mayBeCollected, mayBeRemovedBy }) =>
-        generations.every((one) => one === generation) &&
+      ({ stamp, incarnations, mayBeCollected, mayBeRemovedBy }) =>
+        incarnations.every((one) => one === incarnation) &&
         surelyKnows(known, stamp) &&
         !mayBeCollected &&
         !mayBeRemovedBy.some((remover) => mayKnow(known, remover)),
     )
   }
 
-  #begin(deadline: number): Generation {
-    const generation = { deadline, isPastHold: false }
-    this.#generations.push(generation)
-    return generation
+  #begin(deadline: number): Incarnation {
+    const incarnation = { deadline, isPastHold: false }
+    this.#incarnations.push(incarnation)
+    return incarnation
   }
 
   #expire(
@@ -241,11 +241,11 @@ export class KeyOracle {
     live: Verdict[],
     possible: Verdict[],
   ): void {
-    const certain = live.filter(({ write }) => write.generations.length === 1)
+    const certain = live.filter(({ write }) => write.incarnations.length === 1)
     const ttl: Ttl = {
       ...command,
-      sureFor: new Set(certain.flatMap(({ write }) => write.generations)),
-      maybeFor: new Set(possible.flatMap(({ write }) => write.generations)),
+      sureFor: new Set(certain.flatMap(({ write }) => write.incarnations)),
+      maybeFor: new Set(possible.flatMap(({ write }) => write.incarnations)),
       mayBeGone: false,
     }
     this.#ttls.push(ttl)
@@ -276,8 +276,8 @@ export class KeyOracle {
     return this.#writes.map((write) => {
       const earliest = earliestOf(write, known)
       const latest = latestOf(write, known)
-      // The reset of an expired counter is in its generation, so a quorum may have collected it.
-      const mayLoseReset = write.isIncrement && write.generations.some((one) => one.isPastHold)
+      // The reset of an expired counter is in its incarnation, so a quorum may have collected it.
+      const mayLoseReset = write.isIncrement && write.incarnations.some((one) => one.isPastHold)
       const remover = write.removedBy.find(
         ({ stamp, isSeen }) =>
           !stamp.isLost && surelyKnows(known, stamp) && (isSeen || !mayLoseReset),
@@ -376,7 +376,7 @@ function mayWin(winner: Write, verdicts: readonly Verdict[]): boolean {
 }
 
 /**
- * With several generations, a key whose field is removed can be left with those that expire earlier. With several types, the
+ * With several incarnations, a key whose field is removed can be left with those that expire earlier. With several types, the
  * removal of the last part shows the next type; the next read judges that. A concurrent string with a fixed TTL outlasts an EXPIRE.
  */
 function checkAsRedis(
@@ -411,8 +411,8 @@ function checkAsRedis(
 }
 
 function attach(write: Write, ttl: Ttl): void {
-  if (!write.generations.some((one) => ttl.maybeFor.has(one))) return
-  const isSure = write.generations.every((one) => ttl.sureFor.has(one))
+  if (!write.incarnations.some((one) => ttl.maybeFor.has(one))) return
+  const isSure = write.incarnations.every((one) => ttl.sureFor.has(one))
   write.ttls.push({ ttl, isSure, isLate: write.mayBeCollected })
 }
 
@@ -424,9 +424,9 @@ function knowsOf(known: Known, { stamp, ttls }: Write): boolean {
 }
 
 /** A TTL holds until one that saw it replaces it. Of concurrent ones the longest holds. */
-function earliestOf({ generations, ttls }: Write, known: Known): number {
+function earliestOf({ incarnations, ttls }: Write, known: Known): number {
   let earliest = Infinity
-  for (const { deadline } of generations) earliest = Math.min(earliest, deadline)
+  for (const { deadline } of incarnations) earliest = Math.min(earliest, deadline)
   if (ttls.length === 0) return earliest
   const heard = ttls.filter(({ ttl }) => mayKnow(known, ttl.stamp))
   for (const { ttl } of heard) earliest = Math.min(earliest, ttl.deadline)
@@ -441,7 +441,7 @@ function earliestOf({ generations, ttls }: Write, known: Known): number {
   return earliest
 }
 
-/** By the TTLs whose writers saw the write. One that only joined a generation is lost without an alarm. */
+/** By the TTLs whose writers saw the write. One that only joined an incarnation is lost without an alarm. */
 function extendedUntil({ stamp, ttls }: Write, known: Known): number {
   let until = 0
   for (const { ttl, isSure, isLate } of ttls) {
@@ -453,12 +453,13 @@ function extendedUntil({ stamp, ttls }: Write, known: Known): number {
   return until
 }
 
-function latestOf({ generations, ttls }: Write, known: Known): number {
+function latestOf({ incarnations, ttls }: Write, known: Known): number {
   const held = ttls.filter(
     ({ ttl, isSure }) => isSure && !ttl.mayBeGone && surelyKnows(known, ttl.stamp),
   )
   let latest = 0
-  if (held.length === 0) for (const { deadline } of generations) latest = Math.max(latest, deadline)
+  if (held.length === 0)
+    for (const { deadline } of incarnations) latest = Math.max(latest, deadline)
   for (const { ttl } of ttls) {
     if (!mayKnow(known, ttl.stamp)) continue
     const isReplaced = held.some(({ ttl: later }) => surelyKnows(later.stamp.knew, ttl.stamp))

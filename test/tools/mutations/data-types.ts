@@ -120,16 +120,16 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'to add a member that is there writes nothing',
     world,
     file: 'data-types/format1/writing.js',
-    find: `    txn.replaceItems(subkey, siblingsOfLiveKeyGenerations(txn, subkey), { expiry });`,
+    find: `    txn.replaceItems(subkey, siblingsOfLiveKeyIncarnations(txn, subkey), { expiry });`,
     replace: `    if (isNew)
-        txn.replaceItems(subkey, siblingsOfLiveKeyGenerations(txn, subkey), { expiry });`,
+        txn.replaceItems(subkey, siblingsOfLiveKeyIncarnations(txn, subkey), { expiry });`,
   },
   {
     name: 'K9',
     what: 'subkeys whose writers did not know of the end of their key stay',
     world,
     file: 'data-types/format1/expiry-writes.js',
-    find: `(isVisible(item, wall) && !isInKeyGenerations(item, generationIds))`,
+    find: `(isVisible(item, wall) && !isInKeyIncarnations(item, incarnationIds))`,
     replace: `false`,
   },
   {
@@ -137,7 +137,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'a write to an expired key removes what the key has left',
     world,
     file: 'data-types/format1/expiry-writes.js',
-    find: `if (ended.length > GENERATIONS_MAX)`,
+    find: `if (ended.length > INCARNATIONS_MAX)`,
     replace: `if (txn.wall > 0)`,
   },
   {
@@ -145,8 +145,8 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'a new life does not say that it has no end',
     world,
     file: 'data-types/format1/expiry-writes.js',
-    find: `writeKeyTtl(txn, key, { until: 0, live: [], ended: [...generations] });`,
-    replace: `writeKeyTtl(txn, key, { live: [], ended: [...generations] }, Math.max(...generations));`,
+    find: `writeKeyTtl(txn, key, { until: 0, live: [], ended: [...incarnations] });`,
+    replace: `writeKeyTtl(txn, key, { live: [], ended: [...incarnations] }, Math.max(...incarnations));`,
   },
   {
     name: 'K9 longest',
@@ -214,10 +214,10 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'K14',
-    what: 'the index keeps the members of a generation that has expired',
+    what: 'the index keeps the members of an incarnation that has expired',
     world: 'expiry',
     file: 'data-types/read/rank-access.js',
-    find: `hasExpiredStateChanged(index.unexpiredByGeneration, unexpiredByGeneration) ||`,
+    find: `hasExpiredStateChanged(index.unexpiredByIncarnation, unexpiredByIncarnation) ||`,
     replace: ``,
   },
   {

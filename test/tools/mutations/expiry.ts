@@ -6,7 +6,7 @@ const world = 'expiry'
 export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'E1',
-    what: 'SET joins the generation that it replaces',
+    what: 'SET joins the incarnation that it replaces',
     world,
     file: 'data-types/write/format2.js',
     find: `const lifetime = until === 'keep'`,
@@ -14,15 +14,15 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E1 join',
-    what: 'a write to a key that exists begins a generation',
+    what: 'a write to a key that exists begins an incarnation',
     world,
     file: 'data-types/write/format2.js',
-    find: `return best.generation === OWN_GENERATION ? newKeyLifetime(0) : best;`,
-    replace: `return { ...best, generation: OWN_GENERATION };`,
+    find: `return best.incarnation === OWN_INCARNATION ? newKeyLifetime(0) : best;`,
+    replace: `return { ...best, incarnation: OWN_INCARNATION };`,
   },
   {
     name: 'E1 latest',
-    what: 'a write joins the generation that expires first',
+    what: 'a write joins the incarnation that expires first',
     world,
     file: 'data-types/write/format2.js',
     find: `: deadline > best.deadline;`,
@@ -30,11 +30,11 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E1 copy',
-    what: 'a copy of an item leaves its generation',
+    what: 'a copy of an item leaves its incarnation',
     world,
     file: 'data-types/write/item-rewrite.js',
-    find: `return isImplied ? undefined : { generation: keyGenerationIdOf(item), deadline: item.deadline() };`,
-    replace: `return isImplied ? undefined : { generation: '', deadline: item.deadline() };`,
+    find: `: { incarnation: keyIncarnationIdOf(item), deadline: item.deadline() };`,
+    replace: `: { incarnation: '', deadline: item.deadline() };`,
   },
   {
     name: 'E2',
@@ -43,16 +43,16 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     file: 'data-types/write/format2.js',
     find: `        progress.hasRecords = true;`,
     replace: `        progress.hasRecords = true;
-        for (const item of txn.siblings(key)) if (item.generation !== undefined && !item.hasCounts && createUnexpiredFilter(txn, key, txn.wall)(item))
-            txn.replaceItems(key, [item], { value: item.value(), after: item, lifetime: { generation: item.generation, deadline } });`,
+        for (const item of txn.siblings(key)) if (item.incarnation !== undefined && !item.hasCounts && createUnexpiredFilter(txn, key, txn.wall)(item))
+            txn.replaceItems(key, [item], { value: item.value(), after: item, lifetime: { incarnation: item.incarnation, deadline } });`,
   },
   {
     name: 'E2 all',
-    what: 'EXPIRE is only for one of the visible generations',
+    what: 'EXPIRE is only for one of the visible incarnations',
     world,
     file: 'data-types/write/format2.js',
-    find: `of visibleKeyGenerationDeadlines(txn, key, txn.wall).keys()) {`,
-    replace: `of [chooseKeyLifetime(txn, key, true).generation]) {`,
+    find: `of visibleKeyIncarnationDeadlines(txn, key, txn.wall).keys()) {`,
+    replace: `of [chooseKeyLifetime(txn, key, true).incarnation]) {`,
   },
   {
     name: 'E2 replace',
@@ -66,17 +66,17 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     name: 'E3',
     what: 'of concurrent records the last one written counts',
     world,
-    file: 'expiry/key-generation-index.js',
-    find: `generation.deadline = latestDeadline(records);`,
-    replace: `generation.deadline = records[0].deadline();`,
+    file: 'expiry/key-incarnation-index.js',
+    find: `incarnation.deadline = latestDeadline(records);`,
+    replace: `incarnation.deadline = records[0].deadline();`,
   },
   {
     name: 'E3 whole',
     what: 'each value expires when its writer thought',
     world,
     file: 'expiry/item-expiry.js',
-    find: `lastIsLive = keyGenerationDeadline(view, key, id, () => item.deadline()) > wallMs;`,
-    replace: `lastIsLive = Math.min(item.deadline(), keyGenerationDeadline(view, key, id, () => item.deadline())) > wallMs;`,
+    find: `lastIsLive = keyIncarnationDeadline(view, key, id, () => item.deadline()) > wallMs;`,
+    replace: `lastIsLive = Math.min(item.deadline(), keyIncarnationDeadline(view, key, id, () => item.deadline())) > wallMs;`,
   },
   {
     name: 'E4',
@@ -110,12 +110,12 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'a reset of an expired counter leaves no trace',
     world,
     file: 'data-types/counter/resets.js',
-    find: `of expiredByGeneration) {`,
+    find: `of expiredByIncarnation) {`,
     replace: `of []) {`,
   },
   {
     name: 'E5 outlive',
-    what: 'an increment takes the trace of a reset into its generation',
+    what: 'an increment takes the trace of a reset into its incarnation',
     world,
     file: 'data-types/write/format2.js',
     find: `hasOnlyCounterShardsOf(item, txn.localPeerHash) && !isTombstone(item)`,
@@ -123,7 +123,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E5 apart',
-    what: 'an increment takes earlier ones into its generation',
+    what: 'an increment takes earlier ones into its incarnation',
     world,
     file: 'data-types/counter/increments.js',
     find: `return hasOrNeedsShardRollup(own, txn.wall)
@@ -159,10 +159,10 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E6 changed',
-    what: 'a generation that changed during the round is deleted',
+    what: 'an incarnation that changed during the round is deleted',
     world,
     file: 'expiry/gc/collector.js',
-    find: `const { version } = replica.generations;`,
+    find: `const { version } = replica.incarnations;`,
     replace: `const version = Infinity;`,
   },
   {
@@ -186,7 +186,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'a confirmation covers later changes',
     world,
     file: 'expiry/gc/confirmations.js',
-    find: `generation.changedInVersion <= indexVersion &&`,
+    find: `incarnation.changedInVersion <= indexVersion &&`,
     replace: ``,
   },
   {
@@ -194,7 +194,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'a confirmation covers later deadlines',
     world,
     file: 'expiry/gc/confirmations.js',
-    find: `generation.deadline <= confirmedAt`,
+    find: `incarnation.deadline <= confirmedAt`,
     replace: `true`,
   },
   {
@@ -210,7 +210,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'nothing is collected without all members or a quorum',
     world,
     file: 'expiry/gc/deletion-rules.js',
-    find: `sameListVotes === memberCount || isCreatedInIsolation(generation, maxCounters)`,
+    find: `sameListVotes === memberCount || isCreatedInIsolation(incarnation, maxCounters)`,
     replace: `sameListVotes === memberCount`,
   },
   {
@@ -301,7 +301,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'a full daemon evicts the keys of others',
     world,
     file: 'expiry/gc/eviction.js',
-    find: `creator === undefined || peerHashOfActor(keyGenerationIdToDot(id).actor) === creator`,
+    find: `creator === undefined || peerHashOfActor(keyIncarnationIdToDot(id).actor) === creator`,
     replace: `true`,
   },
   {
@@ -338,7 +338,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E12 deadline',
-    what: 'watchers are not told when a generation expires',
+    what: 'watchers are not told when an incarnation expires',
     world,
     file: 'expiry/key-deadlines.js',
     find: `if (keys.size > 0)`,
@@ -354,11 +354,11 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'E14',
-    what: 'plain strings share one generation',
+    what: 'plain strings share one incarnation',
     world,
-    file: 'expiry/key-generation.js',
-    find: `return isOwn ? dotToKeyGenerationId(item) : GENERATION_ZERO;`,
-    replace: `return GENERATION_ZERO;`,
+    file: 'expiry/key-incarnation.js',
+    find: `return isOwn ? dotToKeyIncarnationId(item) : INCARNATION_ZERO;`,
+    replace: `return INCARNATION_ZERO;`,
   },
   {
     name: 'E14 convert',

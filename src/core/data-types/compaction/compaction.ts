@@ -73,7 +73,7 @@ export function compactInternalKey(txn: WriteTransaction, internalKey: string): 
       continue
     }
     const { plus } = mergeCounterStates(
-      selectCounterItemsToMerge(txn, items, txn.rules.generationOf(item)).map(counterStateOfItem),
+      selectCounterItemsToMerge(txn, items, txn.rules.incarnationOf(item)).map(counterStateOfItem),
     )
     const ownState = {
       plus: shardsOfPeer(plus, txn.localPeerHash),

@@ -23,30 +23,30 @@ import { counterStateOfItem, isTombstone } from './item-state.ts'
 /**
  * Selects the counter items to merge into this daemon's next write.
  *
- * Normally selects all items except this daemon's increments from other key generations (lifetimes
- * of the key). Those stay separate, so that their own generation's TTL or reset still applies
+ * Normally selects all items except this daemon's increments from other key incarnations (lifetimes
+ * of the key). Those stay separate, so that their own incarnation's TTL or reset still applies
  * (E5 standalone-tombstone).
  *
  * If this daemon has increments old enough to be summed into a rollup, selects all items. A rollup
- * must cover every generation (K6 delayed-compaction).
+ * must cover every incarnation (K6 delayed-compaction).
  */
 export function selectCounterItemsToMerge(
   txn: WriteTransaction,
   items: Item[],
-  generation: string,
+  incarnation: string,
 ): Item[] {
-  const isOfOtherGeneration = (item: Item): boolean =>
-    txn.rules.generationOf(item) !== generation &&
+  const isOfOtherIncarnation = (item: Item): boolean =>
+    txn.rules.incarnationOf(item) !== incarnation &&
     hasOnlyCounterShardsOf(item, txn.localPeerHash) &&
     !isTombstone(item)
-  if (!items.some(isOfOtherGeneration)) return items
+  if (!items.some(isOfOtherIncarnation)) return items
   const own = shardsOfPeer(
     mergeCounterStates(items.map(counterStateOfItem)).plus,
     txn.localPeerHash,
   )
   return hasOrNeedsShardRollup(own, txn.wall)
     ? items
-    : items.filter((item) => !isOfOtherGeneration(item))
+    : items.filter((item) => !isOfOtherIncarnation(item))
 }
 
 export type Increment = Pick<CounterShard, 'sum' | 'decimal'>

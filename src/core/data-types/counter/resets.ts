@@ -20,7 +20,7 @@ import {
 } from '../keys/subkey-items.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { deadlineOfItem, createUnexpiredFilter } from '../../expiry/item-expiry.ts'
-import { keyGenerationIdOf } from '../../expiry/key-generation.ts'
+import { keyIncarnationIdOf } from '../../expiry/key-incarnation.ts'
 import { NO_SHARDS, shardsOfPeer, contributingPeers, mergeCounterStates } from './shards.ts'
 import type { CounterShard, CounterShards } from './shards.ts'
 import { counterStateOfItem, isTombstone } from './item-state.ts'
@@ -47,18 +47,18 @@ export function replaceWithTombstones(
   if (!items.some(({ hasCounts }) => hasCounts)) return items
   const isUnexpired = createUnexpiredFilter(txn, key, txn.wall)
   const unexpired: Item[] = []
-  const expiredByGeneration = new Map<string, Item[]>()
+  const expiredByIncarnation = new Map<string, Item[]>()
   for (const item of items) {
     if (!item.hasCounts || !shouldTreatAsUnexpired(txn, item)) continue
-    const id = keyGenerationIdOf(item)
+    const id = keyIncarnationIdOf(item)
     if (isUnexpired(item)) unexpired.push(item)
-    else if (item.generation !== undefined)
-      expiredByGeneration.set(id, [...(expiredByGeneration.get(id) ?? []), item])
+    else if (item.incarnation !== undefined)
+      expiredByIncarnation.set(id, [...(expiredByIncarnation.get(id) ?? []), item])
   }
   writeTombstonePerDaemon(txn, internalKey, unexpired)
-  for (const [generation, expired] of expiredByGeneration) {
+  for (const [incarnation, expired] of expiredByIncarnation) {
     if (expired.every(isTombstone)) continue
-    const lifetime = { generation, deadline: deadlineOfItem(txn, key, expired[0]!) }
+    const lifetime = { incarnation, deadline: deadlineOfItem(txn, key, expired[0]!) }
     writeResetTombstone(
       txn,
       internalKey,

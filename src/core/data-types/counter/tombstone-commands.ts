@@ -33,7 +33,7 @@ const SCAN_ITEMS_PER_COMMIT = 2_000
  * false.
  */
 function isResetTombstone(item: Item): boolean {
-  return item.hasCounts && item.generation === undefined && isTombstone(item)
+  return item.hasCounts && item.incarnation === undefined && isTombstone(item)
 }
 
 /**

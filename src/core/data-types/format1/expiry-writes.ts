@@ -13,13 +13,18 @@ import type { WriteTransaction } from '../write/transaction.ts'
 import {
   encodeKeyTtl,
   latestRecordedExpiry,
-  GENERATIONS_MAX,
-  mergeKeyGenerations,
-  encodeKeyGenerationInExpiry,
-  extractKeyGenerationIds,
+  INCARNATIONS_MAX,
+  mergeKeyIncarnations,
+  encodeKeyIncarnationInExpiry,
+  extractKeyIncarnationIds,
 } from './expiry.ts'
-import { hasFormat1Ttl, isInKeyGenerations, isKeyTtlExpired, keyTtlOf } from '../keys/ttl-subkey.ts'
-import type { KeyTtl, KeyGenerationExpiries } from './expiry.ts'
+import {
+  hasFormat1Ttl,
+  isInKeyIncarnations,
+  isKeyTtlExpired,
+  keyTtlOf,
+} from '../keys/ttl-subkey.ts'
+import type { KeyTtl, KeyIncarnationExpiries } from './expiry.ts'
 import { isVisible, visibleKeyType } from '../read/reading.ts'
 import { rewriteWithNewDot } from '../write/item-rewrite.ts'
 import { TOMBSTONE_RETENTION_MS } from '../counter/shards.ts'
@@ -27,17 +32,17 @@ import { isTombstone } from '../counter/item-state.ts'
 
 /**
  * Returns the expiry for a new item, so that the item expires with the rest of the key. If the key
- * has expired, first starts a new key generation (lifetime of the key). `isNew` reports that case.
+ * has expired, first starts a new key incarnation (lifetime of the key). `isNew` reports that case.
  */
-export function joinOrStartKeyGeneration(
+export function joinOrStartKeyIncarnation(
   txn: WriteTransaction,
   key: string,
 ): { expiry: number; isNew: boolean } {
   const isNew = isKeyTtlExpired(txn, key, txn.wall)
-  if (isNew) startKeyGeneration(txn, key)
+  if (isNew) startKeyIncarnation(txn, key)
   // Only the tombstone of a removed TTL is stored. Replace it with an explicit "no TTL".
   else if (hasFormat1Ttl(txn, key) && keyTtlOf(txn, key) === undefined) {
-    writeKeyTtl(txn, key, { until: 0, live: [], ended: readKeyGenerations(txn, key).ended })
+    writeKeyTtl(txn, key, { until: 0, live: [], ended: readKeyIncarnations(txn, key).ended })
   }
   return { expiry: keyTtlOf(txn, key)?.item.expiry ?? 0, isNew }
 }
@@ -46,30 +51,30 @@ export function joinOrStartKeyGeneration(
  * Prepares an expired key for being recreated. The old values are hidden, not removed, because a
  * peer may have extended the TTL (K9 hide-expired-subkeys).
  *
- * Reads recognize an old value by the generation id that is encoded in its expiry. A value written
+ * Reads recognize an old value by the incarnation id that is encoded in its expiry. A value written
  * concurrently with the TTL lacks that id, so it is rewritten with the id. Its new expiry is days
  * away, so that the value survives until a TTL extension can arrive.
  */
-function startKeyGeneration(txn: WriteTransaction, key: string): void {
-  const { ended } = readKeyGenerations(txn, key)
-  if (ended.length > GENERATIONS_MAX) {
+function startKeyIncarnation(txn: WriteTransaction, key: string): void {
+  const { ended } = readKeyIncarnations(txn, key)
+  if (ended.length > INCARNATIONS_MAX) {
     deleteItemsOutlivingTtl(txn, key, true)
     return writeKeyTtl(txn, key, { until: 0, live: [], ended: [] })
   }
   const endedExpiry = ended[0] ?? latestRecordedExpiry(txn.siblings(encodeSubkey(key, 't')))
-  const generationIds = extractKeyGenerationIds([...ended, endedExpiry])
-  const expiry = encodeKeyGenerationInExpiry(txn.wall + TOMBSTONE_RETENTION_MS, endedExpiry, ended)
-  const generations = new Set(ended)
+  const incarnationIds = extractKeyIncarnationIds([...ended, endedExpiry])
+  const expiry = encodeKeyIncarnationInExpiry(txn.wall + TOMBSTONE_RETENTION_MS, endedExpiry, ended)
+  const incarnations = new Set(ended)
   const isUnawareOfTtl = (item: Item): boolean =>
-    isVisible(item, txn.wall) && !isInKeyGenerations(item, generationIds) && !isTombstone(item)
+    isVisible(item, txn.wall) && !isInKeyIncarnations(item, incarnationIds) && !isTombstone(item)
   for (const name of iterateKeyAndSubkeys(txn, key, undefined, isUnawareOfTtl)) {
     for (const item of txn.siblings(name).filter(isUnawareOfTtl)) {
       txn.step.yieldIfFull()
       rewriteWithNewDot(txn, name, item, { expiry })
-      generations.add(expiry)
+      incarnations.add(expiry)
     }
   }
-  writeKeyTtl(txn, key, { until: 0, live: [], ended: [...generations] })
+  writeKeyTtl(txn, key, { until: 0, live: [], ended: [...incarnations] })
 }
 
 /**
@@ -83,7 +88,7 @@ export function removeKeyTtl(txn: WriteTransaction, key: string): void {
   const old = txn.siblings(name)
   const expiry = Math.min(latestRecordedExpiry(old), newTombstoneExpiry(txn, old))
   if (expiry === 0) return void txn.replaceItems(name, old)
-  const value = encodeKeyTtl({ live: [], ended: readKeyGenerations(txn, key).ended }, expiry)
+  const value = encodeKeyTtl({ live: [], ended: readKeyIncarnations(txn, key).ended }, expiry)
   txn.replaceItems(name, old, { kind: KIND_COUNTER, value, expiry })
 }
 
@@ -95,21 +100,21 @@ export function removeOrphanTtl(txn: WriteTransaction, key: string): void {
   if (visibleKeyType(txn, key, txn.wall) === undefined) removeKeyTtl(txn, key)
 }
 
-export function readKeyGenerations(txn: WriteTransaction, key: string): KeyGenerationExpiries {
-  return mergeKeyGenerations(txn.siblings(encodeSubkey(key, 't')), txn.wall)
+export function readKeyIncarnations(txn: WriteTransaction, key: string): KeyIncarnationExpiries {
+  return mergeKeyIncarnations(txn.siblings(encodeSubkey(key, 't')), txn.wall)
 }
 
 /**
  * Returns an expiry at or just after `until` that does not hide a new item. In data format 1, the
- * last four digits of an expiry identify a key generation (lifetime of the key). Reads hide the
- * items of ended generations, so the result avoids their digits.
+ * last four digits of an expiry identify a key incarnation (lifetime of the key). Reads hide the
+ * items of ended incarnations, so the result avoids their digits.
  */
-export function pickExpiryAvoidingEndedGenerations(
+export function pickExpiryAvoidingEndedIncarnations(
   txn: WriteTransaction,
   key: string,
   until: number,
 ): number {
-  return encodeKeyGenerationInExpiry(until, undefined, readKeyGenerations(txn, key).ended)
+  return encodeKeyIncarnationInExpiry(until, undefined, readKeyIncarnations(txn, key).ended)
 }
 
 /**
@@ -159,11 +164,11 @@ function makeOutlivesTtlPredicate(
   wall: number,
   includeAll = false,
 ): (item: Item) => boolean {
-  const { live, ended } = mergeKeyGenerations(view.siblings(encodeSubkey(key, 't')), wall)
-  const generationIds = extractKeyGenerationIds([...live, ...ended])
+  const { live, ended } = mergeKeyIncarnations(view.siblings(encodeSubkey(key, 't')), wall)
+  const incarnationIds = extractKeyIncarnationIds([...live, ...ended])
   return (item) =>
-    item.generation === undefined &&
-    (includeAll || (isVisible(item, wall) && !isInKeyGenerations(item, generationIds))) &&
+    item.incarnation === undefined &&
+    (includeAll || (isVisible(item, wall) && !isInKeyIncarnations(item, incarnationIds))) &&
     !isTombstone(item)
 }
 
@@ -177,7 +182,7 @@ export function shouldCleanUpExpiredKeyTtl(
   ttlItem: Item,
   wall: number,
 ): boolean {
-  if (mergeKeyGenerations([ttlItem], wall).ended.length > 0) return true
+  if (mergeKeyIncarnations([ttlItem], wall).ended.length > 0) return true
   // If the key was recreated or got a later TTL, its values are live and need no cleanup.
   if (!isKeyTtlExpired(view, key, wall)) return false
   const outlivesTtl = makeOutlivesTtlPredicate(view, key, wall)
@@ -197,7 +202,7 @@ export function shouldCleanUpExpiredKeyTtl(
 export function cleanUpExpiredKeyTtl(txn: WriteTransaction, key: string, ttlItem: Item): void {
   if (isKeyTtlExpired(txn, key, txn.wall)) deleteItemsOutlivingTtl(txn, key)
   const name = encodeSubkey(key, 't')
-  const { ended } = mergeKeyGenerations([ttlItem], txn.wall)
+  const { ended } = mergeKeyIncarnations([ttlItem], txn.wall)
   if (ended.length === 0 || !txn.siblings(name).includes(ttlItem)) return
   const expiry = Math.max(...ended)
   const value = encodeKeyTtl({ live: [], ended }, expiry)

@@ -6,26 +6,26 @@
  * removed: a partitioned daemon may have extended the TTL, and the removal would reach that daemon
  * later. They are hidden instead.
  *
- * To tell old items from new ones, each lifetime of the key, a *key generation*, has an id. Items
+ * To tell old items from new ones, each lifetime of the key, a *key incarnation*, has an id. Items
  * have no field for this id, so it is encoded as the last four digits of their expiry time. For
- * example, an item with the expiry 1700000004321 belongs to generation 4321.
+ * example, an item with the expiry 1700000004321 belongs to incarnation 4321.
  *
  * The TTL is an item of its own, with the value `deadline;live;ended`. Empty trailing parts are
- * omitted. `live` and `ended` are lists of generations, each written as an expiry time. Reads hide
- * the items of the ended generations. The TTL item itself belongs to the current generation, so
- * `live` omits that generation.
+ * omitted. `live` and `ended` are lists of incarnations, each written as an expiry time. Reads hide
+ * the items of the ended incarnations. The TTL item itself belongs to the current incarnation, so
+ * `live` omits that incarnation.
  *
- * Among concurrent TTL items the latest deadline wins, and a generation is live if any of them
+ * Among concurrent TTL items the latest deadline wins, and an incarnation is live if any of them
  * lists it as live.
  */
 import type { Item } from '../../map/item.ts'
 
-const GENERATION_ID_COUNT = 10_000
+const INCARNATION_ID_COUNT = 10_000
 /**
  * How many earlier lifetimes of a key its stored TTL may list. The limit keeps the value within
  * `TTL_VALUE_BYTES_MAX`, even after the lists of several daemons are merged.
  */
-export const GENERATIONS_MAX = 64
+export const INCARNATIONS_MAX = 64
 /**
  * The maximum length of an encoded TTL. Peers may send anything, so a longer or malformed value is
  * read as "no TTL".
@@ -36,18 +36,18 @@ const TTL_VALUE_PATTERN = /^(\d{1,16})?(?:;([\d,]*))?(?:;([\d,]*))?$/
  * The greatest allowed expiry time. An expiry may be increased by as much as 9,999 ms, to store an
  * id in its last four digits. The result must still be a safe integer.
  */
-export const EXPIRY_MAX = Number.MAX_SAFE_INTEGER - GENERATION_ID_COUNT
+export const EXPIRY_MAX = Number.MAX_SAFE_INTEGER - INCARNATION_ID_COUNT
 
 /**
- * A key's generations (lifetimes). Each number is the latest item expiry of one generation, in
- * wall-clock milliseconds. After concurrent writes, several generations can be live.
+ * A key's incarnations (lifetimes). Each number is the latest item expiry of one incarnation, in
+ * wall-clock milliseconds. After concurrent writes, several incarnations can be live.
  */
-export interface KeyGenerationExpiries {
+export interface KeyIncarnationExpiries {
   live: readonly number[]
   ended: readonly number[]
 }
 
-export interface KeyTtl extends KeyGenerationExpiries {
+export interface KeyTtl extends KeyIncarnationExpiries {
   /**
    * The key's deadline in wall-clock milliseconds; 0 for never. Absent in the tombstone of a TTL.
    */
@@ -73,14 +73,14 @@ export function findLatestTtl(
 }
 
 /**
- * Merges a key's concurrent TTL items, each of which lists the key's generations (lifetimes) as
- * live or ended. A generation is live if any TTL whose deadline has not passed lists it as live.
- * Generations whose items have all expired are omitted.
+ * Merges a key's concurrent TTL items, each of which lists the key's incarnations (lifetimes) as
+ * live or ended. An incarnation is live if any TTL whose deadline has not passed lists it as live.
+ * Incarnations whose items have all expired are omitted.
  */
-export function mergeKeyGenerations(
+export function mergeKeyIncarnations(
   ttlItems: readonly Item[],
   wallMs: number,
-): KeyGenerationExpiries {
+): KeyIncarnationExpiries {
   const live: number[] = []
   const ended: number[] = []
   for (const ttl of ttlItems.map(decodeKeyTtl)) {
@@ -90,11 +90,11 @@ export function mergeKeyGenerations(
     ended.push(...ttl.ended)
   }
   const isUnexpired = (expiry: number): boolean => expiry > wallMs
-  const liveIds = extractKeyGenerationIds(live)
+  const liveIds = extractKeyIncarnationIds(live)
   return {
-    live: maxExpiryPerKeyGeneration(live.filter(isUnexpired)),
-    ended: maxExpiryPerKeyGeneration(
-      ended.filter((one) => isUnexpired(one) && !liveIds.has(extractKeyGenerationId(one))),
+    live: maxExpiryPerKeyIncarnation(live.filter(isUnexpired)),
+    ended: maxExpiryPerKeyIncarnation(
+      ended.filter((one) => isUnexpired(one) && !liveIds.has(extractKeyIncarnationId(one))),
     ),
   }
 }
@@ -111,24 +111,24 @@ export function latestRecordedExpiry(ttlItems: readonly Item[]): number {
   return Math.max(0, ...expiries)
 }
 
-export function hasKeyGenerationId(expiry: number, generationIds: ReadonlySet<number>): boolean {
-  return expiry !== 0 && generationIds.has(extractKeyGenerationId(expiry))
+export function hasKeyIncarnationId(expiry: number, incarnationIds: ReadonlySet<number>): boolean {
+  return expiry !== 0 && incarnationIds.has(extractKeyIncarnationId(expiry))
 }
 
-export function extractKeyGenerationIds(expiries: readonly number[]): ReadonlySet<number> {
-  return new Set(expiries.map(extractKeyGenerationId))
+export function extractKeyIncarnationIds(expiries: readonly number[]): ReadonlySet<number> {
+  return new Set(expiries.map(extractKeyIncarnationId))
 }
 
-function extractKeyGenerationId(expiry: number): number {
-  return expiry % GENERATION_ID_COUNT
+function extractKeyIncarnationId(expiry: number): number {
+  return expiry % INCARNATION_ID_COUNT
 }
 
 /**
- * Rounds `earliest` up, so that its last four digits hold a key generation id. If `sameIdAs` is
+ * Rounds `earliest` up, so that its last four digits hold a key incarnation id. If `sameIdAs` is
  * given, copies the last four digits of `sameIdAs`. Otherwise picks digits that are unused in
  * `endedExpiries`.
  */
-export function encodeKeyGenerationInExpiry(
+export function encodeKeyIncarnationInExpiry(
   earliest: number,
   sameIdAs: number | undefined,
   endedExpiries: readonly number[],
@@ -136,37 +136,40 @@ export function encodeKeyGenerationInExpiry(
   if (sameIdAs !== undefined)
     return (
       earliest +
-      ((extractKeyGenerationId(sameIdAs) - extractKeyGenerationId(earliest) + GENERATION_ID_COUNT) %
-        GENERATION_ID_COUNT)
+      ((extractKeyIncarnationId(sameIdAs) -
+        extractKeyIncarnationId(earliest) +
+        INCARNATION_ID_COUNT) %
+        INCARNATION_ID_COUNT)
     )
-  const endedIds = extractKeyGenerationIds(endedExpiries)
-  for (let expiry = earliest; expiry < earliest + GENERATION_ID_COUNT; expiry++) {
-    if (!endedIds.has(extractKeyGenerationId(expiry))) return expiry
+  const endedIds = extractKeyIncarnationIds(endedExpiries)
+  for (let expiry = earliest; expiry < earliest + INCARNATION_ID_COUNT; expiry++) {
+    if (!endedIds.has(extractKeyIncarnationId(expiry))) return expiry
   }
   return earliest
 }
 
-function maxExpiryPerKeyGeneration(expiries: readonly number[]): number[] {
+function maxExpiryPerKeyIncarnation(expiries: readonly number[]): number[] {
   const latest = new Map<number, number>()
   for (const one of expiries)
     latest.set(
-      extractKeyGenerationId(one),
-      Math.max(one, latest.get(extractKeyGenerationId(one)) ?? 0),
+      extractKeyIncarnationId(one),
+      Math.max(one, latest.get(extractKeyIncarnationId(one)) ?? 0),
     )
   return [...latest.values()]
 }
 
 /**
- * Encodes a key's TTL: the deadline, then the live and the ended key generations. `itemExpiry` is
- * the expiry of the TTL item itself; 0 for never. The decoder derives one live generation from
- * `itemExpiry`, so the encoding omits that generation.
+ * Encodes a key's TTL: the deadline, then the live and the ended key incarnations. `itemExpiry` is
+ * the expiry of the TTL item itself; 0 for never. The decoder derives one live incarnation from
+ * `itemExpiry`, so the encoding omits that incarnation.
  */
 export function encodeKeyTtl({ until, live, ended }: KeyTtl, itemExpiry: number): Uint8Array {
-  const others = maxExpiryPerKeyGeneration(live).filter(
-    (one) => itemExpiry === 0 || extractKeyGenerationId(one) !== extractKeyGenerationId(itemExpiry),
+  const others = maxExpiryPerKeyIncarnation(live).filter(
+    (one) =>
+      itemExpiry === 0 || extractKeyIncarnationId(one) !== extractKeyIncarnationId(itemExpiry),
   )
   const deadline = until === undefined ? '' : Math.floor(until)
-  const text = [deadline, others.join(), maxExpiryPerKeyGeneration(ended).join()]
+  const text = [deadline, others.join(), maxExpiryPerKeyIncarnation(ended).join()]
     .join(';')
     .replace(/;+$/, '')
   return new TextEncoder().encode(text)
@@ -179,10 +182,10 @@ export function decodeKeyTtl(item: Item): KeyTtl {
       ? null
       : TTL_VALUE_PATTERN.exec(String.fromCharCode(...value))
   const [, until, live, ended] = text ?? ['', '0']
-  const generations = { live: parseNumbers(live), ended: parseNumbers(ended) }
-  if (until === undefined) return generations
-  if (item.expiry !== 0) generations.live.push(item.expiry)
-  return { ...generations, until: Number(until) }
+  const incarnations = { live: parseNumbers(live), ended: parseNumbers(ended) }
+  if (until === undefined) return incarnations
+  if (item.expiry !== 0) incarnations.live.push(item.expiry)
+  return { ...incarnations, until: Number(until) }
 }
 
 function parseNumbers(list = ''): number[] {

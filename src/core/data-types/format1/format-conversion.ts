@@ -11,20 +11,20 @@ import { encodeSubkey, isExpiryRecordSubkey, userKeyOf, parseSubkey } from '../k
 import { BY_TAG, isPartTag } from '../../../api/data-types.ts'
 import { iterateKeyAndSubkeys } from '../keys/subkey-items.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
-import { keyGenerationsWithElements } from '../../expiry/item-expiry.ts'
-import { keyGenerationIdOf } from '../../expiry/key-generation.ts'
-import type { KeyGeneration } from '../../expiry/key-generation-index.ts'
+import { keyIncarnationsWithElements } from '../../expiry/item-expiry.ts'
+import { keyIncarnationIdOf } from '../../expiry/key-incarnation.ts'
+import type { KeyIncarnation } from '../../expiry/key-incarnation-index.ts'
 import { isVisible } from '../read/reading.ts'
 import { rewriteWithNewDot } from '../write/item-rewrite.ts'
 import { counterStateOfItem, isTombstone } from '../counter/item-state.ts'
-import { removeKeyTtl, readKeyGenerations, writeKeyTtl } from './expiry-writes.ts'
+import { removeKeyTtl, readKeyIncarnations, writeKeyTtl } from './expiry-writes.ts'
 import { isHiddenByKeyTtl, keyTtlOf, keyTtlState } from '../keys/ttl-subkey.ts'
 import type { TtlRewriteProgress } from '../write/progress.ts'
 
 /**
  * Converts the values of a key whose TTL was set in data format 1 to data format 2. The first
  * EXPIRE or PERSIST of such a key must do this, because data format 2 cannot extend the old kind of
- * TTL (E14 generation-zero).
+ * TTL (E14 incarnation-zero).
  */
 export function upgradeTtlToDataFormat2(
   txn: WriteTransaction,
@@ -36,14 +36,14 @@ export function upgradeTtlToDataFormat2(
   const ttlState = keyTtlState(txn, key, wall)
   const hasDeadline = (keyTtlOf(txn, key)?.until ?? 0) !== 0
   const shouldConvert = (item: Item): boolean =>
-    item.generation === undefined &&
+    item.incarnation === undefined &&
     !item.isFixed &&
     (hasDeadline || item.expiry !== 0) &&
     isVisible(item, wall) &&
     !isHiddenByKeyTtl(ttlState, item) &&
     !isTombstone(item)
   if (ttlState.isExpired) return
-  const hasSubkeys = keyGenerationsWithElements(txn, key).some(
+  const hasSubkeys = keyIncarnationsWithElements(txn, key).some(
     ({ counts }) => (hasDeadline ? counts.format1Count : counts.format1WithTtlCount) > 0,
   )
   for (const name of hasSubkeys
@@ -53,7 +53,7 @@ export function upgradeTtlToDataFormat2(
     for (const item of txn.siblings(name).filter(shouldConvert)) {
       rewriteWithNewDot(txn, name, item, {
         expiry: 0,
-        lifetime: { generation: keyGenerationIdOf(item), deadline },
+        lifetime: { incarnation: keyIncarnationIdOf(item), deadline },
       })
     }
     progress.converted = name
@@ -70,15 +70,15 @@ export function upgradeTtlToDataFormat2(
  * with that key.
  */
 export function makeFormatDowngradeCommand(onBlockingKey: (key: string) => void): Command<void> {
-  let generations: KeyGeneration[] | undefined
+  let incarnations: KeyIncarnation[] | undefined
   let tombstones: Item[] | undefined
   let at = 0
   let cursor: string | undefined
   return (txn) => {
     const blockingKey =
-      generations === undefined ? findKeyBlockingDowngrade(txn.committed, txn.wall) : undefined
+      incarnations === undefined ? findKeyBlockingDowngrade(txn.committed, txn.wall) : undefined
     if (blockingKey !== undefined) return onBlockingKey(blockingKey)
-    generations ??= [...txn.committed.generations.all()]
+    incarnations ??= [...txn.committed.incarnations.all()]
     // Delete the counter tombstones whose keys are too long for format 1. Such keys exist only in
     // format 2 data, which no peer has seen. So no peer can bring the cancelled increments back.
     tombstones ??= findTombstonesOverKeyLimit(txn.committed)
@@ -87,25 +87,25 @@ export function makeFormatDowngradeCommand(onBlockingKey: (key: string) => void)
       const item = tombstones.at(-1)!
       if (txn.siblings(item.key).includes(item)) txn.replaceItems(item.key, [item])
     }
-    for (; at < generations.length; at++) {
-      const generation = generations[at]!
-      const { key, deadline, name: records } = generation
+    for (; at < incarnations.length; at++) {
+      const incarnation = incarnations[at]!
+      const { key, deadline, name: records } = incarnation
       const isExpired = deadline <= txn.wall
       const isWanted = (item: Item): boolean =>
-        generation.hasItem(item) && (item.generation !== undefined || deadline !== NEVER)
+        incarnation.hasItem(item) && (item.incarnation !== undefined || deadline !== NEVER)
       txn.step.yieldIfFull()
-      const isString = generation.subkeys === undefined && !txn.siblings(key).some(isCounterItem)
+      const isString = incarnation.subkeys === undefined && !txn.siblings(key).some(isCounterItem)
       if (
         cursor === undefined &&
         !isString &&
         !isExpired &&
         deadline !== NEVER &&
-        generation.valueCount > 0
+        incarnation.valueCount > 0
       ) {
         writeKeyTtl(
           txn,
           key,
-          { until: deadline, live: [], ended: readKeyGenerations(txn, key).ended },
+          { until: deadline, live: [], ended: readKeyIncarnations(txn, key).ended },
           deadline,
         )
       }
@@ -139,15 +139,15 @@ function isKeyTooLongToDowngrade(replica: Replica, item: Item): boolean {
   if (isKeyTooLongForDataFormat1(item.key)) return true
   if (!item.hasCounts || !isKeyTooLongForDataFormat1(encodeSubkey(userKeyOf(item.key), 't')))
     return false
-  return (replica.generations.of(item)?.deadline ?? NEVER) !== NEVER
+  return (replica.incarnations.of(item)?.deadline ?? NEVER) !== NEVER
 }
 
 /** Finds an unexpired key that data format 1 cannot represent. */
 function findKeyBlockingDowngrade(replica: Replica, wall: number): string | undefined {
   for (const item of replica.fromKey('')) {
-    const isNewType = item.generation !== undefined && isTypeTooNewToDowngrade(item)
+    const isNewType = item.incarnation !== undefined && isTypeTooNewToDowngrade(item)
     if (!isNewType && !isKeyTooLongToDowngrade(replica, item)) continue
-    if ((replica.generations.of(item)?.deadline ?? NEVER) > wall) return userKeyOf(item.key)
+    if ((replica.incarnations.of(item)?.deadline ?? NEVER) > wall) return userKeyOf(item.key)
   }
   return undefined
 }

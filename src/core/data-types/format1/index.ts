@@ -10,5 +10,5 @@ export {
   removeKeyTtl,
   removeOrphanTtl,
   cleanUpExpiredKeyTtl,
-  pickExpiryAvoidingEndedGenerations,
+  pickExpiryAvoidingEndedIncarnations,
 } from './expiry-writes.ts'

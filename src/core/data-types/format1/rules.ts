@@ -3,7 +3,7 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { GENERATION_ZERO } from '../../expiry/key-generation.ts'
+import { INCARNATION_ZERO } from '../../expiry/key-incarnation.ts'
 import { hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { keyExpiryTime, visibleKeyType } from '../read/reading.ts'
 import type { FormatRules } from '../write/format-rules.ts'
@@ -24,7 +24,7 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
   },
   putStringWithFixedTtl: (txn, key, value, until, observed) =>
     writing.replaceString(txn, key, value, { until, isFixed: true }, observed),
-  stringSiblings: writing.siblingsOfLiveKeyGenerations,
+  stringSiblings: writing.siblingsOfLiveKeyIncarnations,
   removeStrings(txn, key, items) {
     if (items.length > 0 && !isKeyTtlExpired(txn, key, txn.wall))
       writing.removeItems(txn, key, items)
@@ -74,5 +74,5 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
   },
   endReplacement: () => undefined,
 
-  generationOf: () => GENERATION_ZERO,
+  incarnationOf: () => INCARNATION_ZERO,
 }

@@ -24,12 +24,12 @@ import { counterStateOfItem, isTombstone } from '../counter/item-state.ts'
 import {
   removeKeyTtl,
   removeOrphanTtl,
-  joinOrStartKeyGeneration,
-  readKeyGenerations,
+  joinOrStartKeyIncarnation,
+  readKeyIncarnations,
   writeKeyTtl,
 } from './expiry-writes.ts'
 import {
-  isInKeyGenerations,
+  isInKeyIncarnations,
   hasFormat1Ttl,
   isKeyTtlExpired,
   keyTtlOf,
@@ -37,30 +37,30 @@ import {
 } from '../keys/ttl-subkey.ts'
 import {
   EXPIRY_MAX,
-  hasKeyGenerationId,
-  GENERATIONS_MAX,
-  encodeKeyGenerationInExpiry,
-  extractKeyGenerationIds,
+  hasKeyIncarnationId,
+  INCARNATIONS_MAX,
+  encodeKeyIncarnationInExpiry,
+  extractKeyIncarnationIds,
 } from './expiry.ts'
 import type { TtlRewriteProgress } from '../write/progress.ts'
 
 /**
  * The siblings under an internal key, without those left over from an earlier lifetime of the key.
  */
-export function siblingsOfLiveKeyGenerations(
+export function siblingsOfLiveKeyIncarnations(
   txn: WriteTransaction,
   internalKey: string,
 ): readonly Item[] {
   return withoutHiddenItems(
     txn.siblings(internalKey),
-    keyTtlState(txn, userKeyOf(internalKey), txn.wall).expiredGenerationIds,
+    keyTtlState(txn, userKeyOf(internalKey), txn.wall).expiredIncarnationIds,
   )
 }
 
 function filterUnexpiredItems(
   txn: WriteTransaction,
   internalKey: string,
-  items = siblingsOfLiveKeyGenerations(txn, internalKey),
+  items = siblingsOfLiveKeyIncarnations(txn, internalKey),
 ): Item[] {
   return items.filter((item) => shouldTreatAsUnexpired(txn, item))
 }
@@ -73,7 +73,7 @@ export function resolveCounterItemsAndTtl(
   key: string,
   internalKey: string,
 ): { items: Item[]; expiry: number } {
-  const { expiry, isNew } = joinOrStartKeyGeneration(txn, key)
+  const { expiry, isNew } = joinOrStartKeyIncarnation(txn, key)
   const items = isNew ? [] : filterUnexpiredItems(txn, internalKey)
   return { items, expiry: keyTtlOf(txn, key) === undefined ? expiryOfRegister(items) : expiry }
 }
@@ -96,17 +96,17 @@ export function replaceString(
     return dot
   }
   const visible = isKeyTtlExpired(txn, key, txn.wall) ? [] : filterUnexpiredItems(txn, key)
-  const items = observed ?? siblingsOfLiveKeyGenerations(txn, key)
+  const items = observed ?? siblingsOfLiveKeyIncarnations(txn, key)
   const minus = mergeCounterStates(visible.map(counterStateOfItem)).plus
   const counts = { plus: NO_SHARDS, minus }
   const hasTtl = hasFormat1Ttl(txn, key)
-  const { ended } = readKeyGenerations(txn, key)
+  const { ended } = readKeyIncarnations(txn, key)
   if (until === 0 || (minus.size === 0 && !hasTtl)) {
     txn.replaceItems(key, items, { value, expiry: until, isFixed, counts })
     if (hasTtl) writeKeyTtl(txn, key, { until, live: [], ended })
     return dot
   }
-  const expiry = encodeKeyGenerationInExpiry(
+  const expiry = encodeKeyIncarnationInExpiry(
     padDeadlineForTtlExtensions(txn, until),
     undefined,
     ended,
@@ -123,12 +123,12 @@ export function setField(
   subkey: string,
   value: Uint8Array,
 ): boolean {
-  const { expiry } = joinOrStartKeyGeneration(txn, key)
+  const { expiry } = joinOrStartKeyIncarnation(txn, key)
   const visible = filterUnexpiredItems(txn, subkey)
   const isNew = mergeSiblings(visible, txn.wall) === undefined
   const minus = mergeCounterStates(visible.map(counterStateOfItem)).plus
   const counts = { plus: NO_SHARDS, minus }
-  txn.replaceItems(subkey, siblingsOfLiveKeyGenerations(txn, subkey), { value, expiry, counts })
+  txn.replaceItems(subkey, siblingsOfLiveKeyIncarnations(txn, subkey), { value, expiry, counts })
   return isNew
 }
 
@@ -137,9 +137,9 @@ export function setField(
  * remove (K8 add-wins). Returns whether the member is new.
  */
 export function addMember(txn: WriteTransaction, key: string, subkey: string): boolean {
-  const { expiry } = joinOrStartKeyGeneration(txn, key)
+  const { expiry } = joinOrStartKeyIncarnation(txn, key)
   const isNew = mergeSiblings(filterUnexpiredItems(txn, subkey), txn.wall) === undefined
-  txn.replaceItems(subkey, siblingsOfLiveKeyGenerations(txn, subkey), { expiry })
+  txn.replaceItems(subkey, siblingsOfLiveKeyIncarnations(txn, subkey), { expiry })
   return isNew
 }
 
@@ -164,13 +164,13 @@ export function removeKey(txn: WriteTransaction, key: string): boolean {
   if (isKeyTtlExpired(txn, key, txn.wall)) return false
   const wasThere = visibleKeyType(txn, key, txn.wall) !== undefined
   removeAllElements(txn, key)
-  if (siblingsOfLiveKeyGenerations(txn, key).length > 0) removeItems(txn, key)
+  if (siblingsOfLiveKeyIncarnations(txn, key).length > 0) removeItems(txn, key)
   removeKeyTtl(txn, key)
   return wasThere
 }
 
 export function removeAllElements(txn: WriteTransaction, key: string): void {
-  const { expiredGenerationIds: hidden } = keyTtlState(txn, key, txn.wall)
+  const { expiredIncarnationIds: hidden } = keyTtlState(txn, key, txn.wall)
   for (const tag of PART_TAGS) {
     for (const name of txn.subkeys(key, tag)) {
       const items = withoutHiddenItems(txn.siblings(name), hidden)
@@ -186,7 +186,7 @@ export function removeAllElements(txn: WriteTransaction, key: string): void {
 export function removeItems(
   txn: WriteTransaction,
   internalKey: string,
-  items: readonly Item[] = siblingsOfLiveKeyGenerations(txn, internalKey),
+  items: readonly Item[] = siblingsOfLiveKeyIncarnations(txn, internalKey),
 ): void {
   const visible = isKeyTtlExpired(txn, userKeyOf(internalKey), txn.wall)
     ? []
@@ -225,31 +225,33 @@ export function setExpiry(
       if (!item.isFixed) rewriteWithNewDot(txn, key, item, { expiry: until })
     return true
   }
-  const { live, ended } = readKeyGenerations(txn, key)
+  const { live, ended } = readKeyIncarnations(txn, key)
   // The item that stores the TTL must not expire before any of the key's values.
   const earliestExpiry = Math.max(
     progress.expiry ?? padDeadlineForTtlExtensions(txn, until),
     ...live,
   )
   const expiry =
-    until === 0 ? 0 : encodeKeyGenerationInExpiry(earliestExpiry, progress.expiry ?? live[0], ended)
+    until === 0
+      ? 0
+      : encodeKeyIncarnationInExpiry(earliestExpiry, progress.expiry ?? live[0], ended)
   progress.expiry = expiry
-  const liveIds = extractKeyGenerationIds([...live, expiry])
-  // An item keeps its expiry only if the expiry encodes a live key generation. An item outside
-  // those generations would need a rewrite later, to hide it when the key is recreated.
+  const liveIds = extractKeyIncarnationIds([...live, expiry])
+  // An item keeps its expiry only if the expiry encodes a live key incarnation. An item outside
+  // those incarnations would need a rewrite later, to hide it when the key is recreated.
   const mayKeepExpiry = (itemExpiry: number): boolean =>
-    itemExpiry >= until && itemExpiry <= expiry && hasKeyGenerationId(itemExpiry, liveIds)
+    itemExpiry >= until && itemExpiry <= expiry && hasKeyIncarnationId(itemExpiry, liveIds)
   if (progress.isRenewed !== true) {
-    const generations = (progress.generations ??= new Set())
+    const incarnations = (progress.incarnations ??= new Set())
     const writeTtl = (): void => {
-      writeKeyTtl(txn, key, { until, live: [...live, ...generations], ended }, expiry)
-      progress.generationsNamed = generations.size
+      writeKeyTtl(txn, key, { until, live: [...live, ...incarnations], ended }, expiry)
+      progress.incarnationsNamed = incarnations.size
     }
     const beforeYield = (): void => {
       // Write the new TTL before yielding, or the key could expire under its old TTL before the
       // next commit. If the daemon then crashes, background compaction finishes updating the items'
       // expiries.
-      if (progress.generationsNamed === undefined) writeTtl()
+      if (progress.incarnationsNamed === undefined) writeTtl()
     }
     rewriteItemExpiries(
       txn,
@@ -258,12 +260,12 @@ export function setExpiry(
       (itemExpiry) => until !== 0 && mayKeepExpiry(itemExpiry),
       beforeYield,
     )
-    const listedCount = progress.generationsNamed
+    const listedCount = progress.incarnationsNamed
     if (listedCount === undefined) {
       writeTtl()
       return true
     }
-    if (generations.size > listedCount && keyTtlOf(txn, key)?.until === until) writeTtl()
+    if (incarnations.size > listedCount && keyTtlOf(txn, key)?.until === until) writeTtl()
     progress.isRenewed = true
     progress.subkey = undefined
   }
@@ -287,10 +289,10 @@ function rewriteItemExpiries(
   mayKeepExpiry: (itemExpiry: number) => boolean,
   beforeYield?: () => void,
 ): void {
-  const { expiry = 0, generations = new Set() } = progress
-  const { expiredGenerationIds: hidden } = keyTtlState(txn, key, txn.wall)
+  const { expiry = 0, incarnations = new Set() } = progress
+  const { expiredIncarnationIds: hidden } = keyTtlState(txn, key, txn.wall)
   const shouldRewrite = ({ expiry: itemExpiry }: Item): boolean =>
-    !mayKeepExpiry(itemExpiry) && !hasKeyGenerationId(itemExpiry, hidden)
+    !mayKeepExpiry(itemExpiry) && !hasKeyIncarnationId(itemExpiry, hidden)
   for (const name of iterateKeyAndSubkeys(txn, key, progress.subkey, shouldRewrite)) {
     for (const item of filterUnexpiredItems(
       txn,
@@ -301,9 +303,9 @@ function rewriteItemExpiries(
       if (txn.step.isFull()) beforeYield?.()
       txn.step.yieldIfFull()
       rewriteWithNewDot(txn, name, item, { expiry })
-      // The old expiry encodes the id of a key generation. List that generation as live in the new
+      // The old expiry encodes the id of a key incarnation. List that incarnation as live in the new
       // TTL, to override a peer's concurrent TTL that lists it as ended.
-      if (item.expiry !== 0 && generations.size < GENERATIONS_MAX) generations.add(item.expiry)
+      if (item.expiry !== 0 && incarnations.size < INCARNATIONS_MAX) incarnations.add(item.expiry)
     }
     progress.subkey = name
   }
@@ -347,8 +349,10 @@ function padDeadlineForTtlExtensions(txn: WriteTransaction, deadline: number): n
  */
 function withoutHiddenItems(
   items: readonly Item[],
-  endedGenerationIds: ReadonlySet<number>,
+  endedIncarnationIds: ReadonlySet<number>,
 ): readonly Item[] {
-  if (endedGenerationIds.size === 0 || items.length === 0) return items
-  return items.filter((item) => !isInKeyGenerations(item, endedGenerationIds) || isTombstone(item))
+  if (endedIncarnationIds.size === 0 || items.length === 0) return items
+  return items.filter(
+    (item) => !isInKeyIncarnations(item, endedIncarnationIds) || isTombstone(item),
+  )
 }

@@ -4,7 +4,7 @@
  * The replica passes in each inserted or removed item, and calls `recomputeKeyDeadlines` at the end
  * of a commit. The indexes are neither persisted nor replicated.
  */
-import { KeyGenerationIndex } from '../../expiry/key-generation-index.ts'
+import { KeyIncarnationIndex } from '../../expiry/key-incarnation-index.ts'
 import { estimateItemBytes } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { SubkeyCountIndex } from '../keys/subkey-counts.ts'
@@ -26,9 +26,9 @@ export class ReplicaIndexes {
   readonly rankIndexes = new RankIndexes()
   readonly keyCounts: KeyCounts = new KeyCounts(
     () => this.storedKeyCount,
-    (item) => this.generations.of(item),
+    (item) => this.incarnations.of(item),
   )
-  readonly generations: KeyGenerationIndex
+  readonly incarnations: KeyIncarnationIndex
   /** The number and the total size of counter tombstones. */
   readonly tombstones = { items: 0, bytes: 0 }
   readonly #primaryIndex: PrimaryIndex
@@ -42,14 +42,14 @@ export class ReplicaIndexes {
 
   constructor(primaryIndex: PrimaryIndex) {
     this.#primaryIndex = primaryIndex
-    this.generations = new KeyGenerationIndex(primaryIndex, (one) =>
+    this.incarnations = new KeyIncarnationIndex(primaryIndex, (one) =>
       this.keyCounts.invalidateKeyExpiry(one),
     )
   }
 
   /** Approximate memory of the indexes. */
   get bytes(): number {
-    return this.generations.bytes + this.rankIndexes.bytes
+    return this.incarnations.bytes + this.rankIndexes.bytes
   }
 
   /** Whether any stored item belongs to a counter or is under a subkey, such as a hash field. */
@@ -99,7 +99,7 @@ export class ReplicaIndexes {
   }
 
   recomputeKeyDeadlines(): void {
-    this.generations.recomputeDirty()
+    this.incarnations.recomputeDirty()
   }
 
   /**
@@ -118,7 +118,7 @@ export class ReplicaIndexes {
       this.tombstones.items += delta
       this.tombstones.bytes += delta * estimateItemBytes(item)
     }
-    this.generations.recordItemChange(item, delta)
+    this.incarnations.recordItemChange(item, delta)
     this.rankIndexes.recordItemChange(item, delta)
   }
 

@@ -5,7 +5,7 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { ElementCountChanges } from '../../expiry/key-generation.ts'
+import { ElementCountChanges } from '../../expiry/key-incarnation.ts'
 import type { Item } from '../../map/item.ts'
 import type { Removal } from '../../map/removal-log.ts'
 import type { Replica } from '../../map/replica.ts'
@@ -75,14 +75,16 @@ export class SubkeyChanges {
    */
   shouldNotifyOfRemoval(item: Item, expiriesNotifiedUntil: number): boolean {
     if (item.isFixed) return item.expiry > expiriesNotifiedUntil
-    const { generations } = this.#replica
+    const { incarnations } = this.#replica
     const subkey = parseSubkey(item.key)
     const isRecord = subkey?.tag === 'e'
-    const generation = isRecord ? generations.get(subkey.key, subkey.field) : generations.of(item)
+    const incarnation = isRecord
+      ? incarnations.get(subkey.key, subkey.field)
+      : incarnations.of(item)
     // Removing an item written by EXPIRE or PERSIST can only change when the values that it applies
     // to expire. If no such values are stored, watchers see no difference.
-    if (isRecord && !generation?.valueCount) return false
-    return (generation?.deadline ?? Infinity) > expiriesNotifiedUntil
+    if (isRecord && !incarnation?.valueCount) return false
+    return (incarnation?.deadline ?? Infinity) > expiriesNotifiedUntil
   }
 
   /** Updates the per-key indexes after the change was applied to the replica. */

@@ -6,7 +6,7 @@
  * and a finite expiry time. So a string without a TTL costs nothing.
  *
  * For a string or counter with a single item, the index saves memory by reusing an existing object
- * as its entry: the item if its TTL cannot be changed, and otherwise its `KeyGeneration`.
+ * as its entry: the item if its TTL cannot be changed, and otherwise its `KeyIncarnation`.
  */
 import { compareBinaryStrings } from '../../dots/bytes.ts'
 import { KIND_REGISTER, NEVER } from '../../map/item.ts'
@@ -44,14 +44,14 @@ export class KeyCounts {
   readonly dirtyKeys = new Set<string>()
   readonly rangeCounts = new KeyRangeCountIndex()
   readonly #totalStoredKeyCount: () => number
-  readonly #generationOf: (item: Item) => KeyExpiry | undefined
+  readonly #incarnationOf: (item: Item) => KeyExpiry | undefined
   /**
    * The number of stored keys per database. Slot 0 stays 0: that count is derived from the total.
    */
   readonly #storedKeyCounts = Array.from({ length: HIDDEN_DATABASE + 1 }, () => 0)
   /**
    * The expiry index entries, by key. A key is absent here if the index holds its `Item` or
-   * `KeyGeneration` directly, which saves an allocation.
+   * `KeyIncarnation` directly, which saves an allocation.
    */
   readonly #expiryByKey = new Map<string, KeyExpiry>()
   /** For each database, its keys ordered by expiry time. */
@@ -59,9 +59,9 @@ export class KeyCounts {
 
   constructor(
     totalStoredKeyCount: () => number,
-    generationOf: (item: Item) => KeyExpiry | undefined,
+    incarnationOf: (item: Item) => KeyExpiry | undefined,
   ) {
-    this.#generationOf = generationOf
+    this.#incarnationOf = incarnationOf
     this.#totalStoredKeyCount = totalStoredKeyCount
   }
 
@@ -80,12 +80,12 @@ export class KeyCounts {
   }
 
   /**
-   * Marks a key dirty and takes its `KeyGeneration` out of the expiry index. Call this before the
-   * generation's deadline changes, because the index is sorted by that deadline.
+   * Marks a key dirty and takes its `KeyIncarnation` out of the expiry index. Call this before the
+   * incarnation's deadline changes, because the index is sorted by that deadline.
    */
-  invalidateKeyExpiry(generation: KeyExpiry): void {
-    this.dirtyKeys.add(generation.key)
-    this.#removeFromExpiryIndex(generation)
+  invalidateKeyExpiry(incarnation: KeyExpiry): void {
+    this.dirtyKeys.add(incarnation.key)
+    this.#removeFromExpiryIndex(incarnation)
   }
 
   /**
@@ -96,7 +96,7 @@ export class KeyCounts {
   setKeyExpiry(key: string, expiry: number, stringItems: readonly Item[]): void {
     let reusedEntry: KeyExpiry | undefined
     for (const item of stringItems) {
-      const itemEntry = item.isFixed ? item : this.#generationOf(item)
+      const itemEntry = item.isFixed ? item : this.#incarnationOf(item)
       if (itemEntry !== undefined) this.#removeFromExpiryIndex(itemEntry)
       if (stringItems.length === 1 && itemEntry?.expiry === expiry) reusedEntry = itemEntry
     }
@@ -114,7 +114,7 @@ export class KeyCounts {
     expiryIndex.insert(entry)
   }
 
-  /** Removes an `Item` or a `KeyGeneration` from the expiry index, if the index holds it. */
+  /** Removes an `Item` or a `KeyIncarnation` from the expiry index, if the index holds it. */
   #removeFromExpiryIndex(entry: KeyExpiry): void {
     if (entry.expiry !== NEVER && !this.#expiryByKey.has(entry.key))
       this.#expiryIndexes[databaseIndexOf(entry.key)]?.delete(entry)

@@ -4,7 +4,7 @@ import type { Replica } from '../../map/replica.ts'
 import { subkeyPrefix, subkeysWithPrefix, isSubkey } from './subkeys.ts'
 import type { SubkeyTag } from './subkeys.ts'
 import type { PartTag } from '../../../api/data-types.ts'
-import type { ElementCountChange } from '../../expiry/key-generation.ts'
+import type { ElementCountChange } from '../../expiry/key-incarnation.ts'
 
 /**
  * A negative cache: for each collection type, the subkey prefix of the collection that was most
@@ -35,11 +35,11 @@ export interface MapView {
   logs(key: string, tag: SubkeyTag): readonly (readonly string[])[]
   /**
    * How this view's element counts for the key differ from the committed counts. There is one Map
-   * for each layer of changes, by key generation id.
+   * for each layer of changes, by key incarnation id.
    */
   countChanges(key: string): readonly (ReadonlyMap<string, ElementCountChange> | undefined)[]
   /**
-   * The deadlines that the key had when the snapshot was taken, by key generation id. Undefined if
+   * The deadlines that the key had when the snapshot was taken, by key incarnation id. Undefined if
    * the key has not changed since. Only snapshot views implement this.
    */
   pastDeadlines?(key: string): ReadonlyMap<string, number> | undefined

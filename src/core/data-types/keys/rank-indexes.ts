@@ -40,8 +40,8 @@ export interface ReadonlyRankIndex {
 export class RankIndex implements ReadonlyRankIndex {
   /** The internal keys of the elements that have changed since they were indexed. */
   readonly staleSubkeys = new Set<string>()
-  /** Whether each key generation (one lifetime of the key) was unexpired at the last update. */
-  unexpiredByGeneration: ReadonlyMap<string, boolean> = new Map()
+  /** Whether each key incarnation (one lifetime of the key) was unexpired at the last update. */
+  unexpiredByIncarnation: ReadonlyMap<string, boolean> = new Map()
   /**
    * The uncommitted writes that this index reflects. Each `log` lists modified elements in write
    * order (`MapView.logs`), and its first `length` entries have been applied.

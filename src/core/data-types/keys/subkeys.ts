@@ -12,11 +12,11 @@
  *
  * | tag | subkey | value |
  * |---|---|---|
- * | `e` | expiry records; the field is a key generation id | empty (`key-generation.ts`) |
+ * | `e` | expiry records; the field is a key incarnation id | empty (`key-incarnation.ts`) |
  * | `f` to `s` | an element of a collection (`api/data-types.ts`) | see its module in `types/` |
  * | `t` | TTL in data format 1 | Unix milliseconds as text; 0 for none (`format1/expiry.ts`) |
  */
-import { GENERATION_BYTES } from '../../map/item.ts'
+import { INCARNATION_BYTES } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
@@ -93,7 +93,7 @@ export function parseSubkey(internalKey: string): ParsedSubkey | undefined {
   if (tag === undefined || !internalKey.startsWith(tag, end + 1)) return undefined
   const field = internalKey.slice(end + 1 + tag.length)
   if (tag === 't' && field !== '') return undefined
-  if (tag === 'e' && field.length !== GENERATION_BYTES) return undefined
+  if (tag === 'e' && field.length !== INCARNATION_BYTES) return undefined
   const key = internalKey.slice(SUBKEY_MARKER.length, end).replaceAll(SUBKEY_MARKER, '\0')
   if (tag !== 'e' && tag !== 't') {
     lastParsed = { prefix: internalKey.slice(0, internalKey.length - field.length), key, tag }
@@ -114,7 +114,7 @@ export function prefixOfParsedSubkey(
 export function isExpiryRecordSubkey(internalKey: string): boolean {
   return (
     isSubkey(internalKey) &&
-    internalKey.at(-GENERATION_BYTES - 1) === 'e' &&
+    internalKey.at(-INCARNATION_BYTES - 1) === 'e' &&
     parseSubkey(internalKey)?.tag === 'e'
   )
 }

@@ -8,21 +8,21 @@ import { isTombstone } from '../counter/item-state.ts'
 import {
   decodeKeyTtl,
   findLatestTtl,
-  mergeKeyGenerations,
-  hasKeyGenerationId,
-  extractKeyGenerationIds,
+  mergeKeyIncarnations,
+  hasKeyIncarnationId,
+  extractKeyIncarnationIds,
 } from '../format1/expiry.ts'
 import { encodeSubkey } from './subkeys.ts'
 import type { MapView } from './map-view.ts'
 
-/** Whether a key has expired, and the ids of its expired key generations (earlier lifetimes). */
+/** Whether a key has expired, and the ids of its expired key incarnations (earlier lifetimes). */
 interface Format1TtlState {
   isExpired: boolean
-  expiredGenerationIds: ReadonlySet<number>
+  expiredIncarnationIds: ReadonlySet<number>
 }
 
 const NO_ITEMS: readonly Item[] = []
-const WITHOUT_TTL: Format1TtlState = { isExpired: false, expiredGenerationIds: new Set() }
+const WITHOUT_TTL: Format1TtlState = { isExpired: false, expiredIncarnationIds: new Set() }
 
 function ttlItemsOf(view: MapView, key: string): readonly Item[] {
   return view.hasKinds ? view.siblings(encodeSubkey(key, 't')) : NO_ITEMS
@@ -53,10 +53,10 @@ export function keyTtlState(view: MapView, key: string, wallMs: number): Format1
   const items = ttlItemsOf(view, key)
   if (items.length === 0) return WITHOUT_TTL
   const { until = 0 } = findLatestTtl(items) ?? {}
-  const { ended: over } = mergeKeyGenerations(items, wallMs)
-  const expiredGenerationIds =
-    over.length === 0 ? WITHOUT_TTL.expiredGenerationIds : extractKeyGenerationIds(over)
-  return { isExpired: until !== 0 && until <= wallMs, expiredGenerationIds }
+  const { ended: over } = mergeKeyIncarnations(items, wallMs)
+  const expiredIncarnationIds =
+    over.length === 0 ? WITHOUT_TTL.expiredIncarnationIds : extractKeyIncarnationIds(over)
+  return { isExpired: until !== 0 && until <= wallMs, expiredIncarnationIds }
 }
 
 export function isKeyTtlExpired(view: MapView, key: string, wallMs: number): boolean {
@@ -69,16 +69,19 @@ export function isKeyTtlExpired(view: MapView, key: string, wallMs: number): boo
  * lifetimes.
  */
 export function isHiddenByKeyTtl(
-  { isExpired: isKeyExpired, expiredGenerationIds }: Format1TtlState,
+  { isExpired: isKeyExpired, expiredIncarnationIds }: Format1TtlState,
   item: Item,
 ): boolean {
-  return (isKeyExpired || isInKeyGenerations(item, expiredGenerationIds)) && !isTombstone(item)
+  return (isKeyExpired || isInKeyIncarnations(item, expiredIncarnationIds)) && !isTombstone(item)
 }
 
 /**
- * Whether an item of data format 1 belongs to one of these key generations (lifetimes of a key).
- * That format encodes the generation id in the last four digits of the item's expiry time.
+ * Whether an item of data format 1 belongs to one of these key incarnations (lifetimes of a key).
+ * That format encodes the incarnation id in the last four digits of the item's expiry time.
  */
-export function isInKeyGenerations({ expiry }: Item, generationIds: ReadonlySet<number>): boolean {
-  return generationIds.size > 0 && hasKeyGenerationId(expiry, generationIds)
+export function isInKeyIncarnations(
+  { expiry }: Item,
+  incarnationIds: ReadonlySet<number>,
+): boolean {
+  return incarnationIds.size > 0 && hasKeyIncarnationId(expiry, incarnationIds)
 }

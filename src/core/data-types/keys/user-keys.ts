@@ -11,7 +11,7 @@ import { isOrderedPartTag } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import type { ParsedSubkey } from './subkeys.ts'
 import { DATABASES_PREFIX } from './databases.ts'
-import { keyGenerationsWithElements } from '../../expiry/item-expiry.ts'
+import { keyIncarnationsWithElements } from '../../expiry/item-expiry.ts'
 import {
   visibleElementsSorted,
   visibleElements,
@@ -239,7 +239,7 @@ export function countVisibleElements(
   if (
     !hasVisibleElements(
       view,
-      { key, tag, generations: keyGenerationsWithElements(view, key) },
+      { key, tag, incarnations: keyIncarnationsWithElements(view, key) },
       wallMs,
     )
   )
@@ -263,7 +263,7 @@ export function estimateElementCount(view: MapView, key: string, wallMs = -Infin
   const subkeys = view.committed.subkeyCounts.of(key)
   if (subkeys === undefined) return 0
   let items = 0
-  for (const { deadline, counts } of keyGenerationsWithElements(view, key)) {
+  for (const { deadline, counts } of keyIncarnationsWithElements(view, key)) {
     if (deadline > wallMs) items += counts.format2Count + counts.format1Count
   }
   // Take the lower of two overestimates. The item count includes every sibling of an element, and

@@ -51,9 +51,9 @@ function computeKeyExpiry(
     // Nearly every key with a TTL is a single string, or a counter with a single item.
     const isString = only.kind === KIND_REGISTER && !only.hasCounts
     const isCounter =
-      only.kind === KIND_COUNTER && only.generation !== undefined && only.expiry === 0
+      only.kind === KIND_COUNTER && only.incarnation !== undefined && only.expiry === 0
     if (other === undefined && (isString || isCounter)) {
-      return only.expiry || (replica.generations.of(only)?.deadline ?? NEVER)
+      return only.expiry || (replica.incarnations.of(only)?.deadline ?? NEVER)
     }
   }
   const view = createCommittedView(replica)
@@ -102,7 +102,7 @@ function nextConcurrentExpiry(view: MapView, key: string, afterMs: number): numb
 function maxItemExpiry(view: MapView, key: string): number {
   if (view.format > 1) return NEVER
   if (
-    view.committed.generations
+    view.committed.incarnations
       .withSubkeys(key)
       .some(({ subkeys }) => subkeys!.format1Count > subkeys!.format1WithTtlCount)
   )

@@ -7,7 +7,7 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { keyGenerationsWithElements, createUnexpiredFilter } from '../../expiry/item-expiry.ts'
+import { keyIncarnationsWithElements, createUnexpiredFilter } from '../../expiry/item-expiry.ts'
 import type { Item } from '../../map/item.ts'
 import type { MemoryCheck } from '../../map/memory-limiter.ts'
 import type { Replica } from '../../map/replica.ts'
@@ -40,8 +40,8 @@ export function getRankIndex(
   const { orders } = view.committed
   const prefix = subkeyPrefix(key, tag)
   const logs = view.logs(key, tag)
-  const unexpiredByGeneration = new Map(
-    keyGenerationsWithElements(view, key).map((one) => [one.id, one.deadline > wallMs]),
+  const unexpiredByIncarnation = new Map(
+    keyIncarnationsWithElements(view, key).map((one) => [one.id, one.deadline > wallMs]),
   )
   const isUnexpired = createUnexpiredFilter(view, key, wallMs)
   const indexElement = (target: RankIndex, name: string): void => {
@@ -53,11 +53,11 @@ export function getRankIndex(
   let index = orders.byPrefix.get(prefix)
   if (
     index === undefined ||
-    hasExpiredStateChanged(index.unexpiredByGeneration, unexpiredByGeneration) ||
+    hasExpiredStateChanged(index.unexpiredByIncarnation, unexpiredByIncarnation) ||
     !index.isValidAt(wallMs)
   ) {
     index = new RankIndex()
-    if ([...unexpiredByGeneration.values()].includes(true)) {
+    if ([...unexpiredByIncarnation.values()].includes(true)) {
       for (const name of findSubkeys(view, { key, tag }, isUnexpired)) indexElement(index, name)
     }
     const items = logs.reduce(
@@ -74,7 +74,7 @@ export function getRankIndex(
     for (const name of index.staleSubkeys) indexElement(index, name)
     index.staleSubkeys.clear()
   }
-  index.unexpiredByGeneration = unexpiredByGeneration
+  index.unexpiredByIncarnation = unexpiredByIncarnation
   index.appliedLogs = logs.map((log) => ({ log, length: log.length }))
   return index
 }
@@ -100,7 +100,7 @@ function scoreChangeTimes(items: readonly Item[], tag: PartTag): number[] {
 }
 
 /**
- * Whether any key generation (one lifetime of a key) has expired since `before`, or is unexpired
+ * Whether any key incarnation (one lifetime of a key) has expired since `before`, or is unexpired
  * again, for example after a TTL extension.
  */
 function hasExpiredStateChanged(

@@ -9,14 +9,14 @@ import { KIND_COUNTER, KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { encodeSubkey, subkeyPrefix } from '../keys/subkeys.ts'
 import {
-  keyGenerationsWithElements,
+  keyIncarnationsWithElements,
   deadlineOfItem,
   createUnexpiredFilter,
   unexpiredSiblings,
 } from '../../expiry/item-expiry.ts'
-import type { KeyGenerationSummary } from '../../expiry/item-expiry.ts'
+import type { KeyIncarnationSummary } from '../../expiry/item-expiry.ts'
 import { keyTtlOf, keyTtlState } from '../keys/ttl-subkey.ts'
-import { GENERATION_ZERO, keyGenerationIdOf } from '../../expiry/key-generation.ts'
+import { INCARNATION_ZERO, keyIncarnationIdOf } from '../../expiry/key-incarnation.ts'
 import { findSubkeysSorted, findSubkeys } from '../keys/map-view.ts'
 import type { MapView } from '../keys/map-view.ts'
 import {
@@ -87,7 +87,7 @@ export function mergeSiblings(items: readonly Item[], wallMs: number): MergedVal
   const isCounter = hasLiveIncrements(counts)
   if (register === undefined && !isCounter) return undefined
   const isFormat1 = visible.every(
-    ({ kind, generation }) => kind !== KIND_COUNTER || generation === undefined,
+    ({ kind, incarnation }) => kind !== KIND_COUNTER || incarnation === undefined,
   )
   const number = isCounter ? applyIncrementsToBase(register?.value(), counts, isFormat1) : undefined
   const registers = visible.filter(({ kind }) => kind === KIND_REGISTER)
@@ -168,17 +168,17 @@ export function visibleKeyType(view: MapView, key: string, wallMs: number): KeyT
   const string = readMergedValue(view, key, key, wallMs)
   if (string !== undefined) return string.number === undefined ? 'string' : 'counter'
   if (!view.hasKinds) return undefined
-  const generations = keyGenerationsWithElements(view, key)
+  const incarnations = keyIncarnationsWithElements(view, key)
   return COLLECTION_TYPES.find(({ tag }) =>
-    hasVisibleElements(view, { key, tag, generations }, wallMs),
+    hasVisibleElements(view, { key, tag, incarnations }, wallMs),
   )?.kind
 }
 
 /**
- * The deadline of each key generation (one lifetime of a key) that has visible values, by id. The
+ * The deadline of each key incarnation (one lifetime of a key) that has visible values, by id. The
  * key must exist.
  */
-export function visibleKeyGenerationDeadlines(
+export function visibleKeyIncarnationDeadlines(
   view: MapView,
   key: string,
   wallMs: number,
@@ -198,21 +198,21 @@ export function visibleKeyGenerationDeadlines(
       !hasLiveIncrements({ plus: counterStateOfItem(item).plus, minus })
     )
       continue
-    add(keyGenerationIdOf(item), deadlineOfItem(view, key, item))
+    add(keyIncarnationIdOf(item), deadlineOfItem(view, key, item))
   }
-  const generations = view.hasKinds ? keyGenerationsWithElements(view, key) : []
-  if (generations.length === 0) return deadlines
+  const incarnations = view.hasKinds ? keyIncarnationsWithElements(view, key) : []
+  if (incarnations.length === 0) return deadlines
   // A hash can still have stored fields after SET has overwritten it: a counter field is cancelled
   // by a tombstone, not removed. So ignore the elements' deadlines if no element is visible.
   const isTypeVisible = ({ tag }: { tag: PartTag }): boolean =>
-    hasVisibleElements(view, { key, tag, generations }, wallMs)
+    hasVisibleElements(view, { key, tag, incarnations }, wallMs)
   if (string !== undefined && !COLLECTION_TYPES.some(isTypeVisible)) return deadlines
-  for (const { id, deadline, counts } of generations) {
+  for (const { id, deadline, counts } of incarnations) {
     if (deadline > wallMs && counts.format2Count > 0) add(id, deadline)
     const mayShowFormat1 =
       counts.format1Count > 0 && (counts.format1WithTtlCount > 0 || deadline > wallMs)
     const format1Item = mayShowFormat1 ? findVisibleFormat1Element(view, key, wallMs) : undefined
-    if (format1Item !== undefined) add(GENERATION_ZERO, deadlineOfItem(view, key, format1Item))
+    if (format1Item !== undefined) add(INCARNATION_ZERO, deadlineOfItem(view, key, format1Item))
   }
   return deadlines
 }
@@ -222,7 +222,7 @@ function findVisibleFormat1Element(view: MapView, key: string, wallMs: number): 
   if (keyTtlState(view, key, wallMs).isExpired) return undefined
   const isUnexpired = createUnexpiredFilter(view, key, wallMs)
   const isWanted = (item: Item): boolean =>
-    item.generation === undefined &&
+    item.incarnation === undefined &&
     isVisible(item, wallMs) &&
     isUnexpired(item) &&
     !isTombstone(item)
@@ -247,14 +247,14 @@ export function keyExpiryTime(view: MapView, key: string, wallMs: number): numbe
     )
   }
   if (visibleKeyType(view, key, wallMs) === undefined) return 0
-  const latest = Math.max(0, ...visibleKeyGenerationDeadlines(view, key, wallMs).values())
+  const latest = Math.max(0, ...visibleKeyIncarnationDeadlines(view, key, wallMs).values())
   return latest === NEVER ? 0 : latest
 }
 
 interface CollectionRef {
   key: string
   tag: PartTag
-  generations: readonly KeyGenerationSummary[]
+  incarnations: readonly KeyIncarnationSummary[]
 }
 
 /**
@@ -266,18 +266,18 @@ export function hasVisibleElements(
   collection: CollectionRef,
   wallMs: number,
 ): boolean {
-  const { key, tag, generations } = collection
-  const isLive = ({ deadline, counts }: KeyGenerationSummary): boolean =>
+  const { key, tag, incarnations } = collection
+  const isLive = ({ deadline, counts }: KeyIncarnationSummary): boolean =>
     deadline > wallMs && counts.format2ByType[tag] > 0
-  if (generations.some(isLive)) {
+  if (incarnations.some(isLive)) {
     // An unexpired element is stored. It is visible, unless it is a counter that a tombstone has
     // cancelled. So without tombstones no scan is needed.
-    if (!BY_TAG[tag].hasCounters || generations.every(({ counts }) => counts.tombstoneCount === 0))
+    if (!BY_TAG[tag].hasCounters || incarnations.every(({ counts }) => counts.tombstoneCount === 0))
       return true
   } else {
-    const mayShowFormat1 = ({ deadline, counts }: KeyGenerationSummary): boolean =>
+    const mayShowFormat1 = ({ deadline, counts }: KeyIncarnationSummary): boolean =>
       counts.format1Count > 0 && (counts.format1WithTtlCount > 0 || deadline > wallMs)
-    if (!generations.some(mayShowFormat1) || keyTtlState(view, key, wallMs).isExpired) return false
+    if (!incarnations.some(mayShowFormat1) || keyTtlState(view, key, wallMs).isExpired) return false
   }
   const prefix = subkeyPrefix(key, tag)
   if (view.empty?.[tag] === prefix) return false
@@ -291,24 +291,24 @@ export function areAllElementsUnexpired(
   view: MapView,
   key: string,
   wallMs: number,
-  generations: readonly KeyGenerationSummary[] = keyGenerationsWithElements(view, key),
+  incarnations: readonly KeyIncarnationSummary[] = keyIncarnationsWithElements(view, key),
 ): boolean {
-  const { isExpired, expiredGenerationIds } = keyTtlState(view, key, wallMs)
+  const { isExpired, expiredIncarnationIds } = keyTtlState(view, key, wallMs)
   const earliestExpiry = view.committed.subkeyCounts.of(key)?.earliestExpiry ?? 0
-  if (isExpired || expiredGenerationIds.size > 0 || wallMs >= earliestExpiry) return false
-  return generations.every(({ deadline }) => deadline > wallMs)
+  if (isExpired || expiredIncarnationIds.size > 0 || wallMs >= earliestExpiry) return false
+  return incarnations.every(({ deadline }) => deadline > wallMs)
 }
 
 function scanForVisibleElement(
   view: MapView,
-  { key, tag, generations }: CollectionRef,
+  { key, tag, incarnations }: CollectionRef,
   wallMs: number,
 ): boolean {
   const { subkeyCounts } = view.committed
   const counts = subkeyCounts.of(key)
   const changed = view.changed(key, tag)
   const storedCount = counts?.[tag] ?? 0
-  if (counts !== undefined && areAllElementsUnexpired(view, key, wallMs, generations)) {
+  if (counts !== undefined && areAllElementsUnexpired(view, key, wallMs, incarnations)) {
     const changedCount = changed.reduce((sum, { size }) => sum + size, 0)
     if (storedCount > changedCount + (counts.doubtful?.size ?? 0)) return true
   }

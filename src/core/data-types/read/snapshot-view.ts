@@ -5,8 +5,8 @@
  */
 import { isOrderedPartTag } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
-import { keyGenerationsWithElements } from '../../expiry/item-expiry.ts'
-import { ElementCountChanges, keyGenerationIdOf } from '../../expiry/key-generation.ts'
+import { keyIncarnationsWithElements } from '../../expiry/item-expiry.ts'
+import { ElementCountChanges, keyIncarnationIdOf } from '../../expiry/key-incarnation.ts'
 import { estimateItemBytes } from '../../map/item.ts'
 import type { Format, Item } from '../../map/item.ts'
 import type { ItemChanges, Replica } from '../../map/replica.ts'
@@ -33,7 +33,7 @@ export class SnapshotView implements MapView {
   readonly #savedSiblings = new Map<string, readonly Item[]>()
   readonly #changedSubkeys = new ChangedSubkeys()
   readonly #elementCountChanges = new ElementCountChanges()
-  /** For each key changed since the snapshot, its old deadlines by key generation id. */
+  /** For each key changed since the snapshot, its old deadlines by key incarnation id. */
   readonly #savedDeadlines = new Map<string, Map<string, number>>()
   #sortedKeys: string[] = []
   #unsortedKeys: string[] = []
@@ -63,7 +63,7 @@ export class SnapshotView implements MapView {
     this.#elementCountChanges.recordItemChange(item, undoDelta)
     if (this.#savedSiblings.has(name)) return
     if (!this.#savedDeadlines.has(key)) {
-      this.#savedDeadlines.set(key, keyGenerationDeadlines(this.committed, key))
+      this.#savedDeadlines.set(key, keyIncarnationDeadlines(this.committed, key))
       this.#unsortedKeys.push(key)
     }
     const items = [...this.committed.findSiblings(name)]
@@ -116,7 +116,7 @@ export class SnapshotView implements MapView {
     if (isOrderedPartTag(tag)) return getRankIndex(this, key, tag, wallMs).size
     const currentView = createCommittedView(this.committed)
     const savedDeadlines = this.#savedDeadlines.get(key)
-    const hasExpiryChanged = keyGenerationsWithElements(currentView, key).some(
+    const hasExpiryChanged = keyIncarnationsWithElements(currentView, key).some(
       ({ id, deadline }) => deadline > wallMs !== (savedDeadlines?.get(id) ?? deadline) > wallMs,
     )
     let size = 0
@@ -157,14 +157,14 @@ export class SnapshotView implements MapView {
   }
 }
 
-/** The deadline of each key generation (one lifetime of a key) that has stored items, by id. */
-function keyGenerationDeadlines(replica: Replica, key: string): Map<string, number> {
-  const { generations } = replica
+/** The deadline of each key incarnation (one lifetime of a key) that has stored items, by id. */
+function keyIncarnationDeadlines(replica: Replica, key: string): Map<string, number> {
+  const { incarnations } = replica
   const ofStrings = replica
     .findSiblings(key)
-    .map((item) => generations.get(key, keyGenerationIdOf(item)))
+    .map((item) => incarnations.get(key, keyIncarnationIdOf(item)))
   const deadlines = new Map<string, number>()
-  for (const one of [...ofStrings, ...generations.withSubkeys(key)]) {
+  for (const one of [...ofStrings, ...incarnations.withSubkeys(key)]) {
     if (one !== undefined && one.valueCount + one.records > 0) deadlines.set(one.id, one.deadline)
   }
   return deadlines

@@ -5,8 +5,8 @@
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
 import { toBinary } from '../../dots/bytes.ts'
-import { keyGenerationsWithElements, deadlineOfItem } from '../../expiry/item-expiry.ts'
-import { keyGenerationIdOf } from '../../expiry/key-generation.ts'
+import { keyIncarnationsWithElements, deadlineOfItem } from '../../expiry/item-expiry.ts'
+import { keyIncarnationIdOf } from '../../expiry/key-incarnation.ts'
 import { KIND_COUNTER } from '../../map/item.ts'
 import { hasOnlyCounterShardsOf } from '../keys/subkey-items.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
@@ -68,7 +68,7 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
 function tryFastIncrement(txn: WriteTransaction, key: string, by: bigint): bigint | undefined {
   const items = txn.siblings(key)
   const [item] = items
-  if (items.length !== 1 || item?.generation === undefined || item.expiry !== 0) return undefined
+  if (items.length !== 1 || item?.incarnation === undefined || item.expiry !== 0) return undefined
   const before = counterStateOfItem(item)
   if (
     !hasOnlyCounterShardsOf(item, txn.localPeerHash) ||
@@ -77,13 +77,13 @@ function tryFastIncrement(txn: WriteTransaction, key: string, by: bigint): bigin
   )
     return undefined
   const deadline = deadlineOfItem(txn, key, item)
-  if (deadline <= txn.wall || keyGenerationsWithElements(txn, key).length > 0) return undefined
+  if (deadline <= txn.wall || keyIncarnationsWithElements(txn, key).length > 0) return undefined
   const value = counterValue(before) + by
   if (counterFloatPart(before) !== undefined || !fitsInt64(value) || !fitsInt64(by))
     return undefined
   const counts = computeIncrementedState(txn, key, before, { sum: by })
   if (counts.plus.size > SHARDS_PER_DAEMON_MAX) return undefined
-  const lifetime = { generation: keyGenerationIdOf(item), deadline }
+  const lifetime = { incarnation: keyIncarnationIdOf(item), deadline }
   txn.replaceItems(key, items, { kind: KIND_COUNTER, counts, isIncrement: true, lifetime })
   return value
 }

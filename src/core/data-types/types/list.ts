@@ -103,7 +103,7 @@ export function pushElements(
   const { start, isTimed } = makeElementIdPrefix(txn, end, ranks && elementAtEnd(ranks, end)?.field)
   let lifetime = chooseKeyLifetime(txn, key, exists)
   for (const [at, value] of values.entries()) {
-    // The first element has created the key. The other elements must join that key generation (one
+    // The first element has created the key. The other elements must join that key incarnation (one
     // lifetime of a key), so that all share one TTL.
     if (at === 1 && !exists) lifetime = chooseKeyLifetime(txn, key, true)
     const counter = end === 'right' ? BigInt(txn.nextCounter) : UINT64_MAX - BigInt(txn.nextCounter)

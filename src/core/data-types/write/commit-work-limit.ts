@@ -138,8 +138,8 @@ export class CommitWorkLimit {
       throw new RefusedWrite('WRITE_TOO_LARGE', message)
     }
     if (item !== undefined) this.#work += item.hasCounts ? 5 : 3
-    // Deleting a string with a TTL costs more, because its key generation is removed with it.
-    else this.#work += gone[0]!.generation !== undefined && parseSubkey(name) === undefined ? 3 : 1
+    // Deleting a string with a TTL costs more, because its key incarnation is removed with it.
+    else this.#work += gone[0]!.incarnation !== undefined && parseSubkey(name) === undefined ? 3 : 1
   }
 }
 

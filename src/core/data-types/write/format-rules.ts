@@ -98,10 +98,10 @@ export interface FormatRules<Txn> {
   endReplacement(txn: Txn, key: string): void
 
   /**
-   * The id of the key generation (one lifetime of a key) to which an item belongs. Writes never
-   * merge items of different generations.
+   * The id of the key incarnation (one lifetime of a key) to which an item belongs. Writes never
+   * merge items of different incarnations.
    */
-  generationOf(item: Item): string
+  incarnationOf(item: Item): string
   /** Whether the background compaction of counters and TTLs may rewrite this key's items now. */
   mayCompact(txn: Txn, key: string): boolean
 }

@@ -1,6 +1,6 @@
 /**
- * Writes in data format 2, the current format. Every value belongs to a key generation (one
- * lifetime of a key). EXPIRE stores a generation's new deadline in a separate item, the expiry
+ * Writes in data format 2, the current format. Every value belongs to a key incarnation (one
+ * lifetime of a key). EXPIRE stores an incarnation's new deadline in a separate item, the expiry
  * record, and so rewrites no values.
  *
  * A key can still have items and a TTL in data format 1, from before the fleet was upgraded. Writes
@@ -9,16 +9,16 @@
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
 import {
-  keyGenerationsWithElements,
+  keyIncarnationsWithElements,
   createUnexpiredFilter,
   unexpiredSiblings,
 } from '../../expiry/item-expiry.ts'
 import {
-  GENERATION_ZERO,
-  keyGenerationIdOf,
+  INCARNATION_ZERO,
+  keyIncarnationIdOf,
   expiryRecordSubkey,
-} from '../../expiry/key-generation.ts'
-import { KIND_EXPIRY_RECORD, NEVER, newKeyLifetime, OWN_GENERATION } from '../../map/item.ts'
+} from '../../expiry/key-incarnation.ts'
+import { KIND_EXPIRY_RECORD, NEVER, newKeyLifetime, OWN_INCARNATION } from '../../map/item.ts'
 import type { Dot, Item, KeyLifetime } from '../../map/item.ts'
 import { subkeyPrefix } from '../keys/subkeys.ts'
 import { findSubkeys } from '../keys/map-view.ts'
@@ -30,13 +30,13 @@ import { hasFormat1Ttl } from '../keys/ttl-subkey.ts'
 import {
   upgradeTtlToDataFormat2,
   removeKeyTtl,
-  pickExpiryAvoidingEndedGenerations,
+  pickExpiryAvoidingEndedIncarnations,
 } from '../format1/index.ts'
 import {
   hasVisibleValue,
   visibleKeyType,
   readMergedValue,
-  visibleKeyGenerationDeadlines,
+  visibleKeyIncarnationDeadlines,
 } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
@@ -65,7 +65,7 @@ export const FORMAT_2: FormatRules<WriteTransaction> = {
   putReplacementMember,
   removeReplacedItems: removeItems,
   endReplacement: removeKeyTtl,
-  generationOf: keyGenerationIdOf,
+  incarnationOf: keyIncarnationIdOf,
   mayCompact: () => true,
 }
 
@@ -80,11 +80,11 @@ function putString(
     until === 'keep'
       ? chooseKeyLifetime(txn, key, visibleKeyType(txn, key, txn.wall) !== undefined)
       : newKeyLifetime(until)
-  // A string without a TTL normally omits the key generation id. The exception is a key that still
+  // A string without a TTL normally omits the key incarnation id. The exception is a key that still
   // has a TTL from data format 1. That TTL applies to items without an id, so it could hide the new
   // string.
   const isPlain =
-    lifetime.generation === OWN_GENERATION &&
+    lifetime.incarnation === OWN_INCARNATION &&
     lifetime.deadline === NEVER &&
     !hasFormat1Ttl(txn, key)
   return putStringItem(txn, key, isPlain ? { value } : { value, lifetime }, observed)
@@ -92,7 +92,7 @@ function putString(
 
 /**
  * Writes a string whose TTL can never be changed. So the item simply carries its own expiry time,
- * and needs no key generation (E18 fixed-ttl).
+ * and needs no key incarnation (E18 fixed-ttl).
  */
 function putStringWithFixedTtl(
   txn: WriteTransaction,
@@ -102,7 +102,7 @@ function putStringWithFixedTtl(
   observed?: readonly Item[],
 ): Dot {
   const expiry = hasFormat1Ttl(txn, key)
-    ? pickExpiryAvoidingEndedGenerations(txn, key, until)
+    ? pickExpiryAvoidingEndedIncarnations(txn, key, until)
     : until
   return putStringItem(txn, key, { value, expiry, isFixed: true }, observed)
 }
@@ -132,29 +132,29 @@ function addElement(
 }
 
 /**
- * Chooses the key generation (one lifetime of a key) and the deadline for a new value. A write to a
- * missing key starts a new generation. Concurrent creations can leave a key with several unexpired
- * generations; the write then joins the one that expires last (E1 generation-per-value).
+ * Chooses the key incarnation (one lifetime of a key) and the deadline for a new value. A write to a
+ * missing key starts a new incarnation. Concurrent creations can leave a key with several unexpired
+ * incarnations; the write then joins the one that expires last (E1 incarnation-per-value).
  */
 export function chooseKeyLifetime(
   txn: WriteTransaction,
   key: string,
   keyExists: boolean,
 ): KeyLifetime {
-  let best = { generation: OWN_GENERATION, deadline: 0 }
-  for (const [generation, deadline] of keyExists
-    ? visibleKeyGenerationDeadlines(txn, key, txn.wall)
+  let best = { incarnation: OWN_INCARNATION, deadline: 0 }
+  for (const [incarnation, deadline] of keyExists
+    ? visibleKeyIncarnationDeadlines(txn, key, txn.wall)
     : []) {
     const isLater =
-      deadline === best.deadline ? generation > best.generation : deadline > best.deadline
-    if (isLater) best = { generation, deadline }
+      deadline === best.deadline ? incarnation > best.incarnation : deadline > best.deadline
+    if (isLater) best = { incarnation, deadline }
   }
-  return best.generation === OWN_GENERATION ? newKeyLifetime(0) : best
+  return best.incarnation === OWN_INCARNATION ? newKeyLifetime(0) : best
 }
 
 /**
  * The items of an element that a write to that element supersedes. Expired items stay, because a
- * peer may have extended their TTL (E1 generation-per-value).
+ * peer may have extended their TTL (E1 incarnation-per-value).
  */
 function unexpiredItems(txn: WriteTransaction, key: string, subkey: string): readonly Item[] {
   const items = txn.siblings(subkey)
@@ -171,9 +171,9 @@ export function putElement(
   const lifetime = getCachedElementWrite(txn, key)?.lifetime ?? chooseKeyLifetime(txn, key, exists)
   const gone = replaceWithTombstones(txn, key, name, unexpiredItems(txn, key, name))
   txn.replaceItems(name, gone, value === undefined ? { lifetime } : { value, lifetime })
-  // `OWN_GENERATION` cannot be cached, because it is only a placeholder for a new id. Neither can
-  // `GENERATION_ZERO`, because its deadline can change whenever a data format 1 item is replaced.
-  if (lifetime.generation === OWN_GENERATION || lifetime.generation === GENERATION_ZERO) return
+  // `OWN_INCARNATION` cannot be cached, because it is only a placeholder for a new id. Neither can
+  // `INCARNATION_ZERO`, because its deadline can change whenever a data format 1 item is replaced.
+  if (lifetime.incarnation === OWN_INCARNATION || lifetime.incarnation === INCARNATION_ZERO) return
   txn.lastElementWrite = { key, kind, lifetime, next: txn.nextCounter }
 }
 
@@ -200,10 +200,10 @@ function putReplacementMember(
     gone,
     value === undefined ? { lifetime } : { value, lifetime },
   )!
-  // The first member written starts a new key generation. Return its id, so that the other members
+  // The first member written starts a new key incarnation. Return its id, so that the other members
   // of the result join it.
-  if (lifetime.generation !== OWN_GENERATION) return lifetime
-  return { ...lifetime, generation: keyGenerationIdOf(item) }
+  if (lifetime.incarnation !== OWN_INCARNATION) return lifetime
+  return { ...lifetime, incarnation: keyIncarnationIdOf(item) }
 }
 
 function resolveCounterItemsAndTtl(
@@ -214,7 +214,7 @@ function resolveCounterItemsAndTtl(
   const items = selectCounterItemsToMerge(
     txn,
     unexpiredSiblingsForWrite(txn, key, name),
-    lifetime.generation,
+    lifetime.incarnation,
   )
   // Do not supersede the tombstones of counter resets. The new item expires with the key, and the
   // record of a reset must last longer (E5 standalone-tombstone).
@@ -241,7 +241,7 @@ function removeKey(txn: WriteTransaction, key: string): boolean {
 
 /** Removes all elements of a key, and any TTL that the key has in data format 1. May yield. */
 function removeAllElements(txn: WriteTransaction, key: string): void {
-  if (keyGenerationsWithElements(txn, key).length > 0) {
+  if (keyIncarnationsWithElements(txn, key).length > 0) {
     const { subkeyCounts } = txn.committed
     // Resume from a cursor, so that a multi-commit delete does not rescan its own tombstones in
     // every commit.
@@ -268,7 +268,7 @@ function removeElementsOfType(
   { key, tag, after }: { key: string; tag: PartTag; after?: string },
   isMultiCommit: boolean,
 ): void {
-  const hasValues = keyGenerationsWithElements(txn, key).some(
+  const hasValues = keyIncarnationsWithElements(txn, key).some(
     ({ counts }) => counts.format2ByType[tag] > 0 || counts.format1Count > 0,
   )
   if (!hasValues) return
@@ -300,7 +300,7 @@ export function removeItems(
 /**
  * EXPIRE and PERSIST: stores the new deadline in an expiry record, without rewriting the values (E2
  * expiry-record). If several daemons created the key concurrently, it has several lifetimes (key
- * generations), and each gets its own record.
+ * incarnations), and each gets its own record.
  */
 function setExpiry(
   txn: WriteTransaction,
@@ -316,8 +316,8 @@ function setExpiry(
     }
     if (deadline <= txn.wall) progress.isDelete = true
     else {
-      for (const generation of visibleKeyGenerationDeadlines(txn, key, txn.wall).keys()) {
-        writeExpiryRecord(txn, key, { generation, deadline })
+      for (const incarnation of visibleKeyIncarnationDeadlines(txn, key, txn.wall).keys()) {
+        writeExpiryRecord(txn, key, { incarnation, deadline })
       }
     }
     progress.hasRecords = true
@@ -328,6 +328,6 @@ function setExpiry(
 }
 
 export function writeExpiryRecord(txn: WriteTransaction, key: string, lifetime: KeyLifetime): void {
-  const name = expiryRecordSubkey(key, lifetime.generation)
+  const name = expiryRecordSubkey(key, lifetime.incarnation)
   txn.replaceItems(name, txn.siblings(name), { kind: KIND_EXPIRY_RECORD, lifetime })
 }

@@ -8,8 +8,8 @@ import { KIND_COUNTER, KIND_EXPIRY_RECORD, KIND_REGISTER } from '../../map/item.
 import type { Item, KeyLifetime } from '../../map/item.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
 import type { NewItem, Command, WriteTransaction } from './transaction.ts'
-import { isInKeyGenerations, keyTtlState } from '../keys/ttl-subkey.ts'
-import { GENERATION_ZERO, keyGenerationIdOf } from '../../expiry/key-generation.ts'
+import { isInKeyIncarnations, keyTtlState } from '../keys/ttl-subkey.ts'
+import { INCARNATION_ZERO, keyIncarnationIdOf } from '../../expiry/key-incarnation.ts'
 import type { CounterState } from '../counter/shards.ts'
 import { counterStateOfItem } from '../counter/item-state.ts'
 
@@ -55,14 +55,16 @@ export function rewriteWithNewDot(
 }
 
 /**
- * The key generation and deadline for a rewritten copy of `item`. The copy must stay in the item's
- * generation, so that the same TTL applies to it (E1 generation-per-value). Undefined for an item
- * in data format 1 that needs no explicit generation.
+ * The key incarnation and deadline for a rewritten copy of `item`. The copy must stay in the item's
+ * incarnation, so that the same TTL applies to it (E1 incarnation-per-value). Undefined for an item
+ * in data format 1 that needs no explicit incarnation.
  */
 export function keyLifetimeForRewrite(txn: WriteTransaction, item: Item): KeyLifetime | undefined {
   const isImplied =
-    item.generation === undefined && txn.rules.generationOf(item) === GENERATION_ZERO
-  return isImplied ? undefined : { generation: keyGenerationIdOf(item), deadline: item.deadline() }
+    item.incarnation === undefined && txn.rules.incarnationOf(item) === INCARNATION_ZERO
+  return isImplied
+    ? undefined
+    : { incarnation: keyIncarnationIdOf(item), deadline: item.deadline() }
 }
 
 /**
@@ -75,15 +77,15 @@ function findDuplicateSiblings(
   item: Item,
   siblings: readonly Item[],
 ): Item[] {
-  const { expiredGenerationIds: hidden } = keyTtlState(txn, userKeyOf(item.key), txn.wall)
+  const { expiredIncarnationIds: hidden } = keyTtlState(txn, userKeyOf(item.key), txn.wall)
   const { value, tallies = NO_BYTES } = item.content()
   return siblings.filter((one) => {
     if (one === item) return true
     if (one.kind !== item.kind || one.ms !== item.ms) return false
-    if (txn.rules.generationOf(one) !== txn.rules.generationOf(item)) return false
+    if (txn.rules.incarnationOf(one) !== txn.rules.incarnationOf(item)) return false
     if (
       one.deadline() !== item.deadline() ||
-      isInKeyGenerations(one, hidden) !== isInKeyGenerations(item, hidden)
+      isInKeyIncarnations(one, hidden) !== isInKeyIncarnations(item, hidden)
     )
       return false
     const content = one.content()

@@ -6,11 +6,11 @@
  * Therefore new members are written first, and old ones are removed last (K17 write-before-remove).
  *
  * The new members start a new lifetime of the key, so the old TTL does not apply to them
- * (E1 generation-per-value).
+ * (E1 incarnation-per-value).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { keyGenerationsWithElements } from '../../expiry/item-expiry.ts'
+import { keyIncarnationsWithElements } from '../../expiry/item-expiry.ts'
 import { newKeyLifetime } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { encodeSubkey, subkeyPrefix } from '../keys/subkeys.ts'
@@ -176,9 +176,9 @@ class KeyReplacement {
   }
 
   #hasElementsToReplace(txn: WriteTransaction, tag: PartTag): boolean {
-    return keyGenerationsWithElements(txn, this.#key).some(
+    return keyIncarnationsWithElements(txn, this.#key).some(
       ({ id, counts }) =>
-        id !== this.#lifetime.generation && counts.format2ByType[tag] + counts.format1Count > 0,
+        id !== this.#lifetime.incarnation && counts.format2ByType[tag] + counts.format1Count > 0,
     )
   }
 

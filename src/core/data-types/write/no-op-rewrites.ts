@@ -6,7 +6,7 @@
 import { toBinary } from '../../dots/bytes.ts'
 import type { Item } from '../../map/item.ts'
 import { isNonStringItem, isExpiryRecordSubkey } from '../keys/subkeys.ts'
-import { keyGenerationIdOf } from '../../expiry/key-generation.ts'
+import { keyIncarnationIdOf } from '../../expiry/key-incarnation.ts'
 import { counterFloatPart } from '../counter/shards.ts'
 import { hasVisibleValue, mergeSiblings } from '../read/reading.ts'
 import type { MergedValue } from '../read/reading.ts'
@@ -35,19 +35,19 @@ export function findKeysRewrittenWithSameValue(change: ChangeView): ReadonlySet<
       mergeSiblings(before, change.wall),
       mergeSiblings(after, change.wall),
     )
-    if (isSameValue && isSingleKeyGeneration([...before, ...after])) rewritten.add(key)
+    if (isSameValue && isSingleKeyIncarnation([...before, ...after])) rewritten.add(key)
   }
   return rewritten
 }
 
 /**
- * Whether all items belong to the same key generation (one lifetime of a key). Generations expire
- * separately, so comparing values across generations could mistake an expired value for a visible
+ * Whether all items belong to the same key incarnation (one lifetime of a key). Incarnations expire
+ * separately, so comparing values across incarnations could mistake an expired value for a visible
  * one.
  */
-function isSingleKeyGeneration(items: readonly Item[]): boolean {
-  const withGeneration = items.filter(({ generation }) => generation !== undefined)
-  return new Set(withGeneration.map(keyGenerationIdOf)).size <= 1
+function isSingleKeyIncarnation(items: readonly Item[]): boolean {
+  const withIncarnation = items.filter(({ incarnation }) => incarnation !== undefined)
+  return new Set(withIncarnation.map(keyIncarnationIdOf)).size <= 1
 }
 
 function areMergedValuesEqual(a: MergedValue | undefined, b: MergedValue | undefined): boolean {

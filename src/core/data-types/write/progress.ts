@@ -16,16 +16,16 @@ export interface TtlRewriteProgress {
   /** The cursor for resuming: the last internal key whose items were given the new expiry. */
   subkey?: string | undefined
   /**
-   * The old expiry times of the rewritten items. Data format 1 encodes a key generation id in each
-   * expiry time. The new TTL item stores these ids, to tell peers that those generations have not
+   * The old expiry times of the rewritten items. Data format 1 encodes a key incarnation id in each
+   * expiry time. The new TTL item stores these ids, to tell peers that those incarnations have not
    * expired.
    */
-  generations?: Set<number>
+  incarnations?: Set<number>
   /**
-   * The size of `generations` when the new TTL was last written; absent before the first write. If
+   * The size of `incarnations` when the new TTL was last written; absent before the first write. If
    * the set has grown since, the TTL is written again.
    */
-  generationsNamed?: number
+  incarnationsNamed?: number
   /**
    * Whether the first pass of rewriting the items' expiry times is done. A second pass then
    * rewrites the items that other writers added in the meantime.

@@ -4,7 +4,7 @@
  * RENAME normally clears the destination first. After a crash, that would lose the elements already
  * moved. So a retried RENAME that finds the marker keeps the destination.
  *
- * The marker stores the generation ids of both keys. A key gets a new id whenever it is recreated,
+ * The marker stores the incarnation ids of both keys. A key gets a new id whenever it is recreated,
  * so recreating either key invalidates the marker.
  *
  * The marker is stored under the source key, as a counter tombstone that cancels nothing. Older
@@ -14,26 +14,26 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
-import { GENERATION_ZERO } from '../../expiry/key-generation.ts'
-import { GENERATION_BYTES, KIND_COUNTER } from '../../map/item.ts'
+import { INCARNATION_ZERO } from '../../expiry/key-incarnation.ts'
+import { INCARNATION_BYTES, KIND_COUNTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { newTombstoneExpiry } from '../keys/subkey-items.ts'
 import { isTombstone } from '../counter/item-state.ts'
 import { NO_SHARDS, shardId } from '../counter/shards.ts'
-import { visibleKeyGenerationDeadlines } from '../read/reading.ts'
+import { visibleKeyIncarnationDeadlines } from '../read/reading.ts'
 import type { WriteTransaction } from './transaction.ts'
 
 /** Whether an interrupted RENAME has already moved part of `from` to `to`. */
 export function isRenameUnfinished(txn: WriteTransaction, from: string, to: string): boolean {
   return findUnfinishedRenameMarkers(txn, from).some((marker) => {
-    const generationIds = decodeRenameMarker(marker)
-    const hasVisibleGeneration = (key: string, generations: string[]): boolean =>
-      [...visibleKeyGenerationDeadlines(txn, key, txn.wall).keys()].some((id) =>
-        generations.includes(id),
+    const incarnationIds = decodeRenameMarker(marker)
+    const hasVisibleIncarnation = (key: string, incarnations: string[]): boolean =>
+      [...visibleKeyIncarnationDeadlines(txn, key, txn.wall).keys()].some((id) =>
+        incarnations.includes(id),
       )
     return (
-      hasVisibleGeneration(to, generationIds.slice(0, 1)) &&
-      hasVisibleGeneration(from, generationIds.slice(1))
+      hasVisibleIncarnation(to, incarnationIds.slice(0, 1)) &&
+      hasVisibleIncarnation(from, incarnationIds.slice(1))
     )
   })
 }
@@ -44,11 +44,11 @@ export function isRenameUnfinished(txn: WriteTransaction, from: string, to: stri
  * the lifetimes of a key.
  */
 export function markRenameUnfinished(txn: WriteTransaction, from: string, to: string): void {
-  const [target] = visibleKeyGenerationDeadlines(txn, to, txn.wall).keys()
-  if (target === undefined || target === GENERATION_ZERO || isRenameUnfinished(txn, from, to))
+  const [target] = visibleKeyIncarnationDeadlines(txn, to, txn.wall).keys()
+  if (target === undefined || target === INCARNATION_ZERO || isRenameUnfinished(txn, from, to))
     return
   const value = fromBinary(
-    [target, ...visibleKeyGenerationDeadlines(txn, from, txn.wall).keys()].join(''),
+    [target, ...visibleKeyIncarnationDeadlines(txn, from, txn.wall).keys()].join(''),
   )
   if (value.length > txn.limits.valueBytes) return
   // The tombstone needs one counter shard, here with a sum of 0. Without any counter state, reads
@@ -82,10 +82,10 @@ function findUnfinishedRenameMarkers(txn: WriteTransaction, key: string): Item[]
   return txn.siblings(key).filter((item) => isTombstone(item) && item.value().length > 0)
 }
 
-/** Returns the key generation ids in a RENAME marker: the destination's, then the source's. */
+/** Returns the key incarnation ids in a RENAME marker: the destination's, then the source's. */
 function decodeRenameMarker(marker: Item): string[] {
   const ids = toBinary(marker.value())
-  return Array.from({ length: ids.length / GENERATION_BYTES }, (_, at) =>
-    ids.slice(at * GENERATION_BYTES, (at + 1) * GENERATION_BYTES),
+  return Array.from({ length: ids.length / INCARNATION_BYTES }, (_, at) =>
+    ids.slice(at * INCARNATION_BYTES, (at + 1) * INCARNATION_BYTES),
   )
 }

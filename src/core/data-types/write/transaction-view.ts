@@ -4,8 +4,8 @@
  *
  * The view never modifies the lower two layers, so a rejected write leaves no trace.
  */
-import { ElementCountChanges } from '../../expiry/key-generation.ts'
-import type { ElementCountChange } from '../../expiry/key-generation.ts'
+import { ElementCountChanges } from '../../expiry/key-incarnation.ts'
+import type { ElementCountChange } from '../../expiry/key-incarnation.ts'
 import type { Change } from '../../map/change.ts'
 import type { OrderGuarantee } from '../../order/watermarks.ts'
 import { compareWinnerFirst } from '../../map/item.ts'
@@ -130,7 +130,7 @@ export class TransactionView implements MapView {
     ].filter((log) => log !== undefined)
   }
 
-  /** The uncommitted changes to the key's element counts, by key generation id. */
+  /** The uncommitted changes to the key's element counts, by key incarnation id. */
   countChanges(key: string): readonly (ReadonlyMap<string, ElementCountChange> | undefined)[] {
     return [this.#change.subkeys.elementCountChanges.forKey(key), this.#countChanges.forKey(key)]
   }

@@ -84,7 +84,7 @@ export interface NewItem {
   expiry?: number
   /** Whether `expiry` is a fixed TTL, which no later command can change. */
   isFixed?: boolean
-  /** The key generation that the item belongs to, and its deadline. Absent in data format 1. */
+  /** The key incarnation that the item belongs to, and its deadline. Absent in data format 1. */
   lifetime?: KeyLifetime
   counts?: CounterState
   /** Whether `counts` includes a new increment by this process (K7 shard-continuity). */

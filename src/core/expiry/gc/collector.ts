@@ -22,10 +22,10 @@ import type { Peer } from '../../peers/peer.ts'
 import type { MapPolicy } from '../../policy.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
-import type { GarbageSize } from '../key-generation-index.ts'
-import { keyGenerationIdToDot } from '../key-generation.ts'
+import type { GarbageSize } from '../key-incarnation-index.ts'
+import { keyIncarnationIdToDot } from '../key-incarnation.ts'
 import { ExpiryConfirmations, isExpiryConfirmed } from './confirmations.ts'
-import { makeDeleteKeyGenerationsCommand } from './write-commands.ts'
+import { makeDeleteKeyIncarnationsCommand } from './write-commands.ts'
 import { GarbageEvictor } from './eviction.ts'
 import type { EvictionScope, GarbageEvictorHost } from './eviction.ts'
 import { IsolatedGroup } from './isolated-group.ts'
@@ -37,7 +37,7 @@ import type { GcRoundHost } from './round.ts'
 import {
   highestDotsAbsentMembersMayKnow,
   GARBAGE_HIGH_FRACTION,
-  selectKeyGenerationsToDelete,
+  selectKeyIncarnationsToDelete,
   dropParticipantsWithSlowClocks,
   findGarbage,
 } from './deletion-rules.ts'
@@ -153,8 +153,8 @@ export class GarbageCollector {
   }
 
   garbageState(wall: number): GarbageState {
-    const { generations } = this.#host.replica
-    const oldest = generations.iterateGarbage(wall).next().value
+    const { incarnations } = this.#host.replica
+    const oldest = incarnations.iterateGarbage(wall).next().value
     const waitsFor = []
     for (const { isReachable, record } of this.#host.options.members?.expected() ?? []) {
       const { peer, name } = record
@@ -163,7 +163,7 @@ export class GarbageCollector {
       if (confirmation?.hasSameMemberList !== true || !isExpiryConfirmed(confirmation, oldest))
         waitsFor.push({ peer, name })
     }
-    return { ...generations.garbageSize(wall), waitsFor }
+    return { ...incarnations.garbageSize(wall), waitsFor }
   }
 
   /**
@@ -232,10 +232,10 @@ export class GarbageCollector {
    */
   onCommitted(change: Change): void {
     const { replica } = this.#host
-    const { generations, memory } = replica
-    if (!generations.hasDeadlinesOrGarbage || this.#wantsOnDemandRound || this.#isRoundRunning)
+    const { incarnations, memory } = replica
+    if (!incarnations.hasDeadlinesOrGarbage || this.#wantsOnDemandRound || this.#isRoundRunning)
       return
-    const { bytes } = generations.garbageSize(change.wall)
+    const { bytes } = incarnations.garbageSize(change.wall)
     if (bytes === 0) return
     this.#wantsOnDemandRound =
       bytes - this.#garbageLeftBytes > GARBAGE_HIGH_FRACTION * memory.capacity
@@ -243,7 +243,7 @@ export class GarbageCollector {
     for (const item of change.added) {
       if (this.#wantsOnDemandRound || item.actor !== actor) continue
       this.#wantsOnDemandRound = this.#hasTooManyExpiredItems(
-        generations.of(item)?.key,
+        incarnations.of(item)?.key,
         change.wall,
       )
     }
@@ -254,9 +254,9 @@ export class GarbageCollector {
     const { replica } = this.#host
     const strings = replica.isAlone({ key }) ? [] : replica.siblings(key)
     const expired = strings.filter(
-      (item) => (replica.generations.of(item)?.deadline ?? Infinity) <= wall,
+      (item) => (replica.incarnations.of(item)?.deadline ?? Infinity) <= wall,
     )
-    const collections = replica.generations
+    const collections = replica.incarnations
       .withSubkeys(key)
       .filter(({ deadline }) => deadline <= wall)
     return (
@@ -308,7 +308,7 @@ export class GarbageCollector {
       this.#evictIfMemoryIsShort()
     if (this.#isRoundRunning) return
     const interval = gcIntervalMs(options)
-    if (!replica.generations.hasDeadlinesOrGarbage) {
+    if (!replica.incarnations.hasDeadlinesOrGarbage) {
       this.#periodicRoundAt = undefined
       this.#reconnectRoundAt = Infinity
       this.#wantsOnDemandRound = false
@@ -359,7 +359,7 @@ export class GarbageCollector {
       )
     }
     if (changes.reconnectedPeers.length === 0 || options.metered === true) return
-    if (replica.generations.garbageSize(wall).items === 0) return
+    if (replica.incarnations.garbageSize(wall).items === 0) return
     // A member has reconnected, and can now confirm expired keys. Only the daemon that runs a GC
     // round gets the confirmation, and that daemon may go offline. So several daemons each run a
     // round: the member's neighbours, and every daemon with an inbound connection
@@ -406,7 +406,7 @@ export class GarbageCollector {
     this.#overlapsOtherRound ||= this.#isRoundRunning
     this.#pauseUntil = this.#onDemandBackoffUntil = mono + ROUND_PAUSE_MS
     if (!this.#isAnyMemberUnreachable()) this.#reconnectRoundAt = Infinity
-    this.#garbageLeftBytes = replica.generations.garbageSize(wall).bytes
+    this.#garbageLeftBytes = replica.incarnations.garbageSize(wall).bytes
     this.#memberListRevision = options.members?.revision ?? -1
     this.#absentMembers = new Set()
   }
@@ -455,7 +455,7 @@ export class GarbageCollector {
   #startGcRound(maySkipMeteredLinks: boolean): void {
     const { replica, options, clock } = this.#host
     const id = toBinary(options.random.bytes(ECHO_ID_BYTES))
-    const { version } = replica.generations
+    const { version } = replica.incarnations
     const { jumpCount: jumps } = clock
     this.#isRoundRunning = true
     this.#memberListRevision = options.members?.revision ?? -1
@@ -471,7 +471,7 @@ export class GarbageCollector {
           present.map(({ peer }) => peer),
         )
       const candidates = this.#findGcCandidates(version, present, hasAllMembers)
-      const { safe, forced } = selectKeyGenerationsToDelete(
+      const { safe, forced } = selectKeyIncarnationsToDelete(
         candidates,
         attendance,
         options.settings.expiry,
@@ -479,7 +479,7 @@ export class GarbageCollector {
       if (safe.length + forced.length === 0) return this.#finishGcRound(0, idleMs, hasAllMembers)
       this.#forcedGcMark.raiseToCover(forced)
       this.#host.submitCommand(
-        makeDeleteKeyGenerationsCommand([...safe, ...forced], version),
+        makeDeleteKeyIncarnationsCommand([...safe, ...forced], version),
         (count) => this.#finishGcRound(count ?? 0, idleMs, hasAllMembers),
       )
     })
@@ -487,7 +487,7 @@ export class GarbageCollector {
 
   /**
    * Records each participant's confirmation: the time up to which this daemon knows all TTL
-   * extensions made by that participant. `indexVersion` is the version of the key generation index
+   * extensions made by that participant. `indexVersion` is the version of the key incarnation index
    * when the round began.
    */
   #recordExpiryConfirmations(
@@ -557,9 +557,9 @@ export class GarbageCollector {
     const distrustsClock =
       present.length === 1 && clock.state(now).doubt && !(hasAllMembers && present[0]!.isFull)
     return [...findGarbage(replica, now.wall)].filter(
-      ({ generation: { id, valueCount: values, changedInVersion: changedAt } }) =>
+      ({ incarnation: { id, valueCount: values, changedInVersion: changedAt } }) =>
         changedAt <= indexVersion &&
-        (values === 0 || !distrustsClock || this.#isAfterClockJump(keyGenerationIdToDot(id))),
+        (values === 0 || !distrustsClock || this.#isAfterClockJump(keyIncarnationIdToDot(id))),
     )
   }
 
@@ -577,7 +577,7 @@ export class GarbageCollector {
     this.#host.count('collectionRounds', 1)
     this.#host.count('itemsCollected', deleted)
     this.#isRoundRunning = false
-    this.#garbageLeftBytes = replica.generations.garbageSize(wall).bytes
+    this.#garbageLeftBytes = replica.incarnations.garbageSize(wall).bytes
     // If another daemon ran a GC round at the same time, add jitter. Each round can restart the
     // tracking of which members are cut off (`isolated-group.ts`), so rounds in lockstep would keep
     // undoing each other's work.
@@ -598,7 +598,7 @@ export class GarbageCollector {
     if (this.#evictor.hasWaitingWrites || peers.size > 0)
       this.#evictor.evictAndResume(this.#whoseKeysMayBeEvicted(), {
         deleted,
-        mayEvictGenerations: !hasAllMembers,
+        mayEvictIncarnations: !hasAllMembers,
       })
   }
 }

@@ -7,12 +7,12 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import type { KeyGeneration } from '../key-generation-index.ts'
+import type { KeyIncarnation } from '../key-incarnation-index.ts'
 
 /**
  * A member's confirmation that the daemon running a GC round knows all of the member's TTL
  * extensions. The member in turn had that daemon's data as of `indexVersion`, a value of
- * `KeyGenerationIndex.version`.
+ * `KeyIncarnationIndex.version`.
  */
 export interface ExpiryConfirmation {
   indexVersion: number
@@ -27,17 +27,17 @@ export interface ExpiryConfirmation {
 }
 
 /**
- * Whether a member's confirmation covers this key generation (one lifetime of a key). The member
- * must have seen the generation's latest change, and any values must have expired before it
+ * Whether a member's confirmation covers this key incarnation (one lifetime of a key). The member
+ * must have seen the incarnation's latest change, and any values must have expired before it
  * confirmed.
  */
 export function isExpiryConfirmed(
   { indexVersion, confirmedAt }: ExpiryConfirmation,
-  generation: KeyGeneration,
+  incarnation: KeyIncarnation,
 ): boolean {
   return (
-    generation.changedInVersion <= indexVersion &&
-    (generation.valueCount === 0 || generation.deadline <= confirmedAt)
+    incarnation.changedInVersion <= indexVersion &&
+    (incarnation.valueCount === 0 || incarnation.deadline <= confirmedAt)
   )
 }
 

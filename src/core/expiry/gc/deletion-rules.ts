@@ -9,8 +9,8 @@ import type { Replica } from '../../map/replica.ts'
 import { EXPIRY_HOLD_MS } from '../../settings.ts'
 import type { CoreSettings } from '../../settings.ts'
 import type { Participant } from '../../wire/messages.ts'
-import type { KeyGeneration } from '../key-generation-index.ts'
-import { keyGenerationIdToDot } from '../key-generation.ts'
+import type { KeyIncarnation } from '../key-incarnation-index.ts'
+import { keyIncarnationIdToDot } from '../key-incarnation.ts'
 import { isExpiryConfirmed } from './confirmations.ts'
 import type { ExpiryConfirmation } from './confirmations.ts'
 
@@ -30,9 +30,9 @@ export const FRACTION_TO_FREE = 0.05
 const ORPHAN_RETRY_MS = 10 * 60_000
 
 export interface GcCandidate {
-  generation: KeyGeneration
+  incarnation: KeyIncarnation
   /**
-   * When the key generation (one lifetime of a key) became garbage, in wall-clock milliseconds.
+   * When the key incarnation (one lifetime of a key) became garbage, in wall-clock milliseconds.
    * That is its deadline or, if it has no values left, the time of its latest EXPIRE or PERSIST.
    */
   garbageSince: number
@@ -53,7 +53,7 @@ export interface GcRoundAttendance {
 }
 
 /**
- * Yields the key generations (lifetimes of keys) that are garbage. A generation is garbage if it
+ * Yields the key incarnations (lifetimes of keys) that are garbage. An incarnation is garbage if it
  * has expired, or if its values are gone and only its expiry record remains.
  *
  * If this replica is missing items, a peer may still store those values. That peer needs the
@@ -62,12 +62,12 @@ export interface GcRoundAttendance {
  */
 export function* findGarbage(replica: Replica, wall: number): Generator<GcCandidate> {
   const lacksItems = replica.memory.isSkippingItems || replica.context.gapCount > 0
-  for (const generation of replica.generations.iterateGarbage(wall)) {
-    const { name, valueCount: values, deadline } = generation
+  for (const incarnation of replica.incarnations.iterateGarbage(wall)) {
+    const { name, valueCount: values, deadline } = incarnation
     const garbageSince = values > 0 ? deadline : replica.findSiblings(name)[0]!.ms
     const hasExpired = garbageSince <= deadline && deadline <= wall
     if (!lacksItems || hasExpired || garbageSince + ORPHAN_RETRY_MS <= wall)
-      yield { generation, garbageSince }
+      yield { incarnation, garbageSince }
   }
 }
 
@@ -100,32 +100,32 @@ export function highestDotsAbsentMembersMayKnow(
 }
 
 /**
- * Selects the expired key generations to delete. `safe`: no member can have extended the TTL.
+ * Selects the expired key incarnations to delete. `safe`: no member can have extended the TTL.
  * `forced`: only a quorum has confirmed the expiry, so an absent member may have extended the TTL.
  */
-export function selectKeyGenerationsToDelete(
+export function selectKeyIncarnationsToDelete(
   candidates: readonly GcCandidate[],
   { present, confirmations, memberCount }: GcRoundAttendance,
   { skew, grace, hold = EXPIRY_HOLD_MS }: CoreSettings['expiry'],
-): { safe: KeyGeneration[]; forced: KeyGeneration[] } {
+): { safe: KeyIncarnation[]; forced: KeyIncarnation[] } {
   const earliestClock = Math.min(...present.map(({ clock }) => clock))
   const maxCounters = highestDotsAbsentMembersMayKnow(present)
-  const safe: KeyGeneration[] = []
+  const safe: KeyIncarnation[] = []
   const confirmedByQuorum: GcCandidate[] = []
   let waitingBytes = 0
   for (const candidate of candidates) {
-    const { generation, garbageSince } = candidate
-    if (generation.valueCount > 0 && garbageSince > earliestClock) continue
+    const { incarnation, garbageSince } = candidate
+    if (incarnation.valueCount > 0 && garbageSince > earliestClock) continue
     let [votes, sameListVotes] = [0, 0]
     for (const confirmation of confirmations) {
-      if (!isExpiryConfirmed(confirmation, generation)) continue
+      if (!isExpiryConfirmed(confirmation, incarnation)) continue
       votes++
       if (confirmation.hasSameMemberList) sameListVotes++
     }
-    if (sameListVotes === memberCount || isCreatedInIsolation(generation, maxCounters))
-      safe.push(generation)
+    if (sameListVotes === memberCount || isCreatedInIsolation(incarnation, maxCounters))
+      safe.push(incarnation)
     else {
-      waitingBytes += generation.bytes
+      waitingBytes += incarnation.bytes
       if (votes > 1 && 2 * votes > memberCount) confirmedByQuorum.push(candidate)
     }
   }
@@ -134,18 +134,18 @@ export function selectKeyGenerationsToDelete(
   const isHeavy = waitingBytes > GARBAGE_HIGH_FRACTION * capacity
   const waitMs = isFull ? 0 : isHeavy ? Math.min(hold, skew + grace) : hold
   const due = confirmedByQuorum.filter(({ garbageSince }) => garbageSince + waitMs <= earliestClock)
-  return { safe, forced: due.map(({ generation }) => generation) }
+  return { safe, forced: due.map(({ incarnation }) => incarnation) }
 }
 
 function isCreatedInIsolation(
-  { id }: KeyGeneration,
+  { id }: KeyIncarnation,
   maxCounters: Map<string, number> | undefined,
 ): boolean {
   if (maxCounters === undefined) return false
-  const { actor, counter } = keyGenerationIdToDot(id)
+  const { actor, counter } = keyIncarnationIdToDot(id)
   return counter > (maxCounters.get(actor) ?? Infinity)
 }
 
-function totalBytes(generations: readonly KeyGeneration[]): number {
-  return generations.reduce((sum, { bytes }) => sum + bytes, 0)
+function totalBytes(incarnations: readonly KeyIncarnation[]): number {
+  return incarnations.reduce((sum, { bytes }) => sum + bytes, 0)
 }

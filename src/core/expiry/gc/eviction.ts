@@ -17,9 +17,9 @@ import { rangeBoundAtTime } from '../../map/replica.ts'
 import type { Replica } from '../../map/replica.ts'
 import type { ClockMonitor } from '../../self/clock.ts'
 import type { EngineOptions } from '../../settings.ts'
-import type { KeyGeneration } from '../key-generation-index.ts'
-import { keyGenerationIdToDot } from '../key-generation.ts'
-import { makeDeleteKeyGenerationsCommand, makeDeleteItemsCommand } from './write-commands.ts'
+import type { KeyIncarnation } from '../key-incarnation-index.ts'
+import { keyIncarnationIdToDot } from '../key-incarnation.ts'
+import { makeDeleteKeyIncarnationsCommand, makeDeleteItemsCommand } from './write-commands.ts'
 import type { ForcedGcHighWaterMark } from './forced-gc-mark.ts'
 import { TombstoneEvictor } from './tombstone-evictor.ts'
 import type { TombstoneEvictorHost } from './tombstone-evictor.ts'
@@ -92,7 +92,7 @@ export class GarbageEvictor {
     const hasFixed =
       replica.hasFixed &&
       replica.rank(rangeBoundAtTime(1, wall + 1)) > replica.rank(rangeBoundAtTime(1, 0))
-    if (!hasFixed && replica.tombstones.items + replica.generations.garbageSize(wall).items === 0)
+    if (!hasFixed && replica.tombstones.items + replica.incarnations.garbageSize(wall).items === 0)
       return false
     this.#writesWaitUntil ??= mono + WRITES_WAIT_MS
     return true
@@ -104,7 +104,7 @@ export class GarbageEvictor {
    */
   makeRoomForPeerItems(scope: EvictionScope): void {
     if (this.#host.now().mono < this.#retryForPeersAt) return
-    this.evictAndResume(scope, { deleted: 0, mayEvictGenerations: false })
+    this.evictAndResume(scope, { deleted: 0, mayEvictIncarnations: false })
   }
 
   /**
@@ -113,13 +113,13 @@ export class GarbageEvictor {
    */
   evictAndResume(
     scope: EvictionScope,
-    { deleted, mayEvictGenerations } = { deleted: 0, mayEvictGenerations: true },
+    { deleted, mayEvictIncarnations } = { deleted: 0, mayEvictIncarnations: true },
   ): void {
     if (this.#isEvicting) return
     if (!this.#needsMemory()) return this.#resumeWrites(false)
     this.#isEvicting = true
     const stages = scope === 'none' ? [] : [this.#evictExpiredFixedTtlStrings.bind(this)]
-    if (mayEvictGenerations) stages.push(this.#evictExpiredKeyGenerations.bind(this))
+    if (mayEvictIncarnations) stages.push(this.#evictExpiredKeyIncarnations.bind(this))
     stages.push(
       (_, done) => this.tombstoneEvictor.evictTombstones(this.#bytesToFree(), 'own', done),
       this.#evictTombstonesOfAllDaemons.bind(this),
@@ -186,10 +186,10 @@ export class GarbageEvictor {
     })
   }
 
-  #evictExpiredKeyGenerations(scope: EvictionScope, done: (count: number) => void): void {
+  #evictExpiredKeyIncarnations(scope: EvictionScope, done: (count: number) => void): void {
     const { replica } = this.#host
     if (scope === 'none') return done(0)
-    const evicted = selectKeyGenerationsToEvict(
+    const evicted = selectKeyIncarnationsToEvict(
       replica,
       this.#host.now().wall,
       this.#bytesToFree(),
@@ -204,7 +204,7 @@ export class GarbageEvictor {
     // can be in the future.
     const expiredBy = Math.min(latest, this.#host.now().wall)
     this.#submitEviction(
-      makeDeleteKeyGenerationsCommand(evicted, replica.generations.version),
+      makeDeleteKeyIncarnationsCommand(evicted, replica.incarnations.version),
       expiredBy,
       (count = 0) => {
         if (keyCount > 0 && count > 0) this.#logEviction(keyCount, absent)
@@ -263,25 +263,28 @@ export class GarbageEvictor {
 }
 
 /**
- * Selects up to about `bytes` of expired key generations (lifetimes of keys), newest first.
+ * Selects up to about `bytes` of expired key incarnations (lifetimes of keys), newest first.
  * Eviction can lose a TTL extension made by an unreachable member, and such a member is least
  * likely to know the newest keys. `creator` restricts the selection to the keys that one daemon
  * created.
  */
-function selectKeyGenerationsToEvict(
+function selectKeyIncarnationsToEvict(
   replica: Replica,
   wall: number,
   bytes: number,
   creator: string | undefined,
-): KeyGeneration[] {
-  const garbage = Array.from(findGarbage(replica, wall), ({ generation }) => generation)
+): KeyIncarnation[] {
+  const garbage = Array.from(findGarbage(replica, wall), ({ incarnation }) => incarnation)
     .filter(
       ({ id }) =>
-        creator === undefined || peerHashOfActor(keyGenerationIdToDot(id).actor) === creator,
+        creator === undefined || peerHashOfActor(keyIncarnationIdToDot(id).actor) === creator,
     )
-    .map((generation) => ({ generation, writtenAt: replica.generations.lastWrittenAt(generation) }))
+    .map((incarnation) => ({
+      incarnation,
+      writtenAt: replica.incarnations.lastWrittenAt(incarnation),
+    }))
     .sort((a, b) => b.writtenAt - a.writtenAt)
-    .map(({ generation }) => generation)
+    .map(({ incarnation }) => incarnation)
   let count = 0
   for (let left = bytes; left > 0 && count < garbage.length; count++) left -= garbage[count]!.bytes
   return garbage.slice(0, count)

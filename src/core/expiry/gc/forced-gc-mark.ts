@@ -12,7 +12,7 @@
 import type { GcHistory } from '../../map/records/record-layout.ts'
 import type { Replica } from '../../map/replica.ts'
 import type { Peer } from '../../peers/peer.ts'
-import type { KeyGeneration } from '../key-generation-index.ts'
+import type { KeyIncarnation } from '../key-incarnation-index.ts'
 import type { GcRoundHost } from './round.ts'
 
 interface ForcedGcMarkHost extends Pick<GcRoundHost, 'peers' | 'send'> {
@@ -50,13 +50,13 @@ export class ForcedGcHighWaterMark {
   }
 
   /**
-   * Raises the high-water mark to the latest write timestamp of these expired key generations. Call
+   * Raises the high-water mark to the latest write timestamp of these expired key incarnations. Call
    * it before they are deleted without every member's consent.
    */
-  raiseToCover(generations: readonly KeyGeneration[]): void {
+  raiseToCover(incarnations: readonly KeyIncarnation[]): void {
     let latest = -1
-    const index = this.#host.replica.generations
-    for (const one of generations)
+    const index = this.#host.replica.incarnations
+    for (const one of incarnations)
       if (one.valueCount > 0) latest = Math.max(latest, index.lastWrittenAt(one))
     if (latest >= 0) this.raiseTo(latest)
   }

@@ -48,9 +48,9 @@ export class LostTtlExtensionDetector {
       const remover = change.removalCauses.get(item)
       const isSuspect = remover === undefined ? item.ms <= forcedGcUpToMs : remover === 'collector'
       if (!isSuspect || isExpiryRecordSubkey(item.key)) continue
-      const generation = change.replica.generations.of(item)
-      if (generation === undefined || generation.records === 0) continue
-      if (generation.deadline <= change.wall || this.#alreadyLogged.has(generation.name)) continue
+      const incarnation = change.replica.incarnations.of(item)
+      if (incarnation === undefined || incarnation.records === 0) continue
+      if (incarnation.deadline <= change.wall || this.#alreadyLogged.has(incarnation.name)) continue
       // If a later write has replaced the item, no TTL extension was lost. A counter tombstone from
       // an earlier commit is concurrent with the item, and does not count as a later write.
       const successors = change
@@ -58,8 +58,8 @@ export class LostTtlExtensionDetector {
         .filter((one) => !isTombstone(one) || change.added.has(one))
       if (isSupersededBy(item, successors)) continue
       if (this.#alreadyLogged.size >= REMEMBERED_MAX) this.#alreadyLogged.clear()
-      this.#alreadyLogged.add(generation.name)
-      keys.add(generation.key)
+      this.#alreadyLogged.add(incarnation.name)
+      keys.add(incarnation.key)
     }
     if (keys.size === 0) return
     this.#host.count('extensionsLost', keys.size)

@@ -8,21 +8,25 @@ import { isExpiryRecordSubkey, parseSubkey } from '../../data-types/keys/subkeys
 import { makeRestoreTombstonesCommand } from '../../data-types/counter/tombstone-commands.ts'
 import type { Command, WriteTransaction } from '../../data-types/write/transaction.ts'
 import { writeExpiryRecord } from '../../data-types/write/format2.ts'
-import { expiresWithKeyGeneration, keyGenerationIdOf, latestDeadline } from '../key-generation.ts'
-import type { KeyGeneration } from '../key-generation-index.ts'
+import {
+  expiresWithKeyIncarnation,
+  keyIncarnationIdOf,
+  latestDeadline,
+} from '../key-incarnation.ts'
+import type { KeyIncarnation } from '../key-incarnation-index.ts'
 import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
 
 /**
- * Returns a command that deletes expired key generations (lifetimes of keys), and counts the
- * deleted items. One GC round deletes a generation's values, and the next deletes its expiry
+ * Returns a command that deletes expired key incarnations (lifetimes of keys), and counts the
+ * deleted items. One GC round deletes an incarnation's values, and the next deletes its expiry
  * records. Without the records, a replica that still stores the values could show them again.
  *
- * `indexVersion` is the version of the key generation index when the round began. A generation that
+ * `indexVersion` is the version of the key incarnation index when the round began. An incarnation that
  * has changed since then is left for the next round.
  */
-export function makeDeleteKeyGenerationsCommand(
-  generations: readonly KeyGeneration[],
+export function makeDeleteKeyIncarnationsCommand(
+  incarnations: readonly KeyIncarnation[],
   indexVersion: number,
 ): Command<number> {
   let at = 0
@@ -31,22 +35,22 @@ export function makeDeleteKeyGenerationsCommand(
   let resumePoint: { last: string; deadline: number } | undefined
   return (txn) => {
     txn.isCollecting = true
-    for (; at < generations.length; at++, resumePoint = undefined) {
-      const generation = generations[at]!
-      const { key, name, deadline } = generation
+    for (; at < incarnations.length; at++, resumePoint = undefined) {
+      const incarnation = incarnations[at]!
+      const { key, name, deadline } = incarnation
       txn.step.yieldIfFull()
       const isUnchanged =
         resumePoint === undefined
-          ? generation.changedInVersion <= indexVersion
+          ? incarnation.changedInVersion <= indexVersion
           : deadline <= resumePoint.deadline
       if (!isUnchanged || txn.changed(key, 'e').some((names) => names.has(name))) continue
-      if (generation.valueCount === 0 && resumePoint === undefined) {
+      if (incarnation.valueCount === 0 && resumePoint === undefined) {
         count += deleteEachItem(txn, name, txn.siblings(name))
         continue
       }
-      const isWanted = (item: Item): boolean => generation.hasItem(item)
+      const isWanted = (item: Item): boolean => incarnation.hasItem(item)
       const names =
-        generation.subkeys === undefined
+        incarnation.subkeys === undefined
           ? [key]
           : iterateKeyAndSubkeys(txn, key, resumePoint?.last, isWanted)
       for (const internalKey of names) {
@@ -117,34 +121,34 @@ function makeRestoreExpiryRecordsCommand(change: Change): Command<void> | undefi
   if (lost.size === 0) return undefined
   return (txn) => {
     for (const [name, records] of lost) {
-      const { key, field: generation } = parseSubkey(name)!
-      writeExpiryRecord(txn, key, { generation, deadline: latestDeadline(records) })
+      const { key, field: incarnation } = parseSubkey(name)!
+      writeExpiryRecord(txn, key, { incarnation, deadline: latestDeadline(records) })
     }
   }
 }
 
 /**
  * Yields the expiry records that `change` removes too early. A removal is too early if the key
- * generation still has values, but no other expiry record.
+ * incarnation still has values, but no other expiry record.
  */
 export function* findExpiryRecordsRemovedTooEarly(change: Change): Generator<Item> {
   for (const item of change.removed) {
     const { key: name } = item
     if (!isExpiryRecordSubkey(name) || change.siblings(name).length > 0) continue
     const { key, field } = parseSubkey(name)!
-    if (keyGenerationHasValues(change, key, field)) yield item
+    if (keyIncarnationHasValues(change, key, field)) yield item
   }
 }
 
-function keyGenerationHasValues(change: Change, key: string, id: string): boolean {
+function keyIncarnationHasValues(change: Change, key: string, id: string): boolean {
   if (
     change
       .siblings(key)
-      .some((item) => expiresWithKeyGeneration(item) && keyGenerationIdOf(item) === id)
+      .some((item) => expiresWithKeyIncarnation(item) && keyIncarnationIdOf(item) === id)
   )
     return true
   const all = [
-    change.replica.generations.get(key, id)?.subkeys,
+    change.replica.incarnations.get(key, id)?.subkeys,
     change.subkeys.elementCountChanges.forKey(key)?.get(id),
   ]
   return (

@@ -313,7 +313,8 @@ export class Loader {
     if (this.#isOutOfOrder(item)) return false
     // Intern strings immediately: otherwise a million duplicates would stay live until the load
     // ends.
-    if (item.generation === this.#lastItem?.generation) item.generation = this.#lastItem?.generation
+    if (item.incarnation === this.#lastItem?.incarnation)
+      item.incarnation = this.#lastItem?.incarnation
     if (item.actor === this.#lastItem?.actor) item.actor = this.#lastItem.actor
     // Context records sort before item records, so the context is complete by now.
     else this.#lastActorCounters = this.#replica.context.get(item.actor)

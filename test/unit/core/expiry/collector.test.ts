@@ -1,6 +1,6 @@
 /** Garbage collection in simulated fleets: what is freed, when, and what it waits for (docs/concepts/expiry.md). */
 import assert from 'node:assert/strict'
-import type { KeyGeneration } from '../../../../src/core/expiry/key-generation-index.ts'
+import type { KeyIncarnation } from '../../../../src/core/expiry/key-incarnation-index.ts'
 import { decodeLinkMessage } from '../../../../src/core/wire/link.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { HOUR_MS, ROUNDS_MS, ExpiryFixture } from './world.ts'
@@ -19,7 +19,7 @@ describe('garbage collection', () => {
       world.do(last, 'EXPIRE n 5', 'EXPIRE h 5', 'EXPIRE m 5')
       world.fleet.pass(ROUNDS_MS)
       assert.deepEqual(world.held(), Array(nodes).fill(1))
-      assert.deepEqual([...last.live.replica.generations.all()], [])
+      assert.deepEqual([...last.live.replica.incarnations.all()], [])
     })
   }
 
@@ -44,7 +44,7 @@ describe('garbage collection', () => {
     world.do(b, 'EXPIRE k 1')
     world.fleet.heal()
     world.fleet.pass(ROUNDS_MS)
-    const [{ name }] = [...a.live.replica.generations.all()] as [KeyGeneration]
+    const [{ name }] = [...a.live.replica.incarnations.all()] as [KeyIncarnation]
     world.effects.length = 0
     world.fleet.command(a, (txn) => txn.replaceItems(name, txn.siblings(name).slice(1)))
     world.fleet.pass(200)

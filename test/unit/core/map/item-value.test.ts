@@ -20,7 +20,7 @@ const envelopes = fc
       expiry: wide,
       value: bytes,
       tallies: bytes,
-      generation: bytes,
+      incarnation: bytes,
       deadline: wide,
       isFixed: fc.boolean(),
     },

@@ -27,7 +27,7 @@ describe('an item', () => {
 
   it('is parsed from any bytes exactly as by the generated protobuf decoder', () => {
     const more = { ms: 2 ** 40, tick: 3, tallies: hash(), isFixed: true, expiry: 7 }
-    const lifetime = { generation: 'g'.repeat(24), deadline: 2 ** 41 }
+    const lifetime = { incarnation: 'g'.repeat(24), deadline: 2 ** 41 }
     const { envelope } = makeRegister({ ...fields, ...more, lifetime }, hash)
     const text = (bytes?: Uint8Array): string | undefined => bytes && toBinary(bytes)
     const edit = fc.tuple(fc.nat(envelope.length - 1), fc.nat(255))
@@ -40,12 +40,12 @@ describe('an item', () => {
       } catch {
         return assert.throws(() => decodeItemHeader(bytes))
       }
-      const { actor, key, field, value, tallies, generation, isFixed, ...numbers } = decoded
+      const { actor, key, field, value, tallies, incarnation, isFixed, ...numbers } = decoded
       assert.deepEqual(Object.assign({}, decodeItemHeader(bytes)), {
         ...numbers,
         actor: text(actor) ?? '',
         key: text(key) ?? '',
-        generation: text(generation),
+        incarnation: text(incarnation),
         fieldBytes: field?.length ?? 0,
         valueBytes: value?.length ?? 0,
         hasCounterShards: tallies !== undefined,

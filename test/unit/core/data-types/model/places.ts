@@ -12,7 +12,7 @@ const SET = 's'
 /** This key gets an expiry, as a set and as a hash. */
 export const MORTAL_SET = 't'
 export const MORTAL_HASH = 'u'
-/** This hash has two generations before everything else begins. */
+/** This hash has two incarnations before everything else begins. */
 export const REBORN = { key: 'v', field: 'n' }
 
 /** This set has a longer TTL on one side of a partition, and then a new one on the other. */

@@ -145,7 +145,7 @@ export class ModelCluster implements Surroundings {
 
   /**
    * The expiry of a key removes what a daemon had counted, and a reset elsewhere has seen that. An earlier reset shows the daemon
-   * an older total of the same lane. What it counts in the key's next generation must not be taken for what the other reset had
+   * an older total of the same lane. What it counts in the key's next incarnation must not be taken for what the other reset had
    * seen (K7).
    */
   #countInTwoLives(): void {
@@ -178,7 +178,7 @@ export class ModelCluster implements Surroundings {
   }
 
   /**
-   * One side of a partition makes the TTL of a set longer. The other side does not learn of it, and begins a new generation when
+   * One side of a partition makes the TTL of a set longer. The other side does not learn of it, and begins a new incarnation when
    * the earlier end has passed, while the members have not expired. Nothing that either side has may be lost (K9).
    */
   #liveApart(): void {

@@ -1,5 +1,5 @@
 /**
- * How a new generation of a key merges with the previous one, whose TTL another daemon may have
+ * How a new incarnation of a key merges with the previous one, whose TTL another daemon may have
  * extended during a partition.
  */
 import assert from 'node:assert/strict'
@@ -305,10 +305,10 @@ describe('recreating a key that had a TTL:', () => {
 
   it('a set that expires and is recreated 400 times shows only its newest members', () => {
     const { fleet, node } = oneNode()
-    for (let generation = 0; generation < 400; generation++) {
-      fleet.command(node, (txn) => addMember(txn, KEY, String(generation)))
+    for (let incarnation = 0; incarnation < 400; incarnation++) {
+      fleet.command(node, (txn) => addMember(txn, KEY, String(incarnation)))
       fleet.pass(100)
-      assert.deepEqual(membersOf(fleet, node), [String(generation)])
+      assert.deepEqual(membersOf(fleet, node), [String(incarnation)])
       const { wall } = fleet.now(node)
       for (const end of [wall + 60 * MINUTE_MS, wall + 1]) {
         fleet.command(node, (txn) => setExpiry(txn, KEY, end, {}))

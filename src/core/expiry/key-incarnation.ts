@@ -1,18 +1,18 @@
 /**
- * A key generation is one lifetime of a key: from its creation until it is replaced, deleted or
- * expires. A TTL belongs to a generation, so it can never expire a later key of the same name
- * (E1 generation-per-value). The id of a generation is the dot of the write that created it.
+ * A key incarnation is one lifetime of a key: from its creation until it is replaced, deleted or
+ * expires. A TTL belongs to an incarnation, so it can never expire a later key of the same name
+ * (E1 incarnation-per-value). The id of an incarnation is the dot of the write that created it.
  *
- * Each value stores its generation and the deadline that its writer knew. EXPIRE and PERSIST write
+ * Each value stores its incarnation and the deadline that its writer knew. EXPIRE and PERSIST write
  * an expiry record, which overrides these deadlines (E2 expiry-record, E3 latest-deadline).
  *
- * A string without a TTL stores no generation id: its own dot is the id. Data format 1 has no
- * generation ids at all, so its other items are in generation zero (E14 generation-zero).
+ * A string without a TTL stores no incarnation id: its own dot is the id. Data format 1 has no
+ * incarnation ids at all, so its other items are in incarnation zero (E14 incarnation-zero).
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
 import { ACTOR_BYTES } from '../dots/dot.ts'
-import { GENERATION_BYTES, KIND_REGISTER, OWN_GENERATION } from '../map/item.ts'
+import { INCARNATION_BYTES, KIND_REGISTER, OWN_INCARNATION } from '../map/item.ts'
 import type { Dot, Item } from '../map/item.ts'
 import {
   encodeSubkey,
@@ -25,27 +25,27 @@ import { isPartTag, PART_TAGS } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
 import { isTombstone } from '../data-types/counter/item-state.ts'
 
-export const GENERATION_ZERO = '\0'.repeat(GENERATION_BYTES)
+export const INCARNATION_ZERO = '\0'.repeat(INCARNATION_BYTES)
 
-export function keyGenerationIdOf(item: Item): string {
-  const { generation } = item
-  if (generation !== undefined)
-    return generation === OWN_GENERATION ? dotToKeyGenerationId(item) : generation
+export function keyIncarnationIdOf(item: Item): string {
+  const { incarnation } = item
+  if (incarnation !== undefined)
+    return incarnation === OWN_INCARNATION ? dotToKeyIncarnationId(item) : incarnation
   const isOwn = item.expiry === 0 && item.kind === KIND_REGISTER && !isNonStringItem(item)
-  return isOwn ? dotToKeyGenerationId(item) : GENERATION_ZERO
+  return isOwn ? dotToKeyIncarnationId(item) : INCARNATION_ZERO
 }
 
 /**
- * Whether an item's expiry follows the TTL of its key generation (one lifetime of a key). The
- * exceptions store no generation id, and have an expiry time of their own: items with a fixed TTL
+ * Whether an item's expiry follows the TTL of its key incarnation (one lifetime of a key). The
+ * exceptions store no incarnation id, and have an expiry time of their own: items with a fixed TTL
  * or a TTL in data format 1, and tombstones of counter resets.
  */
-export function expiresWithKeyGeneration({ generation, expiry }: Item): boolean {
-  return generation !== undefined || expiry === 0
+export function expiresWithKeyIncarnation({ incarnation, expiry }: Item): boolean {
+  return incarnation !== undefined || expiry === 0
 }
 
 /** Encodes the dot that created a key: the actor, then the counter in 8 bytes, big-endian. */
-function dotToKeyGenerationId({ actor, counter }: Dot): string {
+function dotToKeyIncarnationId({ actor, counter }: Dot): string {
   const codes = []
   for (let i = 0; i < ACTOR_BYTES; i++) codes.push(actor.charCodeAt(i))
   for (const half of [Math.floor(counter / 2 ** 32), counter]) {
@@ -54,10 +54,10 @@ function dotToKeyGenerationId({ actor, counter }: Dot): string {
   return String.fromCharCode(...codes)
 }
 
-/** Returns the dot of the write that created the key generation. */
-export function keyGenerationIdToDot(id: string): Dot {
+/** Returns the dot of the write that created the key incarnation. */
+export function keyIncarnationIdToDot(id: string): Dot {
   let counter = 0
-  for (let i = ACTOR_BYTES; i < GENERATION_BYTES; i++) {
+  for (let i = ACTOR_BYTES; i < INCARNATION_BYTES; i++) {
     counter = counter * 256 + id.charCodeAt(i)
   }
   return { actor: id.slice(0, ACTOR_BYTES), counter }
@@ -67,12 +67,12 @@ export function keyGenerationIdToDot(id: string): Dot {
  * Caches the last result of `expiryRecordSubkey`. A large write calls it for every element, and a
  * reused string is hashed only once.
  */
-let lastRecordSubkey = { key: '', generation: '', name: encodeSubkey('', 'e') }
+let lastRecordSubkey = { key: '', incarnation: '', name: encodeSubkey('', 'e') }
 
-/** The internal key under which EXPIRE and PERSIST store their items for one key generation. */
-export function expiryRecordSubkey(key: string, generation: string): string {
-  if (lastRecordSubkey.key !== key || lastRecordSubkey.generation !== generation) {
-    lastRecordSubkey = { key, generation, name: encodeSubkey(key, 'e', generation) }
+/** The internal key under which EXPIRE and PERSIST store their items for one key incarnation. */
+export function expiryRecordSubkey(key: string, incarnation: string): string {
+  if (lastRecordSubkey.key !== key || lastRecordSubkey.incarnation !== incarnation) {
+    lastRecordSubkey = { key, incarnation, name: encodeSubkey(key, 'e', incarnation) }
   }
   return lastRecordSubkey.name
 }
@@ -83,7 +83,7 @@ export function latestDeadline(items: readonly Item[]): number {
 }
 
 /**
- * The number of items in the collection elements of one key generation (one lifetime of a key).
+ * The number of items in the collection elements of one key incarnation (one lifetime of a key).
  * With these counts, a read can usually tell without a scan whether a collection is empty.
  */
 export class ElementItemCounts {
@@ -106,7 +106,7 @@ export class ElementItemCounts {
 
   recordItemChange(item: Item, tag: PartTag, delta: 1 | -1): void {
     if (isTombstone(item)) this.tombstoneCount += delta
-    else if (item.generation !== undefined) this.format2ByType[tag] += delta
+    else if (item.incarnation !== undefined) this.format2ByType[tag] += delta
     else {
       this.format1Count += delta
       if (item.expiry !== 0) this.format1WithTtlCount += delta
@@ -126,7 +126,7 @@ export class ElementItemCounts {
   }
 }
 
-/** How uncommitted writes change the element item counts of one key generation. */
+/** How uncommitted writes change the element item counts of one key incarnation. */
 export class ElementCountChange extends ElementItemCounts {
   /** The latest deadline among the added items. */
   deadline = 0
@@ -134,7 +134,7 @@ export class ElementCountChange extends ElementItemCounts {
 
 export class ElementCountChanges {
   /**
-   * The changes by user key, then by key generation id. Created lazily: string writes need none.
+   * The changes by user key, then by key incarnation id. Created lazily: string writes need none.
    */
   #byKey: Map<string, Map<string, ElementCountChange>> | undefined
 
@@ -148,14 +148,14 @@ export class ElementCountChanges {
     this.#byKey ??= new Map()
     let changes = this.#byKey.get(subkey.key)
     if (changes === undefined) this.#byKey.set(subkey.key, (changes = new Map()))
-    const generation = keyGenerationIdOf(item)
-    let change = changes.get(generation)
-    if (change === undefined) changes.set(generation, (change = new ElementCountChange()))
+    const incarnation = keyIncarnationIdOf(item)
+    let change = changes.get(incarnation)
+    if (change === undefined) changes.set(incarnation, (change = new ElementCountChange()))
     change.recordItemChange(item, subkey.tag, delta)
     // Drop entries whose changes cancel out. Otherwise a key that is repeatedly created and deleted
     // would leave one entry for each of its lifetimes.
-    if (change.isEmpty) changes.delete(generation)
-    if (delta > 0 && expiresWithKeyGeneration(item)) {
+    if (change.isEmpty) changes.delete(incarnation)
+    if (delta > 0 && expiresWithKeyIncarnation(item)) {
       change.deadline = Math.max(change.deadline, item.deadline())
     }
   }

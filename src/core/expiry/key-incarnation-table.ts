@@ -1,10 +1,10 @@
 /**
- * Looks up key generations (lifetimes of keys) by key and generation id.
+ * Looks up key incarnations (lifetimes of keys) by key and incarnation id.
  *
- * Nearly every key has one generation, which costs only one Map entry. A key that repeatedly
+ * Nearly every key has one incarnation, which costs only one Map entry. A key that repeatedly
  * expires and is recreated while a member is away may have thousands, so no lookup scans them.
  */
-interface KeyGenerationEntry {
+interface KeyIncarnationEntry {
   readonly key: string
   readonly id: string
   readonly subkeys: object | undefined
@@ -12,13 +12,13 @@ interface KeyGenerationEntry {
 
 const NONE: readonly never[] = []
 
-/** The key generations (lifetimes) of one key, by id. Used only if the key has several. */
-class KeyGenerationsById<T> extends Map<string, T> {
+/** The key incarnations (lifetimes) of one key, by id. Used only if the key has several. */
+class KeyIncarnationsById<T> extends Map<string, T> {
   withElements: readonly T[] = NONE
 }
 
-export class KeyGenerationTable<T extends KeyGenerationEntry> {
-  readonly #byKey = new Map<string, T | KeyGenerationsById<T>>()
+export class KeyIncarnationTable<T extends KeyIncarnationEntry> {
+  readonly #byKey = new Map<string, T | KeyIncarnationsById<T>>()
   #size = 0
 
   get size(): number {
@@ -27,7 +27,7 @@ export class KeyGenerationTable<T extends KeyGenerationEntry> {
 
   *all(): Generator<T, undefined> {
     for (const found of this.#byKey.values()) {
-      if (found instanceof KeyGenerationsById) yield* found.values()
+      if (found instanceof KeyIncarnationsById) yield* found.values()
       else yield found
     }
     return undefined
@@ -39,46 +39,46 @@ export class KeyGenerationTable<T extends KeyGenerationEntry> {
 
   get(key: string, id: string): T | undefined {
     const found = this.#byKey.get(key)
-    if (found instanceof KeyGenerationsById) return found.get(id)
+    if (found instanceof KeyIncarnationsById) return found.get(id)
     return found?.id === id ? found : undefined
   }
 
-  /** The key generations (lifetimes of a key) in which this key has collection elements. */
+  /** The key incarnations (lifetimes of a key) in which this key has collection elements. */
   listWithElements(key: string): readonly T[] {
     const found = this.#byKey.get(key)
-    if (found instanceof KeyGenerationsById) return found.withElements
+    if (found instanceof KeyIncarnationsById) return found.withElements
     return found?.subkeys === undefined ? NONE : [found]
   }
 
-  /** Adds a key generation. No collection elements may have been counted in it yet. */
+  /** Adds a key incarnation. No collection elements may have been counted in it yet. */
   add(entry: T): void {
     this.#size++
     const found = this.#byKey.get(entry.key)
     if (found === undefined) this.#byKey.set(entry.key, entry)
-    else if (found instanceof KeyGenerationsById) found.set(entry.id, entry)
+    else if (found instanceof KeyIncarnationsById) found.set(entry.id, entry)
     else {
-      const several = new KeyGenerationsById<T>().set(found.id, found).set(entry.id, entry)
+      const several = new KeyIncarnationsById<T>().set(found.id, found).set(entry.id, entry)
       several.withElements = this.listWithElements(entry.key)
       this.#byKey.set(entry.key, several)
     }
   }
 
   /**
-   * Keeps the cached result of `listWithElements` current. Call it when a key generation gains its
+   * Keeps the cached result of `listWithElements` current. Call it when a key incarnation gains its
    * first collection element, or loses its last.
    */
-  trackWhetherGenerationHasElements(entry: T): void {
+  trackWhetherIncarnationHasElements(entry: T): void {
     const found = this.#byKey.get(entry.key)
-    if (!(found instanceof KeyGenerationsById)) return
+    if (!(found instanceof KeyIncarnationsById)) return
     const others = found.withElements.filter((one) => one !== entry)
     found.withElements = entry.subkeys === undefined ? others : [...others, entry]
   }
 
-  /** Removes a key generation. All its collection elements must already be gone. */
+  /** Removes a key incarnation. All its collection elements must already be gone. */
   delete({ key, id }: T): void {
     this.#size--
     const found = this.#byKey.get(key)
-    if (!(found instanceof KeyGenerationsById)) return void this.#byKey.delete(key)
+    if (!(found instanceof KeyIncarnationsById)) return void this.#byKey.delete(key)
     found.delete(id)
     if (found.size === 1) for (const last of found.values()) this.#byKey.set(key, last)
   }
