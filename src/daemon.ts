@@ -14,7 +14,7 @@ import {
   usesRoster,
   dropMissingKeyFileSetting,
 } from './config/roster-settings.ts'
-import { toBinary, toHex } from './core/dots/bytes.ts'
+import { toBinaryString, toHex } from './core/dots/bytes.ts'
 import { hasDeparted } from './core/members/member-list.ts'
 import type { EngineOptions } from './core/settings.ts'
 import { migrateStoreToFleet, assertStoreCanJoin } from './daemon/engine/adoption.ts'
@@ -184,7 +184,7 @@ async function startMemberDaemon(
     bootstrap: config.bootstrap,
     tls,
     ...(config.discovery.mdns ? { discovery: mdnsServiceName(cluster.id) } : {}),
-    topic: `/hearsay/1/${toHex(toBinary(cluster.map))}`,
+    topic: `/hearsay/1/${toHex(toBinaryString(cluster.map))}`,
     admission: key?.secrets ?? [],
     allows: (peer) => allow.allows(peer),
     roster: roster.network,

@@ -1,6 +1,6 @@
 /** Constructs and wires the engine's components, and sets the order of their life-cycle hooks. */
 import { ConvergenceProtocols } from './convergence/convergence-protocols.ts'
-import { toBinary } from './dots/bytes.ts'
+import { toBinaryString } from './dots/bytes.ts'
 import { GossipBroadcaster } from './gossip/broadcaster.ts'
 import type { EngineHost } from './host.ts'
 import type { Command } from './data-types/write/transaction.ts'
@@ -158,7 +158,7 @@ export function createEngineComponents(
   const compactorHost = {
     replica,
     random,
-    peer: toBinary(options.peerHash),
+    peer: toBinaryString(options.peerHash),
     submit: (command: Command<unknown>) => writes.submitMaintenanceWrite(command),
   }
   const compactor = new CompactionScheduler(compactorHost, now())
@@ -259,7 +259,11 @@ export function createEngineComponents(
     wallTimeForPurging: (at) => clock.wallTimeForPurging(at),
     arePurgesTentative: () => collector.isAwaitingPeerClockCheck,
   })
-  const expiredArrivals = new ExpiredOnArrivalStats(toBinary(options.peerHash), count, wasComplete)
+  const expiredArrivals = new ExpiredOnArrivalStats(
+    toBinaryString(options.peerHash),
+    count,
+    wasComplete,
+  )
 
   // Tracking of lost records, and the metadata record that is stored with every commit.
   const loss: DataLossTracker = new DataLossTracker(meta.lossAt, {

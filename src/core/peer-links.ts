@@ -9,7 +9,7 @@ import type { MapRole } from '../api/maps.ts'
 import { Responder } from './anti-entropy/responder.ts'
 import { PullScheduler } from './anti-entropy/pull/pull-scheduler.ts'
 import { TokenBucket } from './anti-entropy/pull/token-bucket.ts'
-import { toBinary } from './dots/bytes.ts'
+import { toBinaryString } from './dots/bytes.ts'
 import type { RecentDots } from './gossip/recent-dots.ts'
 import type { ComponentLifeCycle, Component } from './life-cycle.ts'
 import type { Change } from './map/change.ts'
@@ -412,7 +412,7 @@ export class PeerLinks implements Component {
   #responderDependencies(): ReaderLinksHost['responderDependencies'] {
     return {
       replica: this.#host.replica,
-      peerHash: toBinary(this.#host.options.peerHash),
+      peerHash: toBinaryString(this.#host.options.peerHash),
       sizes: this.#host.options.sizes,
       windowBytes: this.#host.options.settings.repair.windowBytes,
       timeoutMs: this.#host.options.settings.repair.sessionTimeout,

@@ -1,14 +1,14 @@
 /** Raw requests to a control socket, and helpers for their arguments and responses. */
 import assert from 'node:assert/strict'
 import { request, type IncomingHttpHeaders } from 'node:http'
-import { toBinary } from '../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../src/core/dots/bytes.ts'
 import { encodeToken } from '../../src/daemon/data/token.ts'
 import { HearsayError } from '../../src/errors.ts'
 
 export const utf8 = (text: string): Uint8Array => Buffer.from(text)
 
 /** The option of a write that has seen no value of its key, and so is concurrent with all. */
-export const blind = (key: Uint8Array) => ({ token: encodeToken(toBinary(key), []) })
+export const blind = (key: Uint8Array) => ({ token: encodeToken(toBinaryString(key), []) })
 
 export const silent = { info() {}, error() {} }
 

@@ -6,7 +6,7 @@ import { ControlClient } from '../../src/control/client/client.ts'
 import { startControlServer } from '../../src/control/server/server.ts'
 import type { ControlServerOptions } from '../../src/control/server/server.ts'
 import { DATABASE_COUNT, databasePrefix } from '../../src/core/data-types/index.ts'
-import { fromBinary } from '../../src/core/dots/bytes.ts'
+import { fromBinaryString } from '../../src/core/dots/bytes.ts'
 import type { HostedMap } from '../../src/daemon/maps/hosted-map.ts'
 import { defaultConfig } from '../../src/index.ts'
 import type { Daemon, DaemonConfig, DaemonMap } from '../../src/index.ts'
@@ -115,7 +115,7 @@ export function describeOneMap(subject: string, suite: Suite, options: ServeOpti
 /** Deletes all keys, also those in the other databases of Redis clients. */
 export async function clear({ map }: ServedMap): Promise<void> {
   const entries = Array.from({ length: DATABASE_COUNT }, (_, database) =>
-    map.scan({ prefix: fromBinary(databasePrefix(database)), limit: Infinity }),
+    map.scan({ prefix: fromBinaryString(databasePrefix(database)), limit: Infinity }),
   )
   await Promise.all(entries.flat().map(({ key }) => map.delete(key)))
 }

@@ -1,5 +1,5 @@
 /** Events, dots and replicas of simulated fleets as text, for people and to compare them. */
-import { toBinary, toHex } from '../../src/core/dots/bytes.ts'
+import { toBinaryString, toHex } from '../../src/core/dots/bytes.ts'
 import type { CoreEvent } from '../../src/core/events.ts'
 import type { LocalMutation } from '../../src/core/data-types/write/put-delete.ts'
 import { decodeLinkMessage } from '../../src/core/wire/link.ts'
@@ -45,7 +45,7 @@ export function summaryOf(node: SimNode): string {
   const { replica } = node.live
   const { count, lanes } = replica.sum(undefined, undefined)
   const { context } = replica
-  return `${toHex(toBinary(context.hash()))} ${context.dots} ${count} ${lanes.join()}`
+  return `${toHex(toBinaryString(context.hash()))} ${context.dots} ${count} ${lanes.join()}`
 }
 
 /** What a replica is, as text: equal texts for equal replicas. */

@@ -8,7 +8,7 @@ import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
 import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
 import type { LocalMutation } from '../../src/core/data-types/write/put-delete.ts'
 import type { Command } from '../../src/core/data-types/write/transaction.ts'
-import { toBinary } from '../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../src/core/dots/bytes.ts'
 import type { CoreEvent } from '../../src/core/events.ts'
 import { isChangeLogRecord } from '../../src/core/map/change-log/change-log.ts'
 import { SECOND_HAND_RECORD } from '../../src/core/map/records/record-layout.ts'
@@ -150,7 +150,7 @@ export class SimCluster implements NetworkHost<SimNode>, GossipHost<SimNode>, Sh
 
   /** The second half of the actor ids of a node. */
   peerHashOf(node: SimNode): string {
-    return toBinary(node.peerHash)
+    return toBinaryString(node.peerHash)
   }
 
   /** The process dies. Its disk keeps the batches up to `kept`, or a random number of them. */
@@ -329,7 +329,7 @@ export class SimCluster implements NetworkHost<SimNode>, GossipHost<SimNode>, Sh
 }
 
 export function binary(text: string): string {
-  return toBinary(new TextEncoder().encode(text))
+  return toBinaryString(new TextEncoder().encode(text))
 }
 
 /** Like a bug or bad memory: the item is lost, but the context still says that it was seen. */

@@ -9,7 +9,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as wait } from 'node:timers/promises'
 import type { ControlClient } from '../../src/control/client/client.ts'
-import { toBinary } from '../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../src/core/dots/bytes.ts'
 import { encodeToken } from '../../src/daemon/data/token.ts'
 import type { Mutation, Written } from '../../src/api/daemon.ts'
 import { bytes, contents } from './daemons.ts'
@@ -93,7 +93,7 @@ export class Ledger {
   /** A put that has seen nothing, and replaces nothing. */
   async #putFirst(client: ControlClient, key: string, valueBytes: number): Promise<boolean> {
     const attempt = this.#attempt(client, key, this.value(valueBytes), [])
-    const token = encodeToken(toBinary(bytes(key)), [])
+    const token = encodeToken(toBinaryString(bytes(key)), [])
     return this.#acknowledge(attempt, () =>
       client.put(bytes(key), bytes(attempt.value!), { token }),
     )

@@ -3,7 +3,7 @@ import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
 import { hasFixedTtl } from '../../src/core/data-types/index.ts'
 import { RefusedWrite } from '../../src/core/data-types/write/refusals.ts'
 import type { WriteTransaction } from '../../src/core/data-types/write/transaction.ts'
-import { toBinary } from '../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../src/core/dots/bytes.ts'
 import type { Replica } from '../../src/core/map/replica.ts'
 import type { CoreSettings, EngineOptions } from '../../src/core/settings.ts'
 import { Arguments } from '../../src/redis/commands/arguments.ts'
@@ -230,7 +230,7 @@ function answerOf(reply: Reply): Answer {
   if (reply === null || typeof reply === 'string') return reply
   if (typeof reply === 'number' || typeof reply === 'bigint') return String(reply)
   if (reply instanceof Status) return reply.text
-  if (reply instanceof Uint8Array) return toBinary(reply)
+  if (reply instanceof Uint8Array) return toBinaryString(reply)
   if (reply instanceof Scalar) return reply.text
   return itemsOf(reply).map(answerOf).join(' ')
 }

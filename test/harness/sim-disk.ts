@@ -3,7 +3,7 @@
  * not synced: the weakest form of the promises in `src/store/store.ts`. It can also do what no store promises to survive:
  * lose or change records, be replaced by an older copy, lose everything.
  */
-import { toBinary, fromBinary } from '../../src/core/dots/bytes.ts'
+import { toBinaryString, fromBinaryString } from '../../src/core/dots/bytes.ts'
 import type { RawBatch, RawRecord } from '../../src/core/map/records/raw-batch.ts'
 import type { Seeded } from './seeded.ts'
 
@@ -44,7 +44,7 @@ export class SimDisk {
   records(): RawRecord[] {
     return Array.from(this.image(), ([key, value]) => ({ key, value }))
       .sort((a, b) => (a.key < b.key ? -1 : 1))
-      .map(({ key, value }) => ({ key: fromBinary(key), value }))
+      .map(({ key, value }) => ({ key: fromBinaryString(key), value }))
   }
 
   image(): DiskImage {
@@ -81,7 +81,7 @@ export class SimDisk {
   }
 
   #take({ puts, deletes }: RawBatch): void {
-    for (const key of deletes) this.#records.delete(toBinary(key))
-    for (const { key, value } of puts) this.#records.set(toBinary(key), value)
+    for (const key of deletes) this.#records.delete(toBinaryString(key))
+    for (const { key, value } of puts) this.#records.set(toBinaryString(key), value)
   }
 }

@@ -6,7 +6,7 @@
  * opened again, and a new engine begins with new links. A commit takes some time.
  */
 import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
-import { toBinary } from '../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../src/core/dots/bytes.ts'
 import { Engine } from '../../src/core/engine.ts'
 import type { CoreEffect, CoreEvent } from '../../src/core/events.ts'
 import { decodeGossip } from '../../src/core/gossip/codec.ts'
@@ -147,7 +147,7 @@ export class SimShell {
     const loader = new Loader(hash)
     loader.add(node.disk.records())
     const { replica, meta, map, damage } = loader.finish()
-    const isOurs = map === undefined || toBinary(map) === toBinary(MAP)
+    const isOurs = map === undefined || toBinaryString(map) === toBinaryString(MAP)
     if (damage.length === 0 && isOurs) return { replica, meta }
     this.#host.note(() => `${node.id} has a damaged store: ${damage.join('; ')}`)
     if (loader.strange || !isOurs) {

@@ -1,5 +1,5 @@
 /** Runs a scenario. The checkers watch safety at every event; `recovery.ts` then demands liveness. */
-import { toBinary } from '../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../src/core/dots/bytes.ts'
 import { Change } from '../../src/core/map/change.ts'
 import { encodeBatch } from '../../src/core/map/records/records.ts'
 import { Replica } from '../../src/core/map/replica.ts'
@@ -105,7 +105,7 @@ export class Run extends Simulation {
   #closeActors(random: Seeded, nodes: readonly SimNode[]): void {
     const change = new Change(new Replica(quickHash))
     for (let i = 0; i < this.scenario.world.closedActors; i++) {
-      const actor = toBinary(random.bytes(16))
+      const actor = toBinaryString(random.bytes(16))
       const head = random.int(1, 9)
       change.markSeen(actor, 1, head)
       this.checks.facts.close(actor, head)

@@ -4,7 +4,7 @@
  * the value was removed.
  */
 import type { ControlClient } from '../../control/client/client.ts'
-import { fromBinary } from '../../core/dots/bytes.ts'
+import { fromBinaryString } from '../../core/dots/bytes.ts'
 import * as intervals from '../../core/dots/intervals.ts'
 import type { Intervals } from '../../core/dots/intervals.ts'
 import { isExpiryRecordSubkey, userKeyOf } from '../../core/data-types/keys/subkeys.ts'
@@ -79,7 +79,7 @@ export async function compareWithBackup(
     else if (key === name || !reported.has(key)) {
       // Once for all the fields of a hash or the members of a set.
       reported.add(key)
-      found.deleted.push(formatKey(fromBinary(key), 'text'))
+      found.deleted.push(formatKey(fromBinaryString(key), 'text'))
     }
   }
   return found

@@ -7,7 +7,7 @@ import {
   buildRestoreOperations,
 } from '../../control/format/restore-operations.ts'
 import { paginateElements, expandElementSiblings } from '../../control/format/collection-json.ts'
-import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../core/dots/bytes.ts'
 import { isNonStringItem, userKeyOf } from '../../core/data-types/keys/subkeys.ts'
 import { KNOWN_KINDS } from '../../core/data-types/write/item-rewrite.ts'
 import { readVisibleValues } from '../../core/data-types/read/visible-values.ts'
@@ -55,14 +55,17 @@ export function restoreKeysFromBackup(
   const awaitWholeMap = createInitialSyncWaiter(options)
   return withBackup(map, async (backup) => {
     await client.ready()
-    const { replica, expired } = await loadBackupKeys(backup, toBinary(prefix))
+    const { replica, expired } = await loadBackupKeys(backup, toBinaryString(prefix))
     await awaitWholeMap(client)
     if (options.force !== true && !isOtherMap) await throwIfDaemonLagsBackup(client, backup)
-    const keys = new Set(keysWithPrefix(replica, toBinary(prefix)))
+    const keys = new Set(keysWithPrefix(replica, toBinaryString(prefix)))
     const before = keys.size
     if (!overwrite) {
-      for (const one of prefix.length === 0 ? [prefix, fromBinary(DATABASES_PREFIX)] : [prefix]) {
-        for await (const { key } of await client.list({ prefix: one })) keys.delete(toBinary(key))
+      for (const one of prefix.length === 0
+        ? [prefix, fromBinaryString(DATABASES_PREFIX)]
+        : [prefix]) {
+        for await (const { key } of await client.list({ prefix: one }))
+          keys.delete(toBinaryString(key))
       }
     }
     const run = new ImportRun(client, map.directory, {
@@ -135,7 +138,7 @@ function* keysWithPrefix(replica: Replica, prefix: string): Generator<string> {
 function* toImportedKeys(replica: Replica, keys: Iterable<string>): Generator<FileKey> {
   let line = 0
   for (const name of keys) {
-    const key = fromBinary(name)
+    const key = fromBinaryString(name)
     const shown = restorableSiblings(readVisibleValues(replica, name, Date.now()))
     const siblings = shown.map(({ value, expiry, item }) => ({
       value,
@@ -160,6 +163,6 @@ function readCollectionElements(replica: Replica, key: Uint8Array, kind: Collect
 function unknownTypeError({ kind, key }: Item): HearsayError {
   return new HearsayError(
     'STORE_FROM_FUTURE',
-    `the backup has ${formatKey(fromBinary(key), 'text')}, of a type (${kind}) that this version cannot write; use the version that made the backup`,
+    `the backup has ${formatKey(fromBinaryString(key), 'text')}, of a type (${kind}) that this version cannot write; use the version that made the backup`,
   )
 }

@@ -9,7 +9,7 @@ import type { ListedKey } from '../../control/format/entry-json.ts'
 import { KEY_BYTES_MAX } from '../../api/limits.ts'
 import { percentDecode, percentEncode } from '../../control/format/percent.ts'
 import { stripDatabasePrefix } from '../../core/data-types/keys/databases.ts'
-import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../core/dots/bytes.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatKey } from '../options/bytes.ts'
 import { escapeBytes } from '../../text/escapes.ts'
@@ -115,7 +115,7 @@ function subfolderPrefixOf(key: Uint8Array, parentPrefixLength: number): Uint8Ar
 
 /** A key without the prefix of its database. */
 function stripDatabase(key: Uint8Array): Uint8Array {
-  return fromBinary(stripDatabasePrefix(toBinary(key)))
+  return fromBinaryString(stripDatabasePrefix(toBinaryString(key)))
 }
 
 function startsWith(key: Uint8Array, start: Uint8Array): boolean {

@@ -5,7 +5,7 @@ import * as z from 'zod'
 import type { EntryView, KeyRange, MapReader } from '../../api/daemon.ts'
 import { count, flag, text, texts } from '../../api/fields.ts'
 import { DATABASE_COUNT, DATABASES_PREFIX, databasePrefix } from '../../core/data-types/index.ts'
-import { fromBinary } from '../../core/dots/bytes.ts'
+import { fromBinaryString } from '../../core/dots/bytes.ts'
 import { formatListedKeyJson } from '../format/entry-json.ts'
 import { formatExportLines, isLargeCollection } from '../format/export-lines.ts'
 import {
@@ -118,7 +118,7 @@ function parseListingOptions(
   query: z.infer<typeof ListQuery>,
 ): Omit<KeyListingOptions, 'signal'> {
   const { limit, reverse, values = false, fields = false, count: countsOnly = false } = query
-  const start = fromBinary(databasePrefix(query.database ?? 0))
+  const start = fromBinaryString(databasePrefix(query.database ?? 0))
   const inDatabase = (key: Uint8Array | undefined) => key && Buffer.concat([start, key])
   const { prefix, from, before } = parseKeyRange(url)
   const delimiter = queryParamBytes(url, 'delimiter')
@@ -262,7 +262,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
       // A listing has keys of the other databases of Redis clients only where it is asked for them.
       sendNdjson(
         reply,
-        streamListings(map, options, { ...options, prefix: fromBinary(DATABASES_PREFIX) }),
+        streamListings(map, options, { ...options, prefix: fromBinaryString(DATABASES_PREFIX) }),
       )
     },
   )

@@ -7,7 +7,7 @@
 import { Big } from 'big.js'
 import type { EntryView, Kinds } from '../../api/daemon.ts'
 import { parseDecimalBytes, parseDecimal } from '../../core/data-types/index.ts'
-import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../core/dots/bytes.ts'
 import { HearsayError } from '../../errors.ts'
 import { quoteBytes } from '../../text/escapes.ts'
 import {
@@ -65,12 +65,12 @@ function createHashFieldFilter(collections: Kinds, conditions: Condition[]): Ent
 function parseCondition(text: Uint8Array): Condition {
   const refused = (expected: string): Error =>
     badRequest(`where: expected ${expected}, found ${Buffer.from(text).toString() || 'nothing'}`)
-  const [, name, operator = '', rest = ''] = CONDITION.exec(toBinary(text)) ?? []
+  const [, name, operator = '', rest = ''] = CONDITION.exec(toBinaryString(text)) ?? []
   // "a!=b" must not be taken for a condition on the field "a!".
   if (name === undefined || name.endsWith('!')) {
     throw refused('FIELD=VALUE, or a field, one of < <= > >=, and a number')
   }
-  const [field, operand] = [fromBinary(name), fromBinary(rest)]
+  const [field, operand] = [fromBinaryString(name), fromBinaryString(rest)]
   if (operator === '=') return { field, accepts: (value) => Buffer.compare(value, operand) === 0 }
   const bound = parseDecimalBytes(operand)
   if (bound === undefined) throw refused(`a number after ${operator}`)

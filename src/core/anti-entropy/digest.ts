@@ -13,7 +13,7 @@
  * fingerprints do not, a removal was missed or data is corrupt, and range reconciliation locates
  * the difference.
  */
-import { toBinary, fromBinary } from '../dots/bytes.ts'
+import { toBinaryString, fromBinaryString } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { ACTOR_BYTES } from '../dots/dot.ts'
 import { int32sToBytes } from '../map/item.ts'
@@ -105,12 +105,12 @@ export function makeDigest(
   const expiring = rangeHashSum(replica, ranges.expiringStart, undefined)
   const lanes = persistent.lanes.map((value, index) => (value + expiring.lanes[index]!) | 0)
   return {
-    contextHash: toBinary(replica.context.hash()),
+    contextHash: toBinaryString(replica.context.hash()),
     // A peer can report any number of dots as removed, so clamp the count to a safe integer.
     dots: Math.min(replica.context.dots, Number.MAX_SAFE_INTEGER),
-    fingerprint: toBinary(int32sToBytes(lanes)),
+    fingerprint: toBinaryString(int32sToBytes(lanes)),
     items: persistent.count + expiring.count,
-    settled: toBinary(int32sToBytes(settled.lanes).subarray(0, SETTLED_FINGERPRINT_BYTES)),
+    settled: toBinaryString(int32sToBytes(settled.lanes).subarray(0, SETTLED_FINGERPRINT_BYTES)),
     writer: local.writer,
     clock,
     complete: local.complete,
@@ -144,12 +144,12 @@ function rangeHashSum(
 export function encodeDigest(digest: Digest, session: number): WireDigest {
   return {
     session,
-    context: fromBinary(digest.contextHash),
+    context: fromBinaryString(digest.contextHash),
     dots: digest.dots,
-    fingerprint: fromBinary(digest.fingerprint),
+    fingerprint: fromBinaryString(digest.fingerprint),
     items: digest.items,
-    settled: fromBinary(digest.settled),
-    actor: digest.writer === undefined ? new Uint8Array(0) : fromBinary(digest.writer.actor),
+    settled: fromBinaryString(digest.settled),
+    actor: digest.writer === undefined ? new Uint8Array(0) : fromBinaryString(digest.writer.actor),
     head: digest.writer?.head ?? 0,
     clock: digest.clock,
     complete: digest.complete,
@@ -169,12 +169,13 @@ export function decodeDigest(wire: WireDigest): Digest | undefined {
     [wire.dots, wire.items, wire.head, wire.clock, wire.ageMs ?? 0].every(Number.isSafeInteger)
   if (!wellFormed) return undefined
   return {
-    contextHash: toBinary(wire.context),
+    contextHash: toBinaryString(wire.context),
     dots: wire.dots,
-    fingerprint: toBinary(wire.fingerprint),
+    fingerprint: toBinaryString(wire.fingerprint),
     items: wire.items,
-    settled: toBinary(wire.settled),
-    writer: wire.actor.length === 0 ? undefined : { actor: toBinary(wire.actor), head: wire.head },
+    settled: toBinaryString(wire.settled),
+    writer:
+      wire.actor.length === 0 ? undefined : { actor: toBinaryString(wire.actor), head: wire.head },
     clock: wire.clock,
     complete: wire.complete,
     ...(wire.ageMs !== undefined && { age: { ms: wire.ageMs, isStale: wire.isStale === true } }),

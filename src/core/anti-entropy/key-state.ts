@@ -19,7 +19,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { fromBinary, toBinary } from '../dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { decodeDots } from '../dots/codec.ts'
 import type { ActorTable } from '../dots/codec.ts'
@@ -75,7 +75,7 @@ export function encodeKeyState(fields: KeyStateFields, table: ActorTable): WireK
   const wire: WireKeyState = {
     items: items.map((item) => item.envelope as Uint8Array<ArrayBuffer>),
   }
-  if (items.length === 0) wire.key = fromBinary(fields.key)
+  if (items.length === 0) wire.key = fromBinaryString(fields.key)
   else wire.checks = packItemChecksums(items, table.arena)
   if (held.length > 0) wire.held = table.encodeDots(held)
   if (removed.length > 0) wire.removed = table.encodeDots(removed)
@@ -134,7 +134,7 @@ export function decodeKeyState(
   const decoded = wire.items.map((bytes, index) =>
     decodeItemWithChecksum(bytes, checks, index, hash),
   )
-  const key = keyBytes === undefined ? decoded.find(Boolean)?.key : toBinary(keyBytes)
+  const key = keyBytes === undefined ? decoded.find(Boolean)?.key : toBinaryString(keyBytes)
   if (key === undefined) {
     return wire.items.length > 0 ? makeMalformedKeyPlaceholder(held, wire.items.length) : undefined
   }

@@ -19,7 +19,7 @@
  * fraction of its parent's timeout.
  */
 import type { FleetConvergenceResult, Laggard, SyncState } from '../query-results.ts'
-import { fromBinary, toBinary } from '../dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import { TIMEOUT_MS_MAX } from './peer-convergence-check.ts'
 import type { ConvergenceHost } from './peer-convergence-check.ts'
 import { EchoWave, ECHO_ID_BYTES, ECHOES_MAX } from './echo.ts'
@@ -88,7 +88,7 @@ export class FleetConvergenceCheck {
 
   startCheck(clientId: number, withinMs: number): void {
     const { mono, wall } = this.#host.now()
-    const id = toBinary(this.#host.randomBytes(ECHO_ID_BYTES))
+    const id = toBinaryString(this.#host.randomBytes(ECHO_ID_BYTES))
     const client = { id: clientId, asOf: wall, startedAt: mono }
     const within = Math.min(Math.max(withinMs, 0), TIMEOUT_MS_MAX)
     const check = this.#createCheck(
@@ -106,7 +106,7 @@ export class FleetConvergenceCheck {
   /** Joins a check that another daemon has started. Returns false if the message is malformed. */
   onRequest(peer: Peer, wire: LinkBodies['tourAsk']): boolean {
     if (wire.tour.length !== ECHO_ID_BYTES) return false
-    const id = toBinary(wire.tour)
+    const id = toBinaryString(wire.tour)
     if (this.#checks.has(id)) this.#reportToParent(peer, id, REPORT_TYPE.already)
     // If too many checks are running, drop the request. The missing report then fails the check.
     else if (this.#makeRoomForCheck()) {
@@ -120,7 +120,7 @@ export class FleetConvergenceCheck {
   }
 
   onSubtreeReport(peer: Peer, wire: LinkBodies['tourReport']): void {
-    const check = this.#checks.get(toBinary(wire.tour))
+    const check = this.#checks.get(toBinaryString(wire.tour))
     if (check === undefined) return
     const { gather, spread } = check
     if (wire.step === REPORT_TYPE.already) gather?.onPeerResponse(peer)
@@ -139,7 +139,7 @@ export class FleetConvergenceCheck {
 
   /** Catches up with the parent in the spanning tree, and then asks the children to do the same. */
   onSpreadPhaseRequest(peer: Peer, wire: LinkBodies['tourSpread']): void {
-    const check = this.#checks.get(toBinary(wire.tour))
+    const check = this.#checks.get(toBinaryString(wire.tour))
     if (check?.parent !== peer || check.gather?.isFinished !== true) return
     if (check.isCatchUpRequested) return
     check.isCatchUpRequested = true
@@ -220,7 +220,7 @@ export class FleetConvergenceCheck {
       // A peer that has not sent its hello gets no request, so it times out and fails the check.
       sendRequest: (peer) => {
         if (peer.hello !== undefined)
-          this.#host.send(peer, 'tourAsk', { tour: fromBinary(id), ...times })
+          this.#host.send(peer, 'tourAsk', { tour: fromBinaryString(id), ...times })
       },
       abandon: (peer, why) => this.#markUnresponsive(check, peer, why),
       onFinished: () =>
@@ -238,7 +238,7 @@ export class FleetConvergenceCheck {
     check.children = new Set()
     check.spread = new EchoWave(deadlineAt, {
       sendRequest: (peer) =>
-        this.#host.send(peer, 'tourSpread', { tour: fromBinary(id), withinMs }),
+        this.#host.send(peer, 'tourSpread', { tour: fromBinaryString(id), withinMs }),
       abandon: (peer, why) => this.#markUnresponsive(check, peer, why),
       onFinished: () => this.#finishCheck(check),
     })
@@ -289,7 +289,7 @@ export class FleetConvergenceCheck {
     if (this.#host.peers.get(parent.id) !== parent) return
     const laggards = result?.laggards.map(({ missingMs = 0, ...rest }) => ({ missingMs, ...rest }))
     this.#host.send(parent, 'tourReport', {
-      tour: fromBinary(id),
+      tour: fromBinaryString(id),
       step,
       count: result?.count ?? 0,
       members: result?.members ?? [],

@@ -25,7 +25,7 @@ import type { Peer } from '../peers/peer.ts'
 import type { CatchUpChecks } from '../peers/catch-up-checks.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
-import { fromBinary, toBinary } from '../dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import { ActorTable, decodeActors, decodeDots } from '../dots/codec.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 import { syncBarrier } from '../work.ts'
@@ -155,7 +155,7 @@ export class WriteConfirmations {
   }
 
   #askPeersToRelayRequest(request: ConfirmationRequest): void {
-    request.relay = toBinary(this.#host.randomBytes(RELAY_ID_BYTES))
+    request.relay = toBinaryString(this.#host.randomBytes(RELAY_ID_BYTES))
     request.relayAt = Infinity
     this.#tryMarkRequestRelayed(request.relay)
     this.#requestFromAllPeers(request)
@@ -199,7 +199,7 @@ export class WriteConfirmations {
     const dots = table.encodeDots(target.dots)
     const gone = table.encodeDots(target.gone)
     const { actors } = table
-    const onward = relay === undefined ? {} : { relay: fromBinary(relay), wanted }
+    const onward = relay === undefined ? {} : { relay: fromBinaryString(relay), wanted }
     this.#host.send(peer, 'coverAsk', { id: id >>> 0, withinMs, actors, dots, gone, ...onward })
   }
 
@@ -261,7 +261,7 @@ export class WriteConfirmations {
    */
   #relayRequest(from: Peer, wire: LinkBodies['coverAsk'], target: AwaitedWrite, by: number): void {
     if (wire.relay?.length !== RELAY_ID_BYTES) return
-    const relay = toBinary(wire.relay)
+    const relay = toBinaryString(wire.relay)
     const hasOthers = [...this.#host.peers.values()].some((peer) => needsRelay(peer, from))
     if (!hasOthers || !this.#tryMarkRequestRelayed(relay) || !this.#makeRoomForRequest()) return
     const id = -1 - (this.#relayedRequestCount++ % 2 ** 31)

@@ -15,14 +15,14 @@ export type ActorId = string
  * short strings flat.
  */
 const SHORT_BYTES_MAX = 12
-/** Up to this length, `fromBinary` copies byte by byte, which is faster than a native call. */
+/** Up to this length, `fromBinaryString` copies byte by byte, which is faster than a native call. */
 const LOOP_BYTES_MAX = 64
 
-export function toBinary(bytes: Uint8Array): string {
+export function toBinaryString(bytes: Uint8Array): string {
   return sliceToBinary(bytes, 0, bytes.length)
 }
 
-/** `toBinary` of a byte range, without allocating a subarray. */
+/** `toBinaryString` of a byte range, without allocating a subarray. */
 export function sliceToBinary(bytes: Uint8Array, from: number, length: number): string {
   if (length === 16) return sixteenBytesToString(bytes, from)
   if (length > SHORT_BYTES_MAX) return latin1At(bytes, from, length)
@@ -31,7 +31,7 @@ export function sliceToBinary(bytes: Uint8Array, from: number, length: number): 
   return text
 }
 
-export function fromBinary(text: string): Uint8Array<ArrayBuffer> {
+export function fromBinaryString(text: string): Uint8Array<ArrayBuffer> {
   if (text.length > LOOP_BYTES_MAX) return bytesOfLatin1(text)
   const bytes = new Uint8Array(text.length)
   for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i)
@@ -45,7 +45,7 @@ export function toHex(binary: string): string {
 /** Decodes hex, in either case, to a binary string. Undefined if the text is not valid hex. */
 export function fromHex(hex: string): string | undefined {
   if (!/^(?:[0-9a-f]{2})*$/i.test(hex)) return undefined
-  return toBinary(fromString(hex.toLowerCase(), 'base16'))
+  return toBinaryString(fromString(hex.toLowerCase(), 'base16'))
 }
 
 /**

@@ -2,7 +2,7 @@
  * Wire encoding of dots and intervals. A message lists each actor once in a table, and dots refer
  * to actors by index.
  */
-import { fromBinary, toBinary } from './bytes.ts'
+import { fromBinaryString, toBinaryString } from './bytes.ts'
 import type { ActorId } from './bytes.ts'
 import { decodeIntervals, encodeIntervals, fromRanges } from './intervals.ts'
 import type { Intervals, Range } from './intervals.ts'
@@ -29,7 +29,7 @@ export class ActorTable {
     if (index === undefined) {
       index = this.actors.length
       this.#indexes.set(actor, index)
-      this.actors.push(fromBinary(actor))
+      this.actors.push(fromBinaryString(actor))
     }
     return index
   }
@@ -47,7 +47,7 @@ export class ActorTable {
 
 export function decodeActors(actors: readonly Uint8Array[]): ActorId[] | undefined {
   if (actors.some((actor) => actor.length !== ACTOR_BYTES)) return undefined
-  return actors.map(toBinary)
+  return actors.map(toBinaryString)
 }
 
 /**
@@ -119,7 +119,7 @@ export function decodeRanges(
 
 export function encodeContext(dots: DotsByActor): ActorIntervals[] {
   return [...dots].map(([actor, intervals]) => ({
-    actor: fromBinary(actor),
+    actor: fromBinaryString(actor),
     intervals: encodeIntervals(intervals),
   }))
 }
@@ -131,7 +131,7 @@ export function decodeContext(
   for (const { actor, intervals } of entries) {
     const decoded = decodeIntervals(intervals)
     if (actor.length !== ACTOR_BYTES || decoded === undefined) return undefined
-    context.set(toBinary(actor), decoded)
+    context.set(toBinaryString(actor), decoded)
   }
   return context
 }

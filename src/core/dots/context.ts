@@ -15,7 +15,7 @@
  * not on their arrival order. It is updated incrementally: subtract the actor's old hash, add the
  * new one. Actors are partitioned into buckets by id, and each bucket has its own sum too.
  */
-import { fromBinary } from './bytes.ts'
+import { fromBinaryString } from './bytes.ts'
 import type { ActorId } from './bytes.ts'
 import * as intervals from './intervals.ts'
 import type { Intervals } from './intervals.ts'
@@ -259,7 +259,7 @@ export class CausalContext extends CausalContextView {
     }
     const bytes = intervals.encodeIntervals(set)
     const hashed = new Uint8Array(ACTOR_BYTES + bytes.length)
-    hashed.set(fromBinary(actor))
+    hashed.set(fromBinaryString(actor))
     hashed.set(bytes, ACTOR_BYTES)
     const encoded = { actor, set, bytes, hash: this.#hash(hashed) }
     this.#encodingCache[this.#nextCacheSlot] = encoded

@@ -8,7 +8,7 @@
  *
  * A record is forwarded as the bytes that its writer encoded, so fields of later releases survive.
  */
-import { fromBinary, toBinary } from '../dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import type { Hash } from '../map/item.ts'
 import { MemberRecord as Wire } from '../wire/messages.ts'
 
@@ -83,7 +83,7 @@ export function emptyMemberFields(peer: string): MemberFields {
 }
 
 export function shortId(peer: string, hash: Hash): string {
-  return toBinary(hash(fromBinary(peer)).subarray(0, SHORT_ID_BYTES))
+  return toBinaryString(hash(fromBinaryString(peer)).subarray(0, SHORT_ID_BYTES))
 }
 
 export function makeRecord(fields: MemberFields, hash: Hash): MemberRecord {
@@ -101,10 +101,10 @@ export function makeRecord(fields: MemberFields, hash: Hash): MemberRecord {
     ...(replacedBy === undefined ? {} : { replacedBy }),
     ...(fields.format > 1 ? { format: fields.format } : {}),
     secrets: [...fields.secrets],
-    links: fromBinary(fields.links.join('')),
-    leaves: fromBinary(fields.leaves.join('')),
+    links: fromBinaryString(fields.links.join('')),
+    leaves: fromBinaryString(fields.leaves.join('')),
   }).slice()
-  return { ...fields, bytes, hash: toBinary(hash(bytes)) }
+  return { ...fields, bytes, hash: toBinaryString(hash(bytes)) }
 }
 
 /** Returns undefined if the record is malformed or exceeds a limit. */
@@ -130,14 +130,14 @@ export function decodeRecord(bytes: Uint8Array, hash: Hash): MemberRecord | unde
     links,
     leaves,
     bytes: own,
-    hash: toBinary(hash(own)),
+    hash: toBinaryString(hash(own)),
   }
 }
 
 function decodeShortIds(bytes: Uint8Array): string[] | undefined {
   if (bytes.length % SHORT_ID_BYTES !== 0) return undefined
   return Array.from({ length: bytes.length / SHORT_ID_BYTES }, (_, i) =>
-    toBinary(bytes.subarray(i * SHORT_ID_BYTES, (i + 1) * SHORT_ID_BYTES)),
+    toBinaryString(bytes.subarray(i * SHORT_ID_BYTES, (i + 1) * SHORT_ID_BYTES)),
   )
 }
 

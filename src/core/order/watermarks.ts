@@ -15,7 +15,7 @@
  *
  * Rules: docs/internals/order.md#the-rules
  */
-import { fromBinary, toBinary } from '../dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import type { CausalContextView } from '../dots/context.ts'
 import { ACTOR_BYTES, peerHashOfActor } from '../dots/dot.ts'
@@ -158,7 +158,8 @@ export class WriteOrderWatermarks {
     for (const [actor, mark] of stored) {
       mark.exposed = Math.max(mark.exposed, intervals.maxCounter(this.#context.get(actor)))
     }
-    const lastRun = record.lastRun?.length === ACTOR_BYTES ? toBinary(record.lastRun) : undefined
+    const lastRun =
+      record.lastRun?.length === ACTOR_BYTES ? toBinaryString(record.lastRun) : undefined
     const { isVerified = false, isDamaged } = record
     this.setState({ marks: stored, isVerified, isDamaged, lastRun })
   }
@@ -214,12 +215,12 @@ export function guessWatermarks(context: CausalContextView): WatermarksByActor {
 }
 
 export function encodeWatermarkState({ marks, lastRun, ...flags }: WatermarkState): Uint8Array {
-  const run = lastRun === undefined ? {} : { lastRun: fromBinary(lastRun) }
+  const run = lastRun === undefined ? {} : { lastRun: fromBinaryString(lastRun) }
   return OrderRecord.encode({ marks: encodeWatermarks(marks), ...flags, ...run })
 }
 
 export function encodeWatermarks(marks: WatermarksByActor): WireMark[] {
-  return Array.from(marks, ([actor, mark]) => ({ actor: fromBinary(actor), ...mark }))
+  return Array.from(marks, ([actor, mark]) => ({ actor: fromBinaryString(actor), ...mark }))
 }
 
 /** Returns undefined if an actor id or a counter is malformed. */
@@ -229,7 +230,7 @@ export function decodeWatermarks(
   const marks = new Map<ActorId, ActorWatermarks>()
   for (const { actor, applied, exposed } of wire) {
     if (actor.length !== ACTOR_BYTES || ![applied, exposed].every(isValidCounter)) return undefined
-    marks.set(toBinary(actor), { applied, exposed })
+    marks.set(toBinaryString(actor), { applied, exposed })
   }
   return marks
 }

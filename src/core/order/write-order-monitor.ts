@@ -4,7 +4,7 @@
  *
  * Rules: docs/internals/order.md#the-rules
  */
-import { toBinary, toHex } from '../dots/bytes.ts'
+import { toBinaryString, toHex } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { peerHashOfActor } from '../dots/dot.ts'
 import type { CoreEffect } from '../events.ts'
@@ -218,7 +218,7 @@ export class WriteOrderMonitor {
 
   #peerHashOf(peer: string): string | undefined {
     const hash = this.#host.options.peerHashOf?.(peer)
-    return hash && toBinary(hash)
+    return hash && toBinaryString(hash)
   }
 
   status({ mono }: Now): WriteOrderStatus {

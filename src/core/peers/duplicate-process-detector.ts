@@ -9,7 +9,7 @@
  * begins with the start time (`net/admission/start-nonce.ts`), so that is the younger process.
  */
 import { evictOldest } from '../evict-oldest.ts'
-import { toBinary } from '../dots/bytes.ts'
+import { toBinaryString } from '../dots/bytes.ts'
 
 /**
  * Limits on the remembered peers, and nonces per peer. The oldest are evicted first. Real fleets
@@ -34,7 +34,7 @@ export class DuplicateProcessDetector {
    * the process that connected later counts as the duplicate.
    */
   tryAdmitProcess(peerId: string, nonceBytes: Uint8Array, nonceHasStartTime: boolean): boolean {
-    const nonce = toBinary(nonceBytes)
+    const nonce = toBinaryString(nonceBytes)
     const history = this.#getOrCreate(peerId)
     const index = history.seen.indexOf(nonce)
     if (index === -1) {

@@ -1,5 +1,5 @@
 /** The hello handshake on a link: identifies the two daemons, and rejects incompatible peers. */
-import { fromBinary, toBinary } from '../dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import type { CoreEffect } from '../events.ts'
 import { IDENTITY_BYTES } from '../self/map-identity.ts'
 import type { FormatOffer } from '../self/format.ts'
@@ -84,7 +84,7 @@ export class HelloHandshake {
       isOrdered: true,
       omitsSkipped: true,
       ...(release === undefined ? {} : { release }),
-      ...(identity === undefined ? {} : { identity: fromBinary(identity) }),
+      ...(identity === undefined ? {} : { identity: fromBinaryString(identity) }),
       ...(members === undefined ? {} : { memberList: true }),
       ...(metered === true ? { idleMs: settings.repair.interval } : {}),
     }
@@ -210,7 +210,7 @@ export class HelloHandshake {
    */
   #isSameMap(peer: Peer, { identity, release }: Hello): boolean {
     if (this.#identity === undefined || release === undefined) return true
-    return this.#identity.negotiate(identity && toBinary(identity), !peer.dialled)
+    return this.#identity.negotiate(identity && toBinaryString(identity), !peer.dialled)
   }
 }
 

@@ -8,7 +8,7 @@
  *
  * Rules: docs/internals/maps.md#writers
  */
-import { toBinary } from '../dots/bytes.ts'
+import { toBinaryString } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { INTERVAL_BYTES, ACTOR_ENTRY_BYTES } from '../dots/context.ts'
 import { countChunkKeys } from '../anti-entropy/pull/single-value-keys.ts'
@@ -163,7 +163,8 @@ export class LeafMessageGuard {
     // split an interval: 1-9 without 5 is 1-4 and 6-9. So count one extra interval per dot.
     const splits = body.keys.reduce((sum, { held }) => sum + (held?.length ?? 0) / 2, 0)
     const intervals = items + ranges + splits
-    const actors = ACTOR_ENTRY_BYTES * items + this.#bytesOfNewActors(body.actors.map(toBinary))
+    const actors =
+      ACTOR_ENTRY_BYTES * items + this.#bytesOfNewActors(body.actors.map(toBinaryString))
     return Math.ceil(INTERVAL_BYTES * intervals + actors)
   }
 

@@ -12,7 +12,7 @@
  * Leaf daemons are excluded: they forward nothing, and their upstream sends them every payload
  * (N2 map-channels).
  */
-import { fromBinary, toBinary } from '../dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import type { DispatchOutcome, Component } from '../life-cycle.ts'
 import type { Now } from '../now.ts'
 import type { MapPolicy } from '../policy.ts'
@@ -66,7 +66,7 @@ export class NeighbourTracker implements Component {
       ({ hello, isLeaf }) => hello !== undefined && !isLeaf,
     )
     const text = members.map(({ hello, isSuspect }) => (isSuspect ? '' : hello!.nonce)).join('')
-    const nonces = fromBinary(text)
+    const nonces = fromBinaryString(text)
     for (const peer of members) this.#host.send(peer, 'neighbours', { nonces })
   }
 
@@ -78,7 +78,7 @@ export class NeighbourTracker implements Component {
     if (nonces.length % NONCE_BYTES !== 0 || nonces.length > NEIGHBOURS_MAX * NONCE_BYTES) {
       return 'malformed'
     }
-    const text = toBinary(nonces)
+    const text = toBinaryString(nonces)
     const neighbours = new Set<string>()
     for (let at = 0; at < text.length; at += NONCE_BYTES) {
       neighbours.add(text.slice(at, at + NONCE_BYTES))

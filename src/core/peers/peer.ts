@@ -10,7 +10,7 @@ import type { DigestComparison, Digest } from '../anti-entropy/digest.ts'
 import type { RepairResult } from '../anti-entropy/repair-result.ts'
 import type { SessionPlan } from '../anti-entropy/session-host.ts'
 import type { RepairSession } from '../anti-entropy/session.ts'
-import { toBinary } from '../dots/bytes.ts'
+import { toBinaryString } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import type { CausalContext } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
@@ -68,7 +68,7 @@ export interface Hello {
 export function sanitizeHello({ name, nonce, release }: messages.Hello): Hello {
   return {
     name: name.slice(0, 256),
-    nonce: toBinary(nonce),
+    nonce: toBinaryString(nonce),
     release: release?.slice(0, 64),
   }
 }

@@ -9,7 +9,7 @@ import { emptyRepairResult } from '../anti-entropy/repair-result.ts'
 import type { RepairResult } from '../anti-entropy/repair-result.ts'
 import type { SessionPlan, SessionHost } from '../anti-entropy/session-host.ts'
 import { RepairSession } from '../anti-entropy/session.ts'
-import { toBinary } from '../dots/bytes.ts'
+import { toBinaryString } from '../dots/bytes.ts'
 import type { DotsByActor } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { WriterState } from '../dots/writer.ts'
@@ -261,7 +261,7 @@ export class AntiEntropySessions {
       replica,
       sizes: options.sizes,
       hash: options.hash,
-      peerHash: toBinary(options.peerHash),
+      peerHash: toBinaryString(options.peerHash),
       staging: this.#host.staging,
       bufferingBudgetMs: this.#stagingTimeLeftMs(peer),
       get divergenceListener() {

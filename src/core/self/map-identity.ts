@@ -25,7 +25,7 @@
  *
  * Daemons of version 0.1.0 neither send nor store an identity, and are accepted.
  */
-import { fromBinary, toBinary } from '../dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
 import type { Now } from '../now.ts'
 import type { Random } from '../settings.ts'
 
@@ -113,12 +113,12 @@ function generateIdentity(wall: number, random: Random): string {
   for (let i = 0; i < TIME_BYTES; i++) {
     bytes[i] = Math.floor(time / 2 ** (8 * (TIME_BYTES - 1 - i))) % 256
   }
-  return toBinary(bytes)
+  return toBinaryString(bytes)
 }
 
 function wasGeneratedRecently(identity: string, wall: number): boolean {
   let time = 0
-  for (const byte of fromBinary(identity.slice(0, TIME_BYTES))) time = time * 256 + byte
+  for (const byte of fromBinaryString(identity.slice(0, TIME_BYTES))) time = time * 256 + byte
   return Math.abs(wall - time) < SETTLING_MS
 }
 

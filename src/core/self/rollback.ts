@@ -8,7 +8,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
-import { toBinary } from '../dots/bytes.ts'
+import { toBinaryString } from '../dots/bytes.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { DotsByActor } from '../dots/context.ts'
 
@@ -24,7 +24,7 @@ export class RollbackDetector {
   #rollback: DetectedRollback | undefined
 
   constructor(peerHash: Uint8Array) {
-    this.#peerHash = toBinary(peerHash)
+    this.#peerHash = toBinaryString(peerHash)
   }
 
   get detectedRollback(): DetectedRollback | undefined {

@@ -25,7 +25,7 @@ import type {
 } from '../../core/data-types/index.ts'
 import { COLLECTIONS, isCollection, formatScore } from '../../api/data-types.ts'
 import type { Collection } from '../../api/data-types.ts'
-import { fromBinary, toBinary, toHex } from '../../core/dots/bytes.ts'
+import { fromBinaryString, toBinaryString, toHex } from '../../core/dots/bytes.ts'
 import { unexpiredSiblings } from '../../core/expiry/item-expiry.ts'
 import type { Dot } from '../../core/map/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
@@ -60,7 +60,7 @@ export class EntryReader {
 
   /** From now on readers see this peer's id instead of its hash. */
   registerPeerId(peerId: string): void {
-    this.#peerOfActor.set(toBinary(peerHash(peerId)), peerId)
+    this.#peerOfActor.set(toBinaryString(peerHash(peerId)), peerId)
     for (const oldest of this.#peerOfActor.keys()) {
       if (this.#peerOfActor.size <= WRITERS_MAX) break
       this.#peerOfActor.delete(oldest)
@@ -81,7 +81,7 @@ export class EntryReader {
     // A token must not name changes that its reader has not seen.
     const hasParts = past === undefined && shown.some(({ kind }) => isCollection(kind))
     return {
-      key: fromBinary(key),
+      key: fromBinaryString(key),
       siblings: shown.map((one) => this.#toSiblingView(one)),
       token: encodeToken(key, hasParts ? values.concat(latestDotsOfKey(replica, key)) : values),
     }
@@ -118,7 +118,7 @@ export class EntryReader {
     const view = toMapView(source)
     const parts: PartView[] = []
     if (visibleKeyType(view, key, wallMs) === undefined) return parts
-    const last = after === undefined ? undefined : toBinary(after)
+    const last = after === undefined ? undefined : toBinaryString(after)
     for (const { field, value } of visibleElementsSorted(
       view,
       key,
@@ -142,7 +142,7 @@ export class EntryReader {
     }: { key: string; kind: Collection; field: string; value: MergedValue },
     wallMs: number,
   ): PartView {
-    const name = fromBinary(field)
+    const name = fromBinaryString(field)
     const { hasSiblings, tag } = COLLECTIONS[kind]
     if (hasSiblings) {
       return {
@@ -161,7 +161,7 @@ export class EntryReader {
     wallMs: number,
   ): PartView | undefined {
     const siblings = this.#siblingsOf(source, key, encodeSubkey(key, 'f', field), wallMs)
-    return siblings.length === 0 ? undefined : { name: fromBinary(field), siblings }
+    return siblings.length === 0 ? undefined : { name: fromBinaryString(field), siblings }
   }
 
   hasSetMember(source: ReplicaOrSnapshot, key: string, member: string, wallMs: number): boolean {
@@ -196,13 +196,13 @@ export class EntryReader {
 
 function toKeyInterval({ prefix, from, before, after, reverse }: CountOptions): UserKeyRange {
   const interval = {
-    prefix: prefix === undefined ? '' : toBinary(prefix),
-    from: from === undefined ? '' : toBinary(from),
+    prefix: prefix === undefined ? '' : toBinaryString(prefix),
+    from: from === undefined ? '' : toBinaryString(from),
     // No byte has this value, so it sorts after every key.
-    before: before === undefined ? '\u0100' : toBinary(before),
+    before: before === undefined ? '\u0100' : toBinaryString(before),
   }
   if (after === undefined) return interval
-  const last = toBinary(after)
+  const last = toBinaryString(after)
   if (reverse === true) return last < interval.before ? { ...interval, before: last } : interval
   // The smallest key above another one is that one with a zero byte added.
   return last < interval.from ? interval : { ...interval, from: `${last}\0` }
@@ -231,7 +231,7 @@ export class CollectionReader implements Kinds {
   parts(key: Uint8Array, kind: Collection, options: PartsOptions): PartView[] {
     return this.#entryReader.listElements(
       this.#source(),
-      { ...options, key: toBinary(key), kind },
+      { ...options, key: toBinaryString(key), kind },
       this.#now(),
     )
   }
@@ -241,7 +241,7 @@ export class CollectionReader implements Kinds {
     kind: Collection,
     { start = 0, stop = -1, reverse, from, before, cursor }: RangeOptions,
   ): Iterable<PartView[]> {
-    const name = toBinary(key)
+    const name = toBinaryString(key)
     const { tag, order } = COLLECTIONS[kind]
     if (order === undefined) throw new TypeError(`a ${kind} has no ranks`)
     const ranks = getRankIndex(toMapView(this.#source()), name, tag, this.#now())
@@ -249,7 +249,7 @@ export class CollectionReader implements Kinds {
     let low = from === undefined ? 0 : below(from)
     let high = before === undefined ? ranks.size : below(before)
     if (cursor !== undefined) {
-      const last = { score: cursor.score, field: toBinary(cursor.member) }
+      const last = { score: cursor.score, field: toBinaryString(cursor.member) }
       if (reverse === true)
         high = Math.min(
           high,
@@ -269,14 +269,14 @@ export class CollectionReader implements Kinds {
         : ranks.slice(low + first, low + end)
     return readRankedElementsInPages(all, (part) =>
       order === 'score'
-        ? fromBinary(formatScore(part.score))
+        ? fromBinaryString(formatScore(part.score))
         : listElementValue(toMapView(this.#source()), name, part, this.#now()),
     )
   }
 
   score(key: Uint8Array, member: Uint8Array): { score: number; rank: number } | undefined {
-    const ranks = getRankIndex(toMapView(this.#source()), toBinary(key), 'score', this.#now())
-    const part = ranks.get(toBinary(member))
+    const ranks = getRankIndex(toMapView(this.#source()), toBinaryString(key), 'score', this.#now())
+    const part = ranks.get(toBinaryString(member))
     return part && { score: part.score, rank: ranks.rankOf(part.field)! }
   }
 
@@ -291,8 +291,8 @@ export class CollectionReader implements Kinds {
   field(key: Uint8Array, field: Uint8Array): PartView | undefined {
     return this.#entryReader.getHashField(
       this.#source(),
-      toBinary(key),
-      toBinary(field),
+      toBinaryString(key),
+      toBinaryString(field),
       this.#now(),
     )
   }
@@ -300,8 +300,8 @@ export class CollectionReader implements Kinds {
   has(key: Uint8Array, member: Uint8Array): boolean {
     return this.#entryReader.hasSetMember(
       this.#source(),
-      toBinary(key),
-      toBinary(member),
+      toBinaryString(key),
+      toBinaryString(member),
       this.#now(),
     )
   }
@@ -315,7 +315,7 @@ function* readRankedElementsInPages(
   for (let at = 0; at < all.length; at += PAGE_ELEMENTS) {
     yield all.slice(at, at + PAGE_ELEMENTS).flatMap((part) => {
       const value = valueOf(part)
-      return value === undefined ? [] : { name: fromBinary(part.field), siblings: [], value }
+      return value === undefined ? [] : { name: fromBinaryString(part.field), siblings: [], value }
     })
   }
 }

@@ -3,7 +3,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { fromBinary } from '../../core/dots/bytes.ts'
+import { fromBinaryString } from '../../core/dots/bytes.ts'
 import type { CoreStatus } from '../../core/status.ts'
 import type { EngineView } from '../../core/view.ts'
 import { userKeyOf } from '../../core/data-types/index.ts'
@@ -29,7 +29,7 @@ export function listQuarantinedRemovals(
     if (known !== undefined) known.siblings += items.length
     else {
       const wall = Math.round(now.wall - (now.mono - since))
-      keys.set(key, { key: fromBinary(key), peer, since: wall, siblings: items.length })
+      keys.set(key, { key: fromBinaryString(key), peer, since: wall, siblings: items.length })
     }
   }
   return { held: view.doubts().removals, keys: [...keys.values()] }

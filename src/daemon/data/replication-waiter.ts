@@ -1,6 +1,6 @@
 /** What clients wait for on other daemons: write acknowledgements, their own writes, fresh data, convergence. */
 import type { FleetConvergenceResult, AwaitedWrite } from '../../core/query-results.ts'
-import { toBinary } from '../../core/dots/bytes.ts'
+import { toBinaryString } from '../../core/dots/bytes.ts'
 import { AWAITED_DOTS_MAX } from '../../core/convergence/write-confirmations.ts'
 import type {
   Converged,
@@ -140,7 +140,7 @@ export class ReplicationWaiter {
 
   /** Resolves when everything that the token names is here, with the number of these changes. Throws BAD_TOKEN, NOT_HERE_YET. */
   async arrival(key: Uint8Array, token: string, { timeoutMs }: WaitOptions): Promise<number> {
-    const { observed, made, gone } = parseToken(toBinary(key), token)
+    const { observed, made, gone } = parseToken(toBinaryString(key), token)
     const target: AwaitedWrite = { dots: [...made, ...observed], gone }
     const asked = { type: 'await', target, withinMs: timeoutMs } as const
     const { missing } = await this.#host.driver().submitQuery(asked)
@@ -238,8 +238,8 @@ function membersNotKnownConverged(
 
 /** The dots that a write added and removed, as its token names them. */
 function toAwaitedWrite(key: Uint8Array, { actor, counter }: DotView, token: string): AwaitedWrite {
-  const { gone } = parseToken(toBinary(key), token)
-  return { dots: [{ actor: toBinary(Buffer.from(actor, 'hex')), counter }], gone }
+  const { gone } = parseToken(toBinaryString(key), token)
+  return { dots: [{ actor: toBinaryString(Buffer.from(actor, 'hex')), counter }], gone }
 }
 
 /** Splits an awaited write, so that no part has more dots than one request to the core takes. */

@@ -2,7 +2,7 @@
 import path from 'node:path'
 import type { DaemonMap, EntryView, Resynced } from '../../api/daemon.ts'
 import { userKeyOf } from '../../core/data-types/index.ts'
-import { fromBinary } from '../../core/dots/bytes.ts'
+import { fromBinaryString } from '../../core/dots/bytes.ts'
 import type { Item } from '../../core/map/item.ts'
 import { HearsayError } from '../../errors.ts'
 import { appendDurably } from '../../store/durable-files.ts'
@@ -43,7 +43,7 @@ export async function exportKeysToFile(
   const file = path.join(map.path, `resync-${new Date().toISOString().replaceAll(':', '')}.jsonl`)
   let text = ''
   for (const key of new Set(items.map((item) => userKeyOf(item.key)))) {
-    const entry = map.get(fromBinary(key))
+    const entry = map.get(fromBinaryString(key))
     if (entry !== undefined) text += `${[...exportedLines(map, entry)].join('')}\n`
     if (text.length < PIECE_BYTES) continue
     await appendDurably(file, text, 0o600)

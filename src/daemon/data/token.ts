@@ -13,7 +13,7 @@
  * The token of a collection has each actor's latest change of it, in the place of the values.
  */
 import { hash } from 'node:crypto'
-import { toBinary } from '../../core/dots/bytes.ts'
+import { toBinaryString } from '../../core/dots/bytes.ts'
 import { ACTOR_BYTES, isValidCounter } from '../../core/dots/dot.ts'
 import { compareDots } from '../../core/map/item.ts'
 import type { Dot } from '../../core/map/item.ts'
@@ -72,7 +72,7 @@ export function parseToken(key: string, token: string): TokenParts {
   const payload = bytes.subarray(1 + CHECKSUM_BYTES)
   const isWhole =
     bytes.length >= 1 + CHECKSUM_BYTES &&
-    checksum(key, toBinary(payload)) === bytes.toString('latin1', 1, 1 + CHECKSUM_BYTES)
+    checksum(key, toBinaryString(payload)) === bytes.toString('latin1', 1, 1 + CHECKSUM_BYTES)
   const parts = isWhole ? decodeParts(bytes[0]!, payload) : undefined
   if (parts === undefined) {
     const message =
@@ -137,7 +137,7 @@ class PayloadReader {
   readDots(count: number): Dot[] | undefined {
     const dots: Dot[] = []
     for (let i = 0; i < count; i++) {
-      const actor = toBinary(this.#bytes.subarray(this.#at, (this.#at += ACTOR_BYTES)))
+      const actor = toBinaryString(this.#bytes.subarray(this.#at, (this.#at += ACTOR_BYTES)))
       const counter = this.readVarint()
       if (actor.length < ACTOR_BYTES || counter === undefined || !isValidCounter(counter))
         return undefined

@@ -3,7 +3,7 @@
  * `core/map/change-log/change-log.ts`) and the moment up to which expiries were delivered (milliseconds, 6 bytes).
  * The state is XORed with the epoch (`store/epoch.ts`), so in another epoch it names a state that the change log does not know.
  */
-import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../core/dots/bytes.ts'
 import { STATE_ID_BYTES } from '../../core/map/change-log/change-entry.ts'
 import type { WatchPosition } from '../../core/map/change-log/missed-changes.ts'
 import { rangeBoundAtTime, compareBounds } from '../../core/map/replica.ts'
@@ -12,7 +12,7 @@ const MS_BYTES = 6
 
 export function encodeCursor({ state, expiredBefore }: WatchPosition, epoch: Uint8Array): string {
   const bytes = Buffer.alloc(STATE_ID_BYTES + MS_BYTES)
-  bytes.set(maskStateIdWithEpoch(fromBinary(state), epoch))
+  bytes.set(maskStateIdWithEpoch(fromBinaryString(state), epoch))
   bytes.writeUIntBE(expiredBefore.ms, STATE_ID_BYTES, MS_BYTES)
   return bytes.toString('base64url')
 }
@@ -25,7 +25,7 @@ export function decodeCursor(
 ): WatchPosition | undefined {
   const bytes = Buffer.from(cursor, 'base64url')
   if (bytes.length !== STATE_ID_BYTES + MS_BYTES) return undefined
-  const state = toBinary(maskStateIdWithEpoch(bytes.subarray(0, STATE_ID_BYTES), epoch))
+  const state = toBinaryString(maskStateIdWithEpoch(bytes.subarray(0, STATE_ID_BYTES), epoch))
   const ms = bytes.readUIntBE(STATE_ID_BYTES, MS_BYTES)
   const expiredBefore = rangeBoundAtTime(1, ms)
   // Some expiries of that millisecond may have been delivered. If the clock was set back, all of them are delivered again.

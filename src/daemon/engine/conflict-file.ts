@@ -8,7 +8,7 @@
  */
 import { rename, stat } from 'node:fs/promises'
 import path from 'node:path'
-import { fromBinary, toHex } from '../../core/dots/bytes.ts'
+import { fromBinaryString, toHex } from '../../core/dots/bytes.ts'
 import type { Item } from '../../core/map/item.ts'
 import type { Log } from '../../log.ts'
 import { appendDurably } from '../../store/durable-files.ts'
@@ -61,7 +61,7 @@ export class ConflictFile {
 
 /** As text if it is text, and always as bytes. */
 function itemContentJson(item: Item): Record<string, unknown> {
-  const key = Buffer.from(fromBinary(item.key))
+  const key = Buffer.from(fromBinaryString(item.key))
   const value = Buffer.from(item.value())
   return {
     key: key.toString(),

@@ -4,7 +4,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { updateKeyIndexes } from '../../core/data-types/index.ts'
-import { toBinary } from '../../core/dots/bytes.ts'
+import { toBinaryString } from '../../core/dots/bytes.ts'
 import { Engine } from '../../core/engine.ts'
 import type { Hash } from '../../core/map/item.ts'
 import { Loader } from '../../core/map/records/loader.ts'
@@ -112,7 +112,7 @@ async function loadStore({ store }: StoreDirectory, hash: Hash, guard: LoadGuard
 
 /** If the daemon knows a peer, it takes the identity of that peer's map (`map-identity.ts`). */
 function initialMapIdentity({ keyless, hasPeers, random }: EngineOptions): string | undefined {
-  return keyless === true && !hasPeers ? toBinary(random.bytes(IDENTITY_BYTES)) : undefined
+  return keyless === true && !hasPeers ? toBinaryString(random.bytes(IDENTITY_BYTES)) : undefined
 }
 
 /** Writes a new store with this map; the old one is kept in `store.damaged`. */

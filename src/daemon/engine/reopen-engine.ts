@@ -9,7 +9,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { setImmediate } from 'node:timers/promises'
-import { sameBytes, toBinary } from '../../core/dots/bytes.ts'
+import { sameBytes, toBinaryString } from '../../core/dots/bytes.ts'
 import { Engine } from '../../core/engine.ts'
 import { Loader } from '../../core/map/records/loader.ts'
 import { mergeBatches } from '../../core/map/records/raw-batch.ts'
@@ -76,13 +76,13 @@ async function readStore(
 ): Promise<{ loader: Loader; stored: StoredRecords }> {
   const keys = [...puts.map(({ key }) => key), ...deletes]
   const stored: StoredRecords = new Map(
-    keys.map((key) => [toBinary(key), { key, value: undefined }]),
+    keys.map((key) => [toBinaryString(key), { key, value: undefined }]),
   )
   const loader = new Loader(hash, false)
   for await (const records of store.load((what) => loader.damaged(what))) {
     loader.add(records)
     for (const { key, value } of records) {
-      const one = stored.get(toBinary(key))
+      const one = stored.get(toBinaryString(key))
       if (one !== undefined) one.value = Uint8Array.from(value)
     }
   }
@@ -90,7 +90,7 @@ async function readStore(
 }
 
 function isStored({ key, value }: RawRecord, stored: StoredRecords): boolean {
-  const found = stored.get(toBinary(key))?.value
+  const found = stored.get(toBinaryString(key))?.value
   return found !== undefined && sameBytes(found, value)
 }
 
@@ -103,7 +103,7 @@ async function buildCommitRollbackBatch(
   const left = new Map(stored)
   const puts: RawRecord[] = []
   for (const batch of encodeReplica(replica, meta, map, hash)) {
-    for (const record of batch.puts) if (left.delete(toBinary(record.key))) puts.push(record)
+    for (const record of batch.puts) if (left.delete(toBinaryString(record.key))) puts.push(record)
     await setImmediate()
   }
   return { puts, deletes: Array.from(left.values(), ({ key }) => key) }

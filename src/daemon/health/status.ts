@@ -1,7 +1,7 @@
 /** The status of a daemon, collected from the engine, the network, the store and its health. */
 import path from 'node:path'
 import type { DaemonConfig } from '../../config/config.ts'
-import { toBinary, toHex } from '../../core/dots/bytes.ts'
+import { toBinaryString, toHex } from '../../core/dots/bytes.ts'
 import type { RepairResult } from '../../core/anti-entropy/repair-result.ts'
 import type { PeerState } from '../../core/status.ts'
 import type { PeerStatus, RepairReceipt, Status } from '../../api/daemon.ts'
@@ -45,7 +45,7 @@ export async function buildStatus(sources: StatusSources): Promise<Status> {
     socket: config.socket.path,
     addresses: transport.addresses(),
     bootstrap: config.bootstrap,
-    cluster: { id: toHex(toBinary(cluster.id)), local: cluster.local },
+    cluster: { id: toHex(toBinaryString(cluster.id)), local: cluster.local },
     completeness: core.completeness,
     order: core.order,
     keys: core.keys,

@@ -28,7 +28,7 @@ import type { MapHealth } from '../../api/map-health.ts'
 import type { MapRole } from '../../api/maps.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { storedKeysFrom } from '../../core/data-types/index.ts'
-import { toBinary, toHex } from '../../core/dots/bytes.ts'
+import { toBinaryString, toHex } from '../../core/dots/bytes.ts'
 import type { Item } from '../../core/map/item.ts'
 import type { EngineOptions } from '../../core/settings.ts'
 import { HearsayError } from '../../errors.ts'
@@ -256,7 +256,7 @@ export class HostedMap implements DaemonMap {
   get(key: Uint8Array): EntryView | undefined {
     return this.#host.entryReader.getEntry(
       this.driver.replicaForClientRead(),
-      toBinary(key),
+      toBinaryString(key),
       Date.now(),
     )
   }
@@ -275,7 +275,7 @@ export class HostedMap implements DaemonMap {
     after?: string,
     notices?: WatchNotices,
   ): AsyncIterable<WatchEvent> {
-    return this.#watchers.watch(toBinary(prefix), signal, after, notices)
+    return this.#watchers.watch(toBinaryString(prefix), signal, after, notices)
   }
 
   order(): OrderState {
@@ -424,8 +424,8 @@ export class HostedMap implements DaemonMap {
       version: VERSION,
       name: config.name,
       peerId: options.peerId,
-      cluster: toHex(toBinary(cluster.id)),
-      map: toHex(toBinary(options.map)),
+      cluster: toHex(toBinaryString(cluster.id)),
+      map: toHex(toBinaryString(options.map)),
       completeness: this.completeness(),
       ...(bytesMax && { mapName: name, bytesMax: bytesMax() }),
       ...(role !== 'member' && { role }),

@@ -1,7 +1,7 @@
 /** Joins the maps of a daemon with its links that carry channels, and decides by the roster which channels exist. */
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { MapRole } from '../../api/maps.ts'
-import { toBinary } from '../../core/dots/bytes.ts'
+import { toBinaryString } from '../../core/dots/bytes.ts'
 import type { Log } from '../../log.ts'
 import { callCatchingErrors } from '../guard.ts'
 import { SeenCache } from '../libp2p/patches/seen-cache.ts'
@@ -51,7 +51,7 @@ export class Channels implements ChannelHost {
       started: (map) => this.#onMapStarted(map),
       closed: (map) => this.#onMapClosed(map),
       // A copy needs a second way to get here.
-      isCopy: (id) => this.#memberLinks > 1 && this.#seen.put(toBinary(id), undefined),
+      isCopy: (id) => this.#memberLinks > 1 && this.#seen.put(toBinaryString(id), undefined),
       mayWrite: (author, map) => options.mayWrite(author, map),
       guard: (name, call) => callCatchingErrors(log, name, call),
     }

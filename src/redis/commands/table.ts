@@ -1,5 +1,5 @@
 /** All commands by their names. */
-import { toBinary } from '../../core/dots/bytes.ts'
+import { toBinaryString } from '../../core/dots/bytes.ts'
 import { latin1Of } from '../../util/latin1.ts'
 import { ADMINISTRATION } from './administration.ts'
 import { wrongArityError } from './arguments.ts'
@@ -62,7 +62,7 @@ for (const [name, command] of Object.entries(COMMANDS)) {
 const SHOWN_MAX = 128
 
 export function lookupCommand(args: readonly Uint8Array[]): Found | Failure {
-  const typed = toBinary(args[0]!)
+  const typed = toBinaryString(args[0]!)
   const found = FOUND.get(typed) ?? FOUND.get(typed.toLowerCase())
   const name = found?.name ?? typed.toLowerCase()
   if (!CONTAINERS.has(name) || (found !== undefined && args.length === 1)) {

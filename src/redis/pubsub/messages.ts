@@ -5,7 +5,7 @@
  * Each daemon announces its subscriptions: soon after a change, and periodically while it has any, because a payload
  * can be lost and a daemon can crash.
  */
-import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../core/dots/bytes.ts'
 import { Post } from '../../core/wire/messages.ts'
 import type { Audience, Fragment, Said } from '../../core/wire/messages.ts'
 import { compileGlob } from '../resp/glob.ts'
@@ -90,14 +90,14 @@ export class PubsubGossip {
     const [said, sharded]: [Said[], Said[]] = [[], []]
     for (const { channel, text, kind } of this.#waiting) {
       const messages = kind === 'shards' ? sharded : said
-      messages.push({ channel: fromBinary(channel), text: fromBinary(text) })
+      messages.push({ channel: fromBinaryString(channel), text: fromBinaryString(text) })
     }
     // A message of this size is alone in its payload, so an older daemon misses no other.
     const isLarge = this.#bytes > PAYLOAD_BYTES_MAX
     this.#waiting = []
     this.#bytes = 0
     const dot = this.#host.order.lastDot()
-    const after = dot && { actor: fromBinary(dot.actor), counter: dot.counter }
+    const after = dot && { actor: fromBinaryString(dot.actor), counter: dot.counter }
     const payload = Post.encode({ said, sharded, ...after })
     if (!isLarge) return this.#host.send?.(payload)
     for (const fragment of splitIntoFragments(payload)) this.#host.send?.(Post.encode({ fragment }))
@@ -149,7 +149,7 @@ export class PubsubGossip {
     if (payload.audience !== undefined) this.#recordSubscriptions(author, payload.audience)
     if (said.length + sharded.length === 0) return true
     this.#queue.add(author, {
-      dot: actor && { actor: toBinary(actor), counter },
+      dot: actor && { actor: toBinaryString(actor), counter },
       bytes,
       deliver: () => this.#deliver(payload),
       drop: () => void (this.counters.dropped += said.length + sharded.length),
@@ -161,7 +161,7 @@ export class PubsubGossip {
     for (const kind of ['channels', 'shards'] as const) {
       for (const { channel, text } of kind === 'shards' ? payload.sharded : payload.said) {
         this.counters.received++
-        this.#host.deliver(toBinary(channel), toBinary(text), kind)
+        this.#host.deliver(toBinaryString(channel), toBinaryString(text), kind)
       }
     }
   }
@@ -246,7 +246,7 @@ function localSubscriptionSummary(host: PubsubGossipHost): Audience {
     for (const [name, count] of counts) {
       room -= name.length + 16
       if (room < 0) break
-      all.push({ name: fromBinary(name), count })
+      all.push({ name: fromBinaryString(name), count })
     }
     return all
   }
@@ -258,5 +258,5 @@ function localSubscriptionSummary(host: PubsubGossipHost): Audience {
 }
 
 function subscriberCounts(listeners: Audience['channels']): SubscriberCountsByChannel {
-  return new Map(listeners.map(({ name, count }) => [toBinary(name), count]))
+  return new Map(listeners.map(({ name, count }) => [toBinaryString(name), count]))
 }

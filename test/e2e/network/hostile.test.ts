@@ -8,7 +8,7 @@ import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { Stream } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { toHex, toBinary } from '../../../src/core/dots/bytes.ts'
+import { toHex, toBinaryString } from '../../../src/core/dots/bytes.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
 import { encodeGossip } from '../../../src/core/gossip/codec.ts'
 import { encodeLinkMessage } from '../../../src/core/wire/link.ts'
@@ -162,7 +162,7 @@ describe('a peer of the fleet that sends garbage', function () {
   })
 
   async function gossiper(a: TestDaemon): Promise<(bytes: Uint8Array) => Promise<unknown>> {
-    const topic = `/hearsay/1/${toHex(toBinary(map))}`
+    const topic = `/hearsay/1/${toHex(toBinaryString(map))}`
     const node = await createNode({
       privateKey: await generateKeyPair('Ed25519'),
       listen: [],
@@ -208,7 +208,7 @@ describe('a peer of the fleet that sends garbage', function () {
   })
 
   function gossipOf(key: string): Uint8Array {
-    const dot = { actor: toBinary(randomBytes(16)), counter: 1 }
+    const dot = { actor: toBinaryString(randomBytes(16)), counter: 1 }
     const at = { ...dot, ms: Date.now(), tick: 0, expiry: 0 }
     const item = makeRegister({ ...at, key, value: bytes('value') }, hash)
     return encodeGossip([{ dot, item, supersedes: [], announcedBytes: 0 }], 1_000, 60_000)[0]!

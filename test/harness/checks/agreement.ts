@@ -4,7 +4,7 @@
  * - every acknowledged put is held, or superseded by a mutation that had observed it, or expired
  * - what an acknowledged mutation superseded is held nowhere
  */
-import { toBinary } from '../../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../../src/core/dots/bytes.ts'
 import { dotToMapKey } from '../../../src/core/map/item.ts'
 import type { Dot } from '../../../src/core/map/item.ts'
 import { rangeBoundAtTime } from '../../../src/core/map/replica.ts'
@@ -52,7 +52,7 @@ export class Agreement {
     )
     const lanes = persistent.lanes.map((lane, index) => (lane + living.lanes[index]!) | 0)
     const items = persistent.count + living.count
-    return `${toBinary(context.hash())} ${context.dots} ${items} ${lanes.join()}`
+    return `${toBinaryString(context.hash())} ${context.dots} ${items} ${lanes.join()}`
   }
 
   settle(): void {

@@ -1,5 +1,5 @@
 /** A commit for the checks: read from the records of its batch, not from the reports of the core. */
-import { toBinary } from '../../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../../src/core/dots/bytes.ts'
 import { decodeIntervals } from '../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
 import { decodeItem } from '../../../src/core/map/item.ts'
@@ -52,7 +52,7 @@ export function readBatch(batch: RawBatch, number: number): BatchAccount {
     items: [],
     deletes: batch.deletes.filter((key) => key[0] === ITEM).map(dotOfKey),
     context: batch.deletes.flatMap((key) =>
-      key[0] === CONTEXT ? [[toBinary(key.subarray(1)), []]] : [],
+      key[0] === CONTEXT ? [[toBinaryString(key.subarray(1)), []]] : [],
     ),
     seen: [],
     overdue: 0,
@@ -70,7 +70,7 @@ export function readBatch(batch: RawBatch, number: number): BatchAccount {
       if (set === undefined) {
         throw new CheckFailure('stored context', 'a stored context does not decode')
       }
-      account.context.push([toBinary(key.subarray(1)), set])
+      account.context.push([toBinaryString(key.subarray(1)), set])
     }
   }
   return account
@@ -79,7 +79,7 @@ export function readBatch(batch: RawBatch, number: number): BatchAccount {
 function dotOfKey(key: Uint8Array): Dot {
   const view = new DataView(key.buffer, key.byteOffset + ACTOR_END)
   return {
-    actor: toBinary(key.subarray(1, ACTOR_END)),
+    actor: toBinaryString(key.subarray(1, ACTOR_END)),
     counter: view.getUint32(0) * 2 ** 32 + view.getUint32(4),
   }
 }

@@ -2,7 +2,7 @@
  * At every message and broadcast: bounds of size; it tells of durable mutations only (R6), and supersedes nothing but what
  * its mutation had observed (R1). Peers and writers are told nothing while memory is ahead of the disk (R18).
  */
-import { toBinary } from '../../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../../src/core/dots/bytes.ts'
 import { decodeGossip } from '../../../src/core/gossip/codec.ts'
 import { decodeLinkMessage } from '../../../src/core/wire/link.ts'
 import { GOSSIP_BYTES_MAX, MESSAGE_BYTES_MAX } from '../../../src/net/transport.ts'
@@ -52,7 +52,7 @@ export class Messages {
     }
     if (message.type !== 'digestAsk' && message.type !== 'digestAnswer') return
     const { actor, head } = message.body
-    const durable = this.#known.facts.heads.get(toBinary(actor)) ?? 0
+    const durable = this.#known.facts.heads.get(toBinaryString(actor)) ?? 0
     check(head <= durable, 'durable first', () => {
       return `${node.id} tells of its counter ${head}, ${durable} is durable (R6)`
     })

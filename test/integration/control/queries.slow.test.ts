@@ -5,7 +5,7 @@ import { COLLECTIONS } from '../../../src/api/data-types.ts'
 import { RequestSender } from '../../../src/control/client/requests.ts'
 import { formatQueryString } from '../../../src/control/format/percent.ts'
 import { DATABASES_PREFIX, databasePrefix } from '../../../src/core/data-types/index.ts'
-import { fromBinary as bytes, toBinary } from '../../../src/core/dots/bytes.ts'
+import { fromBinaryString as bytes, toBinaryString } from '../../../src/core/dots/bytes.ts'
 import { Replica } from '../../../src/core/map/replica.ts'
 import { collect } from '../../harness/control.ts'
 import { clear, describeEachMap } from '../../harness/each-map.ts'
@@ -114,7 +114,7 @@ function expectedLines(map: Map<string, Fields | undefined>, query: Query): obje
 
 function textIn(line: Record<string, unknown>, name: string): string | undefined {
   const [text, base64] = [line[name], line[`${name}Base64`]] as (string | undefined)[]
-  return base64 === undefined ? text && toBinary(Buffer.from(text)) : atob(base64)
+  return base64 === undefined ? text && toBinaryString(Buffer.from(text)) : atob(base64)
 }
 
 function plainLine(line: Record<string, unknown>): object {

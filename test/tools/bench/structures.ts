@@ -4,7 +4,7 @@
  *     npm run build && node --expose-gc dist/test/tools/bench/structures.js [entries]
  */
 import { createHash } from 'node:crypto'
-import { fromBinary, toBinary } from '../../../src/core/dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../../src/core/dots/bytes.ts'
 import { CausalContext } from '../../../src/core/dots/context.ts'
 import { fromRanges } from '../../../src/core/dots/intervals.ts'
 import { RangeIndex } from '../../../src/core/map/range-index.ts'
@@ -140,11 +140,13 @@ function benchContext(): void {
   const before = memoryBytes()
   const context = new CausalContext(hash)
   timed('add of a new actor', entries, () => {
-    for (let i = 0; i < entries; i++) context.add(toBinary(randomBits(i)), [1, 1000 + i])
+    for (let i = 0; i < entries; i++) context.add(toBinaryString(randomBits(i)), [1, 1000 + i])
   })
   bytes('memory per actor', memoryBytes() - before, entries)
   timed('hash', entries, () => (sink += context.hash()[0]!))
-  const known = Array.from({ length: 20_000 }, (_, i) => toBinary(randomBits((i * 7919) % entries)))
+  const known = Array.from({ length: 20_000 }, (_, i) =>
+    toBinaryString(randomBits((i * 7919) % entries)),
+  )
   timed('covers', known.length, () => {
     for (const actor of known) if (context.covers(actor, 5)) sink++
   })
@@ -156,7 +158,7 @@ function benchContext(): void {
     }
   })
   // Every second dot of this actor is missing, as when a daemon is overloaded.
-  const gappy = toBinary(randomBits(entries))
+  const gappy = toBinaryString(randomBits(entries))
   const GAPS = 100_000
   const ranges = Array.from({ length: GAPS }, (_, i) => ({ from: 2 * i + 1, to: 2 * i + 1 }))
   timed('set of an actor with 100,000 gaps, per gap', GAPS, () => {
@@ -183,12 +185,12 @@ function benchBytes(): void {
     const inputs = Array.from({ length: 1000 }, (_, i) =>
       Uint8Array.from({ length }, (_, j) => (i * 31 + j * 17) & 255),
     )
-    const texts = inputs.map(toBinary)
-    timed(`toBinary of ${length} bytes`, 200_000, () => {
-      for (let i = 0; i < 200_000; i++) sink += toBinary(inputs[i % 1000]!).length
+    const texts = inputs.map(toBinaryString)
+    timed(`toBinaryString of ${length} bytes`, 200_000, () => {
+      for (let i = 0; i < 200_000; i++) sink += toBinaryString(inputs[i % 1000]!).length
     })
-    timed(`fromBinary of ${length} bytes`, 200_000, () => {
-      for (let i = 0; i < 200_000; i++) sink += fromBinary(texts[i % 1000]!).length
+    timed(`fromBinaryString of ${length} bytes`, 200_000, () => {
+      for (let i = 0; i < 200_000; i++) sink += fromBinaryString(texts[i % 1000]!).length
     })
   }
 }

@@ -2,7 +2,7 @@
 import { encodeGossip } from '../../../src/core/gossip/codec.ts'
 import { decodeLinkMessage, encodeLinkMessage } from '../../../src/core/wire/link.ts'
 import type { LinkType } from '../../../src/core/wire/link.ts'
-import { toBinary } from '../../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../../src/core/dots/bytes.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
 import type { RawRecord } from '../../../src/core/map/records/raw-batch.ts'
 import { binary, SimCluster, hash } from '../../harness/fleet.ts'
@@ -44,7 +44,7 @@ export function everyMessageScene(observer: Observer = {}): SimCluster {
   fleet.crash(a!, a!.disk.batches)
   fleet.restart(a!)
   const deltas = Array.from({ length: MANY_ACTORS }, (_, n) => {
-    const actor = toBinary(hash(Uint8Array.of(n, n >> 8)))
+    const actor = toBinaryString(hash(Uint8Array.of(n, n >> 8)))
     const item = makeRegister(
       { actor, counter: 1, key: binary('k'), value: new Uint8Array(1), ms: 1, tick: 0, expiry: 0 },
       hash,

@@ -1,6 +1,6 @@
 /** How an operator sees the removals that are held back. */
 import assert from 'node:assert/strict'
-import { fromBinary } from '../../../src/core/dots/bytes.ts'
+import { fromBinaryString } from '../../../src/core/dots/bytes.ts'
 import { encodeSubkey } from '../../../src/core/data-types/keys/subkeys.ts'
 import type { EngineView } from '../../../src/core/view.ts'
 import { listQuarantinedRemovals } from '../../../src/daemon/data/removals.ts'
@@ -18,8 +18,8 @@ describe('the list of removals that are held back', () => {
       {
         held: 7,
         keys: [
-          { key: fromBinary('hash'), peer: 'b', since: 9_100, siblings: 3 },
-          { key: fromBinary('plain'), peer: 'c', since: 9_200, siblings: 1 },
+          { key: fromBinaryString('hash'), peer: 'b', since: 9_100, siblings: 3 },
+          { key: fromBinaryString('plain'), peer: 'c', since: 9_200, siblings: 1 },
         ],
       },
     )

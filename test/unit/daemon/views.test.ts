@@ -1,6 +1,6 @@
 /** What readers see of the map: values with their writers, pages of keys, fields and members. */
 import assert from 'node:assert/strict'
-import { toBinary, toHex } from '../../../src/core/dots/bytes.ts'
+import { toBinaryString, toHex } from '../../../src/core/dots/bytes.ts'
 import { addMember, setExpiry, setField } from '../../../src/core/data-types/index.ts'
 import { peerHash } from '../../../src/daemon/engine/cluster.ts'
 import type { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
@@ -14,7 +14,7 @@ import { writeTo } from '../../harness/writes.ts'
 
 const [HASH, SET] = [utf8('hash'), utf8('set')]
 const text = ({ name, siblings }: PartView): string =>
-  [name, ...siblings.map(({ value }) => value)].map((bytes) => toBinary(bytes)).join('=')
+  [name, ...siblings.map(({ value }) => value)].map((bytes) => toBinaryString(bytes)).join('=')
 
 describe('the read API of the map', () => {
   const drivers = new Drivers()
@@ -40,7 +40,7 @@ describe('the read API of the map', () => {
 
   it('paginates keys', () => {
     const scan = (options: ScanOptions): string[] =>
-      Array.from(new EntryReader().scan(driver.map, options, NOW), ({ key }) => toBinary(key))
+      Array.from(new EntryReader().scan(driver.map, options, NOW), ({ key }) => toBinaryString(key))
     const prefix = utf8('k')
     assert.deepEqual(scan({ limit: 2 }), ['hash', 'k'])
     assert.deepEqual(scan({ limit: 9, prefix, after: prefix }), ['k1', 'k2'])
@@ -76,6 +76,6 @@ describe('the read API of the map', () => {
     for (let i = 1; i < 4_096; i++) views.registerPeerId(`peer ${i}`)
     assert.equal(writer(), 'a')
     views.registerPeerId('one more')
-    assert.equal(writer(), toHex(toBinary(peerHash('a'))))
+    assert.equal(writer(), toHex(toBinaryString(peerHash('a'))))
   })
 })

@@ -1,7 +1,7 @@
 /** Watches that resume from their last cursor, across restarts and crashes, converge to the map. */
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
-import { toBinary } from '../../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../../src/core/dots/bytes.ts'
 import { storedKeysFrom } from '../../../src/core/data-types/keys/user-keys.ts'
 import { Watchers } from '../../../src/daemon/data/watchers.ts'
 import type { WatchEvent } from '../../../src/api/daemon.ts'
@@ -61,7 +61,7 @@ class Watched {
       { prefix: Buffer.from(prefix), limit: Infinity },
       this.fleet.now(this.node).wall,
     )
-    return new Map(Array.from(entries, ({ key, token }) => [toBinary(key), token]))
+    return new Map(Array.from(entries, ({ key, token }) => [toBinaryString(key), token]))
   }
 }
 
@@ -116,7 +116,7 @@ class Reader {
   }
 
   #apply({ key: bytes, entry, cursor, notice }: WatchEvent): void {
-    const key = toBinary(bytes)
+    const key = toBinaryString(bytes)
     if (cursor !== undefined) this.cursor = cursor
     if (notice === 'anew') {
       this.anew++

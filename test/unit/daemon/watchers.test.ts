@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 
-import { toBinary } from '../../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../../src/core/dots/bytes.ts'
 import type { WatchPosition } from '../../../src/core/map/change-log/missed-changes.ts'
 import { rangeBoundAtTime } from '../../../src/core/map/replica.ts'
 import { Watchers } from '../../../src/daemon/data/watchers.ts'
@@ -65,7 +65,7 @@ class Numbered {
 /** The key or the notice, and the number of the state that the cursor names. */
 function textOf({ key, entry, notice, order, cursor }: WatchEvent): string {
   const state = cursor && Number(Buffer.from(cursor, 'base64url').subarray(0, 8).toString())
-  const change = entry === undefined ? `no ${toBinary(key)}` : toBinary(key)
+  const change = entry === undefined ? `no ${toBinaryString(key)}` : toBinaryString(key)
   return `${order ?? notice ?? change} ${state ?? '-'}`
 }
 

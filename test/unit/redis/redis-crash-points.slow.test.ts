@@ -1,6 +1,6 @@
 /** A commit is atomic, so a crash leaves the map as it was after one of them. These tests read it after each. */
 import assert from 'node:assert/strict'
-import { toBinary } from '../../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../../src/core/dots/bytes.ts'
 import { COLLECTIONS, isCollection } from '../../../src/api/data-types.ts'
 import {
   mergedValueBytes,
@@ -87,10 +87,10 @@ for (const [format, cases] of [
         parts.set(name, [...(parts.get(name) ?? []), value])
       for (const key of keys) {
         const string = readMergedValue(view, key, key, Date.now())
-        if (string !== undefined) add('', toBinary(mergedValueBytes(string)))
+        if (string !== undefined) add('', toBinaryString(mergedValueBytes(string)))
         for (const { kind, tag } of Object.values(COLLECTIONS)) {
           for (const { field, value } of visibleElements(view, key, tag, Date.now())) {
-            const text = toBinary(mergedValueBytes(value))
+            const text = toBinaryString(mergedValueBytes(value))
             add(kind === 'list' ? text : field, `${kind} ${text}`)
           }
         }

@@ -25,7 +25,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { toBinary, fromBinary } from '../../dots/bytes.ts'
+import { toBinaryString, fromBinaryString } from '../../dots/bytes.ts'
 import { intervalsOfActor } from '../../dots/context.ts'
 import type { DotsByActor } from '../../dots/context.ts'
 import { covers } from '../../dots/intervals.ts'
@@ -61,8 +61,8 @@ export function encodeKeyStateRequest(
   const table = new ActorTable()
   const candidates = keys.map((key) => {
     const own = replica.siblings(key)
-    const hashes = fromBinary(own.map(hashPrefix).join(''))
-    return { key: fromBinary(key), dots: table.encodeDots(own), hashes }
+    const hashes = fromBinaryString(own.map(hashPrefix).join(''))
+    return { key: fromBinaryString(key), dots: table.encodeDots(own), hashes }
   })
   return {
     session,
@@ -119,7 +119,7 @@ export function buildKeyStateResponse(
     // (R16 fault-containment).
     if (response.isFull) break
     if (key.length === 0 || key.length > INTERNAL_KEY_BYTES_MAX) response.skipInvalidKey()
-    else response.addKey(toBinary(key), theirs)
+    else response.addKey(toBinaryString(key), theirs)
   }
   for (const dot of unknownDots) {
     if (!response.isFull) response.addKeyByDot(dot)
@@ -140,7 +140,7 @@ function decodeDotsWithHashes(
   if (dots === undefined || hashes.length !== dots.length * HASH_PREFIX_BYTES) return undefined
   return dots.map((dot, index) => {
     const at = index * HASH_PREFIX_BYTES
-    return { ...dot, hash: toBinary(hashes.subarray(at, at + HASH_PREFIX_BYTES)) }
+    return { ...dot, hash: toBinaryString(hashes.subarray(at, at + HASH_PREFIX_BYTES)) }
   })
 }
 

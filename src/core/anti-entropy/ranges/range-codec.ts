@@ -1,7 +1,7 @@
 /**
  * Wire encoding of range fingerprints and item lists. A malformed message decodes to `undefined`.
  */
-import { fromBinary, toBinary } from '../../dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import { HASH_PREFIX_BYTES } from '../../map/item.ts'
 import { compareBounds } from '../../map/replica.ts'
@@ -21,7 +21,7 @@ export function encodeRangeSummaries(
     const bounds = encodeBounds(summary, summaries[index - 1])
     const none = new Uint8Array(0)
     if (!summary.listed) {
-      const fingerprint = fromBinary(summary.fingerprint)
+      const fingerprint = fromBinaryString(summary.fingerprint)
       return {
         ...bounds,
         fingerprint,
@@ -32,7 +32,7 @@ export function encodeRangeSummaries(
       }
     }
     const dots = table.encodeDots(summary.entries.map((entry) => entry.dot))
-    const hashes = fromBinary(summary.entries.map((entry) => entry.hash).join(''))
+    const hashes = fromBinaryString(summary.entries.map((entry) => entry.hash).join(''))
     return { ...bounds, fingerprint: none, count: 0, listed: true, dots, hashes }
   })
   return { session, clock, actors: table.actors, ranges }
@@ -62,7 +62,7 @@ function decodeRange(
   }
   if (!range.listed) {
     if (range.fingerprint.length !== FINGERPRINT_BYTES) return undefined
-    const fingerprint = toBinary(range.fingerprint)
+    const fingerprint = toBinaryString(range.fingerprint)
     return { lower, upper, listed: false, fingerprint, count: range.count }
   }
   const dots = decodeDots(range.dots, actors)
@@ -71,7 +71,7 @@ function decodeRange(
   }
   const entries = dots.map((dot, index) => {
     const at = index * HASH_PREFIX_BYTES
-    return { dot, hash: toBinary(range.hashes.subarray(at, at + HASH_PREFIX_BYTES)) }
+    return { dot, hash: toBinaryString(range.hashes.subarray(at, at + HASH_PREFIX_BYTES)) }
   })
   return { lower, upper, listed: true, entries }
 }
@@ -89,7 +89,7 @@ function encodeBounds(
 }
 
 function encodeBound(bound: RangeBound): WireBound {
-  return { ...bound, actor: fromBinary(bound.actor) }
+  return { ...bound, actor: fromBinaryString(bound.actor) }
 }
 
 function decodeBound(wire: WireBound | undefined): RangeBound | undefined {
@@ -99,5 +99,5 @@ function decodeBound(wire: WireBound | undefined): RangeBound | undefined {
     Number.isSafeInteger(wire.ms) &&
     Number.isSafeInteger(wire.counter) &&
     (wire.actor.length === 0 || wire.actor.length === 16)
-  return wellFormed ? { ...wire, actor: toBinary(wire.actor) } : undefined
+  return wellFormed ? { ...wire, actor: toBinaryString(wire.actor) } : undefined
 }

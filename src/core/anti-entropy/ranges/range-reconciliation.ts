@@ -12,7 +12,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { toBinary } from '../../dots/bytes.ts'
+import { toBinaryString } from '../../dots/bytes.ts'
 import { dotToMapKey, hashPrefix, int32sToBytes } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import { rangeBoundAtTime, itemToBound, compareBounds } from '../../map/replica.ts'
@@ -87,7 +87,7 @@ function shortestSeparatorBefore(replica: Replica, item: Item, lowestRank: numbe
 
 export function fingerprintRange(replica: Replica, range: Range): RangeSummary {
   const { count, lanes } = replica.sum(range.lower, range.upper)
-  const fingerprint = toBinary(int32sToBytes(lanes).subarray(0, FINGERPRINT_BYTES))
+  const fingerprint = toBinaryString(int32sToBytes(lanes).subarray(0, FINGERPRINT_BYTES))
   return { ...range, listed: false, fingerprint, count }
 }
 

@@ -1,7 +1,7 @@
 /** Protobuf encoding of the counter shards in an item. */
 import { writer } from 'protons-runtime'
 import type { Writer } from 'protons-runtime'
-import { fromBinary, toBinary } from '../../dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import { ACTOR_BYTES, isValidCounter } from '../../dots/dot.ts'
 import { Tallies } from '../../wire/messages.ts'
@@ -44,7 +44,7 @@ function writeShard(
     else if (value > 0) wire.uint32(tag).uint64Number(Number(value))
   }
   wire.fork()
-  if (actor !== itemActor) wire.uint32(TAGS.actor).bytes(fromBinary(actor))
+  if (actor !== itemActor) wire.uint32(TAGS.actor).bytes(fromBinaryString(actor))
   write(TAGS.start, start)
   write(TAGS.at, at)
   write(TAGS.sum, zigzag(sum))
@@ -75,7 +75,7 @@ function decodeShards(
 ): CounterShards | undefined {
   const shards = new Map<string, CounterShard>()
   for (const { actor: name, start, at, sum, ms, decimal: text } of decoded) {
-    const actor = name === undefined ? itemActor : toBinary(name)
+    const actor = name === undefined ? itemActor : toBinaryString(name)
     const isActorShard = actor.length === ACTOR_BYTES && isValidCounter(start) && isValidCounter(at)
     const isRollup = actor.length === PEER_HASH_BYTES && start === 0 && Number.isSafeInteger(at)
     if (!isActorShard && !isRollup) return undefined

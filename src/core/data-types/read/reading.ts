@@ -4,7 +4,7 @@
  * Concurrent writes can leave values of several types under one key. `api/data-types.ts` defines
  * which type wins. The others are hidden, not deleted.
  */
-import { fromBinary, toBinary } from '../../dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
 import { KIND_COUNTER, KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { encodeSubkey, subkeyPrefix } from '../keys/subkeys.ts'
@@ -124,15 +124,15 @@ export function applyIncrementsToBase(
   const base = baseValue === undefined ? '0' : parseDecimalBytes(baseValue)
   if (base === undefined) return undefined
   const text = formatDecimal(sumOfDecimals([base, decimal, String(counterValue(counts))])!)
-  return parseRedisInteger(fromBinary(text)) ?? text
+  return parseRedisInteger(fromBinaryString(text)) ?? text
 }
 
 export function parseDecimalBytes(value: Uint8Array): string | undefined {
-  return value.length > DECIMAL_CHARS_MAX ? undefined : parseDecimal(toBinary(value))
+  return value.length > DECIMAL_CHARS_MAX ? undefined : parseDecimal(toBinaryString(value))
 }
 
 export function encodeNumberAsText(number: bigint | string): Uint8Array {
-  return fromBinary(typeof number === 'string' ? number : String(clampToInt64(number)))
+  return fromBinaryString(typeof number === 'string' ? number : String(clampToInt64(number)))
 }
 
 /** Parses an integer as Redis does: no plus sign, no leading zeros, at most 64 bits. */

@@ -2,7 +2,7 @@
  * The score of a sorted set member. A register stores the score as text, prefixed with `>` or `<`
  * if ZADD had GT or LT. Increments are stored as decimal counter shards.
  */
-import { fromBinary, toBinary } from '../../dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
 import { sumOfDecimals } from '../counter/decimals.ts'
 import { counterFloatPart } from '../counter/shards.ts'
 import { parseScoreText, formatScore } from '../../../api/data-types.ts'
@@ -14,7 +14,9 @@ export type ScorePolicy = 'greater' | 'less'
 const POLICY_PREFIXES = { greater: '>', less: '<' } as const
 
 export function encodeScore(score: number, policy?: ScorePolicy): Uint8Array {
-  return fromBinary(`${policy === undefined ? '' : POLICY_PREFIXES[policy]}${formatScore(score)}`)
+  return fromBinaryString(
+    `${policy === undefined ? '' : POLICY_PREFIXES[policy]}${formatScore(score)}`,
+  )
 }
 
 /**
@@ -24,7 +26,7 @@ export function encodeScore(score: number, policy?: ScorePolicy): Uint8Array {
 export function mergeScores({ registers, counts }: MergedValue): number {
   let base: number | undefined
   for (const register of registers.toReversed()) {
-    const text = toBinary(register.value())
+    const text = toBinaryString(register.value())
     const pick =
       text[0] === POLICY_PREFIXES.greater
         ? Math.max

@@ -4,7 +4,7 @@
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
-import { toBinary } from '../../dots/bytes.ts'
+import { toBinaryString } from '../../dots/bytes.ts'
 import { keyIncarnationsWithElements, deadlineOfItem } from '../../expiry/item-expiry.ts'
 import { keyIncarnationIdOf } from '../../expiry/key-incarnation.ts'
 import { KIND_COUNTER } from '../../map/item.ts'
@@ -117,7 +117,7 @@ export function incrementFloat(
   }
   requireFormat2(txn, 'float counters')
   writeIncrement(txn, { key, name, exists }, { sum: 0n, decimal })
-  return toBinary(mergedValueBytes(readMergedValue(txn, key, name, txn.wall)!))
+  return toBinaryString(mergedValueBytes(readMergedValue(txn, key, name, txn.wall)!))
 }
 
 /** Replaces this daemon's item in a counter with one whose running total includes `by`. */

@@ -3,7 +3,7 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { toBinary } from '../../dots/bytes.ts'
+import { toBinaryString } from '../../dots/bytes.ts'
 import type { Item, Stamp } from '../../map/item.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
 import { mergedValueBytes, counterStateOfItem, readMergedValue } from '../read/reading.ts'
@@ -21,17 +21,17 @@ export const HASH: CollectionModule = {
 export const HASH_OPERATIONS: TypedWriteHandlers<'hset' | 'hdel' | 'hincr' | 'hincrfloat'> = {
   hset: (txn, key, { field, value, beside = false, anySiblings = false }) => ({
     added: beside
-      ? addFieldSibling(txn, key, toBinary(field), { value, anySiblings })
-      : setField(txn, key, toBinary(field), value),
+      ? addFieldSibling(txn, key, toBinaryString(field), { value, anySiblings })
+      : setField(txn, key, toBinaryString(field), value),
   }),
   hdel: (txn, key, { field }) => ({
-    foundNothing: !removeCollectionElement(txn, key, 'f', toBinary(field)),
+    foundNothing: !removeCollectionElement(txn, key, 'f', toBinaryString(field)),
   }),
   hincr: (txn, key, { field, by = 1n }) => ({
-    value: String(increment(txn, key, by, toBinary(field))),
+    value: String(increment(txn, key, by, toBinaryString(field))),
   }),
   hincrfloat: (txn, key, { field, by }) => ({
-    value: incrementFloat(txn, key, by, toBinary(field)),
+    value: incrementFloat(txn, key, by, toBinaryString(field)),
   }),
 }
 

@@ -15,7 +15,7 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { sameBytes, toBinary } from '../../dots/bytes.ts'
+import { sameBytes, toBinaryString } from '../../dots/bytes.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
 import type { MapView } from '../keys/map-view.ts'
 import type { RankedElement, ReadonlyRankIndex } from '../keys/rank-indexes.ts'
@@ -163,7 +163,7 @@ function readUint64(bytes: string, start: number): bigint {
 function encodeUint64(number: bigint): string {
   const bytes = new Uint8Array(8)
   new DataView(bytes.buffer).setBigUint64(0, number)
-  return toBinary(bytes)
+  return toBinaryString(bytes)
 }
 
 /** LPOP and RPOP of one element. Undefined if there is none. */

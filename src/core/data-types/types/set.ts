@@ -4,7 +4,7 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { toBinary } from '../../dots/bytes.ts'
+import { toBinaryString } from '../../dots/bytes.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
 import { checkKeyType, removeCollectionElement } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
@@ -13,9 +13,9 @@ import type { CollectionModule, TypedWriteHandlers } from './module.ts'
 export const SET: CollectionModule = { copyElement: addMember }
 
 export const SET_OPERATIONS: TypedWriteHandlers<'sadd' | 'srem'> = {
-  sadd: (txn, key, { member }) => ({ added: addMember(txn, key, toBinary(member)) }),
+  sadd: (txn, key, { member }) => ({ added: addMember(txn, key, toBinaryString(member)) }),
   srem: (txn, key, { member }) => ({
-    foundNothing: !removeCollectionElement(txn, key, 'm', toBinary(member)),
+    foundNothing: !removeCollectionElement(txn, key, 'm', toBinaryString(member)),
   }),
 }
 

@@ -7,7 +7,7 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { toBinary } from '../../dots/bytes.ts'
+import { toBinaryString } from '../../dots/bytes.ts'
 import { encodeSubkey } from '../keys/subkeys.ts'
 import type { MapView } from '../keys/map-view.ts'
 import { readMergedValue } from '../read/reading.ts'
@@ -30,14 +30,14 @@ export const SORTED_SET_OPERATIONS: TypedWriteHandlers<'zadd' | 'zincr' | 'zrem'
   zadd: (txn, key, { member, score, greater = false, less = false }) => {
     if (greater && less) throw new RefusedWrite('BAD_ARGUMENT', 'give greater or less, not both')
     const keep = greater ? 'greater' : less ? 'less' : undefined
-    const { before, after } = setScore(txn, key, toBinary(member), score, keep)
+    const { before, after } = setScore(txn, key, toBinaryString(member), score, keep)
     return { added: before === undefined, value: formatScore(after) }
   },
   zincr: (txn, key, { member, by = 1 }) => ({
-    value: formatScore(incrementScore(txn, key, toBinary(member), by)),
+    value: formatScore(incrementScore(txn, key, toBinaryString(member), by)),
   }),
   zrem: (txn, key, { member }) => ({
-    foundNothing: !removeCollectionElement(txn, key, 'score', toBinary(member)),
+    foundNothing: !removeCollectionElement(txn, key, 'score', toBinaryString(member)),
   }),
 }
 

@@ -3,7 +3,7 @@
  * visible change. Watchers are not notified of them. A rewritten item keeps its contents and the
  * wall-clock part of its timestamp.
  */
-import { toBinary } from '../../dots/bytes.ts'
+import { toBinaryString } from '../../dots/bytes.ts'
 import type { Item } from '../../map/item.ts'
 import { isNonStringItem, isExpiryRecordSubkey } from '../keys/subkeys.ts'
 import { keyIncarnationIdOf } from '../../expiry/key-incarnation.ts'
@@ -59,5 +59,5 @@ function areMergedValuesEqual(a: MergedValue | undefined, b: MergedValue | undef
 }
 
 function hasSameTimestampAndValue(a: Item, b: Item): boolean {
-  return a.ms === b.ms && toBinary(a.value()) === toBinary(b.value())
+  return a.ms === b.ms && toBinaryString(a.value()) === toBinaryString(b.value())
 }

@@ -13,7 +13,7 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { fromBinary, toBinary } from '../../dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
 import { INCARNATION_ZERO } from '../../expiry/key-incarnation.ts'
 import { INCARNATION_BYTES, KIND_COUNTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
@@ -47,7 +47,7 @@ export function markRenameUnfinished(txn: WriteTransaction, from: string, to: st
   const [target] = visibleKeyIncarnationDeadlines(txn, to, txn.wall).keys()
   if (target === undefined || target === INCARNATION_ZERO || isRenameUnfinished(txn, from, to))
     return
-  const value = fromBinary(
+  const value = fromBinaryString(
     [target, ...visibleKeyIncarnationDeadlines(txn, from, txn.wall).keys()].join(''),
   )
   if (value.length > txn.limits.valueBytes) return
@@ -84,7 +84,7 @@ function findUnfinishedRenameMarkers(txn: WriteTransaction, key: string): Item[]
 
 /** Returns the key incarnation ids in a RENAME marker: the destination's, then the source's. */
 function decodeRenameMarker(marker: Item): string[] {
-  const ids = toBinary(marker.value())
+  const ids = toBinaryString(marker.value())
   return Array.from({ length: ids.length / INCARNATION_BYTES }, (_, at) =>
     ids.slice(at * INCARNATION_BYTES, (at + 1) * INCARNATION_BYTES),
   )

@@ -11,7 +11,7 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import { ECHO_ID_BYTES } from '../../convergence/echo.ts'
-import { sameBytes, toBinary } from '../../dots/bytes.ts'
+import { sameBytes, toBinaryString } from '../../dots/bytes.ts'
 import type { Dot } from '../../dots/dot.ts'
 import type { DispatchOutcome } from '../../life-cycle.ts'
 import type { Change } from '../../map/change.ts'
@@ -200,7 +200,7 @@ export class GarbageCollector {
       return this.#rounds.handleJoinRequest(peer, body) ? 'done' : 'malformed'
     if (type === 'roundReport') this.#rounds.handleParticipantReport(peer, body)
     else if (type === 'roundFence')
-      this.#rounds.announceIsolatedGroup(toBinary(body.round), body.members, peer)
+      this.#rounds.announceIsolatedGroup(toBinaryString(body.round), body.members, peer)
     else if (type !== 'roundHistory') return 'unknown'
     else if (Number.isSafeInteger(body.forcedAt))
       this.#forcedGcMark.raiseAndBroadcast(body.forcedAt, peer)
@@ -454,7 +454,7 @@ export class GarbageCollector {
 
   #startGcRound(maySkipMeteredLinks: boolean): void {
     const { replica, options, clock } = this.#host
-    const id = toBinary(options.random.bytes(ECHO_ID_BYTES))
+    const id = toBinaryString(options.random.bytes(ECHO_ID_BYTES))
     const { version } = replica.incarnations
     const { jumpCount: jumps } = clock
     this.#isRoundRunning = true

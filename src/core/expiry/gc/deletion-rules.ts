@@ -4,7 +4,7 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { toBinary } from '../../dots/bytes.ts'
+import { toBinaryString } from '../../dots/bytes.ts'
 import type { Replica } from '../../map/replica.ts'
 import { EXPIRY_HOLD_MS } from '../../settings.ts'
 import type { CoreSettings } from '../../settings.ts'
@@ -93,10 +93,10 @@ export function dropParticipantsWithSlowClocks(
 export function highestDotsAbsentMembersMayKnow(
   present: readonly Participant[],
 ): Map<string, number> | undefined {
-  const rounds = new Set(present.map(({ fence }) => toBinary(fence)))
+  const rounds = new Set(present.map(({ fence }) => toBinaryString(fence)))
   if (rounds.size !== 1 || present.some(({ fenceSize }) => fenceSize !== present.length))
     return undefined
-  return new Map(present.map(({ actor, head }) => [toBinary(actor), head]))
+  return new Map(present.map(({ actor, head }) => [toBinaryString(actor), head]))
 }
 
 /**

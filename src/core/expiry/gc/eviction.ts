@@ -9,7 +9,7 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { Command } from '../../data-types/write/transaction.ts'
-import { toBinary } from '../../dots/bytes.ts'
+import { toBinaryString } from '../../dots/bytes.ts'
 import { peerHashOfActor } from '../../dots/dot.ts'
 import { estimateItemBytes } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
@@ -162,7 +162,7 @@ export class GarbageEvictor {
   }
 
   #peerHashToRestrictTo(scope: EvictionScope): string | undefined {
-    return scope === 'own' ? toBinary(this.#host.options.peerHash) : undefined
+    return scope === 'own' ? toBinaryString(this.#host.options.peerHash) : undefined
   }
 
   /**

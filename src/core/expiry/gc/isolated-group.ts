@@ -9,7 +9,7 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { fromBinary } from '../../dots/bytes.ts'
+import { fromBinaryString } from '../../dots/bytes.ts'
 import type { Dot } from '../../dots/dot.ts'
 import { MEMBERS_MAX } from '../../members/record.ts'
 import type { Participant } from '../../wire/messages.ts'
@@ -86,9 +86,9 @@ export class IsolatedGroup {
   ): Pick<Participant, 'fence' | 'fenceSize' | 'actor' | 'head'> {
     if (!this.#isIsolated) return { fence: NO_BYTES, fenceSize: 0, actor: NO_BYTES, head: 0 }
     return {
-      fence: fromBinary(this.#roundId),
+      fence: fromBinaryString(this.#roundId),
       fenceSize: this.#members.size,
-      actor: fromBinary(actor ?? ''),
+      actor: fromBinaryString(actor ?? ''),
       head:
         this.#lastDotBeforeIsolation?.actor === actor
           ? (this.#lastDotBeforeIsolation?.counter ?? 0)

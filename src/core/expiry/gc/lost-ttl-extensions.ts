@@ -8,7 +8,7 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { fromBinary } from '../../dots/bytes.ts'
+import { fromBinaryString } from '../../dots/bytes.ts'
 import type { CoreEffect } from '../../events.ts'
 import { isExpiryRecordSubkey } from '../../data-types/keys/subkeys.ts'
 import { isSupersededBy } from '../../data-types/hooks/item-rules.ts'
@@ -65,7 +65,7 @@ export class LostTtlExtensionDetector {
     this.#host.count('extensionsLost', keys.size)
     const named = [...keys]
       .slice(0, LOGGED_KEYS_MAX)
-      .map((key) => new TextDecoder().decode(fromBinary(key)))
+      .map((key) => new TextDecoder().decode(fromBinaryString(key)))
     this.#host.emit({
       type: 'log',
       level: 'error',

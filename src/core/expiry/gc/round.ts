@@ -16,7 +16,7 @@
 import { evictOldest } from '../../evict-oldest.ts'
 import type { CatchUpOutcome } from '../../query-results.ts'
 import { EchoWave, ECHO_ID_BYTES, ECHOES_MAX } from '../../convergence/echo.ts'
-import { fromBinary, toBinary } from '../../dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
 import { MEMBERS_MAX } from '../../members/record.ts'
 import type { Now } from '../../now.ts'
 import type { Peer } from '../../peers/peer.ts'
@@ -123,9 +123,9 @@ export class GcRoundProtocol {
    */
   handleJoinRequest(peer: Peer, wire: LinkBodies['roundAsk']): boolean {
     if (wire.round.length !== ECHO_ID_BYTES) return false
-    const id = toBinary(wire.round)
+    const id = toBinaryString(wire.round)
     const report = (participants: Participant[]): void =>
-      this.#send(peer, 'roundReport', { round: fromBinary(id), participants })
+      this.#send(peer, 'roundReport', { round: fromBinaryString(id), participants })
     if (this.#rounds.has(id) || (peer.isLeaf && !this.#passesLeafRateLimit(peer))) {
       report([])
       return true
@@ -154,7 +154,7 @@ export class GcRoundProtocol {
   }
 
   handleParticipantReport(peer: Peer, wire: LinkBodies['roundReport']): void {
-    const round = this.#rounds.get(toBinary(wire.round))
+    const round = this.#rounds.get(toBinaryString(wire.round))
     const participants = peer.isLeaf
       ? sanitizeParticipantsFromLeaf(peer, wire.participants)
       : wire.participants
@@ -183,7 +183,7 @@ export class GcRoundProtocol {
     if (round === undefined || round.parent !== from) return
     this.#host.onIsolatedGroupFormed(id, members, round.startedAt)
     for (const child of round.children.splice(0)) {
-      this.#send(child, 'roundFence', { round: fromBinary(id), members })
+      this.#send(child, 'roundFence', { round: fromBinaryString(id), members })
     }
   }
 
@@ -254,7 +254,7 @@ export class GcRoundProtocol {
       sendRequest: (peer) => {
         this.#linkUsedAt.set(peer, mono)
         const onward = sparesMetered && { sparesMetered }
-        this.#send(peer, 'roundAsk', { round: fromBinary(id), withinMs, ...onward })
+        this.#send(peer, 'roundAsk', { round: fromBinaryString(id), withinMs, ...onward })
       },
       onFinished: () => {
         this.#runningEchoes.delete(echo)

@@ -16,7 +16,7 @@
  * compatibility it is encoded like the added dots of an actor whose id is all zeros: releases up to
  * 0.3.0 find no items for that actor, and so ignore the field.
  */
-import { fromBinary, toBinary } from '../../dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
 import { groupRangesByActor } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
@@ -59,7 +59,7 @@ export function encodeChangeLogEntry(
   const start =
     oldStateId +
     newStateId +
-    encodeLogEntrySections([[ZERO_ACTOR + toBinary(change.watermarks.supersededLogEntry)]])
+    encodeLogEntrySections([[ZERO_ACTOR + toBinaryString(change.watermarks.supersededLogEntry)]])
   const { added, gone } = listChangesInWriteOrder(change)
   const encodeRewrittenDots = (items: ReadonlySet<Item>): string[] =>
     noOpRewrittenKeys?.size
@@ -122,11 +122,11 @@ function encodeDotsPerActor(items: readonly KeyMutation[]): string[] {
   // Fast path: nearly every commit has a single range.
   if (ranges.length === 1) {
     const { actor, from, to } = ranges[0]!
-    return [actor + toBinary(encodeIntervals([from, to]))]
+    return [actor + toBinaryString(encodeIntervals([from, to]))]
   }
   return Array.from(
     groupRangesByActor(ranges),
-    ([actor, dots]) => actor + toBinary(encodeIntervals(dots)),
+    ([actor, dots]) => actor + toBinaryString(encodeIntervals(dots)),
   )
 }
 
@@ -165,7 +165,9 @@ export function parseLogEntrySections(entry: string): string[][] {
  */
 export function extractSupersededDots(entry: string): Uint8Array | undefined {
   const [first] = splitEntryFields(entry)
-  return first?.startsWith(ZERO_ACTOR) === true ? fromBinary(first.slice(ACTOR_BYTES)) : undefined
+  return first?.startsWith(ZERO_ACTOR) === true
+    ? fromBinaryString(first.slice(ACTOR_BYTES))
+    : undefined
 }
 
 export function parseNoOpRewrites(logEntry: string): NoOpRewrite[] {
@@ -184,7 +186,7 @@ export function parseNoOpRewrites(logEntry: string): NoOpRewrite[] {
 export function decodeDotsPerActor(fields: readonly string[]): DotsByActor {
   return new Map(
     fields.map((field) => {
-      const dots = decodeIntervals(fromBinary(field.slice(ACTOR_BYTES))) ?? []
+      const dots = decodeIntervals(fromBinaryString(field.slice(ACTOR_BYTES))) ?? []
       return [field.slice(0, ACTOR_BYTES), dots]
     }),
   )

@@ -22,7 +22,7 @@
  * record type as corruption. So the entries reuse the record type of `second-hand-removals.ts`,
  * with an actor id that begins with zeros, which that release ignores.
  */
-import { fromBinary, toBinary } from '../../dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { rangesOf } from '../../dots/intervals.ts'
@@ -275,7 +275,7 @@ export function isChangeLogRecord({ key }: RawRecord): boolean {
  * ring buffer.
  */
 export function encodeAuxiliaryRecord(recordNumber: number, bytes: Uint8Array): RawRecord {
-  return encodeBase64Record(recordNumber, toBinary(bytes))
+  return encodeBase64Record(recordNumber, toBinaryString(bytes))
 }
 
 /** Decodes auxiliary data. Undefined if the record's number is outside the given range. */
@@ -286,7 +286,7 @@ export function decodeAuxiliaryRecord(
 ): { recordNumber: number; bytes: Uint8Array } | undefined {
   const recordNumber = recordNumberOfKey(key)
   if (recordNumber < minNumber || recordNumber > maxNumber) return undefined
-  return { recordNumber, bytes: fromBinary(decodeBase64(value) ?? '') }
+  return { recordNumber, bytes: fromBinaryString(decodeBase64(value) ?? '') }
 }
 
 export function encodeWatermarksRecord(bytes: Uint8Array): RawRecord {
@@ -320,7 +320,7 @@ function* resolveDotsToKeys(
 }
 
 function encodeBase64Record(recordNumber: number, binaryString: string): RawRecord {
-  return { key: encodeNumberedKey(recordNumber), value: fromBinary(btoa(binaryString)) }
+  return { key: encodeNumberedKey(recordNumber), value: fromBinaryString(btoa(binaryString)) }
 }
 
 function encodeNumberedKey(recordNumber: number): Uint8Array {
@@ -333,7 +333,7 @@ function encodeNumberedKey(recordNumber: number): Uint8Array {
 /** Undefined if the value is not base64, because an older release has modified the record. */
 function decodeBase64(bytes: Uint8Array): string | undefined {
   try {
-    return atob(toBinary(bytes))
+    return atob(toBinaryString(bytes))
   } catch {
     return undefined
   }

@@ -3,7 +3,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { toBinary, toHex } from '../../dots/bytes.ts'
+import { toBinaryString, toHex } from '../../dots/bytes.ts'
 import { groupRangesByActor, dotToRange } from '../../dots/codec.ts'
 import { covers, decodeIntervals, EMPTY } from '../../dots/intervals.ts'
 import { isChangeLogRecord, decodeWatermarksRecord } from '../change-log/change-log.ts'
@@ -105,7 +105,7 @@ export class Loader {
     for (const record of records) {
       this.#recordCount++
       if (!this.#addRecord(record)) {
-        this.damaged(`record ${toHex(toBinary(record.key.subarray(0, 32)))} cannot be read`)
+        this.damaged(`record ${toHex(toBinaryString(record.key.subarray(0, 32)))} cannot be read`)
       }
     }
   }
@@ -189,8 +189,8 @@ export class Loader {
       items: this.#intactItemCount,
       dots: context.dots,
       actors: context.actors,
-      context: toBinary(context.hash()),
-      fingerprint: toBinary(int32sToBytes(this.#itemChecksum)),
+      context: toBinaryString(context.hash()),
+      fingerprint: toBinaryString(int32sToBytes(this.#itemChecksum)),
     }
   }
 
@@ -274,7 +274,7 @@ export class Loader {
   #addContextRecord(key: Uint8Array, value: Uint8Array): boolean {
     const seen = decodeIntervals(value)
     if (key.length !== 1 + ACTOR_BYTES || seen === undefined) return false
-    const actor = toBinary(key.subarray(1))
+    const actor = toBinaryString(key.subarray(1))
     if (seen.length > 0) this.#replica.context.add(actor, seen)
     else this.#mapIdentity = actor
     return true
@@ -291,7 +291,7 @@ export class Loader {
     const { key, value } = record
     const dots = decodeIntervals(value)
     if (key.length !== 1 + ACTOR_BYTES || dots === undefined) return false
-    this.#replica.hearsay.add(toBinary(key.subarray(1)), dots)
+    this.#replica.hearsay.add(toBinaryString(key.subarray(1)), dots)
     return true
   }
 

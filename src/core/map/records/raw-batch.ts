@@ -1,5 +1,5 @@
 /** The binary key-value records and write batches that the core exchanges with a store. */
-import { toBinary } from '../../dots/bytes.ts'
+import { toBinaryString } from '../../dots/bytes.ts'
 
 export interface RawRecord {
   key: Uint8Array
@@ -18,10 +18,10 @@ export function mergeBatches(batches: readonly RawBatch[]): RawBatch {
   const deletes: Uint8Array[] = []
   for (const batch of batches) {
     for (const key of batch.deletes) {
-      puts.delete(toBinary(key))
+      puts.delete(toBinaryString(key))
       deletes.push(key)
     }
-    for (const record of batch.puts) puts.set(toBinary(record.key), record)
+    for (const record of batch.puts) puts.set(toBinaryString(record.key), record)
   }
   // A store applies deletes before puts, so a key may be in both.
   return { puts: [...puts.values()], deletes }

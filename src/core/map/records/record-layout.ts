@@ -34,7 +34,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { fromBinary, sameBytes, toBinary } from '../../dots/bytes.ts'
+import { fromBinaryString, sameBytes, toBinaryString } from '../../dots/bytes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import { decodeIntervals } from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
@@ -123,7 +123,7 @@ export type RecordContent =
 export function decodeRecordContent({ key, value }: RawRecord): RecordContent {
   if (key[0] === CONTEXT_RECORD) {
     const seen = decodeIntervals(value)
-    return seen === undefined ? 'unreadable' : { actor: toBinary(key.subarray(1)), seen }
+    return seen === undefined ? 'unreadable' : { actor: toBinaryString(key.subarray(1)), seen }
   }
   if (key[0] !== ITEM_RECORD) return 'neither'
   const item = decodeStoredItem(value, () => value.subarray(0, HASH_BYTES))
@@ -186,7 +186,7 @@ export function decodeMeta(
 export function encodeActorKey(recordType: number, actor: ActorId): Uint8Array {
   const key = new Uint8Array(1 + ACTOR_BYTES)
   key[0] = recordType
-  key.set(fromBinary(actor), 1)
+  key.set(fromBinaryString(actor), 1)
   return key
 }
 

@@ -3,7 +3,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { toBinary } from '../../dots/bytes.ts'
+import { toBinaryString } from '../../dots/bytes.ts'
 import { EMPTY, encodeIntervals } from '../../dots/intervals.ts'
 import { STATE_ID_BYTES } from '../change-log/change-entry.ts'
 import type { Change } from '../change.ts'
@@ -87,7 +87,7 @@ export function currentMapStateId(replica: Replica, meta: ReplicaMeta, hash: Has
 }
 
 function truncatedMetaRecordHash(encodedMeta: Uint8Array): string {
-  return toBinary(encodedMeta.subarray(0, STATE_ID_BYTES))
+  return toBinaryString(encodedMeta.subarray(0, STATE_ID_BYTES))
 }
 
 export function computeChecksums(replica: Replica): StoreChecksums {

@@ -1,5 +1,5 @@
 /** Migrates the records of a store to another cluster. */
-import { toBinary, toHex } from '../../dots/bytes.ts'
+import { toBinaryString, toHex } from '../../dots/bytes.ts'
 import type { Hash } from '../item.ts'
 import { Loader } from './loader.ts'
 import type { RawBatch, RawRecord } from './raw-batch.ts'
@@ -71,7 +71,7 @@ export class StoreRehasher {
 
   #rehashItem({ key, value }: RawRecord): RawRecord {
     const item = decodeStoredItem(value, this.#newHash)
-    if (item === undefined) throw new Error(`item ${toHex(toBinary(key))} cannot be read`)
+    if (item === undefined) throw new Error(`item ${toHex(toBinaryString(key))} cannot be read`)
     return { key, value: encodeItemValue(item) }
   }
 }

@@ -7,7 +7,7 @@
  *   increment has seen all earlier ones of that daemon.
  * - A write without an answer may have happened or not.
  */
-import { toBinary } from '../../../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { parseToken } from '../../../../src/daemon/data/token.ts'
 import { toDotView } from '../../../../src/daemon/data/entry-reader.ts'
 import type { DotView, Operation, Written } from '../../../../src/api/daemon.ts'
@@ -86,7 +86,7 @@ export class Account {
   }
 
   #note(attempt: Attempt, { dot, token, value }: Written): void {
-    const { gone } = parseToken(toBinary(attempt.operation.key), token)
+    const { gone } = parseToken(toBinaryString(attempt.operation.key), token)
     attempt.dot = dot
     attempt.gone = gone.map(toDotView)
     attempt.told = value

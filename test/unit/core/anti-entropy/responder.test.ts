@@ -1,6 +1,6 @@
 /** The responder's side of a pull that is first narrowed to buckets of actors. */
 import assert from 'node:assert/strict'
-import { toBinary } from '../../../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { bucketOf } from '../../../../src/core/dots/context.ts'
 import { makeRegister } from '../../../../src/core/map/item.ts'
 import type { Item } from '../../../../src/core/map/item.ts'
@@ -86,7 +86,7 @@ function begun(): {
   const initiator = new Replica(hash)
   initiator.watermarks.isOrderingOff = true
   const { context } = initiator
-  const actors = Array.from({ length: ACTORS }, () => toBinary(random.bytes(16)))
+  const actors = Array.from({ length: ACTORS }, () => toBinaryString(random.bytes(16)))
   for (const actor of actors) {
     context.add(actor, [1, 1])
     side.replica.context.add(actor, [1, 1])

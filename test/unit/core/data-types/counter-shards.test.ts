@@ -1,7 +1,7 @@
 /** The shards of a counter, as they are stored and sent. */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { fromBinary } from '../../../../src/core/dots/bytes.ts'
+import { fromBinaryString } from '../../../../src/core/dots/bytes.ts'
 import {
   includesAllIncrements,
   mergeShards,
@@ -43,7 +43,7 @@ describe('counter shards in an item', () => {
     const counts = { plus: new Map([[shardId(own), own]]), minus: new Map([[shardId(past), past]]) }
     const expected = Tallies.encode({
       plus: [{ start: 1, at: 2 ** 40, sum: 10n, ms: 0 }],
-      minus: [{ actor: fromBinary(past.actor), start: 0, at: 7, sum: 5n, ms: 9 }],
+      minus: [{ actor: fromBinaryString(past.actor), start: 0, at: 7, sum: 5n, ms: 9 }],
     })
     assert.deepEqual([...encodeCounterState(counts, actor)], [...expected])
   })

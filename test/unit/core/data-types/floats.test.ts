@@ -12,7 +12,7 @@ import {
 import type { Command } from '../../../../src/core/data-types/index.ts'
 import { increment, incrementFloat } from '../../../../src/core/data-types/types/counter.ts'
 import { incrementScore, setScore } from '../../../../src/core/data-types/types/sorted-set.ts'
-import { fromBinary, toBinary } from '../../../../src/core/dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { DAY_MS } from '../../../simulation/scenario.ts'
 import { checkRanks } from '../../../harness/checks/ranks.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
@@ -43,14 +43,14 @@ function after({ before = () => undefined, one, other, isOld = false }: Race): [
 
 function valueAfter(race: Race): string {
   const [node, wall] = after(race)
-  return toBinary(
+  return toBinaryString(
     mergedValueBytes(readMergedValue(createCommittedView(node.live.replica), 'k', 'k', wall)!),
   )
 }
 
 describe('a race between SET 1.5 and INCR', () => {
   const race: Race = {
-    one: (txn) => setString(txn, 'k', fromBinary('1.5'), 0, {}),
+    one: (txn) => setString(txn, 'k', fromBinaryString('1.5'), 0, {}),
     other: (txn) => increment(txn, 'k', 1n),
   }
 

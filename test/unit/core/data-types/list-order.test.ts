@@ -9,7 +9,7 @@ import {
 } from '../../../../src/core/data-types/types/list.ts'
 import { runCommandStep } from '../../../../src/core/data-types/write/command-step.ts'
 import type { Command } from '../../../../src/core/data-types/write/transaction.ts'
-import { fromBinary, toBinary } from '../../../../src/core/dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import type { WriterState } from '../../../../src/core/dots/writer.ts'
 import { Change } from '../../../../src/core/map/change.ts'
 import { decodeItem } from '../../../../src/core/map/item.ts'
@@ -40,7 +40,7 @@ for (const end of ['left', 'right'] as const) {
       }
 
       push(ms: number, ...values: string[]): void {
-        this.run(ms, (txn) => pushElements(txn, 'feed', end, values.map(fromBinary)))
+        this.run(ms, (txn) => pushElements(txn, 'feed', end, values.map(fromBinaryString)))
       }
 
       /** Takes the elements that it has never seen. */
@@ -59,7 +59,7 @@ for (const end of ['left', 'right'] as const) {
         const ranks = getRankIndex(view, 'feed', 'list', START_WALL_MS)
         const parts = ranks.slice(0, ranks.size)
         const values = parts.map((part) =>
-          toBinary(listElementValue(view, 'feed', part, START_WALL_MS)!),
+          toBinaryString(listElementValue(view, 'feed', part, START_WALL_MS)!),
         )
         return (end === 'left' ? values.reverse() : values).join(' ')
       }

@@ -1,6 +1,6 @@
 /** The memory that the causal context takes after a long life of a large fleet. */
 import assert from 'node:assert/strict'
-import { toBinary } from '../../../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { CausalContext } from '../../../../src/core/dots/context.ts'
 import { liveBytes } from '../../../harness/live-memory.ts'
 
@@ -16,7 +16,7 @@ describe('the causal context', () => {
       // Actors of a thousand peers: the first half of the id is the peer's, the second half belongs to the run.
       id.setUint32(0, Math.imul(n % 1000, 0x9e3779b1) >>> 0)
       id.setUint32(8, Math.imul(n, 0x85ebca6b) >>> 0)
-      context.add(toBinary(new Uint8Array(id.buffer)), [1, n + 1])
+      context.add(toBinaryString(new Uint8Array(id.buffer)), [1, n + 1])
     }
     const perActor = (liveBytes() - before) / count
     assert.equal(context.actors, count)

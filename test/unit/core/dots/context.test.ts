@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import * as fc from 'fast-check'
-import { toBinary, toHex } from '../../../../src/core/dots/bytes.ts'
+import { toBinaryString, toHex } from '../../../../src/core/dots/bytes.ts'
 import type { ActorId } from '../../../../src/core/dots/bytes.ts'
 import { bucketOf, BUCKETS, CausalContext } from '../../../../src/core/dots/context.ts'
 import type { CausalContextView } from '../../../../src/core/dots/context.ts'
@@ -18,7 +18,7 @@ function actorOf(n: number): ActorId {
     .update(`actor ${n >> 1}`)
     .digest()
   bytes[15] = n & 1
-  return toBinary(bytes)
+  return toBinaryString(bytes)
 }
 
 const POOL = 6000
@@ -80,8 +80,8 @@ function check(view: CausalContextView, oracle: Oracle): void {
     assert.deepEqual(linesOf(view.bucket(bucket)), linesOf(own))
     assert.equal(view.actorsIn(bucket), own.length)
   }
-  const first = toBinary(new Uint8Array(16))
-  const last = toBinary(new Uint8Array(16).fill(255))
+  const first = toBinaryString(new Uint8Array(16))
+  const last = toBinaryString(new Uint8Array(16).fill(255))
   for (const unknown of [actorOf(POOL), first, last]) {
     assert.equal(view.get(unknown), intervals.EMPTY)
     assert.ok(!view.covers(unknown, 1))

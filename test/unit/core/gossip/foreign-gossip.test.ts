@@ -3,7 +3,7 @@
  * them.
  */
 import assert from 'node:assert/strict'
-import { toBinary } from '../../../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { encodeBirth } from '../../../../src/core/map/records/records.ts'
 import type { EngineOptions } from '../../../../src/core/settings.ts'
 import { SimCluster, hash } from '../../../harness/fleet.ts'
@@ -17,7 +17,7 @@ function meet(engineOf: (index: number) => Partial<EngineOptions>): void {
   assert.ok(a !== undefined && b !== undefined)
   for (const node of fleet.nodes) {
     node.disk.restore(new Map())
-    node.disk.write(encodeBirth(MAP, hash, toBinary(fleet.random.bytes(16))))
+    node.disk.write(encodeBirth(MAP, hash, toBinaryString(fleet.random.bytes(16))))
     node.disk.sync()
     fleet.start(node)
   }

@@ -1,7 +1,7 @@
 /** What an item keeps of its envelope. */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { toBinary } from '../../../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { decodeItemHeader } from '../../../../src/core/map/item-header.ts'
 import { decodeItem, makeItem, makeRegister } from '../../../../src/core/map/item.ts'
 import { SlabAllocator } from '../../../../src/core/map/slabs.ts'
@@ -29,7 +29,7 @@ describe('an item', () => {
     const more = { ms: 2 ** 40, tick: 3, tallies: hash(), isFixed: true, expiry: 7 }
     const lifetime = { incarnation: 'g'.repeat(24), deadline: 2 ** 41 }
     const { envelope } = makeRegister({ ...fields, ...more, lifetime }, hash)
-    const text = (bytes?: Uint8Array): string | undefined => bytes && toBinary(bytes)
+    const text = (bytes?: Uint8Array): string | undefined => bytes && toBinaryString(bytes)
     const edit = fc.tuple(fc.nat(envelope.length - 1), fc.nat(255))
     const property = fc.property(fc.array(edit, { maxLength: 3 }), fc.nat(3), (edits, cut) => {
       const bytes = envelope.slice(0, envelope.length - cut)

@@ -3,7 +3,7 @@
  * unrelated maps do not merge.
  */
 import assert from 'node:assert/strict'
-import { toBinary } from '../../../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { encodeBirth } from '../../../../src/core/map/records/records.ts'
 import type { EngineOptions } from '../../../../src/core/settings.ts'
 import { binary, SimCluster, hash } from '../../../harness/fleet.ts'
@@ -35,7 +35,7 @@ function keyless(nodes: number, { founders = [], old, ...others }: Options = {})
   })
   for (const index of founders) {
     const node = fleet.nodes[index]!
-    const identity = toBinary(fleet.random.bytes(16))
+    const identity = toBinaryString(fleet.random.bytes(16))
     node.disk.restore(new Map())
     node.disk.write(encodeBirth(MAP, hash, identity))
     node.disk.sync()

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { fromBinary, toBinary } from '../../../../src/core/dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { Change } from '../../../../src/core/map/change.ts'
 import { fromRanges } from '../../../../src/core/dots/intervals.ts'
 import { makeRegister } from '../../../../src/core/map/item.ts'
@@ -83,7 +83,7 @@ function load(records: readonly RawRecord[]): LoadedReplica {
 }
 
 function textOf(replica: Replica): string {
-  const items = Array.from(replica.fromDot('', 0), (item) => toBinary(item.envelope))
+  const items = Array.from(replica.fromDot('', 0), (item) => toBinaryString(item.envelope))
   const context = Array.from(replica.context, ([actor, set]) => `${actor} ${set.join()}`)
   const { count, lanes } = replica.sum(undefined, undefined)
   const sizes = [count, lanes.join(), replica.keys, replica.bytes]
@@ -99,7 +99,7 @@ function isWrong(loaded: LoadedReplica, replica: Replica, meta: object): boolean
   const same =
     textOf(loaded.replica) === textOf(replica) &&
     JSON.stringify(loaded.meta) === JSON.stringify(meta) &&
-    toBinary(loaded.map ?? new Uint8Array(0)) === toBinary(MAP)
+    toBinaryString(loaded.map ?? new Uint8Array(0)) === toBinaryString(MAP)
   return !same
 }
 
@@ -219,7 +219,8 @@ describe('the store of a replica', function () {
         const meta = { completeAsOf: steps.length - 1, clock: 999 + steps.length, lossAt: 0 }
         const map = load(records)
         // Another map id is valid by itself. Whoever opens the store compares it with the expected one.
-        if (map.damage.length === 0 && toBinary(map.map ?? bytes) !== toBinary(MAP)) return
+        if (map.damage.length === 0 && toBinaryString(map.map ?? bytes) !== toBinaryString(MAP))
+          return
         assert.ok(!isWrong(map, replica, meta))
       }),
       { numRuns: 1000 },
@@ -231,12 +232,14 @@ describe('the store of a replica', function () {
       fc.property(commits, fc.nat(), (steps, at) => {
         const before: RawRecord[] = []
         const { disk, replica } = write(steps, (written) => before.push(...written.disk.records()))
-        const records = new Map(disk.records().map(({ key, value }) => [toBinary(key), value]))
+        const records = new Map(
+          disk.records().map(({ key, value }) => [toBinaryString(key), value]),
+        )
         const stale = before[at % before.length]!
-        records.set(toBinary(stale.key), stale.value)
+        records.set(toBinaryString(stale.key), stale.value)
         const mixed = [...records]
           .sort(([a], [b]) => (a < b ? -1 : 1))
-          .map(([key, value]) => ({ key: fromBinary(key), value }))
+          .map(([key, value]) => ({ key: fromBinaryString(key), value }))
         const meta = { completeAsOf: steps.length - 1, clock: 999 + steps.length, lossAt: 0 }
         const loaded = load(mixed)
         // An older record of sums over the same content is valid by itself. It only says "complete" for an earlier time.

@@ -1,6 +1,6 @@
 /** The bounded set of removals that a replica knows only second-hand, from a peer (R13). */
 import assert from 'node:assert/strict'
-import { toBinary } from '../../../../src/core/dots/bytes.ts'
+import { toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { SecondHandRemovals } from '../../../../src/core/map/second-hand-removals.ts'
 import { Seeded } from '../../../harness/seeded.ts'
 
@@ -10,7 +10,7 @@ describe('the set of second-hand removals', () => {
   it('stays bounded, with no false negatives and few false positives (R13)', () => {
     const hearsay = new SecondHandRemovals()
     const random = new Seeded(1)
-    const actors = Array.from({ length: 5_000 }, () => toBinary(random.bytes(16)))
+    const actors = Array.from({ length: 5_000 }, () => toBinaryString(random.bytes(16)))
     const dots = actors.map((actor, i) => ({ actor, counter: random.int(1, 10 + i) }))
     for (let n = 0; n < 5_000; n++) {
       dots.push({ actor: actors.at(-1 - (n % 3))!, counter: random.int(1, 10 ** 6) })
@@ -19,7 +19,7 @@ describe('the set of second-hand removals', () => {
     for (const { actor, counter } of dots) assert.ok(hearsay.has(actor, counter))
     assert.equal([...hearsay].length, 4_096)
     for (const [, set] of hearsay) assert.ok(set.length <= 128)
-    const outsiders = Array.from({ length: 1_000 }, () => toBinary(random.bytes(16)))
+    const outsiders = Array.from({ length: 1_000 }, () => toBinaryString(random.bytes(16)))
     const wrong = outsiders.filter((actor) => hearsay.has(actor, 1)).length
     assert.ok(wrong < 10, `${wrong} of a thousand actors that were never named`)
   })

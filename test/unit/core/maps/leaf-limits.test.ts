@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { fromBinary, toBinary } from '../../../../src/core/dots/bytes.ts'
+import { fromBinaryString, toBinaryString } from '../../../../src/core/dots/bytes.ts'
 import { ActorTable, encodeContext, encodeRanges } from '../../../../src/core/dots/codec.ts'
 import type { Delta } from '../../../../src/core/map/delta.ts'
 import { KIND_EXPIRY_RECORD, KIND_REGISTER, makeItem } from '../../../../src/core/map/item.ts'
@@ -16,7 +16,7 @@ import { ExpiryFixture } from '../expiry/world.ts'
 
 const MINUTE_MS = 60_000
 
-const actorOf = (n: number): string => toBinary(hash(fromBinary(String(n))))
+const actorOf = (n: number): string => toBinaryString(hash(fromBinaryString(String(n))))
 
 function itemOf(dot: Dot, key: string, value: Uint8Array, kind = KIND_REGISTER): Item {
   return makeItem(kind, { ...dot, key, value, ms: 1, tick: 0, expiry: 0 }, hash)
