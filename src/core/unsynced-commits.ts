@@ -1,8 +1,8 @@
 /**
- * Tracks commits that are visible to reads but not yet fsynced (R18 sync-before-send). They contain
- * only gossip, which is durable at its writer. The next synced commit makes them durable. Such a
- * commit is requested when they exceed an age or size limit, or when an outgoing message waits for
- * them.
+ * Defers the fsync for commits that contain only received gossip (R18 sync-before-send). Reads may
+ * see such a commit before it is on disk, because the daemon that wrote the data already has it on
+ * disk. The next fsync makes all deferred commits durable. An fsync is requested when the backlog
+ * gets too old or too large, or when an outgoing message waits for it.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -42,8 +42,8 @@ export class UnsyncedCommits {
   }
 
   /**
-   * Returns whether a commit must be fsynced. A synced commit makes all earlier ones durable, so it
-   * is written even if its own change is empty.
+   * Registers the start of a commit, and returns whether to fsync it. An empty commit is normally
+   * skipped. But if earlier commits await the fsync, the empty commit is written to flush them.
    */
   beginCommit(change: Change, needsSync: boolean, mono: number): boolean {
     const bytes = needsSync ? Infinity : this.#bytes + estimateChangeBytes(change)
@@ -61,7 +61,10 @@ export class UnsyncedCommits {
     return sync
   }
 
-  /** Called when the store has acknowledged the commit in progress. */
+  /**
+   * Called when the store has written the current commit. If that write included an fsync, all
+   * earlier commits are now durable too.
+   */
   onCommitted(): void {
     if (this.#isSyncing) this.reset()
   }

@@ -118,7 +118,10 @@ export class EngineView {
     return this.#components.links.completeness(now)
   }
 
-  /** Whether this replica applies the writes of other daemons atomically and in order. */
+  /**
+   * The status of the guarantee that other daemons' writes are applied atomically and in order:
+   * kept, catching up or off, and which members are the cause.
+   */
   order(now: Now): WriteOrderStatus {
     return this.#components.order.status(now)
   }
@@ -178,7 +181,7 @@ export class EngineView {
     return this.#components.loss.detectedAt
   }
 
-  /** The metadata record, as the latest commit wrote it or the next one will. */
+  /** The replica's metadata as it is in memory. It may be one commit ahead of the store. */
   get meta(): ReplicaMeta {
     return this.#components.metaWriter.currentMeta
   }
@@ -194,8 +197,8 @@ export class EngineView {
   }
 
   /**
-   * Whether a peer has completed the handshake, which shows that its gossip belongs to this map.
-   * Earlier gossip is ignored, and the first anti-entropy session recovers it.
+   * Whether the peer's `hello` has been accepted, which verifies that both sides replicate the same
+   * map. Until then the peer's gossip is ignored. Anti-entropy later fetches what was ignored.
    */
   isGreeted(peer: string): boolean {
     return this.#components.links.peers.get(peer)?.hello !== undefined
@@ -212,9 +215,9 @@ export class EngineView {
     const { wall } = this.#host.now()
     const items = purge.expiryCursor
     const keys = rangeBoundAtTime(1, keyDeadlines.expiriesNotifiedUntil + 1)
-    // Watchers hear of expired items and of expired keys separately, so there are two cursors. Use
-    // the earlier cursor: a change may then be delivered twice, but none is skipped. If the clock
-    // went back, the cursors move backwards too, so use the later cursor.
+    // Two cursors follow the clock: one reports the expiry of single items, the other that of whole
+    // keys. Resume from the cursor that lags more, so that no event is skipped, though some may
+    // repeat. That is the earlier cursor, unless the clock was set back and both move backwards.
     const clockWentBack = Math.max(items.ms, keys.ms) > Math.floor(wall) + 1
     const expiredBefore = compareBounds(keys, items) < 0 === clockWentBack ? items : keys
     return { state: replica.changes.state, expiredBefore }

@@ -11,8 +11,8 @@ export interface CommitWork {
   /** The size that counts towards the queue and batch limits. */
   bytes: number
   /**
-   * Whether `done` must wait until this work and all earlier work is durable. Only gossip becomes
-   * visible before the fsync (R18 sync-before-send).
+   * Whether `done` must wait until this work and all earlier work is fsynced. Received gossip need
+   * not wait, because its writer already has it on disk (R18 sync-before-send).
    */
   needsSync: boolean
   /** Adds this work to the change. It must not fail: all validation happens beforehand. */

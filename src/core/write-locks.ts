@@ -66,8 +66,9 @@ export class WriteLocks<W extends WriteRequest> {
 }
 
 /**
- * The locks that a write needs: its client's request stream, then its keys. A key name is locked in
- * all databases, because a transaction or a script can select another database.
+ * The locks that a write needs. The lock on `stream` (one client's sequence of requests) keeps that
+ * client's writes in order. Each key name is locked in all databases, because a transaction or a
+ * script can select another database.
  */
 function* requiredLocks({ stream, keys }: WriteRequest): Generator<Lock> {
   if (stream !== undefined) yield stream

@@ -1,17 +1,16 @@
 /**
- * Guards against reports of dots that their actor may never have written (R15 far-range).
+ * Keeps a corrupt counter from erasing an actor's future writes (R15 far-range).
  *
- * A range of dead dots (seen, but with no item left) has no contents to validate. A flipped bit
- * could make a peer report dots far beyond their actor's real counter. A daemon that accepted them
- * would treat the actor's next writes as removed. So a range that reaches *far* beyond its actor's
- * highest known counter is ignored. The range is accepted when a second peer reports a similar
- * counter. After a timeout it is accepted anyway, with an alarm.
+ * A peer reports removed dots as a bare range, such as 1..500, with no items to check it against.
+ * If a flipped bit turned 500 into a billion, the actor's next writes would all count as removed.
  *
- * The second peer may have got the range from the first. That is safe, because the second peer runs
- * this check too.
+ * So a range is suspect if it ends far above the highest counter known for its actor. A suspect
+ * range is ignored until a second peer reports about as high a counter. After a timeout, the range
+ * is accepted anyway, with an alarm. The second peer may have got the range from the first. That is
+ * safe, because the second peer runs this check too.
  *
- * The range is ignored as a whole: if the report is false, the actor will write into that range,
- * and those writes are not dead. Items are never delayed, because an item proves its own dot.
+ * Even the low end of a suspect range is ignored, because it may already cover the actor's next
+ * write. Items are never delayed, because an item proves that its dot was written.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -21,9 +20,9 @@ import type { DotRange } from '../dots/codec.ts'
 import { evictOldest } from '../evict-oldest.ts'
 
 /**
- * A range that ends more than this many dots beyond its actor's highest known counter is suspect.
- * An actor rarely makes so many consecutive mutations that leave no item, whereas a flipped high
- * bit easily causes such a jump.
+ * A peer's range of removed dots is suspect if it ends more than this far above the highest counter
+ * known for its actor. A real gap this large is rare: it takes a million consecutive mutations that
+ * were all deletes, or were removed since. A single flipped bit easily causes such a gap.
  */
 export const PLAUSIBLE_JUMP_MAX = 2 ** 20
 /**
@@ -32,8 +31,9 @@ export const PLAUSIBLE_JUMP_MAX = 2 ** 20
  */
 export const RANGE_CONFIRM_TIMEOUT_MS = 10 * 60_000
 /**
- * Maximum number of actors whose highest trusted counter is remembered. The oldest entry is evicted
- * first. At worst, a valid dot range of that actor then looks implausible, and is accepted late.
+ * Maximum number of actors whose highest counter is remembered. The oldest entry is evicted first.
+ * Eviction is safe: at worst, a real jump in that actor's counter is mistaken for corruption, and
+ * is accepted only after a delay.
  */
 const TRACKED_ACTORS_MAX = 4096
 const PENDING_REPORTS_MAX = 1024
@@ -47,10 +47,11 @@ interface PendingRangeReport {
 }
 
 export interface RangeVerdict {
-  /** The reported dot range if it is accepted; otherwise undefined. */
+  /** The peer's dot range, or undefined if the range may be corrupt and must be ignored for now. */
   range: DotRange | undefined
   /**
-   * Whether the dot range is accepted unconfirmed, because the wait for a second peer timed out.
+   * True if the range looks corrupt, and is accepted only because the wait for a second peer to
+   * report the same has timed out.
    */
   overdue: boolean
 }
@@ -60,8 +61,8 @@ export class DotRangeGuard {
   readonly #pendingReports = new Map<ActorId, PendingRangeReport>()
 
   /**
-   * Records a counter that the actor is known to have reached. Either the actor's own daemon
-   * reported the counter, or this replica received the full mutation with that counter.
+   * Records a counter that the actor has really reached: the counter came from the actor's own
+   * daemon, or in a gossiped mutation.
    */
   raiseKnownMaxCounter(actor: ActorId, counter: number): void {
     const before = this.#maxCounters.get(actor) ?? 0
@@ -71,7 +72,10 @@ export class DotRangeGuard {
     evictOldest(this.#maxCounters, TRACKED_ACTORS_MAX)
   }
 
-  /** Counts the actors with an implausibly high dot range that is reported but not accepted yet. */
+  /**
+   * Counts the actors for which a peer has reported a suspiciously high counter that still awaits
+   * confirmation.
+   */
   countSuspectActors(context: CausalContext): number {
     let actors = 0
     for (const [actor, { to }] of this.#pendingReports) if (!context.covers(actor, to)) actors++
@@ -80,8 +84,8 @@ export class DotRangeGuard {
 
   /**
    * Decides whether to accept a range of dots that `peer` reports as removed.
-   * @param localMaxCounter this replica's highest counter of the range's actor, including the items
-   * that came with the range
+   * @param localMaxCounter the highest counter of `range.actor` in this replica's causal context,
+   * including the commit in progress
    */
   evaluateRange(
     range: DotRange,

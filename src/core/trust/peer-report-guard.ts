@@ -52,8 +52,8 @@ export interface PeerReportChecks {
   /** Reports a dot conflict: of two items with the same dot, `kept` stays and `lost` is dropped. */
   reportDotConflict(kept: Item, lost: Item): void
   /**
-   * Raises the hourly limit on unconfirmed removals by `mutationCount`. Called for mutations whose
-   * dots the peer sent without their contents, since each may have been a real delete.
+   * Lets `mutationCount` more keys be removed before the mass-deletion guard steps in. Call it for
+   * mutations of which the peer sent only the dots: any of them may have been a real delete.
    */
   adjustMassDeletionLimit(mutationCount: number): void
   /**
@@ -100,12 +100,16 @@ export class PeerReportGuard {
     this.#removalGuard.resetRemovalLimit()
   }
 
-  /** Called when a peer stores the same items as this replica. */
+  /** Called when a digest comparison shows that the peer and this replica have identical items. */
   onPeerInSync(peer: string): void {
     this.#removalGuard.discardRemovalsReportedBy(peer)
   }
 
-  /** Records a trustworthy dot: one that arrived with its contents, or from its own writer. */
+  /**
+   * Records that the actor has really reached this counter, so that dot ranges up to it are not
+   * suspected of corruption. The dot must come from a gossiped mutation, or from the actor's
+   * daemon.
+   */
   recordTrustedDot({ actor, counter }: Dot): void {
     this.#rangeGuard.raiseKnownMaxCounter(actor, counter)
   }
@@ -148,11 +152,11 @@ export class PeerReportGuard {
   }
 
   /**
-   * Raises the hourly limit on unconfirmed removals by `mutationCount`. Called when this replica
-   * learns the dots of mutations, but not what they did. Each may have been a delete.
+   * Lets `mutationCount` more keys be removed before the mass-deletion guard steps in. Call it for
+   * mutations of which only the dots have arrived: any of them may have been a real delete.
    *
-   * An initial sync raises the limit by the fleet's whole history, which would let any mass
-   * deletion pass. So `onCommitted` resets the limit after that sync.
+   * An initial sync calls this for the fleet's whole history, which would let any mass deletion
+   * pass. So `onCommitted` undoes these increases after that sync.
    */
   adjustMassDeletionLimit(mutationCount: number): void {
     if (!this.#host.hasFinishedInitialSync()) {
@@ -205,8 +209,9 @@ export class PeerReportGuard {
   }
 
   /**
-   * Handles an operator's refusal of a quarantined mass removal. Returns the items to rewrite under
-   * new dots, which restores them on the peers that have removed the old dots.
+   * Handles an operator's refusal of a quarantined mass removal. Returns the affected keys, each
+   * with its items. The caller must rewrite the items under new dots, so that peers that have
+   * already removed the items get them back.
    */
   refuseRemovalsAndGetKeysToRewrite(): QuarantinedKey[] {
     return this.#removalGuard.refuseQuarantinedRemovals()

@@ -2,18 +2,17 @@
  * Guards against mass deletion by a peer that has lost records without noticing
  * (R13 removal-guard).
  *
- * A peer that has a dot in its causal context but no item for it reports the item as removed. One
- * damaged replica that did so for every item would empty the fleet. So removals with no evidence
- * but a context are rate-limited: the keys that would lose items are counted over a sliding hour,
- * for all peers together. Two kinds of removal are exempt:
- * - those that the peer's removal log lists;
- * - overwrites, where the peer has a later value of the same key. A daemon that misses many
- *   updates, for example while offline, sees very many of these.
+ * If a peer has an item's dot in its causal context but lacks the item, the item counts as removed.
+ * So one damaged replica that lost all its items could empty the fleet. To prevent that, only a
+ * limited number of keys may lose items in this way per sliding hour, for all peers together. The
+ * limit does not apply if the peer shows what removed the item:
+ * - a delete in the peer's removal log, or
+ * - a later value of the same key. A daemon that was offline sees very many such overwrites.
  *
- * A pull or a delta may also report a mutation's dot without saying what the mutation did. Such a
- * mutation is a *possible delete*: it may have deleted or overwritten an item. So the limit rises
- * by one for each possible delete in the last hour, or in an unfinished catch-up, even across a
- * restart. A peer that has merely lost records reports no such mutations.
+ * Sometimes a pull or a delta brings only the dot of a mutation. That mutation is a *possible
+ * delete*: it may have deleted or overwritten an item. Each possible delete raises the limit by one
+ * for an hour. During a catch-up the increase does not expire, even across a restart. A peer that
+ * has merely lost records reports no possible deletes.
  *
  * Above the limit, removals are *quarantined*. The items stay until
  * - two peers vouch for their removal, or
@@ -39,10 +38,12 @@
  * still vouch, the removal waits for an operator or for the timeout.
  *
  * A quarantined removal is not lost: the two replicas still differ, so the next comparison reports
- * it again, and the guard decides again. If very many keys differ, a comparison covers only some of
- * them, and a comparison with another peer would cover others. So every other peer is queried once
- * about exactly the quarantined keys. If an operator refuses the removals, the items are rewritten
- * under new dots, which no daemon has removed.
+ * the removal again. But if very many keys differ, each comparison covers only some of them, and
+ * two peers might never report the same key. So each remaining peer is asked once about exactly the
+ * quarantined keys.
+ *
+ * If an operator refuses the removals, the items are rewritten under new dots, which no daemon has
+ * removed.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -53,13 +54,14 @@ import type { Replica } from '../map/replica.ts'
 const MINUTE_MS = 60_000
 const WINDOW_MINUTES = 60
 /**
- * Peers may always remove this fraction of all keys per hour without evidence of a delete, even if
- * that exceeds `removalsMax`.
+ * The hourly limit on removals is at least this fraction of all keys, even if `removalsMax` is
+ * lower. The limit is for all peers together, and counts only keys that a peer reports as gone
+ * without naming the delete or overwrite.
  */
 const KEYS_FRACTION = 0.01
 /**
- * Maximum number of items in quarantine, at about 200 bytes each. The removal of any further item
- * is not applied either. It is quarantined when a peer reports it again and there is room.
+ * Maximum number of items in quarantine, at about 200 bytes each. While the quarantine is full,
+ * further suspect removals are ignored. No removal is lost, because anti-entropy reports it again.
  */
 const QUARANTINED_ITEMS_MAX = 65_536
 /**
@@ -88,7 +90,10 @@ export interface QuarantinedKey {
   items: readonly Item[]
 }
 
-/** A peer's report that these items of one key are removed, without evidence of a delete. */
+/**
+ * A peer's claim that these items of one key are gone. The peer names no delete or overwrite that
+ * removed them, so it may simply have lost them.
+ */
 export interface ReportedRemoval {
   peer: string
   items: readonly Item[]
@@ -97,10 +102,11 @@ export interface ReportedRemoval {
 }
 
 interface QuarantineEntry {
-  /** Numbers the items in the order in which they were quarantined. */
+  /** The position of this entry in the order of quarantining. Later entries have higher numbers. */
   sequenceNumber: number
-  /** The first peer that reported the removal, and when (monotonic). */
+  /** The first peer that reported the removal. */
   peer: string
+  /** When the removal was first reported, in monotonic milliseconds. */
   since: number
   /** The first peer that reported first-hand knowledge of the removal. */
   voucher: string | undefined
@@ -122,8 +128,8 @@ export class RemovalGuard {
   /** The items of `#quarantine` by key. The key that was quarantined earliest is first. */
   readonly #quarantinedByKey = new Map<string, Item[]>()
   /**
-   * How many keys had items removed on a single peer's word, without evidence of a delete. A ring
-   * buffer with one slot per minute.
+   * The number of keys that count against the hourly removal limit, because their removal was
+   * applied unconfirmed. A ring buffer with one slot per minute.
    */
   readonly #removedKeyCounts = new Int32Array(WINDOW_MINUTES)
   /**
@@ -173,8 +179,8 @@ export class RemovalGuard {
   }
 
   /**
-   * Discards the quarantined removals that a peer reported, now that it has the same items as this
-   * replica.
+   * Discards the quarantined removals that `peer` reported. Call it when the peer and this replica
+   * have identical items: the peer then has the quarantined items too, so its reports are obsolete.
    */
   discardRemovalsReportedBy(peer: string): void {
     for (const [item, entry] of this.#quarantine)
@@ -194,9 +200,9 @@ export class RemovalGuard {
   }
 
   /**
-   * Raises the hourly limit on unconfirmed removals by `mutationCount`. Called when this replica
-   * learns the dots of mutations, but not what they did. Each may have been a delete, which would
-   * explain one removal. Pass a negative count to undo the increase.
+   * Lets `mutationCount` more keys be removed within the hour before removals are quarantined. Call
+   * it for mutations of which only the dots have arrived: any of them may have been a real delete.
+   * Pass a negative count to undo the increase.
    */
   adjustMassDeletionLimit(mutationCount: number, mono: number): void {
     this.#possibleDeleteCounts[this.#advanceWindow(mono)]! += mutationCount
@@ -300,9 +306,11 @@ export class RemovalGuard {
   }
 
   /**
-   * Advances the one-hour sliding window, and returns the current slot. The window stands still
-   * during a catch-up. A catch-up raises the removal limit early on, but applies its removals last.
-   * If the window moved, the raised limit could expire before those removals.
+   * Advances the one-hour sliding window, and returns the current slot.
+   *
+   * The window stands still during a catch-up. A catch-up first receives the dots of missed
+   * deletes, which count in this window as allowance for removals. The removals come last. If the
+   * window moved, a long catch-up would lose the allowance before using it.
    */
   #advanceWindow(mono: number): number {
     const minute = Math.floor(mono / MINUTE_MS)
@@ -318,9 +326,9 @@ export class RemovalGuard {
 }
 
 /**
- * Counts the mutations from before this restart that may have been deletes. These are the dots
- * above each actor's applied watermark that have no item: this replica has seen the dot, but does
- * not know what the mutation did.
+ * Counts the possible deletes of a catch-up that the restart interrupted. Above an actor's
+ * `applied` watermark, this replica may have seen a mutation's dot without applying its effect.
+ * Each such dot that has no stored item may have been a delete.
  */
 function countPossibleDeletesAtStartup(replica: Replica): number {
   let dots = 0

@@ -1,10 +1,9 @@
-/**
- * An arena allocator for the many small arrays of one message. Each array is a view of a shared
- * buffer, which takes half the memory of an array with its own buffer. One live view keeps its
- * whole buffer alive.
- */
 const BUFFER_BYTES = 2048
 
+/**
+ * Allocates the many small arrays of one message as views of a shared buffer. This halves their
+ * memory use, compared with one buffer per array. One live view keeps its whole buffer alive.
+ */
 export class Arena {
   #buffer = new ArrayBuffer(0)
   #used = 0

@@ -10,8 +10,8 @@
  * | digestAnswer   | responder | the responder's digest for that clock                            |
  * | pullRequest    | initiator | its context, or its bucket hashes if it has hundreds of actors   |
  * | pullBuckets    | responder | the response to bucket hashes: the buckets that differ           |
- * | pullOpen       | responder | a snapshot of its context, for each actor that differs           |
- * | chunk          | responder | a part of that snapshot that the initiator's context lacks       |
+ * | pullOpen       | responder | starts the pull: its context, for each actor that differs        |
+ * | chunk          | responder | a batch of dots that the initiator lacks, with their items       |
  * | credit         | initiator | flow control: acknowledges this many bytes of chunks             |
  * | pullEnd        | responder | all chunks are sent                                              |
  * | sessionEnd     | both      | ends a session early: busy, or aborted                           |
@@ -20,19 +20,19 @@
  * | resolve        | initiator | its dots for the keys that may differ                            |
  * | resolved       | responder | per key: the items to add, and the dots that are removed         |
  * | convergeAsk    | both      | asks whether the receiver has all that the sender has now        |
- * | convergeAnswer | both      | the result, or how much is missing (`peer-convergence-check.ts`)               |
+ * | convergeAnswer | both      | the result, or what is missing (`peer-convergence-check.ts`)     |
  * | coverAsk       | both      | requests an acknowledgement once these dots are on disk          |
  * | coverAnswer    | both      | the acknowledgement (`write-confirmations.ts`)                   |
- * | tourAsk        | both      | starts a fleet-wide convergence check (`fleet-convergence-check.ts`)      |
- * | tourSpread     | both      | asks the receiver, then its subtree, to catch up with the sender |
- * | tourReport     | both      | progress: already visited, subtree pulled, or done (laggards)    |
+ * | tourAsk        | both      | starts a fleet-wide check (`fleet-convergence-check.ts`)         |
+ * | tourSpread     | both      | asks the receiver to catch up, and to pass the request on        |
+ * | tourReport     | both      | the progress or the result of the fleet-wide check               |
  * | stopping       | both      | the sender is draining, or has drained (`drain.ts`)              |
  * | memberDigest   | both      | after hello: hashes of the member list (`member-gossip.ts`)      |
  * | memberUpdates  | both      | member records that differ, or have changed                      |
  * | roundAsk       | both      | asks the receiver to join a GC round (`expiry/gc/round.ts`)      |
  * | roundReport    | both      | the participants, and their clocks                               |
- * | roundFence     | both      | the participants now form an isolated group (`IsolatedGroup`)    |
- * | roundHistory   | both      | how far garbage was collected without every member's consent     |
+ * | roundFence     | both      | lists the round's participants (`expiry/gc/isolated-group.ts`)   |
+ * | roundHistory   | both      | up to which time GC may have run without some member's consent   |
  *
  * An unknown type is ignored, because it comes from a later release. A known type that cannot be
  * decoded is a protocol violation.
