@@ -10,8 +10,9 @@ import type { EngineOptions } from './settings.ts'
 type PacingOptions = Pick<EngineOptions, 'settings' | 'members'>
 
 /**
- * In a map that leaf daemons write, a configured interval is multiplied by `factor`, but not beyond
- * `msMax`. An interval that is configured above `msMax` stays as it is.
+ * How much less often digest comparisons and GC rounds run in a map that leaf daemons write. This
+ * saves work on a member that hosts many such maps. The configured interval is multiplied by
+ * `factor`, up to `msMax`, and is never shortened.
  */
 const COMPARISON_SLOWDOWN = { factor: 12, msMax: 60_000 }
 const GC_SLOWDOWN = { factor: 20, msMax: 10 * 60_000 }

@@ -36,8 +36,8 @@ import { decodeLinkMessage, isForInitiator } from './wire/link.ts'
 import type { LinkBodies, LinkMessage } from './wire/link.ts'
 
 /**
- * For how many anti-entropy intervals a replica counts as fully synced after catching up with a
- * fully synced peer.
+ * The status "fully synced" expires after this many anti-entropy intervals, unless an exchange with
+ * a fully synced peer renews it.
  */
 const SYNC_VALID_INTERVALS = 3
 
@@ -51,8 +51,9 @@ export interface PeerLinksHost extends SessionsHost {
   neighbours: NeighbourTracker
   recentDots: RecentDots
   /**
-   * The random id that tells this map from unrelated maps. Undefined if the cluster has a shared
-   * network key, because the cluster id then serves that purpose.
+   * A random id that keeps this map from syncing with an unrelated cluster's map. Undefined if the
+   * cluster has a network key, because the map id is then derived from that key, and already
+   * unique.
    */
   identity: MapIdentity | undefined
   format: DataFormatSwitch
@@ -109,9 +110,9 @@ export class PeerLinks implements Component {
   }
 
   /**
-   * Whether gossip may be sent. False without any link. Also false if this replica may have purged
-   * items too early, judging by any one peer's clock. Gossip would spread those removals
-   * (E19 tentative-removal).
+   * Whether gossip may be sent. False without any link. Also false while some peer's clock has not
+   * confirmed that the items removed here as expired had really expired. If the local clock is
+   * fast, gossiping those deletes would make peers lose live items (E19 tentative-removal).
    */
   get mayGossip(): boolean {
     if (this.peers.size + this.readers.linkCount === 0) return false
@@ -299,18 +300,19 @@ export class PeerLinks implements Component {
     const { clock, completeness, options, policy, reader, replica } = this.#host
     const { syncedAsOf: asOf } = completeness
     if (asOf > 0 && replica.memory.isSkippingItems) return { state: 'complete-as-of', asOf }
-    // Each digest exchange with a member renews the status "fully synced". Members on metered links
-    // request longer intervals, so the status must outlast the shortest requested interval.
+    // The status "fully synced" must last until the next digest exchange with any member renews it.
+    // Members on metered links ask for longer intervals than the configured one. The next exchange
+    // is then with the member that asked for the shortest (`#requestedIntervalMs`).
     const confirmedMs =
       SYNC_VALID_INTERVALS * Math.max(comparisonIntervalMs(options), this.#requestedIntervalMs)
-    // If this daemon is a leaf with write access, it has one link and rarely compares digests. The
-    // usual timeout would take minutes, so it counts as stale as soon as the link is lost.
+    // A writing leaf compares digests rarely, so `confirmedMs` is several minutes. Do not wait that
+    // long: report the replica as stale as soon as the leaf loses its only link.
     const isCutOff = policy.isWritingLeaf && this.peers.size === 0
     const isInvalidated = clock.hasSlept(now) || isCutOff || reader?.divergence.isDiverged === true
     return completeness.state(now.mono, isInvalidated ? -Infinity : confirmedMs)
   }
 
-  /** The number of dots in gaps that no linked peer has. */
+  /** The number of dots that are missing here, and that no linked peer can supply. */
   dotsLost(): number {
     const reports = Array.from(this.peers.values(), ({ gapReport }) => gapReport)
     return countLostDots(this.#host.replica.context, reports)
@@ -338,9 +340,10 @@ export class PeerLinks implements Component {
   }
 
   /**
-   * Whether to hide from peers the removals that this replica learnt only from another peer. Such a
-   * removal may be half of an overwrite whose new value has not arrived here yet. Passing it on
-   * would leave the key empty (R5 atomic-replacement).
+   * Whether to hide second-hand removals from peers. For such a removal, this replica has only a
+   * peer's word that the item is gone, and never saw the mutation. That mutation may be an
+   * overwrite whose new value has not arrived yet. Passing on the removal alone would leave the key
+   * empty (R5 atomic-replacement).
    */
   mustHideSecondHandRemovals(): boolean {
     return this.#catchUp.mayHaveIncompleteOverwrites(

@@ -64,7 +64,8 @@ export class RemovalLog {
   }
 
   /**
-   * Evicts `count` entries. Each actor loses its lowest counters first, even if those arrived late.
+   * Evicts `count` entries, roughly the oldest. Arrival order decides how many entries each actor
+   * loses. An actor's entries are sorted by counter, so they are simply cut from the front.
    */
   #evict(count: number): void {
     const counts = new Map<ActorId, number>()

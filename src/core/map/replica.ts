@@ -1,20 +1,20 @@
 /**
- * The in-memory replica: the causal context, the stored items, and three sorted indexes (by
- * key, by dot, and by timestamp or expiry). `docs/internals/protocol.md` defines the terms, and the
- * rules R1 to R19.
+ * The in-memory replica: the causal context, the stored items, and three sorted indexes (by key, by
+ * dot, and by timestamp or expiry). `docs/internals/protocol.md` defines the terms, and the rules
+ * R1 to R19.
  *
  * The replica does not interpret items. It reports each insert and removal to the secondary
  * indexes, which belong to the data types.
  *
  * Invariants
- * - All state is committed: a `Change` is applied only when its batch is in the store
- *   (R18 sync-before-send exempts batches of only gossip). So every read, digest and response to a
- *   peer contains only durable local mutations (R6 durable-before-visible), and a consistent view
- *   of items and context (R2 context-before-items, R4 seen-before-removed).
- * - The dot of every stored item is in the context. If a dot is in the context and its item is not
- *   stored, the item was removed.
- * - A removal leaves no tombstone: its dot in the context distinguishes removed from never seen.
- *   The tombstones of counters are ordinary items.
+ * - A `Change` is applied only after its batch is in the store. So nobody sees a local write before
+ *   it is durable (R6 durable-before-visible). A batch that holds only gossip may be applied
+ *   earlier, because its writes are durable at their writers (R18 sync-before-send).
+ * - Reads, digests and responses to peers see whole commits, so items and context are always
+ *   consistent (R2 context-before-items, R4 seen-before-removed).
+ * - The dot of every stored item is in the context.
+ * - A dot that is in the context without a stored item counts as removed. So the replica needs no
+ *   tombstones. The counter data type has tombstones of its own, which are ordinary items here.
  */
 import { compareBinaryStrings } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
@@ -69,8 +69,10 @@ export function itemToBound(item: Item): RangeBound {
 }
 
 /**
- * The lower bound of a reconciliation range that starts at the time `ms`. In partition 0 that time
- * is a write timestamp, and in partition 1 an expiry time.
+ * The lower bound of a reconciliation range that starts at the time `ms`.
+ *
+ * @param partition 0 for the items that never expire, where `ms` is a write timestamp. 1 for the
+ * items that expire, where `ms` is an expiry time.
  */
 export function rangeBoundAtTime(partition: number, ms: number): RangeBound {
   return { space: partition, ms, tick: 0, actor: '', counter: 0 }
@@ -111,9 +113,9 @@ const BY_TIME: RangeIndexOptions<Item> = {
 }
 
 /**
- * The size limit of the cache of recently removed items, as a fraction of the map's capacity. A
- * daemon may have a thousand small maps, and 8 MiB of cache for each would add up to gigabytes. The
- * map `default` has only the 8 MiB limit.
+ * Limits the cache of recently removed items to this fraction of the map's capacity. The cache also
+ * has a fixed limit of 8 MiB, but that is too much for a daemon with a thousand small maps. The
+ * fraction does not apply to the map `default`.
  */
 const REMOVED_CACHE_SHARE = 1 / 64
 /**
@@ -130,11 +132,17 @@ export interface ItemChanges {
 export class Replica {
   readonly context: CausalContext
   readonly watermarks: WriteOrderWatermarks
-  /** The latest deletes, each with the dot that it removed. */
+  /** A log of recent deletes. Each entry has the key, and the dot of the item that was removed. */
   readonly removals = new RemovalLog(() => this.memory.logBytesMax)
-  /** The purges of expired items that were made before a peer confirmed this daemon's clock. */
+  /**
+   * Purges of expired items that may have to be undone, because no peer has yet confirmed that this
+   * daemon's clock is right.
+   */
   readonly tentative = new TentativeRemovalLog(() => this.memory.logBytesMax)
-  /** Second-hand removals: dots whose removal is known only from a peer's report. */
+  /**
+   * Second-hand removals: dots that count as removed only because a peer said so. This replica saw
+   * neither the item nor the delete.
+   */
   readonly hearsay = new SecondHandRemovals()
   /** Recently removed items, cached to detect a different item with the same dot. */
   readonly dropped = new RecentlyRemovedCache(
@@ -152,12 +160,12 @@ export class Replica {
   readonly #indexes = new ReplicaIndexes(this)
   // The secondary indexes, exposed so that commands can query them.
   readonly subkeyCounts = this.#indexes.subkeyCounts
-  /** The name of `subkeyCounts` up to 0.4.0, for users of the library. */
+  /** An alias of `subkeyCounts`, for library users who wrote their code for 0.4.0 or earlier. */
   readonly cellCounts = this.subkeyCounts
   readonly orders = this.#indexes.rankIndexes
   readonly keyCounts = this.#indexes.keyCounts
   readonly incarnations = this.#indexes.incarnations
-  /** The name of `incarnations` up to 0.4.0, for users of the library. */
+  /** An alias of `incarnations`, for library users who wrote their code for 0.4.0 or earlier. */
   readonly generations = this.incarnations
   readonly tombstones = this.#indexes.tombstones
   /** The data format version in which this replica writes. It can read versions 1 and 2. */
@@ -237,7 +245,7 @@ export class Replica {
     return !this.#siblingCounts.has(key)
   }
 
-  /** The number of items of a key. The key must have at least one. */
+  /** The number of concurrent items stored under an internal key, which must have at least one. */
   siblingCount(key: string): number {
     return this.#siblingCounts.get(key) ?? 1
   }
@@ -270,7 +278,7 @@ export class Replica {
     return items.length > 1 ? items.sort(compareWinnerFirst) : items
   }
 
-  /** Iterates over the stored items in byte order of their keys, starting at or after `key`. */
+  /** Iterates over the stored items in byte order of their keys, from `startKey` on (inclusive). */
   fromKey(startKey: string): Iterable<Item> {
     return this.#byKey.from((entry) => (entry.key < startKey ? -1 : 1))
   }
@@ -281,12 +289,13 @@ export class Replica {
   }
 
   /**
-   * Locates the items whose key begins with `prefix`. Returns their count, and the rank of the
+   * Locates the items whose key begins with `keyPrefix`. Returns their count, and the rank of the
    * first one in key order.
    */
   ranksWith(keyPrefix: string): { first: number; count: number } {
     const first = this.rankOfName(keyPrefix)
-    // Keys are binary strings, so U+0100 sorts after every character in them.
+    // A key has one byte per character, at most U+00FF. So appending U+0100 gives an upper bound
+    // for all keys with this prefix.
     return { first, count: this.rankOfName(`${keyPrefix}\u0100`) - first }
   }
 
@@ -340,7 +349,7 @@ export class Replica {
   }
 
   /**
-   * Iterates over the stored items from `bound` on. Items without an expiry come first, by
+   * Iterates over the stored items from `start` on. Items without an expiry come first, by
    * timestamp. The others follow by expiry time.
    */
   fromBound(start: RangeBound): Iterable<Item> {

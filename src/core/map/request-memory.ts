@@ -19,8 +19,8 @@ export interface FreeMemory {
   heap: number
   all: number
   /**
-   * Whether the heap is over its budget. `heap` then is not measured free memory, but a fixed
-   * minimum that keeps requests working.
+   * Whether the heap is over its budget. If so, `heap` holds a fixed minimum instead of the free
+   * bytes, so that requests keep working.
    */
   isExhausted?: boolean
 }
@@ -31,8 +31,8 @@ export interface FreeMemory {
  */
 export const SMALL_REQUEST_BYTES = 64 * 1024
 /**
- * Queued requests may use only this fraction of free memory, because executing a write takes
- * several times as much.
+ * The fraction of free memory that queued requests may use. It is small because a write needs
+ * several times more memory while it executes than while it waits.
  */
 const WAITING_SHARE = 1 / 8
 
@@ -57,8 +57,8 @@ export class RequestMemoryBudget {
   }
 
   /**
-   * Counts the memory reserved for requests to this map in `total`, which all maps of a daemon
-   * share.
+   * Switches to `total`, an accumulator shared by all maps of the daemon. This map's current and
+   * future reservations are added to it.
    */
   useDaemonWideTotal(total: MemoryFootprint): void {
     if (total === this.#reservedByAllMaps) return
@@ -100,7 +100,8 @@ export class RequestMemoryBudget {
   }
 
   /**
-   * Whether to apply backpressure: read no more requests from a client until it has its replies.
+   * Whether in-flight requests take more than `WAITING_SHARE` of the free memory. If so, the caller
+   * should apply backpressure: pause a client until its earlier requests are answered.
    */
   get isTight(): boolean {
     return !this.#fitsInFractionOfFreeMemory({ heap: 0, external: 0 }, WAITING_SHARE)

@@ -27,8 +27,8 @@ const INTERVALS_MAX = 64
 /** Maximum number of actors whose counter intervals are kept in memory. They take about 5 MiB. */
 const ACTORS_MAX = 4096
 /**
- * Size of the bitmap that remembers the actors beyond `ACTORS_MAX`, like a Bloom filter. It is
- * indexed by the first 20 bits of an actor id, which are random.
+ * Size of the bitmap that marks which actors were evicted to stay within `ACTORS_MAX`. It works
+ * like a Bloom filter, indexed by the first 20 bits of an actor id, which are random.
  */
 const BITMAP_BITS = 2 ** 20
 const ALL_COUNTERS: Intervals = [1, Number.MAX_SAFE_INTEGER]
@@ -55,7 +55,10 @@ export class SecondHandRemovals implements Iterable<[ActorId, Intervals]> {
     return wasEvicted ? ALL_COUNTERS : intervals.EMPTY
   }
 
-  /** Returns the counters that an actor would have with `dots` added, without changing the set. */
+  /**
+   * Previews `add`: returns the actor's counter intervals merged with `dots`, and stores nothing.
+   * The result may cover extra counters, because the number of intervals is limited.
+   */
   countersAfterAdding(actor: ActorId, dots: Intervals): Intervals {
     return mergeClosestIntervals(intervals.union(this.countersOfActor(actor), dots))
   }

@@ -1,9 +1,10 @@
 /**
- * The dots of peers' items that were skipped because the map was full (R19 skip-when-full). Each
- * request for a pull includes this list, so that peers do not resend those items. Dots are grouped
- * by arrival, so that freeing a little memory triggers only a little traffic.
+ * A cache of the dots of peers' items that were skipped because the map was full
+ * (R19 skip-when-full). Each pull request lists these dots, so that peers do not resend the items.
+ * If a dot is missing from the cache, its item is just sent again.
  *
- * This is only a cache: an item that is missing from it is just sent again.
+ * The dots are kept in small groups. When memory is freed, only the groups that now fit leave the
+ * cache, and the next pull fetches their items. So a little free memory causes little traffic.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -27,18 +28,23 @@ const INTERVAL_BYTES = 32
 export interface SkipDetails {
   /** The size of the item. */
   bytes: number
-  /** The free memory that the item needs in order to be accepted. */
+  /**
+   * The free memory needed to accept the item. It can be less than `bytes`, because the item may
+   * replace stored items.
+   */
   freeBytesNeeded: number
   /**
-   * Whether the item hit the map's hard limit (N4 map-isolation). Only this limit can cause a TTL
-   * change to be skipped, because TTL changes are exempt from the normal memory limit.
+   * Whether the item was skipped at the map's hard limit (N4 map-isolation), not at the normal
+   * memory limit. If false, the item cannot be a TTL change, because the normal limit exempts
+   * those.
    */
   isOverHardLimit: boolean
 }
 
 /**
  * Items that were skipped for lack of memory, and will be fetched again together. `bytes` is their
- * total size. `freeBytesNeeded` is the smallest requirement among them.
+ * total size. `freeBytesNeeded` is the free memory at which at least one of them fits, so that a
+ * retry is worthwhile.
  */
 class SkippedItemGroup implements SkipDetails {
   readonly dots = new MutableDotSet()
@@ -64,12 +70,13 @@ class SkippedItemGroup implements SkipDetails {
 export class SkippedItems {
   #groups: SkippedItemGroup[] = []
   /**
-   * All groups combined. If the cache is full, a skipped item still counts in `bytes` and
-   * `freeBytesNeeded`, but its dot is not recorded.
+   * The dots and the size totals of all groups combined. The totals also include the skipped items
+   * that are in no group because this cache was full.
    */
   #union = new SkippedItemGroup()
   /**
-   * Whether this cache had no room for some skipped dots, so that every pull resends their items.
+   * Whether this cache was too full to record some skipped dots. Peers omit only the recorded dots
+   * from a pull, so every pull resends the other skipped items.
    */
   hasOverflowed = false
 
@@ -116,8 +123,8 @@ export class SkippedItems {
   }
 
   /**
-   * Removes skipped items from this cache, so that the next pull fetches them. Their total size is
-   * roughly `freeBytes` at most. Also clears `hasOverflowed`.
+   * Forgets the dots of as many skipped items as fit in about `freeBytes`, so that the next pull
+   * fetches those items. Also clears `hasOverflowed`.
    */
   allowRefetch(freeBytes: number): void {
     let left = freeBytes

@@ -1,6 +1,6 @@
 /**
- * A slab allocator that keeps the encoded bytes of stored items off the V8 heap. There they would
- * make up half of the heap, and every GC pause, even a short one, would visit all their pages.
+ * A slab allocator that keeps the encoded bytes of stored items off the V8 heap. On the heap, these
+ * bytes would double its size, and even a short GC pause visits every heap page.
  *
  * Slabs are append-only, and each item has a length prefix. Bytes are never overwritten, so views
  * stay valid. Releasing an item leaves a hole. When less than half of a slab is live, its items are
@@ -11,7 +11,10 @@ import { findItemValue } from './item-value.ts'
 /** A longer encoded item gets its own array, to limit the space wasted at the end of a slab. */
 const SLAB_ITEM_BYTES_MAX = 2048
 const LENGTH_BYTES = 2
-/** Slab sizes double, up to a size that can be evacuated in a fraction of a millisecond. */
+/**
+ * Each new slab is twice as large as the previous one, within these bounds. The maximum keeps the
+ * compaction of one slab to a fraction of a millisecond.
+ */
 const SLAB_BYTES_MIN = 8 * 1024
 const SLAB_BYTES_MAX = 64 * 1024
 
@@ -103,8 +106,9 @@ export class SlabAllocator {
   }
 
   /**
-   * Preallocates slabs for loading this many bytes. V8 runs a full GC after every 64 MiB of new
-   * array buffers, which is cheap only before the items exist.
+   * Preallocates slabs for `bytes` of encoded items, before a map is loaded. V8 runs a full GC
+   * after every 64 MiB of new array buffers. Allocating up front triggers those GCs while the heap
+   * is still small and quick to scan.
    */
   reserve(bytes: number): void {
     for (let left = bytes; left >= 2 * SLAB_BYTES_MAX; left -= SLAB_BYTES_MAX) {

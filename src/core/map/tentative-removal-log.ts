@@ -27,14 +27,14 @@ const FIRST_RECORD_NUMBER = 2 ** 31
  * the whole entry on disk.
  */
 const ENTRY_BYTES = 2048
-/** The log's entry limit scales with the map's capacity, within these bounds. */
+/** Bounds on the maximum number of log entries, which scales with the map's capacity. */
 const ENTRIES_MIN = 32
 const ENTRIES_MAX = 2048
 
 export interface TentativeRemovalEntry {
   /**
-   * Whether the purge was undone. The dots have then left the causal context, so that peers send
-   * the items again.
+   * Whether the removal of this entry's items was undone. Undoing takes `dots` out of the causal
+   * context, so that peers send the items again.
    */
   isRevoked: boolean
   /** The wall-clock time by which all items of the entry had expired. */
@@ -108,11 +108,12 @@ export class TentativeRemovalLogUpdate {
   }
 
   /**
-   * Logs the dots of purged items, which had all expired by the time `expiredBy`.
+   * Logs the dots of purged items, so that the purge can be undone if the local clock proves to be
+   * fast. All the items had expired by the time `expiredBy`.
    *
-   * If the log is full, the dots are not logged, and their purge is final. The older entries are
-   * worth more: a purge can be undone only if a peer still has the items, and older items are more
-   * likely to have reached a peer.
+   * If the log is full, the new dots are not logged, and their purge is final. Evicting old entries
+   * would be worse: an undo needs a peer that still has the items, and older items are more likely
+   * to have reached a peer.
    */
   logPurgedDots(purgedDots: readonly Dot[], expiredBy: number): void {
     const recordNumber = purgedDots.length === 0 ? undefined : this.#findRecordWithRoom()

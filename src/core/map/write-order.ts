@@ -18,9 +18,9 @@ export interface KeyMutation extends Dot {
  * Groups mutations by actor, and sorts each group by counter. Actors that were in the causal
  * context before the commit come first, and new actors follow in timestamp order.
  *
- * This also orders a daemon's writes across a restart, which gives the daemon a new actor. Writes
- * after the restart wait for those before it (O3 run-chaining). So if a commit has both, the later
- * actor is always new to the context.
+ * This also keeps a daemon's writes in order across a restart, which changes its actor from A to B.
+ * No write of B is applied before the last write of A (O3 run-chaining). So if a commit still has
+ * writes of A, then B is not in the context yet, and counts as new.
  */
 export function sortInWriteOrder(
   mutations: KeyMutation[],

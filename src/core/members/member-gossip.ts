@@ -56,7 +56,8 @@ export class MemberGossip {
   constructor(list: MemberList, host: MemberGossipHost) {
     this.#list = list
     this.#host = host
-    // The list survives an engine restart but links do not, so reachability must be recomputed.
+    // The engine can restart within the process, which keeps the list but closes all links. Setting
+    // `isUnsettled` makes the list recompute which members are reachable.
     list.isUnsettled = true
   }
 
@@ -117,9 +118,8 @@ export class MemberGossip {
       if (kept === undefined) continue
       if (!isNewer(kept, record)) known.push(record.peer)
       else if (this.#list.hasHolders && record.version === 0) {
-        // The peer has only a placeholder (version 0) for this member, so send the real record
-        // again. The peer may have ignored the record earlier, before it knew that the member may
-        // write this map. The placeholder shows that the peer knows now.
+        // Version 0 is a placeholder, which the peer creates on learning that the member may write
+        // this map. Until then the peer ignored the member's real record, so send it again.
         exchange.unsent.add(record.peer)
         this.#list.isUnsettled = true
       }
@@ -151,13 +151,16 @@ export class MemberGossip {
     return this.#sendAt
   }
 
-  /** Recomputes reachability and sends the changed member records, once the send delay is over. */
+  /**
+   * Publishes changes of the member list, debounced by `SEND_AFTER_MS`. When that delay ends,
+   * recomputes which members are reachable, and sends the changed records to peers.
+   */
   afterEvents(): void {
     const now = this.#host.now()
     const isNew = this.#host.isNew()
     if (this.#list.self.record.isNew !== isNew) this.#list.describe({ isNew })
-    // Expire unreachable members of a named map. For the map `default`, `daemon/members/members.ts`
-    // does this.
+    // Expire unreachable members. `hasHolders` is true for every map but `default`, whose members
+    // are expired by `daemon/members/members.ts`.
     if (this.#list.hasHolders && now.mono >= this.#expiredAt + EXPIRE_EVERY_MS) {
       this.#expiredAt = now.mono
       this.#list.expire(now)

@@ -3,22 +3,22 @@
  * The list survives an engine restart. The daemon persists it, and `member-gossip.ts` replicates
  * it.
  *
- * There are no heartbeats. As in link-state routing, each record lists neighbours of its member. A
+ * There are no heartbeats. As in link-state routing, each record advertises links to neighbours. A
  * member is reachable if these links form a path to it. So when a hub fails, each daemon can work
  * out that the members behind the hub are unreachable too. A leaf (a restricted daemon) can only be
  * the end of a path.
  *
- * A daemon advertises a link only if the advertised links do not reach that neighbour yet, and
- * withdraws the link when it closes. So every real link is covered by a path of advertised links,
- * and every advertised link is real. In a large fleet most links never change a record.
+ * To keep records small and stable, redundant links are not advertised. If A already reaches C
+ * through B, then A does not advertise a new link to C. A closed link is withdrawn. So the
+ * advertised links connect exactly the same daemons as the real links do.
  *
  * A member that is unreachable for `forgetAfterMs` is dropped from the list, unless the `keeps`
  * callback retains it. A dropped member may still be running, so this daemon notes it in a
  * separate, local list.
  *
  * In a map other than `default`, the list has exactly the daemons that the roster (the signed
- * access list) allows to write the map (N3 holder-list). The roster recreates these entries, so
- * such a list need not be persisted.
+ * access list) allows to write the map (N3 holder-list). Such a list is not persisted, because it
+ * is rebuilt from the roster at startup.
  */
 import { evictOldest } from '../evict-oldest.ts'
 import type { Hash } from '../map/item.ts'
@@ -33,11 +33,14 @@ import {
 } from './record.ts'
 import type { MemberFields, MemberRecord } from './record.ts'
 
-/** All members detect a daemon's failure within this time after the first one does. */
+/**
+ * How long the news of a member's failure is assumed to take to reach the whole fleet. For this
+ * long, a failed member may still look reachable.
+ */
 const NOTICED_WITHIN_MS = 60_000
 /**
- * The size limit of the list of members that were dropped as unreachable. The oldest entry is
- * evicted first. While that list is not empty, this daemon does not assume that it is alone.
+ * How many members are remembered after being dropped as unreachable; the oldest is evicted first.
+ * They are remembered because they may still be running, and have writes that are missing here.
  */
 export const DROPPED_MEMBERS_MAX = 100
 
@@ -67,8 +70,9 @@ export interface MemberEntry {
   firstSeen: number
   lastSeen: number
   /**
-   * Monotonic times. `seenAt` is when the member was last seen, not counting this daemon's
-   * downtime. `unreachableAt` is when the member became unreachable.
+   * Monotonic times. `seenAt` is `lastSeen` for the purpose of timeouts: a restart moves it forward
+   * by this daemon's downtime, so that the downtime does not count as the member's absence.
+   * `unreachableAt` is when the member became unreachable.
    */
   seenAt: number
   unreachableAt: number
@@ -80,7 +84,10 @@ export interface StoredMember extends NameAndRelease {
   record?: Uint8Array | undefined
   isForgotten?: boolean | undefined
   isOverdue?: boolean | undefined
-  /** Whether the member was dropped from the list as unreachable (see `silent()`). */
+  /**
+   * Whether the member was dropped after being unreachable for too long. If so, loading restores it
+   * to the separate list of dropped members, not to the member list.
+   */
   isSilent?: boolean | undefined
   firstSeen: number
   lastSeen: number
@@ -142,11 +149,14 @@ export class MemberList {
   readonly #droppedMembers = new Map<string, DroppedMember>()
   /** Members whose record has changed since the last `takeChanged`. */
   readonly #changed = new Set<string>()
-  /** The running members, as reported by neighbours whose release has no member list. */
+  /**
+   * The running members that old-release neighbours have reported. An old release has no member
+   * records, but names its own neighbours in peer exchange.
+   */
   #legacyReported: ReadonlyMap<string, NameAndRelease> = new Map()
   /**
-   * Whether this list is restricted to the writers of a map, as given to `setMapWriters`. If so,
-   * gossip cannot add members. True for every map but `default`.
+   * Whether the list has only the map's holders: the daemons that may write the map, as given to
+   * `setMapWriters`. If so, gossip cannot add members. True for every map but `default`.
    */
   hasHolders = false
   /** Whether any listed daemon is a leaf, which has access to only some maps. */
@@ -208,14 +218,17 @@ export class MemberList {
     return this.#self
   }
 
-  /** Whether some other member has neither left nor been unreachable for over `forgetAfterMs`. */
+  /**
+   * Whether the fleet has a member besides this daemon. Members that have left do not count, nor do
+   * those that have been unreachable for over `forgetAfterMs`.
+   */
   get hasOthers(): boolean {
     return this.#entriesNotTimedOut().some((entry) => entry !== this.#self && !entry.record.isGone)
   }
 
   /**
-   * Whether the fleet may still have a full member other than this daemon. Always true if this
-   * daemon is a leaf, which cannot be the last member.
+   * Whether some other daemon that is not a leaf may still be in the fleet. Always true on a leaf,
+   * because a leaf depends on such a daemon.
    */
   get expectsMembers(): boolean {
     if (this.#expectsMembers.revision !== this.revision) {
@@ -268,9 +281,9 @@ export class MemberList {
     { isReachable, firstSeen, lastSeen, seenAt }: MemberEntry,
     now: Now,
   ): MemberAges {
-    // These ages are sent to peers, so `silentMs` must include this daemon's own downtime.
-    // Otherwise a long-dead member would look recently seen, and peers would add it to their lists
-    // again.
+    // Peers need the true time since the member was seen, or they would add a long-dead member to
+    // their lists again. The age by `seenAt` leaves out this daemon's downtime, but the age by the
+    // wall clock includes it, so take the larger.
     const silentMs = isReachable ? 0 : Math.max(now.mono - seenAt, now.wall - lastSeen)
     return { knownMs: Math.ceil(Math.max(0, now.wall - firstSeen)), silentMs: Math.ceil(silentMs) }
   }
@@ -308,9 +321,9 @@ export class MemberList {
   }
 
   /**
-   * Marks a writer as gone in this map's list if the writer has left the fleet. Skips a writer that
-   * is still reachable, because it would refute the mark with a newer record. The new record's
-   * version is based on the wall clock, so that it exceeds any version that peers may have.
+   * Marks the daemons that have left the fleet as gone in this map's member list too. Skips a
+   * daemon that is still reachable, because that daemon would refute the mark. The mark takes its
+   * version from the wall clock, so that it wins over any record that peers have.
    */
   #retireDepartedWriters({ wall }: Now): void {
     for (const entry of this.#entries.values()) {
@@ -371,8 +384,9 @@ export class MemberList {
     else {
       const isFirst = this.hasHolders && entry.record.version === 0
       this.#setRecord(entry, record)
-      // Adopt the peer's last-seen time if it is later. Otherwise a member that is never online at
-      // the same time as this daemon would expire.
+      // If the sender saw the member more recently than this daemon did, adopt the sender's time.
+      // Otherwise a member that is never online together with this daemon would be dropped as
+      // unreachable.
       const isLater = !entry.isReachable && !record.isGone && now.mono - silentMs > entry.seenAt
       if (isLater || (isFirst && !entry.isReachable)) this.#setLastSeen(entry, silentMs, now)
     }
@@ -402,7 +416,10 @@ export class MemberList {
     this.isUnsettled = true
   }
 
-  /** Records the running members, as reported by neighbours whose release has no member list. */
+  /**
+   * Records which members are running according to old-release neighbours. An old release has no
+   * member records, but names its own neighbours in peer exchange.
+   */
   reportLegacy(members: ReadonlyMap<string, NameAndRelease>): void {
     const before = this.#legacyReported
     this.#legacyReported = members
@@ -415,12 +432,13 @@ export class MemberList {
 
   /**
    * Marks the members that have been unreachable for over `forgetAfterMs` as overdue, and returns
-   * their ids. Drops each overdue member that need not be kept.
+   * their ids. Drops overdue members, unless the `keeps` callback retains them or this is a fixed
+   * list of a map's writers.
    */
   expire({ mono }: Now): string[] {
     for (const entry of this.#entries.values()) {
-      // Clear `isForgotten` if the member has stayed reachable: it was running when the operator
-      // forgot it, and its next outage must not be hidden.
+      // An operator may forget a member that is in fact running. `isForgotten` hides a member
+      // whenever it is unreachable, so clear the flag, or the next outage would go unreported.
       const hasStayed = entry.isReachable && mono - (entry.forgottenAt ?? 0) > NOTICED_WITHIN_MS
       if (hasStayed) entry.isForgotten = false
     }
@@ -443,7 +461,11 @@ export class MemberList {
     return this.hasHolders || this.#options.keeps?.(peer, isDeparted) === true
   }
 
-  /** Updates the links in this daemon's own record, and recomputes which members are reachable. */
+  /**
+   * Brings the list up to date with this daemon's current neighbours. Writes records on behalf of
+   * old-release members, chooses the links that this daemon advertises in its own record, and
+   * recomputes which members are reachable.
+   */
   settle({ synced, legacy }: Neighbours, now: Now): void {
     this.#upsertOldReleaseMembers(legacy, now)
     const byShortId = new Map([...this.#entries.values()].map((entry) => [entry.shortId, entry]))
@@ -475,9 +497,10 @@ export class MemberList {
   }
 
   /**
-   * Creates or updates the records of members that run a release too old to write their own. A
-   * direct neighbour's name and release are authoritative. Those that another daemon reports only
-   * fill in missing values.
+   * Creates or updates records on behalf of members whose release is too old to have member
+   * records. If such a member is a direct neighbour, the name and release from its hello overwrite
+   * the record. If the member is known only from another daemon's report, the report only fills in
+   * a record that has no name yet.
    */
   #upsertOldReleaseMembers(legacy: Neighbours['legacy'], now: Now): void {
     for (const [peer, { name = '', release }] of legacy) {

@@ -19,8 +19,9 @@ const RECORD_BYTES_MAX = 2 * MEMBERS_MAX * SHORT_ID_BYTES
 const TEXT_MAX = 256
 const SECRETS_MAX = 16
 /**
- * Higher versions are rejected, so that a refutation can always increment the version. Versions
- * start at the wall-clock time in milliseconds.
+ * A received record must have a version below this bound, so that adding 1 to refute the record
+ * stays exact in floating point. Real versions are far lower: they start at the wall-clock time in
+ * milliseconds.
  */
 const VERSION_MAX = 2 ** 52
 
@@ -43,8 +44,8 @@ export interface MemberFields {
   /** Whether the member's release applies each daemon's writes in order (`order/`). */
   isOrdered: boolean
   /**
-   * Whether the member's release supports maps other than `default`, and daemons that have access
-   * to only some maps (L3 leaf-prerequisites).
+   * Whether the member's release can hold maps other than `default`. Such a release also supports
+   * leaves: daemons that have access to only some maps (L3 leaf-prerequisites).
    */
   holdsMaps: boolean
   /** The highest data format that the member is ready to switch to (`self/format.ts`). */
@@ -54,9 +55,9 @@ export interface MemberFields {
   /** The direct neighbours that the member advertises, as truncated hashes of their peer ids. */
   links: readonly string[]
   /**
-   * Truncated peer id hashes of the old-release members that this member knows to be running. An
-   * old release advertises no links, so these members are leaves of the link graph. They are
-   * unrelated to leaf daemons.
+   * Running members whose release is too old to advertise `links`, as short ids (`shortId`). This
+   * member is linked to them, or a neighbour has reported them. No path continues through them, so
+   * they are leaves in the graph sense. They are unrelated to leaf daemons.
    */
   leaves: readonly string[]
 }

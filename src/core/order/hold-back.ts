@@ -6,10 +6,13 @@
  * later. A waiting write indicates a gap, and triggers a pull. A Pub/Sub message also waits here,
  * until its author's preceding write is visible (O10 confirm-when-applied).
  *
- * A write that has waited for `order.wait` is applied out of order (O8 bounded-wait). The author
- * must still be alive, because a dead author might never fill the gap. Once one write has skipped
- * the wait, the actor's later writes skip it too. All these writes stay queued, so that the
- * `applied` watermark can advance over them when the gap closes.
+ * After `order.wait`, a write is applied out of order, but only if its author (the daemon that made
+ * it) is alive (O8 bounded-wait). A live author will fill the gap, so the disorder is temporary.
+ * With a dead author it could be permanent, and hiding the write is the lesser harm.
+ *
+ * Once one write is applied out of order, later writes of the same actor do not wait either. The
+ * queue still remembers these writes, so that the `applied` watermark can advance over them when
+ * the gap closes.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -57,8 +60,10 @@ export interface HoldBackQueueHost {
    */
   pullMissingWrites(author: string | undefined): void
   /**
-   * Adjusts the limit of the mass-deletion guard by the number of mutations whose dots are seen,
-   * but whose deltas never arrived. Each of them may have removed an item (R13 removal-guard).
+   * Raises the number of removals that the mass-deletion guard accepts (R13 removal-guard). A
+   * mutation is missed if a later delta supersedes it before its own delta arrives. Each missed
+   * mutation may have removed an item, so expect one more removal. The count is negative if a
+   * missed delta arrives after all.
    */
   adjustMassDeletionLimit(missedMutationCount: number): void
   submit(work: CommitWork): void
@@ -69,8 +74,8 @@ export interface HoldBackQueueHost {
 interface HeldBackWrite {
   span: WriteSpan
   /**
-   * The write's deltas by counter. A delta that only announces a large item is never stored,
-   * because its write is fetched by a pull.
+   * The deltas received so far, by counter. A delta whose item is too large for gossip is left out.
+   * Such a write never completes in this queue, and a pull delivers it instead.
    */
   deltas: Map<number, Delta>
   bytes: number
@@ -82,15 +87,15 @@ interface ActorQueue {
   /** The held-back writes in order of arrival, each keyed by the counter of its first delta. */
   writes: Map<number, HeldBackWrite>
   /**
-   * The writes whose deltas have all arrived but are not applied yet, each with the time when it
-   * began to wait.
+   * The writes that have all their deltas, but are hidden from clients until earlier writes arrive.
+   * The value is the time when the write began to wait.
    */
   hidden: Map<HeldBackWrite, number>
   /** Pub/Sub messages by request id. */
   messages: Map<number, { counter: number; since: number }>
   /**
-   * The highest counter that a write or message in this queue has referred to. The queue is deleted
-   * once the actor's writes are applied up to this counter.
+   * The highest counter of this actor that the queue has waited for. The queue is deleted once the
+   * actor's writes are applied up to this counter.
    */
   maxKnownCounter: number
   /** The counter up to which the actor's writes were applied in order, as of the latest commit. */
@@ -98,13 +103,14 @@ interface ActorQueue {
   bytes: number
   heardAt: number
   /**
-   * The time of the author's first return from an outage. The hold-back timeout restarts at this
-   * time. Only an outage of at least that timeout counts.
+   * When the daemon that made these writes was heard again after a silence longer than
+   * `order.wait`. The wait restarts then, to give that daemon time to send the missing writes. Set
+   * only once, so that a flapping link cannot extend the wait forever.
    */
   returnedAt?: number
   /**
-   * Whether a write or message has timed out, so the next commit must apply this queue's writes out
-   * of order.
+   * Whether a write or Pub/Sub message has waited too long for earlier writes. If so, the next
+   * commit applies this queue's writes out of order.
    */
   isOverdue: boolean
   pullAt: number
@@ -182,8 +188,8 @@ export class HoldBackQueue {
     const queue = this.#getOrCreateQueue(change, author, { actor: dot.actor, counter: span.last })
     if (delta.announcedBytes > 0) return
     const write = queue.writes.get(span.first) ?? { span, deltas: new Map(), bytes: 0 }
-    // Two processes that write under one actor (R14 dot-conflict) can disagree about where a write
-    // ends.
+    // Ignore a duplicate, and a delta that disagrees with earlier ones about where the write ends.
+    // The latter happens only if two processes use the same actor id by mistake (R14 dot-conflict).
     if (write.span.last !== span.last || write.deltas.has(dot.counter)) return
     queue.writes.set(span.first, write)
     write.deltas.set(dot.counter, delta)
@@ -267,8 +273,8 @@ export class HoldBackQueue {
   }
 
   /**
-   * Merges a write into the pending commit. A write that does not fit in memory is merged
-   * partially, and its actor's writes then count as out of order.
+   * Merges a write into the pending commit. If the map is full, some deltas may be skipped. Clients
+   * can then see a part of the write, so the actor is marked as out of order.
    */
   #applyWrite(
     change: Change,
@@ -320,8 +326,8 @@ export class HoldBackQueue {
   }
 
   /**
-   * Delivers the messages whose writes are now visible, and closes finished queues. Called after
-   * each commit, also an empty one.
+   * Releases each held-back Pub/Sub message once the write that preceded it is visible. Deletes the
+   * queues that have nothing left to wait for. Runs after every commit, even one without changes.
    */
   deliverMessages(): void {
     const { watermarks } = this.#host.replica
@@ -345,8 +351,9 @@ export class HoldBackQueue {
   }
 
   /**
-   * Records that a peer is alive. Only the writes of a live peer may be applied out of order,
-   * because a dead peer might never fill the gap before them.
+   * Records that a peer is alive, which allows its timed-out writes to be applied out of order.
+   * That is acceptable only because a live peer will still send the missing earlier writes. With a
+   * dead peer, clients could see the gap forever.
    */
   recordPeerAlive(peer: string): void {
     const { mono } = this.#host.now()
@@ -360,8 +367,8 @@ export class HoldBackQueue {
 
   /**
    * Monotonic time when the oldest held-back write or message may be applied out of order. Infinity
-   * while the author is silent. A dead author might never send the missing writes, so clients would
-   * see later writes without earlier ones forever.
+   * while the author is silent: the missing writes may then never come, and hiding the later writes
+   * is better than showing them with a permanent gap.
    */
   #holdBackDeadline({
     hidden,

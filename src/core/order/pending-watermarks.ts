@@ -43,21 +43,22 @@ export class PendingWatermarks {
   readonly #before: WriteOrderWatermarks
   readonly #commit: Commit
   /**
-   * The watermarks that this commit has set explicitly. Read them through `forActor`, which also
-   * raises `exposed` to the actor's highest counter.
+   * The watermarks that this commit has set explicitly. They do not reflect dots that the commit
+   * added afterwards, so read them through `forActor`, which does.
    */
   readonly #changedWatermarks = new Map<ActorId, ActorWatermarks>()
   /**
-   * The mutations that this commit has applied in order. They go into the log of superseded dots,
-   * which tells a later pull which items they removed (O5 superseded-log).
+   * The dots of the mutations that this commit has applied in order. They are logged together with
+   * `#supersededDots`, so that a pull can tell a peer which items these mutations removed
+   * (O5 superseded-log).
    */
   readonly #appliedMutations = new Map<ActorId, Intervals>()
   readonly #supersededDots: DotRange[] = []
   #isWriteOrderKnown: boolean
   #lastLocalActor: ActorId | undefined
   /**
-   * Whether this commit has set watermarks that cannot be derived from the causal context after a
-   * restart.
+   * Forces a rewrite of the stored watermarks. Most commits need none, because an actor's
+   * watermarks default to its highest counter in the causal context, which is stored anyway.
    */
   #mustPersist = false
   #stateAfterCommit: WatermarkState | undefined
@@ -73,7 +74,7 @@ export class PendingWatermarks {
     return this.#isWriteOrderKnown
   }
 
-  /** Whether the replica guarantees write order, including this commit's changes so far. */
+  /** The state of the write-order guarantee if the commit were to end now. */
   get orderGuarantee(): OrderGuarantee {
     if (this.#before.isOrderingOff) return 'off'
     const actors = [
@@ -109,10 +110,7 @@ export class PendingWatermarks {
     return !this.#isWriteOrderKnown || counter <= mark.applied || !isActorInOrder(mark)
   }
 
-  /**
-   * Records a local write as applied in order. Always adds the write's removals to the log of
-   * superseded dots, because a writer knows exactly what it removed.
-   */
+  /** Records a write of this daemon as applied in order, and remembers its actor for `lastDot`. */
   recordLocalWrite(span: WriteSpan, deltas: readonly Mutation[]): void {
     this.#lastLocalActor = deltas[0]!.dot.actor
     this.recordAppliedWrite(span, deltas)
@@ -149,9 +147,9 @@ export class PendingWatermarks {
   }
 
   /**
-   * Records that an actor's writes are applied in order up to the counter `applied`. Does not
-   * update the log of superseded dots. The caller should do so, or a peer that pulls these writes
-   * cannot learn from the log which items they removed.
+   * Records that an actor's writes are applied in order up to the counter `applied`. Unlike
+   * `recordAppliedWrite`, this does not log which items the writes removed. A peer that pulls the
+   * writes then needs range reconciliation to find those removals.
    */
   markAppliedUpTo(actor: ActorId, applied: number): void {
     const mark = this.forActor(actor)
@@ -162,8 +160,8 @@ export class PendingWatermarks {
   }
 
   /**
-   * Records that the actor's mutations up to this dot may be visible, even if earlier ones are
-   * missing.
+   * Raises the actor's `exposed` watermark to `counter`: clients might now see the effect of any
+   * mutation up to that counter, even if some of those mutations are still missing.
    */
   markVisibleUpTo({ actor, counter }: Dot): void {
     const mark = this.forActor(actor)
@@ -183,8 +181,9 @@ export class PendingWatermarks {
   }
 
   /**
-   * Reverses `markWriteOrderUnknown`. An actor without an entry in `watermarks` counts as fully
-   * applied. Every remote actor that gains dots in this commit needs an entry.
+   * Reverses `markWriteOrderUnknown`, and installs `watermarks`. An actor that is not listed counts
+   * as fully applied, but only up to the dots that it had before this commit. So list every remote
+   * actor that gains dots in this commit, or its new dots count as out of order.
    */
   markWriteOrderKnown(watermarks: WatermarksByActor): void {
     this.#isWriteOrderKnown = true
@@ -240,9 +239,11 @@ export class PendingWatermarks {
   }
 
   /**
-   * The per-actor watermarks to store after the commit. If `applied` and `exposed` both equal an
-   * actor's highest counter, the actor needs no entry. Undefined if more than
-   * `WATERMARK_ENTRIES_MAX` entries remain.
+   * The watermark entries to store after the commit. An actor gets an entry only if its watermarks
+   * differ from the default, which is its highest counter.
+   *
+   * Returns undefined if more than `WATERMARK_ENTRIES_MAX` entries are needed. The replica then
+   * stops guaranteeing write order.
    */
   #watermarksAfterCommit(): WatermarksByActor | undefined {
     let marks: Map<ActorId, ActorWatermarks> | undefined
@@ -256,8 +257,9 @@ export class PendingWatermarks {
       else marks.set(actor, mark)
     }
     if (marks === undefined) return this.#before.state.marks
-    // Some entries only record that this replica has given up on lost writes. If there are too many
-    // entries, evict those. At worst, `ORDER_BROKEN` is logged again for the same writes.
+    // If there are too many entries, evict those of actors that are in order. Such an entry exists
+    // only because this replica gave up on lost writes, and moved `applied` past them. At worst,
+    // `ORDER_BROKEN` is logged again for the same writes.
     for (const [actor, mark] of marks) {
       if (marks.size > WATERMARK_ENTRIES_MAX && isActorInOrder(mark)) marks.delete(actor)
     }

@@ -7,8 +7,9 @@ import { ATOMIC } from '../anti-entropy/sizes.ts'
 import type { RepairSizes } from '../anti-entropy/sizes.ts'
 
 /**
- * The bounds of the staging memory, as multiples of the size limit of an atomic pull. The lower
- * bound fits a write of 10,000 small values, the most that one write may have.
+ * Bounds for `StagingMemory.bytesMax`, relative to the largest atomic pull: from a quarter of that
+ * size to twice that size. The lower bound fits a write of 10,000 small values, the most that one
+ * write may have.
  */
 const SHARE_MIN = 1 / 4
 const SHARE_MAX = 2
@@ -25,9 +26,10 @@ export class StagingMemory {
   }
 
   /**
-   * The memory limit for changes that cannot be applied yet. The map `default` gets a share of the
-   * daemon's memory. Any other map gets as much as its own size limit, because a write is buffered
-   * whole and may be as large as the map.
+   * The memory limit for changes that cannot be applied yet. The map `default` gets a fraction of
+   * its capacity, but at least `SHARE_MIN` of an atomic pull. Any other map may be so small that a
+   * single write fills it. A write is buffered whole, so such a map gets its full capacity.
+   * `SHARE_MAX` caps both cases.
    */
   get bytesMax(): number {
     const {

@@ -1,12 +1,13 @@
 /**
- * The log of superseded dots. Each commit adds an entry with two sets: the mutations that the
- * commit applied in their writers' order, and the dots of the items that those mutations removed.
+ * The log of superseded dots, which records the items that recent mutations removed. Each commit
+ * adds an entry with two sets of dots: its mutations, and the items that they removed. Mutations
+ * that were applied out of order are left out.
  *
  * Without this log, a pull could not tell which of the requester's items the pulled mutations have
  * removed. With it, the requester commits those removals together with the pulled items
  * (O5 superseded-log).
  *
- * Each entry is stored inside a change log entry, and shares its limits. Purges and the results of
+ * This log is stored as a part of the change log, and shares its limits. Purges and the results of
  * range reconciliation are never logged. So every logged removal was made by a real write, and may
  * bypass the mass-deletion guard (R13 removal-guard).
  *
@@ -59,7 +60,8 @@ export function findSupersededDots(
     for (const [actor, logged] of entry.by) {
       const range = missing.get(actor)
       if (range === undefined) continue
-      // The log has a gap: mutations after this entry were applied without being logged.
+      // The scan goes from newest to oldest, so no remaining entry has higher counters of this
+      // actor. If this entry ends below `range.to`, the mutations in between were never logged.
       if (intervals.maxCounter(logged) < range.to) return undefined
       isNeeded = true
       if (logged[0]! <= range.from) missing.delete(actor)
@@ -76,9 +78,9 @@ export function findSupersededDots(
 }
 
 /**
- * Whether all these dots are in the causal context, and none still has an item. Logged removals
- * bypass the mass-deletion guard (R13 removal-guard), so this check keeps a corrupt log entry from
- * removing live items.
+ * Whether this replica has seen all these dots, and stores none of their items. Checked before
+ * logged removals are sent to a peer, which applies them without the mass-deletion guard
+ * (R13 removal-guard). Otherwise a corrupt log entry could make the peer remove live items.
  */
 function areAllRemoved(replica: Replica, dots: DotsByActor): boolean {
   const isSeen = [...dots].every(

@@ -1,11 +1,12 @@
 /**
  * Write-order watermarks: how far this replica has applied each actor's writes atomically and in
- * order. Each actor has two counters:
+ * order. A write consists of one or more mutations, each with its own counter. Each actor has two
+ * watermarks:
  *
- * - `applied`: all mutations up to this counter are fully applied. It is never inside a write.
- * - `exposed`: the highest counter whose mutation may be visible, even if earlier ones are missing.
+ * - `applied`: all mutations up to this counter are fully applied, and a write ends here.
+ * - `exposed`: clients might see mutations up to this counter, even if some of them are missing.
  *
- * An actor is *in order* if `applied` is at least `exposed`. Nearly always both equal the actor's
+ * An actor is *out of order* if `exposed` is above `applied`. Nearly always both equal the actor's
  * highest counter in the causal context. Only the exceptions have an entry in memory, in the store
  * and on the wire.
  *
@@ -33,16 +34,19 @@ export interface WriteSpan {
 export interface ActorWatermarks {
   /** The counter up to which all of the actor's writes are fully applied. */
   applied: number
-  /** The highest counter whose mutation may be visible, even if earlier ones are missing. */
+  /**
+   * The highest counter whose mutation might be exposed to clients. Earlier mutations can still be
+   * missing.
+   */
   exposed: number
 }
 
 export type WatermarksByActor = ReadonlyMap<ActorId, ActorWatermarks>
 
 /**
- * The maximum number of actors that need explicit watermarks, because the causal context does not
- * imply how far their writes are applied. Each pull carries all these entries, at about 24 bytes
- * each. A replica that would need more discards them all, and guarantees no write order until it
+ * The maximum number of watermark entries. An actor needs an entry only if its watermarks differ
+ * from its highest counter in the causal context. Each pull carries all entries, at about 24 bytes
+ * each. Above this limit the replica discards all entries, and guarantees no write order until it
  * has caught up with a peer.
  */
 export const WATERMARK_ENTRIES_MAX = 256
@@ -55,12 +59,15 @@ export interface WatermarkState {
   /** Whether the replica knows, for every actor, how far its writes are applied in order. */
   isVerified: boolean
   /**
-   * Whether the store has lost records (R8 loss-detection). The lost records may include this
-   * daemon's own writes, so the replica no longer vouches for its earlier runs. Cleared when the
-   * watermarks are rebuilt.
+   * Whether the store has lost records (R8 loss-detection). If so, the replica cannot assume that
+   * it has all the writes that this daemon made under earlier actors. Cleared when the watermarks
+   * are rebuilt.
    */
   isDamaged: boolean
-  /** The actor of this daemon's latest write, in this run or an earlier one. */
+  /**
+   * The actor of this daemon's latest write. Each run of the daemon has its own actor, so this
+   * identifies the last run that wrote anything.
+   */
   lastRun: ActorId | undefined
 }
 
@@ -127,7 +134,10 @@ export class WriteOrderWatermarks {
     )
   }
 
-  /** The last dot of this daemon; undefined if it has never written. */
+  /**
+   * The dot of this daemon's latest mutation, which may date from before a restart. Undefined if
+   * the daemon has never written.
+   */
   get lastDot(): Dot | undefined {
     return lastDotOf(this.#state.lastRun, (actor) => intervals.maxCounter(this.#context.get(actor)))
   }
@@ -190,7 +200,10 @@ export function isActorInOrder({ applied, exposed }: ActorWatermarks): boolean {
   return applied >= exposed
 }
 
-/** The watermarks of an actor whose highest counter in the causal context is `maxCounter`. */
+/**
+ * Returns the actor's entry in `marks`. If there is none, both watermarks default to `maxCounter`,
+ * the actor's highest counter in the causal context.
+ */
 export function watermarkOrDefault(
   marks: WatermarksByActor,
   actor: ActorId,
@@ -207,7 +220,7 @@ export function guessWatermarks(context: CausalContextView): WatermarksByActor {
   const marks = new Map<ActorId, ActorWatermarks>()
   for (const [actor, seen] of context) {
     const [missing] = intervals.gaps(seen)
-    // Stay well below `WATERMARK_ENTRIES_MAX`, above which all entries would be discarded again.
+    // Stay well below `WATERMARK_ENTRIES_MAX`. Above that limit the replica discards all entries.
     if (missing === undefined || marks.size >= WATERMARK_ENTRIES_MAX / 2) continue
     marks.set(actor, { applied: missing - 1, exposed: intervals.maxCounter(seen) })
   }

@@ -1,6 +1,7 @@
 /**
- * Decides whether this replica enforces the order of writes, and when it gives up on lost writes.
- * Reports both in the status and the log.
+ * Monitors the write-order guarantee, and reports its state in the status and the log. Turns
+ * ordering off while an old release is in the fleet. Stops waiting for missing writes once it is
+ * clear that no daemon has them.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -46,7 +47,7 @@ export interface WriteOrderMonitorHost {
   policy: MapPolicy
   replica: Replica
   peers: ReadonlyMap<string, Peer>
-  /** Whether this daemon is the only member, so that no peer can confirm its write order. */
+  /** Whether this daemon is the only member of the fleet. */
   isAlone(): boolean
   now(): Now
   submit(work: CommitWork): void
@@ -63,8 +64,8 @@ export class WriteOrderMonitor {
    */
   #memberListRevision = -1
   /**
-   * One timer per actor whose writes are visible out of order, as a monotonic start time. The timer
-   * restarts whenever a peer offers more of the actor's writes.
+   * For each out-of-order actor, the monotonic time since which no peer has offered any of its
+   * missing writes. After `PERSISTENT_DIFFERENCE_MS`, `#abandonLostWrites` may give up on them.
    */
   readonly #noProgressSince = new Map<ActorId, number>()
   /** Monotonic time since which write order has not been guaranteed; undefined while it is. */
@@ -84,11 +85,12 @@ export class WriteOrderMonitor {
   }
 
   /**
-   * Records a peer's report of its write-order watermarks. For each actor in `actorsAhead`, the
-   * peer has applied more writes than this replica, so the actor's no-progress timer restarts.
+   * Records that a peer has reported its write-order watermarks. For each actor in `actorsAhead`,
+   * the peer has writes that are missing here, so the actor's no-progress timer restarts.
    *
-   * `#abandonLostWrites` uses only reports that are newer than the timer. This report must not
-   * count, so `askedAt` is the start of the session.
+   * `#abandonLostWrites` assumes that a peer lacks the missing writes if the peer was asked after
+   * the timer started. So `askedAt` is the start of the session, which precedes any timer restart
+   * that this report causes.
    */
   recordPeerOrderReport(peer: Peer, isVerified: boolean, actorsAhead: Iterable<ActorId>): void {
     const { mono } = this.#host.now()
@@ -98,9 +100,9 @@ export class WriteOrderMonitor {
   }
 
   /**
-   * Whether this replica may rebuild its write-order watermarks by catching up with this peer. The
-   * peer must be fully synced, and must have verified watermarks. Right after an upgrade no daemon
-   * has any. So if all linked peers are unverified, any fully synced peer will do.
+   * Whether this replica may rebuild its write-order watermarks by catching up with `peer`. The
+   * peer must be fully synced, and must know its own watermarks (`isVerified`). The second
+   * condition is waived if no linked peer meets it, as happens right after an upgrade.
    */
   mayVerifyWatermarks(peer: Peer): boolean {
     if (this.#host.replica.watermarks.isOrderingOff || !peer.complete) return false
@@ -172,8 +174,9 @@ export class WriteOrderMonitor {
   /**
    * Stops waiting for an actor's missing writes once they count as lost (O9 order-recovery). A
    * timeout alone proves nothing, because a pull can take hours. Two more conditions must hold:
-   * - Every linked peer has reported that it lacks the writes, after the last sign of progress.
-   * - The daemon that made the writes is linked, or has left the fleet.
+   * - Every linked peer was asked after the no-progress timer started, and lacks the writes.
+   * - The daemon that made the writes is one of those peers, or has left the fleet. Otherwise that
+   *   daemon could still return with the writes.
    */
   #abandonLostWrites(): void {
     if (this.#host.policy.followsUpstream) return

@@ -2,12 +2,12 @@
  * Tracks whether this replica is catching up: some peer has dots that are missing here, or has not
  * yet said which dots it has.
  *
- * An overwrite can arrive in two halves: first the removal of the old value, then the new value. A
- * replica that is catching up must not pass on such a removal (R5 atomic-replacement).
+ * While catching up, a replica can learn that a value is gone before it receives the value that
+ * overwrote it. Passing on that removal alone would leave the key empty (R5 atomic-replacement).
  *
- * A disconnect does not deliver the missing half, so catching up continues until a timeout
- * (R16 fault-containment). A restart forgets which dots were missing, so the same timeout applies
- * after startup.
+ * If the peer disconnects, the new value is still missing. So the replica counts as catching up
+ * until a timeout (R16 fault-containment). A restart forgets which dots were missing, so the same
+ * timeout applies after startup.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -22,9 +22,9 @@ const DISCONNECTED_MAX = 64
 export class CatchUpTracker {
   readonly #peers: ReadonlyMap<string, Peer>
   /**
-   * Monotonic time when this daemon started. Set only if the store had removals that were learnt
-   * from a peer. Such a removal may be half of an overwrite, so it is hidden from peers for a while
-   * after the start.
+   * Monotonic time when this daemon started. Set only if the store had removals known only from a
+   * peer's report. The values that replaced the removed items may still be missing, and a restart
+   * forgets which dots were missing. So these removals are hidden from peers for a while.
    */
   readonly #restartedAt: number | undefined
   readonly #disconnected = new Set<Peer>()
@@ -36,8 +36,9 @@ export class CatchUpTracker {
 
   onPeerDisconnected(peer: Peer, context: CausalContext): void {
     if (!peer.mayHaveUnpulledDots(context)) return
-    // Remember only the latest disconnect of an untrusted leaf daemon. Otherwise the leaf could
-    // fill this daemon's memory with sets of missing dots by reconnecting (N4 map-isolation).
+    // Each remembered `Peer` holds the set of dots that it reported. Leaf daemons are untrusted, so
+    // keep only one `Peer` per leaf. Otherwise a leaf could fill this daemon's memory by
+    // reconnecting (N4 map-isolation).
     for (const one of this.#disconnected)
       if (peer.isLeaf && one.id === peer.id) this.#disconnected.delete(one)
     this.#disconnected.add(peer)
@@ -45,8 +46,9 @@ export class CatchUpTracker {
   }
 
   /**
-   * Whether an overwrite may have arrived only in part: the old value is known to be removed, but
-   * the new value is still missing here.
+   * Whether this replica might have removed a key's old value without having received the new value
+   * yet. That can happen while changes from peers are outstanding. It is also assumed just after a
+   * restart, which forgets what was outstanding.
    */
   mayHaveIncompleteOverwrites(context: CausalContext, mono: number): boolean {
     const hasJustRestarted =

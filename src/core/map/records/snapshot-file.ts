@@ -67,8 +67,8 @@ export function* encodeSnapshotBlocks(replica: Replica): Generator<Uint8Array, u
 }
 
 /**
- * Calls `onItem` for each item of a snapshot block, trusting the stored hash. False if the block is
- * malformed, or `onItem` rejects an item.
+ * Calls `onItem` for each item of a snapshot block. Each item's hash is read from the block, not
+ * recomputed. Returns false if the block is malformed, or `onItem` rejects an item.
  */
 export function readSnapshotBlock(block: Uint8Array, onItem: (item: Item) => boolean): boolean {
   const hash = new Uint8Array(HASH_BYTES)

@@ -1,4 +1,7 @@
-/** Migrates the records of a store to another cluster. */
+/**
+ * Rehashes the items of a local store when its daemon joins another cluster. Item hashes are keyed
+ * per cluster, so the old hashes would not match those of the new peers.
+ */
 import { toBinaryString, toHex } from '../../dots/bytes.ts'
 import type { Hash } from '../item.ts'
 import { Loader } from './loader.ts'
@@ -16,13 +19,16 @@ import {
 import type { ReplicaMeta } from './record-layout.ts'
 
 /**
- * Converts the records of an intact store for use in another cluster. Item hashes are keyed per
- * cluster, so every item is rehashed. The replica gets the new cluster's map id, and must repeat
- * its initial sync.
+ * Converts the records of an intact store for use in another cluster, batch by batch. Items are not
+ * kept in memory.
  *
- * Dots, values, the causal context and the second-hand removals do not change, so no item appears
- * new or removed. The record of `MapIdentity` is deleted, because only a map without a network key
- * needs it. Items are converted batch by batch, and are not kept in memory.
+ * - Every item is rehashed, because item hashes are keyed per cluster.
+ * - The map id is replaced. The new id derives from the new cluster's network key.
+ * - The random `MapIdentity` is deleted, because only a cluster without a network key needs it.
+ * - The replica must repeat its initial sync.
+ *
+ * Dots, values, the causal context and all other records stay the same, so no item appears new or
+ * removed.
  */
 export class StoreRehasher {
   readonly #oldHash: Hash
