@@ -25,21 +25,23 @@ import { bucketOf, BUCKETS, PackedVersionVector } from './packed-version-vector.
 export { bucketOf, BUCKETS } from './packed-version-vector.ts'
 
 /**
- * How many actors without gaps may wait in the mutable tier. Beyond that, they all move to the
- * compact version vector. `GAPLESS_ACTORS_SHARE` raises this limit for a large vector.
+ * Actors without gaps move in batches from the mutable tier (`open`) to the compact version vector
+ * (`packed`). A batch moves once it has more actors than this, and also more than
+ * `GAPLESS_ACTORS_SHARE` of the vector's size.
  */
 const GAPLESS_ACTORS_MAX = 1024
 /**
- * The compact version vector is rebuilt only when it would grow by more than this fraction. That
- * keeps the total cost of rebuilds linear. A waiting actor takes about 150 bytes, so the overhead
- * is at most 150 / 64 = 2.3 bytes per actor in the vector.
+ * Adding actors without gaps to the packed version vector means rebuilding it. To keep the total
+ * cost linear, they are collected until they exceed this fraction of the vector's size. An unpacked
+ * actor takes about 150 bytes, so the overhead is at most 150 / 64 = 2.3 bytes per packed actor.
  */
 const GAPLESS_ACTORS_SHARE = 1 / 64
 /** Maximum number of actors with a pending hash update. Bounds memory during a long pull. */
 const PENDING_HASHES_MAX = 4096
 /**
- * Size of the encoding cache. A commit encodes its actors' intervals before and after the change,
- * and the next commit reuses them.
+ * The number of entries in the cache of encoded intervals. For each changed actor, a commit needs
+ * the encodings of both the old and the new intervals. The previous commit has often just encoded
+ * the old ones.
  */
 const ENCODING_CACHE_SIZE = 16
 
@@ -218,8 +220,8 @@ export class CausalContext extends CausalContextView {
   }
 
   /**
-   * Removes all dots of the given actors. Rebuilds the whole context, because its compact version
-   * vector is immutable.
+   * Removes all dots of the given actors. The version vector `packed` is immutable, so this clears
+   * the context and adds the other actors back.
    */
   remove(actors: { has(actor: ActorId): boolean }): void {
     const others = [...this].filter(([actor]) => !actors.has(actor))

@@ -17,7 +17,10 @@ export interface Range {
   to: number
 }
 
-/** Whether the numbers are a set in canonical form. Untrusted input must pass this check first. */
+/**
+ * Whether `numbers` is a list of from/to pairs of positive integers, in ascending order, with a gap
+ * between any two intervals. Untrusted input must pass this check first.
+ */
 export function isValid(numbers: readonly number[]): numbers is Intervals {
   if (numbers.length % 2 !== 0) return false
   let lowest = 1
@@ -61,7 +64,7 @@ export function count(set: Intervals): number {
   return total
 }
 
-/** How many members are in [from, to]. */
+/** Counts the integers of `set` that lie in [from, to]. */
 export function countWithin(set: Intervals, from: number, to: number): number {
   let total = 0
   for (let i = 2 * lowerBoundByEnd(set, from); i < set.length && set[i]! <= to; i += 2) {
@@ -94,7 +97,7 @@ export function addRange(set: Intervals, from: number, to: number): Intervals {
   return set.toSpliced(2 * first, 2 * (last - first), low, high)
 }
 
-/** The set of all numbers in ranges that may overlap and come in any order. */
+/** Returns the union of the ranges. The input may be unsorted, and may contain overlaps. */
 export function fromRanges(ranges: Iterable<Range>): Intervals {
   const set: number[] = []
   for (const { from, to } of Array.from(ranges).sort((a, b) => a.from - b.from)) {
@@ -135,7 +138,7 @@ export function rangesOf(set: Intervals): Range[] {
   return ranges
 }
 
-/** Members of `a` that are not in `b`. */
+/** The integers of `a` that are not in `b`. */
 export function subtract(a: Intervals, b: Intervals): Intervals {
   if (a.length === 0 || b.length === 0) return a
   const rest: number[] = []
@@ -170,7 +173,7 @@ export function intersect(a: Intervals, b: Intervals): Intervals {
   return common
 }
 
-/** The numbers that are missing between 1 and the set's greatest member. */
+/** The integers that are missing between 1 and the set's maximum. */
 export function gaps(set: Intervals): Intervals {
   const holes: number[] = []
   let next = 1
@@ -182,8 +185,9 @@ export function gaps(set: Intervals): Intervals {
 }
 
 /**
- * The canonical encoding of a set: for each interval, varints of (from - lowest possible from) and
- * (to - from). Each set has exactly one encoding, so the encoding can be hashed.
+ * Encodes each interval as two varints: its offset from the lowest possible start, and `to - from`.
+ * The lowest possible start is 1 for the first interval, and afterwards the previous `to` plus 2.
+ * Each set has exactly one encoding, so the encoding can be hashed.
  */
 export function encodeIntervals(set: Intervals): Uint8Array<ArrayBuffer> {
   // A typed array, because allocating a long plain array would dominate the time.

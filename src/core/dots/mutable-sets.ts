@@ -8,8 +8,8 @@ import * as intervals from './intervals.ts'
 import type { Intervals } from './intervals.ts'
 
 /**
- * Capacity of the insert buffer, in interval endpoints. Each insert copies the buffer, which at
- * this size costs less than the rest of processing a dot.
+ * The capacity of the insert buffer, in interval endpoints. Each insert copies the whole buffer. At
+ * this size, the copy costs less than the other work done for each dot.
  */
 const INSERT_BUFFER_MAX = 1024
 
@@ -27,7 +27,7 @@ export class MutableIntervalSet {
     return intervals.covers(this.#insertBuffer, n) || intervals.covers(this.#merged, n)
   }
 
-  /** Greatest member; 0 if the set is empty. */
+  /** The greatest integer in the set; 0 if the set is empty. */
   get max(): number {
     return Math.max(intervals.maxCounter(this.#insertBuffer), intervals.maxCounter(this.#merged))
   }
@@ -37,7 +37,7 @@ export class MutableIntervalSet {
     return this.#merged
   }
 
-  /** The members of `set` that this set lacks. */
+  /** Returns the integers in `candidates` that this set does not contain. */
   findMissing(set: Intervals): Intervals {
     return intervals.subtract(intervals.subtract(set, this.#merged), this.#insertBuffer)
   }

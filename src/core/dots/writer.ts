@@ -10,17 +10,18 @@ export interface WriterState {
   /** The sequence number of the latest dot that this actor has allocated. */
   head: number
   /**
-   * An LRU cache: for each incremented value (a counter, hash field or score), by internal key, the
-   * sequence number of the dot of this actor's latest increment (K7 shard-continuity).
+   * An LRU cache of this actor's latest increments (K7 shard-continuity). The key is the internal
+   * key of a counter, hash field or score. The value is the sequence number of the increment's dot.
    */
   counted?: Map<string, number>
-  /** Total length of the keys in the cache of latest increments (`counted`). */
+  /** The total length of the keys in `counted`, tracked to limit that cache's memory. */
   countedBytes?: number
 }
 
 /**
- * Capacity of the cache of latest increments. If a CRDT counter's entry is evicted, its next
- * increment at worst starts a new counter shard.
+ * Limits of `WriterState.counted`, which caches the dot of each key's latest increment. An
+ * increment uses that dot to check that it may add to this actor's existing counter shard. Eviction
+ * is safe: at worst, the next increment starts a new shard.
  */
 const CACHE_ENTRIES_MAX = 65_536
 const CACHE_BYTES_MAX = 2 * 1024 * 1024

@@ -8,8 +8,9 @@ import type { Change } from '../map/change.ts'
 import { NEVER } from '../map/item.ts'
 
 /**
- * The limit of tracked writers; the least recent is evicted. The metric `itemsArrivedExpired` still
- * counts all arrivals.
+ * Values that arrive already expired are counted separately for at most this many writers. Beyond
+ * that, the writer that was counted least recently is dropped. The total in the metric
+ * `itemsArrivedExpired` is not affected.
  */
 const TRACKED_WRITERS_MAX = 64
 
@@ -43,7 +44,8 @@ export class ExpiredOnArrivalStats {
    * Counts a change's expired items. Call it after `Change.apply`, which indexes their deadlines.
    */
   onCommitted({ added, replica, wall }: Change): void {
-    // Count nothing during the initial sync, which also copies items that expired at the peer.
+    // Count nothing until the initial sync is complete. That sync also copies old items that
+    // expired normally, and they do not indicate a problem with their writer.
     if (!this.#wasComplete()) return
     for (const item of added) {
       const deadline = item.expiry || (replica.incarnations.of(item)?.deadline ?? NEVER)

@@ -55,8 +55,8 @@ export function deadlineOfItem(view: MapView, key: string, item: Item): number {
 }
 
 /**
- * Returns a predicate that keeps an item unless the TTL of `key` has expired it. An item can also
- * have an expiry time of its own, such as a fixed TTL. The predicate does not check that time.
+ * Returns a predicate that is false for items that have expired under the TTL of `key`. The
+ * predicate ignores `Item.expiry`, the time at which an individual item expires.
  */
 export function createUnexpiredFilter(
   view: MapView,

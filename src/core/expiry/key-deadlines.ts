@@ -1,6 +1,7 @@
 /**
- * Tracks when keys expire, so that watchers are notified on time. It reads deadlines from the
- * replica's `KeyIncarnationIndex`, and itself indexes the TTLs of the old data format 1.
+ * Tracks when keys expire, so that watchers are notified on time. Most deadlines come from the
+ * replica's `KeyIncarnationIndex`. TTLs in the old data format 1 have a separate index in this
+ * module.
  */
 import type { Change } from '../map/change.ts'
 import { RangeIndex } from '../map/range-index.ts'
@@ -11,7 +12,7 @@ import { isSubkey, parseSubkey } from '../data-types/keys/subkeys.ts'
 import { keyTtlOf } from '../data-types/keys/ttl-subkey.ts'
 import { createCommittedView } from '../data-types/keys/map-view.ts'
 
-/** The number of expired keys of which watchers are notified in one batch. */
+/** Watchers are notified of expired keys in batches of about this size. */
 const KEYS_PER_BATCH = 10_000
 
 interface KeyDeadline {
@@ -31,7 +32,9 @@ export class KeyDeadlines {
   readonly #format1ByDeadline = new RangeIndex<KeyDeadline>({
     compare: (a, b) => a.deadline - b.deadline || (a.key === b.key ? 0 : a.key < b.key ? -1 : 1),
   })
-  /** Watchers have been notified of exactly the expirations up to this wall-clock time, in ms. */
+  /**
+   * Watchers have been notified of all expirations up to this wall-clock time, and no later ones.
+   */
   #expiriesNotifiedUntil: number
 
   constructor(
@@ -88,11 +91,12 @@ export class KeyDeadlines {
   }
 
   /**
-   * Returns the keys that expired between two wall-clock times, the first one exclusive. If the
-   * second time is earlier, the clock was set back, and the returned keys are visible again.
+   * Returns the keys with a deadline after `since` and up to `until`, both wall-clock times. A
+   * large result is cut short, but never between keys with the same deadline. The returned `until`
+   * says how far the result reaches.
    *
-   * A large result is cut short, but never between keys with the same deadline. The result's
-   * `until` is the time up to which the result is complete.
+   * If the clock was set back, `until` is before `since`. The result is then the keys with a
+   * deadline between the two, which are no longer expired.
    */
   keysExpiredBetween(notified: number, until: number): { keys: Set<string>; until: number } {
     const keys = new Set<string>()
@@ -128,8 +132,8 @@ export class KeyDeadlines {
 }
 
 /**
- * Adds to `keys` those that expire between the two times, up to the batch limit. Returns the time
- * up to which all keys were added.
+ * Collects into `keys` the keys with a deadline between `since` and `until`, up to the batch limit.
+ * Returns the time up to which the collection is complete.
  */
 function collectExpiredKeys(
   deadlines: Iterable<KeyDeadline>,

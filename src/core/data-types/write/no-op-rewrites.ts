@@ -53,7 +53,8 @@ function isSingleKeyIncarnation(items: readonly Item[]): boolean {
 function areMergedValuesEqual(a: MergedValue | undefined, b: MergedValue | undefined): boolean {
   if (a === undefined || b === undefined) return a === b
   if (a.number !== b.number || a.registers.length !== b.registers.length) return false
-  // `MergedValue.number` does not always reflect ZINCRBY, so compare the float increments too.
+  // `number` can miss a ZINCRBY. For example, it is undefined for a score set by ZADD GT, whose
+  // stored text is not a plain number. So also compare the sums of the float increments.
   if (counterFloatPart(a.counts) !== counterFloatPart(b.counts)) return false
   return a.registers.every((one, index) => hasSameTimestampAndValue(one, b.registers[index]!))
 }

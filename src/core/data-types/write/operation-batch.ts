@@ -24,15 +24,16 @@ export type LocalOperation = LocalMutation | { op: 'typed'; key: string; write: 
 
 export interface LocalResult extends MutationDots {
   /**
-   * The dot that identifies this write. For a put, it is the dot of the new value; otherwise, that
-   * of the write's last mutation. Absent if a removal found nothing.
+   * The dot that identifies this write. A put uses the dot of its new value, and every other
+   * operation uses the dot of its last mutation. Undefined if the operation found nothing to act
+   * on, such as a delete of a missing key.
    */
   dot: Dot | undefined
   superseded: number
   /**
-   * The dots for the client's version token, in addition to `dot`. For a put or a delete, these are
-   * the dots of the key's current siblings. For any other write, these are the dots of the
-   * mutations before `dot`.
+   * More dots for the version token in the response, which tells a later write what the client has
+   * seen. After a put or a delete: the dots of the key's current values. After a data type
+   * operation: the dots of that operation's mutations, except `dot`.
    */
   held: Dot[]
   /** The response of a data type operation. */
@@ -60,7 +61,7 @@ export class OperationBatch {
     this.#operations = operations
   }
 
-  /** The request for the queue of local writes. */
+  /** Converts this batch to a request that can be added to the write queue. */
   toWriteRequest(stream?: object): WriteRequest<void> {
     const operations = this.#operations
     let bytes = (operations.length - 1) * MUTATION_OVERHEAD_BYTES
@@ -111,8 +112,8 @@ export class OperationBatch {
     if (operation.op === 'typed')
       outcome = applyTypedWrite(txn, operation.key, operation.write, progress)
     else {
-      // Puts and deletes are exempt from the mutation limit: the request size already bounds their
-      // work.
+      // An atomic batch may make only a limited number of mutations. A put or a delete gets one
+      // mutation for free, because the request size already limits how many a batch can contain.
       txn.step.allowExtraMutation()
       putOrDelete(txn, operation, progress)
       held = txn.siblings(operation.key).map(copyDot)
@@ -128,7 +129,11 @@ export class OperationBatch {
     this.#progress = {}
   }
 
-  /** The result of each operation. `commandDots` covers all commits of the command. */
+  /**
+   * Returns the result of each operation. `commandDots` are the dots of the whole batch, from all
+   * its commits. They are used only if the batch is a single operation, which may have taken
+   * several commits.
+   */
   results(commandDots: MutationDots): LocalResult[] {
     return this.#finished.map(({ progress, held, outcome, mutated = commandDots }) => {
       const { dots, removed } = mutated

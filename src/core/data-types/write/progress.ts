@@ -7,8 +7,8 @@ import type { Dot } from '../../map/item.ts'
 import type { RankedElement } from '../keys/rank-indexes.ts'
 
 /**
- * The progress of a multi-commit EXPIRE or PERSIST. Only keys in data format 1 need it, because
- * there a TTL change rewrites the key's items.
+ * The progress of an EXPIRE or PERSIST on a key in data format 1. Such a command rewrites the key's
+ * items, which can take several commits.
  */
 export interface TtlRewriteProgress {
   /** The new expiry time that the key's items are given. */
@@ -16,19 +16,19 @@ export interface TtlRewriteProgress {
   /** The cursor for resuming: the last internal key whose items were given the new expiry. */
   subkey?: string | undefined
   /**
-   * The old expiry times of the rewritten items. Data format 1 encodes a key incarnation id in each
-   * expiry time. The new TTL item stores these ids, to tell peers that those incarnations have not
-   * expired.
+   * The key incarnations (lifetimes of the key) of the items rewritten so far. Each is given as an
+   * item's old expiry time, whose last four digits are the incarnation's id. The new TTL lists
+   * these incarnations as live, so that peers do not hide their items.
    */
   incarnations?: Set<number>
   /**
-   * The size of `incarnations` when the new TTL was last written; absent before the first write. If
-   * the set has grown since, the TTL is written again.
+   * How many of `incarnations` the stored TTL already lists; absent until the new TTL is written.
+   * If more are found later, the TTL is written again to list those too.
    */
   incarnationsNamed?: number
   /**
-   * Whether the first pass of rewriting the items' expiry times is done. A second pass then
-   * rewrites the items that other writers added in the meantime.
+   * Whether EXPIRE or PERSIST has finished its first pass, which gives the key's items their new
+   * expiry. A second pass handles the items that other writers added in the meantime.
    */
   isRenewed?: boolean
 
@@ -54,8 +54,8 @@ export interface WriteProgress extends TtlRewriteProgress {
    */
   foundNothing?: boolean
   /**
-   * Whether EXPIRE or PERSIST has written its expiry records, or found that it needs none. A
-   * resumed command then skips that step.
+   * Whether EXPIRE or PERSIST is past its first step, so that later commits skip that step. The
+   * step stores the new deadline in expiry records, or sets `isDelete` if the deadline has passed.
    */
   hasRecords?: boolean
   /** Whether EXPIRE was given a deadline in the past, and so deletes the key. */

@@ -1,10 +1,11 @@
 /**
  * Put and delete, with or without a version token (the dots of the values that the client read).
  *
- * Both supersede exactly the items of the key that the writer observed: those listed in the version
- * token, or else all stored items, including expired ones. A dot in the token whose item this
- * replica does not store is ignored: it could belong to any key, and a write must affect only its
- * own key.
+ * With a token, the write supersedes only the items that the token lists. Without a token, the
+ * write supersedes all items of the key, including expired ones.
+ *
+ * A token may list a dot for which this replica stores no item. Such a dot is ignored: the replica
+ * cannot check which key the dot belongs to, and a write must never affect another key.
  *
  * Rules: docs/internals/protocol.md#the-rules and docs/internals/data-types.md#the-rules
  */
@@ -71,17 +72,18 @@ function requestedExpiry({ expiry = 0, isFixed = false }: LocalMutation): String
 }
 
 /**
- * Whether a newer release wrote the item. This release always leaves `field` empty: it is reserved
- * for future data types. A put or delete keeps such an item, unless its version token lists the
- * item.
+ * Whether a newer release wrote the item. `Item.field` is reserved for future data types; today
+ * even hashes leave it empty. A put or a delete keeps such an item, unless the client's version
+ * token lists the item.
  */
 function isFromNewerRelease({ field }: Item): boolean {
   return field !== ''
 }
 
 /**
- * Replaces or deletes only those values of the key whose dots are in `observed`. If a deleted
- * counter has left a tombstone under the key, its increments stay cancelled (K1 observed-reset).
+ * Replaces or deletes only the values that the client has read. `observed` holds their dots, taken
+ * from the client's version token. The write never revives a deleted counter under the same key:
+ * the counter's increments stay cancelled (K1 observed-reset).
  */
 function writeWithVersionToken(
   txn: WriteTransaction,

@@ -33,9 +33,9 @@ export function checkValueSize({ length }: Uint8Array, limits: WriteLimits): voi
 }
 
 /**
- * Checks an internal key that is longer than `KEY_BYTES_MAX`. Data format 1 always rejects such a
- * key. Data format 2 does not count the prefix that selects the Redis database, so it may accept
- * the key.
+ * Throws if an internal key is too long. Call this only for keys of more than `KEY_BYTES_MAX`
+ * bytes. Such a key passes only in data format 2, and only if it fits without the prefix that
+ * selects the Redis database.
  */
 export function checkKeyLengthLimit(view: MapView, internalKey: string): void {
   const length = lengthWithoutDbPrefix(internalKey)

@@ -51,7 +51,10 @@ export class TransactionView implements MapView {
     this.format = change.format
   }
 
-  /** Whether this view shows the writes of other daemons atomically and in order. */
+  /**
+   * The state of the guarantee that other daemons' writes appear atomically and in order: `kept`,
+   * `catching-up` or `off`.
+   */
   get writeOrderStatus(): OrderGuarantee {
     return this.#change.watermarks.orderGuarantee
   }
@@ -109,7 +112,10 @@ export class TransactionView implements MapView {
     }
   }
 
-  /** The internal keys of the key's elements of type `tag` that may have uncommitted changes. */
+  /**
+   * Returns the subkeys of `key` with the type tag `tag` that may have uncommitted changes. They
+   * come in two sets: one for the pending commit, and one for this transaction.
+   */
   changed(key: string, tag: SubkeyTag): readonly ReadonlySet<string>[] {
     // Do not merge the two sets: this runs for every added element, and a commit can add very many.
     return [
@@ -165,8 +171,9 @@ export class TransactionView implements MapView {
   }
 
   /**
-   * Undoes all but the first `keptCount` mutations. Each undo is appended to the logs of changed
-   * keys, so that the rank indexes, which replay those logs, stay consistent.
+   * Undoes all but the first `keptCount` mutations. The change logs stay append-only: `setSiblings`
+   * logs each restored subkey as another change. A rank index may already have applied an undone
+   * mutation, and learns of the undo from those logs.
    */
   protected truncateMutations(keptCount: number): void {
     for (const { name, item, gone } of this.#mutations.splice(keptCount).reverse()) {
@@ -178,8 +185,9 @@ export class TransactionView implements MapView {
   }
 
   /**
-   * Invalidates the cache of empty collections: a change to an element or to the key's TTL can make
-   * a collection visible.
+   * Drops the cached "collection is empty" results that a write to `subkey` may have made wrong.
+   * The write may add an element. It may also change the key's TTL, so that expired elements become
+   * visible again.
    */
   #invalidateEmptyCollectionCache(subkey: string): void {
     const { empty } = this

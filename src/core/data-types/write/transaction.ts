@@ -87,9 +87,15 @@ export interface NewItem {
   /** The key incarnation that the item belongs to, and its deadline. Absent in data format 1. */
   lifetime?: KeyLifetime
   counts?: CounterState
-  /** Whether `counts` includes a new increment by this process (K7 shard-continuity). */
+  /**
+   * Whether this write adds a new increment to `counts`. If so, its dot is cached, so that the next
+   * increment can continue the same counter shard (K7 shard-continuity).
+   */
   isIncrement?: boolean
-  /** Gives the new item the timestamp just after this one, instead of the current time. */
+  /**
+   * If set, the new item's timestamp is `stampAfter` plus one tick, not the current time. A rewrite
+   * of an old value uses this, so that the copy does not win over newer writes.
+   */
   stampAfter?: Stamp
 }
 
@@ -115,14 +121,15 @@ export class WriteTransaction extends TransactionView {
   /** Whether this transaction's deletes are garbage collection (E17 lost-extension-alarm). */
   isCollecting = false
   /**
-   * The wall-clock time by which all items that this transaction purges have expired. Set only
-   * while no peer has confirmed the local clock. If that clock proves to be fast, and this time is
-   * still in the future, the purge is undone (E19 tentative-removal).
+   * Set if this transaction deletes expired items by a clock that no peer has confirmed. All those
+   * items expire at or before this wall-clock time. If a peer's clock later shows that this time
+   * has not come yet, the deletion is undone (E19 tentative-removal).
    */
   tentativeExpiry: number | undefined
   /**
-   * Caches the data type and lifetime of the collection that `putElement` last wrote to. Valid
-   * until the next mutation, that is, while `nextCounter` equals `next`.
+   * What `putElement` looked up for its last write: the key's data type, incarnation and deadline.
+   * `next` is the transaction's `nextCounter` after that write. Any further mutation advances
+   * `nextCounter`, and so invalidates this cache.
    */
   lastElementWrite:
     { key: string; kind: Collection; lifetime: KeyLifetime; next: number } | undefined
@@ -149,7 +156,7 @@ export class WriteTransaction extends TransactionView {
     this.#maxCounter = this.#maxCounterAtSavepoint = host.writer.head
   }
 
-  /** The actor id suffix that identifies this daemon. */
+  /** The hash of this daemon's peer id. Every actor id of this daemon ends with this hash. */
   get localPeerHash(): string {
     return peerHashOfActor(this.actor)
   }
@@ -210,8 +217,8 @@ export class WriteTransaction extends TransactionView {
   }
 
   /**
-   * Sets the point to which `rollBack` returns. Rejects the write if the map has no room for the
-   * mutations so far.
+   * Sets the point to which `rollBack` returns. Mutations before this point can no longer be
+   * undone, so first checks that they fit in the map's memory. Throws `RefusedWrite` if not.
    */
   savepoint(): void {
     this.budget.savepoint()

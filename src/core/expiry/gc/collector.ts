@@ -49,15 +49,16 @@ const ROUND_PAUSE_ALONE_MS = 50
 /** A map counts as full at this fraction of its capacity. */
 const FULL_FRACTION = 0.95
 /**
- * A key that expires and is recreated keeps its old values until garbage collection, and they slow
- * down its commands. So a GC round starts early once a key has `HOT_KEY_EXPIRED_VALUES` expired
- * values, or an expired collection of `HOT_KEY_EXPIRED_ELEMENTS` elements.
+ * A key that repeatedly expires and is recreated piles up expired values, which slow down its
+ * commands until they are garbage collected. So a GC round starts early if one key has piled up
+ * this many values, or if the key holds an expired collection with this many elements.
  */
 const HOT_KEY_EXPIRED_VALUES = 8
 const HOT_KEY_EXPIRED_ELEMENTS = 1_000
 /**
- * An `IsolatedGroup` is identified by the GC round that formed it. A daemon without peers is a
- * group by itself without any round, and uses this placeholder id.
+ * Daemons that are cut off from the other members form an `IsolatedGroup`, whose id is that of the
+ * GC round in which they met. A daemon without links is cut off without any round, so its group
+ * gets this placeholder id.
  */
 const NO_ROUND_ID = '\0'.repeat(ECHO_ID_BYTES)
 
@@ -115,16 +116,19 @@ export class GarbageCollector {
   #garbageLeftBytes = 0
   #memberListRevision = -1
   #absentMembers: ReadonlySet<string> = new Set()
-  /** The count of clock jumps, and this daemon's latest dot at the last jump. */
+  /**
+   * The number of clock jumps so far, and the last dot that this daemon wrote before the latest
+   * jump. Writes with later dots got their deadlines from the current clock.
+   */
   #lastClockJump: { jumps: number; last: Dot | undefined } = { jumps: 0, last: undefined }
 
   constructor(host: GarbageCollectorHost, history: GcHistory) {
     const { options, replica } = host
     this.#host = host
     this.history = history
-    // A backup lacks the TTL extensions made after it was taken, so a restored daemon may delete
-    // keys that are still live on its peers. Record the time of the restore, so that the peers log
-    // such deletions (E17 lost-extension-alarm).
+    // A backup lacks later TTL extensions, so a restored daemon may delete keys that are still live
+    // on its peers. Peers receive `forcedAt`, and log such a loss only for values written up to
+    // that time. So raise `forcedAt` to the time of the restore (E17 lost-extension-alarm).
     history.forcedAt = Math.max(history.forcedAt, options.restoredAt ?? 0)
     replica.memory.membersBlockingGc = () =>
       this.garbageState(host.now().wall).waitsFor.map(({ peer, name }) => name || peer)
@@ -314,9 +318,9 @@ export class GarbageCollector {
       this.#wantsOnDemandRound = false
       return this.#evictIfMemoryIsShort()
     }
-    // If members are unreachable, run the first GC round soon. The round records that those members
-    // are cut off. They cannot know any key created after the round, so deleting such a key needs
-    // no confirmation from them (`isolated-group.ts`).
+    // If members are unreachable, run the first GC round soon, to record that they are cut off.
+    // While they stay cut off, they cannot extend the TTL of a key created after that round. Such a
+    // key can be collected without waiting for them (`isolated-group.ts`).
     this.#periodicRoundAt ??=
       mono +
       (this.#isAnyMemberUnreachable() ? Math.min(interval, ROUND_PAUSE_MS) : interval) *
@@ -330,8 +334,8 @@ export class GarbageCollector {
     this.#wantsOnDemandRound = false
     this.#periodicRoundAt = mono + interval
     // After a membership change, run a GC round even without garbage, to record which members are
-    // cut off. Keys created after that round can later be deleted without asking those members
-    // (`isolated-group.ts`).
+    // cut off. While cut off, they cannot see newer keys or extend their TTLs. So those keys can be
+    // collected without asking them (`isolated-group.ts`).
     const isDue =
       findGarbage(replica, wall).next().done !== true ||
       this.#memberListRevision !== options.members?.revision
@@ -346,13 +350,13 @@ export class GarbageCollector {
     const { replica, options, peers } = this.#host
     const { mono, wall } = this.#host.now()
     if (changes.hasRemovedMember) this.#confirmations.markMemberListChanged()
-    // A dropped member may return with a TTL extension for a key that was deleted meanwhile.
-    // Daemons log such a lost extension only for values up to the forced-GC high-water mark, so
-    // raise that mark to now (`forced-gc-mark.ts`). A leaf skips this: after each restart, old
-    // departures look new to a leaf.
+    // GC no longer waits for a forgotten member, so it may delete a key whose TTL that member has
+    // extended. If the member returns, it logs the loss only for values written up to the time in
+    // `#forcedGcMark`. So raise that time to now. A leaf skips this step, or it would repeat the
+    // step for the same members after each restart.
     if (changes.hasForgottenMember && replica.format > 1 && !this.#host.policy.isWritingLeaf) {
-      // A fast clock may have given the newest value a future timestamp. In that case, raise the
-      // high-water mark to that timestamp.
+      // The mark must cover the timestamp of every stored value. That normally means now, but a
+      // fast clock may have given the newest value a timestamp in the future.
       const itemCount = replica.rank(rangeBoundAtTime(1, 0))
       this.#forcedGcMark.raiseTo(
         Math.max(wall, itemCount === 0 ? 0 : replica.atRank(itemCount - 1)!.ms),
@@ -360,10 +364,10 @@ export class GarbageCollector {
     }
     if (changes.reconnectedPeers.length === 0 || options.metered === true) return
     if (replica.incarnations.garbageSize(wall).items === 0) return
-    // A member has reconnected, and can now confirm expired keys. Only the daemon that runs a GC
-    // round gets the confirmation, and that daemon may go offline. So several daemons each run a
-    // round: the member's neighbours, and every daemon with an inbound connection
-    // (E6 confirm-before-collect).
+    // A member has reconnected, and can now confirm that it has not extended the TTLs of expired
+    // keys. Only the daemon that runs a GC round keeps this confirmation, and loses it on a
+    // restart. For redundancy, several daemons each run a round: the member's neighbours, and the
+    // likely hubs, that is, daemons with an inbound connection (E6 confirm-before-collect).
     const shouldRunOwnRound =
       changes.reconnectedPeers.some((peer) => peers.has(peer)) ||
       [...peers.values()].some(({ dialled }) => !dialled)
@@ -380,8 +384,9 @@ export class GarbageCollector {
   }
 
   /**
-   * Evicts garbage without consulting the members, if local writes wait for memory or values from
-   * peers do not fit.
+   * Evicts expired keys and counter tombstones if local writes wait for memory, or if values from
+   * peers do not fit. Unlike a GC round, eviction does not ask whether another member has extended
+   * a TTL.
    */
   #evictIfMemoryIsShort(): void {
     if (this.#evictor.hasWaitingWrites) this.#evictor.evictAndResume(this.#whoseKeysMayBeEvicted())
@@ -391,8 +396,8 @@ export class GarbageCollector {
 
   #whoseKeysMayBeEvicted(): EvictionScope {
     const { clock, peers, options } = this.#host
-    // If no linked peer has confirmed the local clock, live keys may only seem expired. Then evict
-    // no key.
+    // Only expired keys are evicted, but a fast clock makes live keys look expired. So if linked
+    // peers could confirm the clock and have not done so, evict no key.
     if (peers.size > 0 && !clock.isConfirmedByPeers) return 'none'
     return this.#memberIds().size === 1 ? 'all' : (options.settings.expiry.evict ?? 'own')
   }
@@ -412,8 +417,9 @@ export class GarbageCollector {
   }
 
   /**
-   * The minimum interval between GC rounds: the longest anti-entropy interval among the metered
-   * links to `peers`, or 0 if none is metered.
+   * The minimum interval between GC rounds, which saves traffic on metered (pay-per-byte) links. It
+   * is the longest anti-entropy interval of any metered daemon, among this daemon and `peers`. 0 if
+   * none is metered.
    */
   #minRoundIntervalMs(peers: Iterable<Peer> = this.#host.peers.values()): number {
     const { metered, settings } = this.#host.options
@@ -486,9 +492,9 @@ export class GarbageCollector {
   }
 
   /**
-   * Records each participant's confirmation: the time up to which this daemon knows all TTL
-   * extensions made by that participant. `indexVersion` is the version of the key incarnation index
-   * when the round began.
+   * Records a confirmation for each participant of a GC round: this daemon now has every TTL
+   * extension that the participant made before `confirmedAt`. The confirmations cover only keys
+   * that have not changed since `indexVersion`, which was read when the round began.
    */
   #recordExpiryConfirmations(
     present: readonly Participant[],
@@ -498,9 +504,9 @@ export class GarbageCollector {
     const ids = this.#memberIds()
     const hash = this.#hashMemberIds(ids)
     for (const { peer, clock, members } of present) {
-      // A member confirms only expiries that have passed by both its own clock and the collector's.
-      // A fast clock may be corrected later, which makes an expired key visible again
-      // (E16 exact-confirmation).
+      // A key counts as expired only if both the member's clock and this daemon's (`present[0]`)
+      // say so. Either clock may be fast. Once it is corrected, the key is live again and its TTL
+      // can be extended (E16 exact-confirmation).
       const earlier = Math.min(clock, present[0]!.clock)
       this.#confirmations.add(peer, {
         indexVersion,
@@ -551,9 +557,9 @@ export class GarbageCollector {
     const { replica, clock } = this.#host
     const now = this.#host.now()
 
-    // If the clock may be wrong and no peer can check it, keys may only seem expired. Then collect
-    // only keys that this daemon created after the last clock jump: their deadlines were computed
-    // from the same clock, so its error cancels out.
+    // A wrong clock can make live keys look expired. So if the clock is in doubt and no peer can
+    // check it, collect only keys that this daemon created after the last clock jump. Their
+    // deadlines came from the same clock, so the clock's error cancels out.
     const distrustsClock =
       present.length === 1 && clock.state(now).doubt && !(hasAllMembers && present[0]!.isFull)
     return [...findGarbage(replica, now.wall)].filter(
@@ -578,13 +584,14 @@ export class GarbageCollector {
     this.#host.count('itemsCollected', deleted)
     this.#isRoundRunning = false
     this.#garbageLeftBytes = replica.incarnations.garbageSize(wall).bytes
-    // If another daemon ran a GC round at the same time, add jitter. Each round can restart the
-    // tracking of which members are cut off (`isolated-group.ts`), so rounds in lockstep would keep
-    // undoing each other's work.
+    // If another daemon ran a GC round at the same time, add jitter so that the next rounds do not
+    // overlap. Overlapping rounds can each announce their own `IsolatedGroup`. The participants
+    // then disagree on the group, and cannot collect their new keys without the absent members.
     const delay = this.#overlapsOtherRound ? options.random.float() : 0
     this.#overlapsOtherRound = false
     this.#periodicRoundAt = mono + Math.max(gcIntervalMs(options), idleMs) * (1 + delay)
-    // Back off after a GC round that freed nothing: an immediate retry would free nothing either.
+    // Always pause between GC rounds. If this round freed none of the garbage, back off for longer:
+    // an immediate retry would fail too.
     const pauseMs = peers.size === 0 ? ROUND_PAUSE_ALONE_MS : ROUND_PAUSE_MS
     this.#pauseUntil = mono + pauseMs
     this.#onDemandBackoffUntil =
@@ -592,9 +599,9 @@ export class GarbageCollector {
       (deleted === 0 && this.#garbageLeftBytes > 0
         ? Math.max(purgeInterval, 2 * ROUND_PAUSE_MS)
         : pauseMs)
-    // Evicting an expired key can lose a TTL extension made on another member. If all members took
-    // part in this GC round, the next round can probably delete the key safely. In that case, evict
-    // no key whose TTL can be extended.
+    // If memory is still short, evict: delete garbage without asking the other members. That can
+    // lose a TTL extension. If all members are reachable, the next GC round can ask them instead,
+    // so spare the keys whose TTL can be extended (`mayEvictIncarnations: false`).
     if (this.#evictor.hasWaitingWrites || peers.size > 0)
       this.#evictor.evictAndResume(this.#whoseKeysMayBeEvicted(), {
         deleted,

@@ -10,8 +10,8 @@
 import type { KeyIncarnation } from '../key-incarnation-index.ts'
 
 /**
- * A member's confirmation that the daemon running a GC round knows all of the member's TTL
- * extensions. The member in turn had that daemon's data as of `indexVersion`, a value of
+ * The result of syncing with one member in a GC round. This daemon received the member's TTL
+ * extensions. The member received this daemon's changes up to `indexVersion`, a value of the local
  * `KeyIncarnationIndex.version`.
  */
 export interface ExpiryConfirmation {
@@ -19,17 +19,18 @@ export interface ExpiryConfirmation {
   /** This daemon has received every write that the member made before this wall-clock time. */
   confirmedAt: number
   /**
-   * Whether the confirming member had the same member list as this daemon. Reset when any member
-   * leaves. If false, a daemon that was never asked may have extended a TTL. The confirmation then
-   * counts towards a majority, but not towards unanimity (E16 exact-confirmation).
+   * Whether the member had the same member list as this daemon. Set to false when any member
+   * leaves. If false, the member may know a writer that this daemon never asked about TTL
+   * extensions. So the confirmation counts towards a quorum, but cannot prove that all members
+   * agree to a deletion (E16 exact-confirmation).
    */
   hasSameMemberList: boolean
 }
 
 /**
- * Whether a member's confirmation covers this key incarnation (one lifetime of a key). The member
- * must have seen the incarnation's latest change, and any values must have expired before it
- * confirmed.
+ * Whether a member has confirmed that this key incarnation (one lifetime of a key) may be deleted.
+ * The incarnation must not have changed since the member was asked. If the incarnation still has
+ * values, its deadline must also have passed by `confirmedAt`.
  */
 export function isExpiryConfirmed(
   { indexVersion, confirmedAt }: ExpiryConfirmation,

@@ -15,25 +15,26 @@ import { isExpiryConfirmed } from './confirmations.ts'
 import type { ExpiryConfirmation } from './confirmations.ts'
 
 /**
- * The fraction of the map's capacity that counts as much garbage. Growth by this amount starts a GC
- * round early. If absent members block the deletion of this amount, the collector waits less than
- * `expiry.hold` for them.
+ * The threshold for "a lot of garbage", as a fraction of the map's capacity. If garbage grows by
+ * this much, a GC round starts early. If this much garbage waits for absent members, the wait for
+ * them is cut from `expiry.hold` to at most `expiry.skew + expiry.grace`.
  */
 export const GARBAGE_HIGH_FRACTION = 0.1
 /** The fraction of its capacity that a full daemon tries to free. */
 export const FRACTION_TO_FREE = 0.05
 
 /**
- * How long a replica with missing items keeps an orphaned expiry record: a TTL whose key has no
- * values here. Peers may still store those values.
+ * How long an incomplete replica keeps the stored TTL (expiry record) of a key that has no values
+ * here. Peers may still store the values, and so need the record.
  */
 const ORPHAN_RETRY_MS = 10 * 60_000
 
 export interface GcCandidate {
   incarnation: KeyIncarnation
   /**
-   * When the key incarnation (one lifetime of a key) became garbage, in wall-clock milliseconds.
-   * That is its deadline or, if it has no values left, the time of its latest EXPIRE or PERSIST.
+   * When the key incarnation (one lifetime of a key) became garbage, in wall-clock milliseconds. If
+   * it has values, this is its deadline. If only its expiry record is left, this is when the record
+   * was written: a member that lacks the record has been absent since then (E8 quorum-and-hold).
    */
   garbageSince: number
 }
@@ -53,12 +54,13 @@ export interface GcRoundAttendance {
 }
 
 /**
- * Yields the key incarnations (lifetimes of keys) that are garbage. An incarnation is garbage if it
- * has expired, or if its values are gone and only its expiry record remains.
+ * Yields the key incarnations (lifetimes of keys) that are garbage: those that have expired, and
+ * those that have only an expiry record (a stored TTL) but no values.
  *
- * If this replica is missing items, a peer may still store those values. That peer needs the
- * record, and would rewrite it at once after a delete (E9 keep-last-record). So the record is then
- * kept for `ORPHAN_RETRY_MS`, or until its deadline passes.
+ * On a replica that is missing items, a record may have no values just because they have not
+ * arrived. Deleting the record would be useless: a peer that has the values would write it again at
+ * once (E9 keep-last-record). So such a replica keeps the record for `ORPHAN_RECORD_RETENTION_MS`,
+ * or until its deadline passes.
  */
 export function* findGarbage(replica: Replica, wall: number): Generator<GcCandidate> {
   const lacksItems = replica.memory.isSkippingItems || replica.context.gapCount > 0
@@ -72,8 +74,9 @@ export function* findGarbage(replica: Replica, wall: number): Generator<GcCandid
 }
 
 /**
- * Drops participants whose clocks are far behind the median, because they would delay collection by
- * as much.
+ * Drops participants whose clocks are more than `skewMs` behind the median. A key is collected only
+ * once it has expired by every participant's clock. So a clock that is an hour slow would delay all
+ * collection by an hour.
  */
 export function dropParticipantsWithSlowClocks(
   participants: readonly Participant[],
@@ -86,9 +89,12 @@ export function dropParticipantsWithSlowClocks(
 }
 
 /**
- * Returns each participant's highest dot counter, by actor, at the time when the participants were
- * cut off from all other daemons. No absent member can have seen a later dot (E7 collection-fence).
- * Undefined if the participants do not form exactly one `IsolatedGroup`.
+ * Returns, for the actor of each participant, the last dot counter from before the participants
+ * lost contact with all other daemons. Later dots have never left the group, so absent members
+ * cannot know them (E7 collection-fence).
+ *
+ * Returns undefined unless the participants are exactly one such group. Each participant reports
+ * its group's id in `fence`, and the group's size in `fenceSize`.
  */
 export function highestDotsAbsentMembersMayKnow(
   present: readonly Participant[],

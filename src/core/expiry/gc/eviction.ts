@@ -108,8 +108,8 @@ export class GarbageEvictor {
   }
 
   /**
-   * Evicts if memory is still short, and then resumes the writes that waited for garbage
-   * collection.
+   * Evicts expired keys and counter tombstones until enough memory is free, or nothing more may be
+   * evicted. Then resumes the writes that were waiting for memory.
    */
   evictAndResume(
     scope: EvictionScope,
@@ -134,8 +134,8 @@ export class GarbageEvictor {
   }
 
   /**
-   * Whether more memory must be freed: for the waiting local writes if there are any, and otherwise
-   * for values from peers that are being skipped.
+   * Whether more memory must be freed. If local writes are waiting, they must fit. Otherwise,
+   * memory is needed only while this replica is too full to accept values from peers.
    */
   #needsMemory(): boolean {
     if (this.hasWaitingWrites) return this.#lacksRoom(this.#host.queuedBytes())
@@ -143,9 +143,9 @@ export class GarbageEvictor {
   }
 
   /**
-   * Whether a write request would exceed the memory limit. A request with many small elements needs
-   * more memory than `requestBytes`. So the check also reserves room for the last rejected write,
-   * up to 2.5 % of the capacity, and uses the larger of the two sizes.
+   * Whether a write would exceed the memory limit. `requestBytes` can be an underestimate, because
+   * many small elements take more memory once stored. So assume that the write is at least as large
+   * as the last rejected write. That assumed size is capped at 2.5 % of the capacity.
    */
   #lacksRoom(requestBytes: number): boolean {
     const { bytes, memory } = this.#host.replica
@@ -166,8 +166,8 @@ export class GarbageEvictor {
   }
 
   /**
-   * Evicts expired strings with a fixed (non-extendable) TTL. If the clock is trusted, they would
-   * soon be deleted anyway, so the eviction is not logged.
+   * Evicts expired strings whose TTL is fixed (cannot be extended). This can lose live data only if
+   * the clock is wrong. So a warning is logged only if the clock is in doubt.
    */
   #evictExpiredFixedTtlStrings(scope: EvictionScope, done: (count: number) => void): void {
     const now = this.#host.now()
@@ -200,8 +200,9 @@ export class GarbageEvictor {
     const absent = replica.memory.membersBlockingGc()
     this.#forcedGcMark.raiseToCover(evicted)
     const latest = evicted.reduce((ms, { deadline }) => Math.max(ms, deadline), 0)
-    // A TTL record whose key has no values left is evicted even before its deadline. So `latest`
-    // can be in the future.
+    // `latest` can be in the future, because a stored TTL without values is evicted even before its
+    // deadline. Cap it at now, or the eviction would later look like the result of a fast clock,
+    // and be revoked.
     const expiredBy = Math.min(latest, this.#host.now().wall)
     this.#submitEviction(
       makeDeleteKeyIncarnationsCommand(evicted, replica.incarnations.version),
@@ -214,9 +215,9 @@ export class GarbageEvictor {
   }
 
   /**
-   * Submits an eviction command. `expiredBy` is the wall-clock time at which all evicted items had
-   * expired. If no peer has confirmed the local clock, the commit stores that time. If a peer's
-   * clock later shows an earlier time, the local clock was fast, and the eviction can be revoked.
+   * Submits an eviction command. All evicted items expire at or before the wall-clock time
+   * `expiredBy`. If no peer has confirmed the local clock, that clock may be fast, so the eviction
+   * is tentative. It is revoked if a peer's clock later shows that `expiredBy` has not come yet.
    */
   #submitEviction(
     deleteCommand: Command<number>,
@@ -263,10 +264,10 @@ export class GarbageEvictor {
 }
 
 /**
- * Selects up to about `bytes` of expired key incarnations (lifetimes of keys), newest first.
- * Eviction can lose a TTL extension made by an unreachable member, and such a member is least
- * likely to know the newest keys. `creator` restricts the selection to the keys that one daemon
- * created.
+ * Selects about `bytes` of expired key incarnations (lifetimes of keys), newest first. The newest
+ * are the safest to evict: an unreachable member has probably never seen them, and so cannot have
+ * extended their TTLs. If `creator` is given, selects only keys created by the daemon with that
+ * peer hash.
  */
 function selectKeyIncarnationsToEvict(
   replica: Replica,
@@ -291,8 +292,8 @@ function selectKeyIncarnationsToEvict(
 }
 
 /**
- * Selects about `bytes` of strings whose fixed TTL has expired. A fixed TTL cannot be extended, so
- * the oldest go first (E18 fixed-ttl).
+ * Selects about `bytes` of expired strings with a fixed TTL, earliest expiry first. No member can
+ * have extended such a TTL (E18 fixed-ttl).
  */
 function selectExpiredFixedTtlStrings(
   replica: Replica,

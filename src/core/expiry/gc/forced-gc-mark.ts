@@ -39,9 +39,11 @@ export class ForcedGcHighWaterMark {
   }
 
   /**
-   * Raises the high-water mark to `ms`: values written up to that time may be deleted without every
-   * member's consent. Release 0.3.0 checks for lost TTL extensions only when the mark rises. So
-   * every call raises the mark by at least 1, even if `ms` is lower.
+   * Raises the mark to `ms`. This warns peers that GC may delete values written up to `ms` without
+   * asking every member, even if a member has extended their TTL.
+   *
+   * Peers on release 0.3.0 look for such losses only when the mark rises, and any call may precede
+   * a new loss. So the mark always rises by at least 1, even if `ms` is lower.
    */
   raiseTo(ms: number): void {
     this.raiseAndBroadcast(
@@ -50,8 +52,9 @@ export class ForcedGcHighWaterMark {
   }
 
   /**
-   * Raises the high-water mark to the latest write timestamp of these expired key incarnations. Call
-   * it before they are deleted without every member's consent.
+   * Must be called before these expired key incarnations are deleted without asking every member.
+   * Raises the mark to their latest write timestamp. A member that has extended one of their TTLs
+   * can then recognize the deletion as forced GC, and log the loss.
    */
   raiseToCover(incarnations: readonly KeyIncarnation[]): void {
     let latest = -1
@@ -70,7 +73,7 @@ export class ForcedGcHighWaterMark {
 
   sendTo(peer: Peer): void {
     if (this.latestAffectedWriteMs === 0 || peer.hello === undefined || peer.formatMax === 1) return
-    // Always send `quorumNumber`: without it, release 0.3.0 does not forward the high-water mark.
+    // The value of `quorumNumber` is a dummy. Release 0.3.0 does not forward `forcedAt` without it.
     this.#host.send(peer, 'roundHistory', { quorumNumber: 1, forcedAt: this.latestAffectedWriteMs })
   }
 }

@@ -1,11 +1,11 @@
 /**
- * Tracks whether this daemon is cut off from the members that missed a GC round, and since which
- * write (E7 collection-fence).
+ * Lets daemons that are cut off from other members collect their own new keys
+ * (E7 collection-fence).
  *
- * The participants of a GC round form an isolated group. The group lasts until a participant
- * connects to a daemon outside the group. No outsider can know a key that was created during that
- * time, so no outsider can have extended its TTL. Once such a key expires, the group may delete it
- * without asking any outsider.
+ * If members miss a GC round, the round's participants form a group. The group is isolated as long
+ * as no participant has a link to an outsider. A key created during the isolation cannot reach an
+ * outsider, so no outsider can extend its TTL. Once such a key expires, the group may delete it
+ * without asking the absent members.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -28,8 +28,9 @@ export class IsolatedGroup {
   /** Monotonic time when each peer was last linked; Infinity while it is linked. */
   readonly #linkedAt = new Map<string, number>()
   /**
-   * The latest time among the entries that were evicted from `#linkedAt`. Their peer ids are lost,
-   * so assume that a daemon outside the group was linked at this time.
+   * The latest link time among the peers that were evicted from `#linkedAt`. Any of those peers may
+   * have been outside `#members`. Wrongly claiming isolation could delete live keys, so assume that
+   * an outsider was linked until this time.
    */
   #evictedPeersLinkedAt = -Infinity
 
@@ -56,10 +57,12 @@ export class IsolatedGroup {
   }
 
   /**
-   * Forms a new isolated group from the participants of a GC round. Each participant calls this at
-   * a different time after `roundArrivedAt`, when the round reached this daemon. A link to a
-   * non-participant may have leaked their new writes. So if this daemon has had such a link since
-   * `roundArrivedAt`, the group does not count as isolated.
+   * Starts a new group of `members`, the participants of a GC round. The group is isolated if its
+   * new writes cannot reach any other daemon.
+   *
+   * Other participants may have started the group earlier, but not before the round reached this
+   * daemon, at `roundArrivedAt`. If this daemon has had a link to an outsider since then, it may
+   * have passed on their new writes. In that case the group is not isolated.
    */
   setMembers(
     roundId: string,
@@ -77,9 +80,10 @@ export class IsolatedGroup {
   }
 
   /**
-   * Returns the fields of this daemon's GC report that say which of its writes the absent members
-   * cannot have seen. Those are the dots of `actor` above the returned `head`. If the actor is
-   * newer than the isolation, `head` is 0. If the isolation has ended, all fields are empty.
+   * Describes this group for the report of a GC round. `fence` is the group's id. Dots of `actor`
+   * above `head` were written while the group was cut off, so absent members cannot know them.
+   * `head` is 0 if that holds for all of the actor's dots. If the group is no longer cut off, all
+   * fields are empty.
    */
   toParticipantFields(
     actor: string | undefined,

@@ -1,7 +1,8 @@
 /**
- * Detects lost TTL extensions. If garbage is collected without some member's confirmation, a key
- * whose TTL that member has extended is deleted anyway. A daemon that knows the extension counts
- * and logs such keys (E17 lost-extension-alarm).
+ * Detects lost TTL extensions. Suppose a member extends a key's TTL while it is unreachable. The
+ * other members may see the old TTL run out, and garbage collect the key. When the deletion reaches
+ * a daemon that knows the extension, that daemon counts and logs the loss
+ * (E17 lost-extension-alarm).
  *
  * Anti-entropy does not say why a value was removed, so a key that a client deleted elsewhere can
  * be a false positive.
@@ -37,9 +38,11 @@ export class LostTtlExtensionDetector {
   }
 
   /**
-   * Logs the keys that a peer has garbage collected although their TTL was extended here. If the
-   * cause of a removal is unknown, a value written up to `forcedGcUpToMs` counts as garbage
-   * collected. Call this before `change` is applied.
+   * Logs the keys that a peer has garbage collected although their TTL was extended here. Call this
+   * before `change` is applied.
+   *
+   * Anti-entropy does not say why a value was removed. But GC without every member's consent has
+   * only deleted values written up to `forcedGcUpToMs`, so only those removals are suspect.
    */
   logRemovalsOfLiveKeys(change: Change, forcedGcUpToMs: number): void {
     if (!change.subkeys.hasNonStringItems) return
@@ -51,8 +54,9 @@ export class LostTtlExtensionDetector {
       const incarnation = change.replica.incarnations.of(item)
       if (incarnation === undefined || incarnation.records === 0) continue
       if (incarnation.deadline <= change.wall || this.#alreadyLogged.has(incarnation.name)) continue
-      // If a later write has replaced the item, no TTL extension was lost. A counter tombstone from
-      // an earlier commit is concurrent with the item, and does not count as a later write.
+      // If a later write has replaced the item, no TTL extension was lost. Ignore counter
+      // tombstones that this change did not add: they were stored beside the item, so they did not
+      // replace it.
       const successors = change
         .siblings(item.key)
         .filter((one) => !isTombstone(one) || change.added.has(one))

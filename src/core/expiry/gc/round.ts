@@ -4,10 +4,12 @@
  * Its request floods the links, which builds a spanning tree, and the reports travel back up (the
  * echo algorithm, `convergence/echo.ts`).
  *
- * 1. On the way down, each daemon pulls all changes of its parent, including removals. So it cannot
- *    extend a TTL that the collector knows to be superseded.
- * 2. On the way up, each daemon reads its clock, and then its parent pulls its changes. So the
- *    collector learns every TTL extension that a participant made before that time.
+ * On the way down, each child pulls all changes from its parent, including removals. So no
+ * participant goes on using a TTL that the collector knows to be superseded.
+ *
+ * On the way up, each child reports its current time, and the parent then pulls the child's items.
+ * So the collector has every TTL extension made before the reported times. A key that has expired
+ * by all those times was not extended by any participant.
  *
  * If a step fails, the round goes on, and that daemon and its subtree count as absent.
  *
@@ -29,14 +31,15 @@ import { ACTOR_BYTES } from '../../dots/dot.ts'
 
 const ROUND_TIMEOUT_MS = 30_000
 /**
- * Fractions of a daemon's timeout for a GC round: how long it waits for its children's reports, and
- * the timeout that it passes on to its children.
+ * A GC round spreads along a spanning tree. A daemon waits for reports from its children for
+ * `REPORTS_FRACTION` of its own timeout. The children get a shorter timeout, `CHILD_FRACTION` of
+ * the time left, so that they report in time.
  */
 const REPORTS_FRACTION = 0.85
 const CHILD_FRACTION = 0.8
 /**
- * Minimum interval between the GC rounds that one leaf may start. Daemons normally pause twice as
- * long between rounds, so a well-behaved leaf stays within the limit.
+ * The minimum interval between GC rounds started by the same leaf. A well-behaved leaf stays within
+ * this limit, because it normally pauses for a second between rounds.
  */
 const LEAF_ROUND_INTERVAL_MS = 500
 
@@ -46,7 +49,7 @@ export interface GcRoundHost {
   now(): Now
   submit(work: CommitWork): void
   send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
-  /** This daemon's entry for the report of a GC round, with its current clock. */
+  /** Describes this daemon for the report of a GC round, including the current wall-clock time. */
   describeSelfAsParticipant(): Participant
   /** Whether this replica is skipping values from peers for lack of memory. */
   isSkippingItems(): boolean
@@ -58,9 +61,9 @@ export interface GcRoundHost {
   /** Called when this daemon joins a GC round that another daemon started. */
   onJoinedRemoteRound(): void
   /**
-   * Called when a GC round announces its participants, which from then on watch for links to any
-   * other daemon (`isolated-group.ts`). `since`: the monotonic time when this daemon joined the
-   * round.
+   * Called when members were absent from a GC round, and its participants (`members`) form a group.
+   * As long as the group has no link to an outsider, it may collect its new keys without asking the
+   * absent members. `since` is the monotonic time when this daemon joined the round.
    */
   onIsolatedGroupFormed(round: string, members: readonly string[], since: number): void
 }
@@ -69,7 +72,10 @@ interface GcRound {
   id: string
   /** The peer from which the round arrived; absent on the daemon that started it. */
   parent: Peer | undefined
-  /** Whether this GC round saves traffic by skipping recently queried peers on metered links. */
+  /**
+   * Whether this GC round skips peers on metered links if a recent round has used their link. That
+   * saves traffic. A skipped peer counts as absent, but its earlier confirmation stays valid.
+   */
   sparesMetered: boolean
   /**
    * Monotonic times: the round's arrival, its deadline, and the deadline for children's reports.
@@ -106,8 +112,8 @@ export class GcRoundProtocol {
   }
 
   /**
-   * Starts a GC round from this daemon. `finish` receives the participants, this daemon first; or
-   * none if the store has failed.
+   * Starts a GC round from this daemon. When the round ends, `finish` receives the list of
+   * participants, beginning with this daemon. If the store has failed, the list is empty.
    */
   startRound(id: string, maySkipMeteredLinks: boolean, finish: GcRound['finish']): void {
     this.#queryChildren(
@@ -160,8 +166,9 @@ export class GcRoundProtocol {
       : wire.participants
     if (participants.length === 0) return round?.echo?.onPeerResponse(peer)
     round?.echo?.onPeerResponse(peer, (done) => {
-      // Pull the reporting peer's items, which include its TTL extensions. Its removals are not
-      // needed: keeping a TTL that the peer has replaced can only delay a deletion.
+      // Pull this peer's items, to get its TTL extensions. Skip its removals: at worst, this
+      // replica keeps an old TTL that the peer has removed. The latest TTL wins, so that can only
+      // delay a deletion.
       this.#pullItems(peer, round.deadlineAt, { itemsOnly: true }, (hasItems) => {
         if (hasItems) {
           round.children.push(peer)
@@ -174,9 +181,11 @@ export class GcRoundProtocol {
   }
 
   /**
-   * Tells the participants of a GC round, `members`, that they now form an `IsolatedGroup`.
-   * Notifies this daemon's collector, then forwards the announcement down the round's spanning
-   * tree. `from` is the sender; undefined on the daemon that started the round.
+   * Tells the participants of a GC round (`members`) that they now form an `IsolatedGroup`. While
+   * the group has no link to an outsider, it may collect its new keys without the absent members.
+   *
+   * The announcement, the message `roundFence`, travels down the round's spanning tree. `from` is
+   * the sender; undefined on the daemon that started the round.
    */
   announceIsolatedGroup(id: string, members: string[], from?: Peer): void {
     const round = this.#rounds.get(id)
@@ -216,9 +225,9 @@ export class GcRoundProtocol {
   }
 
   /**
-   * Whether a pull has fetched all of a peer's TTL changes. A GC round needs nothing else. A daemon
-   * at its memory limit never catches up, because it skips values that do not fit. But it accepts
-   * every TTL change, so its pull still counts (E11 collect-then-evict).
+   * Whether a pull has fetched all of the peer's TTL changes, which is all that a GC round needs.
+   * If this replica is at its memory limit, it skips values, and so stays `behind`. It still
+   * accepts every TTL change, so such a pull is good enough (E11 collect-then-evict).
    */
   #isCaughtUpEnoughForGc(outcome: CatchUpOutcome): boolean {
     if (outcome === 'behind') return this.#host.isSkippingItems()
@@ -273,8 +282,8 @@ export class GcRoundProtocol {
 
   /**
    * Ends this daemon's part in a GC round, and reports the participants: this daemon and its
-   * subtree. The report promises that all local writes before the reported clock time are
-   * committed. So read the clock first, then wait for an fsync, then send the report.
+   * subtree. `describeSelfAsParticipant` reads the clock, and the report promises that all earlier
+   * local writes are committed. Some may still be queued, so wait for an fsync before reporting.
    */
   #reportParticipants(round: GcRound): void {
     const participants = [this.#host.describeSelfAsParticipant(), ...round.participants.splice(0)]
@@ -287,9 +296,9 @@ export class GcRoundProtocol {
 }
 
 /**
- * Sanitizes the participant list from a leaf daemon, which is not trusted. Only the leaf's own
- * entry is kept. Its `idleMs` postpones the next GC round, so it is capped at the value from the
- * leaf's handshake (N4 map-isolation).
+ * Sanitizes the participant list from a leaf, which is not trusted (N4 map-isolation). Keeps only
+ * the leaf's own entry. `idleMs` asks for a minimum pause until the next GC round, so a huge value
+ * could stall GC. It is capped at `requestedIntervalMs`, which the leaf sent in its handshake.
  */
 function sanitizeParticipantsFromLeaf(leaf: Peer, [own]: readonly Participant[]): Participant[] {
   if (own?.peer !== leaf.id) return []

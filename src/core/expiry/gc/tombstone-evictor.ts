@@ -1,6 +1,6 @@
 /**
- * Limits the memory of the tombstones of counter resets, by deleting them before their seven days
- * of retention are over (K18 tombstone-limit).
+ * Resetting a counter leaves a tombstone, which is normally kept for seven days. If tombstones use
+ * too much memory, this module deletes some early (K18 tombstone-limit).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -11,9 +11,10 @@ import type { Replica } from '../../map/replica.ts'
 import type { Now } from '../../now.ts'
 
 /**
- * Counter tombstones may take this fraction of the map's capacity. Above that, a daemon evicts the
- * tombstones of its own increments, because no other daemon can bring those increments back. Each
- * eviction goes `BATCH_FRACTION` below the limit, so that evictions come in batches.
+ * Counter tombstones may use this fraction of the map's capacity. Above that, a daemon evicts the
+ * tombstones that cancel its own increments. This is safe without asking peers, because no other
+ * daemon adds to the cancelled total and so could revive it. To evict in batches, each eviction
+ * frees an extra `BATCH_FRACTION` of the capacity.
  */
 const TOMBSTONE_FRACTION_MAX = 0.1
 const BATCH_FRACTION = 0.01
@@ -44,7 +45,11 @@ export class TombstoneEvictor {
     this.#host = host
   }
 
-  /** If tombstones take too much memory, evicts those that cancel this daemon's own increments. */
+  /**
+   * If tombstones use too much memory, evicts those that cancel only this daemon's increments.
+   * Those increments stay cancelled, because the same commit copies the reset into the counter's
+   * items (K18 tombstone-limit).
+   */
   afterEvents(): void {
     const { tombstones, memory } = this.#host.replica
     const [limit, step] = [
@@ -67,10 +72,10 @@ export class TombstoneEvictor {
   /** Deletes about `bytes` of tombstones. `done` receives the number deleted. */
   evictTombstones(bytes: number, whose: 'own' | 'all', done: (count: number) => void): void {
     const { replica } = this.#host
-    // Keep tombstones during the initial sync: the increments that they cancel may still arrive,
-    // and would count again. But a daemon at its memory limit must evict to finish the sync. If it
-    // evicts a tombstone that a peer still needs, the peer rewrites the tombstone
-    // (K19 keep-needed-tombstone).
+    // During the initial sync, evict only if memory is so full that the sync could not finish. The
+    // increments that a tombstone cancels may still arrive, and would count again without it. If
+    // eviction is unavoidable, a peer that stores such increments rewrites the tombstone when it
+    // receives the deletion (K19 keep-needed-tombstone).
     const mayEvict = this.#host.isComplete() || replica.memory.isSkippingItems
     if (replica.format === 1 || replica.tombstones.items === 0 || !mayEvict) return done(0)
     this.#host.submitCommand(makeEvictTombstonesCommand(bytes, whose), (count = 0) => {

@@ -19,11 +19,13 @@ import type { Item } from '../../map/item.ts'
 
 /**
  * Returns a command that deletes expired key incarnations (lifetimes of keys), and counts the
- * deleted items. One GC round deletes an incarnation's values, and the next deletes its expiry
- * records. Without the records, a replica that still stores the values could show them again.
+ * deleted items.
  *
- * `indexVersion` is the version of the key incarnation index when the round began. An incarnation that
- * has changed since then is left for the next round.
+ * An incarnation's values are deleted first, and its expiry records (its stored TTL) one GC round
+ * later. If a replica lost the records first, the expired values could become visible again.
+ *
+ * `indexVersion` is the version of the key incarnation index when the round began. An incarnation
+ * that has changed since then is left for the next round.
  */
 export function makeDeleteKeyIncarnationsCommand(
   incarnations: readonly KeyIncarnation[],
@@ -78,9 +80,10 @@ export function makeDeleteItemsCommand(items: readonly Item[]): Command<number> 
 }
 
 /**
- * Deletes each item in a separate mutation, so that there is one dot per removed item. A returning
- * member compares the number of removals with the number of dots that it missed. If there were far
- * more removals, it would suspect data loss and quarantine them (E10 dot-per-collected-item).
+ * Deletes each item in a separate mutation, so that each removal has its own dot. When a member
+ * reconnects, it compares the number of removals with the number of dots that it missed. Far more
+ * removals than dots look like data loss, and the member would refuse to apply them right away
+ * (E10 dot-per-collected-item).
  */
 function deleteEachItem(
   txn: WriteTransaction,
@@ -92,9 +95,10 @@ function deleteEachItem(
 }
 
 /**
- * A peer's change may remove expiry records (written by EXPIRE and PERSIST) or counter tombstones
- * that are still needed. Returns a command that writes them again, or undefined if there are none
- * (E9 keep-last-record, K19 keep-needed-tombstone).
+ * Returns a command that rewrites the TTLs and counter tombstones that `change` removes too early,
+ * or undefined if `change` removes none too early. A peer deletes these items along with the data
+ * that they hide, but the removals can arrive here in any order. Without the rewrite, that data
+ * would become visible again (E9 keep-last-record, K19 keep-needed-tombstone).
  */
 export function makeRestoreNeededItemsCommand(change: Change): Command<void> | undefined {
   if (!change.subkeys.hasNonStringItems) return undefined
@@ -109,9 +113,12 @@ export function makeRestoreNeededItemsCommand(change: Change): Command<void> | u
 }
 
 /**
- * Anti-entropy can remove a key's only remaining expiry record before the key's values. The values
- * would then reappear with their original TTL. Returns a command that rewrites the record in the
- * same commit (E9 keep-last-record), or undefined if nothing needs rewriting.
+ * EXPIRE and PERSIST store a key's new TTL in a separate item, an expiry record. Anti-entropy can
+ * remove the last such record while the key still has values. The values would fall back to their
+ * original TTL, so an expired key could become visible again.
+ *
+ * Returns a command that rewrites such records in the same commit (E9 keep-last-record), or
+ * undefined if there are none.
  */
 function makeRestoreExpiryRecordsCommand(change: Change): Command<void> | undefined {
   const lost = new Map<string, Item[]>()
