@@ -14,7 +14,10 @@ import {
   shardsOfPeer,
 } from '../counter/shards.ts'
 
-/** Whether the item is the value of a string in database 0: no counter, element or TTL. */
+/**
+ * Whether the item holds a plain string value. False for counters, and for all internal keys that
+ * begin with `00 FF`: collection elements, TTL items, and the keys of Redis databases 1 to 15.
+ */
 export function isStringValue(item: Item): boolean {
   return item.kind === KIND_REGISTER && !isNonStringItem(item)
 }
@@ -40,12 +43,13 @@ export function isExemptFromMemoryLimit(
 }
 
 /**
- * Whether `peerItems` supersede `localItem`, which the peer no longer stores. All these items have
- * the same internal key.
+ * Whether a peer's items explain why that peer no longer stores `localItem`: they supersede it. All
+ * the items have the same internal key.
  *
- * A register is superseded by any later item except an increment, possibly through intermediate
- * values that no replica still stores. A counter item is superseded only by items that include all
- * of its increments and resets.
+ * A register counts as superseded if the peer has an item with a later timestamp, other than an
+ * increment. That item need not be the direct successor, which may have been overwritten too.
+ *
+ * A counter item is superseded only if the peer's items include all its increments and resets.
  */
 export function isSupersededBy(localItem: Item, peerItems: readonly Item[]): boolean {
   if (localItem.kind === KIND_COUNTER) {
@@ -64,8 +68,9 @@ export function isSupersededBy(localItem: Item, peerItems: readonly Item[]): boo
 }
 
 /**
- * Whether an item is a tombstone that can expire without a visible change. That holds unless a
- * sibling has increments that only the tombstone cancels (K3 repeat-resets).
+ * Whether an item is a tombstone that is no longer needed. A tombstone records a counter reset, so
+ * that reads ignore the increments from before the reset. The tombstone is needed until each
+ * sibling with such increments records the reset too (K3 repeat-resets).
  */
 export function isRedundantTombstone(
   item: Item,

@@ -163,8 +163,8 @@ export class ReplicaIndexes {
   #updateKeyCounts(item: Item, keyCountBefore: number): void {
     const { key: name } = item
     this.keyCounts.recordItemChange(item, this.storedKeyCount - keyCountBefore)
-    // An unchanged key count means that the key may have other items. The key's expiry time depends
-    // on all its items, even those without a TTL, so it must be recomputed.
+    // If the item neither created nor deleted the key, the key may have other items. Its expiry
+    // time depends on all of them, even those without a TTL, so recompute that time.
     if (this.storedKeyCount === keyCountBefore) this.keyCounts.dirtyKeys.add(userKeyOf(name))
     if (!isSubkey(name)) return
     const hasTombstones = this.#tombstoneCounts.has(name)

@@ -1,7 +1,7 @@
 /**
- * Tracks how one uncommitted change (`map/change.ts`) affects collection elements and TTLs, so that
- * later writes of the same commit can read them. The change passes in each item that it adds or
- * removes.
+ * Tracks which collection elements and TTLs an uncommitted `Change` (`map/change.ts`) has modified,
+ * so that later writes in the same commit see the new state. The `Change` reports every added or
+ * removed item to this class.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -81,8 +81,8 @@ export class SubkeyChanges {
     const incarnation = isRecord
       ? incarnations.get(subkey.key, subkey.field)
       : incarnations.of(item)
-    // Removing an item written by EXPIRE or PERSIST can only change when the values that it applies
-    // to expire. If no such values are stored, watchers see no difference.
+    // An expiry record (the item that EXPIRE or PERSIST writes) only sets the deadline of some
+    // values. If none of those values is stored, watchers cannot notice the record's removal.
     if (isRecord && !incarnation?.valueCount) return false
     return (incarnation?.deadline ?? Infinity) > expiriesNotifiedUntil
   }

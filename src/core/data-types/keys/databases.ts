@@ -1,7 +1,11 @@
 /**
- * Redis databases 0 to 15. Database 0 is the map that HTTP and the command line show. Key K of
- * database N is stored under the internal key `00 FF 00`, tag `d`, one byte N, K. That is not a
- * valid subkey (`subkeys.ts`), and listings show it only on request.
+ * Redis databases 0 to 15. Database 0 is the map that HTTP and the command line show. The other
+ * databases are stored in the same map, under a prefix. The internal key of key K in database N is:
+ *
+ *     00 FF 00, "d", N (one byte), K
+ *
+ * Collection elements also use the prefix `00 FF` (`subkeys.ts`), but never the tag "d", so the two
+ * cannot collide. Listings show the keys of databases 1 to 15 only on request.
  */
 import { subkeyPrefix, isSubkey } from './subkeys.ts'
 

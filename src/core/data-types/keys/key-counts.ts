@@ -20,7 +20,11 @@ import { KeyRangeCountIndex } from './key-range-count-index.ts'
 const TTL_SAMPLES_MAX = 100
 /** The maximum number of expired keys that a range count scans, which takes a few milliseconds. */
 const EXPIRED_SCAN_MAX = 50_000
-/** A pseudo-database for keys with the reserved prefix `00 FF` that are in no Redis database. */
+/**
+ * An extra database number for user keys that begin with the reserved bytes `00 FF`, but belong to
+ * none of the databases 1 to 15. Redis clients do not see such keys, so they are counted
+ * separately.
+ */
 const HIDDEN_DATABASE = DATABASE_COUNT
 
 interface KeyExpiry {
@@ -46,12 +50,14 @@ export class KeyCounts {
   readonly #totalStoredKeyCount: () => number
   readonly #incarnationOf: (item: Item) => KeyExpiry | undefined
   /**
-   * The number of stored keys per database. Slot 0 stays 0: that count is derived from the total.
+   * The number of stored keys, indexed by database. Database 0 is not tracked here: its count is
+   * `#totalStoredKeyCount()` minus all these counts.
    */
   readonly #storedKeyCounts = Array.from({ length: HIDDEN_DATABASE + 1 }, () => 0)
   /**
-   * The expiry index entries, by key. A key is absent here if the index holds its `Item` or
-   * `KeyIncarnation` directly, which saves an allocation.
+   * Looks up the entries of `#expiryIndexes` by key. A string or counter with a single item is
+   * usually missing here: to save memory, its existing `Item` or `KeyIncarnation` serves as its
+   * entry.
    */
   readonly #expiryByKey = new Map<string, KeyExpiry>()
   /** For each database, its keys ordered by expiry time. */
@@ -89,9 +95,11 @@ export class KeyCounts {
   }
 
   /**
-   * Sets the time at which a key expires. Pass `NEVER` for a key without a TTL or without stored
-   * items. `stringItems` hold the key's string value (a counter is a string, as in Redis). If there
-   * is only one such item, the index may use it as the key's entry, to save memory.
+   * Updates a key's entry in `#expiryIndexes`. `NEVER` removes the entry: pass it if the key has no
+   * TTL, or is no longer stored.
+   *
+   * `stringItems` are the key's string and counter items, and only serve to save memory. If there
+   * is just one, that item or its `KeyIncarnation` can be the entry, so no new object is needed.
    */
   setKeyExpiry(key: string, expiry: number, stringItems: readonly Item[]): void {
     let reusedEntry: KeyExpiry | undefined

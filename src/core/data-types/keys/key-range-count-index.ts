@@ -1,8 +1,9 @@
 /**
- * Converts the number of stored items in a key range into the number of keys, in O(log n).
+ * An index for counting the keys in a range in O(log n). The replica can count only items. For a
+ * plain string that is enough, because it is one key and one item. This index holds the exceptions.
  *
- * A plain string is one key and one item, so it needs no entry here. Invariant: after a commit,
- * only collections, keys with several siblings, and keys with tombstones have entries.
+ * Invariant: after a commit, the index holds only collections, keys with several siblings, and keys
+ * with tombstones.
  */
 import { compareBinaryStrings } from '../../dots/bytes.ts'
 import { KIND_COUNTER, KIND_REGISTER } from '../../map/item.ts'
@@ -21,11 +22,15 @@ function compareExtraItems(a: ExtraItem, b: ExtraItem): number {
 }
 
 export class KeyRangeCountIndex {
-  /** The keys of collections. Their items are stored under subkeys, outside the counted range. */
+  /**
+   * The keys that an item count misses: collections, which have no item under the key itself. Their
+   * elements are stored under separate internal keys.
+   */
   readonly #collectionKeys = new RangeIndex<string>({ compare: compareBinaryStrings })
   /**
-   * The items to subtract from an item count to get a key count. A key with three siblings has two
-   * entries here. Each tombstone of a deleted key has one.
+   * One entry for each item by which an item count overstates the number of keys. An existing key
+   * with three items (siblings or tombstones) has two entries. A deleted key has one entry per
+   * tombstone.
    */
   readonly #extraItems = new RangeIndex<ExtraItem>({ compare: compareExtraItems })
   readonly #keysWithUnknownKinds = new Set<string>()
@@ -55,8 +60,9 @@ export class KeyRangeCountIndex {
   }
 
   /**
-   * The number of stored keys before `bound`, minus the number of their string and counter items.
-   * Adding this to a count of such items gives a count of keys.
+   * Returns what to add to an item count to get a key count. Both counts cover the keys that sort
+   * before `bound`. Each collection adds 1, because the item count covers only strings and
+   * counters. Each extra sibling or tombstone subtracts 1.
    */
   keyCountCorrectionBefore(bound: string): number {
     const collections = this.#collectionKeys.rank((key) => (key < bound ? -1 : 1))

@@ -17,8 +17,8 @@ export interface MapView {
   /** The concurrent items stored under an internal key, the winner first. */
   siblings(internalKey: string): readonly Item[]
   /**
-   * Iterates the internal keys of the elements of `key` with the type tag `tag`, starting after
-   * `after`. Some of these elements may have been deleted.
+   * Iterates the subkeys (internal keys) of a collection's elements, starting after the subkey
+   * `after`. `tag` selects the collection type. The result may include deleted elements.
    */
   subkeys(key: string, tag: SubkeyTag, after?: string): Iterable<string>
   /** The committed state, without this view's pending changes. */
@@ -29,13 +29,15 @@ export interface MapView {
    */
   changed(key: string, tag: SubkeyTag): readonly ReadonlySet<string>[]
   /**
-   * The modified subkeys of `key` with the type tag `tag`, in write order. Each layer of changes
-   * has one append-only log, so a rank index can replay only the new entries.
+   * The modified subkeys of a collection, in write order. The pending commit and the transaction
+   * each have their own log. The logs are append-only, so a rank index can catch up by reading just
+   * the new entries.
    */
   logs(key: string, tag: SubkeyTag): readonly (readonly string[])[]
   /**
-   * How this view's element counts for the key differ from the committed counts. There is one Map
-   * for each layer of changes, by key incarnation id.
+   * How uncommitted writes change the key's element counts. The pending commit and the transaction
+   * each contribute one Map, keyed by key incarnation id, or undefined if they changed no element
+   * of the key.
    */
   countChanges(key: string): readonly (ReadonlyMap<string, ElementCountChange> | undefined)[]
   /**
@@ -43,7 +45,10 @@ export interface MapView {
    * the key has not changed since. Only snapshot views implement this.
    */
   pastDeadlines?(key: string): ReadonlyMap<string, number> | undefined
-  /** Whether the map may contain counters, collections or TTL subkeys, and not only strings. */
+  /**
+   * Whether the map may hold other kinds of data than plain strings, such as counters, collections
+   * or separate TTL items. If false, reads can skip looking for those.
+   */
   readonly hasKinds: boolean
   /** The data format version in which the map is written. */
   readonly format: Format
@@ -73,7 +78,8 @@ export class CommittedView implements MapView {
   }
 
   siblings(internalKey: string): readonly Item[] {
-    // Skip the lookup: a map of only plain strings has no collection elements or TTL entries.
+    // If the map holds only plain strings (`hasKinds` is false), no subkey exists, so a subkey
+    // needs no lookup.
     return isSubkey(internalKey) && !this.hasKinds ? NONE : this.committed.siblings(internalKey)
   }
 
@@ -100,8 +106,8 @@ export function createCommittedView(replica: Replica): MapView {
 }
 
 /**
- * A scan that skips items checks for the end of the collection only once per this many items. The
- * check must decode the item's key, which is several times slower than skipping the item.
+ * How many unwanted items a scan skips between two checks for the end of the collection. A check
+ * must decode the item's key, which is several times slower than skipping the item.
  */
 const SKIPPED_ITEMS_MAX = 100
 
@@ -115,11 +121,11 @@ interface SubkeyRange {
 type ItemPredicate = (item: Item) => boolean
 
 /**
- * Iterates the subkeys of a collection's elements. A modified element is always included. Any other
- * element is included only if one of its items matches `isWanted`.
+ * Iterates the subkeys of a collection's elements, filtered by `isWanted`: one of an element's
+ * committed items must match. Elements with uncommitted changes in `view` bypass the filter.
  *
- * New elements come last, unsorted. A commit can call this function once per write, so sorting
- * would make the commit quadratic.
+ * Elements that exist only in uncommitted changes come last, unsorted. A commit can call this
+ * function once per write, so sorting them in each call would take quadratic time.
  */
 export function* findSubkeys(
   view: MapView,
@@ -130,10 +136,7 @@ export function* findSubkeys(
   yield* findUncommittedSubkeys(view, range)
 }
 
-/**
- * Iterates, in byte order, the internal keys of the elements that have an item matching `isWanted`,
- * or an uncommitted change.
- */
+/** Like `findSubkeys`, but yields all subkeys in byte order, including the uncommitted ones. */
 export function* findSubkeysSorted(
   view: MapView,
   range: SubkeyRange,
@@ -149,8 +152,9 @@ export function* findSubkeysSorted(
 }
 
 /**
- * Iterates the internal keys of the committed elements that match `isWanted` or were modified. A
- * collection can have a million elements of which few match, so skipping must be cheap.
+ * Scans the committed elements of a collection. Yields an element's subkey if one of its items
+ * matches `isWanted`, or if `view` has an uncommitted change to the element. A collection can have
+ * a million elements of which few match, so skipping must be cheap.
  */
 function* findCommittedSubkeys(
   view: MapView,

@@ -43,13 +43,17 @@ export class RankIndex implements ReadonlyRankIndex {
   /** Whether each key incarnation (one lifetime of the key) was unexpired at the last update. */
   unexpiredByIncarnation: ReadonlyMap<string, boolean> = new Map()
   /**
-   * The uncommitted writes that this index reflects. Each `log` lists modified elements in write
-   * order (`MapView.logs`), and its first `length` entries have been applied.
+   * Which uncommitted writes this index has applied. The pending commit and the transaction each
+   * keep a `log` of the elements that they modify. The index has applied the first `length`
+   * entries.
    */
   appliedLogs: { log: readonly string[]; length: number }[] = []
   readonly #tree = new RangeIndex<RankedElement>({ compare: compareByScoreThenField })
   readonly #byField = new Map<string, RankedElement>()
-  /** The wall-clock interval in which the indexed scores are valid. */
+  /**
+   * The wall-clock interval in which the indexed scores are valid. A score can change without a
+   * write, when the tombstone of a counter reset expires.
+   */
   #validFrom = -Infinity
   #validUntil = Infinity
 
@@ -89,8 +93,9 @@ export class RankIndex implements ReadonlyRankIndex {
   }
 
   /**
-   * Records that a score changes at `scoreChangesAt` without a write. The index is then valid only
-   * on the side of that time on which the current time `wallMs` lies.
+   * Records that a score changes at `scoreChangesAt`, because a tombstone expires then. If that
+   * time is in the future, the index is valid only until then. If it has passed, the index is valid
+   * only from then on, which matters if the clock is set back.
    */
   invalidateAtScoreChange(scoreChangesAt: number, wallMs: number): void {
     if (scoreChangesAt > wallMs) this.#validUntil = Math.min(this.#validUntil, scoreChangesAt)

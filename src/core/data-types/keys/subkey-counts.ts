@@ -1,16 +1,20 @@
 /**
- * Counts the subkeys (internal keys of elements and TTLs) of each user key. So a key with a million
- * members counts as one key, and its size is known without reading the members.
+ * Groups subkeys (the internal keys of collection elements) by user key, and counts them. This
+ * gives the size of a collection without a scan. It also lets the replica count a set with a
+ * million members as one key.
  *
  * Invariant: a key has an entry exactly if an element or a data format 1 TTL is stored for it.
- * Strings, counters, tombstones and the items written by EXPIRE or PERSIST do not count.
+ * Strings, counters, tombstones and expiry records (the TTL items of data format 2) do not count.
  */
 import type { Dot, Item } from '../../map/item.ts'
 import { isSubkey, userKeyOf, parseSubkey, sumOverTypes, zeroCountsByType } from './subkeys.ts'
 import type { CountsByType } from './subkeys.ts'
 import { DATABASES_PREFIX } from './databases.ts'
 
-/** The number of actors whose latest change of a key is tracked. The least recent is evicted. */
+/**
+ * The maximum length of a collection's `latestWrites`, which has one entry per writer (actor).
+ * Beyond that, the entry with the oldest write is dropped.
+ */
 const TRACKED_ACTORS_MAX = 16
 
 /**
@@ -21,12 +25,12 @@ class CollectionMetadata {
   /** 1 if the key has a TTL subkey of data format 1 (type tag `t`), and otherwise 0. */
   t = 0
   /**
-   * The subkeys of the elements that have both a tombstone and other items. The tombstone may
-   * cancel those items, so such an element may be invisible. Reads drop the visible elements from
-   * this set.
+   * The subkeys of elements that may be stored but invisible. Each has a tombstone from a counter
+   * reset, which may cancel the element's other items. Counting the elements checks these subkeys,
+   * and deletes from this set those that prove to be visible.
    */
   declare doubtful?: Set<string>
-  /** A lower bound of the expiry times of all fields and members, in wall-clock milliseconds. */
+  /** No element of this collection has an earlier expiry time. In wall-clock milliseconds. */
   earliestExpiry = Infinity
   /** The subkey of the element that the last emptiness check found visible. It may be stale. */
   declare shown?: string
@@ -36,8 +40,9 @@ class CollectionMetadata {
    */
   declare cleared?: string | undefined
   /**
-   * Each actor's latest write to the key's elements or TTL, from which version tokens are built.
-   * Removals from before the daemon started are not included.
+   * Each actor's latest write to the key's elements or TTL. Together these dots identify the
+   * version of the collection that a client reads. A delete counts as a write too, but is forgotten
+   * at a restart.
    */
   latestWrites: (Dot & { ms: number })[]
 
@@ -54,11 +59,11 @@ export class SubkeyCountIndex {
   /** The total over all keys: one subkey per stored element, and one per data format 1 TTL. */
   #subkeyCount = 0
   /**
-   * The number of user keys that begin with `00 FF`, the prefix now reserved for subkeys. Old
-   * releases allowed such keys. While any exist, a key scan cannot skip the whole subkey range.
+   * The number of user keys that begin with `00 FF`, as subkeys do. Such keys can sort between
+   * subkeys. So while any exist, a key scan cannot jump to the end of all subkeys.
    *
-   * Keys of Redis databases 1 to 15 also have this prefix. They sort before all subkeys, so they
-   * are not counted.
+   * The keys of Redis databases 1 to 15 have the same prefix, but are not counted. They sort before
+   * all subkeys, so the jump cannot miss them.
    */
   #reservedPrefixKeyCount = 0
 
@@ -131,7 +136,10 @@ export class SubkeyCountIndex {
     return subkey.key
   }
 
-  /** Records a delete or a counter reset of an element as a write to its collection. */
+  /**
+   * Records in the collection's `latestWrites` that an element was deleted or reset, so that
+   * clients see a new version of the collection.
+   */
   recordElementRemoval(dot: Dot, subkey: string, wallMs: number): void {
     const counts = isSubkey(subkey) ? this.#countsByKey.get(userKeyOf(subkey)) : undefined
     if (counts !== undefined) recordActorLatestWrite(counts, dot, wallMs)

@@ -19,8 +19,9 @@ export function shouldTreatAsUnexpired(txn: WriteTransaction, item: Item): boole
 }
 
 /**
- * The unexpired siblings under an internal key. Unlike a read, this also keeps tombstones that look
- * expired while the local clock is not trusted.
+ * The unexpired siblings under an internal key, as a write must see them. A write must not forget a
+ * counter reset, whose tombstone expires after seven days. So if the local clock may be wrong, the
+ * result also includes tombstones that appear to have expired.
  */
 export function unexpiredSiblingsForWrite(
   txn: WriteTransaction,
@@ -33,8 +34,11 @@ export function unexpiredSiblingsForWrite(
 }
 
 /**
- * Yields `key`, and then the subkeys of its elements. Pass `last` to resume after that internal
- * key. `isWanted` filters the elements by their items, but modified elements are always yielded.
+ * Yields `key`, and then the subkeys of its elements. To continue an earlier iteration, pass the
+ * last yielded value as `resumeAfter`.
+ *
+ * An element is skipped if none of its items matches `isWanted`. Elements with uncommitted changes
+ * in `view` are never skipped.
  */
 export function* iterateKeyAndSubkeys(
   view: MapView,

@@ -39,29 +39,33 @@ export interface ParsedSubkey {
 }
 
 /**
- * Whether an internal key begins with `00 FF`, as all subkeys do. It runs for every item, so it
- * compares only these two bytes, and is also true for the keys of Redis databases 1 to 15.
+ * A fast test for subkeys, which runs for every item: it checks only for the prefix `00 FF`. The
+ * keys of Redis databases 1 to 15 have that prefix too. Use `parseSubkey` where the difference
+ * matters.
  */
 export function isSubkey(internalKey: string): boolean {
   return internalKey.charCodeAt(0) === 0 && internalKey.charCodeAt(1) === 0xff
 }
 
-/** Whether an item has counter state, or is stored under a subkey (see `isSubkey`). */
+/**
+ * Whether an item is anything other than a plain string: it has counter state (increments or
+ * resets), or `isSubkey` is true for its key. Unlike in Redis, a counter is a type of its own here.
+ */
 export function isNonStringItem({ key, hasCounts }: Item): boolean {
   return hasCounts || isSubkey(key)
 }
 
 /**
- * One-entry caches of the subkey prefix that was built last, and of the one that was parsed last. A
- * large write needs the same prefix many times, and V8 hashes a reused string only once for all
- * `Map` lookups.
+ * One-entry caches of the subkey prefix that was built last, and of the prefix that was parsed
+ * last. A large write needs the same prefix many times. Returning the same string object also
+ * speeds up `Map` lookups, because V8 stores a string's hash in the object.
  */
 let lastBuiltPrefixes: { key: string; byTag: Record<string, string> } = { key: '', byTag: {} }
 let lastParsed: { prefix: string; key: string; tag: PartTag } | undefined
 
 /**
- * The prefix that the internal keys of a user key's elements and TTLs share. With a type tag, the
- * prefix of only that type, such as the hash fields.
+ * Returns the common prefix of all subkeys of `key`. With `tag`, the prefix matches only the
+ * subkeys of that type, such as the hash fields.
  */
 export function subkeyPrefix(key: string, tag = ''): string {
   if (key !== lastBuiltPrefixes.key) lastBuiltPrefixes = { key, byTag: {} }
@@ -156,7 +160,7 @@ export function sumOverTypes(counts: Readonly<CountsByType>): number {
 
 const NONE: ReadonlySet<string> = new Set()
 
-/** The internal keys of modified elements and TTLs, grouped by user key and type tag. */
+/** A set of modified subkeys, grouped by user key and type tag. */
 export class ChangedSubkeys {
   /** Allocated lazily, because writes of plain strings never need it. */
   #subkeysByPrefix: Map<string, Set<string>> | undefined

@@ -77,7 +77,8 @@ export function isHiddenByKeyTtl(
 
 /**
  * Whether an item of data format 1 belongs to one of these key incarnations (lifetimes of a key).
- * That format encodes the incarnation id in the last four digits of the item's expiry time.
+ * Such an item has no field for the id, so its expiry time is rounded up by less than 10 s to end
+ * in the id. For example, the expiry 1700000004321 ms means incarnation 4321.
  */
 export function isInKeyIncarnations(
   { expiry }: Item,

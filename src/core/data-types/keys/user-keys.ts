@@ -303,8 +303,8 @@ function* decodeVisibleMembers(
 }
 
 /**
- * Counts the elements of one collection whose increments were all cancelled by a counter reset.
- * Such elements are stored but invisible. Only the subkeys in `candidates` are checked.
+ * Counts the elements that are stored but invisible, because a counter reset has cancelled all
+ * their increments. Checks only the subkeys in `candidates`. `prefix` selects the collection.
  */
 function countElementsHiddenByReset(
   replica: Replica,
@@ -315,8 +315,9 @@ function countElementsHiddenByReset(
   let count = 0
   for (const name of candidates ?? []) {
     const items = replica.findSiblings(name)
-    // At time 0, no tombstone has expired. An element that is visible despite all its tombstones
-    // need not be checked again.
+    // Test the worst case first: at time 0 no tombstone has expired, so all resets apply. If the
+    // element is visible even then, it has a value that no reset cancels. So it is no longer a
+    // candidate.
     if (mergeSiblings(items, 0) !== undefined) candidates!.delete(name)
     else if (name.startsWith(prefix) && mergeSiblings(items, wallMs) === undefined) count++
   }

@@ -25,8 +25,9 @@ export function countKeysFromIndexes(
   const database = databaseOf(prefix)
   if (prefix.startsWith(DATABASES_PREFIX) && !(database > 0 && database < DATABASE_COUNT))
     return undefined
-  // Old releases allowed user keys with the reserved prefix `00 FF`. The indexes cannot tell such
-  // keys from the internal keys of collection elements, so they force a scan.
+  // Give up if the range has a user key that begins with the reserved bytes `00 FF`. The counts
+  // below leave out that prefix, because collection elements are stored there, and would miss the
+  // key.
   if (
     database === 0 &&
     !storedKeysIn(replica, { prefix: SUBKEY_PREFIX, from, before }, false).next().done

@@ -66,8 +66,8 @@ function computeKeyExpiry(
 }
 
 /**
- * Returns the first time, at or after `from`, at which the key is invisible. The loop is needed
- * because a concurrent value may become visible when the winning value expires.
+ * Returns the first time, at or after `notBeforeMs`, at which the key is invisible. The loop is
+ * needed because a concurrent value may become visible when the winning value expires.
  */
 function findNextExpiryTime(view: MapView, key: string, notBeforeMs: number): number {
   let moment = notBeforeMs
@@ -81,9 +81,10 @@ function findNextExpiryTime(view: MapView, key: string, notBeforeMs: number): nu
 }
 
 /**
- * The first time after `afterMs` at which one of a key's concurrent TTLs or string values expires.
- * In data format 1 the key can disappear at any of these times, not only at the last. Returns
- * `NEVER` in data format 2.
+ * The next time after `afterMs` at which a key in data format 1 may lose some of its data. Each
+ * string value has an expiry time of its own, and each concurrently set TTL can hide some elements.
+ * If no other data is left, the key disappears before its latest deadline. Returns `NEVER` in data
+ * format 2.
  */
 function nextConcurrentExpiry(view: MapView, key: string, afterMs: number): number {
   if (view.format > 1) return NEVER
@@ -93,11 +94,15 @@ function nextConcurrentExpiry(view: MapView, key: string, afterMs: number): numb
 }
 
 /**
- * The latest expiry time among a key's items; `NEVER` in data format 2.
+ * The time at which the last value of a key expires. This is the fallback for a key that seems to
+ * have no TTL.
  *
- * Data format 1 stores a key's TTL as a separate item, and each value has an expiry time too. So
- * the values can expire while the TTL item is missing: it may not have replicated yet, or a daemon
- * with a wrong clock may have removed it.
+ * Data format 1 stores a key's TTL as a separate item. That item can be missing: it may not have
+ * replicated yet, or a daemon with a wrong clock may have removed it. The values still expire,
+ * because each has an expiry time of its own.
+ *
+ * Returns `NEVER` in data format 2, where `keyExpiryTime` already reads the deadlines of the
+ * values.
  */
 function maxItemExpiry(view: MapView, key: string): number {
   if (view.format > 1) return NEVER

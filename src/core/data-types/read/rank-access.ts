@@ -1,9 +1,10 @@
 /**
  * Access to sorted sets and lists by rank, in O(log n), also inside a write transaction.
  *
- * A key has one index (`keys/rank-indexes.ts`). It reflects the view that used it last, including
- * that view's uncommitted changes. Switching to another view re-reads only the elements that either
- * view has changed.
+ * A key has only one rank index (`keys/rank-indexes.ts`). All views of the map share that index:
+ * the committed state, snapshots, and transactions with uncommitted writes. Each access first
+ * updates the index to match the caller's view. This re-reads only the elements that this view or
+ * the previous view has changed.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -100,8 +101,9 @@ function scoreChangeTimes(items: readonly Item[], tag: PartTag): number[] {
 }
 
 /**
- * Whether any key incarnation (one lifetime of a key) has expired since `before`, or is unexpired
- * again, for example after a TTL extension.
+ * Whether any key incarnation (one lifetime of a key) has switched between unexpired and expired.
+ * Both maps tell, by incarnation id, whether the incarnation is unexpired. A switch back to
+ * unexpired is possible, for example after a TTL extension.
  */
 function hasExpiredStateChanged(
   before: ReadonlyMap<string, boolean>,
@@ -112,9 +114,11 @@ function hasExpiredStateChanged(
 }
 
 /**
- * Marks the elements that a rank index must re-read to match a view. `logs` lists the view's
- * uncommitted writes. An element is stale in two cases: the index has not applied one of these
- * writes, or the index has applied a write of another view.
+ * Marks the elements that a rank index must re-read before the current caller can use it. Each of
+ * `logs` lists the subkeys that the caller's transaction or pending commit has modified.
+ *
+ * An element is stale if the index has not yet applied its entry in `logs`. It is also stale if the
+ * index has applied an uncommitted write that the caller must not see.
  */
 function markStaleElements(
   { staleSubkeys, appliedLogs }: RankIndex,

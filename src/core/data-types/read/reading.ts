@@ -50,12 +50,16 @@ export interface MergedValue {
    * The winner among concurrently assigned values. Absent if the value was only ever incremented.
    */
   register: Item | undefined
-  /** All visible registers, the winner first. */
+  /**
+   * All visible items that assign a value, as SET does. Concurrent writes leave several; the winner
+   * is first.
+   */
   registers: readonly Item[]
   counts: CounterState
   /**
-   * The value of a counter: a bigint for a 64-bit integer, and otherwise text. Absent if there are
-   * no increments, or if the register is not a number.
+   * The value of a counter: its increments, plus the number in `register` if there is one. A bigint
+   * for a 64-bit integer, and decimal text for a fraction or a larger number. Undefined if there
+   * are no increments, or if `register` does not hold a number.
    */
   number: bigint | string | undefined
 }
@@ -202,8 +206,9 @@ export function visibleKeyIncarnationDeadlines(
   }
   const incarnations = view.hasKinds ? keyIncarnationsWithElements(view, key) : []
   if (incarnations.length === 0) return deadlines
-  // A hash can still have stored fields after SET has overwritten it: a counter field is cancelled
-  // by a tombstone, not removed. So ignore the elements' deadlines if no element is visible.
+  // If the key is a string and no element is visible, the elements' deadlines must not affect the
+  // key's TTL. Such leftovers exist after SET has overwritten a hash: an incremented field is
+  // cancelled by a tombstone, and can stay stored.
   const isTypeVisible = ({ tag }: { tag: PartTag }): boolean =>
     hasVisibleElements(view, { key, tag, incarnations }, wallMs)
   if (string !== undefined && !COLLECTION_TYPES.some(isTypeVisible)) return deadlines
@@ -258,8 +263,9 @@ interface CollectionRef {
 }
 
 /**
- * Whether a collection has a visible element. Every command calls this, so it reads as few elements
- * as possible: a hash can have very many that are expired, or hold only tombstones.
+ * Whether a collection has a visible element. Every command calls this, so it avoids a scan where
+ * it can. A scan can be slow, because a hash may still store very many expired fields, or
+ * tombstones of deleted fields.
  */
 export function hasVisibleElements(
   view: MapView,
@@ -270,8 +276,9 @@ export function hasVisibleElements(
   const isLive = ({ deadline, counts }: KeyIncarnationSummary): boolean =>
     deadline > wallMs && counts.format2ByType[tag] > 0
   if (incarnations.some(isLive)) {
-    // An unexpired element is stored. It is visible, unless it is a counter that a tombstone has
-    // cancelled. So without tombstones no scan is needed.
+    // The collection has at least one unexpired element. Only the tombstone of a counter reset
+    // could hide that element. So if there are no tombstones, the answer is known without reading
+    // any element.
     if (!BY_TAG[tag].hasCounters || incarnations.every(({ counts }) => counts.tombstoneCount === 0))
       return true
   } else {
@@ -323,8 +330,8 @@ function scanForVisibleElement(
     const next = visibleElements(view, key, tag, wallMs, after).next().value
     return next && encodeSubkey(key, tag, next.field)
   }
-  // Try the last changed element first. If a transaction deletes many elements and then adds one,
-  // this avoids a scan over the deleted elements.
+  // Any visible element will do, so try the most recently written one first. If a transaction has
+  // deleted many elements and then added one, this avoids a scan over the deleted elements.
   const latest = view.logs(key, tag).at(-1)?.at(-1)
   if (latest !== undefined && isElementVisible(latest)) return true
   const prefix = subkeyPrefix(key, tag)
@@ -344,7 +351,10 @@ function scanForVisibleElement(
  */
 export const visibleElements = createElementIterator(findSubkeys)
 
-/** Iterates the elements of a collection after the given one in byte order, as a scan needs. */
+/**
+ * Iterates a collection's visible elements, sorted bytewise by name. `after` is the name to resume
+ * after.
+ */
 export const visibleElementsSorted = createElementIterator(findSubkeysSorted)
 
 function createElementIterator(listSubkeys: typeof findSubkeys) {
@@ -360,7 +370,8 @@ function createElementIterator(listSubkeys: typeof findSubkeys) {
     const isUnexpired = createUnexpiredFilter(view, key, wallMs)
     const changed = view.changed(key, tag)
     /**
-     * The committed item that matched last. Most elements have one item, so this saves a lookup.
+     * The item that `mayShow` has just accepted. Most elements have only this one item, so
+     * `itemsOf` can return it without calling `view.siblings`.
      */
     let found: Item | undefined
     const mayShow = (item: Item): boolean => {

@@ -8,7 +8,10 @@ import { counterFloatPart } from '../counter/shards.ts'
 import { parseScoreText, formatScore } from '../../../api/data-types.ts'
 import type { MergedValue } from './reading.ts'
 
-/** Which of two concurrent scores wins. By default, the later one does. */
+/**
+ * The GT or LT option of ZADD: keep the greater or the lesser of two concurrent scores. If a write
+ * has no policy (undefined), it overwrites any earlier score.
+ */
 export type ScorePolicy = 'greater' | 'less'
 
 const POLICY_PREFIXES = { greater: '>', less: '<' } as const
@@ -20,8 +23,9 @@ export function encodeScore(score: number, policy?: ScorePolicy): Uint8Array {
 }
 
 /**
- * Merges concurrent scores by applying them in timestamp order, as a single server would.
- * Increments are added to the result (K13 zadd-order).
+ * Computes a member's score from its concurrent writes. Replays the ZADDs in timestamp order, as a
+ * single server would: a plain ZADD overwrites the score, GT can only raise it, and LT can only
+ * lower it. Then adds the increments of ZINCRBY (K13 zadd-order).
  */
 export function mergeScores({ registers, counts }: MergedValue): number {
   let base: number | undefined

@@ -53,8 +53,11 @@ export class SnapshotView implements MapView {
   }
 
   /**
-   * Saves the items under `item`'s internal key, unless they are already saved. `undoDelta` reverts
-   * the change in the element counts: 1 for a removed item, -1 for an added item.
+   * Saves the current items under `item`'s internal key, so that the snapshot can still read them
+   * after the commit. Only the first call for an internal key saves anything.
+   *
+   * `countCorrection` keeps the snapshot's element counts unchanged: pass 1 if the commit removes
+   * `item`, and -1 if the commit adds it.
    */
   #saveSiblings(item: Item, undoDelta: 1 | -1): void {
     const { key: name } = item
@@ -93,7 +96,10 @@ export class SnapshotView implements MapView {
     return [this.#changedSubkeys.withPrefix(subkeyPrefix(key, tag))]
   }
 
-  /** The subkeys of `key` with this type tag, in the order in which the snapshot saved them. */
+  /**
+   * The collection's subkeys that were modified after the snapshot was taken, in the order of their
+   * first modification. `MapView` allows several such logs; a snapshot has at most one.
+   */
   logs(key: string, tag: SubkeyTag): readonly (readonly string[])[] {
     const log = this.#changedSubkeys.changeLogFor(subkeyPrefix(key, tag))
     return log === undefined ? [] : [log]

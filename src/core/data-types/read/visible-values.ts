@@ -27,7 +27,10 @@ import { countVisibleElements } from '../keys/user-keys.ts'
 
 export interface VisibleValue {
   kind: ValueKind
-  /** The item whose dot, timestamp and writer clients see. A collection uses its first element. */
+  /**
+   * Supplies the metadata that is reported to clients: dot, timestamp and writer. For a collection,
+   * this is an item of its first element.
+   */
   item: Item
   value: Uint8Array
   /** Wall-clock milliseconds; 0 for none. */
@@ -39,8 +42,8 @@ export interface VisibleValue {
 const NO_BYTES = new Uint8Array(0)
 
 /**
- * Returns the visible values of a key. Pass `snapshot` to read the key as of that snapshot; it is
- * needed only if the key has changed since the snapshot was taken.
+ * Returns the visible values of a key. With `snapshot`, reads the key as of that snapshot. If
+ * `snapshot.hasChanged(key)` is false, the caller may omit the snapshot and gets the same result.
  */
 export function readVisibleValues(
   replica: Replica,
@@ -78,8 +81,8 @@ export function readVisibleValues(
 }
 
 /**
- * The visible values of a string, a counter or a hash field, without expiry times. It does not
- * check the key's TTL, so `siblings` must already be filtered by that TTL.
+ * The visible values of a string, a counter or a hash field. This function ignores the key's TTL:
+ * the caller must filter `siblings` by that TTL, and `expiry` is 0 in every result.
  */
 export function visibleValuesOfSiblings(siblings: readonly Item[], wallMs: number): VisibleValue[] {
   const visible = siblings.filter((item) => isVisible(item, wallMs))
@@ -91,8 +94,9 @@ export function visibleValuesOfSiblings(siblings: readonly Item[], wallMs: numbe
   const registers = merged.registers.map(toVisibleValue)
   const counter = visibleCounterValue(merged, visible)
   if (counter === undefined) return [...registers, ...unknown.map(toVisibleValue)]
-  // Increments add to a numeric string: SET 5 and INCR give one counter of 6. So omit the winning
-  // string if it is a number. Any other string wins over the counter.
+  // If the winning string is a number, the counter includes it: SET 5 and INCR give one counter of
+  // 6. The counter then takes that string's place at the head of the result. If the winning string
+  // is not a number, the counter comes after all strings.
   const rest = merged.number === undefined ? registers : registers.slice(1)
   const isCounterFirst = merged.number !== undefined
   return [

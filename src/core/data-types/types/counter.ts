@@ -120,7 +120,10 @@ export function incrementFloat(
   return toBinaryString(mergedValueBytes(readMergedValue(txn, key, name, txn.wall)!))
 }
 
-/** Replaces this daemon's item in a counter with one whose running total includes `by`. */
+/**
+ * Adds `by` to this daemon's running total in a counter, by replacing the item that holds the
+ * total.
+ */
 export function writeIncrement(txn: WriteTransaction, target: WriteTarget, by: Increment): void {
   const { key, name } = target
   if (name === key) requireChangeableTtl(txn, key)
@@ -131,8 +134,8 @@ export function writeIncrement(txn: WriteTransaction, target: WriteTarget, by: I
     mergeCounterStates(items.map(counterStateOfItem)),
     by,
   )
-  // This rejection leaves no partial write. The code above writes only when it recreates an expired
-  // key, and a new counter never exceeds the limit.
+  // Throwing here cannot leave a partial write. The code above has written something only if it
+  // recreated an expired key. In that case the counter is new, so it is far below the shard limit.
   if (counts.plus.size > SHARDS_PER_DAEMON_MAX) throw counterStateTooLargeError()
   txn.replaceItems(name, gone, { kind: KIND_COUNTER, counts, isIncrement: true, ...ttl })
 }

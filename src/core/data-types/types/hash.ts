@@ -82,8 +82,8 @@ function addFieldSibling(
 }
 
 /**
- * Returns the timestamp one tick before the item's. A write adds one tick to `stampAfter`, so
- * passing this result preserves the item's timestamp.
+ * Returns a `stampAfter` value for `replaceItems` that gives the new item the same timestamp as
+ * this item. The new timestamp is one tick after `stampAfter`, so the result is one tick earlier.
  */
 function timestampOneTickBefore({ ms, tick }: Item): Stamp {
   return { ms, tick: tick - 1 }

@@ -5,10 +5,13 @@
  *     normal:  position (8), actor (16), dot counter (8)
  *     timed:   position (8), time (8), XOR of the actor's halves (8), dot counter (7)
  *
- * The position of a right push is the current time, or the last element's position plus one if that
- * is greater. A left push mirrors this below zero. So concurrent pushes all survive, ordered by
- * time, and the elements of one push stay adjacent (K15 stable-position). The timed layout is used
- * after a wrong clock has put an element far in the future.
+ * RPUSH takes the current time as the position, or the last element's position plus one if that is
+ * greater. LPUSH does the same with negative positions. So concurrent pushes all survive, ordered
+ * by time, and the elements of one push stay adjacent (K15 stable-position).
+ *
+ * A wrong clock can give an element a position far in the future. Later pushes must go beyond that
+ * element, so their positions cannot reflect their times. They use the timed layout: all share one
+ * position, and the time field orders them.
  *
  * A pop or a trim removes the elements that it observes, so two daemons can pop the same element
  * (K16 observed-pop).
@@ -33,13 +36,15 @@ export type ListEnd = 'left' | 'right'
 /** Positions per millisecond. At a higher push rate, positions run ahead of the clock. */
 const POSITIONS_PER_MS = 2n ** 16n
 /**
- * List positions are computed from the clock, capped at this value: half of the encodable range. So
- * even a clock that is far ahead leaves free positions for later pushes.
+ * The greatest clock reading, in milliseconds, from which a list position is computed. It gives the
+ * position 2^62, and positions go up to 2^63. So even a clock that is far ahead leaves room for
+ * later pushes.
  */
 const POSITION_MS_MAX = 2 ** 46
 /**
- * List positions are computed from the time of the push. A position more than 10 s in the future is
- * assumed to come from a wrong clock. `makeElementIdPrefix` handles that case.
+ * A list position encodes the time of the push. If the end of a list is more than 10 s ahead of the
+ * local clock, a wrong clock is assumed to have written it. New elements then get ids with a
+ * separate time field.
  */
 const POSITION_AHEAD_MAX = 10_000n * POSITIONS_PER_MS
 /**
@@ -118,12 +123,14 @@ function elementAtEnd(ranks: ReadonlyRankIndex, end: ListEnd): RankedElement | u
 }
 
 /**
- * Builds the id prefix shared by the elements of one push. Normally the prefix is a position,
- * computed from the clock, followed by the actor.
+ * Builds the id prefix that the elements of one push share. `endElementId` is the element that is
+ * currently at the pushed `end` of the list.
  *
- * If a wrong clock has put the last element far in the future, new positions cannot follow the
- * clock. New elements then all get the same position, just beyond that element. An extra time field
- * in the prefix keeps them ordered by time.
+ * Normally the prefix is a position (derived from the current time) and the actor.
+ *
+ * A wrong clock may have given the end element a position far in the future. Later pushes must
+ * still go beyond that element, so they all share the next position. To order them, the prefix then
+ * has a time field between the position and the actor (`isTimed`).
  */
 function makeElementIdPrefix(
   { wall, actor }: WriteTransaction,
@@ -179,10 +186,7 @@ export function popElement(
   return value
 }
 
-/**
- * LTRIM: keeps the ranks from `start` to `stop`. No length limit is stored. Returns the number
- * removed.
- */
+/** LTRIM: keeps only the elements from index `start` to `stop`. Returns the number removed. */
 export function trimList(
   txn: WriteTransaction,
   key: string,

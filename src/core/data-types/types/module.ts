@@ -5,7 +5,10 @@ import type { WriteTransaction } from '../write/transaction.ts'
 import type { WriteProgress } from '../write/progress.ts'
 
 export interface TypedWriteResult extends KindWritten {
-  /** Whether a removal found nothing visible. It may still have removed expired items. */
+  /**
+   * True if a command such as HDEL or LPOP found no visible element to remove. The command may
+   * still have removed expired items.
+   */
   foundNothing?: boolean
   /** The popped element. */
   element?: Uint8Array
@@ -26,10 +29,14 @@ export type TypedWriteHandlers<Op extends OperationName> = {
 
 export interface CollectionModule {
   /**
-   * Merges the concurrent values of one element into the value that clients see. Omitted by sets,
-   * whose members have no value, and by hashes, whose fields show their siblings.
+   * Merges the concurrent values of one element into the single value that clients see. Sets omit
+   * this method, because their members have no value. Hashes omit it, because clients get all
+   * concurrent values of a field.
    */
   merged?(subkey: MergedValue): Uint8Array
-  /** Adds to `key` an element that was read from another key. */
+  /**
+   * Adds an element to the collection `key`, for COPY and RENAME. `name` is the element's field or
+   * member name in the source collection, and `subkey` is its value there.
+   */
   copyElement(txn: WriteTransaction, key: string, name: string, subkey: MergedValue): void
 }

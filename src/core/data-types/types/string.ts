@@ -20,9 +20,10 @@ export type StringTtl = number | 'keep' | { fixed: number }
  * SET: writes a register that replaces all of the key's items, including expired ones
  * (E4 delete-includes-expired).
  *
- * Deleting a large collection takes several commits. A string without a TTL is written first, and
- * hides the collection meanwhile. A string with a TTL is written last. Otherwise a crash could
- * leave elements that reappear when the string expires.
+ * If the key holds a large collection, deleting the elements takes several commits. A string
+ * without a TTL is written before that delete, and hides the elements meanwhile. A string with a
+ * TTL is written after the delete. If it came first, a crash could leave elements that reappear
+ * when the string expires.
  */
 export function setString(
   txn: WriteTransaction,

@@ -17,12 +17,12 @@ import { RefusedWrite } from './refusals.ts'
 
 /** A multi-commit command makes about this many mutations in each commit. */
 export const STEP_MUTATIONS_MAX = 1_000
-/** A multi-commit command writes about this many bytes of new items in each commit, at most. */
+/** A multi-commit command continues in the next commit once its new items reach this many bytes. */
 const STEP_BYTES_MAX = 4 * 1024 * 1024
 /**
- * The work limit for each commit of a very large command. The core has no clock, so one unit of
- * work is the removal of one element. The limit equals about 8 ms, or several times that during a
- * V8 garbage collection.
+ * How much work a very large command may do in one step, that is, in one commit. The core cannot
+ * read a clock, so it counts work instead of measuring time. One unit is the cost of removing one
+ * element. The limit equals about 8 ms, or several times that during a V8 garbage collection.
  *
  * A lower limit would waste CPU time: each commit has a fixed cost of about 200 units.
  */
@@ -76,7 +76,11 @@ export class CommitWorkLimit {
     this.singleCommitMutationsMax = limits.wholeMutations ?? ATOMIC_MUTATIONS_MAX
   }
 
-  /** Whether the command should yield. `nextBytes` is the size of the next value to write. */
+  /**
+   * Whether the current commit is full, so that the command should continue in the next one.
+   * `nextBytes` is the size of the next value to write: the commit may also be full because memory
+   * for that value is short.
+   */
   isFull(nextBytes = 0): boolean {
     if (this.isAtomic) return false
     if (this.#useShortSteps && this.#work >= SHORT_STEP_WORK) return true
@@ -93,8 +97,9 @@ export class CommitWorkLimit {
   }
 
   /**
-   * Yields after a long scan. Forces a commit, even an empty one, so that other clients get their
-   * turn.
+   * Interrupts a long scan, so that other clients get their turn while the daemon waits for the
+   * commit. The commit is forced, because the daemon would skip an empty commit and resume the scan
+   * at once.
    */
   yieldNow(): void {
     if (this.isAtomic) return
@@ -103,16 +108,17 @@ export class CommitWorkLimit {
   }
 
   /**
-   * Allows the command to span several commits even if it would fit in one. Clients could then see
-   * a partial result. So call this only in background work, or roll the command back if it yields.
+   * Lets even a small command be interrupted when the commit is full. The command is then no longer
+   * atomic, which is acceptable for background work. If a client's command is interrupted this way,
+   * the caller must roll it back and rerun it in the next commit.
    */
   allowSplit(): void {
     this.#maySplit = true
   }
 
   /**
-   * Declares a lower bound on the command's total mutations. Returns whether that is too many for
-   * one commit. If so, each commit is kept short, to limit the latency of other clients.
+   * If the command is too large for one commit, lets it span several commits, and returns true.
+   * Each of these commits is kept short, so that other clients do not wait long.
    */
   allowMultipleCommitsIfLarge(minMutationCount: number): boolean {
     if (minMutationCount <= this.singleCommitMutationsMax) return false

@@ -91,7 +91,8 @@ function makeCopyOrMoveElementsCommand(
   let needsTtl = until !== 0
   let after: string | undefined
   return (txn) => {
-    // Double the page size, because each page scans all of the transaction's changes.
+    // Reading a page scans all of the transaction's changes, so pages of a fixed size would take
+    // quadratic time. Doubling the size keeps the number of pages small.
     for (let size = ELEMENTS_PER_PAGE; ; size *= 2) {
       const page = take(visibleElementsSorted(txn, from, tag, txn.wall, after), size)
       for (const { field, value } of page) {

@@ -30,8 +30,11 @@ export interface ReplacementMember {
 }
 
 /**
- * The inputs of an increment: the counter's current `items`, those that the new item supersedes
- * (`gone`), and the new item's TTL.
+ * What an increment needs to write the counter's new item:
+ *
+ * - `items`: the counter's current items, from which the new total is computed.
+ * - `gone`: the subset of `items` that the new item supersedes.
+ * - `ttl`: the TTL of the new item.
  */
 export interface IncrementBase {
   items: Item[]
@@ -43,7 +46,10 @@ export interface IncrementBase {
 export interface FormatRules<Txn> {
   /** Whether a delete also removes expired items (E4 delete-includes-expired). */
   readonly removesExpired: boolean
-  /** Whether SET with a TTL deletes a collection under the same key before it writes the string. */
+  /**
+   * Whether SET with a TTL first deletes any collection under the key, and writes the string last.
+   * In the opposite order, a crash could leave elements that reappear when the string expires.
+   */
   readonly writesExpiringStringLast: boolean
 
   /**
@@ -68,8 +74,8 @@ export interface FormatRules<Txn> {
     observed?: readonly Item[],
   ): Dot
   /**
-   * The siblings stored under the key itself, without collection elements. A put or delete that
-   * names the versions it has read chooses among these.
+   * The siblings stored under the key itself, without collection elements. A put or delete with a
+   * version token supersedes only those of them that the token names.
    */
   stringSiblings(txn: Txn, key: string): readonly Item[]
   /** Removes some of the items that `stringSiblings` returned. */

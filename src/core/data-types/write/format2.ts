@@ -80,9 +80,9 @@ function putString(
     until === 'keep'
       ? chooseKeyLifetime(txn, key, visibleKeyType(txn, key, txn.wall) !== undefined)
       : newKeyLifetime(until)
-  // A string without a TTL normally omits the key incarnation id. The exception is a key that still
-  // has a TTL from data format 1. That TTL applies to items without an id, so it could hide the new
-  // string.
+  // A string without a TTL normally omits the key incarnation id. But the key's previous value may
+  // have left a TTL item in data format 1. That old TTL applies to all items without an id, and
+  // could hide the new string. So in that case the string needs an id.
   const isPlain =
     lifetime.incarnation === OWN_INCARNATION &&
     lifetime.deadline === NEVER &&
@@ -153,8 +153,8 @@ export function chooseKeyLifetime(
 }
 
 /**
- * The items of an element that a write to that element supersedes. Expired items stay, because a
- * peer may have extended their TTL (E1 incarnation-per-value).
+ * Returns the items that a write to an element must supersede: only the unexpired ones. Expired
+ * items must remain stored, because a peer may have extended their TTL (E1 incarnation-per-value).
  */
 function unexpiredItems(txn: WriteTransaction, key: string, subkey: string): readonly Item[] {
   const items = txn.siblings(subkey)
@@ -171,15 +171,17 @@ export function putElement(
   const lifetime = getCachedElementWrite(txn, key)?.lifetime ?? chooseKeyLifetime(txn, key, exists)
   const gone = replaceWithTombstones(txn, key, name, unexpiredItems(txn, key, name))
   txn.replaceItems(name, gone, value === undefined ? { lifetime } : { value, lifetime })
-  // `OWN_INCARNATION` cannot be cached, because it is only a placeholder for a new id. Neither can
-  // `INCARNATION_ZERO`, because its deadline can change whenever a data format 1 item is replaced.
+  // Cache the lifetime for the next element of this key, unless it may be different by then.
+  // `OWN_INCARNATION` is only a placeholder for a new id. `INCARNATION_ZERO` groups the key's items
+  // from data format 1, and replacing one of those items can change its deadline.
   if (lifetime.incarnation === OWN_INCARNATION || lifetime.incarnation === INCARNATION_ZERO) return
   txn.lastElementWrite = { key, kind, lifetime, next: txn.nextCounter }
 }
 
 /**
- * The key's data type and lifetime, if the transaction's last mutation was a `putElement` on this
- * key. The cache saves a lookup for each element of a large write.
+ * Returns what `putElement` has cached about a key: its data type, incarnation id and deadline.
+ * This saves a lookup for each element of a large write. Undefined unless the transaction's last
+ * mutation was a `putElement` on this key.
  */
 export function getCachedElementWrite(
   txn: WriteTransaction,
@@ -200,8 +202,9 @@ function putReplacementMember(
     gone,
     value === undefined ? { lifetime } : { value, lifetime },
   )!
-  // The first member written starts a new key incarnation. Return its id, so that the other members
-  // of the result join it.
+  // All members of the new set must share one key incarnation. The first member starts it, so
+  // return a lifetime with the new id. The caller passes that lifetime in for the remaining
+  // members.
   if (lifetime.incarnation !== OWN_INCARNATION) return lifetime
   return { ...lifetime, incarnation: keyIncarnationIdOf(item) }
 }
@@ -216,8 +219,9 @@ function resolveCounterItemsAndTtl(
     unexpiredSiblingsForWrite(txn, key, name),
     lifetime.incarnation,
   )
-  // Do not supersede the tombstones of counter resets. The new item expires with the key, and the
-  // record of a reset must last longer (E5 standalone-tombstone).
+  // Keep the tombstones of counter resets. If the new item superseded them, only that item would
+  // record the resets. But it expires with the key, and a reset must be remembered for longer
+  // (E5 standalone-tombstone).
   const gone = items.filter(
     (item) => hasOnlyCounterShardsOf(item, txn.localPeerHash) && !isTombstone(item),
   )
@@ -239,12 +243,16 @@ function removeKey(txn: WriteTransaction, key: string): boolean {
   return wasThere
 }
 
-/** Removes all elements of a key, and any TTL that the key has in data format 1. May yield. */
+/**
+ * Removes all elements of a key, and any TTL that the key has in data format 1. If the commit is
+ * full, throws `Yield`; call this function again in the next commit.
+ */
 function removeAllElements(txn: WriteTransaction, key: string): void {
   if (keyIncarnationsWithElements(txn, key).length > 0) {
     const { subkeyCounts } = txn.committed
-    // Resume from a cursor, so that a multi-commit delete does not rescan its own tombstones in
-    // every commit.
+    // A large delete takes several commits, and each deleted counter field leaves a tombstone. To
+    // avoid rescanning those in every commit, resume after `cleared`, the last subkey removed so
+    // far.
     const cursor = subkeyCounts.of(key)?.cleared
     const isMultiCommit = txn.step.allowMultipleCommitsIfLarge(
       cursor === undefined ? estimateElementCount(txn, key) : Infinity,
@@ -260,8 +268,8 @@ function removeAllElements(txn: WriteTransaction, key: string): void {
 }
 
 /**
- * Removes a key's elements of one collection type, resuming after the internal key `after`. May
- * yield.
+ * Removes a key's elements of one collection type, starting after the subkey `after`. If the commit
+ * is full, throws `Yield`, and the command removes the rest in the next commit.
  */
 function removeElementsOfType(
   txn: WriteTransaction,

@@ -21,11 +21,12 @@ export const KNOWN_KINDS: ReadonlySet<number> = new Set([
 ])
 
 /**
- * Rewrites an item under a new dot but with its old timestamp. With the current time, the rewrite
- * would win over concurrent writes.
+ * Rewrites an item under a new dot. The copy keeps the item's old timestamp, because a new
+ * timestamp would make it win over concurrent writes.
  *
- * Two daemons may rewrite an item concurrently, which leaves two copies. This function merges such
- * copies; otherwise their number would double with each concurrent rewrite.
+ * If two daemons rewrite the same item concurrently, the key ends up with two identical siblings.
+ * So the copy supersedes the item's identical siblings too. Otherwise each daemon would rewrite
+ * each of them, and their number would double every time.
  */
 export function rewriteWithNewDot(
   txn: WriteTransaction,
@@ -38,7 +39,7 @@ export function rewriteWithNewDot(
   }: { expiry?: number; counts?: CounterState; lifetime?: KeyLifetime },
 ): void {
   const siblings = txn.siblings(internalKey)
-  // The rewrite of a duplicate sibling may already have superseded this item.
+  // The item may be gone already: one rewrite supersedes all identical siblings at once.
   if (!siblings.includes(item)) return
   const copies = siblings.length === 1 ? siblings : findDuplicateSiblings(txn, item, siblings)
   // Siblings are sorted latest first.
@@ -55,9 +56,12 @@ export function rewriteWithNewDot(
 }
 
 /**
- * The key incarnation and deadline for a rewritten copy of `item`. The copy must stay in the item's
- * incarnation, so that the same TTL applies to it (E1 incarnation-per-value). Undefined for an item
- * in data format 1 that needs no explicit incarnation.
+ * The key incarnation (one lifetime of a key) and the expiry deadline for a rewritten copy of
+ * `item`. The copy must stay in the item's incarnation, so that the same TTL applies to it
+ * (E1 incarnation-per-value).
+ *
+ * Returns undefined if the copy needs no incarnation id. That is the case for items of data format
+ * 1 that belong to `INCARNATION_ZERO` by default.
  */
 export function keyLifetimeForRewrite(txn: WriteTransaction, item: Item): KeyLifetime | undefined {
   const isImplied =
@@ -94,9 +98,12 @@ function findDuplicateSiblings(
 }
 
 /**
- * A command that rewrites items unchanged under new dots. No peer has seen the new dots, so
- * anti-entropy cannot conclude that a peer deleted the items (R13 removal-guard). The command skips
- * items that were removed in the meantime, and items of a kind unknown to this release.
+ * A command that rewrites items unchanged under new dots. It is used when an operator refuses a
+ * mass removal that a peer has reported (R13 removal-guard). That peer has seen the old dots but
+ * lacks the items, so anti-entropy treats them as deleted. Under new dots they replicate as new
+ * writes.
+ *
+ * Skips items that were removed in the meantime, and items of a kind unknown to this release.
  */
 export function makeRewriteWithNewDotsCommand(items: readonly Item[]): Command<void> {
   let at = 0

@@ -2,10 +2,11 @@
  * Replaces a key with a new set or sorted set, as SUNIONSTORE and ZUNIONSTORE do. This may take
  * several commits.
  *
- * The destination may also be an input, so a crash must not lose the members that it keeps.
- * Therefore new members are written first, and old ones are removed last (K17 write-before-remove).
+ * The destination may also be an input, as in `SUNIONSTORE a a b`. If `a` were cleared first, a
+ * crash would lose its elements for good. So the new elements are written first, and the old ones
+ * are removed last (K17 write-before-remove).
  *
- * The new members start a new lifetime of the key, so the old TTL does not apply to them
+ * The new elements start a new lifetime of the key, so the old TTL does not apply to them
  * (E1 incarnation-per-value).
  *
  * Rules: docs/internals/data-types.md#the-rules
@@ -83,8 +84,9 @@ export function makeReplaceCommand<T>(
 }
 
 /**
- * Overwrites one key with a new set or sorted set. Call `beginReplacement`, then `putMember` for each
- * member, then `removeOldValue`. If a call yields, repeat it in the next commit.
+ * Overwrites one key with a new set or sorted set. Call `beginReplacement`, then `putMember` for
+ * each member, then `removeOldValue`. Each call may throw `Yield` to end a full commit. In that
+ * case, repeat the call in the next commit.
  */
 class KeyReplacement {
   readonly #key: string
@@ -94,13 +96,16 @@ class KeyReplacement {
   readonly #removeRemaining = this.#makeRemoveCommand(() => false)
   #isOldItem: ((item: Item) => boolean) | undefined
   #lifetime = newKeyLifetime(0)
-  /** Whether the replacement may be split over several commits. A small one is atomic. */
+  /**
+   * Whether the key's old or new collection is so large that writing may take several commits.
+   * Otherwise the key is overwritten atomically.
+   */
   readonly #isLarge: boolean
   readonly #mutationsMin: number
 
   /**
-   * `newMembers` lists all members of the new collection, and is given only when memory is low. The
-   * key's other members are then removed first, to make room.
+   * Pass `newMembers`, all members of the new collection, only if memory is low. In that case, old
+   * members that are not in `newMembers` are removed before any write, to make room.
    */
   constructor(
     txn: WriteTransaction,
@@ -145,8 +150,9 @@ class KeyReplacement {
   }
 
   /**
-   * Returns a command that removes the items that the key had when the replacement began. Items
-   * that peers add later stay, because they were not inputs of the new collection.
+   * Returns a command that removes the key's old items, except for the members that `shouldKeep`
+   * accepts. An item is old if it existed at the first call of `beginReplacement`. Items that
+   * arrive from peers later are concurrent writes, and must survive.
    */
   #makeRemoveCommand(shouldKeep: (tag: PartTag, member: string) => boolean): Command<void> {
     let at = 0

@@ -47,8 +47,9 @@ export function removeElementsByRank(
   if (progress.ranked === undefined && !checkKeyType(txn, key, [BY_TAG[tag].kind])) return 0
   const ranks = getRankIndex(txn, key, tag, txn.wall)
   const state = (progress.ranked ??= { parts: select(ranks), at: 0, removed: 0 })
-  // A yield ends the commit. If small removals yielded too, a pipeline of them could take one
-  // commit per command.
+  // Only a large removal may be interrupted and continue in the next commit. In a pipeline, a small
+  // removal can find the commit already filled by earlier commands. If that interrupted it, the
+  // pipeline could take one commit per command.
   const isLarge = state.parts.length > STEP_MUTATIONS_MAX
   txn.step.allowMultipleCommitsIfLarge(state.parts.length)
   for (; state.at < state.parts.length; state.at++) {
@@ -82,8 +83,8 @@ export function setExpiry(
 }
 
 /**
- * Throws if the key has a fixed TTL: one that can neither be changed, nor kept for a new value as
- * with KEEPTTL (E18 fixed-ttl).
+ * Throws if the key has a fixed TTL. No command may change such a TTL, or pass it on to a new value
+ * as SET with KEEPTTL would (E18 fixed-ttl).
  */
 export function requireChangeableTtl(txn: WriteTransaction, key: string): void {
   if (!hasFixedTtl(txn, key, txn.wall)) return

@@ -46,8 +46,9 @@ export function requireMemoryForCopyOrRename(
 }
 
 /**
- * Rejects the replacement of a key if the new members would not fit. `members` is only called near
- * the limit.
+ * Rejects a command such as SUNIONSTORE if overwriting `key` with the result would exceed the map's
+ * memory limit. `members` lists the result. That can be slow, so it is called only if the map is
+ * near the limit.
  */
 export function requireMemoryForNewMembers(
   txn: WriteTransaction,
@@ -62,7 +63,9 @@ export function requireMemoryForNewMembers(
     let needed = 0
     for (const name of members()) {
       needed += bytesPerMember + KEY_COPIES * name.length
-      // When a sorted set replaces a set, the old members stay until the result is complete.
+      // The new collection may be a sorted set, while the key holds a plain set (tag `m`). Their
+      // members have different subkeys, so the old member is not overwritten. It takes memory until
+      // the command ends.
       if (tag !== 'm') needed += internalKeyMemoryBytes(txn, encodeSubkey(key, 'm', name))
     }
     return needed - keyMemoryBytes(txn, key)
@@ -70,12 +73,14 @@ export function requireMemoryForNewMembers(
 }
 
 /**
- * Wraps a multi-commit command so that it can finish when the map is near its memory limit. After
- * its first commit, the command may reuse the memory that it has freed. It may also grow the map up
- * to the higher limit that applies to writes from peers.
+ * Wraps a multi-commit command so that the memory limit does not reject it halfway. After the first
+ * commit, a commit is exempt from the normal limit in two cases:
  *
- * The higher limit is read only once, in the first commit. It depends on the free V8 heap, so the
- * command's temporary allocations would otherwise lower the limit midway.
+ * - The command as a whole has not grown the map: it only uses memory that it freed earlier.
+ * - The map stays within the higher limit that applies to writes from peers.
+ *
+ * The higher limit is read only once, in the first commit. That limit depends on the free V8 heap,
+ * so the command's temporary allocations would otherwise lower it midway.
  */
 export function withRelaxedMemoryLimit<T>(command: Command<T>): Command<T> {
   let capacity: number | undefined
@@ -96,8 +101,9 @@ export function withRelaxedMemoryLimit<T>(command: Command<T>): Command<T> {
 }
 
 /**
- * Allows the small growth from moving one element in a RENAME, even in a full map. The move
- * consists of the mutations from `firstMutationIndex` on.
+ * Lets RENAME move one element even if the map is at its memory limit. The moved item can be a few
+ * bytes larger, because it has a new dot and timestamp. The move consists of the mutations from
+ * `firstMutationIndex` on.
  */
 export function exemptRenameFromMemoryLimit(
   txn: WriteTransaction,
