@@ -1,10 +1,13 @@
 /**
  * Merges the responder's state of one key into the initiator's replica.
  *
- * A local sibling is removed only if the responder has seen it (`isDead`) and no longer stores it.
- * The local context must also cover every dot that the responder stores for the key (`held`). So a
- * key's removals and its surviving values are applied atomically (R5 atomic-replacement). If an
- * item was omitted for its size or rejected as malformed, the values that it supersedes stay.
+ * A local sibling is removed only if both conditions hold:
+ * - The responder has seen the sibling, and no longer stores it.
+ * - This replica has seen every value that the responder stores for the key.
+ *
+ * The second condition keeps an old value until its replacement has arrived
+ * (R5 atomic-replacement). The replacement may be missing because it did not fit into the message,
+ * or was malformed.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -27,14 +30,15 @@ export type MassDeletionVerdict = 'ask' | 'hold' | 'heard' | 'confirmed'
 /** The checks that the initiator makes before it removes a sibling. */
 export interface RemovalChecks {
   /**
-   * Whether the responder has seen this dot. If it has, and does not store the item, the item was
-   * removed.
+   * Whether a local item counts as removed at the responder. Called only for items that the
+   * responder does not store. Such an item was removed if the responder has seen its dot.
    */
   isDead(dot: Dot): boolean
   /**
-   * Decides whether to remove items that the responder no longer stores, although it shows no
-   * delete or overwrite for them (R13 removal-guard). `isFirstHand` tells whether the responder saw
-   * an item's removal itself, rather than inferring it from another peer.
+   * Protects against a faulty responder that has lost its data (R13 removal-guard). Decides whether
+   * to remove `items`, which the responder reports as removed without naming a delete or a newer
+   * value. `isFirstHand` is true if the responder vouches for an item's removal, and false if it
+   * only repeats another peer's report.
    */
   checkMassDeletionGuard(
     items: readonly Item[],
@@ -59,13 +63,14 @@ export interface KeyMergeResult {
    * Dot conflicts: two different items with the same dot, as winner and loser (R14 dot-conflict).
    */
   conflicts: { kept: Item; lost: Item }[]
-  /**
-   * Whether the mass-deletion guard held back removals of this key's siblings (R13 removal-guard).
-   */
+  /** Whether the mass-deletion guard blocked the removal of any value (R13 removal-guard). */
   hasHeldBackRemovals: boolean
   /** Whether removals of this key were postponed until the peer has been queried about the key. */
   needsPeerQuery: boolean
-  /** Items that expired at the responder, and stay until they expire by the local clock. */
+  /**
+   * Local items that the responder no longer stores, and that have expired by its clock. This
+   * replica keeps them until they expire by the local clock.
+   */
   expiredAtPeer: Item[]
 }
 
@@ -117,14 +122,13 @@ interface KeyComparison {
 }
 
 /**
- * Removes the siblings that the responder no longer stores. A sibling is removed at once if the
- * responder's removal log has its delete, or if the responder stores a value that supersedes it,
- * directly or transitively. Any other removal is only inferred from the responder's context.
- *
- * An inferred removal is ignored if the item has expired at the responder, because each replica
- * purges expired items by its own clock. Otherwise a replica with a slow clock would see a flood of
- * inferred removals (R13 removal-guard), and a group of fast clocks would delete expiring items
- * everywhere (R12 deferred-purge).
+ * Removes the local siblings that the responder no longer stores. There are three cases:
+ * - The responder names the delete, or stores a value that supersedes the sibling, directly or
+ *   transitively. The sibling is removed at once.
+ * - The sibling has expired by the responder's clock. It stays, because each replica purges by its
+ *   own clock. Peers with fast clocks must not delete items everywhere (R12 deferred-purge), and
+ *   ordinary expiry must not look like a mass deletion.
+ * - Nothing explains the removal. The mass-deletion guard decides (R13 removal-guard).
  */
 function removeMissingSiblings(
   change: Change,
@@ -150,9 +154,9 @@ function removeMissingSiblings(
     }
   }
   if (inferred.length === 0) return
-  // A responder that is still catching up may know that these siblings were removed, but lack the
-  // value that replaced them. If no local value would remain, postpone the removal
-  // (R5 atomic-replacement).
+  // The key would lose its last value if each side has removed all of the other's values. A
+  // responder that is still catching up may simply lack the newest value. In that case, keep the
+  // local values and query the responder again later (R5 atomic-replacement).
   const wouldEmptyKey =
     state.held.length > 0 && change.siblings(state.key).length === inferred.length
   result.needsPeerQuery = wouldEmptyKey && checks.isPeerCatchingUp

@@ -27,8 +27,9 @@ const MINUTE_MS = 60_000
 /** Gossip that has not arrived after this long counts as lost. */
 const SETTLED_MS = 5_000
 /**
- * The length of a digest's second fingerprint, which leaves out recent writes. It can be short,
- * because the full fingerprint is what confirms equality.
+ * The size of the fingerprint of *settled* items: those that are too old to be still in flight. It
+ * shows whether a difference is more than gossip delay. It can be short, because only the full
+ * fingerprint is trusted to confirm equality.
  */
 const SETTLED_FINGERPRINT_BYTES = 8
 
@@ -36,7 +37,7 @@ const SETTLED_FINGERPRINT_BYTES = 8
 export interface ReplicaStaleness {
   /** How long ago the replica was last known to be fully synced. */
   ms: number
-  /** Whether that is so long ago that the replica reports the status `complete-as-of`. */
+  /** Whether the replica has gone unsynced for too long to still count as up to date. */
   isStale: boolean
 }
 
@@ -64,13 +65,19 @@ export interface Digest {
   age?: ReplicaStaleness
 }
 
-/** The positions in the sorted item index that delimit what a digest covers. */
+/**
+ * The bounds of the item ranges that a digest covers. Items are sorted in two groups: first those
+ * without expiry, by write time, then those with an expiry, by expiry time.
+ */
 export interface DigestItemRanges {
-  /** The end of the items that have no expiry and are too old to be in flight by gossip. */
+  /** Upper bound of the items that have no expiry and are older than `SETTLED_MS`. */
   settledEnd: RangeBound
-  /** The end of all items without expiry. */
+  /** Upper bound of the range that contains all items without expiry. */
   persistentEnd: RangeBound
-  /** The start of the items with an expiry, after those that have already expired. */
+  /**
+   * Lower bound of the items that expire after the start of the current minute. Items that expired
+   * earlier sort below this bound, and the digest ignores them.
+   */
   expiringStart: RangeBound
 }
 
@@ -106,7 +113,8 @@ export function makeDigest(
   const lanes = persistent.lanes.map((value, index) => (value + expiring.lanes[index]!) | 0)
   return {
     contextHash: toBinaryString(replica.context.hash()),
-    // A peer can report any number of dots as removed, so clamp the count to a safe integer.
+    // A faulty peer can add huge ranges of dots to the context. Clamp the count, because the
+    // receiver rejects a digest whose numbers are not safe integers.
     dots: Math.min(replica.context.dots, Number.MAX_SAFE_INTEGER),
     fingerprint: toBinaryString(int32sToBytes(lanes)),
     items: persistent.count + expiring.count,
@@ -185,9 +193,7 @@ export function decodeDigest(wire: WireDigest): Digest | undefined {
 
 export interface DigestComparison {
   contextsEqual: boolean
-  /**
-   * How many fewer dots the peer has seen than this replica; negative if the peer has seen more.
-   */
+  /** How many dots the peer is behind this replica. Negative if the peer is ahead. */
   behind: number
   fingerprintsEqual: boolean
   /** Whether the replicas agree on the items without expiry, apart from recent writes. */

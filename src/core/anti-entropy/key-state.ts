@@ -5,17 +5,16 @@
  * `held` lists all dots that the responder stores for the key. `items` are the items that the
  * initiator lacks, as far as they fit.
  *
- * Each item carries a checksum: a prefix of the hash that its sender computed when it received or
- * created the item, perhaps weeks ago. All encoded items live in memory. After a bit flip there,
- * the corrupt value could still decode, would spread to every replica that lacks the item, and
- * would be as likely to win as the correct one (R14 dot-conflict). The receiver hashes the item
- * anyway, so the check costs only four bytes. An item that fails it is rejected like a malformed
- * one.
+ * Each item carries a checksum, to detect bit flips in the sender's memory. The checksum is a
+ * prefix of the hash that the sender computed when it first got the item, perhaps weeks ago.
+ * Without this check, a corrupt value could spread to every replica that lacks the item, and even
+ * win against the correct value (R14 dot-conflict). The receiver hashes the item anyway, so the
+ * check costs only four bytes. An item with a wrong checksum is rejected as malformed.
  *
- * Broadcasts need no checksum: an item is sent just after it is created, and is forwarded byte for
- * byte. Nor do frames: the link authenticates every byte between encoder and decoder, and a frame
- * checksum would include any earlier memory corruption. Other rules protect contexts
- * (R13 removal-guard, R15 far-range).
+ * Nothing else needs a checksum:
+ * - Gossip sends an item just after its creation, and forwards it byte for byte.
+ * - The link authenticates every frame in transit.
+ * - Corrupt causal contexts are caught by other checks (R13 removal-guard, R15 far-range).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -39,13 +38,17 @@ export interface KeyState {
   /** The dots of all siblings that the responder stores for the key. */
   held: readonly Dot[]
   items: readonly Item[]
-  /** The initiator's dots that the responder reports as removed. Always empty in a pull. */
+  /**
+   * The dots that the initiator asked about and that the responder reports as removed. Only key
+   * reconciliation uses this list. In a pull, removals follow from the responder's context.
+   */
   removed: readonly Dot[]
-  /** The deletes of this key that the responder's removal log still has. */
+  /** Recent deletes of this key, from the responder's removal log. */
   logged: readonly LoggedRemoval[]
   /**
-   * Second-hand removals: dots of the initiator's items that the responder treats as removed only
-   * on another peer's word. The initiator keeps such an item, unless `removed` also lists its dot.
+   * The dots that the responder considers removed only because another peer said so (hearsay).
+   * Usually `removed` lists them too. If not, the responder is withholding the removal for now, and
+   * the initiator keeps the item.
    */
   hearsay: readonly Dot[]
   /** The number of items that could not be decoded, or that exceed a limit. */
@@ -69,7 +72,7 @@ const ITEM_BYTES = 6 + CHECKSUM_BYTES
 /** One shared empty list, because most lists of most keys are empty. */
 export const EMPTY_LIST: readonly never[] = []
 
-/** Encodes a key state without its empty lists. */
+/** Encodes one key's dots and items for the wire. Optional fields are omitted if empty. */
 export function encodeKeyState(fields: KeyStateFields, table: ActorTable): WireKeyState {
   const { held, items, removed = EMPTY_LIST, logged = EMPTY_LIST, hearsay = EMPTY_LIST } = fields
   const wire: WireKeyState = {
@@ -175,8 +178,8 @@ export function makeMalformedKeyPlaceholder(held: readonly Dot[], itemsRefused: 
 }
 
 /**
- * Like `filter`, but returns the same array if all elements match, as they nearly always do. V8
- * would allocate a new array with room for 17 elements.
+ * Like `filter`, but returns the same array if all elements match, as they nearly always do. This
+ * saves an allocation: in V8, `filter` reserves 17 slots even for a single result.
  */
 function filterOrReuseArray<T, U extends T>(
   array: readonly T[],

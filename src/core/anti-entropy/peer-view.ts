@@ -26,7 +26,10 @@ export class PeerView {
    * A snapshot of the local context, taken when the digests showed that both contexts are equal.
    */
   equalContext: CausalContextSnapshot | undefined
-  /** The peer's wall clock minus local monotonic time, so that local clock jumps do not matter. */
+  /**
+   * Add this offset to the local monotonic time to get the peer's wall-clock time. Jumps of the
+   * local wall clock do not affect the result.
+   */
   clockOffsetMs = 0
 
   constructor(host: SessionHost) {
@@ -56,19 +59,18 @@ export class PeerView {
   }
 
   /**
-   * Whether the peer had already seen a dot when this session fetched the peer's context. Only that
-   * context was checked for implausibly high counters, so the removal of a newer dot must wait for
-   * the next session (R15 far-range).
+   * Whether a dot was in the peer's causal context when this session compared the contexts. If not,
+   * the caller must leave the dot's removal to the next session. A corrupt context can make live
+   * items look removed, and only the compared context was checked for corruption (R15 far-range).
    */
   wasDotInFetchedContext(dot: Dot): boolean {
     return this.hasSeen(dot) ?? this.equalContext?.covers(dot.actor, dot.counter) ?? true
   }
 
   /**
-   * Whether the peer's highest counter for an actor is plausible. A corrupt, very high counter
-   * covers dots that the actor has yet to write, so those writes would look removed
-   * (R15 far-range). The dot ranges in a chunk may all be far lower, so they do not reveal the
-   * corruption.
+   * Checks the peer's causal context for corruption: is its highest counter for `actor` plausible?
+   * With a counter that is far too high, the actor's future writes would count as already seen, and
+   * so as removed (R15 far-range).
    */
   isMaxCounterPlausible(change: Change, actor: ActorId): boolean {
     const to = this.#maxCounters.get(actor) ?? 0
@@ -81,9 +83,10 @@ export class PeerView {
   }
 
   /**
-   * Decides whether to remove items that the peer has seen but no longer stores. If the peer's
-   * context has an implausibly high counter, nothing is removed: that context may be corrupt, and
-   * may falsely cover the writes that replaced the items.
+   * Decides whether to remove items that the peer has seen but no longer stores.
+   *
+   * If the peer's context looks corrupt, nothing is removed. Such a peer may have mistaken an
+   * overwrite for a write that it had already seen, and dropped both the old and the new value.
    */
   checkMassDeletionGuard(
     items: readonly Item[],

@@ -51,11 +51,12 @@ export interface ResponderHost {
    * gossip may still deliver them to the initiator.
    */
   recentDots(): DotsByActor
-  /** Whether there is capacity to serve another pull. */
+  /** Whether this daemon has the capacity to serve one more pull by a peer. */
   mayPull(): boolean
   /**
-   * Whether to refuse requests that could reveal removals. True while an item that was purged here
-   * may still be live by the initiator's clock (E19 tentative-removal).
+   * Whether to refuse pulls and key queries, which would tell the initiator of removed items. True
+   * while this replica has purged items that may not have expired by the initiator's clock. The
+   * initiator would otherwise delete them too early (E19 tentative-removal).
    */
   withholdsRemovals?(): boolean
   /** Whether this daemon's own link is metered, and so assumed to be slow. */
@@ -89,13 +90,17 @@ export class Responder {
   #transfer: OutgoingTransfer | undefined
   /** Whether the link was slow at the last measurement. */
   #isLinkSlow = false
-  /** Whether gossip to the peer was dropped, so that its next pull must include recent dots too. */
+  /**
+   * Whether gossip to this peer was dropped. A pull normally leaves recent writes to gossip, but
+   * the peer's next pull must then include them.
+   */
   hasSkippedGossip = false
   /** Tracks the removals since the latest session began. Discarded when that session times out. */
   #removalTracker: SessionRemovalTracker | undefined
   /**
-   * A snapshot of the local context from when its hashes (one per bucket of actors) were compared
-   * with the initiator's, and the buckets that differed. Kept for the pull request that follows.
+   * The result of the latest comparison of context hashes, kept for the pull request that follows.
+   * `context`: the local context at that time. `differing`: the buckets of actors whose hashes
+   * differed from the initiator's.
    */
   #bucketComparison: { context: CausalContextSnapshot; differing: readonly number[] } | undefined
   /**
@@ -215,8 +220,10 @@ export class Responder {
     const pull = this.#pull
     if (pull?.isDone !== true) return
     this.#pull = undefined
-    // If the pull preserves write order, keep tracking removals: later responses in this session
-    // must not report items that were removed after the pull (O7 search-as-of-pull).
+    // The session still needs the removal tracker in two cases:
+    // - This pull covered only some actors, so another pull may follow.
+    // - The pull preserves write order. Later responses must then hide newer removals, because the
+    //   initiator lacks the writes that caused them (O7 search-as-of-pull).
     if (pull.coversAllActors && this.#removalTracker?.isOrdered !== true)
       this.#removalTracker = undefined
     this.#host.send('pullEnd', { session: pull.session, complete: this.#host.isFullySynced() })
@@ -243,8 +250,8 @@ export class Responder {
     const { replica, sizes } = this.#host
     const { session } = wire
     if (this.#removalTracker?.session !== session) {
-      // A request with `buckets` continues an earlier session. That session's removal tracker is
-      // gone, so the initiator must start over.
+      // Only a follow-up request names `buckets`, but the state of this session is gone. `BUSY`
+      // makes the initiator retry with a new session.
       if (buckets !== undefined) return this.#rejectAsBusy(session)
       this.#removalTracker = new SessionRemovalTracker(session)
     }
@@ -278,8 +285,9 @@ export class Responder {
   }
 
   /**
-   * Plans the response to a pull request. The result has `initiator` only if the pull preserves
-   * write order.
+   * Plans the response to a pull request. If the pull preserves write order, also returns the
+   * initiator's context and watermarks as `initiator`. The caller needs them to list the items that
+   * the initiator must remove.
    */
   #planPullResponse(
     { session, fresh, order }: PullRequest,
@@ -299,13 +307,13 @@ export class Responder {
         isFresh ? NO_DOTS : this.#host.recentDots(),
         sizes,
       )
-      // This pull omits recent dots, which gossip may still deliver. But a pull that preserves
-      // write order must send a whole snapshot or nothing. So if such a pull is not empty, plan it
-      // again below with the recent dots (O4 atomic-pull).
+      // Without `context`, write order is not preserved, so any plan will do. An empty plan
+      // (`isDone`) cannot break the order either. Any other plan must be a whole snapshot, so redo
+      // it below and include the recent dots (O4 atomic-pull).
       if (!context || pull.isDone) return { pull }
     }
-    // The tracker hides a removal while the replacing write may be missing from the pull. This pull
-    // takes a new, full snapshot that has all those writes, so start with an empty tracker.
+    // Start with an empty removal tracker. The old tracker hid removals from the initiator because
+    // their replacements were newer than the old snapshot. The new snapshot has those replacements.
     this.#removalTracker = new SessionRemovalTracker(session, true)
     const fullScope = { ...scope, theirs: context, buckets: undefined }
     const initiator = { context, marks, isVerified: order.isVerified }

@@ -1,9 +1,10 @@
 /**
  * Credit-based flow control for the chunks of one pull.
  *
- * The send window follows the bytes that the initiator has recently acknowledged. On a fast link it
- * doubles every round trip, up to `repair.windowBytes`. On a slow link it stays at a few chunks, so
- * that little is wasted if the pull is aborted.
+ * The send window is `WINDOW_BYTES_MIN` plus the bytes that the initiator has acknowledged in about
+ * the last second. On a fast link, a whole window is acknowledged every round trip, so the window
+ * doubles each time, up to `repair.windowBytes`. On a slow link it stays at a few chunks, so that
+ * little is wasted if the pull is aborted.
  */
 import { intervalsOfActor } from '../../dots/context.ts'
 import type { DotsByActor } from '../../dots/context.ts'
@@ -28,7 +29,10 @@ export function haveCommonDots(a: DotsByActor, b: DotsByActor): boolean {
   )
 }
 
-/** A link is fast once the window has grown to this size, which has room for four large chunks. */
+/**
+ * A link counts as fast once the send window reaches this size, which takes about 1 MB/s. The pull
+ * may then send large chunks (256 KiB), four of which fit into the window.
+ */
 const FAST_WINDOW_BYTES = 1024 * 1024
 
 export class OutgoingTransfer {

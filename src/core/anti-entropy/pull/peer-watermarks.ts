@@ -42,9 +42,11 @@ export interface InitiatorState {
 }
 
 /**
- * Builds the responder's write-order data for a pull: its watermarks, and the dots superseded by
- * the writes that the initiator has yet to apply. `peerHash` is the hash of the responder's peer
- * id.
+ * Builds the part of a pull response that lets the initiator preserve write order:
+ * - The responder's watermarks: how far it has applied each actor's writes in order.
+ * - The dots that the initiator must remove, because its missing writes have superseded them.
+ *
+ * `peerHash` is the hash of the responder's peer id.
  */
 export function buildWatermarkResponse(
   replica: Replica,
@@ -74,16 +76,17 @@ export function buildWatermarkResponse(
     )
     if (applied > theirs.applied) missing.set(actor, { from: theirs.applied + 1, to: applied })
   }
-  // If the pull omits items, the initiator cannot finish applying the pulled writes. It will then
-  // remove no superseded items, so do not list their dots (O6 exact-watermarks).
+  // An initiator that has no memory for some items cannot apply the pulled writes in full. It
+  // removes superseded items only after a complete pull, so it has no use for their dots
+  // (O6 exact-watermarks).
   const dots = omitsSkippedItems ? undefined : findSupersededDots(replica, missing)
   const superseded = dots && { superseded: { dots: encodeContext(dots), by: [] } }
   return { marks: encodeWatermarks(marks), isVerified, ...superseded }
 }
 
 /**
- * The watermarks to send while this replica does not know which writes it has applied in order. It
- * reports only its own writes as applied.
+ * Builds conservative watermarks for a replica that has lost track of which writes it applied in
+ * order. Only the replica's own writes are reported as applied. Other actors get `applied: 0`.
  */
 function buildFallbackWatermarks(
   replica: Replica,
@@ -92,9 +95,9 @@ function buildFallbackWatermarks(
 ): WatermarksByActor {
   const marks = new Map<ActorId, ActorWatermarks>()
   const gaps = new Map(Array.from(actors, (one) => [one, intervals.gaps(replica.context.get(one))]))
-  // Undoing a purge drops the purged dots from the context (E19 tentative-removal). Ignore the
-  // resulting gaps, because those writes were already applied. A replica at its memory limit may
-  // never fill the gaps.
+  // Ignore the gaps left by undoing a purge, which drops dots from the context so that peers resend
+  // the items (E19 tentative-removal). Those writes were applied before. If their gaps counted, a
+  // replica with no memory for the resent items could never report them as applied.
   const lost = replica.tentative.excludeUndonePurges(gaps)
   for (const actor of gaps.keys()) {
     const exposed = intervals.maxCounter(replica.context.get(actor))
@@ -134,10 +137,13 @@ export class PeerWatermarks {
   readonly #pull: PullInitiator
   readonly #peerView: PeerView
   readonly #marks: WatermarksByActor
-  /** The responder's watermarks for every actor in which the two replicas may differ. */
+  /** How far the responder has got with each actor's writes. Omits actors known to be in sync. */
   readonly byActor = new Map<ActorId, ActorWatermarks>()
   readonly #superseded: DotsByActor | undefined
-  /** Per actor, the counter of the latest write that the responder's data may reflect. */
+  /**
+   * Per actor, the responder's `exposed` watermark: data from the responder may show the effects of
+   * writes up to this counter, but of no later write.
+   */
   readonly #exposedCounters = new Map<ActorId, number>()
 
   private constructor(
@@ -185,8 +191,9 @@ export class PeerWatermarks {
   }
 
   /**
-   * Records a mid-session update from the responder: per actor, the latest write that its data may
-   * now reflect. Returns false if the update is absent or malformed.
+   * Records that the responder has applied more writes during the session. `update` has its new
+   * `exposed` watermarks: per actor, the latest write whose effect may show in the responder's
+   * data. Returns false if `update` is absent or malformed.
    */
   recordWatermarkUpdate(update: Exposure | undefined): boolean {
     const marks = update && decodeWatermarks(update.marks)
@@ -196,8 +203,9 @@ export class PeerWatermarks {
   }
 
   /**
-   * Raises the local `exposed` watermarks (the latest writes that may be visible) to the
-   * responder's. Call this in every commit that applies the responder's data (O6 exact-watermarks).
+   * Records that any write that is visible at the responder may now be visible here too, by raising
+   * the local `exposed` watermarks. Call this in every commit that applies data from the responder:
+   * even one item or removal may be the effect of any of those writes (O6 exact-watermarks).
    */
   markPeerWritesVisible(change: Change): void {
     if (!change.watermarks.isWriteOrderKnown) return
@@ -211,13 +219,14 @@ export class PeerWatermarks {
   findWatermarksAheadOf(local: Change | Replica): Map<ActorId, number> {
     const { watermarks } = local
     const ahead = new Map<ActorId, number>()
-    // If neither replica knew its watermarks at the time of the request, the responder sent none.
-    // So there is nothing to compare, even if this replica has rebuilt its watermarks since.
+    // An unverified replica has lost track of its watermarks. If both sides were unverified at the
+    // time of the request, the responder sent no watermarks, and `byActor` has only defaults. Do
+    // not trust those defaults, even if this replica has become verified since.
     if (!this.isVerified && !this.#pull.sentVerifiedWatermarks) return ahead
     for (const [actor, { applied }] of this.byActor) {
-      // A responder without verified watermarks still reports its own writes as applied. Yet it may
-      // have lost some of their dots by undoing a purge (E19 tentative-removal). So skip an actor
-      // if the local context still has a gap up to `applied`.
+      // Even an unverified responder reports its own writes as applied. But it may have dropped
+      // some of those writes from its context (E19 tentative-removal), so that the pull could not
+      // deliver them. Skip the actor if any write up to `applied` is still missing here.
       if (!this.isVerified && 'findUnseenDots' in local && hasGapUpTo(local, actor, applied))
         continue
       if (applied > watermarks.forActor(actor).applied) ahead.set(actor, applied)
@@ -253,8 +262,9 @@ export class PeerWatermarks {
     if (!watermarks.isWriteOrderKnown) return { removed: [], next: 'reconcile' }
     const ahead = this.findWatermarksAheadOf(change)
     if (ahead.size === 0) return { removed: [] }
-    // The responder listed what was superseded after the watermarks in the request. If the local
-    // watermarks were rebuilt during the pull, they may now be lower. The list is then incomplete.
+    // The responder's list of superseded dots covers only the writes above the watermarks that this
+    // replica sent in its request. If a local watermark was reset to a lower value during the pull,
+    // the list does not cover the writes in between.
     const isBehindRequest = [...ahead.keys()].some(
       (actor) => watermarks.forActor(actor).applied < this.#pull.watermarkSentInPullRequest(actor),
     )
@@ -279,10 +289,12 @@ export class PeerWatermarks {
   }
 
   /**
-   * Rebuilds this replica's record of which writes are applied in order, from the responder's
-   * record. Call only after range reconciliation has shown that this replica has everything that
-   * the responder had. Local writes count as in order; other writes that the responder lacked do
-   * not.
+   * Rebuilds the lost local watermarks, which say how far each actor's writes were applied in
+   * order. Call only after range reconciliation has shown that this replica has everything that the
+   * responder had.
+   *
+   * The responder's watermarks then hold here too, so they are copied. This daemon's own writes
+   * also count as applied in order, unless some are missing.
    */
   rebuildLocalWatermarks(change: Change, peerHash: string): void {
     const { replica } = change

@@ -45,7 +45,7 @@ export class PullInitiator {
   readonly #sentOrderState: WatermarkState | undefined
   readonly #skipped: PullRequest['skipped']
   #buckets: ReadonlySet<number> | undefined
-  /** The buckets of actors whose hashes the responder reported as equal. */
+  /** Actors are grouped into buckets. In these buckets, both sides have seen the same dots. */
   #equalBuckets: ReadonlySet<number> = new Set()
   #responderContext: ReadonlyMap<ActorId, Intervals> | undefined
   /** Whether some differing buckets of actors did not fit into this pull. */
@@ -79,8 +79,8 @@ export class PullInitiator {
   }
 
   /**
-   * The watermarks sent in the request. An actor is omitted if its watermarks equal its highest
-   * counter in the context.
+   * The `applied` and `exposed` watermarks that the request listed, per actor. For an actor that is
+   * not listed, both default to the actor's highest counter in the context.
    */
   get sentWatermarks(): WatermarksByActor {
     return this.#sentOrderState?.marks ?? new Map()
@@ -150,8 +150,8 @@ export class PullInitiator {
     }
     const chosen = this.#pickActorBucketsToPull(buckets, counts, pulledBuckets)
     const coversAllActors = pulledBuckets.size === 0 && !this.hasMoreBuckets
-    // Request one bucket of actors even if none differs: replicas with equal contexts may still
-    // have different write-order watermarks.
+    // Even with equal contexts, this replica needs the responder's write-order watermarks. The
+    // response to any bucket request has the watermarks of all actors, so request bucket 0.
     if (chosen.size === 0 && coversAllActors && this.#sentOrderState !== undefined) chosen.add(0)
     if (chosen.size === 0) return 'none'
     for (const bucket of chosen) pulledBuckets.add(bucket)
@@ -230,8 +230,8 @@ export class PullInitiator {
   }
 
   /**
-   * Whether the responder's context covers a whole dot range. A chunk with any other range comes
-   * from a faulty peer.
+   * Whether the responder's context has every dot in `range`. If not, a chunk that contains `range`
+   * comes from a faulty peer.
    */
   isRangeInResponderContext(range: DotRange): boolean {
     const seen = this.#responderContext?.get(range.actor)

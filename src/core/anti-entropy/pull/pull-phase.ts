@@ -40,13 +40,14 @@ export class PullPhase {
   /** How far the responder has applied each actor's writes in order; absent if it did not say. */
   peerWatermarks: PeerWatermarks | undefined
   /**
-   * Whether all dots of the responder's context snapshot have arrived. Set only in a pull that
-   * preserves write order.
+   * Whether this replica now has every dot that the responder had when the pull began. Always false
+   * if the pull does not preserve write order.
    */
   hasAllPeerDots = false
   /**
-   * Whether range reconciliation must first find the items that the pulled writes superseded,
-   * before those writes count as applied in order (O9 order-recovery).
+   * Whether range reconciliation must follow, to find the old items that the pulled writes
+   * overwrote or deleted. Until those items are removed, the writes do not count as fully applied
+   * (O9 order-recovery).
    */
   needsRangeReconciliation = false
   /** Monotonic time of the first request. */
@@ -60,14 +61,18 @@ export class PullPhase {
   readonly #options: PullOptions
   readonly #onDone: () => void
   #pull: PullInitiator | undefined
-  /** The buckets of actors already pulled. Each is pulled only once, so that the session ends. */
+  /**
+   * With many actors, each pull covers only some hash buckets of actors. These are the buckets
+   * requested so far. None is requested twice, or ongoing writes could keep the session running
+   * forever.
+   */
   readonly #pulledBuckets = new Set<number>()
   /** The responder's dots that this replica lacked, over all pulls of this phase. */
   readonly missingDots = new Map<ActorId, Intervals>()
   /**
-   * The number of mutations that arrived only as a dot, with no item and no record of what they
-   * removed. Each may have been a delete, so each raises the mass-deletion limit by one
-   * (R13 removal-guard).
+   * How many pulled dots came with neither an item nor a record of a delete. Each may stand for a
+   * real delete that this replica missed, and so explains one removal. The mass-deletion guard
+   * therefore tolerates one more removal for each (R13 removal-guard).
    */
   #unknownEffectCount = 0
   /**
@@ -165,8 +170,9 @@ export class PullPhase {
   }
 
   /**
-   * Records that data is still arriving. Commits the buffered chunks if buffering has exceeded its
-   * time or memory limit.
+   * Stops buffering and commits the chunks so far, if the pull has buffered for too long in total
+   * or memory is short. Call whenever data arrives: buffering time is measured up to the latest
+   * call.
    */
   commitBufferedChunksIfOverLimit(): void {
     const { host } = this.#channel
@@ -181,7 +187,11 @@ export class PullPhase {
     }
   }
 
-  /** Frees the uncommitted chunks of an ended session. Returns how many ms they were buffered. */
+  /**
+   * Frees the uncommitted chunks of an ended session. Returns the ms from the start of buffering
+   * until data last arrived. The caller deducts this time from the buffering limit of the next pull
+   * from the same peer (O8 bounded-wait).
+   */
   discardBufferedChunks(): number {
     const { progressAt = 0, since = 0 } = this.#buffered ?? {}
     this.#takeBufferedChunks()
@@ -238,7 +248,7 @@ export class PullPhase {
     )
     const missing = groupRangesByActor(undelivered.map(dotToRange))
     const logged = states.flatMap((state) => state.logged)
-    // The dots of items that were removed by a delete in the peer's removal log.
+    // The dots of deleted items for which the peer has sent a record of the delete.
     const removed = groupRangesByActor(logged.map(({ removed }) => dotToRange(removed)))
     let unknownEffectCount = 0
     for (const range of ranges) {
@@ -251,15 +261,17 @@ export class PullPhase {
       for (const { from, to } of intervals.rangesOf(reported)) {
         const dead = change.findUnseenDots(actor, from, to)
         const secondHand = intervals.subtract(dead, removed.get(actor) ?? intervals.EMPTY)
-        // Count every new dot that came without an item, even if a known delete removed the item.
-        // The put that created the item may have overwritten other items.
+        // Any new dot without an item may have removed other items, so it raises the mass-deletion
+        // limit. Count all of `dead`: a put that was later deleted may still have overwritten
+        // items.
         unknownEffectCount += intervals.count(dead)
         change.markRemovalsSecondHand(actor, secondHand)
         change.markSeen(actor, from, to)
       }
     }
-    // Do not count a logged delete, because its effect is known. This requires that the responder's
-    // context covers the removed dot.
+    // Deletes from the peer's removal log are applied directly, so they need not raise the
+    // mass-deletion limit. Subtract only those that can take effect: the pull removes an item only
+    // if the responder's context covers the item's dot.
     unknownEffectCount -= logged.filter((one) => pull.responderCovers(one.removed)).length
     if (unknownEffectCount <= 0) return
     this.#unknownEffectCount += unknownEffectCount
@@ -290,8 +302,8 @@ export class PullPhase {
       this.#progress.recordSupersededItems(removed)
       this.needsRangeReconciliation = next === 'reconcile'
       hasMore = next === 'commit'
-      // This pull raised the mass-deletion limit for each mutation that might have been a delete.
-      // The peer has now listed everything that those mutations removed, so undo the increase.
+      // The pull raised the mass-deletion limit, to allow for removals by writes whose effects were
+      // unknown. All those removals are now applied, so take the allowance back.
       if (next === undefined && peerWatermarks.areAllWritesInOrder)
         this.#channel.host.adjustMassDeletionLimit(-this.#unknownEffectCount)
     }

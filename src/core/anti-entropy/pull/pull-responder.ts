@@ -5,9 +5,11 @@
  * (R2 context-before-items). Each chunk is built synchronously from the items stored at that
  * moment.
  *
- * A chunk lists ranges of dots. For every item in those ranges, it has the key and the dots of all
- * of that key's siblings. Every other dot in the ranges was removed or superseded. So an initiator
- * that rejects an item still knows that the dot is live, and keeps the dot out of its context.
+ * A chunk lists ranges of dots, and carries the items that the responder stores in those ranges.
+ * For each item's key, the chunk also lists the live dots: those of all the key's siblings. Any
+ * other dot in the ranges counts as removed. The live dots are listed separately in case the
+ * initiator cannot decode an item. The initiator then leaves that dot out of its context, instead
+ * of treating it as removed.
  *
  * Two kinds of dots are left out:
  * - Dots whose items are removed during the session. The next pull reports them
@@ -107,7 +109,8 @@ export class PullResponder {
   }
 
   /**
-   * Builds the pull's first message: the local context, for the actors in which the sides differ.
+   * Builds the pull's first message. It has the responder's dots for each actor of which the two
+   * sides have seen different dots.
    */
   buildContextDiffMessage(): PullOpen {
     return { session: this.session, context: encodeContext(this.#differingContext) }
@@ -192,9 +195,9 @@ export class PullResponder {
   }
 
   /**
-   * Pops the next range to send, minus the dots removed since the session began. Ranges are
-   * filtered one at a time, because there can be very many, and more items may be removed between
-   * any two chunks.
+   * Pops the next range of dots to send, skipping dots whose items were removed during this
+   * session. The check happens this late because items can be removed between any two chunks, and
+   * rechecking all pending ranges each time would be too slow.
    */
   #popNextRange(): DotRange | undefined {
     const { actor, from, to } = this.#pendingRanges.pop()!
@@ -309,8 +312,10 @@ class ChunkBuilder {
 
   /**
    * Adds an item or a removal to the chunk, along with the state of its key. Returns false if there
-   * is no room. The chunk's first dot is exempt from the size limit, so that every chunk makes
-   * progress. If a dot conflict gave that dot several keys, all are exempt.
+   * is no room.
+   *
+   * Whatever belongs to the chunk's first dot is added regardless of size, so that every chunk
+   * makes progress. That can be several keys, if the dot was issued twice (R14 dot-conflict).
    */
   #addKey(key: string, itemOrRemoval: Item | Removal): boolean {
     const entry = this.#keys.get(key) ?? this.#moveKeyToFullEncoding(key, itemOrRemoval)
@@ -335,8 +340,8 @@ class ChunkBuilder {
   }
 
   /**
-   * Moves a single-value key from the compact encoding to a full `KeyState`, because the chunk must
-   * also carry a removal for that key.
+   * Makes room for a removal on a key that is in `#singleValueItems`. That compact list cannot hold
+   * removals, so the key moves to `#keys`. Returns the new entry, or undefined if nothing moved.
    */
   #moveKeyToFullEncoding(key: string, itemOrRemoval: Item | Removal): ChunkKey | undefined {
     if (itemOrRemoval instanceof Item) return undefined
@@ -349,8 +354,9 @@ class ChunkBuilder {
   }
 
   /**
-   * Handles a key that the chunk already has (`entry`). A removal is appended. An item is never
-   * appended: if `entry` lacks the item, this returns false and the next chunk sends it.
+   * Adds an item or a removal for a key that is already in the chunk. Returns whether the chunk now
+   * has it. A removal is always added. The key's items were chosen when `entry` was built, so an
+   * item that did not fit then must wait for the next chunk.
    */
   #addToExistingKey(entry: ChunkKey, itemOrRemoval: Item | Removal): boolean {
     if (itemOrRemoval instanceof Item) return entry.items.includes(itemOrRemoval)

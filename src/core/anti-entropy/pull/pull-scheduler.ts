@@ -18,23 +18,31 @@ import type { Responder } from '../responder.ts'
 import type { TokenBucket } from './token-bucket.ts'
 
 /**
- * The maximum number of concurrent pulls while the token bucket is overdrawn. One large chunk can
- * stall all pulls for a third of the session timeout. With more pulls, each could time out after
- * its first chunk. If the initiator rejects the item in that chunk, every retry would start with
- * the same item and get no further (R16 fault-containment).
+ * The maximum number of concurrent pulls while the rate limit is exhausted.
+ *
+ * Pulls take turns, and one large chunk can stall them all for a third of the session timeout. With
+ * three or more pulls, each could time out while waiting for its second turn. A pull whose first
+ * chunk holds a malformed item would then never get past that item (R16 fault-containment).
  */
 const OVERDRAWN_PULLS_MAX = 2
 
-/** Pause between chunks while clients are active: about the time of one chunk and one response. */
+/**
+ * The pause between chunks while clients are active. It is about as long as it takes to send one
+ * chunk and to answer one client request.
+ */
 const PAUSE_MS = 3
 /**
- * Extra pause per key. It caps a pull at 10,000 keys/s, about a third of an idle replica's rate.
+ * Extra pause for each key in a chunk, while clients are active. It caps pulls at 10,000 keys/s,
+ * about a third of their speed without clients.
  */
 const PAUSE_MS_PER_KEY = 0.1
 /** Clients count as active for this long after their latest request. */
 const CLIENT_ACTIVE_MS = 250
 
-/** A daemon that has had no client request for this long may send large chunks. */
+/**
+ * The daemon counts as idle after this long without a client request. Only an idle daemon sends
+ * large chunks, because building them blocks the event loop and would delay clients.
+ */
 const IDLE_AFTER_MS = 2_000
 
 export class PullScheduler {

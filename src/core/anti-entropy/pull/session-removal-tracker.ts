@@ -1,12 +1,13 @@
 /**
  * Tracks the items that the responder removes while it serves an anti-entropy session.
  *
- * These removals are not reported until the next pull, because this session might not deliver the
- * replacing write. For example, that write may be newer than the pull's snapshot. The initiator
- * would then apply and propagate a removal without its replacement (R5 atomic-replacement).
+ * A pull delivers only the writes that the responder had when the pull began. If an item is
+ * overwritten after that, the initiator must not learn of the removal, because it would not get the
+ * new value (R5 atomic-replacement). So the responder reports these removals only in the next pull.
  *
- * The tracker also records whose watermarks change during the session. A later message may contain
- * data newer than the snapshot, so it must carry the new watermarks (O6 exact-watermarks).
+ * The tracker also collects the actors whose watermarks advance during the session. Later messages
+ * may show the effects of those actors' new writes, so these messages must carry the new watermarks
+ * (O6 exact-watermarks).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -42,8 +43,9 @@ export class SessionRemovalTracker {
   }
 
   /**
-   * Returns the watermarks that have changed since the last call, as the `exposure` field of the
-   * session's next message.
+   * Builds the `exposure` field of the session's next message. The field tells the initiator which
+   * newer writes the message may expose: it has the watermarks of each actor that has advanced
+   * since the last call.
    */
   takeWatermarkUpdate(watermarks: WriteOrderWatermarks): { exposure?: Exposure } {
     if (!this.isOrdered) return {}

@@ -60,8 +60,9 @@ export function splitEncodedItems({ items, lengths }: ConcatenatedItems): Uint8A
 }
 
 /**
- * Returns undefined if the lists differ in length. A bad item is only counted as rejected
- * (R16 fault-containment).
+ * Decodes a chunk's single-value keys into one `KeyState` each. Returns undefined unless there is
+ * exactly one dot and one checksum per item. A malformed item does not fail the chunk: it yields a
+ * placeholder with `itemsRefused: 1` (R16 fault-containment).
  */
 export function unpackSingleValueKeys(
   wire: PackedKeys,

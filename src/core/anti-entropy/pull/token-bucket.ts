@@ -10,9 +10,10 @@ const DEBT_TIMEOUT_FRACTION = 1 / 3
 
 /**
  * A token bucket of bytes. It holds at most one second's worth, and one message may overdraw it.
- * The debt is capped by `DEBT_TIMEOUT_FRACTION`. Without the cap, a large item could delay the next
- * chunk until the pull times out. If the initiator rejects that item, every retry would start with
- * the same item and time out again (R16 fault-containment).
+ *
+ * The debt is capped, so that a huge item cannot delay the next chunk until the pull times out. If
+ * that item were also malformed, every retry would resend it and time out again, and the items
+ * after it would never arrive (R16 fault-containment).
  */
 export class TokenBucket {
   readonly #bytesPerSecond: number
@@ -38,7 +39,7 @@ export class TokenBucket {
     this.#bytes = Math.max(this.#bytes - bytes, -this.#debtBytesMax)
   }
 
-  /** Monotonic time from which the bucket has tokens. Not in the future unless it is empty. */
+  /** Monotonic time when the bucket has tokens again. If it has tokens now, the time has passed. */
   readyAt(): number {
     if (this.#bytes > 0) return this.#refilledAt
     return this.#refilledAt + Math.ceil((-this.#bytes / this.#bytesPerSecond) * 1000) + 1

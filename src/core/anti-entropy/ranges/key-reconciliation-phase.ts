@@ -105,9 +105,10 @@ export class KeyReconciliationPhase {
    */
   #excludeWritesAfterPull(state: KeyState, peerWatermarks: PeerWatermarks): KeyState[] {
     const predatesPull = (dot: Dot): boolean => this.#peerView.hasSeen(dot) === true
-    // A peer that applied writes out of order may have removed an item before the pull, but
-    // received its replacement only afterwards. Skip such a key, so that the removal is not applied
-    // without the replacement (R5 atomic-replacement).
+    // A peer that applies writes out of order can learn that an item was overwritten before it gets
+    // the new value. If this session's pull came in between, the filter below would keep the
+    // removal but drop the new value. So leave such a key to the next session
+    // (R5 atomic-replacement).
     const isDoubtful =
       !(peerWatermarks.isVerified && peerWatermarks.areAllWritesInOrder) &&
       state.removed.some(predatesPull)
@@ -137,7 +138,8 @@ export class KeyReconciliationPhase {
       })
       this.#progress.mergePeerKeyState(change, state, checks)
     }
-    // Leave unresolved keys to the next session: a retry now would get the same response.
+    // The merge has queued again the keys that it could not resolve. Drop them from the queue and
+    // leave them to the next session, because a retry now would get the same response.
     for (const key of keys) {
       if (unresolved.has(key)) continue
       keys.delete(key)

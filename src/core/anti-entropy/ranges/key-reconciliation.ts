@@ -5,16 +5,17 @@
  * The initiator lists its dots for each key. The responder returns the items that the initiator
  * lacks, and says which of the listed dots are removed. It reports a dot as removed only if its
  * context has the dot and it stores no such item, both read at the same moment
- * (R4 seen-before-removed). It also counts the listed dots that it has yet to pull.
+ * (R4 seen-before-removed).
  *
  * A clone of a running process, or one restored from a snapshot, can issue a dot twice. Of two
  * different items with the same dot, the one with the greater hash wins everywhere
  * (R14 dot-conflict):
  * - If the responder's item wins, the responder sends it, even if it has a different key.
  * - If the initiator's item wins, the responder fetches it in its own next session.
- * - A recently removed item still competes (`recently-removed-cache.ts`). When the initiator's item
- *   arrives, the responder stores the winner. Otherwise a third replica could make the responder
- *   remove its item before every session, and the conflict would never be resolved.
+ * - If the responder has recently removed its item, the removed item is still compared
+ *   (`recently-removed-cache.ts`), and the responder stores the winner. Otherwise the conflict
+ *   might never be resolved: a report from a third replica could remove the item before each
+ *   comparison.
  *
  * A responder that is catching up, or has just restarted, may know that a dot was removed, yet lack
  * the superseding value. Reporting that removal could leave the initiator with no value for the key
@@ -48,8 +49,10 @@ import type { KeyStateFields, LoggedRemoval } from '../key-state.ts'
 const CANDIDATES_MAX = 1024
 
 /**
- * Builds a request for the peer's version of `keys`, and of the keys that `unknownDots` belong to.
- * With `asOfPull`, the peer must not report removals that it made after this session's pull.
+ * Builds a request for the peer's state of `keys`, and of the keys that `unknownDots` belong to.
+ *
+ * `asOfPull` tells the peer to leave out removals that happened after this session's pull. This
+ * replica lacks the writes that caused them, so applying them would break write order.
  */
 export function encodeKeyStateRequest(
   replica: Replica,
@@ -75,17 +78,19 @@ export function encodeKeyStateRequest(
 
 export interface KeyStateResponseOptions {
   /**
-   * Whether an item was removed after this session's pull, so that the response must not report the
-   * removal (O7 search-as-of-pull). Always false unless the request sets `asOfPull`.
+   * Whether the responder removed an item after this session's pull. The response hides such a
+   * removal, because the initiator has not pulled the write that caused it (O7 search-as-of-pull).
+   * Always false unless the request sets `asOfPull`.
    */
   wasRemovedAfterPull(dot: Dot): boolean
   /** Dots whose items the initiator has skipped for lack of memory (R19 skip-when-full). */
   skippedDots: DotsByActor
-  /** Whether this replica is, or may be, still receiving changes from a peer. */
+  /** Whether the responder is, or may be, still receiving changes from one of its peers. */
   isCatchingUp: boolean
   /**
-   * Whether to omit second-hand removals (inferred from another peer's context) from the response,
-   * for keys that have no value on this replica.
+   * Whether to hide a second-hand removal (one known only from another peer's report) if the
+   * responder has no value for the key. The new value may still be on its way, and the initiator
+   * would be left with no value at all.
    */
   mustHideSecondHandRemovals: boolean
   /**
@@ -115,9 +120,8 @@ export function buildKeyStateResponse(
   for (const { key, dots, hashes } of wire.keys) {
     const theirs = decodeDotsWithHashes(dots, hashes, actors)
     if (theirs === undefined) return undefined
-    // An invalid key is skipped, and the other keys of the request are still answered
-    // (R16 fault-containment).
     if (response.isFull) break
+    // Skip an invalid key, but still answer the other keys (R16 fault-containment).
     if (key.length === 0 || key.length > INTERNAL_KEY_BYTES_MAX) response.skipInvalidKey()
     else response.addKey(toBinaryString(key), theirs)
   }

@@ -48,8 +48,9 @@ export class RangeReconciliationPhase {
   #isTruncated = false
 
   /**
-   * @param scope with `isAll`, every item that has not expired at the wall-clock time `clock` is
-   * compared. Otherwise recent writes and items with an expiry are left out.
+   * @param scope selects the items to compare, as of the wall-clock time `scope.clock`. If
+   * `scope.isAll` is true, all unexpired items are compared. Otherwise only items that have no
+   * expiry and are more than five seconds old are compared.
    */
   constructor(
     channel: SessionChannel,

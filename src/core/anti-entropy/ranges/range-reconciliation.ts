@@ -21,11 +21,15 @@ import type { RepairSizes } from '../sizes.ts'
 
 /** The number of subranges into which a differing range is split. */
 export const BRANCHES = 16
-/** A range with more items is split, even if the peer requested a list. */
+/**
+ * The maximum number of items in a list. A larger range is split, even if the peer requested a
+ * list.
+ */
 const LIST_HARD_MAX = 256
 /**
- * Each item list from the peer is compared with a limited number of local items: its share of
- * `sizes.compared`. This is the minimum share, unless `sizes.compared` itself is smaller.
+ * The minimum number of local items that may be compared with each item list from the peer. The
+ * lists in a message share a budget of `sizes.compared` items, so with many lists each share could
+ * otherwise be tiny. A smaller budget lowers this minimum too.
  */
 const COMPARED_WITH_LIST_MIN = 64
 /** The maximum number of ranges in a message. Further ranges wait for a later reconciliation. */
@@ -44,11 +48,12 @@ export type RangeSummary =
 export interface RepairCandidates {
   keys: Set<string>
   dots: Dot[]
-  /** Whether only some of the local items in the listed ranges were compared. */
+  /** Whether some local items were not compared with the peer's, because of a size limit. */
   partial: boolean
   /**
-   * Dots of the responder's items that are removed locally, or whose local content differs.
-   * Only a read-only leaf collects them, to detect that it has diverged (L8 reader-divergence).
+   * The dots of items that the peer stores, but that this replica has removed or stores with other
+   * content (a dot issued twice). Only a read-only leaf collects them, to detect that it has
+   * diverged (L8 reader-divergence).
    */
   unmatched?: Dot[]
 }
@@ -124,14 +129,14 @@ export function respondToRanges(
 }
 
 /**
- * Compares the responder's range summaries with the local items. Returns the ranges to send next,
- * and adds the keys and dots that may differ to `candidates`. A local-only item is skipped unless
- * `mayBeRemoved` returns true: the responder will pull new items by itself.
+ * Compares the responder's range summaries with the local items. Adds the keys and dots that may
+ * differ to `candidates`, and returns the ranges to send next. An item that only this replica
+ * stores becomes a candidate only if `mayBeRemoved` returns true for it.
  *
- * Two limits apply. In a very large range, only one slice of the local items is compared. And the
- * next ranges must fit into one message. `seed` picks the slice and the first range. With a fixed
- * choice, every pass could spend its budget on the same differences that only the responder can
- * repair.
+ * The work is bounded: only one slice of a very large range is compared, and the returned ranges
+ * must fit into one message. `seed` varies which slice and which ranges are chosen. A fixed choice
+ * could get stuck on differences that this session cannot repair, such as items that the responder
+ * has yet to pull.
  */
 export function processRangeResponse(
   replica: Replica,
@@ -192,9 +197,7 @@ function summarizeRangeAsItemList(replica: Replica, { lower, upper }: Range): Ra
   return { lower, upper, listed: true, entries }
 }
 
-/**
- * Picks a pseudo-random slice of `size` items from a range, or the whole range if it has no more.
- */
+/** Picks a pseudo-random slice of at most `size` items. A range that small is returned whole. */
 function pickSubrangeToCompare(replica: Replica, range: Range, size: number, seed: number): Range {
   const low = replica.rank(range.lower)
   const high = replica.rank(range.upper)
@@ -209,8 +212,9 @@ function pickSubrangeToCompare(replica: Replica, range: Range, size: number, see
 }
 
 /**
- * Hashes a seed with MurmurHash3's finaliser. Successive seeds for one peer may have a fixed
- * stride, so a plain modulo could yield the same value every time.
+ * Scrambles a seed with MurmurHash3's finaliser, so that `hash % n` picks a different slice or
+ * range from session to session. Raw seeds can grow in fixed steps, so `seed % n` could pick the
+ * same one forever.
  */
 function hashSeed(seed: number): number {
   let mix = Math.imul(seed ^ (seed >>> 16), 0x85ebca6b)
