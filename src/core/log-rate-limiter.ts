@@ -10,7 +10,10 @@ import { estimateItemBytes } from './map/item.ts'
 import type { MemoryLimiter } from './map/memory-limiter.ts'
 
 const PERIOD_MS = 10 * 60_000
-/** Log lines per period for each message, so that one message cannot crowd out another. */
+/**
+ * How often the same log text may be logged per period. Each text has its own count, so a frequent
+ * one cannot crowd out the others.
+ */
 const LINES_MAX = 10
 
 export class LogRateLimiter {

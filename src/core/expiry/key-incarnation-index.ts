@@ -40,16 +40,21 @@ interface PrimaryIndex {
 /** Running totals for the collection elements of one key incarnation (one lifetime of a key). */
 class ElementStats extends ElementItemCounts {
   /**
-   * The number of element items that expire at the key incarnation's deadline, and not at a time of
-   * their own. The fields below cover the same items.
+   * How many stored items of the collection expire together with the key. An item with its own
+   * expiry time is not counted here, nor in the other fields that this class declares.
    */
   itemCount = 0
   bytes = 0
-  /** The latest deadline among the items. It is stale while `atLatest` is 0. */
+  /**
+   * The greatest deadline among the counted items. If the last item with this deadline is removed
+   * (`atLatest` drops to 0), the value is too high until a rescan.
+   */
   latest = 0
   /** The number of items whose deadline is `latest`. */
   atLatest = 0
-  /** The highest timestamp that any of these items has had, in milliseconds. */
+  /**
+   * The latest write timestamp of any item counted so far, even if since removed. In milliseconds.
+   */
   lastWrittenAt = 0
 }
 
@@ -67,7 +72,10 @@ export class KeyIncarnation {
   bytes = 0
   /** The value of `KeyIncarnationIndex.version` at the last commit that changed this entry. */
   changedInVersion = 0
-  /** Totals for the collection elements; undefined if there are none. */
+  /**
+   * The item counts, memory and latest deadline of the key's collection elements, such as hash
+   * fields. Undefined if there are no elements.
+   */
   subkeys: ElementStats | undefined = undefined
 
   constructor(key: string, id: string) {
@@ -80,7 +88,10 @@ export class KeyIncarnation {
     return expiryRecordSubkey(this.key, this.id)
   }
 
-  /** An alias of `deadline` for `KeyCounts`. */
+  /**
+   * The same as `deadline`. With this property, `KeyCounts` can put this object directly in its
+   * index of expiring keys, and need not allocate an entry.
+   */
   get expiry(): number {
     return this.deadline
   }
@@ -97,7 +108,10 @@ export class KeyIncarnation {
     return this.valueCount + this.records
   }
 
-  /** Summed by `RangeIndex`: the memory, in units of `SIZE_UNIT_BYTES`. */
+  /**
+   * The second of four numbers that `RangeIndex` sums over a range. Here it is `bytes`, in units of
+   * `SIZE_UNIT_BYTES`.
+   */
   get lane1(): number {
     return Math.ceil(this.bytes / SIZE_UNIT_BYTES)
   }
@@ -133,7 +147,10 @@ export class KeyIncarnationIndex {
       compareBinaryStrings(a.id, b.id),
     lanes: true,
   })
-  /** The key incarnations whose values are gone: only items written by EXPIRE or PERSIST remain. */
+  /**
+   * The key incarnations that have no values left, but still have expiry records (the items that
+   * EXPIRE and PERSIST write). Garbage collection deletes those records.
+   */
   readonly #withoutValues = new Set<KeyIncarnation>()
   readonly #withoutValuesSize: GarbageSize = { items: 0, bytes: 0 }
   /**
@@ -180,12 +197,16 @@ export class KeyIncarnationIndex {
     return this.#table.get(key, keyIncarnationIdOf(item))
   }
 
-  /** The key incarnations (lifetimes of a key) in which this key has collection elements. */
+  /**
+   * Lists the incarnations (lifetimes) of a key that have collection elements. There can be
+   * several: for example, an expired hash stays stored until garbage collection, beside its
+   * successor.
+   */
   withSubkeys(key: string): readonly KeyIncarnation[] {
     return this.#table.listWithElements(key)
   }
 
-  /** The name of `withSubkeys` up to 0.4.0, for users of the library. */
+  /** An alias of `listWithElements`, kept for library users. Releases up to 0.4.0 had this name. */
   withCells(key: string): readonly KeyIncarnation[] {
     return this.withSubkeys(key)
   }
@@ -217,7 +238,7 @@ export class KeyIncarnationIndex {
     return undefined
   }
 
-  /** The number of items and the memory that await garbage collection. Takes O(log n). */
+  /** How much awaits garbage collection, in items and in bytes of memory. Takes O(log n). */
   garbageSize(wall: number): GarbageSize {
     const { lanes } = this.#byDeadline.countAndHashRange(undefined, ({ deadline }) =>
       deadline > wall ? 1 : -1,
@@ -350,10 +371,12 @@ export class KeyIncarnationIndex {
   }
 
   /**
-   * The latest deadline among a key incarnation's collection elements. The result is cached. The
-   * elements are rescanned only when no element with the cached deadline is left. That is rare:
-   * deadlines normally differ only after EXPIRE or PERSIST, and then the caller uses the deadline
-   * of that command instead.
+   * The greatest deadline among a key incarnation's collection elements. The result is cached, and
+   * the elements are rescanned only if none with the cached deadline is left.
+   *
+   * A rescan is rare. Each element stores the key's deadline as of its write, so all normally agree
+   * unless EXPIRE or PERSIST ran in between. After those commands this method is not called,
+   * because their deadline overrides those of the elements.
    */
   #latestElementDeadline(incarnation: KeyIncarnation): number {
     const { subkeys, key } = incarnation

@@ -1,8 +1,9 @@
 /**
- * Looks up key incarnations (lifetimes of keys) by key and incarnation id.
+ * What `KeyIncarnationTable` needs to know of a key incarnation (one lifetime of a key).
  *
- * Nearly every key has one incarnation, which costs only one Map entry. A key that repeatedly
- * expires and is recreated while a member is away may have thousands, so no lookup scans them.
+ * The table is optimized for two cases. Nearly every key has a single incarnation, so that case
+ * takes just one Map entry. But a key that keeps expiring and being recreated while a member is
+ * away can have thousands, so lookups must not scan a key's incarnations.
  */
 interface KeyIncarnationEntry {
   readonly key: string
@@ -50,7 +51,7 @@ export class KeyIncarnationTable<T extends KeyIncarnationEntry> {
     return found?.subkeys === undefined ? NONE : [found]
   }
 
-  /** Adds a key incarnation. No collection elements may have been counted in it yet. */
+  /** Adds a new key incarnation. Precondition: `entry.subkeys` is still undefined. */
   add(entry: T): void {
     this.#size++
     const found = this.#byKey.get(entry.key)

@@ -6,8 +6,9 @@
  * Each value stores its incarnation and the deadline that its writer knew. EXPIRE and PERSIST write
  * an expiry record, which overrides these deadlines (E2 expiry-record, E3 latest-deadline).
  *
- * A string without a TTL stores no incarnation id: its own dot is the id. Data format 1 has no
- * incarnation ids at all, so its other items are in incarnation zero (E14 incarnation-zero).
+ * Some items store no incarnation id:
+ * - A string without a TTL, in either data format. Its own dot serves as the id.
+ * - Any other item in data format 1. It belongs to incarnation zero (E14 incarnation-zero).
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -36,9 +37,11 @@ export function keyIncarnationIdOf(item: Item): string {
 }
 
 /**
- * Whether an item's expiry follows the TTL of its key incarnation (one lifetime of a key). The
- * exceptions store no incarnation id, and have an expiry time of their own: items with a fixed TTL
- * or a TTL in data format 1, and tombstones of counter resets.
+ * Whether an item expires together with its key incarnation (one lifetime of a key). False for an
+ * item that has its own expiry time instead:
+ * - a string with a fixed TTL;
+ * - an item with a TTL in data format 1;
+ * - the tombstone of a counter reset.
  */
 export function expiresWithKeyIncarnation({ incarnation, expiry }: Item): boolean {
   return incarnation !== undefined || expiry === 0
@@ -77,14 +80,15 @@ export function expiryRecordSubkey(key: string, incarnation: string): string {
   return lastRecordSubkey.name
 }
 
-/** The latest deadline of some items (E3 latest-deadline). */
+/** The deadline furthest in the future among `items`; 0 if there are none (E3 latest-deadline). */
 export function latestDeadline(items: readonly Item[]): number {
   return items.reduce((latest, item) => Math.max(latest, item.deadline()), 0)
 }
 
 /**
- * The number of items in the collection elements of one key incarnation (one lifetime of a key).
- * With these counts, a read can usually tell without a scan whether a collection is empty.
+ * Counts the items that store a collection's elements, such as hash fields, in one key incarnation
+ * (one lifetime of a key). An element with concurrent values has several items. With these counts,
+ * a read can usually tell without a scan whether the collection is empty.
  */
 export class ElementItemCounts {
   /** The number of items in data format 2, by collection type. Tombstones are not counted. */
@@ -126,7 +130,7 @@ export class ElementItemCounts {
   }
 }
 
-/** How uncommitted writes change the element item counts of one key incarnation. */
+/** What uncommitted writes add to each count of `ElementItemCounts`; negative for removals. */
 export class ElementCountChange extends ElementItemCounts {
   /** The latest deadline among the added items. */
   deadline = 0

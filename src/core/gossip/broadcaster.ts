@@ -18,13 +18,13 @@ export interface BroadcasterHost {
   settings: CoreSettings
   now(): Now
   /**
-   * Whether gossip may be sent now. Sending needs a linked peer that may receive gossip, and a
-   * final choice of data format.
+   * Whether gossip may be sent now. False if no linked peer may receive gossip. Also false while
+   * this daemon may still undo its upgrade to data format 2, because sent items would prevent that.
    */
   mayPublish(): boolean
   /**
-   * The limit that the map's configured size puts on buffered gossip, in bytes. Infinity for the
-   * default map, which has no configured size.
+   * The most bytes of received gossip that may wait for a commit. A named map derives this limit
+   * from its memory quota. The default map returns Infinity.
    */
   mapBufferBytesMax(): number
   otherMemberCount(): number
@@ -108,9 +108,9 @@ export class GossipBroadcaster {
 }
 
 /**
- * Each delta's dot, and the dots that the delta supersedes. A pull omits recent writes, because
- * gossip is still delivering them. The pull must omit the superseded dots too, or a replica would
- * see a removal before its replacement (R5 atomic-replacement).
+ * Lists the dots that pulls must omit while gossip is still delivering these deltas: each delta's
+ * own dot, and the dots that it supersedes. If a pull omitted only the new dot, the puller would
+ * remove the old value before the new value arrives (R5 atomic-replacement).
  */
 function dotsCoveredByDeltas(deltas: readonly Delta[]): Dot[] {
   // The deltas' own dots are consecutive. List them together, so that `RecentDots` stores them as

@@ -101,8 +101,10 @@ export function decodeGossip(bytes: Uint8Array, hash: Hash): Delta[] | undefined
 }
 
 /**
- * Decodes a delta's ordering data: the counter range of its atomic write and, after a restart, the
- * writer's previous dot. Returns false if either is malformed.
+ * Decodes the fields that let receivers apply writes in order. Returns false if one is malformed.
+ * - `write`: the range of dot counters of the atomic write that contains the delta.
+ * - `follows`: the writer's last dot before its restart. Only the first delta after a restart needs
+ *   it, because the writer then has a new actor id, whose counters start again.
  */
 function decodeWriteOrderFields(
   delta: Delta,

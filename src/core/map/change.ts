@@ -45,7 +45,10 @@ export class Change {
   readonly subkeys: SubkeyChanges
   readonly watermarks: PendingWatermarks
   readonly tentative: TentativeRemovalLogUpdate
-  /** Dots of removed items to delete from the causal context, so that peers resend those items. */
+  /**
+   * Dots to delete from the causal context, to undo purges that came too early. Peers then send the
+   * purged items again.
+   */
   #dotsToForget: Map<ActorId, Intervals> | undefined
   readonly #addedByKey = new Map<string, Item[]>()
   readonly #addedByDot = new Map<ActorId, Map<number, Item>>()
@@ -96,7 +99,10 @@ export class Change {
     return this.#hasFormat2 ? 2 : this.replica.format
   }
 
-  /** Forces a commit even if the map is unchanged, which persists the metadata record. */
+  /**
+   * Makes the commit write to the store even if no item or dot has changed. Use it to persist other
+   * state, such as the replica's metadata or watermarks.
+   */
   forceCommit(): void {
     this.#isCommitForced = true
   }
@@ -199,8 +205,8 @@ export class Change {
       Array.from(this.#seen, ([actor, seen]) => [actor, intervals.union(context.get(actor), seen)]),
     )
     if (this.#dotsToForget === undefined) return after
-    // The dot of a stored item must stay in the causal context. A dot conflict can store an item
-    // under a dot that is queued to be forgotten (R14 dot-conflict).
+    // Do not forget the dot of a stored item: the causal context must contain it. A removed dot can
+    // have an item again if two items shared the dot, and the winner was stored (R14 dot-conflict).
     const items = [...this.replica.heldOf(this.#dotsToForget), ...this.added]
     const storedDots = groupRangesByActor(
       items.filter((item) => !this.removed.has(item)).map(dotToRange),
@@ -348,9 +354,10 @@ export class Change {
   }
 
   /**
-   * Inserts the winner of a dot conflict, although the causal context marks the dot as removed.
-   * This replica had removed one item with that dot before a different one arrived. Either item can
-   * be the winner (R14 dot-conflict).
+   * Stores an item although its dot counts as removed. This resolves a dot conflict: this replica
+   * removed an item, and then received a different item with the same dot. The removal may be an
+   * effect of the conflict, so the winner is stored even if it is the removed item
+   * (R14 dot-conflict).
    */
   insertDotConflictWinner(item: Item): void {
     invariant(
@@ -412,8 +419,9 @@ export class Change {
    * only item of the key. Such an overwrite can reuse the old item's slot in the key index.
    */
   #findOverwritingItem(removed: Item): Item | undefined {
-    // After a dot conflict, do not replace in place. The new item may share its dot with another
-    // key's item that is not yet removed, and the dot index cannot store both.
+    // An overwrite inserts its new item early, before the change's other removals are applied.
+    // After a dot conflict, one of those pending removals may have the new item's dot, and the dot
+    // index cannot hold a dot twice. So take the slow path: remove everything first, then insert.
     if (this.#hasDotConflict) return undefined
     const added = this.#addedByKey.get(removed.key)
     if (added?.length !== 1 || !isStringValue(removed) || !this.replica.isAlone(removed))
@@ -431,9 +439,9 @@ export class Change {
   }
 
   /**
-   * This change's puts and deletes, in write order. A removal that anti-entropy only inferred has
-   * no dot, and is omitted. The result is cached, so read it only after the last operation on the
-   * change, and before `apply`.
+   * The puts and deletes of this commit, in write order. If an item was removed without a known
+   * delete, as anti-entropy can do, that removal is not listed. The result is cached, so read it
+   * only once this `Change` is complete, and before `apply`.
    */
   get mutations(): readonly KeyMutation[] {
     return (this.#mutations ??= sortInWriteOrder(
@@ -443,10 +451,11 @@ export class Change {
   }
 
   /**
-   * The keys whose visible value may have changed, in write order. A removal that anti-entropy only
-   * inferred has no place in that order, so its key comes last. The removal of an item that had
-   * expired by `expiredUntil` is ignored, because watchers were already notified. Call this before
-   * `apply`.
+   * The keys to report to watchers, in write order. Call this before `apply`.
+   *
+   * If an item was removed without a known delete, its place in that order is unknown, so its key
+   * comes last. Watchers already know of expiries up to the time `expiriesNotifiedUntil`, so
+   * removing an item that had expired by then is not reported.
    */
   keysChanged(expiredUntil = -Infinity): Set<string> {
     const gone = new Set<string>()

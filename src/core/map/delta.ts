@@ -64,9 +64,9 @@ export function applyDeltas(
 /**
  * Merges a delta received by gossip. The merge is commutative and idempotent.
  *
- * Returns how much to add to the count of missed writes. A write is missed if its dot is seen but
- * its delta was never applied. Each unseen dot that this delta supersedes adds 1. If this delta is
- * itself a missed write, it subtracts 1.
+ * Returns the change in the number of missed writes: those known only because a later write
+ * superseded them. Each superseded dot that is new to this replica adds 1. If this delta is the
+ * late arrival of a write that was counted that way, it subtracts 1.
  *
  * A missed write may have removed an item that is still stored here. So the count tells the
  * mass-removal guard how many removals to expect (R13 removal-guard).
@@ -85,8 +85,9 @@ export function applyDelta(change: Change, delta: Delta): number {
     if (item === undefined) change.markSeen(dot.actor, dot.counter)
     else change.add(item)
   }
-  // Apply the removals even if the delta's dot was already seen: a dot can enter the context
-  // without the removals of its mutation.
+  // Apply the removals even if this delta's dot was already seen. For example, a later delta that
+  // supersedes this one may have arrived first, which marked the dot as seen but applied nothing
+  // else of this delta.
   for (const superseded of delta.supersedes) {
     const stored = change.findItemByDot(superseded.actor, superseded.counter)
     if (stored !== undefined) {
@@ -101,8 +102,8 @@ export function applyDelta(change: Change, delta: Delta): number {
 }
 
 /**
- * Whether a delta's item fits the memory limit. If not, the whole delta is ignored: the superseded
- * items stay until anti-entropy fetches the item and its removals together (R5 atomic-replacement).
+ * Whether a delta's item fits the memory limit. If not, the whole delta is ignored, so the items
+ * that it supersedes stay. Anti-entropy later replaces them in one step (R5 atomic-replacement).
  */
 function hasMemoryForDelta(change: Change, item: Item, supersedes: readonly Dot[]): boolean {
   if (change.covers(item.actor, item.counter)) return true

@@ -18,19 +18,19 @@ import type { CommitWork } from '../work.ts'
 /** Maximum items per purge pass. A pass blocks the event loop for a few milliseconds. */
 const ITEMS_PER_PASS = 250
 /**
- * Pause after a full purge pass, in milliseconds. Purging must keep up with the maximum write rate,
- * so the pause is short: more than 20,000 items can still be purged per second.
+ * The pause before the next purge pass if a pass reached `ITEMS_PER_PASS`, in milliseconds. It is
+ * short, so that purging keeps up with the maximum write rate: over 20,000 items per second.
  */
 const PAUSE_MS = 5
-/** The start of the index of items by expiry time. */
+/** The position before all items that have an expiry: partition 1 of the index, at time 0. */
 const EXPIRY_INDEX_START = rangeBoundAtTime(1, 0)
 /**
- * The grace period before an item with a fixed TTL is purged (E18 fixed-ttl). Digests include an
- * expired item until the next full minute. An earlier purge would make the replicas' digests
- * differ.
+ * Caps the setting `expiry.grace` for items with a fixed TTL, so that they are purged sooner
+ * (E18 fixed-ttl). It cannot be shorter: digests round the clock down to the minute, so they cover
+ * an item for up to 60 s after its expiry. Purging within that time would make digests differ.
  */
 const FIXED_TTL_GRACE_MS = 60_000
-/** Maximum number of expired items that are examined for watchers at a time. */
+/** The most expired items that one call of `collectExpiredKeysBetween` scans. */
 const EXPIRIES_PER_CALL = 10_000
 
 interface ExpiryPurgerHost {
@@ -47,8 +47,9 @@ interface ExpiryPurgerHost {
   mustKeepItem(item: Item): boolean
   onKeysChanged(keys: Set<string>): void
   /**
-   * Whether purges must be logged so that they can be revoked, because no peer has confirmed the
-   * local clock (E19 tentative-removal).
+   * Whether purges must be logged, so that they can be undone. True while no peer has confirmed the
+   * local clock: a clock that runs ahead purges items too early, and they must then be fetched from
+   * peers again (E19 tentative-removal).
    */
   arePurgesTentative(): boolean
   /** The wall-clock time against which expiries are compared. */
@@ -59,7 +60,10 @@ export class ExpiryPurger {
   readonly #host: ExpiryPurgerHost
   readonly #replica: Replica
   readonly #settings: CoreSettings['expiry']
-  /** A position in expiry order. Watchers have been notified of exactly the expiries before it. */
+  /**
+   * A cursor into the items, sorted by expiry time. Watchers have been told that the items before
+   * the cursor have expired, but not yet the items after it.
+   */
   #notifiedBefore: RangeBound
   #nextPurgeAt: number
   /**
@@ -86,8 +90,9 @@ export class ExpiryPurger {
   /** Monotonic time when the next item expires or the next purge is due. */
   nextWakeupAt(now: Now): number {
     if (this.#hasClockGoneBack(now)) return now.mono
-    // No item can expire. A named map (`hasHardLimits`) then sets no timer, because a daemon may
-    // have a thousand such maps.
+    // If no stored item has an expiry, there is nothing to wake up for. One idle timer is harmless
+    // for the default map. But a daemon may have a thousand named maps (`hasHardLimits`), so those
+    // set none.
     if (!this.#replica.expires)
       return this.#replica.memory.hasHardLimits ? Infinity : this.#nextPurgeAt
     const [next] = this.#replica.fromBound(this.#notifiedBefore)
@@ -108,7 +113,8 @@ export class ExpiryPurger {
   afterEvents(now: Now): void {
     const host = this.#host
     const until = indexPositionAfterExpired(now.wall)
-    // Skip the scan within the same millisecond: this method runs on every event.
+    // Notify watchers of newly expired items. This runs on every event, so skip the scan if no item
+    // has an expiry, or if the cursor is already at the current millisecond (`until`).
     if (!this.#replica.expires) this.#notifiedBefore = until
     else if (compareBounds(this.#notifiedBefore, until) !== 0) {
       const { keys, before } = collectExpiredKeysBetween(this.#replica, this.#notifiedBefore, until)
@@ -151,8 +157,9 @@ export class ExpiryPurger {
   }
 
   /**
-   * Whether the purge can be postponed. A daemon may serve a thousand maps to leaf devices. To save
-   * commits, such a map is purged less often while it is under half full (N5 leaf-pacing).
+   * Whether to skip this purge, to save commits. A map with leaf daemons is purged only at a longer
+   * interval while it is under half full, because one daemon may serve a thousand maps to leaves
+   * (N5 leaf-pacing).
    */
   #mayDeferPurge(mono: number): boolean {
     const { bytes, memory } = this.#replica

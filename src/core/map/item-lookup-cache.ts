@@ -49,8 +49,8 @@ export class ItemLookupCache {
   }
 
   /**
-   * The slot in which the key's item is, if it is cached. On a miss, returns the key's second slot,
-   * so the caller must check the slot's content.
+   * Each key has two candidate slots. Returns the first if it holds the key's item, and otherwise
+   * the second. The caller must check whether the returned slot holds the key.
    */
   #slotOf(key: string): number {
     const slot = this.#firstSlot(key)

@@ -23,7 +23,10 @@ export function lengthWithoutDbPrefix(internalKey: string): number {
     : internalKey.length
 }
 
-/** Whether an internal key is too long for data format 1, which counts the database prefix. */
+/**
+ * Whether an internal key is too long for data format 1. In that format, the prefix for the Redis
+ * database counts toward the length limit.
+ */
 export function isKeyTooLongForDataFormat1(internalKey: string): boolean {
   return internalKey.length > KEY_BYTES_MAX
 }

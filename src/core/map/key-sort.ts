@@ -8,12 +8,16 @@ interface Keyed {
   readonly key: string
 }
 
-/** Characters per radix digit. Each has 257 values: a byte, or the end of the key. */
+/**
+ * How many characters of a key form one radix digit. A character has 257 possible values: 256
+ * bytes, and "end of key".
+ */
 const DIGIT_CHARACTERS = 3
 const CHARACTER_VALUES = 257
 /**
- * Each item is sorted as the number `digit * INDEX_RANGE + input index`, which fits in the 53 bits
- * of a double.
+ * An upper bound on an item's index in the input array. The sort packs each item into one double,
+ * `radixDigit * INDEX_RANGE + index`, which fits in 53 bits. A plain numeric sort then orders the
+ * items by digit, and the index leads back to the item.
  */
 const INDEX_RANGE = 2 ** 28
 /**

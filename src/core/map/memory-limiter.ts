@@ -5,19 +5,18 @@
  * which the map may grow. Between measurements the core accounts by item sizes, so admission is a
  * local decision, and deterministic in tests.
  *
- * There are two limits. Above the lower one, local writes that grow the map are rejected. Deletes
- * still work, and so do overwrites that are no larger. Writes from peers were already acknowledged
- * elsewhere, so they are accepted up to the higher limit.
+ * There are two limits. Above the lower one, local writes that grow the map are rejected. Writes
+ * from peers were already acknowledged elsewhere, so they are accepted up to the higher limit.
  *
  * Above the higher limit, a peer's item that grows the map is skipped, and its dot is not added to
  * the causal context. So the items that it supersedes stay (R5 atomic-replacement), nothing looks
- * removed, and anti-entropy fetches the item when there is room (R19 skip-when-full). Removals are
- * always accepted.
+ * removed, and anti-entropy fetches the item when there is room (R19 skip-when-full).
  *
- * Overwrites and some internal items, such as TTL changes, bypass these limits. A leaf (an
- * untrusted daemon) could abuse that in the named maps that it may write. So a named map also has
- * hard limits, without exceptions. Above twice the higher limit, the map accepts no item at all.
- * Its buffers are bounded in proportion to its size (N4 map-isolation).
+ * A full map still accepts removals, overwrites that do not grow it, and some internal items, such
+ * as a peer's TTL changes. Leaf daemons are not trusted, and one with write access to a named map
+ * could abuse these exemptions. So a named map also has hard limits, with no exemptions. Above
+ * twice the higher limit, it accepts no item at all. Its buffers are bounded in proportion to its
+ * size (N4 map-isolation).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -43,7 +42,7 @@ export type MemoryCheck = (bytesToCome?: number) => void
 export const LOAD_STEP_ITEMS = 1024
 const OLD_VALUE_BYTES = { least: 2 ** 20, most: 2 ** 26 }
 
-/** A pending change. `bytes` is the size of the map after it. */
+/** The part of an uncommitted `Change` needed here: `bytes`, the whole map's size after it. */
 interface PendingChangeSize {
   readonly bytes: number
 }
@@ -61,7 +60,7 @@ const LOG_SHARE = 1 / 16
 const LISTED_MEMBERS_MAX = 5
 /**
  * Items that were skipped for lack of memory are fetched again once the map's size limit has grown
- * by this factor. The limit follows measurements of free memory, whose noise is smaller.
+ * by this factor. The limit fluctuates with measured free memory, so a smaller rise may be noise.
  */
 const RETRY_GROWTH_FACTOR = 1.25
 /**
@@ -79,13 +78,17 @@ export class MemoryLimiter {
   readonly requests = new RequestMemoryBudget()
   #limits: MapSizeLimits = { writes: Infinity, peers: Infinity }
   readonly skipped = new SkippedItems()
-  /** Monotonic time of the latest pull that was allowed to resend skipped items. */
+  /**
+   * Monotonic time of the latest pull in which the peer could send the skipped items again.
+   * `mayPull` rate-limits such pulls.
+   */
   #pulledAt = -Infinity
-  /** The size limit for writes from peers at the time when an item was last skipped. */
+  /** The value of `#limits.peers` when an item was last skipped for lack of memory. */
   #limitAtLastSkip = Infinity
   /**
-   * Whether the map's size, its buffers and the siblings of a key have limits from which nothing is
-   * exempt. True for every map but `default`, because untrusted daemons may write those maps.
+   * Whether hard limits apply to the map's size, its buffers and the number of siblings per key.
+   * Unlike the normal memory limit, they also stop overwrites and TTL changes. True for every map
+   * but `default`, because untrusted daemons may write those maps.
    */
   hasHardLimits = false
   /** The number of local writes rejected for lack of memory since startup. */
@@ -112,8 +115,8 @@ export class MemoryLimiter {
   }
 
   /**
-   * The memory limit for old values that watches retain. Snapshot reads have a separate limit of
-   * the same size.
+   * The memory limit for values that are buffered for a watcher until it reads them. Snapshot reads
+   * have a separate limit of the same size, for values that were overwritten since the snapshot.
    */
   get oldValueBytesMax(): number {
     return Math.min(Math.max(this.logBytesMax, OLD_VALUE_BYTES.least), OLD_VALUE_BYTES.most)
@@ -180,11 +183,13 @@ export class MemoryLimiter {
   }
 
   /**
-   * Returns whether a peer's item fits the memory limit. If not, records the item as skipped.
+   * Returns whether a peer's item fits the memory limit. If not, records the item as skipped, with
+   * an estimate of the free memory that a retry needs.
    *
-   * `superseded` returns the local items that the new item replaces. Their memory counts as free.
-   * `maybeSuperseded` returns the local items that it may replace. They only serve to estimate how
-   * much memory a retry needs.
+   * @param superseded returns the local items that `item` certainly replaces; their memory counts
+   * as free
+   * @param maybeSuperseded returns the local items that `item` may replace; too uncertain to admit
+   * `item`, so used only for the estimate
    */
   admitOrSkipItem(
     change: PendingChangeSize,

@@ -67,7 +67,7 @@ class Node<T> extends Aggregate {
    * on are unused.
    */
   slots: T[]
-  /** Undefined in a leaf. */
+  /** The child nodes. Undefined at the bottom level of the tree. */
   children: Node<T>[] | undefined
   length: number
   /** The next leaf, for iteration. */
@@ -370,8 +370,9 @@ export class RangeIndex<T> implements Iterable<T> {
   }
 
   /**
-   * The slot of a leaf that equals `probe`; negative if none does. It tries identity first, because
-   * a binary search dereferences items and causes cache misses.
+   * Returns the index of the item in `leaf` that equals `probe`; negative if there is none. Looks
+   * for the same object (`===`) first, because a binary search reads the items and causes cache
+   * misses.
    */
   #findSlot(leaf: Node<T>, probe: T): number {
     const same = leaf.slots.indexOf(probe)

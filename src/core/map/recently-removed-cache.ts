@@ -61,10 +61,12 @@ export class RecentlyRemovedCache {
 }
 
 /**
- * Resolves a conflict between a removed item and a peer's different item with the same dot. The
- * greater hash wins, as between stored items. All replicas must pick the same winner, or they could
- * swap the two items forever. Exception: if the removed item has an expiry, it loses, because
- * restoring it would not last.
+ * Picks the winner if a peer's item has the same dot as a different item that this replica removed.
+ * The removal may be an effect of that conflict, so a removed item that wins is restored.
+ *
+ * A removed item with an expiry always loses, because it would only be purged again. Otherwise the
+ * greater hash wins, as between stored items. The rule must be the same on all replicas, or they
+ * could swap the two items forever.
  */
 export function removedItemWinsDotConflict(removedItem: Item, otherHashPrefix: string): boolean {
   return removedItem.expiry === 0 && hashPrefix(removedItem) > otherHashPrefix

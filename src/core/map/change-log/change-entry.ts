@@ -1,20 +1,23 @@
 /**
- * Encoding of a change log entry, which describes one commit. An entry is a binary string: the
- * map's state ids (hashes) before and after the commit, followed by length-prefixed fields. An
- * empty field ends a section. The sections are:
+ * Encoding of a change log entry, which describes one commit. An entry is a binary string. It
+ * begins with the map's state ids (hashes) before and after the commit. Length-prefixed fields
+ * follow.
+ *
+ * The first field lists the dots that the commit superseded (`order/superseded-log.ts`). It is
+ * encoded like the added dots of an actor whose id is all zeros. Releases up to 0.3.0 find no items
+ * for that actor, and so ignore the field.
+ *
+ * The remaining fields form sections, separated by an empty field:
  *
  * 1. the added dots, one field per actor;
- * 2. the keys that lost values and gained none;
+ * 2. the deleted keys: those that lost values and gained none;
  * 3. the new dots of items that were rewritten without a visible change (no-op rewrites);
  * 4. the old dots of those items;
- * 5. only if a delete preceded an added item: for each key, the number of added dots before it.
+ * 5. for each key of section 2, how many items the commit had added before that delete. Deletes
+ *    after the last added item are omitted.
  *
- * Dots and keys are each in write order, and section 5 interleaves them. Releases up to 0.4.0
- * ignore that section.
- *
- * The very first field lists the dots that the commit superseded (`order/superseded-log.ts`). For
- * compatibility it is encoded like the added dots of an actor whose id is all zeros: releases up to
- * 0.3.0 find no items for that actor, and so ignore the field.
+ * Sections 1 and 2 are each in write order. Section 5 lets a reader merge the two into one
+ * sequence. Releases up to 0.4.0 ignore it.
  */
 import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
 import { groupRangesByActor } from '../../dots/codec.ts'
@@ -108,9 +111,10 @@ function listChangesInWriteOrder(change: LoggedChange): {
 }
 
 /**
- * How many items a commit added before the delete at index `deleteIndex`. `encodedCounts` is the
- * last section of the commit's log entry. That section omits the deletes that came after all added
- * items; for those the result is Infinity.
+ * Tells where a delete falls among a commit's added items: returns how many were added before it.
+ * `deleteIndex` is an index into the log entry's deleted keys, and `encodedCounts` is the entry's
+ * last section. A delete after all added items has no stored count, and returns Infinity to sort
+ * last.
  */
 export function countAddsBeforeDelete(encodedCounts: string, deleteIndex: number): number {
   const at = deleteIndex * LENGTH_BYTES

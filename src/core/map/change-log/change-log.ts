@@ -2,21 +2,20 @@
  * The change log: the keys that recent commits changed, so that a watcher can resume after a
  * reconnect.
  *
- * A state of the map is identified by its state id: the hash in the metadata record
- * (`record-layout.ts`), which every batch writes. Each entry is written in the batch that it
- * describes, and holds the state ids before and after that batch. A watcher resumes from its last
- * state id only if a chain of entries links that id to the current state. So a watcher never misses
- * changes silently when the history has diverged: an older copy of the store, a restored backup, or
- * commits by a release without this log.
+ * Each state of the map has a state id: the hash in the metadata record (`record-layout.ts`). A log
+ * entry is written atomically with its commit, and holds the state ids before and after that
+ * commit. A watcher can resume only if a chain of entries leads from its last state id to the
+ * current one. The chain breaks if the store was replaced by an older copy or a backup, or was
+ * written by a release without this log. So a watcher never misses changes silently.
  *
  * Added items are logged as dots. If the replica still stores the item, the dot resolves to its
  * key. Otherwise a later commit removed the item, and that commit has its own entry. Only keys that
  * lost values and gained none are logged by name.
  *
- * A no-op rewrite gives an item a new dot without a visible change
- * (`data-types/write/no-op-rewrites.ts`). Watchers are not notified of the rewrite. But a watcher
- * may have missed the original write, whose dot no longer resolves to a key. So the rewrite's entry
- * lists both the old and the new dots.
+ * Compaction or a TTL change may store an unchanged value again under a new dot. Watchers are not
+ * notified of such a no-op rewrite (`data-types/write/no-op-rewrites.ts`). But a watcher may have
+ * missed the original write, whose dot now resolves to no key. So the rewrite's entry lists the old
+ * and the new dots: the old dot leads to the new one, which resolves to the key.
  *
  * On disk the entries form a ring buffer of numbered records. Release 0.1.0 treats an unknown
  * record type as corruption. So the entries reuse the record type of `second-hand-removals.ts`,
@@ -69,9 +68,12 @@ export class ChangeLog {
   #entries: string[] = []
   #evictedCount = 0
   #bytes = 0
-  /** The old and new dots of each no-op rewrite in the log, oldest first. */
+  /**
+   * The logged commits that stored unchanged values again under new dots, as compaction or a TTL
+   * change does. Oldest first.
+   */
   #rewrites: NoOpRewrite[] = []
-  /** An index of `#rewrites` by old dot. Built when a watcher resumes; dropped on any change. */
+  /** Finds `#rewrites` by old dot. Built when a watcher resumes; reset when `#rewrites` changes. */
   #rewriteIndex: NoOpRewriteIndex | undefined
   #stateId = ''
   /** The ring buffer slot of the next entry. */
@@ -102,8 +104,9 @@ export class ChangeLog {
   }
 
   /**
-   * Starts the log at the map state with the hash `stateId`. Each entry names the states before and
-   * after its commit. Only the unbroken chain of loaded entries that ends at `stateId` is kept.
+   * Initializes the log from the loaded entries. `stateId` identifies the map's current state. Each
+   * entry names the states before and after its commit, so the method walks backwards from
+   * `stateId`. It keeps the entries up to the first break in that chain, and discards the rest.
    */
   startAtState(stateId: string): void {
     if (stateId === this.#stateId) return
@@ -127,7 +130,10 @@ export class ChangeLog {
     this.#stateId = stateId
   }
 
-  /** Adds a commit's log entry to its write batch. `newStateId` is the map's hash afterwards. */
+  /**
+   * Adds a commit's log entry to its write batch. `newStateId` is the id of the map's state after
+   * the commit.
+   */
   addEntryToBatch(batch: RawBatch, change: LoggedChange, newStateId: string): void {
     this.#pendingEntry =
       newStateId === this.#stateId
@@ -221,9 +227,10 @@ export class ChangeLog {
   }
 
   /**
-   * Yields the keys that a logged commit changed. The entry names added items by dot. If a no-op
-   * rewrite has replaced such a dot, the key is found through the new dot. Rewrites in `visited`
-   * are skipped.
+   * Yields the keys that one logged commit changed. The log names added items by dot, so their keys
+   * are looked up in `storedItems`. An item may have moved to a new dot since, for example by
+   * compaction, and is then found through `#rewrites`. `visited` holds the rewrites already
+   * handled.
    */
   *#keysChangedBy(
     entry: string,
@@ -239,8 +246,9 @@ export class ChangeLog {
     }
     yield* deletedKeys.slice(next)
     if (this.#rewrites.length === 0) return
-    // A later no-op rewrite may have given an added item a new dot. The logged dot then resolves to
-    // no key, so look up the new dot. This may also yield other keys of the same rewrite.
+    // Compaction or a TTL change may since have moved an added item to a new dot, so the loop above
+    // missed its key. Yield the keys of all items that were moved in the same commit: extra keys
+    // are harmless.
     this.#rewriteIndex ??= new NoOpRewriteIndex(this.#rewrites)
     for (const { newDots } of this.#rewriteIndex.followRewriteChains(dots, visited)) {
       for (const { key } of resolveDotsToKeys(newDots, storedItems)) yield key
@@ -261,8 +269,8 @@ export class ChangeLog {
 }
 
 /**
- * Whether a store record of type `h` is a change log entry, or auxiliary data in the same layout,
- * such as the watermarks. The other records of that type are second-hand removals
+ * Tells apart the two uses of store records of type `h`. True for the change log's layout, which
+ * auxiliary data such as the watermarks also uses. False for second-hand removals
  * (`second-hand-removals.ts`).
  */
 export function isChangeLogRecord({ key }: RawRecord): boolean {
@@ -270,9 +278,10 @@ export function isChangeLogRecord({ key }: RawRecord): boolean {
 }
 
 /**
- * Encodes auxiliary data, such as the watermarks, as a store record. The record looks like a change
- * log entry, because older releases ignore those entries. `recordNumber` must lie outside the log's
- * ring buffer.
+ * Encodes auxiliary data, such as the watermarks, as a store record. To allow downgrades, the
+ * record is disguised as a change log entry. An older release skips an entry that it cannot use,
+ * but would treat a new record type as corruption. `recordNumber` must lie outside the log's ring
+ * buffer.
  */
 export function encodeAuxiliaryRecord(recordNumber: number, bytes: Uint8Array): RawRecord {
   return encodeBase64Record(recordNumber, toBinaryString(bytes))
@@ -330,7 +339,10 @@ function encodeNumberedKey(recordNumber: number): Uint8Array {
   return key
 }
 
-/** Undefined if the value is not base64, because an older release has modified the record. */
+/**
+ * Decodes the value of a change log record; undefined if it is not valid base64. That can happen
+ * after a downgrade: release 0.1.0 takes these records for another type, and may re-encode them.
+ */
 function decodeBase64(bytes: Uint8Array): string | undefined {
   try {
     return atob(toBinaryString(bytes))

@@ -16,7 +16,8 @@ export interface WatchPosition {
 }
 
 /**
- * Finds the keys whose TTL ended in a time range. The returned `until` is where the scan stopped.
+ * A source of the keys whose TTL ended in a time range. To limit its work, a call may cover only
+ * the start of the range. The `until` in its result says up to which time `keys` is complete.
  */
 interface KeyDeadlines {
   keysExpiredBetween(from: number, until: number): { keys: ReadonlySet<string>; until: number }

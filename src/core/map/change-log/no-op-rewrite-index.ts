@@ -20,14 +20,14 @@ export interface NoOpRewrite {
 interface ReplacedRange extends Range {
   rewrite: NoOpRewrite
   /**
-   * The maximum `to` of this and all earlier ranges. Ranges can overlap, though rarely: a replaced
-   * item can reappear and be replaced again.
+   * The maximum `to` of this and all earlier ranges. It tells a backward scan when to stop. `to`
+   * alone is not enough, because ranges overlap in the rare case that a dot was rewritten twice.
    */
   runningMaxTo: number
 }
 
 export class NoOpRewriteIndex {
-  /** For each actor, the counter ranges that rewrites replaced, sorted by first counter. */
+  /** The old dots of all indexed rewrites: per actor, ranges of dot counters sorted by `from`. */
   readonly #replacedByActor = new Map<ActorId, ReplacedRange[]>()
 
   constructor(rewrites: readonly NoOpRewrite[]) {
@@ -48,8 +48,9 @@ export class NoOpRewriteIndex {
   }
 
   /**
-   * Yields the rewrites that replaced any of these dots, then the rewrites of their new dots, and
-   * so on. Skips the rewrites in `visited`, and adds each yielded rewrite to that set.
+   * Finds where the items with these dots have moved. A rewrite stores an unchanged item under a
+   * new dot, and can happen repeatedly. If dot A became B, and B became C, then A yields both
+   * rewrites. Skips the rewrites in `visited`, and adds each yielded rewrite to that set.
    */
   *followRewriteChains(dots: DotsByActor, visited: Set<NoOpRewrite>): Generator<NoOpRewrite> {
     const queue = [dots]

@@ -36,17 +36,17 @@ import type { MemoryCheck } from '../memory-limiter.ts'
 
 /** Maximum number of faults to describe. Further ones are only counted. */
 const FAULTS_DESCRIBED_MAX = 16
-/** Memory per item of the replica's three sorted indexes, beyond the list of loaded items. */
+/** The memory that indexing one loaded item adds, over all three sorted indexes of a replica. */
 const INDEX_BYTES_PER_ITEM = 20
 
 export interface LoadedReplica {
   replica: Replica
   meta: ReplicaMeta
-  /** The map id. Absent if the store is new, or the record is unreadable. */
+  /** The map id. Undefined if the store is new, or its map id record is unreadable. */
   map: Uint8Array | undefined
   /**
-   * Human-readable descriptions of any corruption. A corrupt store loads as only its intact items
-   * and their dots (`record-layout.ts`).
+   * Human-readable descriptions of any corruption. If there is any, the replica has only the intact
+   * items, and its causal context is reduced to their dots (`record-layout.ts`).
    */
   damage: readonly string[]
   /** Number of missing or corrupt items; undefined if the stored count was lost too. */
@@ -94,8 +94,9 @@ export class Loader {
   }
 
   /**
-   * Whether the store may belong to another cluster: it has no map id, and none of its items
-   * verifies with this cluster's key.
+   * Whether the store looks foreign: it may belong to another cluster. It has no map id, and all
+   * its items fail their hash check. Item hashes are keyed with the cluster's secret, so another
+   * cluster's items would all fail.
    */
   get strange(): boolean {
     return this.#mapId === undefined && this.#intactItemCount === 0 && this.#unreadableItemCount > 0
@@ -111,8 +112,9 @@ export class Loader {
   }
 
   /**
-   * Prepares to load the items from a snapshot file, which is faster than reading them from the
-   * store. Add the store's other records first. Returns false if the snapshot does not match them.
+   * Prepares to load the items from a snapshot file (an "image"), which is faster than reading them
+   * from the store. First `add` all store records except the items. Returns false if the snapshot
+   * is unusable: its item count and checksum must equal those in the store's metadata record.
    */
   expectImage(snapshotHeader: Uint8Array): boolean {
     const slabBytes = this.#meta && itemBytesFromSnapshotHeader(snapshotHeader, this.#meta.sums)
@@ -311,8 +313,8 @@ export class Loader {
 
   #addDecodedItem(item: Item): boolean {
     if (this.#isOutOfOrder(item)) return false
-    // Intern strings immediately: otherwise a million duplicates would stay live until the load
-    // ends.
+    // Consecutive items usually have equal incarnation ids and actor ids. Make them share one
+    // string now. Otherwise each item would keep its own copies in memory until the load ends.
     if (item.incarnation === this.#lastItem?.incarnation)
       item.incarnation = this.#lastItem?.incarnation
     if (item.actor === this.#lastItem?.actor) item.actor = this.#lastItem.actor

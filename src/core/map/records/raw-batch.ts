@@ -23,6 +23,7 @@ export function mergeBatches(batches: readonly RawBatch[]): RawBatch {
     }
     for (const record of batch.puts) puts.set(toBinaryString(record.key), record)
   }
-  // A store applies deletes before puts, so a key may be in both.
+  // A key that was deleted and then put again is in both lists. The put wins, because a store
+  // applies a batch's deletes first.
   return { puts: [...puts.values()], deletes }
 }

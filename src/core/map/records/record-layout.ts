@@ -1,5 +1,5 @@
 /**
- * How a replica is laid out in its store.
+ * How a replica is laid out in its store. The first byte of a key is the record type.
  *
  * | key                          | value                                                         |
  * |------------------------------|---------------------------------------------------------------|
@@ -11,6 +11,12 @@
  * |                              | hash of the context, time of the last full sync, clock;       |
  * |                              | in data format 2 also `Format2Meta`                           |
  * | `v`                          | map id (16)                                                   |
+ *
+ * Release 0.1.0 treats an unknown record type as corruption. So data that was added later reuses
+ * the types `c` and `h`, in forms which that release ignores:
+ *
+ * | key                          | value                                                         |
+ * |------------------------------|---------------------------------------------------------------|
  * | `c` identity (16)            | empty: the key itself holds the map's identity (see below)    |
  * | `h` zeros (12) number (4)    | an entry of the change log (`change-log.ts`)                  |
  * | `h` zeros (12) 2^31 + n (4)  | tentative removals (`tentative-removal-log.ts`)               |
@@ -24,13 +30,12 @@
  * A corrupt store therefore loads as the intact items, with exactly their dots as the context. Such
  * a replica reports nothing as removed, so its responses stay safe, and peers resend the rest.
  *
- * A map without a network key has an identity (`map-identity.ts`). The identity is stored as the
- * context record of an actor without dots. Release 0.1.0 ignores such a record, but would treat a
- * new record type as corruption. No checksum covers the identity.
+ * The map id is derived from the network key, the cluster's shared secret. Clusters without that
+ * secret all have the same map id, so a random *identity* tells them apart (`map-identity.ts`). No
+ * checksum covers the identity.
  *
- * No checksum covers the `h` records of actors either. If one is lost, this replica may confirm a
- * removal as if it had witnessed it, although a peer only reported it. That matters only if another
- * replica is corrupt too.
+ * No checksum covers the `h` records of actors either. If one is lost, this replica may vouch for a
+ * removal that it only heard of from a peer. That matters only if another replica is corrupt too.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -63,13 +68,14 @@ const META_FIELD_COUNTS = [undefined, 13, 18]
 /** The persistent state of garbage collection (`expiry/gc/collector.ts`). */
 export interface GcHistory {
   /**
-   * Whether other members may exist. Becomes true when a peer connects, and false when all other
-   * members have left.
+   * Whether this daemon has had peers that might still be members. Set when a peer connects, and
+   * cleared when all other members have left.
    */
   hadFleet: boolean
   /**
-   * A high-water mark: expired values up to this timestamp may have been garbage collected although
-   * some member had not confirmed their expiry (`expiry/gc/forced-gc-mark.ts`).
+   * The latest write timestamp of any value that forced garbage collection may have deleted. A
+   * collection is forced if it does not wait for every member to confirm the expiry
+   * (`expiry/gc/forced-gc-mark.ts`).
    */
   forcedAt: number
 }
@@ -93,8 +99,8 @@ export interface ReplicaMeta {
   /** When data loss was detected; 0 once peers have resent the lost records. */
   lossAt: number
   /**
-   * The identity of a map without a network key, as a binary string of 16 bytes. Absent until it
-   * has one.
+   * A random id that keeps unrelated clusters from merging if they have no shared secret (network
+   * key). A binary string of 16 bytes; absent until one is generated or adopted from a peer.
    */
   identity?: string
   /** The fields that data format 2 adds. Absent in data format 1. */
@@ -115,11 +121,17 @@ export interface StoreChecksums {
   context: Checksum
 }
 
-/** A decoded record, for tools that read a copy of a store without its network key. */
+/**
+ * A decoded store record: an actor's part of the causal context, or an item. `neither` stands for
+ * any other record type.
+ */
 export type RecordContent =
   { actor: ActorId; seen: Intervals } | { item: Item } | 'neither' | 'unreadable'
 
-/** Decodes a record without verifying an item's stored hash. */
+/**
+ * Decodes a record for tools that inspect a backup. Does not verify an item's stored hash, because
+ * that would need the cluster's secret key.
+ */
 export function decodeRecordContent({ key, value }: RawRecord): RecordContent {
   if (key[0] === CONTEXT_RECORD) {
     const seen = decodeIntervals(value)
@@ -152,8 +164,8 @@ export function encodeMeta(
     meta.completeAsOf,
     meta.clock,
     meta.lossAt,
-    // The third and fourth fields exist only for release 0.3.0. That release sends `forcedAt` to
-    // its peers only if the third field is nonzero.
+    // The sign and the 0 fill two obsolete fields: a quorum's number and size in release 0.3.0.
+    // That release sends `forcedAt` (see `GcHistory`) to its peers only if the number is nonzero.
     ...(more ? [+more.isShared, +more.hadFleet, Math.sign(more.forcedAt), 0, more.forcedAt] : []),
   ])
   const bytes = new Uint8Array(HASH_BYTES + numbers.length)
@@ -191,8 +203,8 @@ export function encodeActorKey(recordType: number, actor: ActorId): Uint8Array {
 }
 
 /**
- * The store key of an item. Like `encodeItemValue`, this avoids temporary arrays, because it runs
- * for every committed item.
+ * The store key of an item. Like `encodeItemRecordValue`, this avoids temporary arrays, because it
+ * runs for every committed item.
  */
 export function encodeItemKey({ actor, counter }: Item): Uint8Array {
   const key = new Uint8Array(1 + ACTOR_BYTES + 8)

@@ -33,7 +33,7 @@ const REWRITE_BATCH_RECORDS = 1024
 /** Soft limit on the item bytes per batch when rewriting a store. The last item may exceed it. */
 const REWRITE_BATCH_BYTES = 1024 * 1024
 
-/** The atomic batch that changes the store from the replica's state to the change's. */
+/** Encodes a `Change` as one atomic batch of store puts and deletes. */
 export function encodeBatch(change: Change, meta: ReplicaMeta, hash: Hash): RawBatch {
   const { replica } = change
   const sums = computeChecksums(replica)
@@ -74,14 +74,18 @@ export function encodeBatch(change: Change, meta: ReplicaMeta, hash: Hash): RawB
 }
 
 /**
- * The id of the map's state after a batch, which watchers use as a resume cursor. It is a prefix of
- * the metadata record's hash, which covers the checksums, the item count and the clock.
+ * The id of the map's state after a batch, which watchers use as a resume cursor. Every batch
+ * writes a metadata record with checksums of all items and dots, the item count and the commit
+ * time. The id is a prefix of that record's hash.
  */
 export function mapStateIdAfterBatch({ puts }: RawBatch): string {
   return truncatedMetaRecordHash(puts.findLast(({ key }) => key[0] === META_RECORD)!.value)
 }
 
-/** The hash that identifies the replica's current state in the change log, computed from memory. */
+/**
+ * The id of the map's current state, as the change log uses it. Computed from the loaded replica,
+ * without reading the store.
+ */
 export function currentMapStateId(replica: Replica, meta: ReplicaMeta, hash: Hash): string {
   return truncatedMetaRecordHash(encodeMeta(meta, computeChecksums(replica), hash))
 }
@@ -96,8 +100,8 @@ export function computeChecksums(replica: Replica): StoreChecksums {
 }
 
 /**
- * The first batch of a new store: its header records, which are the map id, empty metadata and, for
- * a map without a network key, the map identity.
+ * The first batch of a new store: the map id and empty metadata. If given, `identity` is stored
+ * too. It tells apart clusters that have no shared secret, whose map ids are all the same.
  */
 export function encodeBirth(mapId: Uint8Array, hash: Hash, identity?: string): RawBatch {
   const sums: StoreChecksums = { count: 0, items: [0, 0, 0, 0], context: [0, 0, 0, 0] }
@@ -111,7 +115,10 @@ export function encodeBirth(mapId: Uint8Array, hash: Hash, identity?: string): R
   }
 }
 
-/** Adds a change of the map's identity to a batch. */
+/**
+ * Replaces the stored map identity, the random id that tells apart clusters without a shared
+ * secret. It changes when this daemon generates one, or adopts a peer's (`map-identity.ts`).
+ */
 export function addMapIdentityChange(
   batch: RawBatch,
   before: string | undefined,
