@@ -14,9 +14,9 @@ interface RolePolicy {
    */
   isReadOnly: boolean
   /**
-   * Whether the replica mirrors a single upstream daemon, which may itself be behind. Such a
-   * replica initiates the first anti-entropy session. It relies on its upstream to confirm that it
-   * is fully synced, that it has applied writes in order, and that its clock is right.
+   * Whether the replica mirrors a single upstream daemon, which may itself be behind. Only the
+   * replica pulls, so it always initiates the first anti-entropy session. The upstream is the only
+   * source that can confirm the replica's sync state, write order and clock.
    */
   followsUpstream: boolean
   /**
@@ -25,15 +25,15 @@ interface RolePolicy {
    */
   forwardsGossip: boolean
   /**
-   * Whether the replica is on a leaf (a daemon with access to only some maps) that may write this
-   * map. It replicates both ways with one upstream daemon, has no other link, and stores no member
-   * list.
+   * Whether this daemon is a leaf with write access to the map. A leaf is an edge daemon that has
+   * only some maps. A writing leaf exchanges changes with a single upstream daemon, has no other
+   * link, and stores no member list.
    */
   isWritingLeaf: boolean
 }
 
 export interface MapPolicy extends RolePolicy {
-  /** Whether this is a writable replica of a map other than `default`. */
+  /** Whether the map is not `default`. Exception: always false on a read-only replica. */
   isNamedMap: boolean
 }
 

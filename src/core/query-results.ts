@@ -103,7 +103,7 @@ export interface FleetConvergenceResult {
   laggards: Laggard[]
 }
 
-/** Whether a read-only leaf has all changes of its upstream, the member that it replicates from. */
+/** How far a read-only leaf has caught up with this daemon. `peer` and `name` are the leaf's. */
 export interface ReaderSyncState extends SyncStatus {
   peer: string
   /** Empty while unknown. */
@@ -112,8 +112,8 @@ export interface ReaderSyncState extends SyncStatus {
 
 export interface ReaderConvergence {
   /**
-   * Whether every read-only leaf that was linked when the check began has all changes that this
-   * daemon had at that time.
+   * True if every reader (read-only leaf) has all of this daemon's changes. Changes made after the
+   * check began do not count, nor do readers that connected later.
    */
   converged: boolean
   readers: ReaderSyncState[]
@@ -121,8 +121,10 @@ export interface ReaderConvergence {
 
 export interface ResyncResult {
   /**
-   * Only `resynced` has changed the replica. `no-member`: no upstream responded in time.
-   * `member-incomplete`: the upstream is not fully synced itself. `not-saved`: a disk write failed.
+   * The replica is unchanged unless the outcome is `resynced`.
+   * - `no-member`: the member that this leaf replicates from did not respond in time.
+   * - `member-incomplete`: that member is not fully synced itself.
+   * - `not-saved`: a disk write failed.
    */
   outcome: 'resynced' | 'not-needed' | 'no-member' | 'member-incomplete' | 'not-saved' | 'busy'
   itemsDropped: number

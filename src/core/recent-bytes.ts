@@ -1,6 +1,6 @@
 /**
- * An exponentially decaying sum of bytes, which approximates the last second. A flow control window
- * of this size holds one second of the link's throughput.
+ * The time constant of the exponential decay. With 1,000 ms, `DecayingByteSum` approximates the
+ * bytes of the last second. Flow control sizes its window from that sum.
  */
 const DECAY_MS = 1_000
 

@@ -5,7 +5,8 @@ import type { MemberList } from './members/member-list.ts'
 import type { RepairSizes } from './anti-entropy/sizes.ts'
 
 /**
- * By default, how long an expired key is kept while a member that may have extended it is absent.
+ * The default for how long an expired key is kept while a member is unreachable. That member may
+ * have extended the key's TTL.
  */
 export const EXPIRY_HOLD_MS = 24 * 60 * 60_000
 
@@ -26,7 +27,7 @@ export interface CoreSettings {
      * Dots that have been missing for less than this are not pulled: gossip may still bring them.
      */
     pullDelay: number
-    /** How long a gap may exist before this daemon pulls it. */
+    /** How long to wait for gossip to fill a gap in the causal context before pulling the dots. */
     gapDelay: number
     /** A session without progress for this time is aborted. */
     sessionTimeout: number
@@ -37,8 +38,9 @@ export interface CoreSettings {
     /** The total rate, in bytes per second, at which this daemon sends data to peers that pull. */
     bytesPerSecond: number
     /**
-     * The mass-deletion limit: how many keys per hour peers may remove without evidence of a
-     * delete. The effective limit is the larger of this number and 1% of all keys.
+     * The mass-deletion limit, in keys per hour. It applies to keys that a peer has seen but no
+     * longer stores, with no record of a delete or overwrite. Such a peer may just have lost data.
+     * The effective limit is the larger of this number and 1% of all keys.
      */
     removalsMax: number
     /** How long removals beyond `removalsMax` are held back. */
@@ -49,10 +51,13 @@ export interface CoreSettings {
     inlineBytes: number
   }
   order?: {
-    /** How long a write from a live peer waits for its predecessors. Default: `ORDER_WAIT_MS`. */
+    /**
+     * How long a gossiped write waits for earlier writes before it is applied out of order. If its
+     * author has gone silent, the write keeps waiting. Default: `ORDER_WAIT_MS`.
+     */
     wait: number
   }
-  /** Limits for local writes and for memory. The protocol limits what peers send. */
+  /** Limits for local writes and for memory. Data from peers has fixed limits in the protocol. */
   limits: WriteLimits & {
     writeQueueBytes: number
     inboxBytes: number
@@ -66,14 +71,16 @@ export interface CoreSettings {
      */
     grace: number
     /**
-     * How long a majority of members waits after a key's expiry before it deletes the key without
-     * the absent members, which may have extended the TTL. Default: `EXPIRY_HOLD_MS`.
+     * How long an expired key is kept while some members are absent, because they may have extended
+     * its TTL. After this time, a majority of members suffices to delete the key. Default:
+     * `EXPIRY_HOLD_MS`.
      */
     hold?: number
     /**
-     * Normally an expired key is kept while a member is absent, because that member may have
-     * extended its TTL. At its memory limit, a daemon evicts such keys anyway: those that it
-     * created (`own`, the default), or `all`.
+     * Which expired keys a daemon at its memory limit evicts without waiting for absent members,
+     * although those members may have extended a TTL.
+     * - `own` (default): only the expired keys that this daemon created.
+     * - `all`: any expired key.
      */
     evict?: 'own' | 'all'
     /** If a put's key has one of these prefixes, the put's TTL cannot be changed later. */
@@ -105,16 +112,17 @@ export interface EngineOptions {
   /** 8 bytes of the peer id's hash. */
   peerHash: Uint8Array
   /**
-   * Computes `peerHash` for any peer. Without it, the status cannot name the daemons whose writes
-   * were applied out of order.
+   * Computes `peerHash` for any peer id. An actor id contains only that hash, so this is needed to
+   * find the daemon behind an actor, for example to show whose writes were applied out of order.
    */
   peerHashOf?: (peer: string) => Uint8Array
-  /** The id of this peer, as its peers know it. */
+  /** This daemon's own peer id. */
   peerId: string
   name: string
   /**
-   * Tells this process from others with the same peer id, such as one started from a copied data
-   * directory. At least 8 bytes, beginning with the start time. Default: random bytes.
+   * Distinguishes this process from others with the same peer id, such as a process started from a
+   * copied data directory. At least 8 bytes. Should begin with the start time, so that the younger
+   * duplicate is the one that exits. If omitted, the nonce is purely random.
    */
   nonce?: Uint8Array
   /** The version of hearsay that is announced to peers. */
@@ -124,7 +132,8 @@ export interface EngineOptions {
   /** Whether this daemon is configured as the first of its fleet. */
   first: boolean
   /**
-   * Whether the caller runs peer discovery at startup, and reports to the engine when it is over.
+   * Whether the daemon searches for peers at startup. If so, it must send the engine a `searched`
+   * event when the search has finished.
    */
   searches?: boolean
   /**
@@ -137,14 +146,14 @@ export interface EngineOptions {
    */
   members?: MemberList
   /**
-   * The highest data format that this daemon is ready to switch to. Default: 1. Switching also
-   * needs `members`.
+   * The highest data format that this daemon is ready to switch to. Default: 1. The daemon starts a
+   * switch only if the `members` option is set, because every member must be ready too.
    */
   formatMax?: Format
   /**
-   * Whether the replica must use data format 2, even if some member supports only data format 1
-   * (L3 leaf-prerequisites). The engine checks this only after an event, so send the engine a
-   * `tick` event when the result becomes true.
+   * Returns true if data format 2 is mandatory and can never be undone, even if some member
+   * supports only data format 1 (L3 leaf-prerequisites). The engine polls this function after
+   * handling events. So when the result turns true, the daemon must send the engine a `tick`.
    */
   isFormatFinal?: () => boolean
   /**
@@ -155,8 +164,8 @@ export interface EngineOptions {
   /** Inbound peers beyond this number are rejected. */
   peersMax?: number
   /**
-   * Whether this daemon is on a metered connection. It then asks its peers to wait at least its own
-   * `repair.interval` between digest comparisons.
+   * Whether this daemon's network connection is metered. If so, the daemon sends its
+   * `repair.interval` to its peers, and asks them not to compare digests more often than that.
    */
   metered?: boolean
   /** When the store was last restored from a backup, in wall-clock milliseconds. */
@@ -164,9 +173,9 @@ export interface EngineOptions {
 }
 
 /**
- * Overrides the options for a map other than `default`. Such a map always uses data format 2. Every
- * replica must do an initial sync, except on the daemon where an operator created the map
- * (N1 map-creation).
+ * Overrides the options for a map other than `default`. Such a map always uses data format 2.
+ * `founding` keeps a new, empty replica from assuming that it is fully synced, so it must sync from
+ * a peer. The map's creator needs no peer: its store is created as synced (N1 map-creation).
  */
 export function overrideOptionsForNamedMap<T extends Partial<EngineOptions>>(options: T): T {
   const founding = { hasPeers: true, first: false, searches: false, expectsFleet: false }
@@ -174,8 +183,9 @@ export function overrideOptionsForNamedMap<T extends Partial<EngineOptions>>(opt
 }
 
 /**
- * Overrides the options for a read-only replica. Such a replica always uses data format 2, has no
- * member list, and counts as fully synced only when its upstream confirms that.
+ * Overrides the options for a read-only replica, which has no member list. It shares two rules with
+ * named maps, and so reuses their overrides: always use data format 2, and never count as fully
+ * synced before syncing from another daemon.
  */
 export function overrideOptionsForReadOnly(given: EngineOptions): EngineOptions {
   const options = overrideOptionsForNamedMap(given)

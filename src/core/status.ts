@@ -34,14 +34,15 @@ export interface CoreStatus {
     /** Dots in gaps that no peer has. */
     dotsLost: number
     /**
-     * Whether peers have reported changes that have not arrived yet. A change that no peer has
-     * stops counting after two minutes.
+     * Whether this replica is still waiting for changes from its peers. If a change never arrives,
+     * the wait ends after two minutes.
      */
     catchingUp: boolean
   }
   /**
-   * `waitingWrites`: the writes in the hold-back queue. `waitingBytes`: the memory of those writes
-   * and of staged pulls.
+   * `waitingWrites`: received writes that cannot be applied until earlier writes arrive.
+   * `waitingBytes`: the memory of those writes, plus pulled data that is buffered for an atomic
+   * commit.
    */
   order: WriteOrderStatus & { waitingWrites: number; waitingBytes: number }
   /**

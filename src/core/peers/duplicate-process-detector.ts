@@ -2,18 +2,20 @@
  * Detects two processes with the same peer id (from a copied data directory) by the nonce that each
  * generates at startup.
  *
- * A restarted daemon has a new nonce, and never reuses an old one. So if an old nonce reappears
- * after a newer one, both processes ran concurrently, and one of them must exit. Every peer must
- * choose the same process, whichever it meets first. So must the transport, which compares the same
- * nonces. Otherwise both processes would exit. The process with the greater nonce exits. A nonce
- * begins with the start time (`net/admission/start-nonce.ts`), so that is the younger process.
+ * A restarted daemon never reuses a nonce. So if an old nonce reappears after a newer nonce, two
+ * processes are running at once, and one must exit.
+ *
+ * The process with the greater nonce exits. That is the younger process, because a nonce begins
+ * with the start time (`net/admission/start-nonce.ts`). The rule does not depend on the order of
+ * connections, and the transport applies the same rule. If two peers chose differently, both
+ * processes would exit.
  */
 import { evictOldest } from '../evict-oldest.ts'
 import { toBinaryString } from '../dots/bytes.ts'
 
 /**
- * Limits on the remembered peers, and nonces per peer. The oldest are evicted first. Real fleets
- * are far smaller.
+ * Bounds the memory of the nonce history: how many peers are remembered, and how many nonces for
+ * each peer. The oldest are evicted first. Real fleets stay far below these limits.
  */
 const PEERS_MAX = 4096
 const NONCES_MAX = 16

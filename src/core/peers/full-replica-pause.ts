@@ -1,7 +1,10 @@
 /**
- * Pauses anti-entropy with a peer while one side is at its memory limit. That side skips items, so
- * the digests keep differing. Once a pull and a range reconciliation have found nothing to repair,
- * the two sides only compare digests until either changes (R19 skip-when-full).
+ * Avoids futile repairs with a peer while one of the two replicas is at its memory limit
+ * (R19 skip-when-full).
+ *
+ * A full replica skips incoming items, so the digests keep differing. If a pull and a range
+ * reconciliation find nothing to repair, both kinds of repair are paused. Digest exchanges
+ * continue, and end the pause when a replica changes or has room again.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -9,17 +12,21 @@ import { backoffMs } from '../backoff.ts'
 import type { Digest } from '../anti-entropy/digest.ts'
 import type { Replica } from '../map/replica.ts'
 
-/** The bounds of the retry backoff after an inconclusive range reconciliation. */
+/**
+ * While a replica is out of memory, range reconciliation is repeated only if the last run left some
+ * differences unchecked. These are the bounds of the backoff between runs.
+ */
 const RETRY_MS_MIN = 60_000
 const RETRY_MS_MAX = 60 * 60_000
 
 /**
- * Whether anti-entropy with a peer is paused because either replica is out of memory.
- * - `none`: memory is not short, so anti-entropy runs normally.
+ * The steps towards pausing repairs with a peer. A replica that is out of memory skips incoming
+ * items, and so differs from the peer however often repairs run.
+ * - `none`: neither replica is out of memory.
  * - `moving`: a replica is out of memory, but the replicas still change between digest exchanges.
- * - `due`: the replicas no longer change, but still differ. The cause may be a missed removal
- *   rather than a skipped item, so range reconciliation must check.
- * - `reached`: range reconciliation found nothing. Anti-entropy is paused, except for digests.
+ * - `due`: the replicas have stopped changing. Range reconciliation must now check whether they
+ *   also differ for another reason, such as a missed removal.
+ * - `reached`: that check found nothing to repair. Only digests are exchanged.
  */
 export type PausePhase = 'none' | 'moving' | 'due' | 'reached'
 

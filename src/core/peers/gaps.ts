@@ -30,7 +30,10 @@ export interface GapReport {
   offered: DotsByActor
 }
 
-/** Counts the dots in gaps that were requested from every linked peer, and that none has. */
+/**
+ * Counts the missing dots that no linked peer can supply. A dot counts only if every peer was asked
+ * for it, and no peer offered it.
+ */
 export function countLostDots(
   context: CausalContext,
   reports: readonly (GapReport | undefined)[],

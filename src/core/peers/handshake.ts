@@ -58,8 +58,8 @@ export class HelloHandshake {
   readonly #duplicateDetector = new DuplicateProcessDetector()
 
   /**
-   * @param identity the random map id. Undefined if the cluster has a network key, because the
-   * cluster id then identifies the map.
+   * @param identity a random id that keeps unrelated maps from merging. Undefined if the cluster
+   * has a shared secret (network key), which already keeps strangers out.
    */
   constructor(options: EngineOptions, identity: MapIdentity | undefined, host: HandshakeHost) {
     this.#options = options
@@ -91,8 +91,9 @@ export class HelloHandshake {
   }
 
   /**
-   * Resends the hello if the peer does not know this map's identity. Skips peers of version 0.1.0,
-   * which would treat a second hello as a new handshake.
+   * Resends the hello if the map identity (a random id that tells unrelated maps apart) has changed
+   * since the last hello. Skips peers of version 0.1.0, which would treat a second hello as a new
+   * handshake.
    */
   announceMapIdentity(peer: Peer): void {
     const hasChanged = this.#identity?.persistedIdentity !== peer.sentMapIdentity
@@ -118,7 +119,8 @@ export class HelloHandshake {
   }
 
   /**
-   * Responds to the pending `greet` requests for a peer, after its hello or the loss of its link.
+   * Notifies the callers that wait in `awaitHello` for this peer. `isLinked` is true if the hello
+   * has arrived, and false if the link closed first.
    */
   resolveHelloWaiters(peer: Peer, isLinked: boolean): void {
     for (const id of peer.helloWaiterIds.splice(0))
@@ -193,8 +195,8 @@ export class HelloHandshake {
   }
 
   /**
-   * Rejects an inbound peer beyond `peersMax`. The handshake checks this limit instead of the
-   * transport, so that both sides can report the limit.
+   * Rejects a new inbound peer if `peersMax` peers are already connected. The transport could
+   * enforce this limit too, but a rejection in the handshake tells both sides the reason.
    */
   #checkConnectionLimit(peer: Peer, hello: Hello): HandshakeRejection | undefined {
     const { name, peersMax = Infinity } = this.#options
@@ -205,8 +207,9 @@ export class HelloHandshake {
   }
 
   /**
-   * Whether the peer has the same map identity. A peer that reports no release runs 0.1.0, which
-   * has no map identity, and is accepted.
+   * Whether the peer replicates the same map, judging by the map's random id (`identity`). May
+   * adopt the peer's id, or generate an id. Always true if `release` is absent: such a peer is on
+   * version 0.1.0, which sends no id.
    */
   #isSameMap(peer: Peer, { identity, release }: Hello): boolean {
     if (this.#identity === undefined || release === undefined) return true

@@ -1,10 +1,11 @@
 /**
- * The limits that a member enforces on the messages of a leaf with write access: an untrusted
- * daemon that replicates only some maps (N4 map-isolation).
+ * Protects a member's memory from a leaf with write access: an untrusted daemon that replicates
+ * only some maps (N4 map-isolation).
  *
- * Members trust each other to respect flow control and to report only real dots. A leaf may do
- * neither. A causal context never shrinks, so the worst-case growth from a message is estimated
- * before the message is decoded any further.
+ * A malicious leaf could ignore flow control, so the size of its messages is limited. It could also
+ * invent dots, which would stay in the causal context forever. So before a message is fully
+ * decoded, the guard estimates the most that it could add to the context. If the context has no
+ * room for that much, the message is refused.
  *
  * Rules: docs/internals/maps.md#writers
  */
@@ -60,8 +61,8 @@ export interface LeafGuardHost {
 export class LeafMessageGuard {
   readonly #host: LeafGuardHost
   /**
-   * By leaf id, the bytes of received messages that may not be committed yet. The count survives a
-   * reconnect.
+   * By leaf id, the bytes of received messages that are still waiting in the commit queue. The
+   * count survives a reconnect.
    */
   readonly #uncommittedBytes = new Map<string, number>()
   /**
@@ -123,8 +124,9 @@ export class LeafMessageGuard {
   }
 
   /**
-   * Adds a message's cost to its session's total. If the total exceeds what the map can hold,
-   * aborts the session and returns false, because a session buffers keys and chunks in memory.
+   * Limits the memory that a leaf can occupy through one anti-entropy session, which buffers the
+   * leaf's messages. An honest leaf sends no more than fits in the map. Adds `cost` to the
+   * session's total. If the total is too large, aborts the session and returns false.
    */
   #tryChargeSessionBytes(
     leaf: Peer,
@@ -159,8 +161,9 @@ export class LeafMessageGuard {
     let items = type === 'chunk' ? countChunkKeys(body) - body.keys.length : 0
     for (const key of body.keys) items += key.items.length
     const ranges = type === 'chunk' ? body.ranges.length / RANGE_BYTES_MIN : 0
-    // `held` lists dots without their items. Such a dot stays out of the causal context, and can
-    // split an interval: 1-9 without 5 is 1-4 and 6-9. So count one extra interval per dot.
+    // `held` encodes the dots that the leaf stores for a key, in at least 2 bytes each. If the item
+    // of such a dot does not arrive, the dot leaves a hole in the causal context. Each hole can add
+    // an interval: 1-9 without 5 is 1-4 and 6-9.
     const splits = body.keys.reduce((sum, { held }) => sum + (held?.length ?? 0) / 2, 0)
     const intervals = items + ranges + splits
     const actors =

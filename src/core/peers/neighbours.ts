@@ -1,13 +1,13 @@
 /**
- * Tracks the links of this daemon's neighbours, to avoid redundant forwarding of gossip.
+ * Avoids redundant forwarding of gossip. Each daemon announces its list of neighbours (directly
+ * linked daemons) to all of those neighbours.
  *
- * The author of a payload sends it to all of its own neighbours, so a receiver need not forward it
- * to a neighbour that it shares with the author. In a full mesh each payload then crosses each link
- * once, not once per pair of neighbours. If a stale report causes a payload to be missed,
- * anti-entropy fetches it.
+ * The author of a payload sends it to all of its own neighbours. So a receiver need not forward the
+ * payload to a daemon on the author's list. In a full mesh, nothing is forwarded at all. If an
+ * outdated list causes a payload to be missed, anti-entropy fetches it.
  *
- * A suspect link is not reported, so the other neighbours route around it before it is declared
- * dead.
+ * If the failure detector suspects a link, that neighbour is left off the list. Gossip is then
+ * routed around the link before the link is declared dead.
  *
  * Leaf daemons are excluded: they forward nothing, and their upstream sends them every payload
  * (N2 map-channels).
@@ -34,14 +34,14 @@ interface NeighbourHost {
 
 export class NeighbourTracker implements Component {
   readonly #host: NeighbourHost
-  /** Monotonic time when the links are announced to the neighbours. */
+  /** When to send the neighbour list next, in monotonic time. Infinity if no send is pending. */
   #announceAt = Infinity
 
   constructor(host: NeighbourHost) {
     this.#host = host
   }
 
-  /** Schedules an announcement of this daemon's links. */
+  /** Schedules sending this daemon's current list of neighbours to each of those neighbours. */
   scheduleAnnouncement(): void {
     this.#announceAt = Math.min(this.#announceAt, this.#host.now().mono + ANNOUNCE_DELAY_MS)
   }

@@ -17,14 +17,18 @@ import type { OutgoingTransfer } from '../anti-entropy/pull/outgoing-transfer.ts
 import type { Peer } from './peer.ts'
 
 /**
- * A running pull keeps about a second of data queued, which delays all traffic on the same network
- * path. So a peer that responds within this time must use a different path.
+ * Tells whether a second pull would compete with a running pull for bandwidth. The running pull
+ * keeps about a second of data queued at its bottleneck. So if the second peer responds within this
+ * time, its traffic does not pass through that bottleneck.
  */
 const FAST_ROUND_TRIP_MS = 250
 
 /**
- * When a pull may start. `probe`: request only the list of missing dots now; `mayContinuePull` then
- * decides whether to fetch the items.
+ * The decision on starting a pull.
+ * - `now`: start the pull.
+ * - `probe`: ask only which dots are missing. The session calls `mayContinuePull` with the answer,
+ *   to decide whether to fetch the items.
+ * - `later`: postpone the pull.
  */
 export type PullStart = 'now' | 'probe' | 'later'
 
@@ -44,8 +48,8 @@ export function decidePullStart(
 ): PullStart {
   const others = otherPulls(peer, peers)
   if (others.length === 0) return 'now'
-  // Probes were introduced together with write ordering. An older peer would respond to a probe by
-  // sending the items too.
+  // A probe asks only which dots are missing, without fetching their items. Releases that lack
+  // write ordering also lack probes, and would send the items anyway.
   const mayProbe = peer.preservesWriteOrder
   if (isUrgent) return mayProbe && others.some((pull) => pull.isSlow(mono)) ? 'probe' : 'now'
   return mayProbe && others.every(({ startedAt: since }) => mono - since >= SLOW_PULL_AGE_MIN_MS)

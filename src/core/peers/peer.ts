@@ -33,14 +33,15 @@ export interface CatchUpCheck {
 }
 
 /**
- * If two replicas differ for this long, range reconciliation runs even while writes continue. Also
- * the timeout for dots that a peer has reported but not delivered.
+ * How long a difference between two replicas may be blamed on changes in flight. After this time:
+ * - range reconciliation runs, even if recent writes could explain the difference;
+ * - this replica stops waiting for dots that the peer has listed but not delivered.
  */
 export const PERSISTENT_DIFFERENCE_MS = 2 * 60_000
 /**
- * Once a pull has run this long, its progress restarts the timeout for dots that the peer has yet
- * to deliver. A shorter pull may be a futile retry, and retries must not postpone the timeout
- * forever (R16 fault-containment).
+ * This replica stops waiting for a peer's missing dots after `PERSISTENT_DIFFERENCE_MS`. Progress
+ * of a pull extends that wait, but only once the pull has run for `LONG_PULL_MS`. Otherwise short,
+ * futile retries could extend the wait forever (R16 fault-containment).
  */
 const LONG_PULL_MS = 2_000
 /** The minimum interval between range reconciliations with one peer. */
@@ -73,7 +74,7 @@ export function sanitizeHello({ name, nonce, release }: messages.Hello): Hello {
   }
 }
 
-/** Monotonic milliseconds. */
+/** The initial timestamps of a new `Peer`, in milliseconds on the monotonic clock. */
 export interface PeerTimes {
   linkedAt: number
   nextDigestAt: number
@@ -163,14 +164,15 @@ export class Peer {
    */
   foundOnlyQuarantined = false
   /**
-   * Whether this replica is a read-only leaf that differs from the peer in a way that no session
-   * can repair (L8 reader-divergence).
+   * Whether this replica is a read-only leaf that seems to have diverged from the peer. For
+   * example, the leaf has writes that the peer has lost. Anti-entropy cannot repair that, because
+   * no daemon pulls from a read-only leaf (L8 reader-divergence).
    */
   isDiverging = false
   lastDigest: { at: number; agreed: boolean } | undefined
   /**
-   * As of the last digest comparison: `seen` is the number of dots in the peer's causal context,
-   * and `behind` is how many fewer that was than this replica had.
+   * Dot counts at the last digest comparison. `seen` is the size of the peer's causal context.
+   * `behind` is the peer's lag: the size of the local context minus `seen`.
    */
   dots: { seen: number; behind: number } | undefined
   lastReceipt: RepairResult | undefined
@@ -186,9 +188,11 @@ export class Peer {
    */
   gapReport: GapReport | undefined
   /**
-   * The latest request for the peer's watermarks (per-actor counters up to which writes were
-   * applied in order). `askedAt` is monotonic. `isVerified`: the peer knew its watermarks to be
-   * correct.
+   * The latest query for the peer's watermarks: per actor, the counter up to which the peer has
+   * applied writes in order.
+   * - `askedAt`: the time of the query, on the monotonic clock.
+   * - `isVerified`: whether the peer answered that it knows all its watermarks. A replica can lose
+   *   track of them, for example by undoing a purge.
    */
   watermarks: { askedAt: number; isVerified: boolean } | undefined
   /**
@@ -198,8 +202,8 @@ export class Peer {
   #missingDots: ReadonlyMap<ActorId, Intervals> | undefined
   #missingReportedAt = 0
   /**
-   * The oldest report of missing dots that is still outstanding. `at` is the time of the report,
-   * from which replication lag is measured.
+   * Used to measure replication lag. `missing`: dots that the peer had and this replica lacked at
+   * time `at`. A newer list replaces this list only after all these dots have arrived.
    */
   #oldestMissing: { missing: ReadonlyMap<ActorId, Intervals>; at: number } | undefined
   /**
@@ -216,14 +220,15 @@ export class Peer {
   #longPullProgressAt = -Infinity
   #hasDeliveredAllDots = false
   /**
-   * The number of consecutive digest exchanges that showed a difference or a stale peer. The delay
-   * until the next exchange doubles with each.
+   * The exponent of the backoff between digest exchanges. Counts consecutive exchanges in which the
+   * digests differed or the peer was not up to date. The first recheck comes quickly. Later
+   * rechecks slow down, because digests always differ under continuous writes.
    */
   #backoffAttempts = 0
   /** The number of consecutive digest differences that changes in flight cannot explain. */
   #unexplainedDiffCount = 0
   #differsSince: number | undefined
-  /** How many dots the peer was behind this replica when range reconciliation was last planned. */
+  /** The peer's lag at the last `#isPeerInBulkSync` call, to see how fast the lag shrinks. */
   #previousLagDots = Infinity
   #reconciledAt = -Infinity
 
@@ -237,7 +242,8 @@ export class Peer {
 
   /**
    * Records the peer's digest, and decides which phases the current session runs next.
-   * @param bulkSyncDotsMin the lag, in dots, from which the peer may count as syncing in bulk
+   * @param bulkSyncDotsMin range reconciliation is put off while the peer is busy fetching a
+   * backlog of at least this many dots
    */
   planSessionFromDigest(
     theirs: Digest,
@@ -268,7 +274,8 @@ export class Peer {
       this.#unexplainedDiffCount = 0
     } else {
       this.#differsSince ??= now.mono
-      // If the contexts are equal, no change in flight can explain a difference.
+      // Writes in flight cannot explain the differing fingerprints in two cases: both replicas have
+      // seen the same writes (`contextsEqual`), or even their older items differ (`!settledEqual`).
       this.#unexplainedDiffCount =
         contextsEqual || !settledEqual ? this.#unexplainedDiffCount + 1 : 0
     }
@@ -319,8 +326,8 @@ export class Peer {
   }
 
   /**
-   * Records the start of range reconciliation. A session that is postponed before this point does
-   * not count towards the rate limit.
+   * Starts the minimum interval that `mayReconcileRanges` enforces. Called when range
+   * reconciliation really begins, so that a postponed session does not delay the next attempt.
    */
   recordReconciliationStart(mono: number): void {
     this.#reconciledAt = mono
@@ -364,7 +371,10 @@ export class Peer {
     return this.#missingDots && countStillMissing(this.#missingDots, localContext)
   }
 
-  /** Monotonic time since which this replica has lacked a dot that the peer reported, if any. */
+  /**
+   * When this replica fell behind the peer, in monotonic time: roughly when it learnt of the oldest
+   * dot that is still missing. Undefined if no dot is known to be missing.
+   */
   lagStartTime(localContext: CausalContext): number | undefined {
     if ((this.dotsBehind(localContext) ?? 0) === 0) return undefined
     const first = this.#oldestMissing
@@ -373,9 +383,9 @@ export class Peer {
   }
 
   /**
-   * Whether the peer has dots that are still in flight to this replica, or may have some because it
-   * has not reported yet. The wait for a dot times out after `PERSISTENT_DIFFERENCE_MS`
-   * (R16 fault-containment).
+   * Whether this replica should still expect dots from the peer, and so does not count as caught
+   * up. True while dots are known to be missing, or while the peer has yet to list its dots. Turns
+   * false after waiting for `PERSISTENT_DIFFERENCE_MS` (R16 fault-containment).
    */
   shouldWaitForMissingDots(localContext: CausalContext, mono: number): boolean {
     const since = this.#waitingForDotsSince(localContext)
@@ -386,8 +396,9 @@ export class Peer {
   }
 
   /**
-   * Records that data has arrived from the peer. During a long pull, this restarts the timeout of
-   * `shouldWaitForMissingDots`.
+   * Called when data arrives from the peer. If the pull has run for over `LONG_PULL_MS`, extends
+   * the time for which this replica waits for missing dots. Shorter pulls are ignored: they may be
+   * futile retries, which must not extend the wait forever.
    */
   recordPullProgress(mono: number): void {
     if (mono - (this.session?.activePull?.startedAt ?? mono) > LONG_PULL_MS)
@@ -397,8 +408,9 @@ export class Peer {
   #waitingForDotsSince(localContext: CausalContext): number | undefined {
     if (this.#missingDots === undefined) return this.#linkedAt
     const partialContextAt = this.#sentPartialContext ? this.#missingReportedAt : undefined
-    // `#awaitingContextSince` covers the time between a digest mismatch and the pull that lists the
-    // missing dots. That can be long, because a pull from another peer may have to finish first.
+    // The wait began when dots were found missing. If no dot is known to be missing, this replica
+    // may still be waiting for the peer's causal context: for the remaining parts, or for all of it
+    // after a digest mismatch. That can take long, because another pull may have to finish first.
     return this.lagStartTime(localContext) ?? partialContextAt ?? this.#awaitingContextSince
   }
 

@@ -1,10 +1,9 @@
 /**
- * The anti-entropy schedule. One digest exchange serves both sides. This replica compares digests
- * with each peer:
- * - at once on a new link. The peer with the lower id initiates;
+ * The anti-entropy schedule. This replica compares digests with each peer:
+ * - at once on a new link. Both sides learn from one exchange, so only the lower peer id initiates;
  * - every `repair.interval`, with jitter;
- * - soon after a gap appears;
- * - soon after a comparison that differed, so that `status` is quickly up to date again.
+ * - soon after a gap appears in the causal context;
+ * - soon after a mismatch, so that `hearsay status` does not keep showing an outdated difference.
  */
 import { backoffMs } from '../backoff.ts'
 import type { CausalContext } from '../dots/context.ts'
@@ -128,9 +127,9 @@ export class AntiEntropySchedule {
   }
 
   /**
-   * Resumes one of the pulls that were postponed in favour of a pull that has now ended. Call this
-   * only if the ended pull received changes or was interrupted, because more may be missing. After
-   * an empty pull, gossip will probably deliver the rest.
+   * Lets one postponed pull start, now that the pull that blocked it has ended. Do not call this if
+   * the blocking pull completed without receiving changes. This replica is then nearly up to date,
+   * and gossip will probably deliver the rest.
    */
   resumePostponedPull(): void {
     for (const peer of this.#peers.values()) {

@@ -61,7 +61,7 @@ export interface SessionsHost {
   lossAt(): number
   emit(effect: CoreEffect): void
   submit(work: CommitWork): void
-  /** Whether a commit has failed, so that the store must be reopened before the next write. */
+  /** Whether a commit has failed. If so, the store must be reopened before the next write. */
   storeFailed(): boolean
   count(name: string, by: number): void
   retireActor(reason: string): void
@@ -84,9 +84,10 @@ export class AntiEntropySessions {
   #nextSessionId = 1
   #stalledAt = -Infinity
   /**
-   * By peer id, how long earlier pulls had buffered their chunks before they were aborted. This
-   * time is deducted from the next pull's buffering timeout, even after a reconnect. Otherwise
-   * repeated aborts could delay the data forever (O8 bounded-wait).
+   * A pull stages its chunks in memory to commit them atomically. Staging hides the data, so it has
+   * a time limit (O8 bounded-wait). This map holds, by peer id, the staging time used by aborted
+   * pulls. That time is deducted from the next pull's limit, even after a reconnect. Otherwise
+   * repeated aborts could delay the data forever.
    */
   readonly #abortedStagingMs = new Map<string, number>()
 
@@ -100,7 +101,11 @@ export class AntiEntropySessions {
     })
   }
 
-  /** Restarts all sessions after the causal context has shrunk, which invalidates their results. */
+  /**
+   * Restarts all sessions after a premature purge of expired items was revoked. Revoking takes the
+   * items' dots out of the causal context, so that they are pulled again. Running sessions still
+   * assume the old context, and would miss those dots.
+   */
   #restartAll(): void {
     const now = this.#host.now()
     this.#host.completeness.markLastSyncOutdated(now.wall)
@@ -154,9 +159,9 @@ export class AntiEntropySessions {
   }
 
   /**
-   * Prunes the list of dots that were skipped for lack of memory. The map counts as full until this
-   * list is empty. Normally a pull prunes the list, but no pull runs while the causal contexts are
-   * equal.
+   * Updates the list of dots that were skipped for lack of memory: drops those that have arrived
+   * since, or that now fit. The map counts as full until the list is empty. Pulls normally do this,
+   * but equal causal contexts start no pull. Without this call, the map could stay full forever.
    */
   #pruneSkippedItems(): void {
     const { memory, bytes, context } = this.#host.replica
@@ -228,8 +233,9 @@ export class AntiEntropySessions {
   }
 
   /**
-   * The digest fields that describe this daemon. Its actor's highest counter is read from the
-   * causal context, which excludes writes that are not durable yet (R6 durable-before-visible).
+   * The digest fields that describe this daemon. `head` is the counter of this daemon's latest
+   * write. It is read from the causal context, so that it covers only durable writes
+   * (R6 durable-before-visible).
    */
   #localStatusForDigest(peer: Peer | undefined): LocalDigestFields {
     const complete = this.#host.complete()
@@ -351,12 +357,14 @@ export class AntiEntropySessions {
   }
 
   /**
-   * The time as of which this replica will be fully synced once it has pulled all of the peer's
-   * dots. Undefined if the peer has not finished its own initial sync. After the local initial
-   * sync, also undefined if:
-   * - the peer is a leaf daemon;
-   * - this replica is a read-only leaf that may have diverged (L8 reader-divergence);
-   * - this replica skips items for lack of memory.
+   * Returns a time T such that pulling all of the peer's dots makes this replica fully synced as of
+   * T. Returns undefined if the pull would prove nothing:
+   * - The peer is still in its initial sync.
+   * - The peer is a leaf daemon.
+   * - This replica is a read-only leaf that may have diverged (L8 reader-divergence).
+   * - This replica skips items for lack of memory.
+   *
+   * The last three cases do not apply during this replica's own initial sync.
    */
   #syncTimeIfPullCompletes(
     { complete, isLeaf, age, session }: Peer,
@@ -364,8 +372,8 @@ export class AntiEntropySessions {
   ): SyncTime | undefined {
     const isSuspected = this.#host.reader?.divergence.isSuspected === true
     if (!complete || ((isLeaf || isSuspected) && this.#host.complete())) return undefined
-    // This replica has skipped items for lack of memory, so it is not fully synced. It could still
-    // match this peer, if those items came from a different peer.
+    // A replica that skips items for lack of memory is not fully synced. Having all of this peer's
+    // dots is not enough, because the skipped items may have come from another peer.
     if (this.#host.replica.memory.isSkippingItems && this.#host.complete()) return undefined
     const wall = Math.max(1, Math.min(startedAt.wall, this.#host.now().wall) - (age?.ms ?? 0))
     const isRecent = !isLeaf && age?.isStale !== true && session?.mayBeStale !== true
@@ -430,8 +438,9 @@ export class AntiEntropySessions {
     if (session?.receivedChanges === true || wasInterrupted) schedule.resumePostponedPull()
     catchUpChecks.onSessionEnded(peer, session, receipt)
     if (peer.repairCommandIds.length === 0) return this.#startSessionIfChecksQueued(peer, receipt)
-    // A `repair` command arrived during an automatic session, which may have left out the newest
-    // writes. So if the link is still up, start a full session for the command.
+    // A `repair` command arrived during an automatic session. Such a session may leave the newest
+    // writes to gossip, but the command must fetch them too. So start a manual session, if the link
+    // is still up.
     if (session?.isManual !== true && peers.get(peer.id) === peer)
       return this.#initiateSession(peer, true)
     for (const id of peer.repairCommandIds.splice(0)) {

@@ -1,13 +1,13 @@
 /**
- * Checks purges of expired items against the clocks of peers (E19 tentative-removal). A purge is
- * tentative if no peer had agreed with the local clock at the time
- * (`map/tentative-removal-log.ts`).
+ * Keeps a fast local clock from deleting live items across the fleet (E19 tentative-removal).
  *
- * If the items have also expired by a peer's clock, the purge becomes final. Otherwise the purge is
- * revoked: this replica forgets the items' dots, and pulls the items again.
+ * A purge deletes expired items by the local clock. If no peer has confirmed that clock, the purge
+ * is tentative (`map/tentative-removal-log.ts`), and is checked against a peer's clock later:
+ * - If the items have also expired by the peer's clock, the purge becomes final.
+ * - Otherwise the purge is revoked: this replica forgets the items' dots, and pulls them again.
  *
- * While a peer's clock has not confirmed a tentative purge, this replica tells that peer of no
- * removals of any kind.
+ * To a peer, a purged item looks like any other removed item. So all removals are withheld from a
+ * peer until its clock has been checked.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -34,12 +34,12 @@ interface CheckerHost {
 }
 
 /**
- * What to do about items that were purged as expired before a peer had confirmed the local clock.
- * - `keep`: decide later.
- * - `drop`: the purge was right, so delete its log entry.
- * - `revoke`: the purge was too early, so forget the items' dots, and pull the items again.
- * - `close`: stop waiting for the items of an undone purge. Either they are back, or no member has
- *   them and they stay removed.
+ * What to do with the log entry of a tentative purge: a deletion of expired items that relied on an
+ * unconfirmed local clock.
+ * - `keep`: leave the entry as it is, and decide later.
+ * - `drop`: the items had really expired. Delete the entry.
+ * - `revoke`: the purge was too early. Mark the entry as revoked, and pull the items again.
+ * - `close`: delete a revoked entry, because its items are back, or no member has them.
  */
 type PurgeDecision = 'keep' | 'drop' | 'revoke' | 'close'
 
@@ -48,8 +48,9 @@ export class TentativeRemovalChecker {
   /** Each peer's wall clock as an offset from the local monotonic clock, which does not jump. */
   readonly #peerClockOffsets = new WeakMap<Peer, number>()
   /**
-   * The peers that have reported the same causal context as this replica's, at least once. Cleared
-   * when a purge is undone, because any peer may then have the purged items.
+   * The peers that have nothing to send to this replica, because their causal context has matched
+   * the local context. Cleared when a purge (a deletion of expired items) is revoked: this replica
+   * then forgets the items' dots, so earlier matches no longer hold.
    */
   readonly #peersInSync = new Set<string>()
   #isCommitting = false
@@ -63,9 +64,10 @@ export class TentativeRemovalChecker {
   }
 
   /**
-   * Whether to hide all removals from a peer for now, in anti-entropy and gossip. True until the
-   * peer's clock confirms this replica's purges. If the local clock is fast, the peer would
-   * otherwise delete items that have not expired.
+   * Whether to hide removals from a peer, in anti-entropy and gossip. True if this replica has
+   * purged expired items, and the peer's clock is unknown or says that they have not expired. The
+   * peer would otherwise delete live items. All removals are hidden, because a purged item looks
+   * like any other removed item.
    */
   mustWithholdRemovals(peer: Peer): boolean {
     return this.#entries.some((entry) => this.#decideByPeerClock(entry, peer) === 'revoke')
@@ -82,9 +84,11 @@ export class TentativeRemovalChecker {
   }
 
   /**
-   * After undoing a purge, this replica waits for peers to resend the items. This ends the wait if
-   * the items are back, or if no member can resend them. Call it when a peer's causal context
-   * equals the local context: such a peer has nothing to resend.
+   * Called when a peer's causal context equals the local context, so the peer has nothing to send.
+   *
+   * If this replica has purged items as expired too early, it waits for peers to resend them. The
+   * wait ends here if the items are back. It also ends once every member has shown an equal
+   * context, because then no member has the items.
    */
   stopAwaitingPurgedItemsIfSynced(peer: Peer): void {
     if (!this.#entries.some(({ isRevoked }) => isRevoked)) return
@@ -105,8 +109,9 @@ export class TentativeRemovalChecker {
   }
 
   /**
-   * Commits the decisions on tentative removals, unless such a commit is already in progress. In
-   * that case the peer's next digest triggers a retry.
+   * Commits what `decide` returns for each logged purge of expired items, for example to make the
+   * purge final or to revoke it. Does nothing while an earlier such commit is running: the next
+   * digest from `peer` triggers a retry.
    */
   #commitDecisions(peer: Peer, decide: (entry: TentativeRemovalEntry) => PurgeDecision): void {
     if (this.#isCommitting || this.#entries.every((entry) => decide(entry) === 'keep')) return
@@ -137,7 +142,9 @@ export class TentativeRemovalChecker {
 }
 
 /**
- * Applies `decide` to each tentative removal. Returns the number of dots whose removal is undone.
+ * Updates the log of tentative purges (deletions of expired items by an unconfirmed clock).
+ * `decide` says for each purge whether to finalize it, revoke it, or wait. Returns the number of
+ * dots in the newly revoked purges.
  */
 function applyPurgeDecisions(
   change: Change,

@@ -1,16 +1,15 @@
 /**
- * Defers removals that a read-only leaf cannot safely apply yet. Replication can remove:
- * - the item that stores a key's TTL, while the key's values remain. The values would lose their
- *   TTL.
- * - the tombstone of a counter reset, while an increment from before the reset remains. The
- *   increment would count again.
+ * Defers removals that reach a read-only leaf too early. Two kinds of removal would do harm:
+ * - A key's TTL item is removed while the key's values remain. The values would lose their TTL.
+ * - The tombstone of a counter reset is removed while an increment from before the reset remains.
+ *   The increment would count again.
  *
  * A writable replica rewrites such an item under a new dot (E9 keep-last-record,
- * K19 keep-needed-tombstone). A read-only leaf cannot write, so it retains the removed item for as
- * long as the item is needed (L7 defer-early-removals).
+ * K19 keep-needed-tombstone). A read-only leaf cannot write, so it retains the item for as long as
+ * the item is needed (L7 defer-early-removals).
  *
- * The replica excludes retained items from digests and from further removals. After a restart they
- * are ordinary items until anti-entropy removes them again.
+ * Digests leave out retained items, and anti-entropy does not try to remove them a second time.
+ * After a restart they are ordinary items, until anti-entropy reports their removal again.
  *
  * Rules: docs/internals/maps.md#readers
  */
@@ -27,7 +26,7 @@ export class DeferredRemovals {
   readonly #submit: (work: CommitWork) => void
   /** The items whose removal is deferred, by the user key that they belong to. */
   readonly #retainedByUserKey = new Map<string, Item[]>()
-  /** Items that the current commit finally removes. Their removal must not be deferred again. */
+  /** Items whose deferred removal the current commit applies. It must not be deferred again. */
   #beingRemoved = new Set<Item>()
 
   constructor({ kept }: Replica, submit: (work: CommitWork) => void) {
@@ -36,9 +35,9 @@ export class DeferredRemovals {
   }
 
   /**
-   * Restores each TTL item or counter tombstone that `change` removes although remaining values
-   * depend on it. Also applies the deferred removals that have become safe. Must be the last step
-   * of the change.
+   * Keeps `change` from removing a TTL item or counter tombstone that stored values still need.
+   * Such a removal is taken out of `change` and deferred. Also applies earlier deferred removals
+   * that have become safe. Must be the last step of the change.
    */
   deferPrematureRemovals(change: Change): void {
     const beingRemoved = this.#beingRemoved
@@ -53,7 +52,8 @@ export class DeferredRemovals {
       ...findExpiryRecordsRemovedTooEarly(change),
       ...findTombstonesRemovedTooEarly(change),
     ]) {
-      // Do not restore an item that has lost a dot conflict (R14 dot-conflict).
+      // Let the removal stand if it was already deferred and is now due. Also let it stand if
+      // another item has replaced this item under the same dot (R14 dot-conflict).
       if (beingRemoved.has(item) || change.findItemByDot(item.actor, item.counter) !== undefined)
         continue
       change.undoRemoval(item)
@@ -65,9 +65,9 @@ export class DeferredRemovals {
   }
 
   /**
-   * Finds the keys whose TTL `change` removes while their values remain. Returns the internal keys
-   * of those TTLs. Watchers must be notified, because removing a TTL makes an expired value visible
-   * again. Must be called before `change.apply`.
+   * Returns the internal keys of the TTL items that are being removed while their values remain.
+   * Watchers must be notified, because an expired value becomes visible again without its TTL. Must
+   * be called before `change.apply`.
    */
   findKeysWhoseTtlIsRemoved(change: Change): string[] {
     return change.subkeys.hasNonStringItems
@@ -88,7 +88,8 @@ export class DeferredRemovals {
 
   /**
    * Applies all deferred removals. Called when this leaf's digest equals its upstream's. The
-   * upstream then has the same values and has made these removals, so they are safe here too.
+   * removals were deferred in case they had overtaken related changes. Equal digests show that no
+   * such change is still to come.
    */
   applyAll(): void {
     if (this.#retained.size === 0) return

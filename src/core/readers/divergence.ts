@@ -1,12 +1,15 @@
 /**
  * Detects that a read-only leaf has diverged from its upstream, the cluster member that it mirrors
- * (L8 reader-divergence). Either the leaf has dots that the upstream lacks, or the upstream stores
- * items that the leaf will never accept. Between peers, a pull in the other direction repairs both
- * cases, but no daemon pulls from a read-only leaf.
+ * (L8 reader-divergence). There are two cases:
+ * - The leaf has dots that the upstream lacks.
+ * - The upstream stores an item whose dot the leaf has already seen, but the leaf has removed that
+ *   item or has different content. The leaf never pulls a dot that it has seen.
+ *
+ * Between members, the other side would pull the missing dots, the removal or the conflicting item.
+ * But no daemon pulls from a read-only leaf.
  *
  * Changes in flight, or a lagging upstream, cause the same differences for a while. So the leaf
- * counts as diverged only if the same dots keep differing, and only if the upstream is fully
- * synced.
+ * counts as diverged only if the same dots keep differing, and the upstream is fully synced.
  *
  * Rules: docs/internals/maps.md#readers
  */
@@ -21,8 +24,8 @@ import type { Now } from '../now.ts'
 
 /**
  * A read-only leaf suspects divergence after it has differed from its upstream for this long.
- * Writes in flight would have arrived by then. During the suspicion, anti-entropy does not renew
- * the leaf's fully synced status.
+ * Writes in flight would have arrived by then. From then on, an anti-entropy session no longer
+ * counts as proof that the leaf is up to date.
  */
 const SUSPECT_MS = 5_000
 /**
@@ -30,8 +33,9 @@ const SUSPECT_MS = 5_000
  */
 export const DIVERGED_MS = 10 * 60_000
 /**
- * The time between two sessions counts towards `DIVERGED_MS` only up to this limit, because the
- * leaf may have been offline in between.
+ * A leaf counts as diverged once it has differed from its upstream for `DIVERGED_MS` in total. The
+ * time between two anti-entropy sessions adds at most this much to the total, because the leaf may
+ * have been offline.
  */
 const SESSION_GAP_MS_MAX = 2 * 60_000
 const NO_DOTS: DotsByActor = new Map()
@@ -55,8 +59,8 @@ class DifferingDots {
   /** How long the same dots have kept differing, measured at the latest session that found them. */
   durationMs = 0
   /**
-   * Like `durationMs`, but counts only the time while the upstream was up to date. Replication lag
-   * of the upstream cannot explain a difference during that time.
+   * The part of `durationMs` that replication lag cannot explain, because the upstream was up to
+   * date with the rest of the cluster.
    */
   unexplainedMs = 0
 
@@ -90,8 +94,8 @@ export class DivergenceDetector {
   /** Dots that this leaf has and its upstream lacks. */
   readonly localOnly = new DifferingDots()
   /**
-   * The dots of upstream items that this leaf lacks. Either the leaf has removed the item, or it
-   * has different content under the same dot (R14 dot-conflict).
+   * Dots that both sides have seen, but whose item differs. The upstream stores the item, while
+   * this leaf has removed it or stores other content under the same dot (R14 dot-conflict).
    */
   readonly unmatched = new DifferingDots()
   readonly #host: { now(): Now; emit(effect: CoreEffect): void }

@@ -32,8 +32,8 @@ import { ReaderConvergenceCheck } from './reader-converge.ts'
  */
 const MESSAGE_BYTES_MAX = 8 * 1024 * 1024
 /**
- * Rate limit: how long a read-only leaf's next request is delayed after a request of each type.
- * Every `BYTES_PER_COOLDOWN_MS` bytes of request and response add a millisecond.
+ * Rate limit: after a request of each type, a read-only leaf's next request waits this long. Large
+ * requests and responses lengthen the wait, by 1 ms per 4 KiB (`BYTES_PER_COOLDOWN_MS`).
  */
 const REQUEST_COOLDOWN_MS: Partial<Record<LinkType, number>> = {
   digestAsk: 2,
@@ -43,8 +43,9 @@ const REQUEST_COOLDOWN_MS: Partial<Record<LinkType, number>> = {
 }
 const BYTES_PER_COOLDOWN_MS = 4096
 /**
- * The maximum number of concurrent pulls. Pulls that are blocked on a slow link do not count. At
- * the limit, a new pull may preempt a pull that is older than `PULL_TIME_SLICE_MS`.
+ * How many read-only leaves may pull from this daemon at once, not counting leaves that are blocked
+ * on a slow link. At the limit, a new pull may preempt a pull that is older than
+ * `PULL_TIME_SLICE_MS`.
  */
 const PULLS_MAX = 64
 const PULL_TIME_SLICE_MS = 10_000
@@ -62,16 +63,20 @@ export interface ReaderLinksHost {
   map: Uint8Array
   now(): Now
   buildHello(): LinkBodies['hello']
-  /** Builds this replica's digest. `clock`, the initiator's, decides which items have expired. */
-  buildDigest(clock: number): Digest
   /**
-   * The constructor options that are the same for every anti-entropy `Responder` of this replica.
+   * Builds this replica's digest. Items count as expired according to `clock`, the wall-clock time
+   * of the side that requests the comparison.
    */
+  buildDigest(clock: number): Digest
+  /** The arguments of `new Responder` that are the same for every leaf. */
   responderDependencies: Omit<
     ResponderHost,
     'send' | 'mayPull' | 'isBeingSentToNeighbour' | 'violation'
   >
-  /** Whether this daemon may still revert its data format. No data may be sent meanwhile. */
+  /**
+   * Whether this daemon's upgrade of the data format could still be undone. If so, leaves are not
+   * served: once a leaf has items in the new format, there is no way back.
+   */
   isProvisional(): boolean
   send<T extends LinkType>(peer: { id: string }, type: T, body: LinkBodies[T]): number
   emit(effect: CoreEffect): void
@@ -86,9 +91,12 @@ interface ReaderLink {
   helloDeadlineAt: number
   /** Rate limit: the earliest time at which the leaf's next request is served. */
   cooldownEndsAt: number
-  /** When the leaf's current pull began. */
+  /** Monotonic time when the leaf last asked to pull from this daemon. */
   pullStartedAt: number
-  /** How many removals the leaf's current session has tracked. */
+  /**
+   * How many items were removed here during the leaf's current session. The session keeps their
+   * dots in memory, so it is aborted if there are too many.
+   */
   trackedRemovalCount: number
   lastDigest: { at: number; dotsBehind: number; isDiverged: boolean } | undefined
 }
@@ -126,7 +134,7 @@ export class ReaderLinks {
     }))
   }
 
-  /** The responders of the open sessions, which may have items to send for a pull. */
+  /** Yields the responder of every leaf that has an open anti-entropy session. */
   *activeResponders(): Generator<Responder> {
     for (const { responder } of this.#inSession) yield responder
   }
@@ -183,9 +191,10 @@ export class ReaderLinks {
   }
 
   /**
-   * Passes a commit to the open sessions. A session must remember every item that is removed while
-   * it runs, so it is aborted after too many removals. The read-only leaf keeps what it has
-   * received, and requests the rest.
+   * Passes a commit to the open sessions. Each session remembers the items removed since it began,
+   * so that it never reports a removal without the replacing write. To bound that memory, a session
+   * is aborted after too many removals. Its leaf keeps the data received so far, and requests the
+   * rest.
    */
   onCommitted(change: Change): void {
     if (this.#inSession.size === 0) return
@@ -239,7 +248,7 @@ export class ReaderLinks {
     if (type === 'credit' || (type === 'sessionEnd' && body.fromAsker)) {
       return reader.responder.handleMessage(message)
     }
-    // Ignore all other message types: they are only for peers.
+    // A read-only leaf may make only the requests in `REQUEST_COOLDOWN_MS`. Ignore anything else.
     if (REQUEST_COOLDOWN_MS[type] === undefined) return
     if (this.#host.now().mono >= reader.cooldownEndsAt)
       this.#handleRequest(reader, message, bytes.length)
@@ -247,8 +256,8 @@ export class ReaderLinks {
   }
 
   /**
-   * Accepts a leaf's hello without checking its data formats. That check is left to the leaf,
-   * because this daemon always responds in its own data format.
+   * Accepts a leaf's hello, whichever data formats the leaf supports. This daemon takes no data
+   * from the leaf, and never adapts its own format. So the leaf alone checks compatibility.
    */
   #onHello(reader: ReaderLink, hello: LinkBodies['hello']): void {
     if (!sameBytes(hello.map, this.#host.map)) return this.#closeForViolation(reader, 'another map')

@@ -2,12 +2,12 @@
  * Repairs a read-only leaf that has diverged from its upstream, the cluster member that it mirrors
  * (L8 reader-divergence).
  *
- * 1. An anti-entropy session finds the current differences. The upstream must be fully synced.
- * 2. The daemon saves the items that the upstream lacks to a file. If this leaf once had write
- *    access, it may store the only copies (L9 fixed-role).
- * 3. One commit drops those items, and resets the causal context to exactly the dots of the
+ * 1. Find the current differences in an anti-entropy session. The upstream must be fully synced.
+ * 2. Write a backup file of the items that only the leaf has. If the leaf once had write access,
+ *    these may be the last copies of its writes (L9 fixed-role).
+ * 3. In one commit, drop those items, and reset the causal context to exactly the dots of the
  *    remaining items, as after a loss of records (R8 loss-detection).
- * 4. A second session pulls the missing items. If that is interrupted, later sessions continue.
+ * 4. Pull the missing items in a second session. After an interruption, later sessions continue.
  *
  * Rules: docs/internals/maps.md#readers
  */

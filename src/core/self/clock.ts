@@ -3,25 +3,25 @@
  * (R12 deferred-purge).
  *
  * Hiding an expired item is harmless: a wrong clock hides it only locally, and only until the clock
- * is corrected. Purging is not: a purged item counts as removed for every peer that pulls. So
- * nothing is purged while the clock is in doubt.
+ * is corrected. But a purged item counts as removed for every peer that pulls. So nothing is purged
+ * while the clock is in doubt.
  *
- * The clock is in doubt at every startup; when the wall clock drifts from the monotonic clock by
- * more than the allowed skew; and when the wall clock is earlier than the latest commit in the
- * store.
+ * The clock comes into doubt:
+ * - at every startup;
+ * - when the wall clock drifts from the monotonic clock by more than the allowed skew;
+ * - when the wall clock is earlier than the latest commit in the store.
  *
- * The doubt ends by the same rules in a fleet of any size:
- * - With peers: a majority of the clocks agree with the local clock, within the allowed skew. The
- *   local clock has a vote, and so has each linked peer that has reported since the doubt began. At
- *   least one peer must agree. If a fleet has two daemons and they disagree, neither purges.
- * - Alone: the clock has run without a jump for `STEADY_MS`. A daemon is alone if no peer is
- *   linked, and either no peer is configured or all other members have left.
- * - Partitioned from configured peers: never. Expired items stay hidden, but are not purged.
+ * A daemon with peers trusts its clock again when a majority of clocks agree with it, within the
+ * allowed skew. The local clock has a vote. So has each linked peer that has sent its time since
+ * the doubt began. At least one peer must agree, so if a fleet has two daemons and they disagree,
+ * neither purges. A confirmed clock stays confirmed when the agreeing peers disconnect.
  *
- * A confirmed clock stays confirmed when the agreeing peers disconnect.
+ * A lone daemon trusts its clock after `STEADY_MS` without a jump. A daemon is alone if no peer is
+ * linked, and either no peer is configured or all other members have left. A daemon that is merely
+ * cut off from its peers stays in doubt: it hides expired items, but does not purge them.
  *
- * This module also detects a suspend. Monotonic time stops while a machine sleeps, so every age
- * measured with it would seem unchanged after eight hours. Wall-clock time keeps running.
+ * This module also detects when the machine was suspended. The monotonic clock stops during a
+ * suspend, so ages measured with it come out too small afterwards.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -52,8 +52,9 @@ export class ClockMonitor {
   /** Whether peers agreed with this clock at the last comparison, and it has not jumped since. */
   #isConfirmedByPeers = false
   /**
-   * Add this offset to the local monotonic time to get the slowest wall clock of any leaf device.
-   * Kept when that leaf disconnects. Reset to Infinity when peers confirm the local clock.
+   * The slowest wall clock seen on a leaf (an untrusted edge daemon), as an offset from the local
+   * monotonic clock. Purges of expired items wait for that clock, even after the leaf disconnects.
+   * Reset to Infinity when peers confirm the local clock, which then decides alone.
    */
   #slowestLeafOffset = Infinity
   #doubtSince: number
@@ -135,9 +136,10 @@ export class ClockMonitor {
   }
 
   /**
-   * The wall-clock time by which to purge expired items. While the local clock is unconfirmed, this
-   * is the slowest of the local clock and the leaves' clocks. A leaf with a slower clock would
-   * dispute the purge, which would then be undone (E19 tentative-removal).
+   * The time to use as "now" when deciding which items have expired and can be purged. Until peers
+   * confirm the local clock, this is the slowest of the local clock and the leaves' clocks.
+   * Otherwise a leaf's slower clock would make the purge look premature, and the purge would be
+   * undone (E19 tentative-removal).
    */
   wallTimeForPurging({ wall, mono }: Now): number {
     return this.#isConfirmedByPeers ? wall : Math.min(wall, mono + this.#slowestLeafOffset)
@@ -157,7 +159,10 @@ export class ClockMonitor {
     return doubt && this.#isContradicted ? reason : undefined
   }
 
-  /** Whether peers have confirmed this clock. A lone daemon may trust it without confirmation. */
+  /**
+   * Whether peers have confirmed this clock. False for a daemon that has met no peer, even after it
+   * has begun to trust its clock.
+   */
   get isConfirmedByPeers(): boolean {
     return this.#isConfirmedByPeers
   }

@@ -1,19 +1,20 @@
 /**
  * Tracks whether this replica is fully synced (`complete`), so that a missing key is really absent.
  *
- * A replica is fully synced as of time T if its causal context covers the context that a fully
- * synced peer had at T. The latest such time is persisted. After a restart, and during a partition,
- * the replica is synced only as of that time.
+ * Being fully synced passes from replica to replica. If a peer was fully synced at time T, and this
+ * replica has all the dots that the peer had at T, then this replica is fully synced as of T. The
+ * latest T is persisted. After a restart, and during a partition, the replica claims only that T.
  *
- * A leaf is never more up to date than its upstream. Once a member has finished its initial sync,
- * it ignores leaves for this purpose. Otherwise a partitioned hub and its leaf would keep telling
- * each other that they are up to date.
+ * A leaf daemon is never more up to date than its upstream. So after its initial sync, a member
+ * does not accept a leaf daemon as such a peer. Otherwise a partitioned hub and its leaf would keep
+ * telling each other that they are up to date.
  *
  * A new fleet has no fully synced peer, so its first daemon *assumes* that it is fully synced. A
  * daemon counts as the first if it knows no peer, or is configured as the first. After a disk
- * replacement the assumption would be wrong. So the daemon first dials each known address once, and
- * withdraws the assumption while a peer has changes that it lacks. The assumption becomes final
- * when the daemon has caught up with a fully synced peer.
+ * replacement the assumption would be wrong, so:
+ * - The daemon first dials each known address once.
+ * - While any of a peer's changes are missing here, the assumption is withdrawn.
+ * - The assumption becomes final when the daemon has caught up with a fully synced peer.
  *
  * With `bootstrapExpect`, no daemon is the first. Instead, every daemon makes the assumption when
  * the expected number of daemons have connected (`daemon/members/formation.ts`).
@@ -66,9 +67,9 @@ export class CompletenessTracker {
   /** Whether peer discovery has dialled each known peer address once. */
   #isDiscoveryDone: boolean
   /**
-   * A fleet's first daemon normally assumes that it is up to date now. If it knows of other
-   * members, or has lagged behind a peer, it may lack the latest writes. It then assumes only that
-   * it was up to date at this earlier time.
+   * The time to use instead of now when this daemon declares itself fully synced without proof, as
+   * the founder of a new fleet does. Set if the daemon may lack recent writes, because it knows of
+   * other members or was found to be behind a peer.
    */
   #assumedAsOf: SyncTime | undefined
 
@@ -86,9 +87,10 @@ export class CompletenessTracker {
     const knowsMembers = options.members?.hasOthers === true
     this.#isAlone = startsFleet && !knowsMembers
     if (assumesSynced && knowsMembers && !expectsFleet) {
-      // Other members may have writes that this replica lacks, so backdate the assumed sync. Use
-      // the time of the last recorded sync. If there is none, use the time when the first member
-      // was seen: before that, this daemon knew of no other writer.
+      // This daemon is about to declare itself fully synced without asking a peer. Other members
+      // may have newer writes, so reads must report an earlier time than now. Use the last recorded
+      // sync. If there is none, use the time when the first member was seen: before that, this
+      // daemon knew of no other writer.
       const firstSeen = Array.from(options.members?.entries() ?? [], (entry) => entry.firstSeen)
       this.#assumedAsOf = {
         wall: completeAsOf || Math.max(1, Math.floor(Math.min(wall, ...firstSeen))),
@@ -105,9 +107,11 @@ export class CompletenessTracker {
   }
 
   /**
-   * Whether this replica may assume that it is fully synced. A new fleet's first daemon needs this
-   * assumption, because it has no synced peer. If the assumption was withdrawn, the replica must
-   * first catch up with a peer, or be the last member.
+   * Whether this replica may now assume that it is fully synced. The first daemon of a new fleet
+   * has to assume this, because no peer is synced yet.
+   * - `waits`: the daemon only had to wait for peer discovery.
+   * - `withdrawn`: a peer turned out to have more changes. The replica must first catch up with a
+   *   peer, or be the last member.
    */
   mayAssumeFullySynced(isCaughtUpWithAnyPeer: () => boolean): boolean {
     if (!this.#isDiscoveryDone) return false
@@ -131,8 +135,9 @@ export class CompletenessTracker {
   }
 
   /**
-   * Called when this replica has all changes of a fully synced peer. If the replica had only
-   * assumed that it was fully synced, the assumption becomes final and can no longer be withdrawn.
+   * Called when this replica has all changes of a fully synced peer. The first daemon of a new
+   * fleet starts by merely assuming that it is fully synced. Now it has proof, so the assumption is
+   * cleared and can no longer be withdrawn.
    */
   onCaughtUpWithSyncedPeer(): void {
     if (this.#assumption === 'holds') this.#assumption = 'none'
@@ -155,7 +160,10 @@ export class CompletenessTracker {
       : { state: 'complete-as-of', asOf: this.syncedAsOf }
   }
 
-  /** Whether there is no other member that could confirm this replica. */
+  /**
+   * Whether there is no other member to sync with. Either this daemon has never met a member
+   * (`#isAlone`), or all others have left (`isLastMember`).
+   */
   get isOnlyMember(): boolean {
     return this.#isAlone || this.isLastMember
   }
@@ -174,8 +182,9 @@ export class CompletenessTracker {
   }
 
   /**
-   * Makes reads report `complete-as-of` until the next sync, with a time no later than `wall`.
-   * Called after a suspend, after a clock step, and after a purge is undone.
+   * Stops claiming that this replica is up to date now. Until the next sync, reads report only that
+   * it was up to date at `wall` or earlier. Called after a suspend, after a clock step, and after a
+   * purge is undone.
    */
   markLastSyncOutdated(wall: number): void {
     this.#confirmedAt = undefined
@@ -207,8 +216,9 @@ export class CompletenessTracker {
   }
 
   /**
-   * Records that a pull from a fully synced peer has ended. This replica is fully synced once it
-   * has all the dots that `onPullStarted` recorded as missing.
+   * Records that a pull from a fully synced peer has ended. Some dots may still be missing, because
+   * a pull can leave the newest writes to gossip. `markSyncedIfCaughtUp` marks this replica as
+   * fully synced once they have arrived.
    */
   onPullFinished(peer: string): void {
     if (this.#runningPull?.peer !== peer) return

@@ -1,15 +1,16 @@
 /**
- * Decides which data format this daemon writes, and when a fleet switches to the next one
+ * Decides which data format this daemon writes, and when a fleet switches to the next format
  * (E13 format-switch).
  *
  * Each member advertises ("offers") the highest format that it is ready to use. When all members
- * offer the next format, any fully synced daemon may switch. An absent member counts until it has
- * been silent for `members.forgetAfter`. A daemon also switches as soon as one of its peers has
- * switched. From then on the fleet rejects daemons that cannot read the format.
+ * offer the next format, any fully synced daemon may switch. An absent member that has not offered
+ * it blocks the switch, until that member has been silent for `members.forgetAfter`. A daemon also
+ * switches as soon as a peer has switched. From then on, the fleet rejects daemons that cannot read
+ * the new format.
  *
  * A daemon that knows no other member switches at once, but only provisionally. It may be a seed
- * node that has lost its disk, and its fleet may still use the old format. If its first peer uses
- * the old format, the daemon converts its values back before it sends any.
+ * node that has lost its disk, in a fleet that still uses the old format. If the first peer to
+ * connect uses the old format, the daemon converts the local values back before sending any.
  *
  * Leaves and named maps require data format 2, so a fleet with either never downgrades
  * (L3 leaf-prerequisites).
@@ -65,10 +66,16 @@ export interface DataFormatSwitchHost {
 
 export class DataFormatSwitch {
   readonly #host: DataFormatSwitchHost
-  /** Whether a peer may have seen items in the active data format. Always true in data format 1. */
+  /**
+   * Whether the active data format may have been shared with peers, which rules out a downgrade.
+   * False only after a daemon without peers has provisionally upgraded to data format 2.
+   */
   #isShared: boolean
   #isDowngrading = false
-  /** The key that blocked the last downgrade to data format 1. */
+  /**
+   * The key that made the last downgrade fail, because data format 1 cannot store it. Remembered to
+   * avoid retrying in a loop, and warning twice about the same key.
+   */
   #blockingKey: string | undefined
   /**
    * Whether this daemon has met a peer that still uses the old data format. If so, it must not
@@ -112,7 +119,10 @@ export class DataFormatSwitch {
     return this.#isShared && this.#activeFormat === 2 ? 2 : (this.#host.options.formatMax ?? 1)
   }
 
-  /** Whether the upgrade to data format 2 may still be undone. No data may be sent meanwhile. */
+  /**
+   * Whether the upgrade to data format 2 can still be undone, because no peer has seen that format
+   * yet. While this is true, callers must not send any items.
+   */
   get mayUndoUpgrade(): boolean {
     return !this.#isShared
   }
@@ -126,7 +136,7 @@ export class DataFormatSwitch {
     }
   }
 
-  /** The format fields of a hello. */
+  /** Builds the part of a hello message that says which data formats this daemon can use. */
   buildOffer(): FormatOffer {
     const isNew =
       this.#maxOfferedFormat === 2 &&
@@ -186,7 +196,10 @@ export class DataFormatSwitch {
     }
   }
 
-  /** Upgrades because a peer's item in data format 2 arrived before the hello that announces it. */
+  /**
+   * Switches this daemon to data format 2, because a peer has sent an item in that format. Such an
+   * item can arrive before the peer's announcement of the switch.
+   */
   onNewerFormatItemReceived(): void {
     this.#upgradeAndAnnounce('a peer has switched')
   }
@@ -248,8 +261,9 @@ export class DataFormatSwitch {
       this.#isDowngrading = false
       this.#isShared = true
       replica.format = 1
-      // The removal log may list keys that data format 1 cannot represent. Clearing the log is
-      // safe: this daemon has sent no items yet, so no peer has any of the removed items.
+      // The log of recent deletes may list keys that data format 1 cannot represent. Clearing it is
+      // safe. This daemon has sent no items since its upgrade, and the log is only a shortcut:
+      // range reconciliation also finds missed deletes.
       replica.removals.clear()
       this.#host.persistFormat()
       const message = 'went back to format 1, which no peer had left'
@@ -266,8 +280,9 @@ export class DataFormatSwitch {
   }
 
   /**
-   * Cancels a downgrade because data format 1 cannot store `key`. The daemon retries at the next
-   * hello from a format 1 peer. If a format 2 peer connects first, the daemon stays in format 2.
+   * Cancels a downgrade because data format 1 cannot store `key`. The next hello from a format 1
+   * peer starts another downgrade. But if a format 2 peer connects first, this daemon shares format
+   * 2 items with that peer, and can never downgrade again.
    */
   #cancelDowngradeAndWarn(key: string): void {
     this.#isDowngrading = false

@@ -1,27 +1,26 @@
 /**
  * Keeps unrelated maps from merging when they have no network key (shared secret).
  *
- * A map id is normally derived from the network key. Without a network key, all maps have the same
- * map id. A daemon could then dial a local port that an unrelated daemon has taken over, and sync
- * with the wrong map. So such a map also gets a random 16-byte *identity*, and a peer with a
- * different identity is rejected.
+ * Normally the network key tells fleets apart. Without a key, a daemon could dial a local port that
+ * an unrelated daemon has taken over, and sync with the wrong map. So such a map gets a random
+ * 16-byte *identity*, and a peer with a different identity is rejected.
  *
- * - A daemon that knows no peer generates its identity at its first start (`encodeBirth`), before
- *   any other daemon can connect.
- * - A daemon that knows peers starts without an identity, and adopts that of the first peer that
- *   has one, regardless of earlier writes.
- * - If neither side of a link has an identity, the side that accepted the connection generates it.
+ * A daemon gets its identity in one of three ways:
+ * 1. If it knows no peer, it generates the identity when it creates its store, before any other
+ *    daemon can connect.
+ * 2. If it knows peers, it adopts the first identity that a peer presents. It does so even if it
+ *    has already accepted writes.
+ * 3. If neither side of a link has an identity, the side that accepted the connection generates it.
  *
- * The last case can produce several identities before all daemons have met: when they start
- * together, or the first daemon of a fleet starts last. They would then reject each other forever.
- * So an identity generated on a link begins with a timestamp, and is *settling* for its first
- * minutes: it yields to a settled identity, and to an older settling one. After that it never
- * changes. An identity generated at a first start is settled at once, because its first bytes are
- * not a recent timestamp.
+ * Case 3 can give one fleet several identities, for example if many daemons start at once, or the
+ * founding daemon starts last. The daemons would then reject each other forever. So an identity
+ * from case 3 begins with a timestamp, and is *settling* for its first minutes. A settling identity
+ * yields to a settled identity, and to an older settling identity. A settled identity never
+ * changes. An identity from case 1 has no timestamp, and so is settled at once.
  *
  * An identity is sent to peers only once it is durable. Otherwise a daemon could crash, forget the
- * identity that it sent, and adopt another. It is also part of the first batch after its adoption,
- * so no data is on disk without it.
+ * identity that it sent, and adopt another. The next commit after an adoption always stores the
+ * identity, so no later data reaches the disk without it.
  *
  * Daemons of version 0.1.0 neither send nor store an identity, and are accepted.
  */
@@ -89,8 +88,8 @@ export class MapIdentity {
   }
 
   /**
-   * Forgets this map's identity, so that the daemon can adopt that of the fleet that an operator
-   * joins it to. Only for a map that has never had a write.
+   * Forgets this map's identity, so that the daemon can join another fleet and adopt that fleet's
+   * identity. Allowed only if the map has never had a write.
    */
   discard(): void {
     this.#latestIdentity = undefined
@@ -123,9 +122,10 @@ function wasGeneratedRecently(identity: string, wall: number): boolean {
 }
 
 /**
- * Whether a daemon must replace `identity` with `otherIdentity`. Only a recently generated identity
- * is ever replaced. If both are recent, the older identity wins. Identities begin with a big-endian
- * timestamp, so the older identity is the smaller string.
+ * Resolves a conflict between two map identities (random ids that keep unrelated maps apart).
+ * Returns true if `identity` must yield. Only a recent identity yields: it may be a duplicate from
+ * the startup of the same fleet, while an old identity marks an established map. If both are
+ * recent, the older wins. Identities begin with a big-endian timestamp, so older means smaller.
  */
 function shouldReplaceIdentity(identity: string, otherIdentity: string, wall: number): boolean {
   return (

@@ -1,6 +1,10 @@
 /**
- * Writes a replica's metadata with each commit: the time of the latest commit, the time as of which
- * the replica is fully synced, whether records were lost, the map's identity, and its data format.
+ * Writes a replica's metadata with each commit:
+ * - the time of the latest commit;
+ * - the time as of which the replica is fully synced;
+ * - whether the store was found to have lost data that peers must send back;
+ * - the map's identity;
+ * - the data format.
  */
 import type { Change } from '../map/change.ts'
 import type { RawBatch } from '../map/records/raw-batch.ts'
@@ -19,8 +23,8 @@ import type { MapIdentity } from './map-identity.ts'
 /** How far the persisted time of the last full sync may lag behind the time in memory. */
 const PERSIST_INTERVAL_MS = 60_000
 /**
- * Used instead of `PERSIST_INTERVAL_MS` if the map is replicated to leaf devices. A daemon may
- * serve a thousand such maps, so each map must commit less often (N5 leaf-pacing).
+ * Replaces `PERSIST_INTERVAL_MS` for a map that is replicated to leaves (edge daemons). Persisting
+ * costs an idle map an extra commit, and a daemon may serve a thousand such maps (N5 leaf-pacing).
  */
 const PERSIST_INTERVAL_WITH_LEAVES_MS = 10 * 60_000
 
