@@ -46,8 +46,9 @@ export class CommitQueue {
   }
 
   /**
-   * Begins a commit: runs one batch of queued work on the empty `change`, and then the work that
-   * `getFinalWork` returns. Returns whether the commit needs an fsync.
+   * Begins a commit: runs one batch of queued work, which fills the empty `change`. Then calls
+   * `getFinalWork`, so that the caller can inspect the result and add a fix-up to the same commit.
+   * Returns whether the commit needs an fsync.
    */
   beginCommit(
     change: Change,
@@ -71,7 +72,9 @@ export class CommitQueue {
     return this.#waiting.splice(0, count)
   }
 
-  /** Ends the commit in progress, and calls the `done` callback of each work in its batch. */
+  /**
+   * Ends the commit in progress, and calls the `done` callbacks of all the work that it included.
+   */
   endCommit(committed: boolean): void {
     const works = this.#current?.works ?? []
     this.#current?.change.replica.memory.requests.releaseCommitReservations()

@@ -55,8 +55,8 @@ export interface EngineComponents {
   staging: StagingMemory
   reportGuard: PeerReportGuard
   /**
-   * The id that tells this map from unrelated ones. Absent if the fleet has a network key (its
-   * shared secret), whose cluster id serves that purpose.
+   * The map's unique id, which keeps unrelated maps from syncing with each other. Undefined if the
+   * fleet uses a key file, because the cluster id in that file serves the same purpose.
    */
   identity: MapIdentity | undefined
   writes: LocalWrites

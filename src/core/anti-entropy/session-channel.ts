@@ -91,7 +91,7 @@ export class SessionChannel {
     this.end('failed', `malformed ${what}`)
   }
 
-  /** Aborts a pull in progress that is not needed now. */
+  /** Ends the session because its pull is not needed now. A later session can pull the rest. */
   postpone(reason: string): void {
     this.#abort('POSTPONED')
     this.end('postponed', reason)

@@ -19,8 +19,8 @@ export interface SessionPlan {
   /** Which items to reconcile. A `settled` item has no expiry, and is too old to be in flight. */
   ranges: 'none' | 'settled' | 'all'
   /**
-   * This replica has no memory for the peer's items, so do not pull, not even to learn the peer's
-   * write-order watermarks.
+   * True if pulling is pointless, because this replica has no memory for the peer's items. The
+   * session then skips every pull, even a pull that only serves to preserve write order.
    */
   isFutile?: boolean
 }
@@ -53,8 +53,8 @@ export interface SessionHost extends PeerReportChecks {
    */
   bufferingBudgetMs: number
   /**
-   * Receives the differences that a read-only leaf finds between itself and its upstream. Undefined
-   * on other replicas, and until the upstream is fully synced.
+   * Receives the differences that a read-only leaf finds between itself and its upstream peer.
+   * Defined only if this replica is such a leaf, and the peer reports itself as fully synced.
    */
   readonly divergenceListener: DivergenceListener | undefined
   localDigestFields(): LocalDigestFields
@@ -68,8 +68,8 @@ export interface SessionHost extends PeerReportChecks {
    */
   decidePullStart(isUrgent: boolean): 'now' | 'probe' | 'later'
   /**
-   * Whether a pull that has so far fetched only the peer's context may now fetch the items. Another
-   * pull may already be fetching the same dots.
+   * Called when a paused pull has learned which dots are missing. Returns whether the pull should
+   * go on to fetch their items. Usually false if another pull is already fetching some of them.
    */
   mayResumePull(): boolean
   /**
@@ -88,7 +88,8 @@ export interface SessionHost extends PeerReportChecks {
    */
   mayRebuildWatermarks(): boolean
   /**
-   * Called when this replica has adopted the peer's record of which writes are applied in order.
+   * Called when this replica has rebuilt its lost watermarks from the peer's. A watermark is the
+   * counter up to which a replica has applied one actor's writes in order.
    */
   onWatermarksRebuilt(): void
   /** Whether range reconciliation may start although the digest comparison did not call for one. */

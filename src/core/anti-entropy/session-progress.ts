@@ -25,11 +25,14 @@ export class SessionProgress {
    * each.
    */
   readonly candidates: RepairCandidates = { keys: new Set(), dots: [], partial: false }
-  /** Whether the peer had items or removed dots that were missing here. */
+  /** Whether the peer had changes that this replica lacked, either new items or removals. */
   receivedChanges = false
   /** Whether an item has arrived that was too large for gossip. */
   receivedLargeItem = false
-  /** Whether the mass-deletion guard held back removals, which the peer will then report again. */
+  /**
+   * Whether the mass-deletion guard kept some of the peer's removals from being applied here. Later
+   * sessions will find those removals again.
+   */
   hasHeldBackRemovals = false
   /**
    * Whether some items have expired by the peer's clock, but not by this replica's. Later sessions
@@ -55,8 +58,10 @@ export class SessionProgress {
   }
 
   /**
-   * Whether a retry would only find the same pending removals again. A removal is pending if the
-   * mass-deletion guard has blocked it, or if the item has expired only by the peer's clock.
+   * Whether the session found removals, but all of them must wait, so that another session soon
+   * would be pointless. A removal must wait in two cases:
+   * - The mass-deletion guard had already quarantined the removal before this session.
+   * - The item has expired by the peer's clock, but not yet by the local clock.
    */
   get wouldRetryFindSameRemovals(): boolean {
     const hasNewHeldBack = this.#channel.host.quarantinedItemCount() > this.#heldBackCountAtStart
@@ -66,7 +71,10 @@ export class SessionProgress {
 
   /**
    * Merges the peer's version of one key. Returns the dots of the peer's items that are still
-   * missing here. `checks` must come from `guardAgainstBogusCounters`.
+   * missing here.
+   *
+   * `checks` decides which local items the peer has removed. Wrap it with `addDotPlausibilityCheck`
+   * first, so that a corrupt causal context from the peer cannot remove valid items.
    */
   mergePeerKeyState(change: Change, state: KeyState, checks: RemovalChecks): Dot[] {
     const merged = applyKeyState(change, state, checks)
@@ -76,7 +84,7 @@ export class SessionProgress {
     if (merged.needsPeerQuery) this.candidates.keys.add(state.key)
     if (merged.expiredAtPeer.length > 0) {
       this.#hasItemsExpiredAtPeer = true
-      // The replicas disagree while an item is still visible here and has expired there.
+      // If an item has expired on the peer but is still visible here, the replicas differ.
       if (merged.expiredAtPeer.some(({ expiry }) => expiry > now.wall))
         this.hasUnresolvedDifference = true
     }
@@ -118,8 +126,8 @@ export class SessionProgress {
   }
 
   /**
-   * Wraps `checks` so that no item is removed if the peer reports an implausibly high counter for
-   * the item's actor (R15 far-range).
+   * Wraps `checks` so that no item is removed if the peer reports an implausibly high dot counter
+   * for the item's actor (R15 far-range).
    */
   guardAgainstBogusCounters(change: Change, checks: RemovalChecks): RemovalChecks {
     const isDead = (dot: Dot): boolean => {

@@ -8,8 +8,8 @@
  *
  * Invariants:
  * - A dot interval enters the context only when each of its dots has been delivered or reported as
- *   removed, and in the same commit as its items (R3 whole-ranges). An interval alone removes
- *   nothing.
+ *   removed, and in the same commit as its items (R3 whole-ranges). Adding an interval to the
+ *   context does not by itself remove any item.
  * - If the responder stores an item that did not arrive, the item's dot stays out of the context.
  * - A sibling is removed only if the responder has seen its dot: the responder's context at the
  *   start of the pull covers the dot, or the responder lists it as removed
@@ -18,18 +18,22 @@
  *
  * A catch-up check is a session that verifies that this replica has everything that the responder
  * had when the session began. Equal digests show that at once. Otherwise the check has two steps:
- * - Pull all missing dots, even recent ones. The context then covers every item that the responder
- *   has removed, so late gossip cannot add such an item.
+ * - Pull all missing dots, even recent ones. Late gossip then cannot add an item that the responder
+ *   has removed, because the item's dot is already in the local context.
  * - Reconcile all items, because a pull can miss a removal.
  *
  * Example of a missed removal: write C supersedes B, and B supersedes A. A replica that stores A
  * receives only C. B's dot enters the context, so no pull fetches B, and A stays. The same happens
  * if B's dot arrives only as part of an interval.
  *
- * A replica that preserves write order pulls before every range reconciliation, and ignores what
- * the peer changed after that pull (O7 search-as-of-pull). While the replica has applied writes out
- * of order, it also pulls just to learn the peer's watermarks. If the peer's log cannot list the
- * superseded dots, range reconciliation finds them (O9 order-recovery).
+ * Preserving write order adds three rules:
+ * - A pull precedes every range reconciliation, which then ignores what the peer changed after that
+ *   pull (O7 search-as-of-pull).
+ * - A replica that has applied writes out of order pulls even if no dot is missing. The pull tells
+ *   it the peer's watermarks: how far the peer has applied each actor's writes in order.
+ * - To restore order, the replica must also remove the items that those writes superseded. The pull
+ *   normally lists them from the peer's change log. If the log does not reach back far enough,
+ *   range reconciliation finds them (O9 order-recovery).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -48,8 +52,8 @@ import type { Change } from '../map/change.ts'
 import type { PeerWatermarks } from './pull/peer-watermarks.ts'
 
 /**
- * Parallel pulls may fetch the same dots twice. If at most this many dots are missing, that costs
- * less than waiting for the other pull to end.
+ * If at most this many dots are missing, a catch-up check pulls them without waiting for pulls from
+ * other peers to end. Fetching so few dots twice is cheaper than waiting.
  */
 const PARALLEL_PULL_DOTS_MAX = 4096
 
@@ -69,7 +73,10 @@ export interface SessionOptions {
    * Whether to verify that this replica has all current changes of the peer, including removals.
    */
   isCatchUpCheck: boolean
-  /** Limits a catch-up check to missing items. It ignores missed removals, so a pull is enough. */
+  /**
+   * If true, a catch-up check only pulls the missing items. It skips range reconciliation, so it
+   * may miss some of the peer's removals.
+   */
   itemsOnly?: boolean
   /** The size limit of items that gossip carries inline. */
   inlineBytes: number
@@ -81,7 +88,7 @@ export class RepairSession {
   readonly #channel: SessionChannel
   readonly #peerView: PeerView
   readonly #progress: SessionProgress
-  /** A message that belongs to another phase is ignored. */
+  /** The current phase. Messages meant for any other phase are ignored. */
   #phase: 'digest' | 'pull' | 'ranges' | 'resolve' = 'digest'
   #digestRequestCount = 0
   /**
@@ -96,8 +103,9 @@ export class RepairSession {
   /** Whether this replica is known to have everything that the peer had when the session began. */
   isCaughtUp = false
   /**
-   * Present if range reconciliation over all items had no effect: no item changed, and the
-   * mass-deletion guard blocked no removal. `isConclusive`: no difference was left unchecked.
+   * Set if a range reconciliation over all items found nothing to repair: no item changed, and no
+   * removal awaits the mass-deletion guard. `isConclusive` is true if the reconciliation really
+   * compared every item, and left no difference for a later session.
    */
   fruitlessReconciliation: { isConclusive: boolean } | undefined
   /**
@@ -190,12 +198,18 @@ export class RepairSession {
     else if (message.type === 'digestAnswer') this.#onDigest(message.body)
   }
 
-  /** Called when a fragment of a large message has arrived, so that a pull can check its limits. */
+  /**
+   * Called for each fragment of a large message. Such a message can take long to arrive, so check
+   * meanwhile whether the pull's buffered chunks have exceeded their time or memory limit.
+   */
   onFragmentReceived(): void {
     this.#pullPhase?.commitBufferedChunksIfOverLimit()
   }
 
-  /** Frees the uncommitted chunks of an ended session. Returns how many ms they were buffered. */
+  /**
+   * Discards the uncommitted chunks of an ended session. Returns how long they were buffered, in
+   * ms. The caller deducts that time from the buffering budget of the next pull from this peer.
+   */
   discardBufferedChunks(): number {
     return this.#pullPhase?.discardBufferedChunks() ?? 0
   }
@@ -236,7 +250,8 @@ export class RepairSession {
     const comparison = compareDigests(theirs, mine)
     const { contextsEqual, fingerprintsEqual } = comparison
     this.#peerView.clockOffsetMs = theirs.clock - now.mono
-    // A digest from before a suspend is stale, so it must not mark this replica as fully synced.
+    // After a system suspend or a clock step, the digest may be arbitrarily old. Do not let such a
+    // digest mark this replica as fully synced.
     const reported = this.mayBeStale ? { ...theirs, complete: false } : theirs
     this.#plan = host.onDigestsCompared(reported, comparison)
     if (this.isManual && contextsEqual && !fingerprintsEqual) {
@@ -255,8 +270,10 @@ export class RepairSession {
     if (this.#plan.isFutile === true) return this.#startReconciliation()
     if (!this.#plan.pull)
       return this.#needsPullForWriteOrder ? this.#startPull() : this.#startReconciliation()
-    // In a catch-up check, a small pull need not wait for other pulls. A replica at its memory
-    // limit skips the wait too, because it needs the peer's TTL changes (E11 collect-then-evict).
+    // An urgent pull does not wait for pulls from other peers. A pull is urgent if a caller waits
+    // for this replica to catch up, and either few dots are missing or memory is full. A full
+    // replica must learn of TTL extensions before it can free expired keys
+    // (E11 collect-then-evict).
     const isUrgent =
       isCatchUpCheck &&
       (theirs.dots - mine.dots <= PARALLEL_PULL_DOTS_MAX || host.replica.memory.isSkippingItems)
@@ -295,8 +312,8 @@ export class RepairSession {
     const hasCheckFailed =
       this.#options.isCatchUpCheck && this.#pullPhase?.isAnyDotStillMissing === true
     if (this.#plan.ranges === 'none' || hasCheckFailed) return this.#startKeyReconciliation()
-    // Use the earlier clock. Otherwise a peer's fast clock would exclude items from the comparison
-    // that have not expired here.
+    // The comparison leaves out items that have expired by `clock`. `#comparisonClock` may come
+    // from a peer whose clock is fast, so cap it at the local time.
     const clock = Math.min(this.#comparisonClock, this.#channel.now.wall)
     const scope = { clock, isAll: this.#plan.ranges === 'all' }
     const done = (): void => this.#startKeyReconciliation()

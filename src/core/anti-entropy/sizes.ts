@@ -29,14 +29,15 @@ export interface RepairSizes {
    */
   listed: number
   /**
-   * The maximum number of local items to compare with the item lists in one message. Without a
-   * limit, a short list from a new peer could be compared with a million local items.
+   * Bounds the CPU time of range reconciliation: at most this many local items are compared per
+   * message from the peer. A range that holds a few items on a new peer may hold a million here.
    */
   compared: number
   /**
-   * The threshold for a bulk sync, in dots. A peer is in a bulk sync if its lag and its recent
-   * progress both reach this threshold. Range reconciliation is then skipped, because it would find
-   * only items that are already on their way to the peer.
+   * The threshold, in dots, for recognizing a peer that is filling its replica in bulk. Such a peer
+   * lacks at least this many dots, and has reduced its lag by at least as many since the last
+   * check. Range reconciliation then waits, because it would find only items that the peer is about
+   * to get.
    */
   fill: number
   /** The maximum number of keys, and of dots, that one request may query the peer about. */
@@ -49,9 +50,10 @@ export interface RepairSizes {
 }
 
 /**
- * Limits of an atomic pull, which the initiator applies in one commit. `items` counts deletes too.
- * It is above the 10,000 changes of the largest write, and low enough that the commit does not
- * block the event loop for long. `bytes` is twice the largest value.
+ * The largest pull that is applied atomically, in one commit.
+ * - `items` counts additions and removals. The limit fits the largest write (10,000 of them), yet
+ *   keeps the commit from blocking the event loop for long.
+ * - `bytes` is twice the maximum size of a value.
  */
 export const ATOMIC = { items: 16_384, bytes: 32 * 1024 * 1024 }
 

@@ -1,22 +1,21 @@
 /**
- * Drain: before a daemon stops, another daemon must have stored the changes that only this one has,
- * because its disk may be discarded.
+ * Drain: a stopping daemon hands its changes over to a peer, in case it never restarts or loses its
+ * disk.
  *
- * The daemon sends `stopping`, and asks its running peers to confirm that they have all its changes
- * (`convergeAsk`, which every release supports). If all its peers are stopping too, it asks those
- * stopping peers instead.
+ * The daemon announces `stopping`. It then asks its running peers to confirm that they have all its
+ * changes (`convergeAsk`, which every release supports). If no peer is running, it asks the peers
+ * that are stopping too.
  *
- * One confirmation preserves the data, but the confirming peer may reach the others only through
- * this daemon, as a spoke does through its hub. So the daemon also waits for each responsive
- * running peer that has no link to a confirming peer. It does not wait for a leaf, which fails over
- * to another member.
+ * One confirmation makes the data safe. But the daemon may be the only path between its peers, like
+ * a hub between spokes. So it also waits for each responsive running peer that has no link to a
+ * confirming peer. It does not wait for a leaf, which fails over to another member.
  *
- * A peer's `stopping` and its confirmation arrive in the order in which it sent them. If `stopping`
- * comes first, the peer no longer counts as running. If the confirmation comes first, the peer's
- * own drain covers this daemon's writes.
- *
- * A daemon stays up until its stopping peers have drained, because it may be their only path to a
- * running daemon. It forwards the changes that they send meanwhile.
+ * Two daemons A and B may stop at about the same time:
+ * - If B announces `stopping` before it confirms A's changes, A no longer counts B as running.
+ * - If B confirms first, B had A's changes before its own drain began, so that drain hands them on.
+ *   Links are ordered, so A can tell the two cases apart.
+ * - A stays up until B has drained, and forwards B's changes. A may be B's only path to a running
+ *   daemon.
  */
 import type { DrainResult, SyncStatus } from '../query-results.ts'
 import type { Peer } from '../peers/peer.ts'
@@ -27,14 +26,14 @@ import type { ConvergenceHost } from './peer-convergence-check.ts'
 /** How long to wait before asking a peer again to confirm that it has all local changes. */
 const RETRY_MS = 250
 /**
- * How long a stopping daemon waits before it accepts a peer's matching digest as a confirmation.
- * The peer may be stopping too, and could then lose the data. The wait gives the peer time to say
- * so.
+ * If a peer does not respond during shutdown, its last digest can prove that it has all local
+ * changes. The digest counts only after this delay, so that a peer that is also shutting down has
+ * time to announce that.
  */
 const SILENT_PEER_MS = 500
 /**
- * The fraction of the remaining shutdown time that a peer gets to catch up. If the peer cannot
- * catch up, it needs the rest of the time to report how many changes it lacks.
+ * When this daemon asks a peer to catch up, the request's timeout is this fraction of the time left
+ * for the drain. The rest is a margin, so that a peer that times out can still report its lag.
  */
 const PEER_TIMEOUT_FRACTION = 0.9
 /**
@@ -60,13 +59,14 @@ interface DrainRequest {
 interface DrainState {
   id: number
   /**
-   * Whether this daemon is leaving the fleet for good. If so, it waits for a response even from a
-   * peer with an equal digest. Only a response proves that the peer knows that this daemon leaves.
+   * Whether this daemon is leaving the fleet for good. If so, an equal digest is not enough, and
+   * the drain waits for the peer's response. Only a response proves that the peer knows of the
+   * departure.
    */
   isLeavingFleet: boolean
   /**
-   * Monotonic time after which a peer whose last digest matched is assumed to have all local
-   * changes, even without a response. Infinity once that time has passed.
+   * Monotonic time from which a peer's matching digest counts as a confirmation, even without a
+   * response. When this timer fires, the field is set to Infinity, and digests count from then on.
    */
   trustDigestsAt: number
   /** The deadline of the drain, in monotonic time. */
@@ -85,8 +85,8 @@ export class ShutdownDrain {
   readonly #host: ShutdownDrainHost
   #state: DrainState | undefined
   /**
-   * A lower bound on how many of the dots seen here have reached a peer that stays in the fleet.
-   * Matching digests raise the bound.
+   * At least this many of the local dots are known to be on some peer, judging by matching digests.
+   * Peers that are leaving the fleet for good do not count.
    */
   #replicatedDotCount = 0
   /**
@@ -136,8 +136,9 @@ export class ShutdownDrain {
     peer.stopping = drained ? 'drained' : 'draining'
     const drain = this.#state
     if (drain !== undefined && isNews && this.#runningPeers().length > 0) {
-      // The stopping peer may have just handed its changes to this daemon, which must pass them on.
-      // So discard the confirmations that do not cover everything that this replica now has.
+      // The peer has just finished its own drain, perhaps by handing its changes to this daemon.
+      // Those changes must be passed on too. So forget every request and result that predates the
+      // latest local dots; the running peers are then asked again.
       const { dots } = this.#host.replica.context
       for (const [other, request] of drain.requests)
         if (request.dots !== dots) drain.requests.delete(other)
@@ -295,8 +296,9 @@ export class ShutdownDrain {
 }
 
 /**
- * Returns a lower bound on the dots that the peer shares with this replica. If the last digests
- * matched, the bound is their dot count. Otherwise it is 0.
+ * Returns how many dots the peer is known to share with this replica. If their last digests
+ * matched, that is every dot that the peer had then. Otherwise nothing is known, so the result is
+ * 0.
  */
 function countDotsKnownOnPeer({ lastDigest, dots }: Peer): number {
   return lastDigest?.agreed === true ? (dots?.seen ?? 0) : 0

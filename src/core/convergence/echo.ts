@@ -63,8 +63,10 @@ export class EchoWave {
   }
 
   /**
-   * Handles a peer's response to the flooded request, unless it is a duplicate or was never
-   * requested. The caller passes `merge` only if the peer is its child in the spanning tree.
+   * Handles a peer's response to the flooded request. Ignores duplicate and unsolicited responses.
+   *
+   * If the peer is this daemon's child in the spanning tree, pass `merge` to add the child's report
+   * to this daemon's result. The wave does not finish before `merge` calls `done`.
    */
   onPeerResponse(peer: Peer, merge: MergeReport = (done) => done()): void {
     if (!this.#awaitedPeers.delete(peer)) return

@@ -2,21 +2,21 @@
  * The fleet-wide convergence check: the check of `peer-convergence-check.ts`, extended to daemons
  * without a direct link. It has two phases, each a run of the echo algorithm (`echo.ts`):
  *
- * 1. *Gather*, over all links. Each daemon catches up with its children, makes their changes
- *    durable, and reports `gathered`. In the end the root has every change that any daemon had when
- *    the request reached it.
- * 2. *Spread*, over the spanning tree of the first phase. Each child catches up with its parent,
- *    and only then asks its own children. It reports `done`, with the members and the laggards of
- *    its subtree.
+ * 1. *Gather.* The request floods all links, which builds a spanning tree. Each daemon catches up
+ *    with its children, fsyncs their changes, and reports `gathered` to its parent. In the end the
+ *    root has every change that any daemon had when the request reached it.
+ * 2. *Spread.* Changes flow back down the tree. Each daemon catches up with its parent, and only
+ *    then asks its children to catch up. It reports `done`, with a list of the daemons in its
+ *    subtree, and of those that lag (the laggards).
  *
  * Any doubt marks a daemon as a laggard, and fails the check: a missing report, a failed catch-up
  * check, a link that was lost or opened meanwhile, or a store that has lost records.
  *
- * Messages: `tourAsk` and `tourSpread` go down the tree, `tourReport` goes up. Their field `tour`
- * is the request id.
+ * On the wire, one check is called a tour, and the field `tour` is its id. `tourAsk` starts the
+ * first phase, and `tourSpread` the second. `tourReport` carries the reports up the tree.
  *
- * Limits: concurrent requests, names per report, and a timeout. Each level of the tree gets a
- * fraction of its parent's timeout.
+ * The number of concurrent checks is limited, and so is the number of daemons that a report lists.
+ * Each level of the tree gets a fraction of its parent's timeout.
  */
 import type { FleetConvergenceResult, Laggard, SyncState } from '../query-results.ts'
 import { fromBinaryString, toBinaryString } from '../dots/bytes.ts'
@@ -32,14 +32,14 @@ const LAGGARDS_MAX = 128
 const TEXT_MAX = 256
 /** The fraction of the timeout for the first phase, in which the root collects all changes. */
 const GATHER_FRACTION = 0.5
-/** The fraction of its remaining time that a daemon grants its children in the spanning tree. */
+/** A child in the spanning tree gets this fraction of its parent's remaining time as a timeout. */
 const LEVEL_FRACTION = 0.85
 
 /**
- * What a `tourReport` tells the daemon that sent the request:
- * - `already`: the sender got the request from another daemon first, so it is not a child.
- * - `gathered`: the sender has all changes of its subtree.
- * - `done`: the sender's subtree has finished, and the report carries its result.
+ * The kinds of response to a request that travels down the spanning tree:
+ * - `already`: the responder got the request from another daemon first, so it is not a child.
+ * - `gathered`: the responder has all changes of its subtree.
+ * - `done`: the responder's subtree has finished the check, and the response carries the result.
  */
 const REPORT_TYPE = { already: 1, gathered: 2, done: 3 } as const
 
@@ -62,13 +62,16 @@ interface RunningCheck {
   gather?: EchoWave
   /** The second phase, in which changes flow down the spanning tree. Absent until it begins. */
   spread?: EchoWave
-  /** Whether this daemon's parent in the spanning tree has asked it to start the second phase. */
+  /**
+   * Whether the parent in the spanning tree has asked this daemon to catch up with the parent's
+   * changes. That request starts the second phase (`spread`) here.
+   */
   isCatchUpRequested: boolean
   /** The peers that were linked when the request arrived. */
   linkedAtStart: Set<Peer>
   /** The children in the spanning tree that have finished the first phase, and await the second. */
   children: Set<Peer>
-  /** The result for this daemon's subtree. */
+  /** The number of daemons in this daemon's subtree, including itself. */
   count: number
   members: string[]
   laggards: Laggard[]
@@ -137,7 +140,10 @@ export class FleetConvergenceCheck {
     }
   }
 
-  /** Catches up with the parent in the spanning tree, and then asks the children to do the same. */
+  /**
+   * Handles the second phase of the check, in which changes spread down the spanning tree. This
+   * daemon catches up with its parent, and then asks its children to catch up with this daemon.
+   */
   onSpreadPhaseRequest(peer: Peer, wire: LinkBodies['tourSpread']): void {
     const check = this.#checks.get(toBinaryString(wire.tour))
     if (check?.parent !== peer || check.gather?.isFinished !== true) return
@@ -181,8 +187,9 @@ export class FleetConvergenceCheck {
   // Starting a check, running its two phases, and finishing it.
 
   /**
-   * Returns whether there is room for another check, after evicting the oldest finished one if
-   * needed. Eviction matters because each read with a fleet-wide staleness bound may start a check.
+   * Returns whether there is room for another check. If the table is full, first evicts the oldest
+   * finished check. Finished checks otherwise stay until their deadline, so frequent client
+   * requests would fill the table.
    */
   #makeRoomForCheck(): boolean {
     if (this.#checks.size < ECHOES_MAX) return true
@@ -276,7 +283,7 @@ export class FleetConvergenceCheck {
     })
   }
 
-  /** Calls `next` after a synced commit, unless the check has ended by then. */
+  /** Calls `next` once the replica's state is fsynced, unless the check has ended by then. */
   #afterSyncedCommit(check: RunningCheck, next: () => void): void {
     const done = (committed: boolean): void => {
       if (!committed) this.#addLaggard(check, { ...this.#host.self, why: 'store-failed' })
@@ -305,7 +312,7 @@ export class FleetConvergenceCheck {
     return Math.ceil(Math.max(deadlineAt - this.#host.now().mono, 0) * LEVEL_FRACTION)
   }
 
-  // Collecting the members and the lagging daemons of this daemon's subtree.
+  // Building the result: which daemons are in this daemon's subtree, and which of them lag.
 
   #mergeSubtreeResult(check: RunningCheck, wire: LinkBodies['tourReport']): void {
     check.count += Math.max(wire.count, 1)

@@ -7,8 +7,8 @@
  * - No daemon stores an item that was removed before T.
  *
  * 1. *Gather phase.* This replica catches up with each peer, in an anti-entropy session that began
- *    after T (`anti-entropy/session.ts`). It then has every change that any of them had at T,
- *    including removals. A synced commit makes that durable.
+ *    after T (`anti-entropy/session.ts`). It then has every change that any peer had at T,
+ *    including removals, and fsyncs those changes.
  * 2. *Spread phase.* Only then is each peer asked (`convergeAsk`) to catch up with this replica, in
  *    a session that begins after that request. The peer confirms once it has all changes on disk,
  *    or responds with the reason for the failure.
@@ -17,7 +17,8 @@
  * an unrepaired loss. Any doubt fails it: the caller soon retries a false negative, but acts on a
  * false positive. A peer of an older version ignores the request, which counts as a failure.
  *
- * Limits: concurrent requests from operators and from each peer, and the timeout of each.
+ * Every check has a timeout. The number of concurrent checks is limited, both for those that this
+ * daemon starts and for those that each peer requests.
  */
 import type { ConvergenceResult, PeerConvergence, SyncStatus, SyncState } from '../query-results.ts'
 import type { CoreEffect } from '../events.ts'
@@ -39,8 +40,9 @@ const CATCH_UP_CHECKS_MAX = 64
 /** The maximum timeout of a check. */
 export const TIMEOUT_MS_MAX = 60_000
 /**
- * The fraction of a check's timeout in which this replica must catch up with its peers. If that
- * times out, the peers are still queried, to learn which of them are behind.
+ * The fraction of a check's timeout for the first phase, in which this replica fetches its peers'
+ * changes. The rest is for the second phase, in which the peers fetch this replica's changes. The
+ * second phase runs even if the first times out, to report which peers are behind.
  */
 const GATHER_FRACTION = 0.5
 /**
@@ -67,12 +69,14 @@ export interface ConvergenceHost {
   peers: ReadonlyMap<string, Peer>
   catchUpChecks: CatchUpChecks
   now(): Now
-  /** Whether the store has lost records, and is still recovering them from peers. */
+  /**
+   * Whether data loss was detected in the local store, and has not yet been repaired from peers.
+   */
   hasLoss(): boolean
   /**
-   * On a read-only replica, `has-all` if it is identical to its upstream, or else the reason why
-   * not. That is stricter than having all of the upstream's changes (L8 reader-divergence).
-   * Undefined on writable replicas.
+   * The result of a convergence check on a read-only replica; undefined on a writable replica. Here
+   * `has-all` requires more than having all of the upstream's changes: the replica must also have
+   * nothing that its upstream lacks (L8 reader-divergence).
    */
   readOnlySyncState(): SyncState | undefined
   emit(effect: CoreEffect): void
@@ -93,7 +97,7 @@ interface RunningCheck {
   id: number
   asOf: number
   startedAt: number
-  /** Monotonic time by which this replica must have caught up with its peers. */
+  /** Monotonic deadline of the first (gather) phase, in which this replica fetches from peers. */
   gatherDeadlineAt: number
   /** Monotonic time when the whole check times out. */
   deadlineAt: number

@@ -1,10 +1,13 @@
 /**
- * Bounded staleness. For each linked peer, this replica knows the latest time at which it had all
- * of that peer's changes. That is the start of the latest anti-entropy session that confirmed it,
- * by equal digests or by a complete repair. If that time is too old, a new session is requested.
+ * Bounded staleness: tells a client how far this replica may be behind each linked peer.
  *
- * Ages are measured back from the client's request. So an age of 0 means that the replica has every
- * change that the peer had when the request was made.
+ * An anti-entropy session can prove, by equal digests or by a complete repair, that this replica
+ * has every change that the peer had when the session began. The *age* for a peer is the time from
+ * the start of the latest such session to the client's request. If the age exceeds the client's
+ * bound, a new session is requested.
+ *
+ * An age of 0 means that this replica has every change that the peer had at the time of the
+ * request.
  */
 import type { PeerFreshness } from '../query-results.ts'
 import type { CoreEffect } from '../events.ts'
@@ -49,8 +52,8 @@ export class StalenessChecker {
   }
 
   /**
-   * Responds at once if the staleness relative to every peer is at most `staleMs`. Otherwise syncs
-   * with the peers that exceed it, and responds within `withinMs`.
+   * Reports to a client how long ago this replica was last in sync with each peer. If that is more
+   * than `staleMs` ago for some peers, first tries to catch up with them, for at most `withinMs`.
    */
   checkStaleness(id: number, staleMs: number, withinMs: number): void {
     const { mono } = this.#host.now()

@@ -7,14 +7,16 @@
  *   they *relay* the request. Each forwards the request to its own peers once it has the write, and
  *   passes their responses back.
  * - *Await*: a client has written to another daemon, and waits until the write arrives here.
- * - *Await*: a client waits until this daemon has a write that it made on another daemon.
  *
- * A daemon has a write when it has applied that write and all earlier ones of the same writer
- * (O10 confirm-when-applied), and no longer stores the items that the write removed. With write
- * ordering off, it cannot check the earlier writes. A write that gossip does not deliver quickly is
- * pulled.
+ * A daemon *has* a write when both of these hold:
+ * - It has applied the write, and all earlier writes of the same writer (O10 confirm-when-applied).
+ *   With write ordering off, it cannot check the earlier writes.
+ * - Every item that the write overwrote or deleted is gone from its replica.
  *
- * Limits: concurrent waits, waits per peer, dots per request, and the timeout of each.
+ * If gossip does not deliver a write quickly, the daemon pulls the write from its peers.
+ *
+ * Every wait has a timeout. The number of waits is limited, in total and per peer, and so is the
+ * number of dots in a request.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -36,14 +38,14 @@ export const WAITS_MAX = 4096
 /** The maximum number of pending confirmation requests from one peer. Further ones are dropped. */
 const PEER_REQUESTS_MAX = 4096
 /**
- * The maximum number of dots in one request. A put has one dot, and removes at most its key's
- * siblings.
+ * The maximum number of dots in one request. A request lists the dots of a write, and the dots of
+ * the items that the write removed. A single put needs only a few.
  */
 export const AWAITED_DOTS_MAX = 1024
 const TIMEOUT_MS_MAX = 10 * 60_000
 /**
- * The delay before a missing write is pulled. Gossip takes milliseconds, so by then the message was
- * lost, or the writer is not a direct peer.
+ * How long to wait for gossip to deliver an awaited write, before pulling the write from peers.
+ * Gossip normally takes only milliseconds.
  */
 const PULL_AFTER_MS = 250
 /**
@@ -77,7 +79,7 @@ export interface WriteConfirmationsHost {
   send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
 }
 
-/** A pending request that peers confirm that they have a write on disk. */
+/** A write for which this daemon is collecting its peers' acknowledgements of durability. */
 interface ConfirmationRequest {
   /** The id of the client's request; negative for a request that is relayed for a peer. */
   id: number
@@ -89,7 +91,10 @@ interface ConfirmationRequest {
   on: Set<string>
   /** The fleet-wide id of a relayed request; absent while only direct peers are asked. */
   relay: string | undefined
-  /** Monotonic time when the direct peers are asked to forward the request to their own peers. */
+  /**
+   * Monotonic deadline for the direct peers. If too few have confirmed by then, they are asked to
+   * forward the request to their own peers. Infinity once the request is being forwarded.
+   */
   relayAt: number
   /**
    * The peer to which responses are forwarded, and that peer's request id. Absent if the request
@@ -378,7 +383,7 @@ export class WriteConfirmations {
   }
 }
 
-/** Whether a request from `from` must be relayed to `peer`, because the two have no direct link. */
+/** Whether to forward a request to `peer`, because `requester` has no direct link to it. */
 function needsRelay(peer: Peer, from: Peer): boolean {
   return peer !== from && peer.hello !== undefined && !from.neighbourNonces.has(peer.hello.nonce)
 }

@@ -2,10 +2,11 @@
  * Schedules background compaction (`compaction.ts`). Two kinds of scan look for items to rewrite:
  *
  * - The periodic scan visits all items that have an expiry, about once an hour and soon after
- *   startup. It finds the tombstones of counter resets, whose effect must be made permanent before
- *   they expire.
+ *   startup. It finds the tombstones of counter resets. Before such a tombstone expires, the reset
+ *   must be copied into the counter's items, or the cancelled increments would count again.
  * - A key scan visits the elements of one key, soon after another daemon has changed the key's TTL.
- *   Those elements may still have the old expiry, which can be seconds away.
+ *   In data format 1, each element has its own expiry, derived from the key's TTL. If the TTL was
+ *   extended, the elements must be rewritten before their old expiry, which can be seconds away.
  *
  * Periodic scans are jittered, so that daemons do not all make the same writes at once.
  *
@@ -37,8 +38,9 @@ const SCAN_PAUSE_MS = 20
 const SCAN_DELAY_MS = 2_000
 const TIMESTAMP_RETRY_MS = 60_000
 /**
- * Limits on the queue of counters whose increments have no timestamp yet, because the local clock
- * is not trusted. Further counters are not queued, which merely delays their compaction.
+ * Limits on the queue of counters that wait for a timestamp. Compaction needs timestamps to find
+ * old increments, but increments get none while the local clock is not trusted. If the queue is
+ * full, further counters are left out, which merely delays their compaction.
  */
 const TIMESTAMP_QUEUE_KEYS_MAX = 65_536
 const TIMESTAMP_QUEUE_BYTES_MAX = 2 * 1024 * 1024
@@ -70,15 +72,16 @@ export class CompactionScheduler {
   /** The cursor of the periodic scan in progress. */
   #periodicScanCursor: RangeBound | undefined
   /**
-   * A FIFO queue of keys whose TTL a peer changed or that became empty, with the monotonic time at
-   * which to scan each.
+   * A FIFO queue of keys to scan for outdated expiries or a leftover TTL, each with its monotonic
+   * due time. A key is queued when a peer changes its TTL, or when it loses its last element.
    */
   readonly #keyScanQueue = new Map<string, number>()
   #currentKeyScan: KeyScan | undefined
   readonly #keysBeingCleanedUp = new Set<string>()
   /**
-   * Counters whose increments still need a timestamp, because the local clock is not trusted yet.
-   * The set becomes undefined when the clock is trusted.
+   * The internal keys of the counters that were incremented while the local clock was not trusted.
+   * Those increments lack the timestamp by which compaction tells their age. Once the clock is
+   * trusted, the timestamps are added, and this field becomes undefined.
    */
   #countersToTimestamp: Set<string> | undefined = new Set()
   #countersToTimestampBytes = 0
@@ -87,8 +90,9 @@ export class CompactionScheduler {
   constructor(host: CompactionSchedulerHost, { mono }: Now) {
     this.#host = host
     this.#nextTimestampingAt = mono
-    // A key's TTL may have been extended just before the restart. Scan soon, so that its elements
-    // get the new expiry before the old one passes.
+    // If the map has more than plain strings, scan soon. In data format 1, extending a key's TTL
+    // requires a rewrite of its elements, which the restart may have interrupted. Those elements
+    // would expire too early.
     if (host.replica.hasKinds) this.#periodicScanAt = mono + this.#addJitter(SCAN_DELAY_MS)
   }
 

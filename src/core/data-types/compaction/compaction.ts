@@ -1,16 +1,19 @@
 /**
  * Compaction: background rewrites of items, which leave the visible value unchanged. There are
- * three cases:
+ * four cases:
  *
- * - A counter reset writes a tombstone that lists the increments it cancels. The tombstone expires
- *   after seven days, and those increments would then count again (K3 repeat-resets). So the daemon
- *   that made the increments soon marks them as cancelled in its own counter item. That daemon may
- *   be gone, so any other daemon does this once half of the seven days have passed.
+ * - A counter reset writes a tombstone that lists the cancelled increments. The tombstone expires
+ *   after seven days, and the increments would then count again (K3 repeat-resets). So compaction
+ *   copies the reset into the item that holds the increments. Normally the daemon that made the
+ *   increments does this. In case that daemon is gone, the others step in after half of the seven
+ *   days.
  * - In data format 1, each element of a collection has its own expiry. If another daemon extends
  *   the key's TTL, the element would expire before its key. So the element's writer rewrites it
  *   with the later expiry.
- * - Increments made while the clock was not trusted get a timestamp. Increments that are two weeks
- *   old are added up into one total per daemon (K6 delayed-compaction).
+ * - Increments that are two weeks old are added up into one total per daemon, to keep the counter
+ *   small (K6 delayed-compaction).
+ * - Increments made while the clock was not trusted have no timestamp, so their age is unknown.
+ *   They get a timestamp once the clock is trusted.
  *
  * A daemon does not compact while its clock is not trusted.
  *
@@ -94,8 +97,8 @@ function rewriteCounterItem(
   counts: CounterState,
   expiry: number,
 ): void {
-  // A counter item whose increments were all reset is itself a tombstone, so it must expire no
-  // later than a new tombstone would.
+  // If all its increments were reset, the item only serves as a tombstone. Keep it no longer than
+  // the usual tombstone retention, so that it does not take up memory for ever.
   const isFullyReset = !hasLiveIncrements(mergeCounterStates([counts]))
   const expiryMax = newTombstoneExpiry(txn, [item])
   const isTooLate = isFullyReset && (expiry === 0 || expiry > expiryMax)
@@ -118,9 +121,9 @@ function isMissingCounterResets(
 }
 
 /**
- * Whether a tombstone among `items` expires soon, while the counter item lives on. "Soon" means
- * within half of the retention period. Once the tombstone is gone, the increments that it cancelled
- * would count again.
+ * Whether a reset's tombstone among `items` is past half of its retention period, and will expire
+ * before the given counter item. If so, the reset must be copied into that item now. Otherwise the
+ * item's cancelled increments would count again when the tombstone expires.
  */
 function isTombstonePastHalfRetention(
   { expiry: counterExpiry }: Item,

@@ -1,7 +1,9 @@
 /**
- * Exact decimal arithmetic on strings. Floating-point addition depends on order, and a reset would
- * lose small increments after large ones. Decimal sums are the same on every daemon
- * (K11 exact-decimals).
+ * Exact decimal arithmetic on strings, for counters with float increments (K11 exact-decimals).
+ *
+ * Doubles would not do. Their sum depends on the order of addition, so daemons could disagree. They
+ * also lose small terms: if a counter is incremented by 1e21 and by 0.1, and a reset cancels only
+ * the 1e21, doubles leave 0 instead of 0.1.
  */
 import { Big } from 'big.js'
 

@@ -21,14 +21,15 @@ import { sumOfDecimals } from './decimals.ts'
 import { counterStateOfItem, isTombstone } from './item-state.ts'
 
 /**
- * Selects the counter items to merge into this daemon's next write.
+ * Selects the items from which this daemon computes its new state of a counter.
  *
- * Normally selects all items except this daemon's increments from other key incarnations (lifetimes
- * of the key). Those stay separate, so that their own incarnation's TTL or reset still applies
+ * Normally leaves out this daemon's increments from other incarnations (lifetimes) of the key. They
+ * must stay in separate items, so that they expire or are reset with their own incarnation
  * (E5 standalone-tombstone).
  *
- * If this daemon has increments old enough to be summed into a rollup, selects all items. A rollup
- * must cover every incarnation (K6 delayed-compaction).
+ * The exception is a daemon with increments old enough to be compacted into one total. That total
+ * supersedes all of the daemon's old increments, whatever their incarnation. So it must be computed
+ * from all items (K6 delayed-compaction).
  */
 export function selectCounterItemsToMerge(
   txn: WriteTransaction,
@@ -52,9 +53,10 @@ export function selectCounterItemsToMerge(
 export type Increment = Pick<CounterShard, 'sum' | 'decimal'>
 
 /**
- * Returns this daemon's share of a counter's state after adding `by`. The result repeats which of
- * the daemon's increments were reset, because the tombstones of those resets will expire
- * (K3 repeat-resets).
+ * Returns this daemon's share of a counter's state after adding `by`.
+ *
+ * The result also records which of this daemon's increments have been reset. The tombstones of the
+ * resets expire, and without this record those increments would count again (K3 repeat-resets).
  */
 export function computeIncrementedState(
   txn: WriteTransaction,
@@ -63,12 +65,14 @@ export function computeIncrementedState(
   by: Increment,
 ): CounterState {
   const { actor, localPeerHash: peer, nextCounter, wall, clockInDoubt } = txn
-  // The timestamp must not be earlier than the cutoff of this daemon's rollup (the sum of its old
-  // increments). A merge would discard the increment as already counted (K6 delayed-compaction).
+  // This daemon's increments from before a cutoff time may have been compacted into one total (the
+  // rollup). Never use a timestamp before that cutoff, or a merge would discard the new increment
+  // as already counted (K6 delayed-compaction).
   const now = Math.max(wall, findRollupOfOldShards(state.plus, peer)?.at ?? 0)
   const current = findShardToIncrement(txn, internalKey, state.plus)
-  // If the clock is not trusted, an increment would erase its shard's timestamp. So if the shard
-  // has a timestamp, start a new shard instead.
+  // Add to the current shard (running total) only if its timestamp `ms` is missing (Infinity) or
+  // recent. If the clock is in doubt, add only to a shard without a timestamp, because the code
+  // below then overwrites `ms` with Infinity.
   const isRecent =
     current?.ms === Infinity || (!clockInDoubt && now - (current?.ms ?? 0) < TOMBSTONE_RETENTION_MS)
   const mayContinue = current !== undefined && isRecent && fitsInt64(current.sum + by.sum)
@@ -88,12 +92,12 @@ export function computeIncrementedState(
 }
 
 /**
- * Finds the counter shard (running total) that this process may add to. The shard must be up to
- * date, or an increment would be lost (K7 shard-continuity).
+ * Finds the counter shard (running total) that this process may add to. The shard must include this
+ * process's latest increment, or that increment would be lost (K7 shard-continuity).
  *
- * A cache normally shows whether the shard is up to date. On a cache miss, look for the item that
- * this process wrote with the shard. If that item is still stored, no later increment has replaced
- * it.
+ * A cache normally tells which increment was the latest. On a cache miss, check that the item
+ * written by the shard's last increment is still stored. A later increment would have replaced that
+ * item.
  */
 function findShardToIncrement(
   txn: WriteTransaction,

@@ -1,4 +1,4 @@
-/** Decodes the counter state of one item. The replica also uses this to count its keys. */
+/** Decodes the counter state of one item, and tells whether the item is a tombstone. */
 import { KIND_COUNTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { hasLiveIncrements, EMPTY_COUNTER_STATE, mergeCounterStates } from './shards.ts'

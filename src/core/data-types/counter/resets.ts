@@ -1,13 +1,16 @@
 /**
- * A put or a delete resets a counter by writing tombstones, which list the increments that it
- * cancels (K1 observed-reset, E5 standalone-tombstone).
+ * Counter resets. A put or a delete resets a counter by writing tombstones. Each tombstone lists
+ * the increments that the reset cancels (K1 observed-reset, E5 standalone-tombstone).
  *
- * A tombstone must outlive the key's new value, so it normally has its own expiry, independent of
- * the key's TTL. The next reset replaces the tombstone. So a counter keeps only one tombstone per
- * incrementing daemon (K18 tombstone-limit).
+ * A tombstone normally has its own expiry, independent of the key's TTL. If it expired with the
+ * key's new value, a peer that missed the reset could bring the cancelled increments back.
  *
- * If the counter has already expired, the tombstone matters only if a peer has extended the TTL.
- * Such a tombstone is garbage collected together with the expired counter.
+ * There is one tombstone for each daemon that has incremented the counter, so that each daemon can
+ * evict the tombstone for its own increments (K18 tombstone-limit). Tombstones do not pile up: a
+ * later reset replaces a daemon's earlier tombstone.
+ *
+ * An expired counter is reset too, in case a peer has extended its TTL. That tombstone is garbage
+ * collected together with the expired counter.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -26,17 +29,18 @@ import type { CounterShard, CounterShards } from './shards.ts'
 import { counterStateOfItem, isTombstone } from './item-state.ts'
 
 /**
- * Maximum counter shards (running totals) that a tombstone lists per actor. An actor starts a new
- * shard whenever the key has expired, so without a limit the tombstone would grow with every reset.
+ * The maximum number of counter shards (running totals) that a tombstone lists per actor. Each
+ * tombstone inherits the shards of the previous one, so the list could otherwise grow without end.
  *
- * Omitting older shards is safe, because the counter items already record their reset
- * (K3 repeat-resets).
+ * The oldest shards are dropped. That is safe, because the incrementing daemon also records in its
+ * own counter item that those shards were reset (K3 repeat-resets).
  */
 const SHARDS_PER_ACTOR_MAX = 8
 
 /**
- * Resets a counter: replaces the increments among `items` with tombstones. Returns the remaining
- * values, which the caller replaces or removes.
+ * Resets a counter as part of a put or a delete: replaces the increments among `items` with
+ * tombstones. Returns the other items, such as string values, for the caller to overwrite or
+ * delete.
  */
 export function replaceWithTombstones(
   txn: WriteTransaction,
@@ -72,9 +76,11 @@ export function replaceWithTombstones(
 }
 
 /**
- * Resets a counter with one tombstone per incrementing daemon. Only that daemon can bring its
- * cancelled increments back, so it can safely evict its own tombstone to free memory
- * (K18 tombstone-limit).
+ * Resets a counter, with a separate tombstone for each daemon that has incremented it.
+ *
+ * A daemon that is short of memory can then evict the tombstone for its own increments
+ * (K18 tombstone-limit). That needs no coordination, because only the daemon that made an increment
+ * can bring it back.
  */
 function writeTombstonePerDaemon(
   txn: WriteTransaction,
@@ -88,8 +94,8 @@ function writeTombstonePerDaemon(
   let remaining = items
   for (const peer of peers) {
     const itemsOfPeer = remaining.filter((item) => hasOnlyCounterShardsOf(item, peer))
-    // The client made a single reset, so only one tombstone counts towards the mutation limit of an
-    // atomic write.
+    // An atomic write may make only so many mutations. This loop writes one tombstone per daemon
+    // for a single reset, so raise the limit for each tombstone after the first.
     if (remaining !== items) txn.step.allowExtraMutation()
     remaining = remaining.filter((item) => !itemsOfPeer.includes(item))
     writeResetTombstone(txn, internalKey, itemsOfPeer, shardsOfPeer(plus, peer), undefined, items)
@@ -97,9 +103,10 @@ function writeTombstonePerDaemon(
 }
 
 /**
- * Replaces the counter items among `items` with one tombstone, which cancels the increments in
- * `observedShards`. The tombstone expires at least `TOMBSTONE_RETENTION_MS` after the newest item
- * in `itemsForExpiry` was written.
+ * Replaces the counter items among `items` with one tombstone.
+ * @param observedShards the increments that the tombstone cancels
+ * @param itemsForExpiry the tombstone's retention period starts no earlier than the timestamps of
+ *   these items, in case the local clock is slow
  */
 function writeResetTombstone(
   txn: WriteTransaction,

@@ -12,11 +12,11 @@ import { shardId } from './shards.ts'
 import type { CounterState, CounterShard, CounterShards } from './shards.ts'
 
 /**
- * Maximum shards per item. A fleet of 100 daemons, each restarted twenty times a week, has about
- * 4,000.
+ * The maximum number of shards per item. Each restart of a daemon can add a shard, which is
+ * compacted after two weeks. So 100 daemons that each restart 20 times a week have about 4,000.
  */
 const SHARDS_MAX = 65_536
-/** Field numbers and wire types of `Tallies` and `Shard` in messages.proto. */
+/** Protobuf tags (`fieldNumber << 3 | wireType`) of `Tallies` and `Shard` in messages.proto. */
 const TAGS = { plus: 10, minus: 18, actor: 10, start: 16, at: 24, sum: 32, ms: 40, decimal: 50 }
 
 /**

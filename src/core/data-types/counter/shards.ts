@@ -3,15 +3,16 @@
  * associative and idempotent.
  *
  * A *shard* is the running total of the increments that one actor (one run of a daemon) made to one
- * counter. After `TOMBSTONE_RETENTION_MS` without an increment, the actor starts a new shard. A
- * shard's id is the dot of its first increment, and `sum` is its total as of the actor's sequence
- * number `at`. `plus` holds the totals, `minus` the totals that resets had observed, and the value
- * is the difference. So a reset cancels exactly the increments that it observed, and concurrent
- * increments survive.
+ * counter. Its id is the dot of its first increment. After `TOMBSTONE_RETENTION_MS` without an
+ * increment, the actor starts a new shard.
+ *
+ * The state has two sets of shards. `plus` holds the current totals. A reset copies the totals that
+ * it sees into `minus`. The counter's value is `plus` less `minus`. So a reset cancels exactly the
+ * increments that it saw, and concurrent increments survive.
  *
  * To keep a counter small, each daemon sums its old shards into one *rollup shard*. The rollup has
- * a cutoff time. If a shard of that daemon has been idle since before the cutoff, the rollup
- * already counts it, and a merge discards it.
+ * a cutoff time, and covers all of the daemon's shards whose last increment is before that time. A
+ * merge discards the covered shards, so that they do not count twice.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -19,8 +20,8 @@ import { PEER_HASH_BYTES, peerHashOfActor } from '../../dots/dot.ts'
 import { negateDecimal, sumOfDecimals } from './decimals.ts'
 
 /**
- * How long counter tombstones are kept. A counter can become inexact if a partition lasts longer
- * than this, or if an older backup is restored.
+ * How long counter tombstones are kept. A counter can become inexact after a partition that lasts
+ * longer than this period, or after the restore of a backup that is older than this period.
  */
 export const TOMBSTONE_RETENTION_MS = 7 * 24 * 60 * 60_000
 /**
@@ -43,8 +44,10 @@ export interface CounterShard {
   /** Sequence number of the shard's first increment; 0 for a rollup of several old shards. */
   readonly start: number
   /**
-   * Sequence number of the latest increment in `sum`. In a rollup of old shards, this field holds
-   * the rollup's cutoff time instead, in wall-clock milliseconds.
+   * The shard's version; in a merge the higher version wins.
+   * - In a normal shard: the sequence number of the latest increment in `sum`.
+   * - In a rollup (the sum of a daemon's old shards): a cutoff time in wall-clock milliseconds. The
+   *   rollup covers the shards whose last increment is before that time.
    */
   readonly at: number
   readonly sum: bigint
@@ -75,8 +78,9 @@ export function shardId({ actor, start }: Pick<CounterShard, 'actor' | 'start'>)
 }
 
 /**
- * Whether the shard is a rollup: the sum of one daemon's old shards. A rollup spans several actors,
- * so its `actor` is only the id suffix that identifies the daemon.
+ * Whether the shard is a rollup: the sum of one daemon's old running totals. A normal shard has a
+ * full actor id in `actor`. A rollup spans several actors, so it has only the shorter hash of the
+ * daemon's peer id.
  */
 function isRollupOfOldShards({ actor }: CounterShard): boolean {
   return actor.length === PEER_HASH_BYTES
@@ -90,8 +94,9 @@ export function findRollupOfOldShards(
 }
 
 /**
- * Keeps the latest version of each shard, and discards old shards that are already counted in their
- * daemon's rollup total.
+ * Merges sets of counter shards (running totals), keeping the latest version of each shard. If a
+ * daemon has summed its old shards into one (a rollup), drops those old shards, so that they do not
+ * count twice.
  */
 export function mergeShards(...lists: readonly CounterShards[]): CounterShards {
   const nonEmpty = lists.filter(({ size }) => size > 0)
@@ -126,8 +131,9 @@ export function sumShards(shards: CounterShards): bigint {
 }
 
 /**
- * Merges the states of several items of one counter. The totals that resets observed (`minus`) are
- * also merged into `plus`: those increments did happen, even if no other item still has them.
+ * Merges the states of several items of one counter. `plus` holds the increments, and `minus` the
+ * increments that resets have cancelled. `minus` is also merged into `plus`, so that a cancelled
+ * increment nets to zero even if its own item is gone.
  */
 export function mergeCounterStates(states: readonly CounterState[]): CounterState {
   const minus = mergeShards(...states.map((one) => one.minus))
@@ -148,8 +154,9 @@ export function counterFloatPart({ plus, minus }: CounterState): string | undefi
     if (decimal !== undefined && !includesIncrement(minus, id, at))
       terms.push(decimal, negateDecimal(minus.get(id)?.decimal))
   }
-  // A shard is missing from `plus` if it was merged into a rollup. The rollup still includes the
-  // shard's amount, so the reset must still be subtracted.
+  // `minus` holds the amounts that resets have cancelled. If a shard is in `minus` but not in
+  // `plus`, compaction has moved its amount into a sum of old shards. That sum was added above, so
+  // subtract the cancelled amount here.
   for (const [id, { decimal }] of minus) if (!plus.has(id)) terms.push(negateDecimal(decimal))
   return sumOfDecimals(terms)
 }
@@ -197,19 +204,21 @@ export function shardsOfPeer(shards: CounterShards, peer: string): CounterShards
 }
 
 /**
- * Sums a daemon's own old counter shards into one rollup shard. Call this only while the clock is
- * trusted.
+ * Sums a daemon's own counter shards that have been idle for `ROLLUP_AFTER_MS` into one shard. Call
+ * this only while the clock is trusted, because a wrong clock could make an active shard look idle.
  *
- * Also adds missing timestamps, without which a shard never counts as old. A shard gets the same
- * timestamp in `plus` and in `minus`, so that both entries age out together.
+ * A shard that was written while the clock was not trusted has no timestamp, and would never count
+ * as idle. Such a shard is stamped with the current time. Its copy in `minus` gets the same
+ * timestamp, so that both copies reach the age limit together.
  */
 export function compactShards(
   { plus, minus }: CounterState,
   peer: string,
   wallMs: number,
 ): CounterState {
-  // New timestamps must not be earlier than the rollup's cutoff time. A merge would discard such a
-  // shard as already counted (K6 delayed-compaction).
+  // An earlier call may have summed all shards from before a cutoff time into a rollup. Never use a
+  // timestamp before that cutoff, or a merge would discard the stamped shard as already counted
+  // (K6 delayed-compaction).
   const now = Math.max(wallMs, findRollupOfOldShards(plus, peer)?.at ?? 0)
   const timed = mapShards(plus, (shard) => (lacksTimestamp(shard) ? { ...shard, ms: now } : shard))
   const timedMinus = mapShards(minus, (shard) =>
@@ -227,7 +236,8 @@ export function areShardsCompacted(shards: CounterShards, wallMs: number): boole
 }
 
 /**
- * Whether `shards` contains a rollup (a sum of old shards), or a shard that is due for a rollup.
+ * Whether any of these counter shards (running totals) has been idle for `ROLLUP_AFTER_MS`, or is
+ * already a rollup: the sum of such idle shards.
  */
 export function hasOrNeedsShardRollup(shards: CounterShards, wallMs: number): boolean {
   return [...shards.values()].some(

@@ -1,7 +1,10 @@
 /**
- * Write commands for counter tombstones. A tombstone lists the increments that a reset cancelled. A
- * daemon may evict tombstones to free memory (K18 tombstone-limit). The cancelled increments must
- * not count again afterwards (K19 keep-needed-tombstone).
+ * Maintenance of counter tombstones. A tombstone lists the increments that a reset cancelled, and
+ * those increments must never count again. This file has two commands:
+ * - One evicts tombstones to free memory (K18 tombstone-limit). It first copies each reset into the
+ *   affected counter items.
+ * - The other restores a tombstone that a peer's change has removed while the cancelled increments
+ *   are still stored (K19 keep-needed-tombstone).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -28,17 +31,17 @@ import type { CounterShard, CounterShards } from './shards.ts'
 const SCAN_ITEMS_PER_COMMIT = 2_000
 
 /**
- * Whether an item is a counter tombstone that expires independently of its key. If a counter had
- * expired before its reset, the tombstone is garbage collected with the key, and this returns
- * false.
+ * Whether an item is a counter tombstone that expires on its own. False for a tombstone that
+ * belongs to an incarnation (lifetime) of its key, and is garbage collected with that incarnation.
  */
 function isResetTombstone(item: Item): boolean {
   return item.hasCounts && item.incarnation === undefined && isTombstone(item)
 }
 
 /**
- * Returns a command that deletes about `bytes` of the oldest tombstones, and counts them. If
- * `whose` is `own`, the command skips tombstones that cancel another daemon's increments.
+ * Returns a command that frees about `bytes` by deleting counter tombstones, oldest first. The
+ * command returns how many it deleted. If `whose` is `own`, it deletes only the tombstones that
+ * cancel this daemon's own increments.
  */
 export function makeEvictTombstonesCommand(bytes: number, whose: 'own' | 'all'): Command<number> {
   let from = rangeBoundAtTime(1, 0)
@@ -92,12 +95,12 @@ function missingShards(known: CounterShards, shards: CounterShards): [string, Co
 }
 
 /**
- * Returns a command that restores the counter tombstones that are still needed
- * (K19 keep-needed-tombstone), or undefined if `change` removes none. The command runs in the same
- * commit.
+ * Returns a command that restores the counter tombstones that `change` removes too early, or
+ * undefined if there are no such tombstones. The command runs in the same commit
+ * (K19 keep-needed-tombstone).
  *
- * A peer may delete both a tombstone and the increments that it cancels. If the tombstone's
- * deletion arrives first, those increments would count again.
+ * A peer may delete a tombstone together with the cancelled increments, and the two deletions can
+ * arrive here separately. If the tombstone went first, the increments would count again.
  */
 export function makeRestoreTombstonesCommand(change: Change): Command<void> | undefined {
   if (change.format === 1) return undefined

@@ -48,12 +48,14 @@ export function joinOrStartKeyIncarnation(
 }
 
 /**
- * Prepares an expired key for being recreated. The old values are hidden, not removed, because a
- * peer may have extended the TTL (K9 hide-expired-subkeys).
+ * Starts a new incarnation (lifetime) of an expired key, so that the key can be recreated. The old
+ * values are hidden, not removed, because a peer may have extended their TTL
+ * (K9 hide-expired-subkeys).
  *
- * Reads recognize an old value by the incarnation id that is encoded in its expiry. A value written
- * concurrently with the TTL lacks that id, so it is rewritten with the id. Its new expiry is days
- * away, so that the value survives until a TTL extension can arrive.
+ * The last four digits of a value's expiry time are the id of its incarnation, and reads hide the
+ * values of ended incarnations. A value whose writer had not seen the TTL lacks such an id, so it
+ * is rewritten with an expiry that ends in the right digits. That expiry is days away, so that a
+ * late TTL extension can still bring the value back.
  */
 function startKeyIncarnation(txn: WriteTransaction, key: string): void {
   const { ended } = readKeyIncarnations(txn, key)
@@ -94,8 +96,8 @@ export function removeKeyTtl(txn: WriteTransaction, key: string): void {
 
 /** Removes the TTL of a key that has lost its last value, field or member. */
 export function removeOrphanTtl(txn: WriteTransaction, key: string): void {
-  // Leave an expired key alone: its data may still be live on a peer that extended the TTL
-  // (K9 hide-expired-subkeys).
+  // An expired key only looks empty, so keep its TTL. Its values are hidden, and may still be live
+  // on a peer that extended the TTL (K9 hide-expired-subkeys).
   if (!hasFormat1Ttl(txn, key) || isKeyTtlExpired(txn, key, txn.wall)) return
   if (visibleKeyType(txn, key, txn.wall) === undefined) removeKeyTtl(txn, key)
 }
@@ -124,8 +126,9 @@ export function pickExpiryAvoidingEndedIncarnations(
 export function writeKeyTtl(txn: WriteTransaction, key: string, ttl: KeyTtl, itemExpiry = 0): void {
   const name = encodeSubkey(key, 't')
   const old = txn.siblings(name)
-  // Even if the key no longer expires, record the latest expiry of its old TTLs. Peers may store
-  // those TTLs until that time, so `removeKeyTtl` needs a tombstone that lasts as long.
+  // If the new TTL item never expires, remember in `ended` when the items that it replaces would
+  // have expired. A peer may store those items until then. If the key is deleted later,
+  // `removeKeyTtl` uses that time to make its tombstone last long enough.
   const previousExpiry = itemExpiry === 0 ? latestRecordedExpiry(old) : 0
   const ended =
     previousExpiry > Math.max(0, ...ttl.ended) ? [...ttl.ended, previousExpiry] : ttl.ended
@@ -136,8 +139,9 @@ export function writeKeyTtl(txn: WriteTransaction, key: string, ttl: KeyTtl, ite
 }
 
 /**
- * Deletes the items of an expired key that were written without knowledge of its TTL, and so would
- * outlive it. With `includeAll`, deletes all of the key's values in data format 1.
+ * Deletes the values of an expired key that would not expire with it, because their writers had not
+ * seen the key's TTL. With `includeAllValues`, deletes the key's other values too. Values stored in
+ * data format 2 are never deleted.
  */
 export function deleteItemsOutlivingTtl(
   txn: WriteTransaction,
@@ -154,9 +158,11 @@ export function deleteItemsOutlivingTtl(
 }
 
 /**
- * Returns a predicate for the items that would outlive the key, because their writers did not know
- * of its TTL. With `includeAll`, the predicate matches all format 1 items. It never matches
- * tombstones.
+ * Returns a predicate for the key's values that would outlive its TTL. In data format 1, a writer
+ * derives each value's expiry from the key's TTL. A writer that had not yet seen the TTL could not.
+ *
+ * With `includeAllValues`, the predicate matches the key's other values too. It never matches
+ * tombstones, or values stored in data format 2.
  */
 function makeOutlivesTtlPredicate(
   view: MapView,
@@ -194,10 +200,11 @@ export function shouldCleanUpExpiredKeyTtl(
 
 /**
  * Makes it safe to purge `ttlItem`, the expired item that stores a key's TTL. Without `ttlItem`,
- * two kinds of values would reappear:
- * - Values whose writers did not know of the TTL. If the key has expired, they are deleted.
- * - Values from earlier lifetimes of the key. A delete would replicate to peers, where they may
- *   still be live. So a tombstone replaces `ttlItem`, and hides them until they expire.
+ * two kinds of hidden values would reappear:
+ * - Values whose writers had not seen the TTL. If the key has expired, they are deleted.
+ * - Values from earlier lifetimes of the key. A peer may have extended their TTL concurrently, so
+ *   they must not be deleted. Instead a tombstone replaces `ttlItem`, and keeps hiding them. Unlike
+ *   a delete, the tombstone loses against such an extension.
  */
 export function cleanUpExpiredKeyTtl(txn: WriteTransaction, key: string, ttlItem: Item): void {
   if (isKeyTtlExpired(txn, key, txn.wall)) deleteItemsOutlivingTtl(txn, key)

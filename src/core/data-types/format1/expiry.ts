@@ -6,14 +6,18 @@
  * removed: a partitioned daemon may have extended the TTL, and the removal would reach that daemon
  * later. They are hidden instead.
  *
- * To tell old items from new ones, each lifetime of the key, a *key incarnation*, has an id. Items
- * have no field for this id, so it is encoded as the last four digits of their expiry time. For
- * example, an item with the expiry 1700000004321 belongs to incarnation 4321.
+ * To tell old items from new ones, each lifetime of the key, a *key incarnation*, has an id from 0
+ * to 9999. Items have no field for this id. So the writer rounds each item's expiry time up until
+ * its last four digits equal the id: the expiry 1700000004321 means incarnation 4321.
  *
- * The TTL is an item of its own, with the value `deadline;live;ended`. Empty trailing parts are
- * omitted. `live` and `ended` are lists of incarnations, each written as an expiry time. Reads hide
- * the items of the ended incarnations. The TTL item itself belongs to the current incarnation, so
- * `live` omits that incarnation.
+ * The TTL is an item of its own. Its value is `deadline;live;ended`, without empty trailing parts:
+ * - `deadline` is when the key expires for clients.
+ * - `ended` lists the incarnations whose items are hidden from reads.
+ * - `live` lists the incarnations whose items are visible. There can be several, because daemons
+ *   that set a TTL concurrently pick different ids. The current incarnation is left out, because
+ *   the TTL item's own expiry ends in that id.
+ *
+ * Both lists name an incarnation by the latest expiry time of its items.
  *
  * Among concurrent TTL items the latest deadline wins, and an incarnation is live if any of them
  * lists it as live.
@@ -33,8 +37,9 @@ export const INCARNATIONS_MAX = 64
 const TTL_VALUE_BYTES_MAX = 4_096
 const TTL_VALUE_PATTERN = /^(\d{1,16})?(?:;([\d,]*))?(?:;([\d,]*))?$/
 /**
- * The greatest allowed expiry time. An expiry may be increased by as much as 9,999 ms, to store an
- * id in its last four digits. The result must still be a safe integer.
+ * The greatest allowed expiry time. An expiry is rounded up by as much as 9,999 ms, so that its
+ * last four digits identify the incarnation (lifetime) of its key. The result must be a safe
+ * integer.
  */
 export const EXPIRY_MAX = Number.MAX_SAFE_INTEGER - INCARNATION_ID_COUNT
 
@@ -49,14 +54,15 @@ export interface KeyIncarnationExpiries {
 
 export interface KeyTtl extends KeyIncarnationExpiries {
   /**
-   * The key's deadline in wall-clock milliseconds; 0 for never. Absent in the tombstone of a TTL.
+   * The key's deadline in wall-clock milliseconds; 0 for never. Absent if the TTL was removed, and
+   * only a tombstone remains in its place.
    */
   until?: number
 }
 
 /**
- * Returns the TTL with the latest deadline. It wins among concurrent TTLs, so that one daemon's
- * shorter TTL cannot expire the fields or members that another daemon wrote.
+ * Resolves concurrent TTLs of a key: the latest deadline wins, and 0 (never) is the latest of all.
+ * So no data expires earlier than any of the concurrent writers expected.
  */
 export function findLatestTtl(
   ttlItems: readonly Item[],
@@ -73,9 +79,11 @@ export function findLatestTtl(
 }
 
 /**
- * Merges a key's concurrent TTL items, each of which lists the key's incarnations (lifetimes) as
- * live or ended. An incarnation is live if any TTL whose deadline has not passed lists it as live.
- * Incarnations whose items have all expired are omitted.
+ * Determines which incarnations (lifetimes) of a key are live and which have ended, from the key's
+ * concurrent TTL items. Each TTL item has a deadline, a `live` list and an `ended` list.
+ * - Once a TTL item's deadline has passed, its `live` list counts as ended.
+ * - If the TTL items disagree about an incarnation, live wins.
+ * - An incarnation is omitted once all its values have expired.
  */
 export function mergeKeyIncarnations(
   ttlItems: readonly Item[],
@@ -100,8 +108,9 @@ export function mergeKeyIncarnations(
 }
 
 /**
- * The time until which a peer may still store these TTL items, or an older TTL of the same key; 0
- * if the items record no expiry.
+ * Returns the latest expiry time among these TTL items and their `live` and `ended` lists; 0 if
+ * there is none. The lists include the expiries of the key's earlier TTL items. So by this time,
+ * any old copy on a peer has expired too.
  */
 export function latestRecordedExpiry(ttlItems: readonly Item[]): number {
   const expiries = ttlItems.flatMap((item) => {
@@ -124,9 +133,9 @@ function extractKeyIncarnationId(expiry: number): number {
 }
 
 /**
- * Rounds `earliest` up, so that its last four digits hold a key incarnation id. If `sameIdAs` is
- * given, copies the last four digits of `sameIdAs`. Otherwise picks digits that are unused in
- * `endedExpiries`.
+ * Rounds `earliestExpiry` up, so that its last four digits hold a key incarnation id. If
+ * `copyIdFromExpiry` is given, copies its last four digits. Otherwise picks digits that are unused
+ * in `endedExpiries`.
  */
 export function encodeKeyIncarnationInExpiry(
   earliest: number,
@@ -159,9 +168,12 @@ function maxExpiryPerKeyIncarnation(expiries: readonly number[]): number[] {
 }
 
 /**
- * Encodes a key's TTL: the deadline, then the live and the ended key incarnations. `itemExpiry` is
- * the expiry of the TTL item itself; 0 for never. The decoder derives one live incarnation from
- * `itemExpiry`, so the encoding omits that incarnation.
+ * Encodes a key's TTL as `deadline;live;ended`. The two lists name the incarnations (lifetimes) of
+ * the key whose values are visible, and those whose values are hidden. An incarnation is written as
+ * an expiry time, whose last four digits are its id.
+ *
+ * `itemExpiry` is the expiry of the item that will store the result; 0 for never. The decoder adds
+ * `itemExpiry` to `live`, so the entry with the same id is omitted here.
  */
 export function encodeKeyTtl({ until, live, ended }: KeyTtl, itemExpiry: number): Uint8Array {
   const others = maxExpiryPerKeyIncarnation(live).filter(

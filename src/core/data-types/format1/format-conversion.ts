@@ -63,8 +63,10 @@ export function upgradeTtlToDataFormat2(
 
 /**
  * Returns a command that downgrades the whole map to data format 1 (E13 format-switch), and deletes
- * expired data. No peer has seen the data in format 2, so the rewrites cannot conflict with a
- * peer's writes. Clients must not write meanwhile.
+ * expired data.
+ *
+ * Use it only if this daemon upgraded while alone, and has not synced in format 2 with any peer.
+ * The rewrites then cannot conflict with a peer's writes. Clients must not write meanwhile.
  *
  * If data format 1 cannot represent some key, the command changes nothing and calls `onBlockingKey`
  * with that key.
@@ -79,8 +81,9 @@ export function makeFormatDowngradeCommand(onBlockingKey: (key: string) => void)
       incarnations === undefined ? findKeyBlockingDowngrade(txn.committed, txn.wall) : undefined
     if (blockingKey !== undefined) return onBlockingKey(blockingKey)
     incarnations ??= [...txn.committed.incarnations.all()]
-    // Delete the counter tombstones whose keys are too long for format 1. Such keys exist only in
-    // format 2 data, which no peer has seen. So no peer can bring the cancelled increments back.
+    // Delete the counter tombstones whose keys are too long for format 1. No peer has such a key,
+    // because a daemon downgrades only if it has never synced in format 2. So no peer can bring the
+    // cancelled increments back.
     tombstones ??= findTombstonesOverKeyLimit(txn.committed)
     for (; tombstones.length > 0; tombstones.pop()) {
       txn.step.yieldIfFull()

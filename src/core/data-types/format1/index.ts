@@ -4,7 +4,7 @@
  */
 export { FORMAT_1 } from './rules.ts'
 export { upgradeTtlToDataFormat2, makeFormatDowngradeCommand } from './format-conversion.ts'
-// These are needed after the upgrade to data format 2 as well, because keys keep their old TTLs.
+// Still needed in data format 2: a TTL that was set before the upgrade stays encoded in format 1.
 export {
   shouldCleanUpExpiredKeyTtl,
   removeKeyTtl,

@@ -50,12 +50,14 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
   setExpiry: writing.setExpiry,
 
   /**
-   * Clears the destination of a command such as SUNIONSTORE. Normally removes the whole key.
+   * Returns a command that clears the destination key of SUNIONSTORE or a similar operation.
    *
-   * If the destination is a set, it may also be an input. So a write that can span several commits
-   * removes only the TTL here, and removes the old members at the end.
+   * Normally the command removes the whole key. But an existing set may also be an input, as in
+   * `SUNIONSTORE a a b`. If the write spans several commits, a crash after clearing that set would
+   * lose its members. So in that case the command only drops the TTL, which the result must not
+   * inherit. The old members are removed at the end.
    *
-   * The returned command calls `txn.rules`, because the data format may change between commits.
+   * The command calls `txn.rules`, because the data format may change between commits.
    */
   prepareReplacement(start, key) {
     if (start.step.isAtomic || visibleKeyType(start, key, start.wall) !== 'set') {

@@ -66,7 +66,8 @@ function filterUnexpiredItems(
 }
 
 /**
- * Returns the counter's current items, and the expiry for the item that will store the increment.
+ * Prepares an increment: returns the counter's current items, and the expiry that the incremented
+ * item must get. If the key has expired, first starts a new incarnation (lifetime) of the key.
  */
 export function resolveCounterItemsAndTtl(
   txn: WriteTransaction,
@@ -182,7 +183,10 @@ export function removeAllElements(txn: WriteTransaction, key: string): void {
   }
 }
 
-/** Removes items under one internal key. Removing a counter leaves an expiring tombstone. */
+/**
+ * Removes the given items. If the key holds increments (INCR), leaves an expiring tombstone that
+ * cancels them. Otherwise a peer's next increment would bring its whole old total back.
+ */
 export function removeItems(
   txn: WriteTransaction,
   internalKey: string,
@@ -204,12 +208,14 @@ export function removeItems(
 /**
  * Implements EXPIRE, or PERSIST if `until` is 0. Returns whether the key exists.
  *
- * The key's deadline is stored in an item of its own. Each value also has an expiry, somewhat after
- * the deadline, so that it is purged without a mutation. Extending the TTL rewrites only the values
- * that would expire too early.
+ * Two times are involved. `until` is when the key disappears for clients, and is stored in a
+ * separate TTL item. Each value also has its own `expiry`, somewhat later, when every replica
+ * purges the value locally. Extending the TTL rewrites only the values that would be purged too
+ * early.
  *
- * PERSIST rewrites all values, even those without an expiry, because a concurrent EXPIRE on a peer
- * may be giving them one (K10 persist-rewrites-subkeys).
+ * PERSIST rewrites all values, even those without an expiry. A concurrent EXPIRE on a peer may
+ * replace a value with an expiring copy, but cannot replace the rewritten value, which it has not
+ * seen (K10 persist-rewrites-subkeys).
  */
 export function setExpiry(
   txn: WriteTransaction,
@@ -237,8 +243,9 @@ export function setExpiry(
       : encodeKeyIncarnationInExpiry(earliestExpiry, progress.expiry ?? live[0], ended)
   progress.expiry = expiry
   const liveIds = extractKeyIncarnationIds([...live, expiry])
-  // An item keeps its expiry only if the expiry encodes a live key incarnation. An item outside
-  // those incarnations would need a rewrite later, to hide it when the key is recreated.
+  // An item can keep its expiry if that lies between `until` and the new expiry, and ends in the
+  // right four digits. Those digits identify an incarnation (lifetime) of the key. They must match
+  // a live incarnation, so that ending the incarnation later hides the item without a rewrite.
   const mayKeepExpiry = (itemExpiry: number): boolean =>
     itemExpiry >= until && itemExpiry <= expiry && hasKeyIncarnationId(itemExpiry, liveIds)
   if (progress.isRenewed !== true) {
@@ -248,9 +255,9 @@ export function setExpiry(
       progress.incarnationsNamed = incarnations.size
     }
     const beforeYield = (): void => {
-      // Write the new TTL before yielding, or the key could expire under its old TTL before the
-      // next commit. If the daemon then crashes, background compaction finishes updating the items'
-      // expiries.
+      // The rewrite is about to pause until the next commit. Write the key's new TTL first, or the
+      // key could expire under its old TTL meanwhile. If a crash interrupts the rewrite, background
+      // compaction finishes it after the restart.
       if (progress.incarnationsNamed === undefined) writeTtl()
     }
     rewriteItemExpiries(
@@ -279,8 +286,9 @@ export function setExpiry(
 }
 
 /**
- * Rewrites the key's items with the expiry `progress.expiry`, except those whose current expiry
- * `mayKeepExpiry` accepts. May yield.
+ * Gives the key's items the expiry `progress.expiry`. Skips an item if `mayKeepExpiry` returns true
+ * for its current expiry. If the commit fills up, calls `beforeYield` and throws `Yield`; the next
+ * commit resumes from `progress`.
  */
 function rewriteItemExpiries(
   txn: WriteTransaction,
@@ -303,8 +311,9 @@ function rewriteItemExpiries(
       if (txn.step.isFull()) beforeYield?.()
       txn.step.yieldIfFull()
       rewriteWithNewDot(txn, name, item, { expiry })
-      // The old expiry encodes the id of a key incarnation. List that incarnation as live in the new
-      // TTL, to override a peer's concurrent TTL that lists it as ended.
+      // The last four digits of the old expiry identify an incarnation (lifetime) of the key.
+      // Collect it, so that the new TTL declares that incarnation live. Otherwise a peer that saw
+      // the old TTL run out could declare the incarnation ended, which would hide its items.
       if (item.expiry !== 0 && incarnations.size < INCARNATIONS_MAX) incarnations.add(item.expiry)
     }
     progress.subkey = name
@@ -312,8 +321,8 @@ function rewriteItemExpiries(
 }
 
 /**
- * Whether the key is a string that was never incremented. Such a key keeps its expiry in its own
- * items.
+ * Whether the key is a string with no counter state and no separate TTL item. Only such a key
+ * stores its deadline directly as its value's expiry. Counters and collections need the TTL item.
  */
 function isPlainString(txn: WriteTransaction, key: string): boolean {
   if (hasFormat1Ttl(txn, key) || !filterUnexpiredItems(txn, key).every(isPlainRegister))
@@ -326,9 +335,11 @@ function isPlainRegister(item: Item): boolean {
 }
 
 /**
- * The expiry of the winning register among `items`; 0 if there is none. INCR on a string with a TTL
- * gives the increment this expiry. A counter item's expiry is never copied: it is not the key's
- * deadline, but derives from a separate TTL item that may not have arrived yet.
+ * Returns the expiry of the winning string value (register) among `items`; 0 if there is none. INCR
+ * uses it to keep the TTL of a string.
+ *
+ * Counter items are ignored, because their expiry is not the key's deadline. A counter's deadline
+ * is in a separate TTL item, which may not have replicated to this daemon yet.
  */
 function expiryOfRegister(items: readonly Item[]): number {
   return items.find(({ kind }) => kind === KIND_REGISTER)?.expiry ?? 0
@@ -344,8 +355,8 @@ function padDeadlineForTtlExtensions(txn: WriteTransaction, deadline: number): n
 }
 
 /**
- * Filters out the items from ended lifetimes of the key. Counter tombstones stay, because they
- * apply to all lifetimes.
+ * Filters out the items from ended incarnations (earlier lifetimes) of the key. Counter tombstones
+ * stay, because they apply to all incarnations.
  */
 function withoutHiddenItems(
   items: readonly Item[],
