@@ -12,7 +12,7 @@ import {
   ROSTER_LISTEN,
   USUAL_PORT,
   usesRoster,
-  dropMissingKeyFileSetting,
+  ignoreNonexistentNetworkKeyFile,
 } from './config/roster-settings.ts'
 import { toBinaryString, toHex } from './core/dots/bytes.ts'
 import { hasDeparted } from './core/members/member-list.ts'
@@ -80,7 +80,7 @@ export async function createDaemon(
     givenConfig.announce,
     givenConfig.bootstrap,
   ].map((addresses) => addresses.map(parseToMultiaddr)) as [string[], string[], string[]]
-  const settings = dropMissingKeyFileSetting({ ...givenConfig, listen, announce, bootstrap })
+  const settings = ignoreNonexistentNetworkKeyFile({ ...givenConfig, listen, announce, bootstrap })
   validateConfig(settings)
   const tls = loadWebSocketTls(settings, log)
   await releaseReserveIfDiskFull(settings.data)
@@ -157,7 +157,7 @@ async function startMemberDaemon(
     keepsRoster: forgetAfter === undefined,
   }
   const members = await Members.open(path.join(data.path, MEMBERS_FILE), listOptions, options.log)
-  const hasPeers = knowsPeers || expectsFleet || members.mayOthersHaveData()
+  const hasPeers = knowsPeers || expectsFleet || members.mightOtherMembersHaveData()
   const engineOptions = {
     ...memberEngineOptions(config, createEngineEnvironment(cluster, peerId), {
       hasPeers,
@@ -264,7 +264,7 @@ async function startLeafDaemon(
   }
   const parts = { config, roster, network, log }
   const maps = new RosterMaps({ ...parts, cluster, data: data.path, options: engineOptions })
-  await maps.applyRole(data, DEFAULT_MAP, 'reader')
+  await maps.prepareStoreForRole(data, DEFAULT_MAP, 'reader')
   const loaded = await loadEngine(data, engineOptions, log)
   const fleet = new LeafNodeFleet({ ...parts, maps })
   const daemon = new RunningDaemon({ config, options, cluster, fleet, servers: SERVERS, tls })

@@ -11,7 +11,7 @@ const actions = new Set<() => void>()
 
 /** Returns a function that removes the action. Actions run at once, the latest first; they cannot wait for anything. */
 export function onInterrupt(action: () => void): () => void {
-  if (actions.size === 0) for (const signal of SIGNALS) process.on(signal, runActionsAndRaise)
+  if (actions.size === 0) for (const signal of SIGNALS) process.on(signal, cleanUpAndResendSignal)
   actions.add(action)
   return () => {
     if (actions.delete(action) && actions.size === 0) stopListening()
@@ -19,10 +19,10 @@ export function onInterrupt(action: () => void): () => void {
 }
 
 function stopListening(): void {
-  for (const signal of SIGNALS) process.off(signal, runActionsAndRaise)
+  for (const signal of SIGNALS) process.off(signal, cleanUpAndResendSignal)
 }
 
-function runActionsAndRaise(signal: NodeJS.Signals): void {
+function cleanUpAndResendSignal(signal: NodeJS.Signals): void {
   for (const action of [...actions].toReversed()) action()
   actions.clear()
   stopListening()

@@ -40,7 +40,7 @@ const HINTS: Record<string, Hint> = {
   'commander.unknownOption': (command, message) => {
     if (/'--?(?:prefix|recurse|recursive)'/.test(message)) return '"list" and "watch" take a prefix'
     if (['register', 'render'].includes(command.name())) return 'your command goes after --'
-    const mayBeText = takesKeys(command) && /'-[^-]/.test(message)
+    const mayBeText = hasMapKeyArgument(command) && /'-[^-]/.test(message)
     return mayBeText
       ? `write text that begins with a dash after --: ${command.name()} -- …`
       : undefined
@@ -98,6 +98,6 @@ function explainUsageError(
   process.stderr.write(`${lines.join('\n')}\n`)
 }
 
-function takesKeys(command: Command): boolean {
+function hasMapKeyArgument(command: Command): boolean {
   return command.registeredArguments.some((argument) => argument.name() === 'key')
 }

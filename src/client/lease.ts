@@ -152,7 +152,7 @@ export class LeaseKeeper implements Lease {
     }
     try {
       const ttlMs = this.#ttlMs
-      const { token, clockDoubt } = await limitConcurrency(this.#control, () => {
+      const { token, clockDoubt } = await runWithConcurrencyLimit(this.#control, () => {
         this.#released.signal.throwIfAborted()
         return this.#control.put(this.#key, this.#value, { ttlMs })
       })
@@ -185,7 +185,7 @@ export class LeaseKeeper implements Lease {
     const token = this.#token
     if (token === undefined) return
     try {
-      await limitConcurrency(this.#control, () => this.#control.delete(this.#key, { token }))
+      await runWithConcurrencyLimit(this.#control, () => this.#control.delete(this.#key, { token }))
       this.#token = undefined
     } catch {
       // The next failed check tries again, and the TTL removes the value in any case.
@@ -197,7 +197,7 @@ export class LeaseKeeper implements Lease {
 const latestRequests = new WeakMap<ControlClient, Promise<unknown>[]>()
 
 /** Each request waits for the one that came CONCURRENT_REQUESTS_MAX before it. */
-function limitConcurrency<T>(control: ControlClient, request: () => Promise<T>): Promise<T> {
+function runWithConcurrencyLimit<T>(control: ControlClient, request: () => Promise<T>): Promise<T> {
   const latest = latestRequests.get(control) ?? []
   latestRequests.set(control, latest)
   const before = latest.length < CONCURRENT_REQUESTS_MAX ? undefined : latest.shift()

@@ -62,7 +62,7 @@ async function* synthesizeMissedDeletes(
       // The next round awaits it, unless the reader leaves before.
       next.catch(() => undefined)
       cursor = got.value.cursor ?? cursor
-      const event = keys.trackEvent(got.value)
+      const event = keys.recordAndAnnotateEvent(got.value)
       if (event.notice !== 'checkpoint') yield event
     }
     for (const name of pause === undefined ? keys.missing : []) {
@@ -73,7 +73,7 @@ async function* synthesizeMissedDeletes(
         break
       }
       // If the key has arrived in the meantime, the watch reports it.
-      if (exists) keys.markAwaitingWatchEvent(name)
+      if (exists) keys.markMissingKeyAsFound(name)
       else yield keys.recordKeyEvent({ ...key, ...(cursor !== undefined && { cursor }) })
     }
     yield* keys.emitCheckpointsIfNoDeletesPending()
@@ -118,7 +118,7 @@ class WatchedKeyTracker {
   /** By map, the checkpoint that no change has followed, until the reader gets it. */
   readonly #checkpoints = new Map<string | undefined, ReconnectingWatchEvent>()
 
-  markAwaitingWatchEvent(encodedKey: string): void {
+  markMissingKeyAsFound(encodedKey: string): void {
     this.missing.delete(encodedKey)
     this.#awaitingWatchEvent.add(encodedKey)
   }
@@ -132,7 +132,7 @@ class WatchedKeyTracker {
     }
   }
 
-  trackEvent(event: ReconnectingWatchEvent): TrackedWatchEvent {
+  recordAndAnnotateEvent(event: ReconnectingWatchEvent): TrackedWatchEvent {
     if (event.notice === 'checkpoint') this.#checkpoints.set(event.map, event)
     if (event.notice === 'anew') {
       this.#notResent = new Set(this.#seen)

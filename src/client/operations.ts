@@ -54,7 +54,7 @@ const FIELDS = new Set([
  */
 export function toOperation(write: Write): Operation {
   refuseUnknownFields(write, FIELDS)
-  const operation = convertWrite(write)
+  const operation = toOperationIgnoringExtraFields(write)
   for (const [name, value] of Object.entries<unknown>(write)) {
     const isExpiry = name === 'ttlMs'
     if (value === undefined || (isExpiry ? 'expiresAt' : name) in operation) continue
@@ -64,7 +64,7 @@ export function toOperation(write: Write): Operation {
   return operation
 }
 
-function convertWrite(write: Write): Operation {
+function toOperationIgnoringExtraFields(write: Write): Operation {
   const { op } = write
   const key = encodeKey(write.key)
   if (op === 'put')

@@ -20,9 +20,9 @@ import * as z from 'zod'
 
 import { HearsayError } from '../errors.ts'
 import { findClosestName } from '../util/nearest.ts'
-import { isPrivate, privacyAdvice, currentUserAndGroups } from './secret-file.ts'
+import { isPrivate, filePermissionAdvice, currentUserAndGroups } from './secret-file.ts'
 import type { Permissions } from './secret-file.ts'
-import { containsSecret, withMaskedErrors } from './secrets.ts'
+import { containsSecret, withSecretsMaskedInErrors } from './secrets.ts'
 import { readYamlFile, describeFileError } from './yaml-file.ts'
 
 const VERSION = '1'
@@ -141,7 +141,7 @@ const keySchema = z.strictObject(
 
 /** Throws BAD_KEY_FILE. */
 export function readKeyFile(file: string): NetworkKey {
-  return withMaskedErrors(() =>
+  return withSecretsMaskedInErrors(() =>
     loadKeyFile(file, (stat) => isPrivate(stat, currentUserAndGroups())),
   )
 }
@@ -150,7 +150,7 @@ export function readKeyFile(file: string): NetworkKey {
 export function readKeyFileForEditing(file: string): NetworkKey {
   const isSafe = (stat: Permissions): boolean =>
     isPrivate(stat, { uid: undefined, groups: [stat.gid] })
-  return withMaskedErrors(() => loadKeyFile(file, isSafe))
+  return withSecretsMaskedInErrors(() => loadKeyFile(file, isSafe))
 }
 
 type PermissionCheck = (stat: Permissions) => boolean
@@ -210,7 +210,7 @@ function checkKeyFilePermissions(resolved: string, file: string, isSafe: Permiss
     const mode = (stat.mode & 0o777).toString(8).padStart(4, '0')
     throw new HearsayError(
       'BAD_KEY_FILE',
-      `${file}: its mode is ${mode}, so other users can read or change it; ${privacyAdvice(file, stat)}`,
+      `${file}: its mode is ${mode}, so other users can read or change it; ${filePermissionAdvice(file, stat)}`,
     )
   }
 }

@@ -17,7 +17,7 @@ import { readPathVariable } from './environment.ts'
 import { ROSTER_LISTEN, usesRoster } from './roster-settings.ts'
 import { settingPaths, settingsSchema } from './schema.ts'
 import type { Settings } from './schema.ts'
-import { withMaskedErrors } from './secrets.ts'
+import { withSecretsMaskedInErrors } from './secrets.ts'
 import { formatSize } from './units.ts'
 import { readEnvAssignments } from './variables.ts'
 import type { Assignment } from './variables.ts'
@@ -48,7 +48,7 @@ export interface ResolvedConfig {
 
 /** Like `resolveConfig`, but it also says which settings of the file lose to the environment. */
 export function resolveConfigSources(sources: ConfigSources = {}): ResolvedConfig {
-  return withMaskedErrors(() => mergeConfigSources(sources))
+  return withSecretsMaskedInErrors(() => mergeConfigSources(sources))
 }
 
 function mergeConfigSources(sources: ConfigSources): ResolvedConfig {

@@ -30,7 +30,7 @@ export function readTicketFile(file: string): string {
 }
 
 /** Machines share their settings, but only some have the key file that these name. The others get theirs with a ticket. */
-export function dropMissingKeyFileSetting(config: DaemonConfig): DaemonConfig {
+export function ignoreNonexistentNetworkKeyFile(config: DaemonConfig): DaemonConfig {
   const { networkKey, ...rest } = config
   if (networkKey === undefined || existsSync(networkKey) || !usesRoster(config)) return config
   const has = (file: string): boolean => existsSync(path.join(config.data, file))

@@ -29,7 +29,7 @@ export function isPrivate({ uid, gid, mode }: Permissions, reader: UnixCredentia
 }
 
 /** What to do about a file that is not private. */
-export function privacyAdvice(file: string, { uid }: Permissions): string {
+export function filePermissionAdvice(file: string, { uid }: Permissions): string {
   const chmod = `run "chmod 600 ${file}"`
   if (uid !== 0) return chmod
   return `${chmod}. A file of root may also have mode 0440 and a group of the daemon: for a Kubernetes Secret, set defaultMode: 0440 and fsGroup`

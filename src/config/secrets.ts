@@ -9,7 +9,7 @@ const SECRET = /[0-9a-f]{16,}/gi
 const TICKET = /hearsay\d+-[\w-]{40,}/g
 
 /** Runs `task`; what it throws shows no secret. */
-export function withMaskedErrors<T>(task: () => T): T {
+export function withSecretsMaskedInErrors<T>(task: () => T): T {
   try {
     return task()
   } catch (error) {

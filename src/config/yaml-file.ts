@@ -53,7 +53,7 @@ const LOOKALIKE_SEPARATOR = new RegExp(
 export function readYamlFile(path: string, code: ErrorCode, options: YamlFileOptions): YamlFile {
   const file = options.shown
   const lines = new LineCounter()
-  const text = readBounded(path, file, code)
+  const text = readTextWithSizeLimit(path, file, code)
   rejectLookalikeSpaces(text, options, code)
   const doc = parseDocument(text, {
     lineCounter: lines,
@@ -83,7 +83,7 @@ export function readYamlFile(path: string, code: ErrorCode, options: YamlFileOpt
   }
 }
 
-function readBounded(path: string, file: string, code: ErrorCode): string {
+function readTextWithSizeLimit(path: string, file: string, code: ErrorCode): string {
   try {
     const bytes = readFirstBytes(path, FILE_BYTES_MAX + 1)
     if (bytes.length > FILE_BYTES_MAX) {

@@ -243,7 +243,7 @@ export function createEngineComponents(
       lastDot: () =>
         writes.writerState && { actor: writes.writerState.actor, counter: writes.writerState.head },
       submitCommand: (command, done) => writes.submitMaintenanceWrite(command, done),
-      resumeWrites: () => writes.resumeHeldBackWrites(),
+      resumeWrites: () => writes.resumePausedWrites(),
       queuedBytes: () => writes.queuedBytes,
     },
     history,

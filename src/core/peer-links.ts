@@ -23,7 +23,7 @@ import { HelloHandshake, HELLO_TIMEOUT_MS, REFUSED_RETRY_MS } from './peers/hand
 import { LeafMessageGuard } from './peers/leaf-guard.ts'
 import type { LinkSender } from './peers/link-sender.ts'
 import type { NeighbourTracker } from './peers/neighbours.ts'
-import { canPullFromNeighbourInstead } from './peers/parallel-pulls.ts'
+import { isNeighbourPullingSameDots } from './peers/parallel-pulls.ts'
 import { Peer } from './peers/peer.ts'
 import type { AntiEntropySchedule } from './peers/schedule.ts'
 import type { AntiEntropySessions, SessionsHost } from './peers/sessions.ts'
@@ -234,7 +234,7 @@ export class PeerLinks implements Component {
     const writer = this.#host.writer()
     for (const [index, { dot, announcedBytes }] of deltas.entries()) {
       if (!isSameActorAndEarlier(dot, deltas[index + 1]?.dot))
-        this.#host.trust.recordTrustedDot(dot)
+        this.#host.trust.raiseKnownMaxCounter(dot)
       if (dot.actor === writer?.actor && dot.counter > writer.head) {
         this.#host.retireActor('another process wrote under it')
       }
@@ -308,7 +308,8 @@ export class PeerLinks implements Component {
     // A writing leaf compares digests rarely, so `confirmedMs` is several minutes. Do not wait that
     // long: report the replica as stale as soon as the leaf loses its only link.
     const isCutOff = policy.isWritingLeaf && this.peers.size === 0
-    const isInvalidated = clock.hasSlept(now) || isCutOff || reader?.divergence.isDiverged === true
+    const isInvalidated =
+      clock.wasMachineSuspended(now) || isCutOff || reader?.divergence.isDiverged === true
     return completeness.state(now.mono, isInvalidated ? -Infinity : confirmedMs)
   }
 
@@ -346,7 +347,7 @@ export class PeerLinks implements Component {
    * empty (R5 atomic-replacement).
    */
   mustHideSecondHandRemovals(): boolean {
-    return this.#catchUp.mayHaveIncompleteOverwrites(
+    return this.#catchUp.mightHaveHalfReceivedOverwrites(
       this.#host.replica.context,
       this.#host.now().mono,
     )
@@ -400,9 +401,7 @@ export class PeerLinks implements Component {
       },
       isBeingSentToNeighbour: (transfer) => {
         const peer = peerOf()
-        return (
-          peer !== undefined && canPullFromNeighbourInstead(peer, this.peers.values(), transfer)
-        )
+        return peer !== undefined && isNeighbourPullingSameDots(peer, this.peers.values(), transfer)
       },
       violation: (what) => {
         const peer = peerOf()

@@ -213,7 +213,7 @@ export class EngineView {
   get watchPosition(): WatchPosition {
     const { purge, keyDeadlines, replica } = this.#components
     const { wall } = this.#host.now()
-    const items = purge.expiryCursor
+    const items = purge.expiryNotificationCursor
     const keys = rangeBoundAtTime(1, keyDeadlines.expiriesNotifiedUntil + 1)
     // Two cursors follow the clock: one reports the expiry of single items, the other that of whole
     // keys. Resume from the cursor that lags more, so that no event is skipped, though some may

@@ -130,7 +130,9 @@ function findHeaderWithColumn(
   if (naming.length > 0)
     return naming.find((one) => nextRowFitsHeaderColumns(one, text)) ?? naming[0]
   const likely = guessHeader(candidates, text)
-  return keyColumns(columnNames(likely?.names ?? []), column) === undefined ? undefined : likely
+  return keyColumns(fillInBlankColumnNames(likely?.names ?? []), column) === undefined
+    ? undefined
+    : likely
 }
 
 /** The most likely header, if no line has the names that are looked for. */
@@ -158,7 +160,7 @@ function minCellsPerRow(headerNames: readonly string[]): number {
 }
 
 /** A column without a name is called by its number. */
-function columnNames(names: readonly string[]): string[] {
+function fillInBlankColumnNames(names: readonly string[]): string[] {
   return names.map((name, at) => (name === '' ? `column${at + 1}` : name))
 }
 
@@ -207,7 +209,7 @@ function findKeyValueColumns(names: readonly string[]): { key: number; value: nu
 const AS_HASHES = 'name the key column with --key COLUMN, and each row becomes a hash'
 
 function formatHeaderColumns(names: readonly string[]): string {
-  return formatColumnNames(columnNames(names.slice(0, minCellsPerRow(names))))
+  return formatColumnNames(fillInBlankColumnNames(names.slice(0, minCellsPerRow(names))))
 }
 
 function noHeaderError(text: string, candidates: readonly Header[], keyColumn?: string): Error {
@@ -336,8 +338,9 @@ function rowsToKeyValues(rows: readonly Row[], { names }: Header): FileKey[] {
 /** A column without a name becomes a field only if it has any value. */
 function rowsToHashes(rows: readonly Row[], header: Header, keyColumn: string): FileKey[] {
   const { names } = header
-  const keyAt = keyColumns(names, keyColumn) ?? keyColumns(columnNames(names), keyColumn)!
-  const columns = columnNames(names)
+  const keyAt =
+    keyColumns(names, keyColumn) ?? keyColumns(fillInBlankColumnNames(names), keyColumn)!
+  const columns = fillInBlankColumnNames(names)
     .map((name, at) => ({ name, at }))
     .filter(({ at }) => names[at] !== '' || rows.some(({ cells }) => (cells[at] ?? '') !== ''))
   const twice = columns.find(({ name }, at) => columns.findIndex((one) => one.name === name) < at)

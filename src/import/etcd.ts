@@ -44,7 +44,7 @@ export function isEtcdResponse(object: JsonObject): boolean {
  * An export that was made with --keys-only looks like one of empty values, and would overwrite every value. So keys are held
  * back until one has a value.
  */
-export async function* rejectKeysOnlyExport(keys: FileKeys['keys']): AsyncGenerator<FileKey> {
+export async function* throwIfAllValuesEmpty(keys: FileKeys['keys']): AsyncGenerator<FileKey> {
   let held: FileKey[] | undefined = []
   try {
     for await (const one of keys) {

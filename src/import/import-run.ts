@@ -122,7 +122,7 @@ export class ImportRun {
         progressed(this.#keys)
       }
     } catch (error) {
-      throw this.#withProgressInError(error)
+      throw this.#addProgressToError(error)
     }
     if (this.#clockDoubt !== undefined) this.#onClockDoubt?.(this.#clockDoubt)
     if (this.#failure !== undefined) throw this.#rejectionError(this.#failure)
@@ -246,7 +246,7 @@ export class ImportRun {
   }
 
   /** The request or the file failed: add how far the import came. */
-  #withProgressInError(error: unknown): unknown {
+  #addProgressToError(error: unknown): unknown {
     if (error instanceof HearsayError) {
       if (error.code === 'NO_DAEMON' && this.#sent === 0) return error
       const message = `${error.message}; ${this.progressMessage}`

@@ -18,7 +18,7 @@ import type { HearsayError } from '../errors.ts'
 import { consul, namedConsul } from './consul.ts'
 import { hasCsvHeader, isSeparatorLine, looksLikeCsv, readCsv } from './csv.ts'
 import { looksLikeEnvFile, readEnvFile } from './env-file.ts'
-import { etcd, rejectKeysOnlyExport } from './etcd.ts'
+import { etcd, throwIfAllValuesEmpty } from './etcd.ts'
 import { BadLine, badFileError, SkipReport, addLineNumberToErrors } from './file-key.ts'
 import type { FileKey, FileKeys, Format, JsonForm, ReadOptions } from './file-key.ts'
 import { hearsay } from './hearsay.ts'
@@ -84,7 +84,7 @@ export async function readKeys(
     const ofLines = whole ? detectLineFormat(line) : detectFormatByFields(line)
     const read = await readJson(jsonText(), skipReport, { ofLines, named })
     if (read.form !== etcd.name || options.emptyValues === true) return read
-    return { ...read, keys: rejectKeysOnlyExport(read.keys) }
+    return { ...read, keys: throwIfAllValuesEmpty(read.keys) }
   }
   if (chosen === 'redis')
     return loadCommands(all, detectCommandFormat(line) ?? TYPED, skipReport, options)
@@ -299,13 +299,13 @@ function detectFormatByFields(line: string): JsonForm | undefined {
 async function* readKeysByLine(
   text: Chunks,
   readLine: (text: string, line: number) => ImportedKey,
-  readLong: (bytes: Buffer) => ImportedKey,
+  readLongLine: (bytes: Buffer) => ImportedKey,
 ): AsyncGenerator<FileKey> {
   const splitter = new LineSplitter(LINE_BYTES_MAX, LONG_LINE_BYTES_MAX)
   const read = (line: Line): FileKey[] => {
     const { number, fault, bytes } = line
     if (bytes !== undefined) {
-      return [{ line: number, key: addLineNumberToErrors(number, () => readLong(bytes)) }]
+      return [{ line: number, key: addLineNumberToErrors(number, () => readLongLine(bytes)) }]
     }
     if (fault === 'too-long') throw new BadLine(number, `longer than ${LONG_LINE_BYTES_MAX} bytes`)
     if (fault !== undefined) throw new BadLine(number, NOT_UTF8)

@@ -61,11 +61,11 @@ export class ImportSource {
       this.#read = await read()
       this.#checkSizes()
     } catch (error) {
-      throw this.withLocationInError(error, 'nothing was imported')
+      throw this.addLocationToError(error, 'nothing was imported')
     }
     if (this.#read.warning !== undefined)
       this.#options.onWarning?.(`${this.name}: ${this.#read.warning}`)
-    if (this.hasLines || this.#options.fromLine === 1) return
+    if (this.isLineOriented || this.#options.fromLine === 1) return
     throw new HearsayError(
       'BAD_ARGUMENT',
       `--from-line: ${this.formatName} has no lines; import all of it again`,
@@ -91,13 +91,13 @@ export class ImportSource {
     return this.#read.form
   }
 
-  get hasLines(): boolean {
+  get isLineOriented(): boolean {
     return this.#read.positions === undefined
   }
 
   /** How much has been read, in bytes or in keys. */
   get progress(): { done: number; total: number | undefined } {
-    if (this.hasLines) return { done: this.#bytesRead, total: this.#bytes }
+    if (this.isLineOriented) return { done: this.#bytesRead, total: this.#bytes }
     return { done: this.lines, total: this.#read.positions }
   }
 
@@ -123,15 +123,19 @@ export class ImportSource {
   }
 
   /** Adds the place to an error, and `rest` after it. */
-  withLocationInError(error: unknown, rest: string): unknown {
+  addLocationToError(error: unknown, messageSuffix: string): unknown {
     if (!(error instanceof HearsayError)) {
       if (errorCodeOf(error) === undefined) return error
-      return new HearsayError('BAD_REQUEST', `${this.name}: ${describeFileError(error)}; ${rest}`, {
-        cause: error,
-      })
+      return new HearsayError(
+        'BAD_REQUEST',
+        `${this.name}: ${describeFileError(error)}; ${messageSuffix}`,
+        {
+          cause: error,
+        },
+      )
     }
     const place = error instanceof BadLine ? `:${error.line}` : ''
-    const message = `${this.name}${place}: ${error.message}; ${rest}`
+    const message = `${this.name}${place}: ${error.message}; ${messageSuffix}`
     return new HearsayError(error.code, message, { cause: error })
   }
 
@@ -179,7 +183,7 @@ export class ImportSource {
     try {
       manifest = findAofManifest(this.#argument)
     } catch (error) {
-      throw this.withLocationInError(error, 'nothing was imported')
+      throw this.addLocationToError(error, 'nothing was imported')
     }
     if (manifest !== undefined) return manifest
     throw new HearsayError('BAD_REQUEST', `${this.name}: is a directory`)

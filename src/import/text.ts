@@ -54,7 +54,7 @@ export async function peek(
     if (next.done === true) ended = true
     else head = head.length === 0 ? next.value : Buffer.concat([head, next.value])
   }
-  async function* replayHeadThenRest(): Chunks {
+  async function* yieldPeekedThenUnreadChunks(): Chunks {
     try {
       if (head.length > 0) yield head
       if (ended) return
@@ -67,7 +67,7 @@ export async function peek(
       await rest.return?.()
     }
   }
-  return { head, all: replayHeadThenRest() }
+  return { head, all: yieldPeekedThenUnreadChunks() }
 }
 
 async function* gunzipChunks(packed: Chunks): Chunks {

@@ -87,14 +87,14 @@ class NodeReader {
     const setting: Setting = isScalar(node)
       ? scalarSetting(node)
       : isMap(node)
-        ? { type: 'object', members: this.#mergeMembers(node, depth) }
+        ? { type: 'object', members: this.#readMappingWithMergeKeys(node, depth) }
         : { type: 'array', items: node.items.map((item) => this.read(item, depth + 1)) }
     if (node.anchor !== undefined) this.#anchors.set(node.anchor, setting)
     return setting
   }
 
   /** A mapping's own members win over merged ones, and earlier merged ones over later ones. */
-  #mergeMembers(map: YAMLMap.Parsed, depth: number): Members {
+  #readMappingWithMergeKeys(map: YAMLMap.Parsed, depth: number): Members {
     const members = new Map<string, { line: number; value: Setting }>()
     const merged: Setting[] = []
     for (const pair of map.items) {

@@ -6,7 +6,7 @@ import type { Server, TlsOptions } from 'node:tls'
 import {
   fileStatFingerprint,
   isPrivate,
-  privacyAdvice,
+  filePermissionAdvice,
   currentUserAndGroups,
 } from '../config/secret-file.ts'
 import { HearsayError } from '../errors.ts'
@@ -110,7 +110,7 @@ function readCertAndKey(
   const key = withConfigError(`${section}.tlsKeyFile: ${tlsKeyFile}`, () => {
     const stat = statSync(tlsKeyFile)
     if (isPrivate(stat, currentUserAndGroups())) return readPem(tlsKeyFile)
-    throw new Error(`others can read it; ${privacyAdvice(tlsKeyFile, stat)}`)
+    throw new Error(`others can read it; ${filePermissionAdvice(tlsKeyFile, stat)}`)
   })
   const pair = `${tlsCertFile} and ${tlsKeyFile} are no certificate with its unencrypted key`
   withConfigError(`${section}.tlsCertFile, ${section}.tlsKeyFile: ${pair}`, () =>

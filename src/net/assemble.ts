@@ -18,7 +18,7 @@ import { LinkEventHandler } from './link-event-handler.ts'
 import { Links } from './link/links.ts'
 import { createNode } from './libp2p/node.ts'
 import type { Node } from './libp2p/node.ts'
-import { Payloads } from './gossip/payloads.ts'
+import { GossipPayloadChannel } from './gossip/payloads.ts'
 import { PEERS_PROTOCOL, PeerExchange } from './discovery/peer-exchange.ts'
 import type { Running, TransportHost } from './running.ts'
 import { PRUNE_BACKOFF_MS } from './link/surplus-links.ts'
@@ -41,7 +41,7 @@ export async function assembleTransport(
   const gossip = new Gossip(node.services.pubsub, topic, counters, (peer, payload) =>
     links.maySendGossipNowElseQueue(peer, payload),
   )
-  const payloads = new Payloads({
+  const payloads = new GossipPayloadChannel({
     gossip,
     counters,
     allows: (peer) => gate.allows(peer),
@@ -80,7 +80,7 @@ export async function assembleTransport(
     isGone: (peer) => members?.isPermanentlyGone(peer) === true,
     needsAllBootstrap,
     roster: options.roster,
-    fallback: createDialFallback(host, node, book),
+    fallback: createFallbackAddressProvider(host, node, book),
     book,
     tuning,
     log,
@@ -97,7 +97,7 @@ export async function assembleTransport(
     learned: (peers) => dialler.onAddressesLearned(peers),
     leaving: (peer) => {
       dialler.pause(peer, PRUNE_BACKOFF_MS)
-      dialFailures.recordPrunedAtLinkLimit(peer)
+      dialFailures.recordSurplusLinkClosed(peer)
     },
   })
   const exchangeSchedule = new ExchangeSchedule({
@@ -133,7 +133,7 @@ export async function assembleTransport(
   }
 }
 
-function createDialFallback(
+function createFallbackAddressProvider(
   host: TransportHost,
   node: Node,
   book: AddressBook,

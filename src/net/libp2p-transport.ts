@@ -41,7 +41,7 @@ import { LeafServer } from './leaves/leaf-server.ts'
 import { SelfConnectionDetector } from './admission/self-connection-detector.ts'
 import type { Running, TransportHost } from './running.ts'
 import { createStartNonce } from './admission/start-nonce.ts'
-import { assertSendable, zeroCounters } from './transport.ts'
+import { assertSendable, createTransportCounters } from './transport.ts'
 import { TUNING_DEFAULTS } from './tuning.ts'
 import { TransportMaintenance } from './upkeep.ts'
 import type {
@@ -77,7 +77,7 @@ class Libp2pTransport implements FleetTransport {
     }
     this.self = peerIdFromPrivateKey(options.privateKey).toString()
     const nonce = Buffer.from(options.nonce ?? createStartNonce())
-    const counters = zeroCounters()
+    const counters = createTransportCounters()
     const { log, leaves } = options
     const tuning = { ...TUNING_DEFAULTS, ...options.tuning }
     const isKnown = (peer: PeerId): boolean => this.#running?.book.get(peer) !== undefined

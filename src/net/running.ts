@@ -15,7 +15,7 @@ import type { Links } from './link/links.ts'
 import type { Log } from '../log.ts'
 import type { Node } from './libp2p/node.ts'
 import type { SelfConnectionDetector } from './admission/self-connection-detector.ts'
-import type { Payloads } from './gossip/payloads.ts'
+import type { GossipPayloadChannel } from './gossip/payloads.ts'
 import type { PeerExchange } from './discovery/peer-exchange.ts'
 import type { ExchangeSchedule } from './discovery/exchange-schedule.ts'
 import type { PeerId, TransportCounters, TransportHandlers } from './transport.ts'
@@ -26,7 +26,7 @@ export interface Running {
   links: Links
   memberStreams: MemberStreams
   gossip: Gossip
-  payloads: Payloads
+  payloads: GossipPayloadChannel
   dialler: Dialler
   bootstrap: Bootstrap
   book: AddressBook

@@ -84,7 +84,7 @@ export function assertSendable({ byteLength }: Uint8Array): void {
   throw new TypeError(`a message of ${byteLength} bytes is above ${MESSAGE_BYTES_MAX}`)
 }
 
-export function zeroCounters(): TransportCounters {
+export function createTransportCounters(): TransportCounters {
   return {
     messagesSent: 0,
     messagesReceived: 0,

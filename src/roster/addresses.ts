@@ -3,12 +3,12 @@ import type { DaemonConfig } from '../config/config.ts'
 import { USUAL_PORT } from '../config/roster-settings.ts'
 import { HearsayError } from '../errors.ts'
 import { parseToMultiaddr } from '../net/address/address-text.ts'
-import { endpointOf, isLoopback } from '../net/address/addresses.ts'
+import { addressWithoutPeerId, isLoopback } from '../net/address/addresses.ts'
 import { ADDRESS_LENGTH_MAX, ADDRESSES_MAX } from './limits.ts'
 
 /** Loopback addresses count only if there are no others. */
 export function dialableAddresses(advertised: readonly string[]): string[] {
-  const all = advertised.map(endpointOf)
+  const all = advertised.map(addressWithoutPeerId)
   const useful = all.every(isLoopback) ? all : all.filter((address) => !isLoopback(address))
   return useful.filter(({ length }) => length <= ADDRESS_LENGTH_MAX).slice(0, ADDRESSES_MAX)
 }
@@ -19,7 +19,7 @@ export function isLoopbackOnly({ listen, announce }: DaemonConfig): boolean {
 
 /** The given addresses, or else the daemon's own. Throws BAD_ARGUMENT, BAD_ADDRESS. */
 export function chooseTicketAddresses(given: readonly string[], own: string[]): string[] {
-  const addresses = given.length > 0 ? given.map(parseToMultiaddr).map(endpointOf) : own
+  const addresses = given.length > 0 ? given.map(parseToMultiaddr).map(addressWithoutPeerId) : own
   if (addresses.length === 0) {
     const message =
       'this daemon does not listen, so nobody could redeem its ticket: invite on a machine that others can reach'

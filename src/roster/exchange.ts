@@ -121,7 +121,7 @@ function buildRosterDelta(
       return true
     })
   const records = fitting(roster.recordsMissingFrom(have).map(({ signed }) => signed))
-  return { records, receipts: fitting(roster.memberRemovalAcksSince(sinceRevision, buckets)) }
+  return { records, receipts: fitting(roster.removalReceiptsSince(sinceRevision, buckets)) }
 }
 
 async function mergeRosterDelta(

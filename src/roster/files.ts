@@ -17,7 +17,7 @@ import * as z from 'zod'
 import { parseLeafKey } from '../config/key-file.ts'
 import type { LeafKey } from '../config/key-file.ts'
 import { LEAF_KEY_FILE, NETWORK_KEY_FILE, ROSTER_FILE } from '../config/roster-settings.ts'
-import { isPrivate, privacyAdvice, currentUserAndGroups } from '../config/secret-file.ts'
+import { isPrivate, filePermissionAdvice, currentUserAndGroups } from '../config/secret-file.ts'
 import { HearsayError } from '../errors.ts'
 import { upgradeFormatForRoster } from '../store/data-dir.ts'
 import { errorCodeOf, writeFileAtomic } from '../store/durable-files.ts'
@@ -100,7 +100,7 @@ export class RosterFiles {
   }
 
   writeLeafKey(text: string): Promise<void> {
-    return writeKey(this.leafKey, text)
+    return writeSecretKeyFile(this.leafKey, text)
   }
 
   /** Undefined if the file is missing or damaged. */
@@ -109,7 +109,7 @@ export class RosterFiles {
   }
 
   writeNetworkKey(text: string): Promise<void> {
-    return writeKey(this.networkKey, text)
+    return writeSecretKeyFile(this.networkKey, text)
   }
 
   /** Whether `admin.key` belongs to this roster, and not to an earlier one. A private key ends with its public key. */
@@ -123,7 +123,7 @@ export class RosterFiles {
 
   writeAdminKey(key: PrivateKey): Promise<void> {
     const head = '# The admin key of a hearsay fleet. Whoever has it can add and remove members.'
-    return writeKey(this.adminKey, `${head}\n${Buffer.from(key.raw).toString('hex')}\n`)
+    return writeSecretKeyFile(this.adminKey, `${head}\n${Buffer.from(key.raw).toString('hex')}\n`)
   }
 
   /** Throws NO_ADMIN_KEY. */
@@ -154,7 +154,7 @@ export class RosterFiles {
       },
     )
     if (!isPrivate(found, currentUserAndGroups())) {
-      throw refuse(`other users can read or change ${file}; ${privacyAdvice(file, found)}`)
+      throw refuse(`other users can read or change ${file}; ${filePermissionAdvice(file, found)}`)
     }
     try {
       const key = privateKeyFromRaw(Buffer.from(/^[0-9a-f]{128}$/m.exec(text)?.[0] ?? '', 'hex'))
@@ -189,12 +189,12 @@ function encode(state: RosterState): string {
     pendingTicket,
     secrets: Object.fromEntries(secrets),
     records: roster.recordsMissingFrom([]).map(({ signed }) => signed),
-    receipts: roster.memberRemovalAcksSince(0),
+    receipts: roster.removalReceiptsSince(0),
   }
   return `${JSON.stringify({ ...content, checksum: hashOf(JSON.stringify(content)) })}\n`
 }
 
-function writeKey(file: string, text: string): Promise<void> {
+function writeSecretKeyFile(file: string, text: string): Promise<void> {
   return writeFileAtomic(file, text, KEY_FILE_MODE).catch((cause: unknown) => {
     throw writeFailedError(file, cause)
   })

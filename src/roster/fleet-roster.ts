@@ -46,11 +46,11 @@ import { RosterMaintainer } from './roster-maintainer.ts'
 import {
   mapsMatching,
   summariseMapAccess,
-  statementsToCreateMap,
-  statementsToDropMap,
+  planMapCreation,
+  planMapDrop,
   statementsToGrantAccess,
   statementsToResizeMaps,
-  statementsToResyncMap,
+  planMapResync,
 } from './map-changes.ts'
 import { CONFIRM_MS } from '../api/limits.ts'
 import { RosterNetwork } from './network.ts'
@@ -171,7 +171,7 @@ export class FleetRoster implements RosterAdmin {
   }
 
   #membersView(roster: Roster): MembersView {
-    const { members, removed } = this.#removalConfirmations(roster)
+    const { members, removed } = this.#cachedPeerRemovalConfirmations(roster)
     return {
       admin: roster.label,
       isAdmin: !this.isLeaf && this.#maintainer.files.hasAdminKey(roster),
@@ -330,10 +330,7 @@ export class FleetRoster implements RosterAdmin {
     // Also for a map that exists: its creator may have died before anybody had its copy
     // (N1 map-creation).
     const create = async (): Promise<void> => this.#fleet.createMap?.(name)
-    const changed = await this.#signAndCommit(
-      (roster) => statementsToCreateMap(roster, request),
-      create,
-    )
+    const changed = await this.#signAndCommit((roster) => planMapCreation(roster, request), create)
     return this.#buildMapChangeResult(name, changed)
   }
 
@@ -355,12 +352,12 @@ export class FleetRoster implements RosterAdmin {
   }
 
   async dropMap(name: string): Promise<MapChanged> {
-    const changed = await this.#signAndCommit((roster) => statementsToDropMap(roster, name))
+    const changed = await this.#signAndCommit((roster) => planMapDrop(roster, name))
     return this.#buildMapChangeResult(name, changed)
   }
 
   async resyncMap(name: string): Promise<MapChanged> {
-    const changed = await this.#signAndCommit((roster) => statementsToResyncMap(roster, name))
+    const changed = await this.#signAndCommit((roster) => planMapResync(roster, name))
     return this.#buildMapChangeResult(name, changed)
   }
 
@@ -400,7 +397,7 @@ export class FleetRoster implements RosterAdmin {
     this.#fleet.members.all()
     const peer = result.removed?.peer ?? ''
     for (const until = performance.now() + timeoutMs; ; await sleep(CONFIRM_POLL_MS)) {
-      const unconfirmed = this.#removalConfirmations(roster).missingFor(peer)
+      const unconfirmed = this.#cachedPeerRemovalConfirmations(roster).missingFor(peer)
       const isOver = unconfirmed.length === 0 || performance.now() >= until || this.#isStopped
       if (isOver) return { ...result, unconfirmed }
     }
@@ -412,7 +409,7 @@ export class FleetRoster implements RosterAdmin {
     const key = await this.#maintainer.files.readAdminKey(roster)
     const target = resolveRemovalTarget(
       roster,
-      this.#removalConfirmations(roster).removed,
+      this.#cachedPeerRemovalConfirmations(roster).removed,
       request,
       Date.now(),
     )
@@ -550,7 +547,7 @@ export class FleetRoster implements RosterAdmin {
     )
   }
 
-  #removalConfirmations(roster: Roster): RemovalConfirmations {
+  #cachedPeerRemovalConfirmations(roster: Roster): RemovalConfirmations {
     const { revision } = roster
     if (this.#cached?.roster !== roster || this.#cached.revision !== revision) {
       this.#cached = { roster, revision, confirmations: peerRemovalConfirmations(roster) }

@@ -43,10 +43,7 @@ function assertMapExists({ maps }: Roster, map: string): void {
 }
 
 /** Throws BAD_ARGUMENT, ROSTER_FULL. */
-export function statementsToCreateMap(
-  roster: Roster,
-  { name, bytesMax }: MapRequest,
-): MapStatement[] {
+export function planMapCreation(roster: Roster, { name, bytesMax }: MapRequest): MapStatement[] {
   assertMapName(roster, name)
   if (bytesMax !== undefined) assertMapSize(bytesMax)
   const before = roster.maps.sizeLimitsByMap.get(name)
@@ -86,7 +83,7 @@ export function statementsToResizeMaps(
 }
 
 /** Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL. */
-export function statementsToDropMap(roster: Roster, map: string): MapStatement[] {
+export function planMapDrop(roster: Roster, map: string): MapStatement[] {
   if (map === DEFAULT_MAP) throw badArgumentError(`the map ${DEFAULT_MAP} cannot be dropped`)
   if (roster.maps.droppedMaps.has(map)) return []
   assertMapExists(roster, map)
@@ -95,7 +92,7 @@ export function statementsToDropMap(roster: Roster, map: string): MapStatement[]
 }
 
 /** Throws NO_SUCH_MAP, ROSTER_FULL. */
-export function statementsToResyncMap(roster: Roster, map: string): MapStatement[] {
+export function planMapResync(roster: Roster, map: string): MapStatement[] {
   assertMapExists(roster, map)
   assertRemovalFitsRoster(roster)
   return [{ type: 'resync', map }]

@@ -51,7 +51,7 @@ export class RosterNetwork implements RosterPort {
       addressesFromJoinTickets: () => this.addressesFromJoinTickets(),
       memberAddresses: () => this.memberAddresses(),
       wasRemovedFromFleet: () => this.#wasRemoved,
-      removed: (member) => this.#onRemovalReported(member),
+      removed: (member) => this.#onOwnRemovalReportedBy(member),
     })
   }
 
@@ -98,7 +98,7 @@ export class RosterNetwork implements RosterPort {
     const channel = new StreamChannel(stream, signal)
     const proof = roster.membershipRecordOf(this.#host.self)
     const { standing, revision } = await exchangeRoster(roster, peer, channel, 'no receipts', proof)
-    if (standing === 'removed') this.#onRemovalReported(peer)
+    if (standing === 'removed') this.#onOwnRemovalReportedBy(peer)
     if (!this.admits(peer)) await channel.waitForPeerClose()
     else if (standing !== 'member') throw new Error(`its roster says ${standing}`)
     else this.#recordSentRevision(roster, peer, revision)
@@ -106,7 +106,7 @@ export class RosterNetwork implements RosterPort {
   }
 
   /** A removed daemon gets no records, so it has only the word of the peer. */
-  #onRemovalReported(peer: PeerId): void {
+  #onOwnRemovalReportedBy(peer: PeerId): void {
     this.#wasRemoved ||= this.admits(peer)
     if (this.#hasLoggedRemoval) return
     this.#hasLoggedRemoval = true

@@ -67,9 +67,9 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   const isOwn = isListed && ticket?.admin === stored.roster.label
   // After a change of the admin key, an earlier ticket must not lead back to the old one.
   const joins =
-    joining !== undefined && !isOwn && !(isListed && isInJoinHistory(stored, joining.ticket))
+    joining !== undefined && !isOwn && !(isListed && hasJoinedWithTicket(stored, joining.ticket))
   if (joins ? ticket?.role === 'leaf' : stored?.roster.isOrWasLeaf(self) === true)
-    assertNoMemberSettings(given)
+    assertConfigValidForLeaf(given)
   let state = stored ?? undefined
   let inviter: OpenedRoster['inviter']
   if (joins) {
@@ -116,7 +116,12 @@ async function resolveLeafNodeConfig(given: DaemonConfig, files: RosterFiles) {
   return { leafKey, config: { ...given, listen: [], announce: [], discovery } }
 }
 
-function assertNoMemberSettings({ networkKey, first, bootstrapExpect, adopt }: DaemonConfig): void {
+function assertConfigValidForLeaf({
+  networkKey,
+  first,
+  bootstrapExpect,
+  adopt,
+}: DaemonConfig): void {
   const refuse = (setting: string, why: string): never => {
     throw new HearsayError('BAD_CONFIG', `${setting}: this daemon is a leaf, which ${why}`)
   }
@@ -146,7 +151,7 @@ function readConfiguredJoinTicket(
     : parseTicket(readTicketFile(joinFile))
 }
 
-const isInJoinHistory = ({ joinedWith }: RosterState, { id }: Ticket): boolean =>
+const hasJoinedWithTicket = ({ joinedWith }: RosterState, { id }: Ticket): boolean =>
   joinedWith.includes(id)
 
 /** Adds a ticket to those that the daemon remembers. */
@@ -173,7 +178,11 @@ async function rejoinWithNewTicket(
   const own =
     ticket.role === 'leaf' ? await files.readLeafKey() : tryReadKey(networkKey ?? files.networkKey)
   const state = { ...before, ...extendJoinHistory(before, ticket) }
-  if (!isInJoinHistory(before, ticket) || before.pendingTicket === ticket.id || own === undefined) {
+  if (
+    !hasJoinedWithTicket(before, ticket) ||
+    before.pendingTicket === ticket.id ||
+    own === undefined
+  ) {
     // The store belongs to the key, and reading it takes long.
     const fits = own !== undefined && toHex(own.clusterId) === ticket.cluster
     try {
@@ -220,7 +229,7 @@ async function joinFleetWithTicket(
   if (before?.roster.label === roster.label) {
     // The earlier roster may have a removal that the inviter does not, and tickets that were made here.
     for (const { signed } of before.roster.recordsMissingFrom([])) await roster.mergeRecord(signed)
-    for (const signed of before.roster.memberRemovalAcksSince(0))
+    for (const signed of before.roster.removalReceiptsSince(0))
       await roster.mergeRemovalReceipt(signed)
     state.secrets = before.secrets
     // A removed redeemer leaves its own removal out.

@@ -5,7 +5,7 @@ import { HearsayError } from '../errors.ts'
 import type { RosterState } from './files.ts'
 import { assertRemovalFitsRoster } from './capacity.ts'
 import type { Roster } from './roster.ts'
-import { redeemableTickets, takeOverJoinTickets, ticketsRedeemedBy } from './tickets.ts'
+import { redeemableTickets, takeOverJoinTickets, openTicketsWithRedeemer } from './tickets.ts'
 import type { Admin, OpenTicket } from './tickets.ts'
 import { findPeerByNameOrId, matchesNameOrId } from './views.ts'
 
@@ -73,7 +73,7 @@ export async function signRemoval(
   const { peer, name } = removed
   const terms = { peer, name, at: now, ...(keepTickets && { keepsTicket: true }) }
   if (member !== undefined) await roster.append(admin.key, { type: 'remove', ...terms })
-  const orphans = ticketsRedeemedBy(roster, peer, now)
+  const orphans = openTicketsWithRedeemer(roster, peer, now)
   const ticketsTakenOver = keepTickets ? await takeOverJoinTickets(state, admin, orphans) : 0
   const ticketsOrphaned = orphans.length - ticketsTakenOver
   return {

@@ -82,7 +82,7 @@ export class RosterMaintainer {
     const { roster } = state
     const { size, revision } = roster
     // A receipt promises that a removal survives a crash, so it names only what this write has.
-    const saved = { removals: roster.removals.size, latest: roster.latestPeerRemovalHashes() }
+    const saved = { removals: roster.removals.size, latest: roster.headsOfRemovalRecords() }
     if (revision !== this.#saved.revision) await this.files.write(state)
     const hasNewRecords = size !== this.#saved.size
     this.#saved = { size, revision }

@@ -199,12 +199,12 @@ export class Roster {
 
   /** The records that are neither among `hashes` nor their predecessors, each after its own. */
   recordsMissingFrom(hashes: readonly string[]): RosterRecord[] {
-    const covered = this.historyOf(hashes)
+    const covered = this.hashesWithAncestors(hashes)
     return [...this.#records.values()].filter(({ hash }) => !covered.has(hash))
   }
 
   /** @param peerBucketDigests the receipts of a bucket are left out if its digest is the same here */
-  memberRemovalAcksSince(revision: number, peerBucketDigests: readonly string[] = []): Signed[] {
+  removalReceiptsSince(revision: number, peerBucketDigests: readonly string[] = []): Signed[] {
     const same = new Set(
       this.digests()
         .buckets.filter((one) => peerBucketDigests.includes(one))
@@ -216,7 +216,7 @@ export class Roster {
   }
 
   /** The known ones of `hashes`, with all their predecessors. */
-  historyOf(hashes: readonly string[]): Set<string> {
+  hashesWithAncestors(hashes: readonly string[]): Set<string> {
     const history = new Set<string>()
     for (const todo = [...hashes]; todo.length > 0;) {
       const record = this.#records.get(todo.pop()!)
@@ -228,9 +228,11 @@ export class Roster {
   }
 
   /** The removals that no other removal follows. */
-  latestPeerRemovalHashes(): string[] {
+  headsOfRemovalRecords(): string[] {
     const all = [...this.#removals.keys()]
-    const earlier = this.historyOf(all.flatMap((hash) => this.#records.get(hash)!.parents))
+    const earlier = this.hashesWithAncestors(
+      all.flatMap((hash) => this.#records.get(hash)!.parents),
+    )
     return all.filter((hash) => !earlier.has(hash)).slice(-PARENTS_MAX)
   }
 

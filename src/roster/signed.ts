@@ -32,7 +32,7 @@ export function sizeOf({ body, signature }: Signed): number {
   return body.length + signature.length
 }
 
-const signedBytes = (purpose: Purpose, body: string): Uint8Array =>
+const bytesToSign = (purpose: Purpose, body: string): Uint8Array =>
   Buffer.from(`hearsay/roster/1 ${purpose}\0${body}`)
 
 export function toAsciiJson(content: object): string {
@@ -44,14 +44,14 @@ export function toAsciiJson(content: object): string {
 
 export async function sign(key: PrivateKey, purpose: Purpose, content: object): Promise<Signed> {
   const body = toAsciiJson(content)
-  const signature = Buffer.from(await key.sign(signedBytes(purpose, body))).toString('base64url')
+  const signature = Buffer.from(await key.sign(bytesToSign(purpose, body))).toString('base64url')
   return { body, signature }
 }
 
 /** Throws PROTOCOL_VIOLATION. */
 export async function verify(key: PublicKey, purpose: Purpose, signed: Signed): Promise<void> {
   const signature = Buffer.from(signed.signature, 'base64url')
-  if (await key.verify(signedBytes(purpose, signed.body), signature)) return
+  if (await key.verify(bytesToSign(purpose, signed.body), signature)) return
   throw protocolViolationError(`a ${purpose} with a wrong signature`)
 }
 

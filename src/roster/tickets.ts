@@ -32,7 +32,7 @@ export function redeemableTickets(roster: Roster, now: number): OpenTicket[] {
 }
 
 /** The valid tickets whose redeemer is `peer`, also after its removal. */
-export function ticketsRedeemedBy(roster: Roster, peer: PeerId, now: number): OpenTicket[] {
+export function openTicketsWithRedeemer(roster: Roster, peer: PeerId, now: number): OpenTicket[] {
   return validTickets(roster, now).filter(({ ticket }) => redeemerOf(roster, ticket) === peer)
 }
 

@@ -34,7 +34,7 @@ export function peerRemovalConfirmations(roster: Roster): RemovalConfirmations {
     const latest = receipt?.latest ?? []
     const key = latest.toSorted().join()
     const group = groups.get(key) ?? {
-      lacks: removedPeersMissingFromHistory(roster, latest),
+      lacks: removedPeersUnknownToMember(roster, latest),
       members: [],
     }
     groups.set(key, group)
@@ -61,11 +61,11 @@ export function peerRemovalConfirmations(roster: Roster): RemovalConfirmations {
 const byName = (a: { name: string }, b: { name: string }): number => a.name.localeCompare(b.name)
 
 /** The removed peers of which a member with these latest removals does not know. */
-function removedPeersMissingFromHistory(
+function removedPeersUnknownToMember(
   roster: Roster,
-  confirmedRecordHashes: readonly string[],
+  hashesKnownToMember: readonly string[],
 ): Set<PeerId> {
-  const history = roster.historyOf(confirmedRecordHashes)
+  const history = roster.hashesWithAncestors(hashesKnownToMember)
   const peers = new Set([...roster.removals.values()].map(({ peer }) => peer))
   for (const [hash, { peer }] of roster.removals) if (history.has(hash)) peers.delete(peer)
   return peers

@@ -48,8 +48,8 @@ export class DiskReserve {
   /**
    * Makes the reserve large enough for logs of this size, as far as there is room. Never rejects.
    */
-  ensureCapacity(logBytes: number): Promise<void> {
-    const bytes = STEP_BYTES * (1 + Math.round(logBytes / STEP_BYTES))
+  ensureCapacity(writeAheadLogBytes: number): Promise<void> {
+    const bytes = STEP_BYTES * (1 + Math.round(writeAheadLogBytes / STEP_BYTES))
     if (bytes > this.#bytes && performance.now() >= this.#retryAt) {
       this.#growing ??= this.#grow(bytes)
         .catch(() => void (this.#retryAt = performance.now() + RETRY_MS))

@@ -39,7 +39,7 @@ export function stripChecksum(key: Uint8Array, sealed: Uint8Array): StoreRecord 
   }
 }
 
-export function recordKey(key: Uint8Array): Uint8Array {
+export function addRecordKeyPrefix(key: Uint8Array): Uint8Array {
   const ours = Buffer.allocUnsafe(1 + key.length)
   ours[0] = RECORD
   ours.set(key, 1)

@@ -63,7 +63,7 @@ import {
   CRC_BYTES,
   CRC_RESIDUE,
   readFirstTwoKeys,
-  recordKey,
+  addRecordKeyPrefix,
   withChecksum,
   stripChecksum,
 } from './level-records.ts'
@@ -210,7 +210,7 @@ class LevelStore implements Store {
       } catch (error) {
         this.#assertOpen()
         onDamage(innermostErrorText(error))
-        yield* this.#loadRestRecordByRecord(range, last, onDamage)
+        yield* this.#loadRemainingRecordsSingly(range, last, onDamage)
         return
       }
       if (slices < slicesMax) return
@@ -222,7 +222,7 @@ class LevelStore implements Store {
    * LevelDB continues behind a block that it cannot read, and reports the error only at the end, instead of the last slice.
    * So that slice is read again, record by record, until the error comes again.
    */
-  async *#loadRestRecordByRecord(
+  async *#loadRemainingRecordsSingly(
     range: KeyRange,
     last: Uint8Array | undefined,
     onDamage: (what: string) => void,
@@ -242,8 +242,8 @@ class LevelStore implements Store {
     after?: Uint8Array,
   ): AsyncIterable<[Uint8Array, Uint8Array][]> {
     const iterator = this.#level.iterator({
-      ...(after === undefined ? { gte: recordKey(from) } : { gt: after }),
-      ...(before !== undefined && { lt: recordKey(before) }),
+      ...(after === undefined ? { gte: addRecordKeyPrefix(from) } : { gt: after }),
+      ...(before !== undefined && { lt: addRecordKeyPrefix(before) }),
       fillCache: false,
       highWaterMarkBytes: LOAD_SLICE_BYTES_MAX,
     })
@@ -355,11 +355,11 @@ class LevelStore implements Store {
     const batch = this.#level.batch()
     let bytes = 0
     for (const key of deletes) {
-      batch.del(recordKey(key))
+      batch.del(addRecordKeyPrefix(key))
       bytes += key.length
     }
     for (const { key, value } of puts) {
-      const ours = recordKey(key)
+      const ours = addRecordKeyPrefix(key)
       batch.put(ours, withChecksum(ours, value))
       bytes += key.length + value.length
     }

@@ -13,10 +13,15 @@ const FILE_MODE = 0o600
 const PROBE = Uint8Array.of(0x68, 0x65, 0x61, 0x72, 0x73, 0x61, 0x79)
 
 /** The identity in `file`. If the file is missing, `first` or else a new identity is saved. */
-export async function loadPeerKey(file: string, first?: Uint8Array): Promise<PrivateKey> {
+export async function loadPeerKey(
+  file: string,
+  keyIfFileMissing?: Uint8Array,
+): Promise<PrivateKey> {
   const encoded = await readIfExists(file)
   if (encoded === undefined) {
-    const key = await (first === undefined ? generateKeyPair('Ed25519') : decode(file, first))
+    const key = await (keyIfFileMissing === undefined
+      ? generateKeyPair('Ed25519')
+      : decode(file, keyIfFileMissing))
     await writeFileAtomic(file, privateKeyToProtobuf(key), FILE_MODE)
     return key
   }

@@ -98,7 +98,7 @@ export class StoreResourceBudget {
           dequeuedAt = performance.now()
           return write()
         }
-        return this.#commit(memtable, timedWrite, bytes)
+        return this.#writeWithinMemtableBudget(memtable, timedWrite, bytes)
       },
       progressAt: () => dequeuedAt ?? lastIoAt(),
       memtableBytesMax: bytesMax,
@@ -109,7 +109,11 @@ export class StoreResourceBudget {
     }
   }
 
-  async #commit(memtable: Memtable, write: () => Promise<void>, bytes: number): Promise<void> {
+  async #writeWithinMemtableBudget(
+    memtable: Memtable,
+    write: () => Promise<void>,
+    bytes: number,
+  ): Promise<void> {
     while (this.#flushing !== undefined && this.#bytes > this.#bytesMax) await this.#flushing
     await queueIo(write)
     memtable.bytes += bytes

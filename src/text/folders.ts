@@ -18,13 +18,13 @@ export function folderEndOffsets(key: Uint8Array): number[] {
   let hasSlash = false
   key.forEach((byte, at) => {
     hasSlash ||= byte === SLASH
-    if (byte === SLASH || (byte === COLON && !hasSlash && !isInIpAddress(key, at)))
+    if (byte === SLASH || (byte === COLON && !hasSlash && !isOffsetInsideIpAddress(key, at)))
       ends.push(at + 1)
   })
   return ends
 }
 
-function isInIpAddress(key: Uint8Array, at: number): boolean {
+function isOffsetInsideIpAddress(key: Uint8Array, at: number): boolean {
   return IN_ADDRESS.test(
     String.fromCharCode(...key.subarray(Math.max(0, at - ADDRESS_BYTES_MAX), at)),
   )

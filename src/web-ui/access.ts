@@ -10,7 +10,7 @@ const ITEM = 'hearsay-token'
 let unstored: string | undefined
 
 /** Exchanges the token of the link, which may work only once, and removes it from the address. */
-export async function exchangeLinkToken(): Promise<void> {
+export async function exchangeUrlTokenForSession(): Promise<void> {
   const given = new URLSearchParams(location.search).get('token')
   if (given === null) return
   history.replaceState(null, '', `/${location.hash}`)

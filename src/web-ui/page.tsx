@@ -1,5 +1,5 @@
 import { render } from 'preact'
-import { exchangeLinkToken } from './access.ts'
+import { exchangeUrlTokenForSession } from './access.ts'
 import { App } from './app.tsx'
 
-void exchangeLinkToken().then(() => render(<App />, document.body))
+void exchangeUrlTokenForSession().then(() => render(<App />, document.body))

@@ -120,8 +120,8 @@ export interface Change {
 }
 
 /** Sends the writes as one atomic batch. */
-export async function write(...operations: Change[]): Promise<void> {
-  const body = operations.map(({ key, ...rest }) =>
+export async function write(...changes: Change[]): Promise<void> {
+  const body = changes.map(({ key, ...rest }) =>
     JSON.stringify({ ...rest, keyBase64: encodeBase64(percentDecode(key)) }),
   )
   await sendRequest('/v1/batch', { method: 'POST', body: body.join('\n') })

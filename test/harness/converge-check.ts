@@ -9,7 +9,7 @@ import * as intervals from '../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../src/core/dots/intervals.ts'
 import type { CoreEffect, CoreEvent } from '../../src/core/events.ts'
 import { decodeGossip } from '../../src/core/gossip/codec.ts'
-import { dotToMapKey } from '../../src/core/map/item.ts'
+import { dotToLookupKey } from '../../src/core/map/item.ts'
 import { Loader } from '../../src/core/map/records/loader.ts'
 import type { Replica } from '../../src/core/map/replica.ts'
 import { check } from './checks/check-failure.ts'
@@ -152,7 +152,7 @@ function replicaOf(node: SimNode): Replica {
 function seenBy(node: SimNode): Seen {
   const { replica } = node.live
   const held = new Set<string>()
-  for (const item of replica.fromDot('', 0)) held.add(dotToMapKey(item))
+  for (const item of replica.fromDot('', 0)) held.add(dotToLookupKey(item))
   return { context: new Map(replica.context), held }
 }
 
@@ -173,7 +173,7 @@ function checkAgainst(node: SimNode, other: SimNode, before: Seen, wall: number)
     // An item that has expired is hidden, and left to the node's own purge (R12).
     if (item.expiry > 0 && item.expiry <= wall) continue
     check(
-      before.held.has(dotToMapKey(item)),
+      before.held.has(dotToLookupKey(item)),
       'false converged',
       () => ` ${node.id} holds an item of ${item.key} that ${other.id} had removed`,
     )

@@ -4,7 +4,11 @@
  */
 import { HearsayError } from '../../src/errors.ts'
 import type { CoreEvent } from '../../src/core/events.ts'
-import { GOSSIP_BYTES_MAX, MESSAGE_BYTES_MAX, zeroCounters } from '../../src/net/transport.ts'
+import {
+  GOSSIP_BYTES_MAX,
+  MESSAGE_BYTES_MAX,
+  createTransportCounters,
+} from '../../src/net/transport.ts'
 import type {
   GossipVerdict,
   Lane,
@@ -135,7 +139,7 @@ class SimTransport implements Transport {
   readonly #network: TransportNetwork
   readonly #machine: Machine
   readonly #bootstrap: readonly Machine[]
-  readonly #counters = zeroCounters()
+  readonly #counters = createTransportCounters()
   readonly #up = new Map<PeerId, Up>()
   /** Why this side ended a link. */
   readonly #reasons = new Map<PeerId, string>()

@@ -1,7 +1,7 @@
 /** A daemon that is well, as its status tells. */
 import type { Style } from '../../src/cli/output/output.ts'
 import type { PeerStatus, Status } from '../../src/api/daemon.ts'
-import { zeroCounters } from '../../src/net/transport.ts'
+import { createTransportCounters } from '../../src/net/transport.ts'
 
 export const NOW = Date.UTC(2026, 0, 2, 3, 0, 0)
 export const HOUR_MS = 3_600_000
@@ -57,7 +57,7 @@ export const status: Status = {
   peers: [peer],
   members: { known: 2, missing: 0, named: [] },
   counters: {},
-  transport: zeroCounters(),
+  transport: createTransportCounters(),
 }
 
 const { lastDigest: _digest, dotsBehind: _dots, clockOffsetMs: _offset, ...notCompared } = peer

@@ -87,7 +87,7 @@ export function renderOnChange(client: ControlClient, rendering: Rendering): Pro
 /** Leaves a marker after a failure. Otherwise the next `render` would find the file up to date, and never reload. */
 async function runCommand({ file, command, commandTimeoutMs }: Rendering): Promise<Outcome> {
   const outcome = await runChildAndExitIfSignalled(command, { limitMs: commandTimeoutMs })
-  const marker = await failureMarkerPath(file)
+  const marker = await resolveFailedCommandMarkerPath(file)
   if (marker === undefined) return outcome
   const hasFailed = outcome.problem !== undefined
   // A full disk must not hide the outcome of the command.
@@ -96,7 +96,7 @@ async function runCommand({ file, command, commandTimeoutMs }: Rendering): Promi
 }
 
 async function didLastReloadCommandFail(outputFile: string): Promise<boolean> {
-  const marker = await failureMarkerPath(outputFile)
+  const marker = await resolveFailedCommandMarkerPath(outputFile)
   return marker !== undefined && (await stat(marker).catch(() => undefined)) !== undefined
 }
 
@@ -104,7 +104,7 @@ async function didLastReloadCommandFail(outputFile: string): Promise<boolean> {
  * The path of the marker of a failed command. It is hidden from a reader that includes `DIRECTORY/*`. A pipe or a device has
  * none.
  */
-async function failureMarkerPath(file: string): Promise<string | undefined> {
+async function resolveFailedCommandMarkerPath(file: string): Promise<string | undefined> {
   try {
     const target = await realpath(file)
     if (!(await stat(target)).isFile()) return undefined

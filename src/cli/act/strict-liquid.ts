@@ -65,7 +65,7 @@ export function createStrictLiquid(warn: Warn): Liquid {
 }
 
 /** A `Decimal` or a `BooleanParsedFromText` as its stored text, for filters that work on characters. */
-function stringifyIfComparable(value: unknown): unknown {
+function unwrapToStoredText(value: unknown): unknown {
   return value instanceof ComparableValue ? String(value) : value
 }
 
@@ -98,7 +98,7 @@ function addFilterTypeChecks(liquid: Liquid, warn: Warn): void {
       }
       if (STRUCTURE_FILTERS.has(name)) {
         if (Array.isArray(input)) warnIfComparedAsText(name, input, args, warn)
-        return handler.call(this, stringifyIfComparable(input), ...args)
+        return handler.call(this, unwrapToStoredText(input), ...args)
       }
       if (name === 'default') {
         // Liquid would replace false, so that `default: true` could never be off.
@@ -136,7 +136,7 @@ function warnIfComparedAsText(
     warn(`${filter} compares texts, so "10" comes before "9"; "sort_numeric" compares numbers`)
   }
   if (!['where', 'reject'].includes(filter) || args.length !== 1) return
-  if (!values().some((one) => isMisleadinglyTruthy(one))) return
+  if (!values().some((one) => isTruthyZeroOrFalseText(one))) return
   warn(
     `${filter} takes "false" and 0 for true; write ${filter}_exp: "item", "item.FIELD | to_boolean"`,
   )
@@ -176,14 +176,11 @@ function createStrictOperators(warn: Warn): Operators {
   }
   const contains = defaultOperators['contains'] as (...operands: unknown[]) => boolean
   all['contains'] = (whole: unknown, part: unknown) =>
-    contains(
-      stringifyIfComparable(whole),
-      Array.isArray(whole) ? part : stringifyIfComparable(part),
-    )
+    contains(unwrapToStoredText(whole), Array.isArray(whole) ? part : unwrapToStoredText(part))
   return all
 }
 
-function isMisleadinglyTruthy(condition: unknown): boolean {
+function isTruthyZeroOrFalseText(condition: unknown): boolean {
   if (condition instanceof Decimal) return condition.equals(0)
   return typeof condition === 'string' && parseBoolean(condition) === false
 }
@@ -191,7 +188,7 @@ function isMisleadinglyTruthy(condition: unknown): boolean {
 function warnIfMisleadinglyTruthy(condition: unknown, warn: Warn): void {
   const what = condition instanceof Decimal ? 'counter' : 'text'
   const problem = () => `the ${what} ${JSON.stringify(condition)} counts as true`
-  if (isMisleadinglyTruthy(condition)) {
+  if (isTruthyZeroOrFalseText(condition)) {
     warn(`${problem()}; read it with "get: false" or "| to_boolean"`)
   } else if (typeof condition === 'string' && LIKE_OFF.test(condition)) {
     warn(`${problem()}; compare it with "==" or "!="`)

@@ -43,7 +43,7 @@ export async function loadTemplate(file: string): Promise<Template> {
   }
   const liquid = createStrictLiquid(warn)
   liquid.registerFilter('list', (prefix: unknown, ...args: unknown[]) =>
-    applyListFilter(
+    listEntriesForTemplate(
       view,
       requireTextInput(prefix, 'list'),
       parseListArguments(args, warn),
@@ -65,7 +65,7 @@ export async function loadTemplate(file: string): Promise<Template> {
   liquid.registerFilter('env', readEnvVariable)
   liquid.registerFilter('parse_json', parseJson)
   liquid.registerFilter('to_boolean', toBoolean)
-  liquid.registerFilter('to_number', toNumber)
+  liquid.registerFilter('to_number', toNumberOrDecimal)
   liquid.registerFilter('sort_numeric', sortNumeric)
   const daemon = {
     get name() {
@@ -107,7 +107,7 @@ function requireTextInput(input: unknown, filter: string): Uint8Array {
   throw new Error(`${filter} needs a text before it, as in "services/" | ${filter}`)
 }
 
-async function applyListFilter(
+async function listEntriesForTemplate(
   view: TrackedMapView,
   prefix: Uint8Array,
   query: DelimitedListOptions | undefined,
@@ -184,7 +184,7 @@ function requireNumberInput(input: unknown, filter: string): Big {
   return number
 }
 
-function toNumber(input: unknown): unknown {
+function toNumberOrDecimal(input: unknown): unknown {
   const exact = new Decimal(requireNumberInput(input, 'to_number').toFixed())
   return typeof exact.valueOf() === 'number' ? exact.valueOf() : exact
 }

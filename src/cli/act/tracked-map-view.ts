@@ -115,7 +115,7 @@ export class TrackedMapView {
       const { completeness, entry } = await this.#client.getAll(key)
       throwIfSyncing(completeness)
       const shown = entry?.siblings[0]
-      this.#countBytes(key.length + (shown?.value.length ?? 0))
+      this.#chargeAgainstSizeLimit(key.length + (shown?.value.length ?? 0))
       const item =
         shown && (await this.#loadCollectionElements({ key, kind: shown.kind, value: shown.value }))
       this.#keys.set(name, item)
@@ -165,14 +165,14 @@ export class TrackedMapView {
     for await (const one of stream) {
       // Inside the loop, because leaving the loop is what ends the request.
       throwIfSyncing(stream.completeness)
-      this.#countBytes(bytesOf(one))
+      this.#chargeAgainstSizeLimit(bytesOf(one))
       all.push(one)
     }
     throwIfSyncing(stream.completeness)
     return all
   }
 
-  #countBytes(bytes: number): void {
+  #chargeAgainstSizeLimit(bytes: number): void {
     this.#bytes += bytes
     if (this.#bytes <= VIEW_BYTES_MAX) return
     throw new HearsayError(

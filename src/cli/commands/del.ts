@@ -25,7 +25,7 @@ import {
   printIfTerminal,
   warnIfNotFullySynced,
 } from '../output/output.ts'
-import { withFlagInTokenError, parseVersionToken } from '../options/tokens.ts'
+import { blameFlagForBadToken, parseVersionToken } from '../options/tokens.ts'
 import { formatCount } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions, EncodingOptions, WaitOptions, KeyRangeOptions {
@@ -223,5 +223,5 @@ function deleteOne(client: ControlClient, key: Uint8Array, options: Options): Pr
     ...(token === undefined ? {} : { token: parseVersionToken('--version-token', token) }),
     ...parseConfirmOptions(options),
   })
-  return withFlagInTokenError('--version-token', deleted)
+  return blameFlagForBadToken('--version-token', deleted)
 }

@@ -79,7 +79,7 @@ async function writeMaps(
   range: KeyRange,
 ): Promise<number> {
   // Loaded only here, because their schemas would slow down the start of every command.
-  const { withMapField } = await import('../../control/server/many-maps.ts')
+  const { addMapNameToLines } = await import('../../control/server/many-maps.ts')
   const { worstCompleteness } = await import('../../api/status.ts')
   const names = (await client.mapNames()).filter((name) => matchesMapPattern(pattern, name)).sort()
   if (names.length === 0) {
@@ -91,7 +91,7 @@ async function writeMaps(
   for (const name of names) {
     const bytes = await client.map(name).exportBytes(range)
     states.push(bytes.completeness)
-    for await (const text of withMapField(name, decodeUtf8Stream(bytes))) {
+    for await (const text of addMapNameToLines(name, decodeUtf8Stream(bytes))) {
       const chunk = Buffer.from(text)
       await write(chunk)
       counter.add(chunk)

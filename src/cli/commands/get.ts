@@ -27,7 +27,7 @@ import { fetchPeerNameLookup } from '../options/peer-argument.ts'
 import { shellQuote } from '../output/shell-words.ts'
 import { printElementsWithSiblings, printCollectionResponse } from '../output/print-collection.ts'
 import { printValue, formatValueOrSummary } from '../output/printed-value.ts'
-import { withFlagInTokenError } from '../options/tokens.ts'
+import { blameFlagForBadToken } from '../options/tokens.ts'
 import { describeAwaitedCondition, parseReadOptions } from '../options/waiting.ts'
 import { formatTimeSpan } from '../../text/quantities.ts'
 
@@ -89,7 +89,7 @@ async function get(text: string, options: Options): Promise<void> {
 async function printLatestValue(key: Uint8Array, form: Encoding, options: Options): Promise<void> {
   const found = await withClient(
     options,
-    (client) => withFlagInTokenError('--after', client.get(key, parseReadOptions(options))),
+    (client) => blameFlagForBadToken('--after', client.get(key, parseReadOptions(options))),
     describeAwaitedCondition(options),
   )
   if (!found.found)
@@ -113,7 +113,7 @@ function suggestListIfPrefix(missingKey: string): string {
 async function getAll(key: Uint8Array, form: Encoding, options: Options): Promise<void> {
   const humanReadable = process.stdout.isTTY && options.json !== true
   const print = async (client: ControlClient): Promise<void> => {
-    const found = await withFlagInTokenError(
+    const found = await blameFlagForBadToken(
       '--after',
       client.getAll(key, parseReadOptions(options)),
     )

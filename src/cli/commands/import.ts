@@ -204,7 +204,7 @@ async function importIntoDaemon(
     const { format } = (await client.status()) as Partial<Status>
     await openSource(source, format?.active !== 2)
     run = new ImportRun(client, source.name, {
-      lines: source.hasLines,
+      lines: source.isLineOriented,
       onClockDoubt: warnIfClockSuspect,
     })
     progress = new Progress('importing', source.progress.total)
@@ -249,7 +249,7 @@ async function previewKeys(
       if (!json && !values) await lines.write(formatKey(key.key, 'text'))
     }
   } catch (error) {
-    throw source.withLocationInError(error, `before it: ${formatCount(found, 'key')}`)
+    throw source.addLocationToError(error, `before it: ${formatCount(found, 'key')}`)
   } finally {
     await lines.flush()
   }

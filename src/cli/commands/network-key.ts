@@ -136,7 +136,7 @@ async function runKeyStatus(options: GlobalOptions): Promise<void> {
   if (behind.length === 0) return
   throw new HearsayError(
     'BAD_KEY_FILE',
-    `${formatCount(behind.length, 'peer')} of ${peersInKeyStatus(view).length} ${behind.length === 1 ? 'does' : 'do'} not have the same secrets as this daemon yet: ` +
+    `${formatCount(behind.length, 'peer')} of ${peersToShowInStatus(view).length} ${behind.length === 1 ? 'does' : 'do'} not have the same secrets as this daemon yet: ` +
       'copy the key file there and reload it before you take the next step',
   )
 }
@@ -161,18 +161,18 @@ async function reload(options: GlobalOptions): Promise<void> {
 }
 
 /** Connected peers, and those further away that report their secrets. */
-function peersInKeyStatus({ peers, others = [] }: NetworkKeyView): NetworkKeyView['peers'] {
+function peersToShowInStatus({ peers, others = [] }: NetworkKeyView): NetworkKeyView['peers'] {
   return [...peers, ...others.filter(({ labels }) => labels !== undefined)]
 }
 
 /** Peers whose secrets are not the same as this daemon's, in the same order. */
 function peersWithOtherSecrets(view: NetworkKeyView): NetworkKeyView['peers'] {
-  return peersInKeyStatus(view).filter((peer) => peer.labels?.join() !== view.labels.join())
+  return peersToShowInStatus(view).filter((peer) => peer.labels?.join() !== view.labels.join())
 }
 
 async function printKeyStatus(view: NetworkKeyView, nameOf: PeerNameLookup): Promise<void> {
   await printLine(`this daemon: ${describeSecrets(view.labels)}`)
-  for (const { peer, labels: theirs } of peersInKeyStatus(view)) {
+  for (const { peer, labels: theirs } of peersToShowInStatus(view)) {
     await printLine(
       `${nameOf(peer)}: ${theirs === undefined ? 'not known yet' : describeSecrets(theirs)}`,
     )

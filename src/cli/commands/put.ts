@@ -21,7 +21,7 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { printJson, printIfTerminal, warnIfClockSuspect } from '../output/output.ts'
-import { withFlagInTokenError, parseVersionToken } from '../options/tokens.ts'
+import { blameFlagForBadToken, parseVersionToken } from '../options/tokens.ts'
 import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { readValue } from '../input-value.ts'
 
@@ -77,7 +77,7 @@ async function put(key: string, value: string, options: Options): Promise<void> 
   const written = await withClient(
     options,
     (client) =>
-      withFlagInTokenError(
+      blameFlagForBadToken(
         '--version-token',
         client.put(keyBytes, valueBytes, {
           ...(ttl === undefined ? {} : { ttlMs: ttl, fixed }),

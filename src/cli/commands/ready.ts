@@ -36,7 +36,7 @@ if it is ready, 1 if it is syncing, and 4 if there is no daemon.`,
 }
 
 async function runReady(options: Options): Promise<void> {
-  const withinMs = await awaitSocket(options, parseWaitMs(options))
+  const withinMs = await awaitSocketReturningMsLeft(options, parseWaitMs(options))
   const answer = await withClient(options, (client) => awaitReady(client, withinMs), null)
   if (options.json === true) await printJson(answer)
   else if (answer.ready) await printLine('ready')
@@ -44,7 +44,10 @@ async function runReady(options: Options): Promise<void> {
 }
 
 /** Waits until a socket exists, if the daemon may be either this user's or the machine's. Returns the time that is left. */
-async function awaitSocket(options: GlobalOptions, withinMs: number): Promise<number> {
+async function awaitSocketReturningMsLeft(
+  options: GlobalOptions,
+  withinMs: number,
+): Promise<number> {
   let leftMs = withinMs
   for (const until = performance.now() + withinMs; leftMs > 0; leftMs = until - performance.now()) {
     const address = daemonAddress(options)

@@ -107,7 +107,7 @@ function runForgetCommand(peer: string | undefined, options: Options): Promise<v
   if ((peer === undefined) === (options.away === undefined)) {
     throw new HearsayError('BAD_ARGUMENT', 'name one daemon, or say --away DURATION')
   }
-  return peer === undefined ? forgetAbsentMembers(options) : forgetNamedPeer(peer, options)
+  return peer === undefined ? forgetAbsentMembers(options) : forgetPeerByNameOrId(peer, options)
 }
 
 async function forget(
@@ -124,7 +124,7 @@ async function forget(
   await client.forget(peer, { fleet })
 }
 
-async function forgetNamedPeer(text: string, options: Options): Promise<void> {
+async function forgetPeerByNameOrId(text: string, options: Options): Promise<void> {
   const peer = await withClient(options, async (client) => {
     const isId = isPeerIdText(text)
     // A daemon of version 0.1.0 does not list its members.

@@ -123,7 +123,7 @@ async function runRestoreDryRun(dir: string, options: Options): Promise<void> {
   const { dryRunRestore } = await import('../restore/dry-run.ts')
   return forEachBackedUpMap(
     dir,
-    omitDataDirIfNoDaemon(options),
+    optionsForReachingRunningDaemon(options),
     async (client, map) => {
       warnIfNotFullySynced((await client.ready()).completeness)
       return dryRunRestore(client, map)
@@ -198,7 +198,7 @@ async function runOfflineRestore(dir: string, options: Options): Promise<void> {
 }
 
 /** A dry run asks a running daemon. `--data` may name the directory to restore into, on which none runs. */
-function omitDataDirIfNoDaemon(options: Options): GlobalOptions {
+function optionsForReachingRunningDaemon(options: Options): GlobalOptions {
   const { data: _data, ...withoutData } = options
   if (!options.data) return withoutData
   const address = daemonAddress(options)

@@ -113,7 +113,7 @@ export class Forwarder {
       if (batch !== undefined) {
         this.#daemonBackoff.onSuccess()
         this.#backlogSince ??= performance.now()
-        const values = quarantine.filterOutSuspects(batch.values, performance.now())
+        const values = quarantine.filterValuesSafeToBatch(batch.values, performance.now())
         await this.#forward({ values, isRetry: false })
         if (batch.isCaughtUp && !isCaughtUp) quarantine.forgetDeletedValues()
         ;({ isCaughtUp, isFull } = batch)
@@ -151,7 +151,10 @@ export class Forwarder {
   async #send(values: readonly Value[]): Promise<TargetError | undefined> {
     for (;;) {
       const error = await this.#trySend(values)
-      if (error === undefined || (values.length > 0 && (await this.#isRejection(error)))) {
+      if (
+        error === undefined ||
+        (values.length > 0 && (await this.#probeWhetherTargetRejectedBatch(error)))
+      ) {
         this.#targetBackoff.onSuccess()
         return error
       }
@@ -160,7 +163,7 @@ export class Forwarder {
     }
   }
 
-  async #isRejection({ kind }: TargetError): Promise<boolean> {
+  async #probeWhetherTargetRejectedBatch({ kind }: TargetError): Promise<boolean> {
     if (kind !== 'unknown') return kind === 'rejected'
     // A target that rejects the empty batch as such is working too.
     const probe = await this.#trySend([])

@@ -74,7 +74,7 @@ export class RejectionQuarantine {
   }
 
   /** Returns the values that may share a batch. The others are queued or deferred. */
-  filterOutSuspects(values: readonly Value[], now: number): Value[] {
+  filterValuesSafeToBatch(values: readonly Value[], now: number): Value[] {
     const [shared, suspects, retries]: [Value[], Value[], Value[]] = [[], [], []]
     for (const value of values) {
       const rejected = this.#rejected.get(value.id)

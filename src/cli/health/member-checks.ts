@@ -129,7 +129,7 @@ function describeAbsences(missing: readonly Member[], status: Status, now: numbe
     .slice(0, NAMED_MAX)
     .map((one, i) => `${nameOf(one)}${i === 0 ? ' has been away' : ''}${formatAbsence(one, now)}`)
   return [
-    ...(away.length === 0 ? [] : [`${each.join(', ')}${andMoreSuffix(away)}.`]),
+    ...(away.length === 0 ? [] : [`${each.join(', ')}${formatOmittedMemberCount(away)}.`]),
     // Behind a proxy or a web server, the cause is often not the member itself.
     ...away
       .slice(0, NAMED_MAX)
@@ -145,10 +145,13 @@ function describeAbsences(missing: readonly Member[], status: Status, now: numbe
 
 /** The names of `some`, unambiguous among `all`. */
 function formatNames(some: readonly Member[], all: readonly Member[]): string {
-  return some.slice(0, NAMED_MAX).map(createMemberNameLookup(all)).join(', ') + andMoreSuffix(some)
+  return (
+    some.slice(0, NAMED_MAX).map(createMemberNameLookup(all)).join(', ') +
+    formatOmittedMemberCount(some)
+  )
 }
 
-function andMoreSuffix({ length }: readonly Member[]): string {
+function formatOmittedMemberCount({ length }: readonly Member[]): string {
   return length > NAMED_MAX ? ` and ${length - NAMED_MAX} more` : ''
 }
 

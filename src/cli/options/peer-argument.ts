@@ -45,12 +45,12 @@ export async function fetchPeerNameLookup(client: ControlClient): Promise<PeerNa
   const members = await client.members().catch(() => [])
   return createPeerNameLookup([
     ...members,
-    ...(await fetchLongOfflineMembersIfNoneConnected(client, members)),
+    ...(await fetchLongOfflineMembersIfAlone(client, members)),
   ])
 }
 
 /** The members that are no longer listed after `members.forgetAfter`. They matter only to a daemon without a link. */
-export async function fetchLongOfflineMembersIfNoneConnected(
+export async function fetchLongOfflineMembersIfAlone(
   client: ControlClient,
   listedMembers: readonly Member[],
 ): Promise<Member[]> {

@@ -9,7 +9,7 @@ export function parseVersionToken(flag: string, text: string): string {
 }
 
 /** Awaits a request. If the daemon refuses its token, the error names the flag that gave it. */
-export async function withFlagInTokenError<T>(flag: string, answer: Promise<T>): Promise<T> {
+export async function blameFlagForBadToken<T>(flag: string, answer: Promise<T>): Promise<T> {
   try {
     return await answer
   } catch (error) {

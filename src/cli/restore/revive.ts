@@ -6,7 +6,7 @@ import {
   restorableSiblings,
   buildRestoreOperations,
 } from '../../control/format/restore-operations.ts'
-import { paginateElements, expandElementSiblings } from '../../control/format/collection-json.ts'
+import { paginateElements, toOneWritePerSibling } from '../../control/format/collection-json.ts'
 import { fromBinaryString, toBinaryString } from '../../core/dots/bytes.ts'
 import { isNonStringItem, userKeyOf } from '../../core/data-types/keys/subkeys.ts'
 import { KNOWN_KINDS } from '../../core/data-types/write/item-rewrite.ts'
@@ -57,7 +57,7 @@ export function restoreKeysFromBackup(
     await client.ready()
     const { replica, expired } = await loadBackupKeys(backup, toBinaryString(prefix))
     await awaitWholeMap(client)
-    if (options.force !== true && !isOtherMap) await throwIfDaemonLagsBackup(client, backup)
+    if (options.force !== true && !isOtherMap) await throwIfDaemonBehindBackup(client, backup)
     const keys = new Set(keysWithPrefix(replica, toBinaryString(prefix)))
     const before = keys.size
     if (!overwrite) {
@@ -87,7 +87,7 @@ export function restoreKeysFromBackup(
 }
 
 /** A daemon that is cut off may have missed writes that the backup has. Their keys are absent here, and were not deleted. */
-async function throwIfDaemonLagsBackup(client: ControlClient, backup: Backup): Promise<void> {
+async function throwIfDaemonBehindBackup(client: ControlClient, backup: Backup): Promise<void> {
   if ((await client.ready()).completeness.state === 'complete') return
   if ((await client.id()).cluster.id !== backup.manifest.cluster) return
   const { unknown } = await compareWithBackup(client, backup)
@@ -157,7 +157,7 @@ function* toImportedKeys(replica: Replica, keys: Iterable<string>): Generator<Fi
 function readCollectionElements(replica: Replica, key: Uint8Array, kind: Collection): Part[] {
   const type = COLLECTIONS[kind]
   const pages = paginateElements(new CollectionReader(new EntryReader(), () => replica), key, type)
-  return [...pages].flat().flatMap((part) => expandElementSiblings(type, part))
+  return [...pages].flat().flatMap((part) => toOneWritePerSibling(type, part))
 }
 
 function unknownTypeError({ kind, key }: Item): HearsayError {

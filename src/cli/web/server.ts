@@ -173,7 +173,7 @@ async function handleRequest(
     throw new HearsayError('READ_ONLY', 'the web UI is read-only: it was started with --read-only')
   }
   if (PROXIED.has(name) || name === WRITE) return proxy(context, request, response, url)
-  if (name === 'GET /access') return sendJson(response, await detectAccess(context))
+  if (name === 'GET /access') return sendJson(response, await detectReadOnlyMode(context))
   if (name === 'GET /maps') return sendJson(response, await mapNames(context))
   if (name === 'GET /key') return proxy(context, request, response, keyPath(url))
   if (name === 'GET /rows') return sendJson(response, await fetchRows(context, url, response))
@@ -183,7 +183,7 @@ async function handleRequest(
 }
 
 /** Finds out whether the socket is read-only, with an empty batch: that changes nothing. */
-async function detectAccess({ client, readOnly }: Context): Promise<Access> {
+async function detectReadOnlyMode({ client, readOnly }: Context): Promise<Access> {
   if (readOnly) return { readOnly }
   const refusal: unknown = await client.batch([]).catch((error: unknown) => error)
   return { readOnly: refusal instanceof HearsayError && refusal.code === 'READ_ONLY' }

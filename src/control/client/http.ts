@@ -255,14 +255,14 @@ export async function* readBodyLines(answer: Answer): AsyncGenerator<string> {
   const splitter = new LineSplitter(ANSWER_BYTES_MAX)
   for await (const chunk of readBodyChunks(answer)) {
     for (const line of splitter.push(chunk)) {
-      const text = validateLine(line)
+      const text = lineTextOrThrow(line)
       if (text !== '') yield text
     }
   }
   for (const line of splitter.end()) {
     // Streams without an end marker can be truncated unnoticed, also within a line.
     if (!isJson(line.text)) throw connectionLostError(undefined)
-    yield validateLine(line)
+    yield lineTextOrThrow(line)
   }
 }
 
@@ -275,7 +275,7 @@ function isJson(text: string): boolean {
   }
 }
 
-function validateLine(line: Line): string {
+function lineTextOrThrow(line: Line): string {
   if (line.fault !== undefined) {
     throw new HearsayError('DAEMON_FAILED', `line ${line.number} of the answer is ${line.fault}`)
   }

@@ -46,7 +46,7 @@ export function makeCollectionElement(
 }
 
 /** The writes that restore an element: one for each of its concurrent values, the winner last. */
-export function expandElementSiblings(
+export function toOneWritePerSibling(
   type: CollectionType,
   { name, siblings, value }: PartView,
 ): Part[] {

@@ -15,7 +15,7 @@ import type { DaemonMap, EntryView } from '../../api/daemon.ts'
 import { formatMetadataFields, formatEntryJsonChunks } from './entry-json.ts'
 import { formatBytesField } from './json.ts'
 import { CHUNK_BYTES } from './limits.ts'
-import { paginateElements, formatElementJson, expandElementSiblings } from './collection-json.ts'
+import { paginateElements, formatElementJson, toOneWritePerSibling } from './collection-json.ts'
 import { restorableSiblings } from './restore-operations.ts'
 
 /** The lines of one key. They have no token, because what this daemon has seen means nothing to the reader of an export. */
@@ -30,7 +30,7 @@ export function* formatExportLines(map: DaemonMap, entry: EntryView): Generator<
   const type = COLLECTIONS[shown.kind]
   const key = `${formatBytesField('key', entry.key)},"siblings":[{${formatMetadataFields(shown)}}]`
   let continued = ''
-  for (const parts of formatPartChunks(map, entry.key, type)) {
+  for (const parts of formatElementsInChunks(map, entry.key, type)) {
     if (continued !== '') yield '\n'
     yield `{${key},"${type.parts}":[${parts}]${continued}}`
     continued = ',"continued":true'
@@ -45,7 +45,7 @@ export function isLargeCollection({ siblings }: EntryView): boolean {
   return (siblings[0]?.size ?? 0) > SHORT_SIZE_MAX
 }
 
-function* formatPartChunks(
+function* formatElementsInChunks(
   map: DaemonMap,
   key: Uint8Array,
   type: CollectionType,
@@ -53,7 +53,7 @@ function* formatPartChunks(
   let text = ''
   for (const page of paginateElements(map.kinds, key, type)) {
     for (const part of page) {
-      for (const one of expandElementSiblings(type, part)) {
+      for (const one of toOneWritePerSibling(type, part)) {
         text += `${text === '' ? '' : ','}${formatElementJson(type, one)}`
       }
       if (text.length < CHUNK_BYTES) continue

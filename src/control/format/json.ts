@@ -117,7 +117,7 @@ export function parseRequestExpiry(object: JsonObject): { expiresAt?: number } {
   const { expiresAt } = parseExpiryField(object)
   // Zero has always meant that there is none.
   if (expiresAt === undefined || expiresAt === 0) return {}
-  return { expiresAt: checkExpiry(expiresAt, '"expiresAt"') }
+  return { expiresAt: requirePlausibleExpiry(expiresAt, '"expiresAt"') }
 }
 
 export function parseFixedTtlFlag({ fixed }: JsonObject): { fixed?: true } {
@@ -157,7 +157,7 @@ const EARLIEST_MS = Date.UTC(2020, 0)
  * Refuses an expiry before `EARLIEST_MS`; any other time in the past is allowed. `name` is the field or parameter as the
  * caller wrote it. Throws BAD_REQUEST.
  */
-export function checkExpiry(expiresAt: number, name: string): number {
+export function requirePlausibleExpiry(expiresAt: number, name: string): number {
   if (expiresAt >= EARLIEST_MS || Date.now() < EARLIEST_MS) return expiresAt
   const seconds = expiresAt * 1000
   const meant =

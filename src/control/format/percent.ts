@@ -59,14 +59,20 @@ export function* queryParamValues(url: string, name: string): Generator<Uint8Arr
   for (const part of url.slice(start + 1).split('&')) {
     const equals = part.indexOf('=')
     // The name may be escaped as well. If it was ignored, the answer would list everything.
-    const decoded = formDecode(equals === -1 ? part : part.slice(0, equals), 'query parameter')
+    const decoded = decodeFormUrlEncoded(
+      equals === -1 ? part : part.slice(0, equals),
+      'query parameter',
+    )
     if (Buffer.from(decoded).toString('latin1') !== name) continue
-    yield formDecode(equals === -1 ? '' : part.slice(equals + 1), `query parameter ${name}`)
+    yield decodeFormUrlEncoded(
+      equals === -1 ? '' : part.slice(equals + 1),
+      `query parameter ${name}`,
+    )
   }
   return undefined
 }
 
-function formDecode(text: string, what: string): Uint8Array {
+function decodeFormUrlEncoded(text: string, what: string): Uint8Array {
   return percentDecode(text.replaceAll('+', ' '), what)
 }
 

@@ -12,7 +12,7 @@ export const PREFLIGHT_HEADERS = {
 }
 
 /** Lets a page of one of these origins read the response, with all its headers. */
-export function allowOrigin(
+export function setCorsHeadersIfAllowed(
   origins: readonly string[],
   { headers: { origin } }: IncomingMessage,
   response: ServerResponse,

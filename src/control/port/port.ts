@@ -16,7 +16,7 @@ import type { Log } from '../../log.ts'
 import { serveApi } from '../server/server.ts'
 import type { ApiOptions, ControlServer } from '../server/server.ts'
 import { Connections } from './connections.ts'
-import { allowOrigin } from './cors.ts'
+import { setCorsHeadersIfAllowed } from './cors.ts'
 import { HttpRequestGuard } from './guard.ts'
 import { capConnectionsByFileLimit, PORT_LIMITS } from './limits.ts'
 import type { PortLimits } from './limits.ts'
@@ -105,7 +105,7 @@ function installConnectionHandlers(
     connections.trackRequest(request, response)
     // Without it, a browser or a proxy could answer with an old value, or after its token was removed.
     response.setHeader('cache-control', 'no-store')
-    allowOrigin(origins, request, response)
+    setCorsHeadersIfAllowed(origins, request, response)
   })
   // Node would answer an unknown Expect header by itself, outside of every limit.
   server.on('checkExpectation', ({ socket }) => socket.destroy())

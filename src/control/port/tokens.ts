@@ -11,7 +11,7 @@ import type { TokenFile } from '../../config/config.ts'
 import {
   fileStatFingerprint,
   isPrivate,
-  privacyAdvice,
+  filePermissionAdvice,
   currentUserAndGroups,
 } from '../../config/secret-file.ts'
 import { readTokens, describeTokenFileError } from '../../config/token-file.ts'
@@ -107,7 +107,7 @@ function loadTokenFile({ file, access, map = DEFAULT_MAP }: TokenFile): Loaded {
     const stat = statSync(file)
     if (!stat.isFile()) throw new Error('it is not a regular file')
     if (!isPrivate(stat, currentUserAndGroups()))
-      throw new Error(`others can read it; ${privacyAdvice(file, stat)}`)
+      throw new Error(`others can read it; ${filePermissionAdvice(file, stat)}`)
     const grants = readTokens(file).map((token) => ({ hash: hashToken(token), access, map }))
     return { file, access, map, version, grants }
   } catch (error) {

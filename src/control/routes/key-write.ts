@@ -14,7 +14,7 @@ import type { WriteOptions, Written } from '../../api/daemon.ts'
 import { flag, text } from '../../api/fields.ts'
 import { HearsayError } from '../../errors.ts'
 import * as header from '../format/headers.ts'
-import { checkExpiry } from '../format/json.ts'
+import { requirePlausibleExpiry } from '../format/json.ts'
 import { EXPIRY_MS_MAX, VALUE_BYTES_MAX } from '../../api/limits.ts'
 import type { App } from '../schemas/openapi.ts'
 import { KeyPath, WaitQuery } from '../schemas/parameters.ts'
@@ -133,7 +133,9 @@ function ifMatchToken(request: FastifyRequest): { token?: string } {
 function expiryFromQuery(query: z.infer<typeof PutQuery>): WriteOptions {
   const { ttl, 'expires-at': expiresAt } = query
   if (ttl === undefined) {
-    return expiresAt === undefined ? {} : { expiresAt: checkExpiry(expiresAt, 'expires-at') }
+    return expiresAt === undefined
+      ? {}
+      : { expiresAt: requirePlausibleExpiry(expiresAt, 'expires-at') }
   }
   if (expiresAt === undefined) return { expiresAt: Date.now() + ttl }
   throw new HearsayError('BAD_REQUEST', 'ttl and expires-at are both given; give one')

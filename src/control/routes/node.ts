@@ -34,7 +34,10 @@ const statusProviderFor = (request: FastifyRequest, context: ControlContext) =>
   context.mapScopedStatusFor(request) ?? context.daemon
 
 /** It has the problems of all maps, unless the path names one. */
-async function statusFor(request: FastifyRequest, context: ControlContext): Promise<Status> {
+async function statusOfRequestedMaps(
+  request: FastifyRequest,
+  context: ControlContext,
+): Promise<Status> {
   const { daemon } = context
   const [map, name] = [context.mapOf(request), mapInPath(request)]
   if (name !== undefined) return statusOfMap(daemon, name)
@@ -79,7 +82,7 @@ export function nodeRoutes(app: App, context: ControlContext): void {
     },
     async (request, reply) => {
       const status = await (context.mapScopedStatusFor(request)?.status() ??
-        statusFor(request, context))
+        statusOfRequestedMaps(request, context))
       return reply
         .header(COMPLETENESS_HEADER, formatSyncStateHeader(status.completeness))
         .send(status)

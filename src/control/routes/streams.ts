@@ -38,10 +38,10 @@ import {
 } from '../schemas/responses.ts'
 import { parseWhereFilter } from '../server/conditions.ts'
 import type { ControlContext } from '../server/context.ts'
-import { rejectIneffectiveParameters } from '../server/ignored-parameters.ts'
+import { rejectUnsupportedQueryParameters } from '../server/ignored-parameters.ts'
 import { decodeCursor, streamListingPage } from '../server/listing-page.ts'
 import type { MapListing } from '../server/listing-page.ts'
-import { mapsMatching, MultiMapWatch, withMapField } from '../server/many-maps.ts'
+import { mapsMatching, MultiMapWatch, addMapNameToLines } from '../server/many-maps.ts'
 import { streamListings, WatchBody } from '../server/streams.ts'
 import type { KeyListingOptions } from '../server/streams.ts'
 
@@ -160,7 +160,7 @@ async function* concatStreams(
 
 function listingLinesOfMap({ name, map, options }: MapListing): AsyncIterable<string> {
   const body = streamListings(map, options)
-  return name === undefined ? body : withMapField(name, body)
+  return name === undefined ? body : addMapNameToLines(name, body)
 }
 
 const ONLY_RANGE = 'an export takes only prefix, from and before; /v1/keys has pages and filters'
@@ -232,7 +232,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
   app.get(
     '/v1/export',
     {
-      onRequest: rejectIneffectiveParameters({
+      onRequest: rejectUnsupportedQueryParameters({
         after: ONLY_RANGE,
         limit: ONLY_RANGE,
         where: ONLY_RANGE,

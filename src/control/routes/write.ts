@@ -24,7 +24,7 @@ import type { App } from '../schemas/openapi.ts'
 import { WaitQuery } from '../schemas/parameters.ts'
 import { COMPLETENESS_HEADERS, ndjsonOrErrorResponse, componentRef } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
-import { rejectIneffectiveParameters } from '../server/ignored-parameters.ts'
+import { rejectUnsupportedQueryParameters } from '../server/ignored-parameters.ts'
 import { WriteSession } from '../server/write-session.ts'
 
 export const WRITE_ROUTE = '/v1/write'
@@ -38,7 +38,7 @@ export function writeRoute(app: App, context: ControlContext): void {
   app.post(
     WRITE_ROUTE,
     {
-      onRequest: rejectIneffectiveParameters(INSTEAD),
+      onRequest: rejectUnsupportedQueryParameters(INSTEAD),
       schema: {
         summary: 'Mutations line by line; each is answered in order, when it is on the disk',
         consumes: [NDJSON],

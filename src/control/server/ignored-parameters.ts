@@ -5,12 +5,14 @@
 import type { FastifyRequest } from 'fastify'
 import { HearsayError } from '../../errors.ts'
 
-/** @param instead for each parameter that is refused, what has this effect */
-export function rejectIneffectiveParameters(instead: Record<string, string>) {
+/** @param hintByParameter for each parameter that is refused, what has this effect */
+export function rejectUnsupportedQueryParameters(hintByParameter: Record<string, string>) {
   return (request: FastifyRequest, _reply: unknown, done: (error?: Error) => void): void => {
-    const name = Object.keys(request.query as object).find((one) => Object.hasOwn(instead, one))
+    const name = Object.keys(request.query as object).find((one) =>
+      Object.hasOwn(hintByParameter, one),
+    )
     if (name === undefined) return done()
     const [path] = request.originalUrl.split('?')
-    done(new HearsayError('BAD_REQUEST', `${path} does not take ${name}: ${instead[name]}`))
+    done(new HearsayError('BAD_REQUEST', `${path} does not take ${name}: ${hintByParameter[name]}`))
   }
 }

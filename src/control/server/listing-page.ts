@@ -5,7 +5,7 @@
 import type { MapReader } from '../../api/daemon.ts'
 import { badRequest } from '../format/json.ts'
 import { PAGE_BYTES, PAGE_ITEMS } from '../format/limits.ts'
-import { withMapField } from './many-maps.ts'
+import { addMapNameToLines } from './many-maps.ts'
 import { streamListingLines, initialListingProgress } from './streams.ts'
 import type { KeyListingOptions } from './streams.ts'
 
@@ -55,7 +55,7 @@ export async function* streamListingPage(
     const progress = initialListingProgress(options)
     const lines = streamListingLines(map, options, progress)
     // JSON has no line feed within a value, and a chunk may end anywhere in a line.
-    for await (const chunk of name === undefined ? lines : withMapField(name, lines)) {
+    for await (const chunk of name === undefined ? lines : addMapNameToLines(name, lines)) {
       const endsItem = chunk.endsWith('\n')
       yield separator + (endsItem ? chunk.slice(0, -1) : chunk).replaceAll('\n', ',')
       separator = endsItem ? ',' : ''

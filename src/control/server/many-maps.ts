@@ -24,7 +24,7 @@ export function worstSyncStateOf(maps: DaemonMap[]): Pick<DaemonMap, 'completene
 }
 
 /** Adds the field `map` to each line. A chunk may end anywhere in a line. */
-export async function* withMapField(
+export async function* addMapNameToLines(
   map: string,
   chunks: AsyncIterable<string>,
 ): AsyncGenerator<string> {

@@ -40,17 +40,17 @@ const TOKEN_FILE_ERROR = 'The status on the main socket names the file'
 
 /** The status of one map, without `maps`. A leaf has one for `default` also without a grant. */
 export async function statusOfMap(daemon: Daemon, map: string): Promise<Status> {
-  if (!isMissingDefaultMap(daemon, map)) return daemon.map(map).status()
+  if (!isDefaultMapAndAbsent(daemon, map)) return daemon.map(map).status()
   const { maps: _all, ...status } = await daemon.status()
   return { ...status, peers: peersOfMap(daemon, map), redis: idleRedisStatus() }
 }
 
 function peersOfMap(daemon: Daemon, map: string): PeerStatus[] {
-  if (!isMissingDefaultMap(daemon, map)) return daemon.map(map).peers()
+  if (!isDefaultMapAndAbsent(daemon, map)) return daemon.map(map).peers()
   return daemon.peers().map((peer) => pick(peer, ALLOWED.link))
 }
 
-function isMissingDefaultMap({ maps }: Daemon, map: string): boolean {
+function isDefaultMapAndAbsent({ maps }: Daemon, map: string): boolean {
   return map === DEFAULT_MAP && !maps.names().includes(map)
 }
 

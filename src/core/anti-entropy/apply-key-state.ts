@@ -14,7 +14,7 @@
 import { isSupersededBy } from '../data-types/hooks/item-rules.ts'
 import type { Change } from '../map/change.ts'
 import { removedItemWinsDotConflict } from '../map/recently-removed-cache.ts'
-import { compareDots, dotToMapKey, hashPrefix } from '../map/item.ts'
+import { compareDots, dotToLookupKey, hashPrefix } from '../map/item.ts'
 import type { Dot, Item } from '../map/item.ts'
 import type { KeyState } from './key-state.ts'
 
@@ -109,8 +109,8 @@ function excludeDots(items: readonly Item[], dots: readonly Dot[]): Item[] {
   const [only] = dots
   // Fast path: a key nearly always has one dot, and an initial sync runs this for every key.
   if (dots.length === 1) return items.filter((item) => compareDots(item, only!) !== 0)
-  const excluded = new Set(dots.map(dotToMapKey))
-  return items.filter((item) => !excluded.has(dotToMapKey(item)))
+  const excluded = new Set(dots.map(dotToLookupKey))
+  return items.filter((item) => !excluded.has(dotToLookupKey(item)))
 }
 
 interface KeyComparison {
@@ -136,11 +136,11 @@ function removeMissingSiblings(
   comparison: KeyComparison,
 ): void {
   const { state, commonSiblings, checks, result } = comparison
-  const mutations = new Map(state.logged.map((one) => [dotToMapKey(one.removed), one.mutation]))
+  const mutations = new Map(state.logged.map((one) => [dotToLookupKey(one.removed), one.mutation]))
   for (const mutation of mutations.values()) change.recordPeerDelete(mutation, state.key)
   const inferred: Item[] = []
   for (const own of removedAtPeer) {
-    const mutation = mutations.get(dotToMapKey(own))
+    const mutation = mutations.get(dotToLookupKey(own))
     if (mutation === undefined && !isSupersededBy(own, commonSiblings)) {
       const left = checks.hasExpired(own) ? result.expiredAtPeer : inferred
       left.push(own)
@@ -161,9 +161,9 @@ function removeMissingSiblings(
     state.held.length > 0 && change.siblings(state.key).length === inferred.length
   result.needsPeerQuery = wouldEmptyKey && checks.isPeerCatchingUp
   if (result.needsPeerQuery) return
-  const own = new Set(state.removed.map(dotToMapKey))
-  for (const dot of state.hearsay) own.delete(dotToMapKey(dot))
-  const verdict = checks.checkMassDeletionGuard(inferred, (item) => own.has(dotToMapKey(item)))
+  const own = new Set(state.removed.map(dotToLookupKey))
+  for (const dot of state.hearsay) own.delete(dotToLookupKey(dot))
+  const verdict = checks.checkMassDeletionGuard(inferred, (item) => own.has(dotToLookupKey(item)))
   result.hasHeldBackRemovals = verdict === 'hold'
   result.needsPeerQuery = verdict === 'ask'
   if (verdict === 'hold' || verdict === 'ask') return

@@ -401,7 +401,7 @@ export class Responder {
     if (response === undefined) return this.#host.violation('resolve')
     const watermarkUpdate = asOfPull
       ? { exposure: { marks: [] } }
-      : removalTracker?.takeWatermarkUpdate(replica.watermarks)
+      : removalTracker?.takeExposedWatermarkChanges(replica.watermarks)
     this.#host.send('resolved', { ...response, ...watermarkUpdate })
   }
 }

@@ -63,7 +63,7 @@ export class SessionProgress {
    * - The mass-deletion guard had already quarantined the removal before this session.
    * - The item has expired by the peer's clock, but not yet by the local clock.
    */
-  get wouldRetryFindSameRemovals(): boolean {
+  get foundOnlyDeferredRemovals(): boolean {
     const hasNewHeldBack = this.#channel.host.quarantinedItemCount() > this.#heldBackCountAtStart
     const isRepeated = this.hasHeldBackRemovals || this.#hasItemsExpiredAtPeer
     return isRepeated && this.#channel.result.itemsRemoved === 0 && !hasNewHeldBack
@@ -129,7 +129,7 @@ export class SessionProgress {
    * Wraps `checks` so that no item is removed if the peer reports an implausibly high dot counter
    * for the item's actor (R15 far-range).
    */
-  guardAgainstBogusCounters(change: Change, checks: RemovalChecks): RemovalChecks {
+  addDotPlausibilityCheck(change: Change, checks: RemovalChecks): RemovalChecks {
     const isDead = (dot: Dot): boolean => {
       if (!checks.isDead(dot)) return false
       const isPlausible = this.#peerView.isMaxCounterPlausible(change, dot.actor)

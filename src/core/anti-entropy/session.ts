@@ -161,8 +161,8 @@ export class RepairSession {
     return this.#progress.hasHeldBackRemovals
   }
 
-  get wouldRetryFindSameRemovals(): boolean {
-    return this.#progress.wouldRetryFindSameRemovals
+  get foundOnlyDeferredRemovals(): boolean {
+    return this.#progress.foundOnlyDeferredRemovals
   }
 
   /** Sends the local digest and requests the peer's. This starts a session. */

@@ -48,7 +48,8 @@ export class ConvergenceProtocols {
     } else if (message.type === 'stopping') this.drain.onStopping(peer, message.body)
     else if (message.type === 'coverAnswer') this.confirmations.onResponse(peer, message.body)
     else if (message.type === 'tourReport') this.fleetCheck.onSubtreeReport(peer, message.body)
-    else if (message.type === 'tourSpread') this.fleetCheck.onSpreadPhaseRequest(peer, message.body)
+    else if (message.type === 'tourSpread')
+      this.fleetCheck.onCatchUpRequestFromParent(peer, message.body)
     else if (message.type === 'tourAsk') {
       return this.fleetCheck.onRequest(peer, message.body) ? 'done' : 'malformed'
     } else if (message.type === 'coverAsk') {

@@ -172,7 +172,7 @@ export class ShutdownDrain {
     if (drain === undefined) return
     const { mono } = this.#host.now()
     if (mono >= drain.trustDigestsAt) drain.trustDigestsAt = Infinity
-    drain.stored ??= this.#evaluateHandoff(drain, mono >= drain.deadlineAt)
+    drain.stored ??= this.#checkEnoughPeersHaveData(drain, mono >= drain.deadlineAt)
     const peers = [...this.#host.peers.values()]
     const isDone = drain.stored !== undefined
     if (isDone && !drain.isDrained) {
@@ -204,13 +204,13 @@ export class ShutdownDrain {
    * Whether this replica is in its initial sync, and has only copies of data from running peers.
    * Such a replica has nothing to hand over, so it need not wait for peers before it stops.
    */
-  #isInInitialSyncWithNoUniqueData(): boolean {
+  #hasOnlyCopiesFromPeers(): boolean {
     return this.#areAllSourcesLinked && this.#host.isNew()
   }
 
-  #evaluateHandoff(drain: DrainState, isLate: boolean): DrainState['stored'] {
+  #checkEnoughPeersHaveData(drain: DrainState, isLate: boolean): DrainState['stored'] {
     const { dots } = this.#host.replica.context
-    const isCopy = this.#isInInitialSyncWithNoUniqueData()
+    const isCopy = this.#hasOnlyCopiesFromPeers()
     const hasAll = (peer: Peer): boolean => {
       const response = drain.requests.get(peer)?.response
       if (response !== undefined && (isCopy || response.standing === 'has-all')) return true
@@ -255,9 +255,7 @@ export class ShutdownDrain {
       retryAt: Infinity,
       response: drain.requests.get(peer)?.response,
     })
-    const leftMs = this.#isInInitialSyncWithNoUniqueData()
-      ? 0
-      : drain.deadlineAt - this.#host.now().mono
+    const leftMs = this.#hasOnlyCopiesFromPeers() ? 0 : drain.deadlineAt - this.#host.now().mono
     const withinMs = Math.ceil(leftMs * PEER_TIMEOUT_FRACTION)
     this.#host.send(peer, 'convergeAsk', { id, withinMs })
   }

@@ -99,7 +99,7 @@ export class FleetConvergenceCheck {
       within * GATHER_FRACTION,
       within,
     )
-    if (this.#makeRoomForCheck()) return this.#startCollectingChanges(check)
+    if (this.#makeRoomForCheck()) return this.#startGatheringPeerChanges(check)
     this.#addLaggard(check, { ...this.#host.self, why: 'busy' })
     this.#finishCheck(check)
   }
@@ -115,7 +115,7 @@ export class FleetConvergenceCheck {
     else if (this.#makeRoomForCheck()) {
       const withinMs = Math.min(wire.withinMs, TIMEOUT_MS_MAX)
       const gatherMs = Math.min(wire.gatherMs, withinMs)
-      this.#startCollectingChanges(
+      this.#startGatheringPeerChanges(
         this.#createCheck({ id, parent: peer, client: undefined }, gatherMs, withinMs),
       )
     }
@@ -144,7 +144,7 @@ export class FleetConvergenceCheck {
    * Handles the second phase of the check, in which changes spread down the spanning tree. This
    * daemon catches up with its parent, and then asks its children to catch up with this daemon.
    */
-  onSpreadPhaseRequest(peer: Peer, wire: LinkBodies['tourSpread']): void {
+  onCatchUpRequestFromParent(peer: Peer, wire: LinkBodies['tourSpread']): void {
     const check = this.#checks.get(toBinaryString(wire.tour))
     if (check?.parent !== peer || check.gather?.isFinished !== true) return
     if (check.isCatchUpRequested) return
@@ -152,7 +152,7 @@ export class FleetConvergenceCheck {
     const { mono } = this.#host.now()
     check.deadlineAt = Math.min(check.deadlineAt, mono + wire.withinMs)
     this.#catchUpWithPeer(check, peer, mono + (check.deadlineAt - mono) * LEVEL_FRACTION, () =>
-      this.#afterSyncedCommit(check, () => this.#askChildrenToCatchUp(check)),
+      this.#afterFsync(check, () => this.#askChildrenToCatchUp(check)),
     )
   }
 
@@ -216,7 +216,7 @@ export class FleetConvergenceCheck {
     }
   }
 
-  #startCollectingChanges(check: RunningCheck): void {
+  #startGatheringPeerChanges(check: RunningCheck): void {
     const { id, parent, gatherDeadlineAt, deadlineAt } = check
     const times = {
       gatherMs: this.#childTimeoutMs(gatherDeadlineAt),
@@ -231,7 +231,7 @@ export class FleetConvergenceCheck {
       },
       abandon: (peer, why) => this.#markUnresponsive(check, peer, why),
       onFinished: () =>
-        this.#afterSyncedCommit(check, () => {
+        this.#afterFsync(check, () => {
           if (parent === undefined) this.#askChildrenToCatchUp(check)
           else this.#reportToParent(parent, id, REPORT_TYPE.gathered)
         }),
@@ -278,13 +278,14 @@ export class FleetConvergenceCheck {
    */
   #catchUpWithPeer(check: RunningCheck, peer: Peer, deadlineAt: number, done: () => void): void {
     this.#host.catchUpChecks.requestCheck(peer, deadlineAt, (outcome) => {
-      if (outcome !== 'has-all') this.#addLaggard(check, this.#selfAsLaggard(peer, outcome))
+      if (outcome !== 'has-all')
+        this.#addLaggard(check, this.#describeOwnLagBehindPeer(peer, outcome))
       done()
     })
   }
 
   /** Calls `next` once the replica's state is fsynced, unless the check has ended by then. */
-  #afterSyncedCommit(check: RunningCheck, next: () => void): void {
+  #afterFsync(check: RunningCheck, next: () => void): void {
     const done = (committed: boolean): void => {
       if (!committed) this.#addLaggard(check, { ...this.#host.self, why: 'store-failed' })
       if (this.#checks.get(check.id) === check) next()
@@ -341,7 +342,7 @@ export class FleetConvergenceCheck {
   /**
    * Builds the report entry for this daemon when it lags, including how far it is behind `peer`.
    */
-  #selfAsLaggard(peer: Peer, why: SyncState): Laggard {
+  #describeOwnLagBehindPeer(peer: Peer, why: SyncState): Laggard {
     const { context } = this.#host.replica
     const lacking = peer.dotsBehind(context)
     const since = peer.lagStartTime(context)

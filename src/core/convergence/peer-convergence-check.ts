@@ -148,7 +148,7 @@ export class PeerConvergenceCheck {
       return
     if (check.isInSpreadPhase) return this.#finishIfAllResponded(check)
     check.isInSpreadPhase = true
-    this.#afterSyncedCommit((committed) => {
+    this.#afterFsync((committed) => {
       check.hasStoreFailed = !committed
       for (const [index, progress] of check.peers.entries())
         this.#askPeerToCatchUp(check, index, progress)
@@ -245,7 +245,7 @@ export class PeerConvergenceCheck {
     const deadlineAt = this.#host.now().mono + Math.min(withinMs, TIMEOUT_MS_MAX)
     this.#host.catchUpChecks.requestCheck(peer, deadlineAt, (outcome) => {
       if (outcome !== 'has-all') return this.#sendSyncStatus(peer, id, outcome)
-      this.#afterSyncedCommit((committed) =>
+      this.#afterFsync((committed) =>
         this.#sendSyncStatus(peer, id, committed ? outcome : 'store-failed'),
       )
     })
@@ -257,7 +257,7 @@ export class PeerConvergenceCheck {
       standing: why,
       missingMs = 0,
       ...rest
-    } = this.#syncStatusRelativeTo(peer, this.#syncStateToReport(syncState))
+    } = this.#syncStatusRelativeTo(peer, this.#adjustForLossOrDivergence(syncState))
     const proven = why === 'has-all'
     this.#host.send(peer, 'convergeAnswer', { id, proven, why, missingMs, ...rest })
   }
@@ -266,7 +266,7 @@ export class PeerConvergenceCheck {
    * The sync state to report to a peer. Normally this is `catchUpState`. Local data loss or
    * divergence can override it.
    */
-  #syncStateToReport(catchUpState: SyncState): SyncState {
+  #adjustForLossOrDivergence(catchUpState: SyncState): SyncState {
     const readOnlyState = this.#host.readOnlySyncState()
     if (readOnlyState === 'diverged') return readOnlyState
     if (catchUpState !== 'has-all') return catchUpState
@@ -301,7 +301,7 @@ export class PeerConvergenceCheck {
   }
 
   /** Calls `done` when the replica's current state is durable. */
-  #afterSyncedCommit(done: (committed: boolean) => void): void {
+  #afterFsync(done: (committed: boolean) => void): void {
     this.#host.submit(syncBarrier(done))
   }
 }

@@ -198,7 +198,11 @@ export class WriteConfirmations {
     { id, target, by, relay, wanted, parent }: ConfirmationRequest,
     peer: Peer,
   ): void {
-    if (peer.hello === undefined || (parent !== undefined && !needsRelay(peer, parent.peer))) return
+    if (
+      peer.hello === undefined ||
+      (parent !== undefined && !shouldForwardRequestTo(peer, parent.peer))
+    )
+      return
     const table = new ActorTable()
     const withinMs = Math.ceil(Math.max(by - this.#host.now().mono, 0))
     const dots = table.encodeDots(target.dots)
@@ -267,7 +271,9 @@ export class WriteConfirmations {
   #relayRequest(from: Peer, wire: LinkBodies['coverAsk'], target: AwaitedWrite, by: number): void {
     if (wire.relay?.length !== RELAY_ID_BYTES) return
     const relay = toBinaryString(wire.relay)
-    const hasOthers = [...this.#host.peers.values()].some((peer) => needsRelay(peer, from))
+    const hasOthers = [...this.#host.peers.values()].some((peer) =>
+      shouldForwardRequestTo(peer, from),
+    )
     if (!hasOthers || !this.#tryMarkRequestRelayed(relay) || !this.#makeRoomForRequest()) return
     const id = -1 - (this.#relayedRequestCount++ % 2 ** 31)
     const parent = { peer: from, id: wire.id }
@@ -384,8 +390,12 @@ export class WriteConfirmations {
 }
 
 /** Whether to forward a request to `peer`, because `requester` has no direct link to it. */
-function needsRelay(peer: Peer, from: Peer): boolean {
-  return peer !== from && peer.hello !== undefined && !from.neighbourNonces.has(peer.hello.nonce)
+function shouldForwardRequestTo(peer: Peer, requester: Peer): boolean {
+  return (
+    peer !== requester &&
+    peer.hello !== undefined &&
+    !requester.neighbourNonces.has(peer.hello.nonce)
+  )
 }
 
 function estimateRequestBytes({ dots, gone }: AwaitedWrite): number {

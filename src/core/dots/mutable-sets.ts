@@ -38,8 +38,8 @@ export class MutableIntervalSet {
   }
 
   /** Returns the integers in `candidates` that this set does not contain. */
-  findMissing(set: Intervals): Intervals {
-    return intervals.subtract(intervals.subtract(set, this.#merged), this.#insertBuffer)
+  findMissing(candidates: Intervals): Intervals {
+    return intervals.subtract(intervals.subtract(candidates, this.#merged), this.#insertBuffer)
   }
 
   #mergeInsertBuffer(): void {

@@ -117,7 +117,8 @@ export function keyIncarnationsWithElements(view: MapView, key: string): KeyInca
     one.counts.add(counts)
     one.deadline = Math.max(one.deadline, deadline)
   }
-  for (const { id, subkeys } of view.committed.incarnations.withSubkeys(key)) add(id, subkeys!, 0)
+  for (const { id, subkeys } of view.committed.incarnations.listWithElements(key))
+    add(id, subkeys!, 0)
   for (const changes of view.countChanges(key)) {
     for (const [id, change] of changes ?? []) add(id, change, change.deadline)
   }

@@ -98,16 +98,16 @@ export class KeyDeadlines {
    * If the clock was set back, `until` is before `since`. The result is then the keys with a
    * deadline between the two, which are no longer expired.
    */
-  keysExpiredBetween(notified: number, until: number): { keys: Set<string>; until: number } {
+  keysExpiredBetween(since: number, until: number): { keys: Set<string>; until: number } {
     const keys = new Set<string>()
-    const from = Math.min(notified, until)
-    const reached = collectExpiredKeys(this.#format1ExpiringAfter(from), keys, notified, until)
+    const from = Math.min(since, until)
+    const reached = collectExpiredKeys(this.#format1ExpiringAfter(from), keys, since, until)
     return {
       keys,
       until: collectExpiredKeys(
         this.#replica.incarnations.expiringAfter(from),
         keys,
-        notified,
+        since,
         reached,
       ),
     }
@@ -138,14 +138,14 @@ export class KeyDeadlines {
 function collectExpiredKeys(
   deadlines: Iterable<KeyDeadline>,
   keys: Set<string>,
-  notified: number,
+  since: number,
   until: number,
 ): number {
-  let last = notified
+  let last = since
   let count = 0
   for (const { key, deadline } of deadlines) {
-    if (deadline > Math.max(notified, until)) break
-    if (notified < until && count >= KEYS_PER_BATCH && deadline > last) return last
+    if (deadline > Math.max(since, until)) break
+    if (since < until && count >= KEYS_PER_BATCH && deadline > last) return last
     keys.add(key)
     count++
     last = deadline

@@ -202,13 +202,13 @@ export class KeyIncarnationIndex {
    * several: for example, an expired hash stays stored until garbage collection, beside its
    * successor.
    */
-  withSubkeys(key: string): readonly KeyIncarnation[] {
+  listWithElements(key: string): readonly KeyIncarnation[] {
     return this.#table.listWithElements(key)
   }
 
   /** An alias of `listWithElements`, kept for library users. Releases up to 0.4.0 had this name. */
   withCells(key: string): readonly KeyIncarnation[] {
-    return this.withSubkeys(key)
+    return this.listWithElements(key)
   }
 
   /** The highest timestamp among a key incarnation's items, in milliseconds. */
@@ -282,7 +282,7 @@ export class KeyIncarnationIndex {
     if (incarnation.subkeys === undefined) {
       incarnation.subkeys = new ElementStats()
       this.#collectionCount++
-      this.#table.trackWhetherIncarnationHasElements(incarnation)
+      this.#table.updateHasElementsIndex(incarnation)
     }
     const { subkeys } = incarnation
     subkeys.recordItemChange(item, tag, delta)
@@ -308,11 +308,11 @@ export class KeyIncarnationIndex {
     if (this.#dirty.has(incarnation)) return
     this.#dirty.add(incarnation)
     if (this.#withoutValues.delete(incarnation))
-      this.#adjustSizeOfEmptyIncarnations(incarnation, -1)
+      this.#updateLeftoverExpiryRecordTotals(incarnation, -1)
     else if (incarnation.deadline !== NEVER) this.#byDeadline.delete(incarnation)
   }
 
-  #adjustSizeOfEmptyIncarnations({ records, bytes }: KeyIncarnation, delta: 1 | -1): void {
+  #updateLeftoverExpiryRecordTotals({ records, bytes }: KeyIncarnation, delta: 1 | -1): void {
     this.#withoutValuesSize.items += delta * records
     this.#withoutValuesSize.bytes += delta * bytes
   }
@@ -330,7 +330,7 @@ export class KeyIncarnationIndex {
         if (deadline !== NEVER) this.#byDeadline.insert(incarnation)
       } else if (records > 0) {
         this.#withoutValues.add(incarnation)
-        this.#adjustSizeOfEmptyIncarnations(incarnation, 1)
+        this.#updateLeftoverExpiryRecordTotals(incarnation, 1)
       } else if (subkeys === undefined) this.#table.delete(incarnation)
     }
     this.#dirty.clear()
@@ -339,7 +339,7 @@ export class KeyIncarnationIndex {
   #dropElementStats(incarnation: KeyIncarnation): void {
     incarnation.subkeys = undefined
     this.#collectionCount--
-    this.#table.trackWhetherIncarnationHasElements(incarnation)
+    this.#table.updateHasElementsIndex(incarnation)
   }
 
   #stringItemsOf(incarnation: KeyIncarnation): Item[] {

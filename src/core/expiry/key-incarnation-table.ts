@@ -68,7 +68,7 @@ export class KeyIncarnationTable<T extends KeyIncarnationEntry> {
    * Keeps the cached result of `listWithElements` current. Call it when a key incarnation gains its
    * first collection element, or loses its last.
    */
-  trackWhetherIncarnationHasElements(entry: T): void {
+  updateHasElementsIndex(entry: T): void {
     const found = this.#byKey.get(entry.key)
     if (!(found instanceof KeyIncarnationsById)) return
     const others = found.withElements.filter((one) => one !== entry)

@@ -168,7 +168,7 @@ export class Change {
    * supersede, then calls `addItems`. A check of each item alone could reject an item although a
    * later removal in the batch frees enough memory.
    */
-  withBatchMemoryCheck(
+  addItemsCheckingMemoryOnce(
     items: readonly Item[],
     superseded: () => readonly Item[],
     addItems: () => void,
@@ -457,10 +457,13 @@ export class Change {
    * comes last. Watchers already know of expiries up to the time `expiriesNotifiedUntil`, so
    * removing an item that had expired by then is not reported.
    */
-  keysChanged(expiredUntil = -Infinity): Set<string> {
+  keysChanged(expiriesNotifiedUntil = -Infinity): Set<string> {
     const gone = new Set<string>()
     for (const item of this.removed) {
-      if (!this.#purged.has(item) && this.subkeys.shouldNotifyOfRemoval(item, expiredUntil))
+      if (
+        !this.#purged.has(item) &&
+        this.subkeys.shouldNotifyOfRemoval(item, expiriesNotifiedUntil)
+      )
         gone.add(item.key)
     }
     const keys = new Set<string>()

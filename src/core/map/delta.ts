@@ -49,7 +49,7 @@ export function applyDeltas(
     const items = deltas.flatMap(({ item }) => item ?? [])
     const superseded = (): Item[] =>
       deltas.flatMap(({ supersedes }) => findItemsByDots(change, supersedes))
-    change.withBatchMemoryCheck(items, superseded, () => {
+    change.addItemsCheckingMemoryOnce(items, superseded, () => {
       for (const delta of deltas) unexplained += applyDelta(change, delta)
     })
   }

@@ -83,7 +83,7 @@ export class ExpiryPurger {
     this.#host = host
     this.#replica = replica
     this.#settings = settings
-    this.#notifiedBefore = indexPositionAfterExpired(now.wall)
+    this.#notifiedBefore = expiryIndexPositionAfter(now.wall)
     this.#nextPurgeAt = now.mono + settings.purgeInterval
   }
 
@@ -101,7 +101,7 @@ export class ExpiryPurger {
   }
 
   /** The position in expiry order up to which watchers have been notified of expiries. */
-  get expiryCursor(): RangeBound {
+  get expiryNotificationCursor(): RangeBound {
     return this.#notifiedBefore
   }
 
@@ -112,7 +112,7 @@ export class ExpiryPurger {
 
   afterEvents(now: Now): void {
     const host = this.#host
-    const until = indexPositionAfterExpired(now.wall)
+    const until = expiryIndexPositionAfter(now.wall)
     // Notify watchers of newly expired items. This runs on every event, so skip the scan if no item
     // has an expiry, or if the cursor is already at the current millisecond (`until`).
     if (!this.#replica.expires) this.#notifiedBefore = until
@@ -177,7 +177,7 @@ export class ExpiryPurger {
 
   /** Whether the clock was set back, so that expiries already reported are in the future again. */
   #hasClockGoneBack(now: Now): boolean {
-    return compareBounds(this.#notifiedBefore, indexPositionAfterExpired(now.wall)) > 0
+    return compareBounds(this.#notifiedBefore, expiryIndexPositionAfter(now.wall)) > 0
   }
 
   #listExpiredBefore(wall: number): Item[] {
@@ -226,6 +226,6 @@ export function collectExpiredKeysBetween(
 }
 
 /** In the index by expiry time, the position just after all items that have expired at `wall`. */
-function indexPositionAfterExpired(wall: number): RangeBound {
+function expiryIndexPositionAfter(wall: number): RangeBound {
   return rangeBoundAtTime(1, Math.floor(wall) + 1)
 }

@@ -46,12 +46,12 @@ export function decodeItemHeader(encodedItem: Uint8Array): ItemHeader {
     else if (fieldNumber === 2) header.counter = input.uint64Number()
     else if (fieldNumber === 3) header.kind = input.uint32()
     else if (fieldNumber === 4) header.key = readBinaryString(input, encodedItem)
-    else if (fieldNumber === 5) header.fieldBytes = skipBytes(input)
+    else if (fieldNumber === 5) header.fieldBytes = skipLengthDelimitedField(input)
     else if (fieldNumber === 6) header.ms = input.uint64Number()
     else if (fieldNumber === 7) header.tick = input.uint32()
     else if (fieldNumber === 8) header.expiry = input.uint64Number()
-    else if (fieldNumber === 9) header.valueBytes = skipBytes(input)
-    else if (fieldNumber === 10) header.hasCounterShards = skipBytes(input) >= 0
+    else if (fieldNumber === 9) header.valueBytes = skipLengthDelimitedField(input)
+    else if (fieldNumber === 10) header.hasCounterShards = skipLengthDelimitedField(input) >= 0
     else if (fieldNumber === 11) header.incarnation = readBinaryString(input, encodedItem)
     else if (fieldNumber === 12) header.deadline = input.uint64Number()
     else if (fieldNumber === 13) header.isFixed = input.bool()
@@ -61,13 +61,13 @@ export function decodeItemHeader(encodedItem: Uint8Array): ItemHeader {
 }
 
 /** Skips a length-delimited field, and returns its length. */
-function skipBytes(input: Reader): number {
+function skipLengthDelimitedField(input: Reader): number {
   const length = input.uint32()
   input.skip(length)
   return length
 }
 
 function readBinaryString(input: Reader, encodedItem: Uint8Array): string {
-  const length = skipBytes(input)
+  const length = skipLengthDelimitedField(input)
   return sliceToBinary(encodedItem, input.pos - length, Math.min(length, STRING_BYTES_MAX))
 }

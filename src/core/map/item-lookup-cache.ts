@@ -19,7 +19,7 @@ export class ItemLookupCache {
 
   /** The cached item of a key, or undefined on a miss. */
   get(key: string): Item | undefined {
-    const slot = this.#firstSlot(key)
+    const slot = this.#hashKeyToSlot(key)
     const first = this.#slots[slot]
     if (first?.key === key) return first
     const second = this.#slots[slot ^ 1]
@@ -32,7 +32,7 @@ export class ItemLookupCache {
     if (this.#slots.length < Math.min(replicaItemCount * SLOTS_PER_ITEM, SLOTS_MAX)) {
       this.#slots = allocateSlots(replicaItemCount)
     }
-    const slot = this.#firstSlot(item.key)
+    const slot = this.#hashKeyToSlot(item.key)
     this.#slots[this.#slots[slot] === undefined ? slot : slot ^ 1] = item
   }
 
@@ -53,11 +53,11 @@ export class ItemLookupCache {
    * the second. The caller must check whether the returned slot holds the key.
    */
   #slotOf(key: string): number {
-    const slot = this.#firstSlot(key)
+    const slot = this.#hashKeyToSlot(key)
     return this.#slots[slot]?.key === key ? slot : slot ^ 1
   }
 
-  #firstSlot(key: string): number {
+  #hashKeyToSlot(key: string): number {
     let hash = 0
     for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193)
     return (hash ^ (hash >>> 15)) & (this.#slots.length - 1)

@@ -154,8 +154,8 @@ export class MemoryLimiter {
    * Whether items from peers are being skipped for lack of memory, and it is certain that no TTL
    * change (an item written by EXPIRE or PERSIST) was skipped.
    */
-  get isSkippingItemsButNoTtlChanges(): boolean {
-    return this.isSkippingItems && !this.skipped.mayIncludeTtlChanges
+  get isSkippingItemsExceptTtlChanges(): boolean {
+    return this.isSkippingItems && !this.skipped.mightIncludeTtlChanges
   }
 
   /**

@@ -136,14 +136,14 @@ export class RangeIndex<T> implements Iterable<T> {
     }
     const index = new RangeIndex(options)
     if (items.length === 0) return index
-    let level = splitEvenly(items.length).map(
+    let level = splitIntoNodeSizedRanges(items.length).map(
       ([start, end]) => new Node(items.slice(start, end), undefined, end - start),
     )
     level.forEach((leaf, i) => (leaf.next = level[i + 1]))
     for (const leaf of level) index.#recomputeAggregate(leaf)
     while (level.length > 1) {
       const below = level
-      level = splitEvenly(below.length).map(([start, end]) => {
+      level = splitIntoNodeSizedRanges(below.length).map(([start, end]) => {
         const children = below.slice(start, end)
         return new Node(children.map(leastItem), children, end - start)
       })
@@ -519,7 +519,7 @@ function removeEntry<E>(array: E[], length: number, at: number): E[] {
 }
 
 /** Divides 0..length into runs of nearly equal size for the nodes of a new tree. */
-function splitEvenly(length: number): [start: number, end: number][] {
+function splitIntoNodeSizedRanges(length: number): [start: number, end: number][] {
   const runs = Math.ceil(length / NODE_SLOTS_BULK)
   return Array.from({ length: runs }, (_, i) => [
     Math.floor((i * length) / runs),

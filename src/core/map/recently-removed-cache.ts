@@ -12,7 +12,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { dotToMapKey, hashPrefix, estimateItemBytes } from './item.ts'
+import { dotToLookupKey, hashPrefix, estimateItemBytes } from './item.ts'
 import type { Dot, Item } from './item.ts'
 
 const ITEMS_MAX = 4096
@@ -33,7 +33,7 @@ export class RecentlyRemovedCache {
   add(item: Item): void {
     this.delete(item)
     item.detach()
-    this.#byDot.set(dotToMapKey(item), item)
+    this.#byDot.set(dotToLookupKey(item), item)
     this.#bytes += estimateItemBytes(item)
     const bytesMax = Math.min(BYTES_MAX, this.#bytesMax())
     for (const oldest of this.#byDot.values()) {
@@ -43,7 +43,7 @@ export class RecentlyRemovedCache {
   }
 
   delete(dot: Dot): void {
-    const mapKey = dotToMapKey(dot)
+    const mapKey = dotToLookupKey(dot)
     const item = this.#byDot.get(mapKey)
     if (item === undefined) return
     this.#byDot.delete(mapKey)
@@ -55,7 +55,7 @@ export class RecentlyRemovedCache {
    * item with the same dot. `otherHashPrefix` is the truncated hash of that other item.
    */
   findConflictingItem(dot: Dot, otherHashPrefix: string): Item | undefined {
-    const item = this.#byDot.get(dotToMapKey(dot))
+    const item = this.#byDot.get(dotToLookupKey(dot))
     return item === undefined || hashPrefix(item) === otherHashPrefix ? undefined : item
   }
 }

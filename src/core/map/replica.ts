@@ -440,7 +440,7 @@ export class Replica {
     this.#byTime.delete(old)
     this.#byTime.insert(item)
     this.#lookupCache.replace(old, item)
-    this.#indexes.replaceString(old, item)
+    this.#indexes.recordStringOverwrite(old, item)
     this.#releaseItemMemory(old)
   }
 

@@ -48,7 +48,7 @@ export class SecondHandRemovals implements Iterable<[ActorId, Intervals]> {
   countersOfActor(actor: ActorId): Intervals {
     const set = this.#byActor.get(actor)
     if (set !== undefined) return set
-    const bit = bitmapIndexOfActor(actor)
+    const bit = indexInEvictedActorBitmap(actor)
     const wasEvicted =
       this.#evictedActorBitmap !== undefined &&
       (this.#evictedActorBitmap[bit >>> 5]! & (1 << (bit & 31))) !== 0
@@ -69,7 +69,7 @@ export class SecondHandRemovals implements Iterable<[ActorId, Intervals]> {
     this.#byActor.set(actor, set)
     const oldest = evictOldest(this.#byActor, ACTORS_MAX)
     if (oldest === undefined) return
-    const bit = bitmapIndexOfActor(oldest)
+    const bit = indexInEvictedActorBitmap(oldest)
     this.#evictedActorBitmap ??= new Uint32Array(BITMAP_BITS / 32)
     this.#evictedActorBitmap[bit >>> 5]! |= 1 << (bit & 31)
   }
@@ -80,7 +80,7 @@ export class SecondHandRemovals implements Iterable<[ActorId, Intervals]> {
   }
 }
 
-function bitmapIndexOfActor(actor: ActorId): number {
+function indexInEvictedActorBitmap(actor: ActorId): number {
   const [a, b, c] = [0, 1, 2].map((at) => actor.charCodeAt(at)) as [number, number, number]
   return (a << 12) | (b << 4) | (c >>> 4)
 }

@@ -89,7 +89,7 @@ export class SkippedItems {
     return this.#union.bytes === 0
   }
 
-  get mayIncludeTtlChanges(): boolean {
+  get mightIncludeTtlChanges(): boolean {
     return this.#union.isOverHardLimit
   }
 

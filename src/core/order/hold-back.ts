@@ -329,7 +329,7 @@ export class HoldBackQueue {
    * Releases each held-back Pub/Sub message once the write that preceded it is visible. Deletes the
    * queues that have nothing left to wait for. Runs after every commit, even one without changes.
    */
-  deliverMessages(): void {
+  releaseReadyPubSubMessages(): void {
     const { watermarks } = this.#host.replica
     for (const [actor, queue] of this.#queues) {
       const { applied, exposed } = watermarks.forActor(actor)

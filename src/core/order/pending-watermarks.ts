@@ -209,7 +209,7 @@ export class PendingWatermarks {
     yield* this.#changedWatermarks.keys()
   }
 
-  get supersededLogEntry(): Uint8Array {
+  get logEntryOfSupersededDots(): Uint8Array {
     return encodeSupersededLogEntry(
       this.#appliedMutations,
       groupRangesByActor(this.#supersededDots),

@@ -92,7 +92,11 @@ export class WriteOrderMonitor {
    * the timer started. So `askedAt` is the start of the session, which precedes any timer restart
    * that this report causes.
    */
-  recordPeerOrderReport(peer: Peer, isVerified: boolean, actorsAhead: Iterable<ActorId>): void {
+  recordWatermarkReportFromPeer(
+    peer: Peer,
+    isVerified: boolean,
+    actorsAhead: Iterable<ActorId>,
+  ): void {
     const { mono } = this.#host.now()
     peer.watermarks = { askedAt: peer.session?.startedAt ?? -Infinity, isVerified }
     for (const actor of actorsAhead)
@@ -104,7 +108,7 @@ export class WriteOrderMonitor {
    * peer must be fully synced, and must know its own watermarks (`isVerified`). The second
    * condition is waived if no linked peer meets it, as happens right after an upgrade.
    */
-  mayVerifyWatermarks(peer: Peer): boolean {
+  mayRebuildWatermarksFromPeer(peer: Peer): boolean {
     if (this.#host.replica.watermarks.isOrderingOff || !peer.complete) return false
     if (peer.watermarks?.isVerified === true) return true
     if (this.#host.policy.followsUpstream) return false

@@ -50,7 +50,7 @@ export class CatchUpTracker {
    * yet. That can happen while changes from peers are outstanding. It is also assumed just after a
    * restart, which forgets what was outstanding.
    */
-  mayHaveIncompleteOverwrites(context: CausalContext, mono: number): boolean {
+  mightHaveHalfReceivedOverwrites(context: CausalContext, mono: number): boolean {
     const hasJustRestarted =
       this.#restartedAt !== undefined && mono - this.#restartedAt <= PERSISTENT_DIFFERENCE_MS
     return hasJustRestarted || this.isCatchingUp(context, mono)

@@ -64,8 +64,8 @@ export class OutOfMemorySyncPause {
   }
 
   /** Records that the range reconciliation after the last comparison found nothing to repair. */
-  recordEmptyReconciliation(isConclusive: boolean, mono: number): void {
+  recordReconciliationWithoutRepairs(hasCheckedAllDifferences: boolean, mono: number): void {
     const retryMs = backoffMs(RETRY_MS_MIN, this.#reconcileCount++, RETRY_MS_MAX)
-    this.#nextReconcileAt = isConclusive ? Infinity : mono + retryMs
+    this.#nextReconcileAt = hasCheckedAllDifferences ? Infinity : mono + retryMs
   }
 }

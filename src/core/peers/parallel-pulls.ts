@@ -32,7 +32,7 @@ const FAST_ROUND_TRIP_MS = 250
  */
 export type PullStart = 'now' | 'probe' | 'later'
 
-function otherPulls(peer: Peer, peers: Iterable<Peer>): PullPhase[] {
+function activePullsFromOtherPeers(peer: Peer, peers: Iterable<Peer>): PullPhase[] {
   return [...peers].flatMap((other) => (other === peer ? [] : (other.session?.activePull ?? [])))
 }
 
@@ -46,7 +46,7 @@ export function decidePullStart(
   isUrgent: boolean,
   mono: number,
 ): PullStart {
-  const others = otherPulls(peer, peers)
+  const others = activePullsFromOtherPeers(peer, peers)
   if (others.length === 0) return 'now'
   // A probe asks only which dots are missing, without fetching their items. Releases that lack
   // write ordering also lack probes, and would send the items anyway.
@@ -67,7 +67,7 @@ export function decidePullStart(
 export function mayContinuePull(peer: Peer, peers: Iterable<Peer>, mono: number): boolean {
   const pull = peer.session?.activePull
   if (pull === undefined) return false
-  const overlapping = otherPulls(peer, peers).filter((other) =>
+  const overlapping = activePullsFromOtherPeers(peer, peers).filter((other) =>
     haveCommonDots(pull.missingDots, other.missingDots),
   )
   if (overlapping.length === 0) return true
@@ -80,7 +80,7 @@ export function mayContinuePull(peer: Peer, peers: Iterable<Peer>, mono: number)
  * Whether `requester` can get some of the dots of `transfer` from one of its neighbours, because
  * this daemon is already sending those dots to that neighbour.
  */
-export function canPullFromNeighbourInstead(
+export function isNeighbourPullingSameDots(
   requester: Peer,
   peers: Iterable<Peer>,
   transfer: OutgoingTransfer,

@@ -295,20 +295,20 @@ export class AntiEntropySessions {
         const { mono } = this.#host.now()
         peer.recordMissingDots(part, replica.context, { mono, isPart: !wholeContext })
         if (wholeContext) peer.gapReport = { gaps, offered: part }
-        const asOf = this.#syncTimeIfPullCompletes(peer, startedAt)
+        const asOf = this.#syncedAsOfAfterPull(peer, startedAt)
         if (wholeContext && asOf !== undefined) completeness.onPullStarted(peer.id, asOf, part)
       },
       onPullCommitted: (complete) => {
         peer.includeRecent = false
         replica.memory.skipped.prune(replica.context)
         this.#abortedStagingMs.delete(peer.id)
-        if (complete && this.#syncTimeIfPullCompletes(peer, startedAt) !== undefined)
+        if (complete && this.#syncedAsOfAfterPull(peer, startedAt) !== undefined)
           completeness.onPullFinished(peer.id)
         completeness.markSyncedIfCaughtUp(replica.context)
       },
       onPeerWatermarks: (isVerified, offered) =>
-        order.recordPeerOrderReport(peer, isVerified, offered),
-      mayRebuildWatermarks: () => order.mayVerifyWatermarks(peer),
+        order.recordWatermarkReportFromPeer(peer, isVerified, offered),
+      mayRebuildWatermarks: () => order.mayRebuildWatermarksFromPeer(peer),
       onWatermarksRebuilt: () => order.logIfWriteOrderUnverified(peer),
       mayReconcileRanges: () => peer.mayReconcileRanges(this.#host.now().mono),
       onRangeReconciliationStart: () => peer.recordReconciliationStart(this.#host.now().mono),
@@ -339,7 +339,7 @@ export class AntiEntropySessions {
     if (fingerprintsEqual) trust.onPeerInSync(peer.id)
     reader?.divergence.onDigestsCompared(comparison, theirs)
     if (contextsEqual) {
-      this.tentativeRemovals.stopAwaitingPurgedItemsIfSynced(peer)
+      this.tentativeRemovals.onCausalContextsEqual(peer)
       this.#pruneSkippedItems()
       if (fingerprintsEqual) reader?.earlyRemovals.applyAll()
     }
@@ -347,7 +347,7 @@ export class AntiEntropySessions {
     const isPaused = peer.fullReplicaPause.phase === 'reached' && !contextsEqual
     const hasAll = contextsEqual || (isPaused && !peer.mayHaveUnpulledDots(replica.context))
     const plan = peer.planSessionFromDigest(theirs, comparison, now, options.sizes.fill)
-    const asOf = hasAll ? this.#syncTimeIfPullCompletes(peer, startedAt) : undefined
+    const asOf = hasAll ? this.#syncedAsOfAfterPull(peer, startedAt) : undefined
     if (asOf !== undefined) completeness.markFullySyncedAsOf(asOf)
     else if (hasAll && theirs.complete) completeness.onCaughtUpWithSyncedPeer()
     if (!peer.isLeaf && theirs.age?.isStale === true) completeness.onUpstreamOutOfDate()
@@ -366,7 +366,7 @@ export class AntiEntropySessions {
    *
    * The last three cases do not apply during this replica's own initial sync.
    */
-  #syncTimeIfPullCompletes(
+  #syncedAsOfAfterPull(
     { complete, isLeaf, age, session }: Peer,
     startedAt: Now,
   ): SyncTime | undefined {
@@ -410,7 +410,7 @@ export class AntiEntropySessions {
     else clock.recordPeerOffset(peer.id, offset)
     if (theirs.writer === undefined) return
     const { actor, head } = theirs.writer
-    this.#host.trust.recordTrustedDot({ actor, counter: head })
+    this.#host.trust.raiseKnownMaxCounter({ actor, counter: head })
     if (actor === this.#host.writer()?.actor) this.#host.retireActor('a peer writes under it')
   }
 
@@ -418,10 +418,10 @@ export class AntiEntropySessions {
     const { peers, schedule, catchUpChecks } = this.#deps
     const { session } = peer
     if (session?.receivedLargeItem === true) schedule.promptPeersToPullLargeItems(peer)
-    peer.foundOnlyQuarantined = session?.wouldRetryFindSameRemovals === true
+    peer.foundOnlyQuarantined = session?.foundOnlyDeferredRemovals === true
     peer.isDiverging = this.#host.reader?.divergence.isSuspected === true
     if (session?.fruitlessReconciliation !== undefined)
-      peer.fullReplicaPause.recordEmptyReconciliation(
+      peer.fullReplicaPause.recordReconciliationWithoutRepairs(
         session.fruitlessReconciliation.isConclusive,
         this.#host.now().mono,
       )

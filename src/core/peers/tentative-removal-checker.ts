@@ -59,7 +59,7 @@ export class TentativeRemovalChecker {
     this.#host = host
   }
 
-  get #entries(): TentativeRemovalEntry[] {
+  get #purgeLogEntries(): TentativeRemovalEntry[] {
     return [...this.#host.replica.tentative.entries.values()]
   }
 
@@ -70,7 +70,7 @@ export class TentativeRemovalChecker {
    * like any other removed item.
    */
   mustWithholdRemovals(peer: Peer): boolean {
-    return this.#entries.some((entry) => this.#decideByPeerClock(entry, peer) === 'revoke')
+    return this.#purgeLogEntries.some((entry) => this.#decideByPeerClock(entry, peer) === 'revoke')
   }
 
   /**
@@ -90,8 +90,8 @@ export class TentativeRemovalChecker {
    * wait ends here if the items are back. It also ends once every member has shown an equal
    * context, because then no member has the items.
    */
-  stopAwaitingPurgedItemsIfSynced(peer: Peer): void {
-    if (!this.#entries.some(({ isRevoked }) => isRevoked)) return
+  onCausalContextsEqual(peer: Peer): void {
+    if (!this.#purgeLogEntries.some(({ isRevoked }) => isRevoked)) return
     const { options, replica } = this.#host
     this.#peersInSync.add(peer.id).add(options.peerId)
     const expected = options.members?.expected() ?? []
@@ -114,7 +114,8 @@ export class TentativeRemovalChecker {
    * digest from `peer` triggers a retry.
    */
   #commitDecisions(peer: Peer, decide: (entry: TentativeRemovalEntry) => PurgeDecision): void {
-    if (this.#isCommitting || this.#entries.every((entry) => decide(entry) === 'keep')) return
+    if (this.#isCommitting || this.#purgeLogEntries.every((entry) => decide(entry) === 'keep'))
+      return
     this.#isCommitting = true
     let revokedCount = 0
     this.#host.submit({

@@ -84,7 +84,7 @@ export class ClockMonitor {
    * Returns true after a jump or a suspend, when ages measured in monotonic time are unreliable.
    */
   detectJumpOrSuspend(now: Now): boolean {
-    const hasSlept = this.hasSlept(now)
+    const hasSlept = this.wasMachineSuspended(now)
     this.#lastEventAt = now
     const drift = now.wall - now.mono - this.#wallMinusMono
     if (Math.abs(drift) <= this.#allowedSkewMs) return hasSlept
@@ -101,7 +101,7 @@ export class ClockMonitor {
   }
 
   /** Whether the machine may have slept since the last event. */
-  hasSlept(now: Now): boolean {
+  wasMachineSuspended(now: Now): boolean {
     const { wall, mono } = this.#lastEventAt
     return now.wall - wall - (now.mono - mono) >= SLEEP_MS_MIN
   }

@@ -110,7 +110,7 @@ export class PeerReportGuard {
    * suspected of corruption. The dot must come from a gossiped mutation, or from the actor's
    * daemon.
    */
-  recordTrustedDot({ actor, counter }: Dot): void {
+  raiseKnownMaxCounter({ actor, counter }: Dot): void {
     this.#rangeGuard.raiseKnownMaxCounter(actor, counter)
   }
 

@@ -77,8 +77,8 @@ export function toFleetConvergenceReport(
 export function toLeafConvergenceReport(
   peerReport: Converged,
   otherLeaves: readonly LeafSyncState[],
-  listed: readonly NamedPeer[],
-  isAbsenceAllowed: boolean,
+  rosterLeaves: readonly NamedPeer[],
+  mayLeavesBeOffline: boolean,
 ): ConvergedLeaves {
   const writers = new Map(peerReport.peers.map(({ peer, there }) => [peer, there]))
   const rest = new Map<string, LeafSyncState>()
@@ -86,16 +86,16 @@ export function toLeafConvergenceReport(
   for (const one of otherLeaves)
     if (rest.get(one.peer)?.standing !== 'has-all') rest.set(one.peer, one)
   const standingOf = (peer: string) => (writers.get(peer) ?? rest.get(peer))?.standing
-  const absent = listed.filter(({ peer }) => standingOf(peer) === undefined)
-  const confirmed = listed.filter(({ peer }) => standingOf(peer) === 'has-all').length
-  const laggards = listed.flatMap(({ peer, name }) => {
+  const absent = rosterLeaves.filter(({ peer }) => standingOf(peer) === undefined)
+  const confirmed = rosterLeaves.filter(({ peer }) => standingOf(peer) === 'has-all').length
+  const laggards = rosterLeaves.flatMap(({ peer, name }) => {
     const { standing: why, ...lag } = rest.get(peer) ?? { standing: 'has-all' }
     return why === 'has-all' || writers.has(peer) ? [] : [{ ...lag, peer, name, why }]
   })
-  const areAllThere = isAbsenceAllowed || absent.length === 0
+  const areAllThere = mayLeavesBeOffline || absent.length === 0
   return {
     ...peerReport,
     converged: peerReport.converged && laggards.length === 0 && areAllThere,
-    leaves: { listed: listed.length, confirmed, laggards, absent },
+    leaves: { listed: rosterLeaves.length, confirmed, laggards, absent },
   }
 }

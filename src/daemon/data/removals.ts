@@ -13,7 +13,7 @@ import type { HeldRemovals } from '../../api/daemon.ts'
 /** Keys that one answer lists. */
 const KEYS_NAMED_MAX = 1000
 
-export function toSuspiciousUpdateCounts({ removals, actors }: CoreStatus['doubts']): Doubts {
+export function toUnconfirmedReportStatus({ removals, actors }: CoreStatus['doubts']): Doubts {
   return { removalsHeld: removals, actorsDoubted: actors }
 }
 

@@ -26,7 +26,7 @@ import type { RemoteWriter } from './convergence.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
 import { convergenceCheckAgeMs, ConvergenceCheckCache } from './convergence-check-cache.ts'
 import type { LeafSyncState } from '../leaves/messages.ts'
-import { isMissing } from '../members/member-states.ts'
+import { isMemberUnreachable } from '../members/member-states.ts'
 import { readSystemClocks } from '../now.ts'
 import { WriteDependencyWaiter } from './write-dependency-waiter.ts'
 import { DOTS_MAX, parseToken } from './token.ts'
@@ -172,14 +172,14 @@ export class ReplicationWaiter {
       return ageMs > staleMs ? [[peer, `was last compared ${Math.ceil(ageMs)} ms ago`]] : []
     })
     const away = others
-      .filter(isMissing)
+      .filter(isMemberUnreachable)
       .map(({ peer }): [PeerId, string] => [peer, 'is not connected'])
     const isLeafAway = this.#host.leaves?.().some(({ peer }) => away.some(([one]) => one === peer))
     if (away.length > 0)
       refuse([...stale, ...away], isLeafAway === true ? REVOKE_HINT : FORGET_HINT)
     if (stale.length > 0) refuse(stale)
     if (peers.length === 0 && this.#host.expectsPeers())
-      throw new HearsayError('TOO_STALE', noPeersTooStaleMessage(staleMs, this.#host.silent()))
+      throw new HearsayError('TOO_STALE', staleBecauseIsolatedMessage(staleMs, this.#host.silent()))
     const ageMs = Math.max(0, ...peers.map((one) => one.ageMs ?? 0))
     const near = new Set(peers.map(({ peer }) => peer))
     const far = others.map(({ peer }) => peer).filter((peer) => !near.has(peer))
@@ -187,11 +187,11 @@ export class ReplicationWaiter {
     const fleetCheck = await this.#fleetChecks.getOrRunCheck(
       asked,
       options,
-      (one) => membersNotKnownConverged(far, one).length === 0,
+      (one) => unconfirmedMembersWithReasons(far, one).length === 0,
     )
     if (fleetCheck === undefined)
       return refuse(far.map((peer) => [peer, 'has not been compared yet']))
-    const open = membersNotKnownConverged(far, fleetCheck.result)
+    const open = unconfirmedMembersWithReasons(far, fleetCheck.result)
     if (open.length > 0) refuse(open)
     return { ageMs: Math.ceil(Math.max(ageMs, convergenceCheckAgeMs(fleetCheck, asked))) }
   }
@@ -223,7 +223,7 @@ export class ReplicationWaiter {
 }
 
 /** The members whose writes a convergence check does not prove to be here, each with the reason. */
-function membersNotKnownConverged(
+function unconfirmedMembersWithReasons(
   members: readonly PeerId[],
   result: FleetConvergenceResult,
 ): [PeerId, string][] {
@@ -263,7 +263,7 @@ function tooStaleMessage(staleMs: number, reasons: readonly string[]): string {
   return `the data here may be older than ${staleMs} ms: ${why.join('; ')}`
 }
 
-function noPeersTooStaleMessage(staleMs: number, silent: readonly Member[]): string {
+function staleBecauseIsolatedMessage(staleMs: number, silent: readonly Member[]): string {
   const texts = silent.flatMap(({ peer, name }) =>
     peer === undefined ? [] : [`${peerLabel(peer, name)} fell silent`],
   )

@@ -55,7 +55,7 @@ export function encodeToken(
  */
 export function latestDotsOfKey(replica: Replica, key: string): Dot[] {
   const ofParts: Dot[] = replica.subkeyCounts.of(key)?.latestWrites ?? []
-  const records = [...replica.incarnations.withSubkeys(key)].flatMap((incarnation) =>
+  const records = [...replica.incarnations.listWithElements(key)].flatMap((incarnation) =>
     incarnation.records > 0 ? replica.siblings(incarnation.name) : [],
   )
   return ofParts.concat(records).sort(compareDots)
@@ -73,7 +73,7 @@ export function parseToken(key: string, token: string): TokenParts {
   const isWhole =
     bytes.length >= 1 + CHECKSUM_BYTES &&
     checksum(key, toBinaryString(payload)) === bytes.toString('latin1', 1, 1 + CHECKSUM_BYTES)
-  const parts = isWhole ? decodeParts(bytes[0]!, payload) : undefined
+  const parts = isWhole ? decodeTokenPayload(bytes[0]!, payload) : undefined
   if (parts === undefined) {
     const message =
       'the version token was not made for this key: use a token from a read or write of the same key, unchanged'
@@ -103,7 +103,7 @@ function encodeVarint(number: number): string {
     : String.fromCharCode(0x80 + (number % 0x80)) + encodeVarint(Math.floor(number / 0x80))
 }
 
-function decodeParts(format: number, payload: Uint8Array): TokenParts | undefined {
+function decodeTokenPayload(format: number, payload: Uint8Array): TokenParts | undefined {
   const reader = new PayloadReader(payload)
   if (format === FORMAT) {
     const observed = reader.readRemainingDots()

@@ -12,7 +12,7 @@ const MS_BYTES = 6
 
 export function encodeCursor({ state, expiredBefore }: WatchPosition, epoch: Uint8Array): string {
   const bytes = Buffer.alloc(STATE_ID_BYTES + MS_BYTES)
-  bytes.set(maskStateIdWithEpoch(fromBinaryString(state), epoch))
+  bytes.set(xorStateIdWithEpoch(fromBinaryString(state), epoch))
   bytes.writeUIntBE(expiredBefore.ms, STATE_ID_BYTES, MS_BYTES)
   return bytes.toString('base64url')
 }
@@ -25,7 +25,7 @@ export function decodeCursor(
 ): WatchPosition | undefined {
   const bytes = Buffer.from(cursor, 'base64url')
   if (bytes.length !== STATE_ID_BYTES + MS_BYTES) return undefined
-  const state = toBinaryString(maskStateIdWithEpoch(bytes.subarray(0, STATE_ID_BYTES), epoch))
+  const state = toBinaryString(xorStateIdWithEpoch(bytes.subarray(0, STATE_ID_BYTES), epoch))
   const ms = bytes.readUIntBE(STATE_ID_BYTES, MS_BYTES)
   const expiredBefore = rangeBoundAtTime(1, ms)
   // Some expiries of that millisecond may have been delivered. If the clock was set back, all of them are delivered again.
@@ -33,6 +33,6 @@ export function decodeCursor(
   return { state, expiredBefore: clockWentBack ? rangeBoundAtTime(1, ms + 1) : expiredBefore }
 }
 
-function maskStateIdWithEpoch(state: Uint8Array, epoch: Uint8Array): Uint8Array {
+function xorStateIdWithEpoch(state: Uint8Array, epoch: Uint8Array): Uint8Array {
   return state.map((byte, i) => byte ^ epoch[i]!)
 }

@@ -78,7 +78,7 @@ class IndependentWrites {
       const outcome = this.#runNextWrite(txn, isFirst)
       if (outcome === UNFINISHED) return UNFINISHED
       this.outcomes.push(outcome)
-      txn.step.allowSplit()
+      txn.step.allowMultipleCommits()
     }
     return undefined
   }

@@ -27,13 +27,13 @@ export async function migrateStoreToFleet(
   cluster: Cluster,
   log: Log,
 ): Promise<void> {
-  const { local, loader } = await scanAsStandaloneStore(data)
+  const { local, loader } = await scanStoreWithoutNetworkKey(data)
   if (loader.map === undefined || Buffer.compare(loader.map, local.map) !== 0) return
   const damage = loader.check()
   if (damage.length > 0) throw corruptStoreError(data, damage)
   const { items } = loader.summary()
   log.info({ items }, 'the store is being taken into the fleet of the network key')
-  await data.replaceStore(rehashRecords(data, local, cluster), 'store.local')
+  await data.replaceStore(rehashStoreForNewCluster(data, local, cluster), 'store.local')
   log.info(
     { items, kept: 'store.local' },
     'the store now belongs to the fleet of the network key; the old store is kept until you delete it',
@@ -41,12 +41,12 @@ export async function migrateStoreToFleet(
 }
 
 /** Takes the store into the fleet if it is local and empty, and returns whether it was. */
-export async function moveEmptyStoreToFleet(
+export async function tryAdoptEmptyStandaloneStore(
   data: StoreDirectory,
   { map, hash }: Pick<Cluster, 'map' | 'hash'>,
   log: Log,
 ): Promise<boolean> {
-  const { local, loader } = await scanAsStandaloneStore(data)
+  const { local, loader } = await scanStoreWithoutNetworkKey(data)
   const isLocal = loader.map !== undefined && Buffer.compare(loader.map, local.map) === 0
   if (!isLocal || loader.summary().items > 0 || loader.check().length > 0) return false
   const rehash = new StoreRehasher(local.hash, hash)
@@ -66,7 +66,7 @@ export async function assertStoreCanJoin(
   clusterId: Uint8Array,
   { adopts, isLeaf }: { adopts: boolean; isLeaf: boolean },
 ): Promise<void> {
-  const { local, loader } = await scanAsStandaloneStore(data)
+  const { local, loader } = await scanStoreWithoutNetworkKey(data)
   const { map } = loader
   if (map === undefined || Buffer.compare(map, mapId(clusterId, 'default')) === 0) return
   const isLocal = Buffer.compare(map, local.map) === 0
@@ -83,7 +83,7 @@ export async function assertStoreCanJoin(
 }
 
 /** Reads the store with the hash of a daemon that has no network key, without keeping its items. */
-async function scanAsStandaloneStore({
+async function scanStoreWithoutNetworkKey({
   store,
 }: StoreDirectory): Promise<{ local: Cluster; loader: Loader }> {
   const local = deriveClusterIdentity(undefined)
@@ -92,7 +92,7 @@ async function scanAsStandaloneStore({
   return { local, loader }
 }
 
-async function* rehashRecords(
+async function* rehashStoreForNewCluster(
   data: StoreDirectory,
   from: Cluster,
   to: Cluster,

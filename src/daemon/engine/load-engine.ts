@@ -17,7 +17,7 @@ import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import { removeSnapshotFile } from '../../store/image-file.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
-import { moveEmptyStoreToFleet } from './adoption.ts'
+import { tryAdoptEmptyStandaloneStore } from './adoption.ts'
 import { deriveClusterIdentity } from './cluster.ts'
 import { loadFromShutdownSnapshot } from './shutdown-snapshot.ts'
 import { LoadGuard } from '../memory/load-guard.ts'
@@ -70,7 +70,8 @@ async function loadOrRecover(
   const { replica, map } = loaded
   // Checked first: with the key of another fleet, everything else looks damaged.
   if (map !== undefined && Buffer.compare(map, options.map) !== 0) {
-    if (await moveEmptyStoreToFleet(data, options, log)) return loadOrRecover(data, options, log)
+    if (await tryAdoptEmptyStandaloneStore(data, options, log))
+      return loadOrRecover(data, options, log)
     throw wrongClusterError(data.path, map, options)
   }
   updateKeyIndexes(replica, Date.now(), guard.check)

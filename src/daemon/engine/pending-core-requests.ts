@@ -94,17 +94,17 @@ export class PendingCoreRequests {
     this.#writes[reply.id] = undefined
     this.#free.push(reply.id)
     waiting.take(reply)
-    if (!this.isWriting) this.#allWritten?.()
+    if (!this.hasPendingWrites) this.#allWritten?.()
   }
 
-  get isWriting(): boolean {
+  get hasPendingWrites(): boolean {
     return this.#free.length < this.#writes.length
   }
 
   /** Fails writes that come later. Resolves when the earlier ones have their answers. */
   async drainWrites(errorForNewWrites: HearsayError): Promise<void> {
     this.#endOfWrites = errorForNewWrites
-    if (!this.isWriting) return
+    if (!this.hasPendingWrites) return
     await new Promise<void>((resolve) => (this.#allWritten = resolve))
   }
 

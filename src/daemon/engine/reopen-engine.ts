@@ -54,7 +54,7 @@ export async function reopenEngine(
   const damage = loader.check()
   const isIntact = damage.length === 0 && map !== undefined
   if (isIntact && failed.puts.every((record) => isStored(record, stored))) {
-    await commit(await buildCommitRollbackBatch(stored, memory, options))
+    await commit(await buildBatchToUndoCommit(stored, memory, options))
   } else if (isIntact && unsynced.length > 0) {
     await commit(mergeBatches(unsynced))
     return reopenEngine(data, options, log, { ...memory, failed, unsynced: [] })
@@ -95,7 +95,7 @@ function isStored({ key, value }: RawRecord, stored: StoredRecords): boolean {
 }
 
 /** The batch that gives these keys the values that memory has for them. */
-async function buildCommitRollbackBatch(
+async function buildBatchToUndoCommit(
   stored: StoredRecords,
   { replica, meta }: InMemoryState,
   { map, hash }: EngineOptions,

@@ -12,7 +12,7 @@ import type { CoreDriver } from '../engine/core-driver.ts'
 import type { HealthMonitor } from './health-monitor.ts'
 import type { Cluster } from '../engine/cluster.ts'
 import type { Loss } from '../engine/load-engine.ts'
-import { toSuspiciousUpdateCounts } from '../data/removals.ts'
+import { toUnconfirmedReportStatus } from '../data/removals.ts'
 import type { StoreChecker } from '../engine/store-check.ts'
 
 export interface StatusSources {
@@ -76,7 +76,7 @@ export async function buildStatus(sources: StatusSources): Promise<Status> {
       ...checker.counters(),
       watchers: sources.watchers,
     },
-    doubts: toSuspiciousUpdateCounts(core.doubts),
+    doubts: toUnconfirmedReportStatus(core.doubts),
     ...observed,
     memory: { ...observed.memory, ...driver.memoryUsage },
     transport: transport.counters(),
@@ -142,7 +142,7 @@ export function countDotsPeerLacks({ dots, dotsBehind = 0, lastDigest }: PeerSta
   return Math.max(0, dots.behind + dotsBehind)
 }
 
-export function toRepairReceipt(peer: PeerId, receipt: RepairResult): RepairReceipt {
-  const { outcome } = receipt
-  return { peer, ...receipt, outcome: outcome === 'postponed' ? 'busy' : outcome }
+export function toRepairReceipt(peer: PeerId, result: RepairResult): RepairReceipt {
+  const { outcome } = result
+  return { peer, ...result, outcome: outcome === 'postponed' ? 'busy' : outcome }
 }

@@ -43,7 +43,7 @@ export function listLeaves(sources: LeafSources, filter: LeafFilter = {}): LeafL
     (member) =>
       member.state !== 'self' &&
       member.state !== 'replaced' &&
-      !receivesLeafStatusFrom(member, sources),
+      !canMemberReportItsLeaves(member, sources),
   )
   return {
     listed: all.length,
@@ -66,7 +66,7 @@ export function summariseLeafProblems(
 }
 
 /** Whether the records of a member arrive here. Right after a start, `known` is only presumed. */
-function receivesLeafStatusFrom(
+function canMemberReportItsLeaves(
   { state, release = '' }: Member,
   { members }: LeafSources,
 ): boolean {
@@ -90,7 +90,7 @@ function buildLeafNodeStatus(
   }
   const member = members.get(record.member)
   const isVouchedFor =
-    record.isConnected && member !== undefined && receivesLeafStatusFrom(member, sources)
+    record.isConnected && member !== undefined && canMemberReportItsLeaves(member, sources)
   const connected = isVouchedFor || sources.isConnectedHere(peer)
   // The leaves of a member that is away were last seen when that member was.
   const seenAt = Math.max(record.seenAt, record.isConnected ? (member?.lastSeen ?? 0) : 0)

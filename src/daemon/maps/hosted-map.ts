@@ -36,7 +36,7 @@ import type { Log } from '../../log.ts'
 import type { PeerId, Transport } from '../../net/transport.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import { VERSION } from '../../version.ts'
-import { toSuspiciousUpdateCounts, listQuarantinedRemovals } from '../data/removals.ts'
+import { toUnconfirmedReportStatus, listQuarantinedRemovals } from '../data/removals.ts'
 import { resync, exportKeysToFile } from '../data/resync.ts'
 import type { ExportedLines } from '../data/resync.ts'
 import { CollectionReader } from '../data/entry-reader.ts'
@@ -319,7 +319,7 @@ export class HostedMap implements DaemonMap {
       completeness: view.completeness(now),
       order: view.order(now),
       clock: view.clock(now),
-      doubts: toSuspiciousUpdateCounts(view.doubts()),
+      doubts: toUnconfirmedReportStatus(view.doubts()),
       counters: view.counters(),
       context: { dotsLost },
       memory: driver.memoryUsage,

@@ -142,14 +142,14 @@ export class HostedMaps {
   }
 
   /** The daemon stops: from now on the same maps run. */
-  async stopReconciling(): Promise<void> {
+  async stopFollowingRoster(): Promise<void> {
     this.#isFrozen = true
     clearTimeout(this.#retry)
     for (const name of this.#waits.awaitedMapNames()) this.#waits.wakeWaiters(name, stoppingError())
     await this.#steps
   }
 
-  /** Call it after `stopReconciling`. */
+  /** Call it after `stopFollowingRoster`. */
   async closeNamedMaps(snapshotDeadline?: number): Promise<void> {
     await Promise.all(
       [...this.#named.values()].map((map) => this.#closeOrLogError(map, snapshotDeadline)),

@@ -78,7 +78,7 @@ export class RosterMaps implements MapSource {
 
   /** Call it when the roster has changed, or a member is gone (N3 holder-list). */
   refreshMemberLists(): void {
-    for (const { membership } of this.#maps?.runningMaps() ?? []) membership.recheck?.()
+    for (const { membership } of this.#maps?.runningMaps() ?? []) membership.refreshMapWriters?.()
   }
 
   wantedMaps(): ReadonlyMap<string, WantedMap> {
@@ -121,7 +121,7 @@ export class RosterMaps implements MapSource {
     const data = await openMapDirectory(mapPath(this.#parts.data, map), takeShare)
     const transport = network.transportOf(name)
     try {
-      await this.applyRole(data, name, role)
+      await this.prepareStoreForRole(data, name, role)
       const members = role === 'reader' ? undefined : this.#createMapMembers(name, transport)
       const options = {
         ...namedMapEngineOptions(this.#parts.options, { map, role, members: members?.list }),
@@ -141,7 +141,7 @@ export class RosterMaps implements MapSource {
    * Notes the role in which a store is opened. A reader that may write now begins with an empty store, and a former writer owes a
    * resync (L9 fixed-role).
    */
-  async applyRole(data: StoreDirectory, name: string, role: MapRole): Promise<void> {
+  async prepareStoreForRole(data: StoreDirectory, name: string, role: MapRole): Promise<void> {
     const before = await readMapMetadata(data.path)
     if (before?.role === role) return
     if (before === undefined || before.role === 'reader') await data.setAwaitsFirstCommit(true)

@@ -114,7 +114,9 @@ export class AllowList {
 
   async #apply(change: AllowChange, linked: readonly PeerId[]): Promise<void> {
     const overrides =
-      'off' in change ? this.#overridesForAllowAll() : this.#computeOverrides(change, linked)
+      'off' in change
+        ? this.#overridesForAllowAll()
+        : this.#configOverridesAfterChange(change, linked)
     if (overrides.added.size + overrides.removed.size > PEERS_MAX) {
       throw new HearsayError('BAD_ARGUMENT', `an allow list has at most ${PEERS_MAX} peers`)
     }
@@ -127,7 +129,7 @@ export class AllowList {
     this.#overrides = overrides
   }
 
-  #computeOverrides(
+  #configOverridesAfterChange(
     change: Exclude<AllowChange, { off: true }>,
     linked: readonly PeerId[],
   ): Overrides {

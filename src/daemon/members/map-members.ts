@@ -33,7 +33,7 @@ export class MapMembers implements MapMembership {
   constructor(options: MapMembersOptions) {
     this.#options = options
     this.list = new MemberList(options, [], readSystemClocks())
-    this.recheck()
+    this.refreshMapWriters()
   }
 
   start(driver: Driver, health: Pick<HealthMonitor, 'peerStateDurations'>): void {
@@ -41,7 +41,7 @@ export class MapMembers implements MapMembership {
     driver.handle({ type: 'tick' })
   }
 
-  recheck(): void {
+  refreshMapWriters(): void {
     const options = this.#options
     const { revision } = this.list
     const holders = options.holders().map(({ peer, name }) => {

@@ -15,7 +15,7 @@ export interface MapMembership {
   /** Whether having no peer means being cut off. */
   expectsPeers(): boolean
   /** The roster has changed, or a member is gone. */
-  recheck?(): void
+  refreshMapWriters?(): void
   /** Called when the shutdown begins. With `isLeavingFleet`, announces a permanent departure. */
   onStopping(isLeavingFleet: boolean): void
   stop(): Promise<void>

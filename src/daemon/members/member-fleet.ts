@@ -79,7 +79,7 @@ export class MemberFleet implements Fleet {
       restoredMaps: () => this.maps.findRestoredMapsNotInRoster(),
       leavesSeen: () => this.#leafPresence(),
       applied: () => maps.reconcileWithRoster(),
-      assertMapsOffered: () => this.#assertMapSupport(),
+      assertMapsOffered: () => this.#assertAllMembersSupportMaps(),
     })
   }
 
@@ -166,7 +166,7 @@ export class MemberFleet implements Fleet {
    * An older member would neither hold the maps nor serve the leaves (L3 leaf-prerequisites).
    * Throws NEEDS_UPGRADE.
    */
-  #assertMapSupport(): void {
+  #assertAllMembersSupportMaps(): void {
     const older = this.#membersWithoutMapSupport()
     if (older.length === 0) return
     const names = formatTruncatedList(older.map(({ name }) => name))
@@ -182,7 +182,7 @@ export class MemberFleet implements Fleet {
     this.#endSearch =
       bootstrapExpect === undefined
         ? onBootstrapAddressesTried(this.#transport, bootstrap, searched)
-        : pollUntilFleetForms(() => this.#fleetBootstrapProgress(), searched)
+        : pollUntilFleetForms(() => this.#fleetFormationProgress(), searched)
   }
 
   async connect(address: string): Promise<PeerId> {
@@ -195,7 +195,7 @@ export class MemberFleet implements Fleet {
 
   statusFields(map: string): Partial<Status> {
     const members = this.membership.summariseMembers(this.#default.driver.map.hasKinds)
-    const formation = this.#fleetBootstrapProgress()
+    const formation = this.#fleetFormationProgress()
     const roster = this.membership.roster?.summary()
     const leaves = this.hasMaps() && { leaves: this.#leafNodesStatus(map) }
     return { members, ...(formation && { formation }), ...(roster && { roster }), ...leaves }
@@ -220,7 +220,7 @@ export class MemberFleet implements Fleet {
     }
   }
 
-  #fleetBootstrapProgress(): Formation | undefined {
+  #fleetFormationProgress(): Formation | undefined {
     const { bootstrapExpect } = this.#config
     if (bootstrapExpect === undefined || this.#default.completeness().state !== 'syncing')
       return undefined

@@ -9,7 +9,7 @@ import type { MemberEntry } from '../../core/members/member-list.ts'
 import type { Now } from '../../core/now.ts'
 import type { Member, MemberSummary } from '../../api/membership.ts'
 import type { BookEntry } from '../../net/address/address-book.ts'
-import { endpointOf, hostOf, isLoopback } from '../../net/address/addresses.ts'
+import { addressWithoutPeerId, hostOf, isLoopback } from '../../net/address/addresses.ts'
 import type { Failure } from '../../net/dial/dial-failures.ts'
 import type { PeerNameAndRelease } from '../../net/fleet-transport.ts'
 import type { Neighbour, PeerId } from '../../net/transport.ts'
@@ -67,8 +67,10 @@ export function buildMemberList(sources: MemberSources): Member[] {
     ),
     ...neverConnectedMembers(sources, new Set([...shown, ...departedPeers(sources)])),
   ]
-  return markReplacedMembers(members, entries).sort(
-    (a, b) => +isMissing(b) - +isMissing(a) || displayName(a).localeCompare(displayName(b)),
+  return markMembersReplacedByNamesake(members, entries).sort(
+    (a, b) =>
+      +isMemberUnreachable(b) - +isMemberUnreachable(a) ||
+      displayName(a).localeCompare(displayName(b)),
   )
 }
 
@@ -94,7 +96,7 @@ export function nameAndReleaseOf(
   return { ...(name === '' ? {} : { name }), ...(release === undefined ? {} : { release }) }
 }
 
-export function isMissing({ state }: Member): boolean {
+export function isMemberUnreachable({ state }: Member): boolean {
   return state === 'away' || state === 'refused' || state === 'unreached'
 }
 
@@ -107,7 +109,7 @@ export function summariseMembers(
   hasNonStringTypes: boolean,
   silent: readonly Member[] = [],
 ): MemberSummary {
-  const missing = members.filter(isMissing)
+  const missing = members.filter(isMemberUnreachable)
   const known = members.filter(({ state }) => state !== 'replaced')
   const tooOld = hasNonStringTypes ? known.filter(predatesVersionReporting).slice(0, NAMED_MAX) : []
   return {
@@ -220,7 +222,7 @@ function neverConnectedMembers(
   return failures
     .filter(({ peer = '' }) => !members.has(peer))
     .flatMap(({ address, ...failure }) => (address === undefined ? [] : [{ address, ...failure }]))
-    .filter(({ address }) => !met.has(endpointOf(address)) && !hosts.has(hostOf(address)))
+    .filter(({ address }) => !met.has(addressWithoutPeerId(address)) && !hosts.has(hostOf(address)))
     .map(({ address, reason, kind, isStalled }) => {
       const cause = kind === 'pruned' ? 'unreachable' : kind
       const state = cause === 'unreachable' ? 'unreached' : 'refused'
@@ -232,7 +234,7 @@ function neverConnectedMembers(
  * Marks as replaced each missing daemon whose name a later one has: its disk or its pod was replaced. If a third daemon has had that name in its
  * lifetime or since, as those of one machine do by default, the successor must have its address, too.
  */
-function markReplacedMembers(
+function markMembersReplacedByNamesake(
   members: readonly Member[],
   entries: ReadonlyMap<PeerId, MemberEntry>,
 ): Member[] {
@@ -241,14 +243,15 @@ function markReplacedMembers(
   )
   return members.map((member) => {
     const { name, lastSeen, cause: _cause, reason: _reason, stalled: _stalled, ...rest } = member
-    if (!isMissing(member) || name === undefined || lastSeen === undefined) return member
+    if (!isMemberUnreachable(member) || name === undefined || lastSeen === undefined) return member
     const namesakes = present.filter((other) => other.name === name)
     if (namesakes.length === 0) return member
     const isShared = namesakes.length > 1 || sharesNameWithOfflinePeer(member, entries)
     const successor = namesakes.find(
       ({ peer = '', addresses }) =>
         (entries.get(peer)?.firstSeen ?? 0) > lastSeen &&
-        (!isShared || addresses.some((one) => member.addresses.includes(endpointOf(one)))),
+        (!isShared ||
+          addresses.some((one) => member.addresses.includes(addressWithoutPeerId(one)))),
     )
     if (successor?.peer === undefined) return member
     return { ...rest, name, lastSeen, state: 'replaced', replacedBy: successor.peer }

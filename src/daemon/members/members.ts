@@ -132,11 +132,11 @@ export class Members implements MemberView {
   /** Whether other members are expected, and no path leads to any of them. */
   isPartitioned(): boolean {
     const others = [...this.list.entries()].filter((entry) => entry !== this.list.self)
-    return this.mayOthersHaveData() && !others.some(({ isReachable }) => isReachable)
+    return this.mightOtherMembersHaveData() && !others.some(({ isReachable }) => isReachable)
   }
 
   /** Whether some other member may have data. Only an operator or the member itself ends that, never silence. */
-  mayOthersHaveData(): boolean {
+  mightOtherMembersHaveData(): boolean {
     const isOther = (entry: MemberEntry): boolean =>
       entry !== this.list.self && !hasDeparted(entry) && this.#mayPeerConnect(entry.record.peer)
     return [...this.list.entries()].some(isOther) || this.longAbsentMembers().length > 0
@@ -149,7 +149,7 @@ export class Members implements MemberView {
       ({ peer, state }) => peer !== undefined && state !== 'self' && state !== 'replaced',
     )
     const hasBootstrap = (this.#host?.bootstrap.length ?? 0) > 0
-    return isListed || this.mayOthersHaveData() || (hasBootstrap && !this.isLastMember())
+    return isListed || this.mightOtherMembersHaveData() || (hasBootstrap && !this.isLastMember())
   }
 
   /** Members that are not listed, although nobody has said that they are gone. */
@@ -171,7 +171,7 @@ export class Members implements MemberView {
   }
 
   get #hasOtherMembers(): boolean {
-    return this.list.hasOthers || this.mayOthersHaveData()
+    return this.list.hasOthers || this.mightOtherMembersHaveData()
   }
 
   /**
@@ -196,7 +196,7 @@ export class Members implements MemberView {
     this.list.reportLegacy(legacy.running)
     this.#recordPeerDetails(host, linked)
     this.#announceRemovedMembers(host)
-    this.#tellEngineIfLastMember(host)
+    this.#reportWhetherSoleRemainingMember(host)
     this.#purgeAddresses(transport, linked)
     // After the purge: a member that was forgotten only here makes no survivor when its record expires.
     this.#hadOthers = this.#hasOtherMembers
@@ -269,7 +269,7 @@ export class Members implements MemberView {
     }
   }
 
-  #tellEngineIfLastMember(host: MembersHost): void {
+  #reportWhetherSoleRemainingMember(host: MembersHost): void {
     this.#isSurvivor = !this.#hasOtherMembers && (this.#isSurvivor || this.#hadOthers)
     const isLast = this.isLastMember()
     // Repeated, because a store that is opened again brings a new engine.

@@ -64,7 +64,7 @@ export class Metrics {
 
   #render(status: Status, leaves: readonly Leaf[]): Promise<string> {
     for (const set of this.#setters) set(status, leaves)
-    this.#updateAutoNamedCounters(status)
+    this.#updateCountersWithoutDescription(status)
     return this.#registry.metrics()
   }
 
@@ -143,9 +143,9 @@ export class Metrics {
     return (status, leaves) => (values = read(status, leaves))
   }
 
-  #updateAutoNamedCounters(status: Status): void {
+  #updateCountersWithoutDescription(status: Status): void {
     for (const counter of this.#undescribed.values()) counter.reset()
-    const counts = statusCounterNames(status).filter((source) => !this.#described.has(source))
+    const counts = listCounterSources(status).filter((source) => !this.#described.has(source))
     for (const source of counts) {
       if (source === 'counters.watchers') continue
       let counter = this.#undescribed.get(source)
@@ -165,7 +165,7 @@ function readCounter(status: Status, source: CounterSource): number {
   return (counts as Record<string, number>)[name.join('.')] ?? 0
 }
 
-export function statusCounterNames(
+export function listCounterSources(
   status: Pick<Status, 'counters' | 'transport'>,
 ): CounterSource[] {
   return [

@@ -16,7 +16,7 @@ import { COMMANDS } from '../../redis/commands/table.ts'
 import { makeSkipReason, TOO_LARGE } from './keys.ts'
 import type { Entry, RedisKey, SkipReason } from './keys.ts'
 import { MemoryMap } from './memory-map.ts'
-import { makeCall, keyPositions } from './steps.ts'
+import { buildCommandCall, keyPositions } from './steps.ts'
 import type { CommandCall, Condition, ReplayStep } from './steps.ts'
 
 interface TrackedKey {
@@ -60,11 +60,12 @@ export class CommandReplay {
     this.#selected = database
     const key = bytesOfLatin1(name)
     if (value.type === 'skipped') return this.#markKeySkipped(this.#getOrTrackKey(key), value)
-    if (value.type === 'string') this.#applyWriteCommand(makeCall('set', key, value.bytes))
+    if (value.type === 'string') this.#applyWriteCommand(buildCommandCall('set', key, value.bytes))
     else {
       const words: Uint8Array[] = []
       const { add, name: nameField } = COLLECTIONS[value.type]
-      const flush = (): void => this.#applyWriteCommand(makeCall(add, key, ...words.splice(0)))
+      const flush = (): void =>
+        this.#applyWriteCommand(buildCommandCall(add, key, ...words.splice(0)))
       for (const entry of value.entries) {
         const both = [...(nameField ? [entry.name] : []), ...(entry.value ? [entry.value] : [])]
         words.push(...(add === 'zadd' ? both.reverse() : both))
@@ -74,7 +75,7 @@ export class CommandReplay {
     }
     if (expiresAt === undefined) return
     this.#applyWriteCommand(
-      makeCall('pexpireat', key, String(Math.min(expiresAt, Number.MAX_SAFE_INTEGER))),
+      buildCommandCall('pexpireat', key, String(Math.min(expiresAt, Number.MAX_SAFE_INTEGER))),
     )
   }
 
@@ -179,7 +180,7 @@ export class CommandReplay {
   }
 
   #deleteKey(tracked: TrackedKey): void {
-    if (this.#map.has(tracked.alias)) this.#executeWrite(makeCall('del', tracked.alias))
+    if (this.#map.has(tracked.alias)) this.#executeWrite(buildCommandCall('del', tracked.alias))
     tracked.skipped = undefined
     tracked.expiresAt = undefined
   }
@@ -195,7 +196,7 @@ export class CommandReplay {
     const trackedKeys = this.#trackedKeysOf(condition)
     const unknown = firstSkipReason(trackedKeys)
     if (unknown === undefined) {
-      const { words } = this.#substitutePlaceholdersForNames(condition, trackedKeys)
+      const { words } = this.#aliasKeysAndOversizedFields(condition, trackedKeys)
       return condition.holds(this.#map.read(COMMANDS[condition.name] as ReadCommand, words))
     }
     for (const tracked of calls.flatMap((call) => this.#trackedKeysOf(call)))
@@ -217,7 +218,7 @@ export class CommandReplay {
       unknown ??
       skipReasonForLongMember(call) ??
       this.#executeWrite(
-        this.#rewriteIncrementAsZadd(this.#substitutePlaceholdersForNames(call, trackedKeys)),
+        this.#rewriteIncrementAsZadd(this.#aliasKeysAndOversizedFields(call, trackedKeys)),
       )
     for (const tracked of targets) {
       tracked.line = this.#line
@@ -227,7 +228,7 @@ export class CommandReplay {
         continue
       // The collection is gone.
       if (hasOption(call, /^KEEPTTL$/i))
-        this.#executeWrite(makeCall('pexpireat', tracked.alias, String(tracked.expiresAt)))
+        this.#executeWrite(buildCommandCall('pexpireat', tracked.alias, String(tracked.expiresAt)))
       tracked.expiresAt = undefined
     }
     if (call.name !== 'del' && call.name !== 'unlink') return
@@ -249,7 +250,7 @@ export class CommandReplay {
     const [key, member] = [words[1]!, words.at(-1)!]
     const sum = this.#map.score(latin1Of(key), latin1Of(member)) + by
     if (Number.isNaN(sum)) return call
-    return makeCall(
+    return buildCommandCall(
       'zadd',
       key,
       ...options.filter((word) => word !== 'INCR'),
@@ -261,8 +262,8 @@ export class CommandReplay {
   /** Runs the command on a string that has the TTL of the collection. */
   #changeTtl({ name, words }: CommandCall, tracked: TrackedKey): void {
     const ttl = tracked.expiresAt === undefined ? [] : ['PXAT', String(tracked.expiresAt)]
-    this.#executeWrite(makeCall('set', STAND_IN, '', ...ttl))
-    this.#executeWrite(makeCall(name, STAND_IN, ...words.slice(2)))
+    this.#executeWrite(buildCommandCall('set', STAND_IN, '', ...ttl))
+    this.#executeWrite(buildCommandCall(name, STAND_IN, ...words.slice(2)))
     const result = this.#map.get(STAND_IN)
     if (result === undefined) this.#deleteKey(tracked)
     else tracked.expiresAt = result.expiresAt
@@ -283,7 +284,7 @@ export class CommandReplay {
     to.line = this.#line
     to.skipped =
       from.skipped ??
-      this.#executeWrite(makeCall(keepsSource ? 'copy' : 'rename', from.alias, to.alias))
+      this.#executeWrite(buildCommandCall(keepsSource ? 'copy' : 'rename', from.alias, to.alias))
     to.expiresAt = from.expiresAt
     if (!keepsSource) this.#deleteKey(from)
   }
@@ -302,10 +303,7 @@ export class CommandReplay {
     }
   }
 
-  #substitutePlaceholdersForNames(
-    call: CommandCall,
-    trackedKeys: readonly TrackedKey[],
-  ): CommandCall {
+  #aliasKeysAndOversizedFields(call: CommandCall, trackedKeys: readonly TrackedKey[]): CommandCall {
     const words = call.words.map((word, at) =>
       word.length > NAME_BYTES_MAX && isFieldOrMemberArg(call.name, at)
         ? this.#placeholderForOversizedField(word)

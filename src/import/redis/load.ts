@@ -49,7 +49,7 @@ export async function loadCommands(
 ): Promise<FileKeys> {
   const replay = new CommandReplay()
   reportTruncatedFileEnd(
-    await readCommands(withMemoryCheck(chunks), form, createCommandReplayer(replay, skipReport)),
+    await readCommands(withMemoryCheck(chunks), form, createReplayStepHandler(replay, skipReport)),
     skipReport,
   )
   const converter = new Converter(skipReport, options)
@@ -85,7 +85,7 @@ export async function loadFiles(
     if (named.size > 0) await restoreSnapshot(snapshot, named, replay)
   }
   reportTruncatedFileEnd(
-    await readAofFiles(logs, createCommandReplayer(replay, skipReport)),
+    await readAofFiles(logs, createReplayStepHandler(replay, skipReport)),
     skipReport,
   )
 
@@ -138,12 +138,12 @@ async function restoreSnapshot(
   for (const key of readSnapshotKeys(file)) {
     if (named.has(key.name)) replay.restore(key)
     if (++position % KEYS_PER_TURN !== 0) continue
-    checkMemory()
+    throwIfHeapNearlyFull()
     await setImmediate()
   }
 }
 
-function createCommandReplayer(
+function createReplayStepHandler(
   replay: CommandReplay,
   skipReport: SkipReport,
 ): (step: ReplayStep, line: number) => void {
@@ -194,12 +194,12 @@ async function withErrorLocation<T>(
 
 async function* withMemoryCheck(chunks: Chunks): Chunks {
   for await (const chunk of chunks) {
-    checkMemory()
+    throwIfHeapNearlyFull()
     yield chunk
   }
 }
 
-function checkMemory(): void {
+function throwIfHeapNearlyFull(): void {
   // Keys end in the old generation. Garbage in the young one does not count.
   const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
   const used = getHeapStatistics().used_heap_size - (young?.space_used_size ?? 0)

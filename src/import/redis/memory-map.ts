@@ -19,7 +19,7 @@ import { Arguments } from '../../redis/commands/arguments.ts'
 import type { ReadCommand, WriteCommand } from '../../redis/commands/command.ts'
 import { committedView } from '../../redis/db/read-view.ts'
 import type { Reply } from '../../redis/resp/reply.ts'
-import { readStringValueBytes, expiryAt } from '../../redis/db/values.ts'
+import { readStringValueBytes, expiryTimeOf } from '../../redis/db/values.ts'
 import { readCollectionEntries } from '../../redis/db/results.ts'
 import type { Entry, RedisKey } from './keys.ts'
 
@@ -79,7 +79,7 @@ export class MemoryMap {
   get(key: string): Pick<RedisKey, 'value' | 'expiresAt'> | undefined {
     const type = visibleKeyType(this.#view, key, 0)
     if (type === undefined) return undefined
-    const expiresAt = expiryAt(this.#view, key) || undefined
+    const expiresAt = expiryTimeOf(this.#view, key) || undefined
     if (type === 'string' || type === 'counter') {
       return { expiresAt, value: { type: 'string', bytes: readStringValueBytes(this.#view, key)! } }
     }

@@ -56,7 +56,7 @@ class Cursor {
   }
 
   /** A signed little-endian integer. */
-  readInteger(width: number): Buffer {
+  readIntegerAsDecimalText(width: number): Buffer {
     const bytes = this.readBytes(width)
     return numberToBuffer(width === 8 ? bytes.readBigInt64LE() : bytes.readIntLE(0, width))
   }
@@ -95,7 +95,7 @@ function readListpackElement(cursor: Cursor, first: number): Buffer {
   if (first === 0xf0) return cursor.readBytes(cursor.readBytes(4).readUInt32LE())
   const width = LISTPACK_WIDTHS[first]
   cursor.requireWellFormed(width !== undefined)
-  return cursor.readInteger(width!)
+  return cursor.readIntegerAsDecimalText(width!)
 }
 
 /**
@@ -137,7 +137,7 @@ function readZiplistElement(cursor: Cursor, first: number): Buffer {
   if (first >= 0xf1 && first <= 0xfd) return numberToBuffer(first - 0xf1)
   const width = ZIPLIST_WIDTHS[first]
   cursor.requireWellFormed(width !== undefined)
-  return cursor.readInteger(width!)
+  return cursor.readIntegerAsDecimalText(width!)
 }
 
 export function decodeIntset(bytes: Buffer): Buffer[] {
@@ -145,5 +145,5 @@ export function decodeIntset(bytes: Buffer): Buffer[] {
   const header = cursor.readBytes(8)
   const [width, length] = [header.readUInt32LE(0), header.readUInt32LE(4)]
   cursor.requireWellFormed([2, 4, 8].includes(width) && 8 + width * length === bytes.length)
-  return Array.from({ length }, () => cursor.readInteger(width))
+  return Array.from({ length }, () => cursor.readIntegerAsDecimalText(width))
 }

@@ -82,8 +82,8 @@ export class RdbParser {
     if (opcode === OPCODE.aux) {
       const [name, value] = [reader.readString(), reader.readString()].map(String)
       if (name === 'aof-preamble' || name === 'aof-base') this.isPreamble = value === '1'
-    } else if (opcode === OPCODE.resizeDatabase) skipLengths(reader, 2)
-    else if (opcode === OPCODE.slotInfo) skipLengths(reader, 3)
+    } else if (opcode === OPCODE.resizeDatabase) skipLengthFields(reader, 2)
+    else if (opcode === OPCODE.slotInfo) skipLengthFields(reader, 3)
     else if (opcode === OPCODE.idleTime) reader.readLength()
     else if (opcode === OPCODE.frequency) reader.readByte()
     else if (opcode === OPCODE.moduleAux) skipModuleValue(reader)
@@ -179,7 +179,7 @@ const REDIS_TYPES: Types = {
 
 const VALKEY_TYPES: Types = {
   22: createUnsupportedTypeReader(FIELD_TTL, (reader) =>
-    skipPairs(reader, () => {
+    skipStringKeyedEntries(reader, () => {
       reader.skipString()
       reader.skip(8)
     }),
@@ -267,15 +267,15 @@ function skipLengthPrefixedList(reader: RdbReader, skipOne: () => void): void {
   for (let left = reader.readCount(); left > 0; left--) skipOne()
 }
 
-function skipLengths(reader: RdbReader, count: number): void {
+function skipLengthFields(reader: RdbReader, count: number): void {
   for (let left = count; left > 0; left--) reader.readLength()
 }
 
 /** A count, then for each element a string and something else. */
-function skipPairs(reader: RdbReader, skipRest: () => void): void {
+function skipStringKeyedEntries(reader: RdbReader, skipValue: () => void): void {
   skipLengthPrefixedList(reader, () => {
     reader.skipString()
-    skipRest()
+    skipValue()
   })
 }
 
@@ -285,16 +285,16 @@ const TIME_BYTES = 8
 function skipStream(reader: RdbReader, version: number): void {
   const skipIds = (): void => skipLengthPrefixedList(reader, () => reader.skip(STREAM_ID_BYTES))
   // Nodes; the length and the last id; then the first id, the last deleted id, and the number of entries ever added.
-  skipPairs(reader, () => reader.skipString())
-  skipLengths(reader, version >= 2 ? 8 : 3)
+  skipStringKeyedEntries(reader, () => reader.skipString())
+  skipLengthFields(reader, version >= 2 ? 8 : 3)
   // Consumer groups: the position, pending entries, consumers, and entries that were given back.
-  skipPairs(reader, () => {
-    skipLengths(reader, version >= 2 ? 3 : 2)
+  skipStringKeyedEntries(reader, () => {
+    skipLengthFields(reader, version >= 2 ? 3 : 2)
     skipLengthPrefixedList(reader, () => {
       reader.skip(STREAM_ID_BYTES + TIME_BYTES)
       reader.readLength()
     })
-    skipPairs(reader, () => {
+    skipStringKeyedEntries(reader, () => {
       reader.skip(version >= 3 ? 2 * TIME_BYTES : TIME_BYTES)
       skipIds()
     })
@@ -302,9 +302,11 @@ function skipStream(reader: RdbReader, version: number): void {
   })
   if (version < 4) return
   // Idempotent producers: two settings, the messages of each producer, two counters.
-  skipLengths(reader, 2)
-  skipPairs(reader, () => skipPairs(reader, () => skipLengths(reader, 2)))
-  skipLengths(reader, 2)
+  skipLengthFields(reader, 2)
+  skipStringKeyedEntries(reader, () =>
+    skipStringKeyedEntries(reader, () => skipLengthFields(reader, 2)),
+  )
+  skipLengthFields(reader, 2)
 }
 
 /** An optional insert position, then for each element its index, a tag, and a number (tags 1 and 2) or a string. */

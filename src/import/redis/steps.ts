@@ -40,7 +40,7 @@ export type ReplayStep =
 
 const NOTHING: ReplayStep = { is: 'nothing' }
 
-export function makeCall(name: string, ...words: (Uint8Array | string)[]): CommandCall {
+export function buildCommandCall(name: string, ...words: (Uint8Array | string)[]): CommandCall {
   const bytes = (word: Uint8Array | string) =>
     typeof word === 'string' ? bytesOfLatin1(word) : word
   return { name, words: [name, ...words].map(bytes) }
@@ -142,8 +142,9 @@ function withAbsoluteTtl(original: CommandCall, now: number): CommandCall {
   if (Object.hasOwn(MS_PER_UNIT, name)) {
     const at = moment(2, name)
     if (at === undefined) return original
-    if (name.endsWith('expire')) return makeCall('pexpireat', words[1]!, at, ...words.slice(3))
-    return makeCall('set', words[1]!, words[3]!, 'PXAT', at)
+    if (name.endsWith('expire'))
+      return buildCommandCall('pexpireat', words[1]!, at, ...words.slice(3))
+    return buildCommandCall('set', words[1]!, words[3]!, 'PXAT', at)
   }
   if (name !== 'set' && name !== 'getex') return original
   const changed = [...words]
@@ -177,7 +178,7 @@ function makeConditionalWrite(
   return {
     is: 'write',
     calls: [write],
-    condition: { ...makeCall('get', key), holds },
+    condition: { ...buildCommandCall('get', key), holds },
   } satisfies ReplayStep
 }
 
@@ -198,7 +199,7 @@ function parseMsetexCommand(args: Arguments, now: number): ReplayStep {
   const ttl = args.all.filter((_, at) => at >= end && at !== conditionAt)
   const keys = args.all.filter((_, at) => at >= 2 && at < end && at % 2 === 0)
   const calls = keys.map((key, index) =>
-    withAbsoluteTtl(makeCall('set', key, args.bytes(3 + 2 * index), ...ttl), now),
+    withAbsoluteTtl(buildCommandCall('set', key, args.bytes(3 + 2 * index), ...ttl), now),
   )
   if (conditionAt === -1) return { is: 'write', calls }
   const needed = args.upperCase(conditionAt) === 'NX' ? 0 : count
@@ -249,7 +250,7 @@ function parseCopyCommand(args: Arguments): ReplayStep {
 }
 
 /** The keys that follow STORE. */
-function skipDestinationKeys(args: Arguments): ReplayStep {
+function makeStepSkippingStoreDestination(args: Arguments): ReplayStep {
   const isTarget = (at: number) => at > 2 && /^STORE(?:DIST)?$/.test(args.upperCase(at - 1))
   return makeSkipKeysStep(
     skipReasonForCommand(args),
@@ -275,8 +276,12 @@ interface Rule {
   step: (args: Arguments, now: number) => ReplayStep
 }
 
-function defineRules(names: string, wordsMin: number, step: Rule['step']): [string, Rule][] {
-  return names.split(/\s+/).map((name) => [name, { wordsMin, step }])
+function defineReplayRules(
+  spaceSeparatedCommands: string,
+  wordsMin: number,
+  step: Rule['step'],
+): [string, Rule][] {
+  return spaceSeparatedCommands.split(/\s+/).map((name) => [name, { wordsMin, step }])
 }
 
 /** The key at `keyPosition` is left out. Without `reason`, it is counted by the command's name. */
@@ -285,7 +290,7 @@ function defineUnsupportedCommands(
   reason?: SkipReason,
   keyPosition = 1,
 ): [string, Rule][] {
-  return defineRules(names, keyPosition + 1, (args) =>
+  return defineReplayRules(names, keyPosition + 1, (args) =>
     makeSkipKeysStep(reason ?? skipReasonForCommand(args), [args.bytes(keyPosition)]),
   )
 }
@@ -297,34 +302,37 @@ const SCRIPT_COMMANDS = ['eval', 'evalsha', 'fcall', 'function', 'script']
  * a server on the file.
  */
 const RULES = new Map<string, Rule>([
-  ...defineRules('select', 2, (args) => ({ is: 'select', database: parseDatabaseIndex(args, 1) })),
-  ...defineRules('swapdb', 3, (args) => ({
+  ...defineReplayRules('select', 2, (args) => ({
+    is: 'select',
+    database: parseDatabaseIndex(args, 1),
+  })),
+  ...defineReplayRules('swapdb', 3, (args) => ({
     is: 'swapdb',
     databases: [parseDatabaseIndex(args, 1), parseDatabaseIndex(args, 2)],
   })),
-  ...defineRules('flushdb', 1, () => ({ is: 'flushdb' })),
-  ...defineRules('flushall', 1, () => ({ is: 'flushall' })),
-  ...defineRules('rename', 3, (args) => parseRenameCommand(args, true)),
-  ...defineRules('renamenx', 3, (args) => parseRenameCommand(args, false)),
-  ...defineRules('copy', 3, parseCopyCommand),
-  ...defineRules('move', 3, (args) => ({
+  ...defineReplayRules('flushdb', 1, () => ({ is: 'flushdb' })),
+  ...defineReplayRules('flushall', 1, () => ({ is: 'flushall' })),
+  ...defineReplayRules('rename', 3, (args) => parseRenameCommand(args, true)),
+  ...defineReplayRules('renamenx', 3, (args) => parseRenameCommand(args, false)),
+  ...defineReplayRules('copy', 3, parseCopyCommand),
+  ...defineReplayRules('move', 3, (args) => ({
     ...parseRenameCommand(args, false),
     keys: [args.bytes(1), args.bytes(1)],
     database: parseDatabaseIndex(args, 2),
   })),
 
-  ...defineRules('set', 3, parseSetCommand),
-  ...defineRules('msetex', 4, parseMsetexCommand),
-  ...defineRules('hsetex', 6, parseHsetexCommand),
-  ...defineRules('hgetdel', 5, (args) => ({
+  ...defineReplayRules('set', 3, parseSetCommand),
+  ...defineReplayRules('msetex', 4, parseMsetexCommand),
+  ...defineReplayRules('hsetex', 6, parseHsetexCommand),
+  ...defineReplayRules('hgetdel', 5, (args) => ({
     is: 'write',
     calls: [{ name: 'hdel', words: args.all.toSpliced(2, 2) }],
   })),
-  ...defineRules('delifeq', 3, (args) =>
-    makeConditionalWrite(args, 'IFEQ', args.all[2], makeCall('del', args.bytes(1))),
+  ...defineReplayRules('delifeq', 3, (args) =>
+    makeConditionalWrite(args, 'IFEQ', args.all[2], buildCommandCall('del', args.bytes(1))),
   ),
-  ...defineRules('delex', 2, (args) => {
-    const del = makeCall('del', args.bytes(1))
+  ...defineReplayRules('delex', 2, (args) => {
+    const del = buildCommandCall('del', args.bytes(1))
     if (args.length === 2) return { is: 'write', calls: [del] }
     return makeConditionalWrite(args, args.upperCase(2), args.all[3], del)
   }),
@@ -337,25 +345,25 @@ const RULES = new Map<string, Rule>([
   ...defineUnsupportedCommands(
     'lset linsert geoadd geosearchstore zunionstore zinterstore zdiffstore',
   ),
-  ...defineRules('lmove blmove rpoplpush brpoplpush', 3, (args) =>
+  ...defineReplayRules('lmove blmove rpoplpush brpoplpush', 3, (args) =>
     makeSkipKeysStep(skipReasonForCommand(args), args.all.slice(1, 3)),
   ),
   // Redis logs these as plain pops.
-  ...defineRules('blpop brpop bzpopmin bzpopmax', 3, (args) =>
+  ...defineReplayRules('blpop brpop bzpopmin bzpopmax', 3, (args) =>
     makeSkipKeysStep(skipReasonForCommand(args), args.all.slice(1, -1)),
   ),
-  ...defineRules('lmpop zmpop', 4, createNumkeysParser(1)),
-  ...defineRules('blmpop bzmpop', 5, createNumkeysParser(2)),
-  ...defineRules('sort georadius georadiusbymember', 2, skipDestinationKeys),
+  ...defineReplayRules('lmpop zmpop', 4, createNumkeysParser(1)),
+  ...defineReplayRules('blmpop bzmpop', 5, createNumkeysParser(2)),
+  ...defineReplayRules('sort georadius georadiusbymember', 2, makeStepSkippingStoreDestination),
   ...defineUnsupportedCommands('xadd', STREAM),
   ...defineUnsupportedCommands('xgroup', STREAM, 2),
   ...defineUnsupportedCommands('pfadd pfmerge pfcount', HYPERLOGLOG),
   ...defineUnsupportedCommands('arset armset arinsert arring', ARRAY),
   ...defineUnsupportedCommands('vadd', MODULE_VALUE),
-  ...defineRules(SCRIPT_COMMANDS.join(' '), 2, parseScriptCommand),
+  ...defineReplayRules(SCRIPT_COMMANDS.join(' '), 2, parseScriptCommand),
 
   // These change only keys that are left out already.
-  ...defineRules(
+  ...defineReplayRules(
     `xack xackdel xautoclaim xcfgset xclaim xdel xdelex xidmprecord xnack xreadgroup xsetid xtrim
      ardel ardelrange arseek vrem vsetattr pfdebug hpersist`,
     2,

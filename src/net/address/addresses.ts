@@ -71,7 +71,7 @@ export function badAddressError(
 }
 
 /** An address without its peer id. An address of another form is returned unchanged. */
-export function endpointOf(address: string): string {
+export function addressWithoutPeerId(address: string): string {
   try {
     return String(parseAddress(address).endpoint)
   } catch {

@@ -11,7 +11,7 @@
 import type { Connection, Stream } from '@libp2p/interface'
 import { duplicateIdentityRejection } from '../../core/peers/handshake.ts'
 import { encodeLinkMessage } from '../../core/wire/link.ts'
-import { endpointOf } from '../address/addresses.ts'
+import { addressWithoutPeerId } from '../address/addresses.ts'
 import { ping } from '../failure-detection/keep-alive.ts'
 import type { Link, LinkEvents } from '../link/link.ts'
 import type { Log } from '../../log.ts'
@@ -96,7 +96,7 @@ export class DuplicateIdentity {
       if (isCopy) {
         const address = String(connection.remoteAddr)
         this.#host.log.warn({ peer, address }, 'two processes run with the identity of this peer')
-        if (this.#processes.hasNewerRemoteProcess(connection, linked[0]!)) {
+        if (this.#processes.isFromNewerProcessThan(connection, linked[0]!)) {
           return this.#rejectDuplicate(peer, connection, stream)
         }
         this.#host.send(peer, duplicateRejectionMessage(peer))
@@ -157,13 +157,13 @@ class PeerProcessTracker {
   }
 
   /** Whether the process behind `connection` was started later than the one behind `other`. */
-  hasNewerRemoteProcess(connection: Connection, other: Connection): boolean {
+  isFromNewerProcessThan(connection: Connection, other: Connection): boolean {
     return (this.#nonces.get(connection) ?? '') > (this.#nonces.get(other) ?? '')
   }
 }
 
 function handshakeKey(peer: PeerId, address: string): string {
-  return `${peer} ${endpointOf(address)}`
+  return `${peer} ${addressWithoutPeerId(address)}`
 }
 
 /** Whether the process at the other end of these connections still runs. */

@@ -1,5 +1,5 @@
 /** Handshakes with the identity of this process: with itself, or with another process that runs on a copy of its data. */
-import { endpointOf } from '../address/addresses.ts'
+import { addressWithoutPeerId } from '../address/addresses.ts'
 import type { HandshakeListener } from './admission.ts'
 import type { Log } from '../../log.ts'
 
@@ -20,12 +20,12 @@ export class SelfConnectionDetector {
   }
 
   isOwnAddress(address: string): boolean {
-    return this.#addresses.has(endpointOf(address))
+    return this.#addresses.has(addressWithoutPeerId(address))
   }
 
   onHandshake({ address, direction }: Parameters<HandshakeListener>[0], nonce: string): void {
     if (nonce === this.#host.nonce) {
-      if (direction === 'outbound') this.#addresses.add(endpointOf(address))
+      if (direction === 'outbound') this.#addresses.add(addressWithoutPeerId(address))
       return
     }
     const startedLater = nonce < this.#host.nonce

@@ -44,7 +44,7 @@ export interface Channel {
 /** The maps of this daemon. */
 export interface ChannelHost {
   /** The role with which this daemon wants a channel for the map on that link now, if it wants one. */
-  wantedRole(link: ChannelLink, map: string): MapRole | undefined
+  roleForChannelIfAllowed(link: ChannelLink, map: string): MapRole | undefined
   /** Bytes that a named map may hold. */
   mapBytesMax(map: string): number
   onChannelUp(channel: Channel): void
@@ -94,7 +94,7 @@ export class ChannelLink {
     const events = {
       up: () => undefined,
       message: (bytes: Uint8Array) => this.#receive(bytes),
-      progress: () => this.#reportProgress(),
+      progress: () => this.#notifyMapsOfTransferProgress(),
       gossipSkipped: () => this.#reportSkippedGossip(),
       down: (reason: string, isViolation: boolean) => this.#onDown(reason, isViolation),
     }
@@ -113,13 +113,14 @@ export class ChannelLink {
 
   closeUnwantedChannels(): void {
     for (const { map, role } of this.#byMap.values()) {
-      if (this.#host.wantedRole(this, map) !== role) this.close(map, 'its grant has changed')
+      if (this.#host.roleForChannelIfAllowed(this, map) !== role)
+        this.close(map, 'its grant has changed')
     }
   }
 
   /** Offers or accepts the channel of a map, if the host wants it now. May call `onChannelUp`. */
   openChannelIfWanted(map: string): void {
-    const role = this.#host.wantedRole(this, map)
+    const role = this.#host.roleForChannelIfAllowed(this, map)
     if (role === undefined || !this.isUp) return
     const channel = this.#byMap.get(map)
     if (this.isPeerLeaf) {
@@ -274,7 +275,7 @@ export class ChannelLink {
     this.#host.onChannelDown(channel, reason, silentMs)
   }
 
-  #reportProgress(): void {
+  #notifyMapsOfTransferProgress(): void {
     const { arriving, leaving } = this.#link.inFlight()
     for (const id of new Set([...arriving.map(peekChannelId), ...leaving])) {
       const channel = this.#byId.get(id ?? 0)

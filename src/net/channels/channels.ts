@@ -100,8 +100,8 @@ export class Channels implements ChannelHost {
     await Promise.all([...this.#maps.values()].map((transport) => transport.close()))
   }
 
-  wantedRole(link: ChannelLink, map: string): MapRole | undefined {
-    const own = this.#maps.get(map)?.localRoleIfPeerAllowed(link.peer)
+  roleForChannelIfAllowed(link: ChannelLink, map: string): MapRole | undefined {
+    const own = this.#maps.get(map)?.ownRoleUnlessPeerBlocked(link.peer)
     if (own === undefined || this.#links.get(link.peer) !== link) return undefined
     if (link.isPeerLeaf) return this.#roleOf(link.peer, map)
     // Between members, `default` has the link of `link/links.ts`.

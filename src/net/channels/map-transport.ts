@@ -1,7 +1,7 @@
 /** The transport of one map over channels: its links are the channels of that map. */
 import { randomBytes } from 'node:crypto'
 import type { MapRole } from '../../api/maps.ts'
-import { assertSendable, GOSSIP_BYTES_MAX, zeroCounters } from '../transport.ts'
+import { assertSendable, GOSSIP_BYTES_MAX, createTransportCounters } from '../transport.ts'
 import type {
   GossipVerdict,
   Lane,
@@ -47,7 +47,7 @@ export class MapTransport implements Transport {
   #wasStarted = false
   #isClosed = false
 
-  constructor(map: string, network: SharedNetwork, counters = zeroCounters()) {
+  constructor(map: string, network: SharedNetwork, counters = createTransportCounters()) {
     this.self = network.self
     this.#map = map
     this.#network = network
@@ -104,7 +104,7 @@ export class MapTransport implements Transport {
 
   async connect(address: string): Promise<PeerId> {
     const peer = await this.#network.connect(address)
-    this.#unblockChannelTo(peer)
+    this.#unblockPeerAndReopenChannel(peer)
     return peer
   }
 
@@ -137,7 +137,7 @@ export class MapTransport implements Transport {
   }
 
   /** The role of this daemon, if the map takes a channel to the peer now. */
-  localRoleIfPeerAllowed(peer: PeerId): MapRole | undefined {
+  ownRoleUnlessPeerBlocked(peer: PeerId): MapRole | undefined {
     return this.#blockedPeers.has(peer) ? undefined : this.#running?.role
   }
 
@@ -221,11 +221,11 @@ export class MapTransport implements Transport {
     const waitMs = Math.min(Math.max(durationMs, this.#network.reopenMs), TIMER_MS_MAX)
     this.#blockedPeers.set(
       peer,
-      setTimeout(() => this.#unblockChannelTo(peer), waitMs),
+      setTimeout(() => this.#unblockPeerAndReopenChannel(peer), waitMs),
     )
   }
 
-  #unblockChannelTo(peer: PeerId): void {
+  #unblockPeerAndReopenChannel(peer: PeerId): void {
     clearTimeout(this.#blockedPeers.get(peer))
     if (this.#blockedPeers.delete(peer)) this.#network.linkTo(peer)?.openChannelIfWanted(this.#map)
   }

@@ -6,7 +6,7 @@ import type { Connection, Stream } from '@libp2p/interface'
 import type { Log } from '../../log.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import type { LeavesOptions } from '../fleet-transport.ts'
-import { zeroCounters } from '../transport.ts'
+import { createTransportCounters } from '../transport.ts'
 import type { PeerId, TransportCounters } from '../transport.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
 import { ChannelLink } from './channel-link.ts'
@@ -121,7 +121,7 @@ export class MemberStreams {
       isPeerLeaf: false,
       tuning,
       // Each map counts its own messages.
-      counters: zeroCounters(),
+      counters: createTransportCounters(),
       report: (bytes) => reports?.receive(bytes),
       down: (reason, isViolation) => {
         channels.remove(link)

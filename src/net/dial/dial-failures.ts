@@ -80,7 +80,7 @@ export class DialFailures {
   }
 
   /** The link was pruned, or will be. Both daemons are healthy. */
-  recordPrunedAtLinkLimit(peer: PeerId): void {
+  recordSurplusLinkClosed(peer: PeerId): void {
     this.#record(peer, { peer, kind: 'pruned', reason: 'there are enough links' })
   }
 

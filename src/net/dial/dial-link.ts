@@ -2,7 +2,7 @@
 import type { Connection } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'
 import type { AddressBook } from '../address/address-book.ts'
-import { endpointOf, parseAddress } from '../address/addresses.ts'
+import { addressWithoutPeerId, parseAddress } from '../address/addresses.ts'
 import type { Links } from '../link/links.ts'
 import type { Node } from '../libp2p/node.ts'
 import { timeoutSignal } from '../deadlines.ts'
@@ -48,7 +48,7 @@ async function connect(
   const { signal, clear } = timeoutSignal(timeoutMs, closing)
   const dial = node.services.rawTransport.dial
   const { address, connection } = await dialAny(dial, addresses, signal).finally(clear)
-  book.markSeen(connection.remotePeer.toString(), [endpointOf(address)])
+  book.markSeen(connection.remotePeer.toString(), [addressWithoutPeerId(address)])
   return connection
 }
 

@@ -12,7 +12,7 @@
  * a hub with a new disk is, and the addresses of `fallback.ts` are tried, too.
  */
 import type { AddressBook } from '../address/address-book.ts'
-import { endpointOf, parseAddress } from '../address/addresses.ts'
+import { addressWithoutPeerId, parseAddress } from '../address/addresses.ts'
 import { classifyDialError, mismatchedPeerIdsOf } from './connect-errors.ts'
 import type { Log } from '../../log.ts'
 import { shuffled, selectPeersToDial } from '../discovery/neighbourhood.ts'
@@ -111,7 +111,7 @@ export class Dialler {
     this.#bootstrap = [...new Set(addresses)].map((address) => {
       const target = this.#byAddress.get(address) ?? {
         bootstrap: address,
-        peer: parseAddress(address).peer ?? lastPeerSeenAt(this.#deps.book, address),
+        peer: parseAddress(address).peer ?? latestPeerWithAddress(this.#deps.book, address),
         failures: 0,
         dueAt: 0,
         dialling: false,
@@ -384,7 +384,8 @@ export class Dialler {
     if (bootstrap === undefined) return this.#addressesOfPeer(peer)
     if (failures === 0) return [bootstrap]
     // The peer may have moved, and nothing else dials it while its bootstrap address is tried.
-    const isOther = (address: string): boolean => endpointOf(address) !== endpointOf(bootstrap)
+    const isOther = (address: string): boolean =>
+      addressWithoutPeerId(address) !== addressWithoutPeerId(bootstrap)
     return [bootstrap, ...this.#addressesOfPeer(peer).filter(isOther)]
   }
 
@@ -401,7 +402,7 @@ export class Dialler {
     if (roster?.hasRoster !== true) return
     for (const peer of mismatchedPeerIdsOf(error)) {
       if (peer !== self && !linked().has(peer))
-        this.#addDiscoveredPeer(peer, addresses.map(endpointOf))
+        this.#addDiscoveredPeer(peer, addresses.map(addressWithoutPeerId))
     }
   }
 
@@ -434,6 +435,6 @@ export class Dialler {
 const TICK_MS_MAX = 60_000
 
 /** The peer that was seen last at an address. Addresses are reused, so the book may have several. */
-function lastPeerSeenAt(book: AddressBook, address: string): PeerId | undefined {
+function latestPeerWithAddress(book: AddressBook, address: string): PeerId | undefined {
   return [...book.entries()].findLast(({ addresses }) => addresses.includes(address))?.peer
 }

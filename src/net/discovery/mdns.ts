@@ -14,7 +14,7 @@ import type { MulticastDNSComponents } from '@libp2p/mdns'
 import type { PeerInfo, Startable } from '@libp2p/interface'
 import type { Packet } from 'dns-packet'
 import { BOOK_ADDRESSES_PER_PEER_MAX } from '../address/address-book.ts'
-import { endpointOf, isLoopback, isDialable } from '../address/addresses.ts'
+import { addressWithoutPeerId, isLoopback, isDialable } from '../address/addresses.ts'
 import type { Log } from '../../log.ts'
 import { Multicast } from './multicast.ts'
 import type { Node } from '../libp2p/node.ts'
@@ -83,7 +83,7 @@ export function createMdnsDiscovery(
 
 /** The loopback address of another machine is useless here. A daemon with only that one runs on this machine. */
 function filterUsableAddresses(announced: readonly string[]): string[] {
-  const addresses = announced.filter(isDialable).map(endpointOf)
+  const addresses = announced.filter(isDialable).map(addressWithoutPeerId)
   const elsewhere = addresses.filter((address) => !isLoopback(address))
   return (elsewhere.length > 0 ? elsewhere : addresses).slice(0, BOOK_ADDRESSES_PER_PEER_MAX)
 }

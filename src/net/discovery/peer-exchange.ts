@@ -21,7 +21,7 @@ import * as z from 'zod'
 import { ADVERTISED_ADDRESSES_MAX } from '../address/address-book.ts'
 import type { AddressBook } from '../address/address-book.ts'
 import {
-  endpointOf,
+  addressWithoutPeerId,
   isLoopback,
   isPeerId,
   isSameMachine,
@@ -202,7 +202,7 @@ export class PeerExchange {
     }
     const news: PeerId[] = []
     for (const { peer, addresses } of message.peers) {
-      const usable = addresses.filter(isDialable).map(endpointOf)
+      const usable = addresses.filter(isDialable).map(addressWithoutPeerId)
       if (peer === this.#deps.self || usable.length === 0 || !isPeerId(peer)) continue
       if (this.#deps.allows(peer) && this.#deps.book.addReportedAddresses(peer, usable))
         news.push(peer)

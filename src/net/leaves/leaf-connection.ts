@@ -6,7 +6,7 @@ import type { MemberImpairment } from '../channels/messages.ts'
 import { setPauseAwareTimeout } from '../deadlines.ts'
 import { protocolViolationError } from '../link/frames.ts'
 import type { LeafRosterPort, RosterSession } from '../roster-port.ts'
-import { zeroCounters } from '../transport.ts'
+import { createTransportCounters } from '../transport.ts'
 import type { Neighbour, PeerId } from '../transport.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
 import type { LeafLink, LeafObserver, ReportSession } from './observer.ts'
@@ -15,7 +15,7 @@ import type { LeafLink, LeafObserver, ReportSession } from './observer.ts'
 const PING_MS = 3_000
 const REPORT_BYTES_MAX = 16 * 1024
 /** Each map counts its own messages, so nobody reads these. */
-const LINK_COUNTERS = zeroCounters()
+const LINK_COUNTERS = createTransportCounters()
 
 export interface LeafConnectionHost {
   channels: Channels

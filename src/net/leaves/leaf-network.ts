@@ -28,7 +28,7 @@ import { rawTransport } from '../libp2p/raw-transport.ts'
 import type { RawTransport } from '../libp2p/raw-transport.ts'
 import type { Grants, MapNetwork } from '../map-network.ts'
 import type { LeafRosterPort } from '../roster-port.ts'
-import { zeroCounters } from '../transport.ts'
+import { createTransportCounters } from '../transport.ts'
 import type { PeerId, Transport, TransportCounters } from '../transport.ts'
 import { TUNING_DEFAULTS } from '../tuning.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
@@ -103,7 +103,7 @@ class Libp2pLeafNetwork implements LeafNetwork {
   readonly #options: LeafNetworkOptions
   readonly #tuning: Libp2pTransportTuning
   readonly #channels: Channels
-  readonly #counters = zeroCounters()
+  readonly #counters = createTransportCounters()
   readonly #closing = new AbortController()
   /** The encrypted stream of each connection, by the object that its handshake made for the peer id. */
   readonly #streams = new WeakMap<object, MessageStream>()

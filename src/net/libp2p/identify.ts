@@ -7,7 +7,13 @@
  */
 import type { Identify } from '@libp2p/identify'
 import type { Connection, IdentifyResult, Libp2p } from '@libp2p/interface'
-import { endpointOf, hostOf, isLoopback, isSameMachine, isDialable } from '../address/addresses.ts'
+import {
+  addressWithoutPeerId,
+  hostOf,
+  isLoopback,
+  isSameMachine,
+  isDialable,
+} from '../address/addresses.ts'
 import { timeoutSignal } from '../deadlines.ts'
 
 type IdentifyingNode = Libp2p<{ identify: Identify }>
@@ -30,7 +36,7 @@ export function dialableAddressesOf({ listenAddrs, connection }: IdentifyResult)
 } {
   const from = String(connection.remoteAddr)
   const reported = listenAddrs
-    .map((address) => endpointOf(String(address)))
+    .map((address) => addressWithoutPeerId(String(address)))
     .filter((address) => isDialable(address) && (isSameMachine(from) || !isLoopback(address)))
   return { met: reported.filter((address) => hostOf(address) === hostOf(from)), reported }
 }

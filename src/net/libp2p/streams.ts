@@ -59,7 +59,7 @@ function waitForDrain(stream: Duplex, stallMs: number): Promise<void> {
  */
 export function read(
   stream: Duplex,
-  overheadBytes = 0,
+  overheadBytesPerChunk = 0,
 ): AsyncGenerator<Uint8Array | Uint8ArrayList, void> {
   const waiting: (Uint8Array | Uint8ArrayList)[] = []
   let waitingBytes = 0
@@ -69,7 +69,7 @@ export function read(
 
   const onMessage = (event: StreamMessageEvent): void => {
     waiting.push(event.data)
-    waitingBytes += event.data.byteLength + overheadBytes
+    waitingBytes += event.data.byteLength + overheadBytesPerChunk
     if (waitingBytes >= READ_HIGH_BYTES && stream.readStatus === 'readable') stream.pause()
     wake?.()
   }
@@ -92,7 +92,7 @@ export function read(
       for (;;) {
         const chunk = waiting.shift()
         if (chunk !== undefined) {
-          waitingBytes -= chunk.byteLength + overheadBytes
+          waitingBytes -= chunk.byteLength + overheadBytesPerChunk
           if (waitingBytes <= READ_LOW_BYTES && stream.readStatus === 'paused') stream.resume()
           yield chunk
         } else if (failure !== undefined) {

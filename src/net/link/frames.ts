@@ -137,7 +137,7 @@ export class FrameAssembler {
   }
 
   /** The first piece of each unfinished message. */
-  firstPendingFragments(): Uint8Array[] {
+  firstPieceOfEachMessage(): Uint8Array[] {
     return Object.values(this.#unfinished).flatMap(({ pieces }) => pieces.slice(0, 1))
   }
 

@@ -141,10 +141,10 @@ export class GossipWindow {
     )
     this.#waitingBytes = this.#waiting.reduce((sum, { bytes }) => sum + bytes, 0)
     this.#host.dropped(before.length - this.#waiting.length)
-    if (this.#behind === undefined) this.#startBackoff(now)
+    if (this.#behind === undefined) this.#pauseGossipToSlowPeer(now)
   }
 
-  #startBackoff(now: number): void {
+  #pauseGossipToSlowPeer(now: number): void {
     const isAgain = now - this.#resumedAt < RETRY_MS_MAX
     this.#retryMs = isAgain ? Math.min(2 * this.#retryMs, RETRY_MS_MAX) : WAIT_MS_MAX
     const timer = setInterval(() => this.#resumeIfCaughtUp(), CHECK_MS).unref()

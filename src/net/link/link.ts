@@ -326,7 +326,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.recordPeerActivity()
     this.#frameAt = this.#receivedAt
     const ack = this.#acks && decodeAck(frame)
-    if (this.#acks !== undefined) this.#trackAcks(frame, ack, this.#acks)
+    if (this.#acks !== undefined) this.#handleAcksForReceivedFrame(frame, ack, this.#acks)
     if (ack !== undefined) return
     const message = assembler.push(frame)
     if (this.#state !== 'up') return
@@ -336,7 +336,11 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#events.message(message.bytes)
   }
 
-  #trackAcks(frame: Uint8ArrayList, ack: Ack | undefined, { flow, detector, gossip }: Acks): void {
+  #handleAcksForReceivedFrame(
+    frame: Uint8ArrayList,
+    ack: Ack | undefined,
+    { flow, detector, gossip }: Acks,
+  ): void {
     if (flow.recordReceivedAndCheckAckDue(frame.byteLength) || (ack?.pingAfterMs ?? 0) > 0)
       this.#sendAck(flow, 0)
     if (ack === undefined) return
@@ -356,10 +360,14 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   /** Sends an acknowledgement, which is also a ping unless `pingAfterMs` is 0. Returns the position after it. */
-  #sendAck(flow: FlowControl, pingAfterMs: number, inflates = false): number {
+  #sendAck(flow: FlowControl, pingAfterMs: number, acceptsCompression = false): number {
     const stream = this.#outbound
     if (stream?.writeStatus !== 'writable') return flow.sentBytes
-    const { bytes, size } = encodeAck({ position: flow.takeAckPosition(), pingAfterMs, inflates })
+    const { bytes, size } = encodeAck({
+      position: flow.takeAckPosition(),
+      pingAfterMs,
+      inflates: acceptsCompression,
+    })
     flow.recordSent(size, performance.now())
     stream.send(bytes)
     if (stream.writeBufferLength > this.#limits.unreadBytesMax) this.end('the peer reads nothing')
@@ -375,7 +383,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   /** The first piece of each message that has arrived in part, and the flows of the messages that are not sent yet. */
   inFlight(): { arriving: Uint8Array[]; leaving: number[] } {
     return {
-      arriving: this.#assembler?.firstPendingFragments() ?? [],
+      arriving: this.#assembler?.firstPieceOfEachMessage() ?? [],
       leaving: this.#queue.queuedFlowIds(),
     }
   }

@@ -96,7 +96,7 @@ export class Links {
     this.#log = options.log
     this.#duplicates = new DuplicateIdentity({
       open: (peer) => this.#openConnectionsOf(peer),
-      take: (peer, connection) => this.#useConnection(peer, connection),
+      take: (peer, connection) => this.#ensureLinkOverConnection(peer, connection),
       streamOpened: (stream, connection) => this.onStreamOpened(stream, connection),
       send: (peer, bytes) => this.send(peer, 'control', bytes),
       leave: (peer, connections, reason) => this.#closeGracefully(peer, connections, reason),
@@ -190,7 +190,7 @@ export class Links {
     this.#duplicates.onConnectionOpened(connection)
   }
 
-  #useConnection(peer: PeerId, connection: Connection): void {
+  #ensureLinkOverConnection(peer: PeerId, connection: Connection): void {
     const state = this.#stateOf(peer)
     if (state.link === undefined) {
       if (this.#shouldInitiateLinkTo(peer)) this.#createLink(peer, state, connection).open()

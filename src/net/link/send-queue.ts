@@ -106,19 +106,28 @@ export class SendQueue {
         : (this.#lanes.control.nextMessage?.byteLength ?? Infinity) <= pieceBytes
     const hasRoom = (): boolean =>
       chunk.bytes.byteLength < Math.min(CHUNK_BYTES, pieceBytes) && chunk.payloadBytes < PIECE_BYTES
-    while (hasRoom() && maySendFrame()) this.#takeFrame(chunk, pieceBytes, compressor)
+    while (hasRoom() && maySendFrame()) this.#appendNextFrameTo(chunk, pieceBytes, compressor)
     return chunk.frameBytes === 0 ? undefined : chunk
   }
 
-  #takeFrame(chunk: FrameChunk, pieceBytes: number, compressor: Compressor | undefined): void {
+  #appendNextFrameTo(
+    chunk: FrameChunk,
+    payloadBytesMax: number,
+    compressor: Compressor | undefined,
+  ): void {
     const lane: Lane = this.#lanes.control.length > 0 ? 'control' : 'bulk'
     const flows = this.#lanes[lane]
     const message = flows.nextMessage
     if (message === undefined) return
     const { bytes, end, isDeflated } =
       lane === 'bulk' && compressor !== undefined
-        ? compressor.compressPiece(flows.nextMessageFlowId, message, flows.offset, pieceBytes)
-        : sliceUncompressedPiece(message, flows.offset, pieceBytes)
+        ? compressor.compressPiece(
+            flows.flowIdOfNextMessage,
+            message,
+            flows.offset,
+            payloadBytesMax,
+          )
+        : sliceUncompressedPiece(message, flows.offset, payloadBytesMax)
     const last = end === message.byteLength
     chunk.bytes.append(encodeFrame(lane, last, bytes, isDeflated))
     chunk.payloadBytes += end - flows.offset
@@ -147,7 +156,7 @@ class RoundRobinQueue {
     return this.#flows.values().next().value?.first
   }
 
-  get nextMessageFlowId(): number {
+  get flowIdOfNextMessage(): number {
     return this.#flows.keys().next().value ?? 0
   }
 

@@ -35,7 +35,7 @@ export function pruneSurplusLinks(
   for (const peer of pruned) {
     dialler.pause(peer, PRUNE_BACKOFF_MS)
     void exchangeSchedule.sendPeerListTo(peer, true).then(() => {
-      dialFailures.recordPrunedAtLinkLimit(peer)
+      dialFailures.recordSurplusLinkClosed(peer)
       links.disconnect(peer, 'there are enough links')
     })
   }

@@ -12,7 +12,7 @@ import type { Reply } from '../resp/reply.ts'
 import { keyExists } from '../db/values.ts'
 
 /** Replaces a key by the result of a STORE command, and replies with its size. */
-export function prepareStoreCommand<T>(
+export function makeWriteThatStoresResult<T>(
   key: string,
   result: NewCollection<T>,
   event: string,

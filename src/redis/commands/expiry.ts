@@ -7,7 +7,7 @@ import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure } from '../resp/reply.ts'
-import { expiryAt, keyExists } from '../db/values.ts'
+import { expiryTimeOf, keyExists } from '../db/values.ts'
 
 /** The largest time that the core keeps exactly: 140,000 years. */
 const EXPIRES_AT_MAX = 2n ** 52n
@@ -89,7 +89,7 @@ function meetsExpireConditions(conditions: Set<string>, before: number, after: n
 }
 
 /** The arguments of EXPIRE and similar commands: the new expiry for a key with this one, unless a condition forbids it. */
-export function parseExpireArguments(
+export function parseExpiryUpdater(
   args: Arguments,
   name: string,
   unit: Unit,
@@ -109,11 +109,11 @@ export function parseExpireArguments(
 function defineExpireCommand(name: string, unit: Unit): WriteCommand {
   return defineWriteCommand(-3, (args, notify) => {
     const key = args.nonEmptyKey(1)
-    const expiryFor = parseExpireArguments(args, name, unit)
+    const expiryFor = parseExpiryUpdater(args, name, unit)
     let continuation: Write | undefined
     return (txn) => {
       if (continuation !== undefined) return continuation(txn)
-      const end = expiryFor(expiryAt(txn, key), txn.wall)
+      const end = expiryFor(expiryTimeOf(txn, key), txn.wall)
       if (end === undefined) return 0
       if (!keyExists(txn, key)) {
         // As DEL does: elsewhere, an expired key may have been extended.
@@ -154,7 +154,7 @@ export function prepareExpireOrPersist(
   return (txn) => {
     if (continuation === undefined) {
       const until = deadline?.(txn.wall) ?? 0
-      if (until === 0 && expiryAt(txn, key) === 0) return 0
+      if (until === 0 && expiryTimeOf(txn, key) === 0) return 0
       const isOver = until !== 0 && until <= txn.wall
       continuation = isOver
         ? prepareKeyDeletion(key, notify)
@@ -169,7 +169,7 @@ function defineTtlCommand(show: (end: number, wall: number) => number): ReadComm
   return defineReadCommand(2, (view: ReadView, args) => {
     const key = args.key(1)
     if (!keyExists(view, key)) return -2
-    const end = expiryAt(view, key)
+    const end = expiryTimeOf(view, key)
     return end === 0 ? -1 : show(end, view.wall)
   })
 }

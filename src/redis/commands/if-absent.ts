@@ -15,20 +15,20 @@ function hasOption(args: Arguments, option: string): boolean {
   return false
 }
 
-const isAlwaysConditional: ArgumentsPredicate = () => true
+const alwaysTrue: ArgumentsPredicate = () => true
 const hasNxOption: ArgumentsPredicate = (args) => hasOption(args, 'NX')
 
 const OF_STRINGS = new Map<Command | undefined, ArgumentsPredicate>([
   [STRINGS['set'], hasNxOption],
-  [STRINGS['setnx'], isAlwaysConditional],
-  [STRINGS['msetnx'], isAlwaysConditional],
+  [STRINGS['setnx'], alwaysTrue],
+  [STRINGS['msetnx'], alwaysTrue],
 ])
 
 const ALL = new Map<Command | undefined, ArgumentsPredicate>([
   ...OF_STRINGS,
-  [HASHES['hsetnx'], isAlwaysConditional],
+  [HASHES['hsetnx'], alwaysTrue],
   [SORTED_SETS['zadd'], (args) => parseZaddFlags(args).includes('NX')],
-  [COPYING['renamenx'], isAlwaysConditional],
+  [COPYING['renamenx'], alwaysTrue],
   [COPYING['copy'], (args) => !hasOption(args, 'REPLACE')],
   ...Object.values(EXPIRY).map((command) => [command, hasNxOption] as const),
 ])

@@ -90,14 +90,14 @@ function randomKey(view: IndexedView, { database }: Arguments): string | null {
     if (keyExists(view, key)) return withoutDatabasePrefix(database, key)
   const { committed, wall } = view
   for (const key of view.keysFrom(database)) {
-    if (isDeleted(committed, key) || committed.keyCounts.hasEnded(key, wall)) continue
+    if (hasOnlyTombstonesLeft(committed, key) || committed.keyCounts.hasEnded(key, wall)) continue
     if (keyExists(view, key)) return withoutDatabasePrefix(database, key)
   }
   return null
 }
 
 /** Whether only tombstones are left of a key. It needs no search. */
-function isDeleted(replica: Replica, key: string): boolean {
+function hasOnlyTombstonesLeft(replica: Replica, key: string): boolean {
   return replica.hasOnlyTombstones(key) && replica.subkeyCounts.of(key) === undefined
 }
 
@@ -119,7 +119,7 @@ function createKeyCollector(
       for (const key of view.keysFrom(databases[at]!, from)) {
         from = key
         if (++read > txn.step.singleCommitMutationsMax) txn.step.yieldNow()
-        if (!isDeleted(view.committed, key) || added.has(key)) found.push(key)
+        if (!hasOnlyTombstonesLeft(view.committed, key) || added.has(key)) found.push(key)
       }
     }
   }

@@ -24,7 +24,7 @@ import {
   defineWriteCommand,
 } from './command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
-import { prepareStoreCommand } from './copying.ts'
+import { makeWriteThatStoresResult } from './copying.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, aggregateReply } from '../resp/reply.ts'
@@ -37,7 +37,7 @@ import {
   snapshotOfMembers,
 } from '../db/results.ts'
 
-function hasMember(view: ReadView, key: string, member: string): number {
+function sismemberReply(view: ReadView, key: string, member: string): number {
   return readMergedValue(view, key, encodeSubkey(key, 'm', member), view.wall) === undefined ? 0 : 1
 }
 
@@ -56,7 +56,7 @@ function readSetsLazily(view: ReadView, keys: readonly string[]): LazySet[] {
     const size = collectionSizeAt(view, key, 'm')
     return {
       size,
-      has: (member) => size > 0 && hasMember(view, key, member) === 1,
+      has: (member) => size > 0 && sismemberReply(view, key, member) === 1,
       snapshot: () => (size === 0 ? [] : snapshotOfMembers(view, key)),
       *[Symbol.iterator]() {
         for (const { field } of visibleElementsSorted(view, key, 'm', view.wall)) yield field
@@ -83,7 +83,7 @@ function defineSetStoreCommand(combine: SetOperation, event: string): WriteComma
         tag: 'm',
         name: (member) => member,
       }
-      return prepareStoreCommand(target, result, event, notify)
+      return makeWriteThatStoresResult(target, result, event, notify)
     },
     ALL_KEYS,
   )
@@ -133,7 +133,7 @@ function smove(args: Arguments, notify: Notify): Write {
   return (txn) => {
     if (!keyExists(txn, from)) return 0
     for (const key of [from, to]) existsOrThrowIfWrongType(txn, key, 'set')
-    if (hasMember(txn, from, member) === 0) return 0
+    if (sismemberReply(txn, from, member) === 0) return 0
     if (from === to) return 1
     // First, because it may have to be called again.
     const isNew = addMember(txn, to, member)
@@ -181,12 +181,12 @@ export const SETS: Commands = {
   ),
   sismember: defineReadCommand(3, (view, args) => {
     const key = args.key(1)
-    return existsOrThrowIfWrongType(view, key, 'set') ? hasMember(view, key, args.text(2)) : 0
+    return existsOrThrowIfWrongType(view, key, 'set') ? sismemberReply(view, key, args.text(2)) : 0
   }),
   smismember: defineReadCommand(-3, (view, args) => {
     const key = args.key(1)
     const isSet = existsOrThrowIfWrongType(view, key, 'set')
-    return args.texts(2).map((member) => (isSet ? hasMember(view, key, member) : 0))
+    return args.texts(2).map((member) => (isSet ? sismemberReply(view, key, member) : 0))
   }),
   scard: defineReadCommand(2, (view, args) => collectionSizeAt(view, args.key(1), 'm')),
   // oxlint-disable-next-line require-yield -- one page is one step

@@ -85,7 +85,7 @@ export function checkReadOnlyAccess(name: string, { does }: Command): Failure | 
 }
 
 /** The LOADING error, unless all these commands are allowed. It is no `Refusal`: clients ask again until it ends, and the log need not name that. */
-export function loadingErrorUnlessAllowed(commandNames: readonly string[]): Failure | undefined {
+export function errorIfForbiddenWhileLoading(commandNames: readonly string[]): Failure | undefined {
   if (commandNames.every((name) => WHILE_LOADING.has(name))) return undefined
   return new Failure('LOADING Redis is loading the dataset in memory')
 }

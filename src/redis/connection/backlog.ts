@@ -46,7 +46,7 @@ export class Backlog {
     for (let at = 0; at < bytes.length;) {
       if (this.#end === this.#block.length) {
         this.#enqueueBufferedBytes()
-        this.#switchToBlock(Buffer.allocUnsafeSlow(BLOCK_BYTES))
+        this.#switchToBuffer(Buffer.allocUnsafeSlow(BLOCK_BYTES))
       }
       const part = bytes.subarray(at, at + this.#block.length - this.#end)
       this.#block.set(part, this.#end)
@@ -65,7 +65,7 @@ export class Backlog {
     this.#adjustBytes(-piece.bytes.length)
     if (this.#first === undefined) this.#last = undefined
     // An idle client keeps nothing.
-    if (this.#bytes === 0) this.#switchToBlock(NOTHING)
+    if (this.#bytes === 0) this.#switchToBuffer(NOTHING)
     return piece.bytes
   }
 
@@ -73,10 +73,10 @@ export class Backlog {
     this.#adjustBytes(-this.#bytes)
     this.#first = undefined
     this.#last = undefined
-    this.#switchToBlock(NOTHING)
+    this.#switchToBuffer(NOTHING)
   }
 
-  #switchToBlock(block: Buffer<ArrayBuffer>): void {
+  #switchToBuffer(block: Buffer<ArrayBuffer>): void {
     this.#block = block
     this.#start = 0
     this.#end = 0

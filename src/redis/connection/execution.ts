@@ -8,7 +8,7 @@
  * GET has a fast path, which must equal the general one: `test/unit/redis/plain-get.test.ts` compares them.
  */
 import { outOfMemoryMessage, SMALL_REQUEST_BYTES } from '../../core/map/request-memory.ts'
-import { loadingErrorUnlessAllowed, checkReadOnlyAccess } from './access.ts'
+import { errorIfForbiddenWhileLoading, checkReadOnlyAccess } from './access.ts'
 import { Arguments, wrongArityError } from '../commands/arguments.ts'
 import { Client } from './client.ts'
 import type { ClientHost } from './client.ts'
@@ -21,7 +21,7 @@ import { committedView } from '../db/read-view.ts'
 import type { CommittedReadView } from '../db/read-view.ts'
 import { commandFootprint, reserveReplyMemory } from '../resp/footprints.ts'
 import { withDatabasePrefix } from '../db/databases.ts'
-import type { PlainGet, Request } from '../resp/parser.ts'
+import type { FastPathGetCommand, Request } from '../resp/parser.ts'
 import { PendingRead, PendingWrite } from './pending.ts'
 import { checkFlushAllowed, Refusal, UnknownCommand } from '../monitoring/refusals.ts'
 import { Failure, Status } from '../resp/reply.ts'
@@ -122,21 +122,24 @@ export class Execution {
    * The fast path of the most common command. It answers GETs while `next` gives one, and returns false if there was none. It does what
    * `execute` would, without the words and the checks. Reading the clock costs as much as a lookup, so the GETs share their time.
    */
-  runGetFastPath(next: () => PlainGet | undefined): boolean {
+  runGetFastPath(next: () => FastPathGetCommand | undefined): boolean {
     let request = next()
     if (request === undefined) return false
     const { client } = this
     const { stats } = this.#serverState
     const view = this.#readView()
     const began = this.#endedAt ?? performance.now()
-    const requests: PlainGet[] = []
+    const requests: FastPathGetCommand[] = []
     client.lastCommand = 'get'
     for (; request !== undefined; request = next()) {
       requests.push(request)
       client.beginCommand(began)
       try {
         client.sendReply(
-          stats.lookups.runGetAndCountHit(view, withDatabasePrefix(client.database, request.key)),
+          stats.lookups.readStringAndCountHit(
+            view,
+            withDatabasePrefix(client.database, request.key),
+          ),
         )
       } catch (error) {
         client.sendReply(toFailureOrRethrow(error))
@@ -216,7 +219,7 @@ export class Execution {
     if (refusal !== undefined || !this.#serverState.isLoading()) return refusal
     // The first daemon of a fleet syncs again when it meets a peer that has more.
     const queued = name === 'exec' ? (transaction?.queue ?? []) : []
-    return loadingErrorUnlessAllowed([name, ...queued.map((one) => one.name)])
+    return errorIfForbiddenWhileLoading([name, ...queued.map((one) => one.name)])
   }
 
   /** Starts a command. A write joins the client's batch. A read is answered at once, unless it must see writes of that batch. */

@@ -4,7 +4,7 @@
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
-import { isPrivate, privacyAdvice, currentUserAndGroups } from '../../config/secret-file.ts'
+import { isPrivate, filePermissionAdvice, currentUserAndGroups } from '../../config/secret-file.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import { ThrottledLog } from '../../util/throttled-log.ts'
@@ -60,7 +60,7 @@ function readPassword(file: string): string {
     throw fault((error as Error).message)
   }
   if (!isPrivate(stat, currentUserAndGroups()))
-    throw fault(`others can read it; ${privacyAdvice(file, stat)}`)
+    throw fault(`others can read it; ${filePermissionAdvice(file, stat)}`)
   if (password === '' || /[\r\n]/.test(password)) throw fault('expected one line with the password')
   return password
 }

@@ -95,7 +95,7 @@ export class PendingRead implements Pending {
       this.#lookups.runReadAndCountHits(this.#command, transactionView(txn), this.#args),
     )
 
-  readCommitted(map: Replica): Reply {
+  runAgainstCommittedState(map: Replica): Reply {
     this.reset()
     const view = committedView(map, Date.now())
     try {

@@ -30,7 +30,7 @@ export interface Pending {
   /** Gets the reply when the batch is on the disk, or has failed. */
   answer(reply: Reply): void
   /** The reply of a read from the committed map, for when its batch is refused. A write has none. */
-  readCommitted?(map: Replica): Reply
+  runAgainstCommittedState?(map: Replica): Reply
 }
 
 const BATCH_COMMANDS_MAX = 128
@@ -73,8 +73,7 @@ export class Writes {
     void outcome.then((refusal) => {
       if (refusal === undefined) return batch.sendReplies()
       const { map } = this.#port
-      if (batch.dropUncommittedRepliesAndCountRest(map) > 0)
-        this.#acks.recordWritesWithUnknownDots()
+      if (batch.truncateRepliesToCommittedWrites(map) > 0) this.#acks.recordWritesWithUnknownDots()
       // A read must not see a later write of its client.
       return batch.rejectRemaining(refusal, this.#begun > number ? undefined : map)
     })
@@ -151,7 +150,7 @@ class WriteBatch {
     const first = this.#replies.length
     for (let at = first; at < this.#commands.length; at++) {
       const command = this.#commands[at]!
-      if (at > first) txn.step.allowSplit()
+      if (at > first) txn.step.allowMultipleCommits()
       try {
         const reply = runStep(command.run, txn)
         if (reply === UNFINISHED && at > first) return rollBackForRetry(command, txn)
@@ -175,7 +174,7 @@ class WriteBatch {
   }
 
   /** After a refusal, drops the replies of the step that is not on the disk. Returns how many stay. */
-  dropUncommittedRepliesAndCountRest({ context }: Replica): number {
+  truncateRepliesToCommittedWrites({ context }: Replica): number {
     const step = this.#unfinished
     // Another commit may have failed between two steps.
     const isCommitted = step !== undefined && context.covers(step.dot.actor, step.dot.counter)
@@ -185,7 +184,7 @@ class WriteBatch {
   /** Answers with `refusal` the writes that have no reply. The reads among them read `map`, or are refused too without it. */
   rejectRemaining(refusal: Failure, map: Replica | undefined): void {
     for (const command of this.#commands.slice(this.#replies.length)) {
-      const reply = map && command.readCommitted?.(map)
+      const reply = map && command.runAgainstCommittedState?.(map)
       this.#replies.push(reply === undefined ? refusal : reply)
     }
     this.sendReplies()

@@ -143,7 +143,7 @@ function hasUncommittedTtlChange(view: ReadView, key: string): boolean {
     keyIncarnationsWithElements(view, key).map(({ id, deadline }) => [id, deadline]),
   )
   return view.committed.incarnations
-    .withSubkeys(key)
+    .listWithElements(key)
     .some(
       ({ id, deadline }) => deadline > view.wall !== (deadlines.get(id) ?? deadline) > view.wall,
     )

@@ -49,9 +49,9 @@ export class UncommittedKeys {
   }
 
   /** The added keys in their order. Some may have been deleted again. */
-  *addedKeysFrom(from: string): Generator<string, undefined> {
+  *addedKeysFrom(startKey: string): Generator<string, undefined> {
     this.#applyNewMutations()
-    for (const { key } of this.#added.from((one) => (one.key < from ? -1 : 1))) yield key
+    for (const { key } of this.#added.from((one) => (one.key < startKey ? -1 : 1))) yield key
     return undefined
   }
 

@@ -34,7 +34,7 @@ export function existsOrThrowIfWrongType(view: ReadView, key: string, kind: KeyT
 }
 
 /** When a key expires, wall-clock milliseconds. 0 for never, and for a key that has expired: what is written next is a new key. */
-export function expiryAt(view: ReadView, key: string): number {
+export function expiryTimeOf(view: ReadView, key: string): number {
   return keyExpiryTime(view, key, view.wall)
 }
 

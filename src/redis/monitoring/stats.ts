@@ -38,7 +38,7 @@ export class KeyspaceHitStats {
   }
 
   /** The fast path of `runReadAndCountHits` for GET. */
-  runGetAndCountHit(view: IndexedView, key: string): Uint8Array | null {
+  readStringAndCountHit(view: IndexedView, key: string): Uint8Array | null {
     let value: Uint8Array | null | undefined
     try {
       return (value = readStringValueBytes(view, key))

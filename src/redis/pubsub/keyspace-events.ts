@@ -24,7 +24,7 @@ import type { Item } from '../../core/map/item.ts'
 import { databaseOf, withoutDatabasePrefix } from '../db/databases.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure } from '../resp/reply.ts'
-import { expiryAt, keyExists } from '../db/values.ts'
+import { expiryTimeOf, keyExists } from '../db/values.ts'
 
 /** Letters that stand for kinds of events, in the order in which Redis shows them; `A` is all of these. */
 const ALL = 'g$lshzxetd'
@@ -142,7 +142,7 @@ export class KeyspaceEvents {
 
   /** Says `expired` once, although the core may name the key again. Returns whether that is all that has happened. */
   #notifyExpired(view: ReadView, key: string, subkey: ParsedSubkey | undefined): boolean {
-    const end = causeOfExpiry(view, key, subkey)
+    const end = findExpiredIncarnationOrItem(view, key, subkey)
     if (end === undefined || keyExists(view, key)) return false
     const deadline = 'id' in end ? end.deadline : 0
     if (this.#notifiedDeadlines.get(end) !== deadline) this.#emit('expired', key)
@@ -160,7 +160,7 @@ export class KeyspaceEvents {
 }
 
 /** The expired incarnation, or the TTL of data format 1, that may be why the core has named a key or one of its subkeys. */
-function causeOfExpiry(
+function findExpiredIncarnationOrItem(
   view: ReadView,
   key: string,
   subkey: ParsedSubkey | undefined,
@@ -170,7 +170,7 @@ function causeOfExpiry(
   const values = view.siblings(isOfKey ? key : encodeSubkey(key, subkey.tag, subkey.field))
   const all = [
     ...values.flatMap((item) => (isTombstone(item) ? [] : (incarnations.of(item) ?? []))),
-    ...(isOfKey ? incarnations.withSubkeys(key) : []),
+    ...(isOfKey ? incarnations.listWithElements(key) : []),
   ]
   const expired = all.filter(({ deadline }) => deadline <= view.wall)
   const [latest] = expired.sort((a, b) => b.deadline - a.deadline)
@@ -195,7 +195,7 @@ function inferSubkeyChangeEvent(
 ): string | undefined {
   if (tag === 't' || tag === 'e') {
     if (!keyExists(view, key)) return undefined
-    return expiryAt(view, key) === 0 ? 'persist' : 'expire'
+    return expiryTimeOf(view, key) === 0 ? 'persist' : 'expire'
   }
   const isHere = readMergedValue(view, key, internalKey, view.wall) !== undefined
   if (!isHere && wasElementAlreadyExpired(view, key, internalKey)) return undefined

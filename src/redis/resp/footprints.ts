@@ -55,14 +55,14 @@ export function reserveReplyMemory({ budget }: ReadView, reply: Reply, unreadByt
 export function runWithinReplyBudget({ budget }: WriteTransaction, run: () => Reply): Reply {
   return budget.withTemporaryReservation(() => {
     const reply = run()
-    const { heap, external } = luaFootprint(reply)
+    const { heap, external } = memoryToPassToLua(reply)
     budget.reserve(heap, external)
     return reply
   })
 }
 
 /** What it takes to give a reply to a script. Each value becomes a string, a part of the encoded reply, and a string of Lua. */
-function luaFootprint(reply: Reply): MemoryFootprint {
+function memoryToPassToLua(reply: Reply): MemoryFootprint {
   const footprint = { heap: 0, external: 0 }
   forEachElement(reply, (length) => {
     footprint.heap += LUA_ELEMENT_BYTES + length

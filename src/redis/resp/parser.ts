@@ -59,7 +59,7 @@ export interface Request {
 }
 
 /** A GET whose key is read straight from the input. Its words are made only if the slow log needs them. */
-export class PlainGet {
+export class FastPathGetCommand {
   readonly key: string
   readonly #head: Buffer
 
@@ -155,7 +155,7 @@ export class RequestParser {
   }
 
   /** The next command, if it is a GET that has arrived whole and is near no limit. Everything else is left to `next`. */
-  tryParseGetCommand(): PlainGet | undefined {
+  tryParseGetCommand(): FastPathGetCommand | undefined {
     const chunk = this.#chunk
     let at = this.#at
     if (this.#request !== undefined || at + GET_NAME_AT >= chunk.length) return undefined
@@ -171,7 +171,7 @@ export class RequestParser {
     const room = Math.min(GET_BYTES_MAX, this.#limits().argumentBytes, max - taken - ARGUMENT_BYTES)
     if (length + 3 > room || at - this.#at > GET_BYTES_MAX) return undefined
     this.#at = end + 2
-    return new PlainGet(head, chunk.toString('latin1', at + 2, end))
+    return new FastPathGetCommand(head, chunk.toString('latin1', at + 2, end))
   }
 
   /** Reads a line such as `*3`. Returns whether all of it is there. */

@@ -169,7 +169,7 @@ export class Output {
     if (length > SHORT_TEXT_MAX) return this.#writeText(`$${length}\r\n${text}\r\n`)
     this.#ensureSpace(length + HEAD_BYTES_MAX + 2)
     writeBulkHeaderToPool(length)
-    writeTextToPool(text)
+    appendTextToReplyBuffer(text)
     appendCrlfToOutputBuffer()
   }
 
@@ -180,7 +180,7 @@ export class Output {
       return this.#push(Buffer.from(text, 'latin1'))
     }
     this.#ensureSpace(text.length)
-    writeTextToPool(text)
+    appendTextToReplyBuffer(text)
   }
 
   /** Takes the pool over from another connection, and gets a new one if it is full. */
@@ -222,7 +222,7 @@ function writeBulkHeaderToPool(length: number): void {
   appendCrlfToOutputBuffer()
 }
 
-function writeTextToPool(text: string): void {
+function appendTextToReplyBuffer(text: string): void {
   if (text.length > SHORT_TEXT_MAX) used += pool.write(text, used, 'latin1')
   else for (let at = 0; at < text.length; at++) pool[used++] = text.charCodeAt(at)
 }

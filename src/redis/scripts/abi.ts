@@ -54,7 +54,7 @@ export function encodeVerbatim(text: string): string {
 }
 
 /** An array, a set or a map of encoded items. A map has keys and values in turn. */
-export function encodeItems(tag: number, items: readonly string[]): string {
+export function encodeAggregateForLua(tag: number, items: readonly string[]): string {
   const count = tag === TAGS.map ? items.length / 2 : items.length
   return String.fromCharCode(tag) + uint32ToBinaryStringLE(count) + items.join('')
 }

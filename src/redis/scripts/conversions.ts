@@ -5,7 +5,7 @@ import type { Protocol, Reply } from '../resp/reply.ts'
 import {
   encodeDouble,
   encodeInteger,
-  encodeItems,
+  encodeAggregateForLua,
   encodeText,
   encodeVerbatim,
   NULL,
@@ -28,7 +28,7 @@ export function encodeReplyForLua(reply: Reply, protocol: Protocol): string {
   if ('replied' in reply) return encodeReplyForLua(reply.replied[0] ?? null, protocol)
   const encoded = (items: readonly Reply[]): string[] =>
     items.map((one) => encodeReplyForLua(one, protocol))
-  if (!('shape' in reply)) return encodeItems(TAGS.array, encoded(reply))
+  if (!('shape' in reply)) return encodeAggregateForLua(TAGS.array, encoded(reply))
   const { shape, items } = reply
   if (shape === 'none') return NULL
   if (shape === 'text') {
@@ -37,7 +37,7 @@ export function encodeReplyForLua(reply: Reply, protocol: Protocol): string {
       : encodeVerbatim(items[0] as string)
   }
   if (protocol === 2 || shape === 'push') return encodeReplyForLua(items, protocol)
-  if (shape !== 'pairs') return encodeItems(TAGS[shape], encoded(items))
+  if (shape !== 'pairs') return encodeAggregateForLua(TAGS[shape], encoded(items))
   const pair = (_: unknown, at: number): Reply => items.slice(2 * at, 2 * at + 2)
   return encodeReplyForLua(Array.from({ length: items.length / 2 }, pair), protocol)
 }
@@ -69,11 +69,13 @@ export function failureOfScript(
   [, text, line]: Tokens,
   { sha, source }: { sha: string; source: string },
 ): Failure {
-  return new Failure(`${text} script: ${sha}, on @user_script:${line ?? findTailCallLine(source)}.`)
+  return new Failure(
+    `${text} script: ${sha}, on @user_script:${line ?? lineOfReturnedRedisCall(source)}.`,
+  )
 }
 
 /** Lua forgets the line of `return redis.call(…)`. It is known if the script has only one. */
-function findTailCallLine(source: string): number | '?' {
+function lineOfReturnedRedisCall(source: string): number | '?' {
   const lines = source.split('\n')
   const isTailCall = (line: string): boolean => /\breturn\s+redis\./.test(line)
   const first = lines.findIndex(isTailCall)

@@ -5,7 +5,7 @@
  * - what an acknowledged mutation superseded is held nowhere
  */
 import { toBinaryString } from '../../../src/core/dots/bytes.ts'
-import { dotToMapKey } from '../../../src/core/map/item.ts'
+import { dotToLookupKey } from '../../../src/core/map/item.ts'
 import type { Dot } from '../../../src/core/map/item.ts'
 import { rangeBoundAtTime } from '../../../src/core/map/replica.ts'
 import { START_WALL_MS } from '../fleet.ts'
@@ -99,7 +99,7 @@ export class Agreement {
     const { item } = fact
     if (!fact.acknowledged || fact.dead || this.#known.twins.has(fact.actor)) return
     const { replica } = node.live
-    if (this.#isLost(fact, node) || this.#known.forgotten.get(dotToMapKey(fact))?.gone === true)
+    if (this.#isLost(fact, node) || this.#known.forgotten.get(dotToLookupKey(fact))?.gone === true)
       return
     if (item === undefined) {
       const seen = replica.context.covers(fact.actor, fact.counter)

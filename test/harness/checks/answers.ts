@@ -1,5 +1,5 @@
 /** At every answer to a client: the write is durable; a put is held, and what it superseded is not. */
-import { dotToMapKey } from '../../../src/core/map/item.ts'
+import { dotToLookupKey } from '../../../src/core/map/item.ts'
 import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import type { LocalResult } from '../../../src/core/data-types/write/operation-batch.ts'
 import { short } from '../fleet-text.ts'
@@ -40,7 +40,7 @@ export class Answers {
         kills.filter((kill) => kill.item?.key === key)
       for (const one of gone) {
         const isForgotten =
-          node.broken && one !== undefined && this.#known.forgotten.has(dotToMapKey(one))
+          node.broken && one !== undefined && this.#known.forgotten.has(dotToLookupKey(one))
         if (one === undefined || one === fact || isForgotten) continue
         one.goneBy = [...(one.goneBy ?? []), { ...dot, content: one.item?.lane0 }]
       }

@@ -11,7 +11,7 @@
 import { intervalsOfActor } from '../../../src/core/dots/context.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
-import { dotToMapKey } from '../../../src/core/map/item.ts'
+import { dotToLookupKey } from '../../../src/core/map/item.ts'
 import type { RawBatch } from '../../../src/core/map/records/raw-batch.ts'
 import { decodePurgedDots } from '../../../src/core/map/tentative-removal-log.ts'
 import { short, summaryOf } from '../fleet-text.ts'
@@ -47,13 +47,13 @@ export class Commits {
     account.unproven = removalsUnproven
     const writes = new PendingWrites(account.pending.values(), account.deltas.splice(0))
     const stored = new Map<string, StoredItem>()
-    for (const item of read.items) stored.set(dotToMapKey(item), item)
+    for (const item of read.items) stored.set(dotToLookupKey(item), item)
     for (const [actor, set] of read.context) {
       this.#checkGrowth(node, account, { actor, set, stored, writes, read })
     }
     for (const item of read.items) this.#checkStored(node, account, item)
     // A dot that is deleted and put has another content now (R14).
-    read.deletes = read.deletes.filter((dot) => !stored.has(dotToMapKey(dot)))
+    read.deletes = read.deletes.filter((dot) => !stored.has(dotToLookupKey(dot)))
     for (const dot of read.deletes) {
       const fact = this.#known.fact(node, dot)
       this.#removals.check(node, account, fact, { writes, read, held: true })
@@ -118,7 +118,7 @@ export class Commits {
       for (let counter = fresh[i]!; counter <= fresh[i + 1]!; counter++) {
         const dot = { actor, counter }
         const known = this.#known.facts.get(dot)
-        if (!isOwn && !stored.has(dotToMapKey(dot))) account.untold++
+        if (!isOwn && !stored.has(dotToLookupKey(dot))) account.untold++
         if (isOwn && (known === undefined || (this.#known.twins.has(actor) && !known.dead))) {
           read.own.push(known ?? this.#known.facts.add(dot))
           continue
@@ -129,7 +129,7 @@ export class Commits {
         })
         if (known.item === undefined) continue
         read.seen.push(known)
-        if (stored.has(dotToMapKey(dot))) continue
+        if (stored.has(dotToLookupKey(dot))) continue
         this.#removals.check(node, account, known, { writes, read, held: false })
       }
     }
@@ -158,7 +158,7 @@ export class Commits {
       const held = replica.held(dot.actor, dot.counter) !== undefined
       check(!held, 'memory', () => `${node.id} holds ${short(dot)}, which it removed on disk`)
       // Who lost it knows of no survivors, and is believed within the limit.
-      const forgotten = this.#known.forgotten.get(dotToMapKey(dot))
+      const forgotten = this.#known.forgotten.get(dotToLookupKey(dot))
       const onItsWord = forgotten !== undefined && (batch.unproven > 0 || forgotten.gone)
       if (batch.overdue === 0 && !onItsWord) this.#removals.checkSurvivors(node, dot, batch.told)
     }

@@ -2,7 +2,7 @@
 import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
-import { dotToMapKey } from '../../../src/core/map/item.ts'
+import { dotToLookupKey } from '../../../src/core/map/item.ts'
 import type { Dot, Item } from '../../../src/core/map/item.ts'
 import { short } from '../fleet-text.ts'
 import type { SimCluster, SimNode } from '../fleet.ts'
@@ -66,7 +66,7 @@ export class Knowledge {
 
   /** A replica lost these from its memory and keeps reporting that it has seen them. */
   forgot(items: readonly Item[]): void {
-    for (const item of items) this.forgotten.set(dotToMapKey(item), { gone: false })
+    for (const item of items) this.forgotten.set(dotToLookupKey(item), { gone: false })
   }
 
   fact(node: SimNode, dot: Dot): Fact {

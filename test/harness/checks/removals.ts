@@ -6,7 +6,7 @@
  */
 import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
-import { compareStamps, dotToMapKey } from '../../../src/core/map/item.ts'
+import { compareStamps, dotToLookupKey } from '../../../src/core/map/item.ts'
 import type { Dot, Item } from '../../../src/core/map/item.ts'
 import { short } from '../fleet-text.ts'
 import { START_WALL_MS } from '../fleet.ts'
@@ -60,7 +60,7 @@ export class Removals {
    * @param read the commit that removes what was held; absent where it never was
    */
   #mayForget(node: SimNode, fact: Fact, read: BatchAccount | undefined): boolean {
-    const forgotten = this.#known.forgotten.get(dotToMapKey(fact))
+    const forgotten = this.#known.forgotten.get(dotToLookupKey(fact))
     if (forgotten === undefined || fact.item === undefined) return false
     const { key } = fact.item
     const { forgottenKeys } = this.#known.account(node)
@@ -134,17 +134,17 @@ export class PendingWrites {
 
   constructor(writes: Iterable<readonly LocalMutation[]>, deltas: readonly Delta[]) {
     for (const delta of deltas)
-      for (const dot of delta.supersedes) this.#superseded.set(dotToMapKey(dot), delta)
+      for (const dot of delta.supersedes) this.#superseded.set(dotToLookupKey(dot), delta)
     for (const mutations of writes) {
       for (const { key, observed } of mutations) {
         if (observed === undefined) this.#keys.add(key)
-        for (const dot of observed ?? []) this.#dots.add(dotToMapKey(dot))
+        for (const dot of observed ?? []) this.#dots.add(dotToLookupKey(dot))
       }
     }
   }
 
   observe(dot: Fact, key: string | undefined): boolean {
-    if (dot.isPlain !== true && this.#superseded.has(dotToMapKey(dot))) return true
-    return (key !== undefined && this.#keys.has(key)) || this.#dots.has(dotToMapKey(dot))
+    if (dot.isPlain !== true && this.#superseded.has(dotToLookupKey(dot))) return true
+    return (key !== undefined && this.#keys.has(key)) || this.#dots.has(dotToLookupKey(dot))
   }
 }

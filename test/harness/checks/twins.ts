@@ -3,7 +3,7 @@
  * content of such a dot is as good as another. But if two of them met, some daemon must have reported it.
  */
 import type { CoreEffect } from '../../../src/core/events.ts'
-import { dotToMapKey, hashPrefix } from '../../../src/core/map/item.ts'
+import { dotToLookupKey, hashPrefix } from '../../../src/core/map/item.ts'
 import type { Item } from '../../../src/core/map/item.ts'
 import { decoded } from './batch-account.ts'
 import type { StoredItem } from './batch-account.ts'
@@ -76,7 +76,7 @@ export class Twins {
   }
 
   after(node: SimNode, effect: CoreEffect): void {
-    if (effect.type === 'twin') this.#told.add(dotToMapKey(effect.kept))
+    if (effect.type === 'twin') this.#told.add(dotToLookupKey(effect.kept))
     else if (effect.type === 'log') {
       // If a daemon has used dots twice, and learns of the first time, it reports all of them.
       const isTold =
@@ -110,7 +110,7 @@ export class Twins {
   /** Whether some daemon has reported that the dot has two contents, or that its writer used dots twice. */
   isTold(fact: Fact): boolean {
     const origin = this.#originOf(fact.actor)
-    return (origin !== undefined && this.#told.has(origin)) || this.#told.has(dotToMapKey(fact))
+    return (origin !== undefined && this.#told.has(origin)) || this.#told.has(dotToLookupKey(fact))
   }
 }
 
@@ -118,7 +118,7 @@ export class Twins {
 function isPast(item: Item, { live }: SimNode, nowWall: number): boolean {
   const others = live.replica
     .siblings(item.key)
-    .filter((one) => dotToMapKey(one) !== dotToMapKey(item))
+    .filter((one) => dotToLookupKey(one) !== dotToLookupKey(item))
   return (item.expiry > 0 && item.expiry < nowWall) || others.length > 0
 }
 

@@ -12,7 +12,7 @@ import { Gossip } from '../../../src/net/gossip/gossip.ts'
 import { createMdnsDiscovery } from '../../../src/net/discovery/mdns.ts'
 import { createNode } from '../../../src/net/libp2p/node.ts'
 import type { Node } from '../../../src/net/libp2p/node.ts'
-import { zeroCounters } from '../../../src/net/transport.ts'
+import { createTransportCounters } from '../../../src/net/transport.ts'
 import { TUNING_DEFAULTS } from '../../../src/net/tuning.ts'
 import { notingLog } from '../contract/libp2p-world.ts'
 import { PROJECT_ROOT } from '../../harness/daemons.ts'
@@ -55,7 +55,7 @@ describe('the compatibility check for patched libp2p internals', () => {
     const service = await gossipsub()
     Reflect.deleteProperty(service, 'seenCache')
     Reflect.deleteProperty(service, 'opts')
-    assert.throws(() => new Gossip(service, 'map', zeroCounters()), {
+    assert.throws(() => new Gossip(service, 'map', createTransportCounters()), {
       code: 'INCOMPATIBLE_DEPENDENCY',
       message:
         /^the installed @libp2p\/gossipsub lacks opts\.\w+, opts\.\w+, seenCache, which hearsay needs: install/,

@@ -13,7 +13,7 @@ import { WebSocket } from 'ws'
 import { diagnose, probeBootstrapAddresses } from '../../../src/cli/health/doctor.ts'
 import { formatNetworkKey, newNetworkKey } from '../../../src/config/key-file.ts'
 import type { Daemon, DaemonConfig } from '../../../src/index.ts'
-import { endpointOf, parseAddress } from '../../../src/net/address/addresses.ts'
+import { addressWithoutPeerId, parseAddress } from '../../../src/net/address/addresses.ts'
 import { proxyFor } from '../../../src/net/websocket/proxy.ts'
 import { libp2pWorld } from '../contract/libp2p-world.ts'
 import { certify, lackOfOpenssl } from '../../harness/certificates.ts'
@@ -93,7 +93,10 @@ describe('the WebSocket transport', function () {
     const hub = await start('hub', { listen: [`${ANY}/hearsay`] })
     const address = await addressOf(hub)
     assert.match(address, /^\/ip4\/127\.0\.0\.1\/tcp\/\d+\/ws\/http-path\/hearsay\/p2p\/\w+$/)
-    await assertReplicates(hub, await start('device', { bootstrap: [endpointOf(address)] }))
+    await assertReplicates(
+      hub,
+      await start('device', { bootstrap: [addressWithoutPeerId(address)] }),
+    )
     await hub.stop()
     assert.equal(await addressOf(await start('hub', { listen: [`${ANY}/hearsay`] })), address)
   })

@@ -3,7 +3,7 @@ import { isExpiryRecordSubkey, userKeyOf } from '../../../src/core/data-types/ke
 import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
 import { keyIncarnationIdOf } from '../../../src/core/expiry/key-incarnation.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
-import { dotToMapKey } from '../../../src/core/map/item.ts'
+import { dotToLookupKey } from '../../../src/core/map/item.ts'
 import { readBatch } from '../../harness/checks/batch-account.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
@@ -45,8 +45,8 @@ export class FastClockChecker implements Observer {
           : 0
         // An item that any other write has removed may go.
         this.#early.set(
-          dotToMapKey(dot),
-          Math.min(deadline, this.#early.get(dotToMapKey(dot)) ?? Infinity),
+          dotToLookupKey(dot),
+          Math.min(deadline, this.#early.get(dotToLookupKey(dot)) ?? Infinity),
         )
       }
     }
@@ -62,7 +62,7 @@ export class FastClockChecker implements Observer {
       return
     for (const effect of effects) {
       for (const dot of effect.type === 'commit' ? readBatch(effect.batch, 0).deletes : []) {
-        const isLive = this.#isFuture(this.#early.get(dotToMapKey(dot)) ?? 0)
+        const isLive = this.#isFuture(this.#early.get(dotToLookupKey(dot)) ?? 0)
         check(
           !isLive,
           'fast clock',

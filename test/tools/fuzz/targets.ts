@@ -35,7 +35,7 @@ import { LineSplitter } from '../../../src/control/format/lines.ts'
 import { queryParamBytes } from '../../../src/control/format/percent.ts'
 import { decodeObservedDots, encodeToken } from '../../../src/daemon/data/token.ts'
 import { HearsayError } from '../../../src/errors.ts'
-import { endpointOf, isPeerId, isDialable } from '../../../src/net/address/addresses.ts'
+import { addressWithoutPeerId, isPeerId, isDialable } from '../../../src/net/address/addresses.ts'
 import { encodeFrame, FrameAssembler, splitFrames } from '../../../src/net/link/frames.ts'
 import { decodeExchangeMessage } from '../../../src/net/discovery/peer-exchange.ts'
 import { hash } from '../../harness/fleet.ts'
@@ -435,7 +435,7 @@ function peerExchangeTarget(): Target {
       try {
         for (const told of decodeExchangeMessage(input).peers) {
           isPeerId(told.peer)
-          told.addresses.filter(isDialable).map(endpointOf)
+          told.addresses.filter(isDialable).map(addressWithoutPeerId)
         }
         return true
       } catch (error) {

@@ -170,7 +170,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'a daemon without links believes a clock that has jumped',
     world,
     file: 'expiry/gc/collector.js',
-    find: `!distrustsClock || `,
+    find: `!distrustsClock ||`,
     replace: `true || `,
   },
   {

@@ -1,6 +1,6 @@
 /** The lines of a batch, and the expiry times in them. */
 import assert from 'node:assert/strict'
-import { checkExpiry } from '../../../src/control/format/json.ts'
+import { requirePlausibleExpiry } from '../../../src/control/format/json.ts'
 import { LINE_BYTES_MAX } from '../../../src/control/format/limits.ts'
 import {
   formatMutationJson,
@@ -57,21 +57,21 @@ describe('control API: an expiry time', () => {
   const unit = 'in the year 1970: it must be in milliseconds since 1970'
 
   it('may be in the past, back to the year 2020', () => {
-    assert.equal(checkExpiry(earliest, 'end'), earliest)
-    assert.throws(() => checkExpiry(earliest - 1, 'end'), /in the year 2019/)
+    assert.equal(requirePlausibleExpiry(earliest, 'end'), earliest)
+    assert.throws(() => requirePlausibleExpiry(earliest - 1, 'end'), /in the year 2019/)
   })
 
   it('in 1970 is rejected, and the error suggests milliseconds only if the value looks like seconds', () => {
-    assert.throws(() => checkExpiry(earliest / 1000, 'end'), {
+    assert.throws(() => requirePlausibleExpiry(earliest / 1000, 'end'), {
       message: `end is 1577836800, ${unit}; if it is in seconds, write 1577836800000 (2020-01-01T00:00:00.000Z)`,
     })
-    assert.throws(() => checkExpiry(30_000, 'end'), { message: `end is 30000, ${unit}` })
+    assert.throws(() => requirePlausibleExpiry(30_000, 'end'), { message: `end is 30000, ${unit}` })
   })
 
   it('before 2020 is accepted if the system clock is also before 2020', () => {
     time.setWallClock(earliest - 1)
-    assert.equal(checkExpiry(30_000, 'end'), 30_000)
+    assert.equal(requirePlausibleExpiry(30_000, 'end'), 30_000)
     time.tick(1)
-    assert.throws(() => checkExpiry(30_000, 'end'), { code: 'BAD_REQUEST' })
+    assert.throws(() => requirePlausibleExpiry(30_000, 'end'), { code: 'BAD_REQUEST' })
   })
 })

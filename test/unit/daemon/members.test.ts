@@ -204,7 +204,7 @@ describe('the persisted member list', () => {
       look(before)
       time.tick(30 * DAY_MS)
       look(before)
-      assert.deepEqual([before.mayOthersHaveData(), before.isLastMember()], [true, false])
+      assert.deepEqual([before.mightOtherMembersHaveData(), before.isLastMember()], [true, false])
       await before.stop()
       const members = await start([], more)
       time.tick(MINUTE_MS)
@@ -220,7 +220,10 @@ describe('the persisted member list', () => {
       it(`the member stops counting towards the cluster size, but may still hold data (${kind})`, async () => {
         const members = await cutOff(more)
         assert.deepEqual(look(members), shown)
-        assert.deepEqual([members.mayOthersHaveData(), members.isLastMember()], [true, false])
+        assert.deepEqual(
+          [members.mightOtherMembersHaveData(), members.isLastMember()],
+          [true, false],
+        )
         assert.deepEqual([members.list.expected(), members.list.size], [[], 1])
         link()
         assert.deepEqual(look(members), ['b linked', 'me self'])
@@ -238,7 +241,7 @@ describe('the persisted member list', () => {
           look(members)
           await members.stop()
           const again = await start([], more)
-          assert.deepEqual([look(again), again.mayOthersHaveData()], [['me self'], false])
+          assert.deepEqual([look(again), again.mightOtherMembersHaveData()], [['me self'], false])
           await again.stop()
         })
       }
@@ -266,7 +269,7 @@ describe('the persisted member list', () => {
         ['b'],
       )
       members.forget('b', false)
-      assert.deepEqual([look(members), members.mayOthersHaveData()], [['me self'], false])
+      assert.deepEqual([look(members), members.mightOtherMembersHaveData()], [['me self'], false])
       await members.stop()
     })
   })

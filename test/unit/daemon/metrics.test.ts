@@ -13,7 +13,7 @@ import { Metrics } from '../../../src/daemon/metrics/metrics.ts'
 import { REDIS_METRICS } from '../../../src/daemon/metrics/redis-metrics.ts'
 import { CERTIFICATE_METRIC } from '../../../src/daemon/metrics/certificate-metric.ts'
 import { HTTP_METRICS } from '../../../src/daemon/metrics/http-metrics.ts'
-import { zeroCounters } from '../../../src/net/transport.ts'
+import { createTransportCounters } from '../../../src/net/transport.ts'
 import type { Member } from '../../../src/api/membership.ts'
 import { peer, status } from '../../harness/status-fixture.ts'
 import { PROJECT_ROOT, skipBecause } from '../../harness/daemons.ts'
@@ -61,7 +61,7 @@ describe('the Prometheus exporter', () => {
 
   it('documents every counter of the transport and of the core', () => {
     const described = documentedCounterPaths()
-    const transport = Object.keys(zeroCounters()).filter(
+    const transport = Object.keys(createTransportCounters()).filter(
       (name) => !described.has(`transport.${name}`),
     )
     assert.deepEqual(transport, [], 'without an entry in src/daemon/metrics/counter-list.ts')
@@ -89,7 +89,7 @@ describe('the Prometheus exporter', () => {
       ...status,
       peers: [behind],
       counters: { 'sessions.failed': 3, writes: 41 },
-      transport: { ...zeroCounters(), bytesSent: 1234 },
+      transport: { ...createTransportCounters(), bytesSent: 1234 },
     })
     assert.match(text, /^hearsay_keys 2503$/m)
     assert.match(text, /^hearsay_behind_seconds 1\.5$/m)

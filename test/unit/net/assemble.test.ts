@@ -12,7 +12,7 @@ import { LINK_PROTOCOL } from '../../../src/net/link/link.ts'
 import { SelfConnectionDetector } from '../../../src/net/admission/self-connection-detector.ts'
 import { decodeExchangeMessage, PEERS_PROTOCOL } from '../../../src/net/discovery/peer-exchange.ts'
 import type { Running, TransportHost } from '../../../src/net/running.ts'
-import { zeroCounters } from '../../../src/net/transport.ts'
+import { createTransportCounters } from '../../../src/net/transport.ts'
 import { TUNING_DEFAULTS } from '../../../src/net/tuning.ts'
 import { TransportMaintenance } from '../../../src/net/upkeep.ts'
 import { notingLog, SECRET } from '../../integration/contract/libp2p-world.ts'
@@ -57,7 +57,7 @@ describe('the peer-to-peer transport', () => {
     logged = []
     events = []
     dialled = []
-    const [log, counters] = [notingLog(logged), zeroCounters()]
+    const [log, counters] = [notingLog(logged), createTransportCounters()]
     const privateKey = await generateKeyPair('Ed25519')
     const options = {
       privateKey,

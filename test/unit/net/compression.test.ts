@@ -7,7 +7,7 @@ import { Compressor } from '../../../src/net/link/compression.ts'
 import { encodeAck, encodeFrame, PIECE_BYTES, splitFrames } from '../../../src/net/link/frames.ts'
 import { Link, MEMBER_LIMITS } from '../../../src/net/link/link.ts'
 import type { LinkLimits } from '../../../src/net/link/link.ts'
-import { zeroCounters } from '../../../src/net/transport.ts'
+import { createTransportCounters } from '../../../src/net/transport.ts'
 import { turns, turnsUntil } from '../../harness/turns.ts'
 import { MemoryConnection } from './memory-connection.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
@@ -28,7 +28,7 @@ function documents(bytes: number): Buffer {
 type Stream = Parameters<Link['openOnDuplexStream']>[0]
 
 function linkOn(stream: Stream, compression: boolean, limits?: Partial<LinkLimits>) {
-  const [messages, ends, counters] = [[] as Buffer[], [] as string[], zeroCounters()]
+  const [messages, ends, counters] = [[] as Buffer[], [] as string[], createTransportCounters()]
   const events = {
     up: () => undefined,
     message: (bytes: Uint8Array) => messages.push(Buffer.from(bytes)),

@@ -48,7 +48,7 @@ describe('the dial history', () => {
   it('keeps the last 2048 failures, and treats a repeated failure as the newest', () => {
     const dialFailures = new DialFailures([], () => true)
     for (let count = 0; count < 2048; count++) dialFailures.recordRefusal(`p${count}`, 'no')
-    for (const peer of ['p0', 'new']) dialFailures.recordPrunedAtLinkLimit(peer)
+    for (const peer of ['p0', 'new']) dialFailures.recordSurplusLinkClosed(peer)
     assert.deepEqual(
       ['p0', 'p1', 'p2', 'new'].filter((peer) => dialFailures.hasFailure(peer)),
       ['p0', 'p2', 'new'],

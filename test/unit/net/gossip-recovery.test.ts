@@ -5,7 +5,7 @@ import { generateKeyPair } from '@libp2p/crypto/keys'
 import { defaultConfig } from '../../../src/config/config.ts'
 import { settingsSchema } from '../../../src/config/schema.ts'
 import { Gossip } from '../../../src/net/gossip/gossip.ts'
-import { zeroCounters } from '../../../src/net/transport.ts'
+import { createTransportCounters } from '../../../src/net/transport.ts'
 import { useLibp2p } from './libp2p-fixture.ts'
 import { RawPeer } from './libp2p-support.ts'
 import { until } from '../../integration/contract/libp2p-world.ts'
@@ -39,7 +39,7 @@ describe('after the clock is set back,', () => {
     })
     const gossipsub = internalsOf(raw)
     gossipsub.opts.seenTTL = 1
-    const gossip = new Gossip(raw.node.services.pubsub, TOPIC, zeroCounters())
+    const gossip = new Gossip(raw.node.services.pubsub, TOPIC, createTransportCounters())
     await gossip.publish(new Uint8Array(1))
     assert.equal(gossipsub.seenCache.size, 1)
     const pruned = new Map([['before', Date.now() + 60_000]])

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { Gossip } from '../../../src/net/gossip/gossip.ts'
 import type { GossipService } from '../../../src/net/gossip/gossip.ts'
-import { zeroCounters } from '../../../src/net/transport.ts'
+import { createTransportCounters } from '../../../src/net/transport.ts'
 
 const MIB = 1024 * 1024
 
@@ -28,7 +28,7 @@ function gossipsub(waiting: number) {
       return true
     },
   }
-  const gossip = new Gossip(service as unknown as GossipService, 'topic', zeroCounters())
+  const gossip = new Gossip(service as unknown as GossipService, 'topic', createTransportCounters())
   return { gossip, service, sent, controls }
 }
 

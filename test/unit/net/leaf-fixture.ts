@@ -4,7 +4,7 @@ import { tcp } from '@libp2p/tcp'
 import { multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import type { MapAccess, MapRole } from '../../../src/api/maps.ts'
-import { endpointOf } from '../../../src/net/address/addresses.ts'
+import { addressWithoutPeerId } from '../../../src/net/address/addresses.ts'
 import { decodeChannelMessage, encodeChannelMessage } from '../../../src/net/channels/messages.ts'
 import type { ChannelMessage, MemberImpairment } from '../../../src/net/channels/messages.ts'
 import type { FleetTransport, Libp2pTransportOptions } from '../../../src/net/fleet-transport.ts'
@@ -14,7 +14,7 @@ import type { LeafNetwork, LeafNetworkOptions } from '../../../src/net/leaves/le
 import { createLibp2pTransport } from '../../../src/net/libp2p-transport.ts'
 import { Link } from '../../../src/net/link/link.ts'
 import type { Grants, MapNetwork } from '../../../src/net/map-network.ts'
-import { zeroCounters } from '../../../src/net/transport.ts'
+import { createTransportCounters } from '../../../src/net/transport.ts'
 import type { GossipVerdict, PeerId, Transport } from '../../../src/net/transport.ts'
 import { TUNING_DEFAULTS } from '../../../src/net/tuning.ts'
 import { RosterNetwork } from '../../../src/roster/network.ts'
@@ -140,7 +140,13 @@ export class LeafFleet {
     const { peer, identity } = machine
     const member: Member = { peer, machine, network, log: lines, main, address }
     const version = (machine.roster.removalReceiptOf(peer)?.version ?? 0) + 1
-    const receipt = { peer, removals: 0, latest: [], addresses: [endpointOf(address)], version }
+    const receipt = {
+      peer,
+      removals: 0,
+      latest: [],
+      addresses: [addressWithoutPeerId(address)],
+      version,
+    }
     await machine.roster.mergeRemovalReceipt(await sign(identity, 'receipt', receipt))
     return member
   }
@@ -163,7 +169,7 @@ export class LeafFleet {
     tickets: string[] = [],
     more: Partial<LeafNetworkOptions> = {},
   ): Leaf {
-    const { roster, grants, log, lines } = this.#partsOf(machine, tickets.map(endpointOf))
+    const { roster, grants, log, lines } = this.#partsOf(machine, tickets.map(addressWithoutPeerId))
     const network = createLeafNetwork({
       privateKey: machine.identity,
       fingerprintKey: FINGERPRINT_KEY,
@@ -203,7 +209,7 @@ export class LeafFleet {
     const { leaves } = this.#partsOf(machine, []).roster
     await leaves.exchangeInHandshake(stream, member.peer, () => true, AbortSignal.timeout(30_000))
     const received: ChannelMessage[] = []
-    const link = new Link(stream, TUNING_DEFAULTS, zeroCounters(), {
+    const link = new Link(stream, TUNING_DEFAULTS, createTransportCounters(), {
       up: () => undefined,
       message: (bytes) => received.push(decodeChannelMessage(bytes)!),
       down: () => undefined,

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { StreamHandler } from '@libp2p/interface'
 import { encode as encodePrefixed } from 'it-length-prefixed'
-import { endpointOf } from '../../../src/net/address/addresses.ts'
+import { addressWithoutPeerId } from '../../../src/net/address/addresses.ts'
 import type { FleetTransport } from '../../../src/net/fleet-transport.ts'
 import { createLibp2pTransport } from '../../../src/net/libp2p-transport.ts'
 import { PEERS_PROTOCOL } from '../../../src/net/discovery/peer-exchange.ts'
@@ -88,7 +88,7 @@ describe('libp2p transport', () => {
         else return answer.handleProtocol(stream, connection)
       })
       await raw.link(await raw.dial(a.address))
-      const listens = endpointOf(raw.address)
+      const listens = addressWithoutPeerId(raw.address)
       await until('the answer', () =>
         a.transport.addressBookEntries().some(({ addresses }) => addresses.includes(listens)),
       )

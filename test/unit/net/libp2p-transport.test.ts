@@ -6,12 +6,12 @@ import { writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { generateKeyPair } from '@libp2p/crypto/keys'
-import { endpointOf } from '../../../src/net/address/addresses.ts'
+import { addressWithoutPeerId } from '../../../src/net/address/addresses.ts'
 import { publicIdOfSecret } from '../../../src/net/admission/admission.ts'
 import type { FleetTransport, Libp2pTransportOptions } from '../../../src/net/fleet-transport.ts'
 import { createLibp2pTransport } from '../../../src/net/libp2p-transport.ts'
 import { PEERS_PROTOCOL } from '../../../src/net/discovery/peer-exchange.ts'
-import { MESSAGE_BYTES_MAX, zeroCounters } from '../../../src/net/transport.ts'
+import { MESSAGE_BYTES_MAX, createTransportCounters } from '../../../src/net/transport.ts'
 import { notingLog, SECRET, until } from '../../integration/contract/libp2p-world.ts'
 import { startNoting } from '../../integration/contract/transport.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
@@ -74,7 +74,7 @@ describe('the libp2p transport with no connected peers', () => {
     await transport.close()
     transport.publish(new Uint8Array(4))
     assert.deepEqual(transport.counters(), {
-      ...zeroCounters(),
+      ...createTransportCounters(),
       gossipPublished: 2,
       gossipBytesPublished: 3,
       messagesDropped: 2,
@@ -136,7 +136,7 @@ describe('a transport on loopback', () => {
 
   it('counts a connection and its handshake on the accepting side', async () => {
     const [a, b] = [await net.fleetPeer('a'), await net.fleetPeer('b')]
-    await a.transport.connect(endpointOf(b.address))
+    await a.transport.connect(addressWithoutPeerId(b.address))
     assert.ok(a.transport.send(b.self, 'control', Uint8Array.of(1)))
     const counted = [a, b].map(({ transport }) => {
       const { connectionsInbound, handshakesInbound, peersTurnedAway, messagesDropped } =
@@ -150,12 +150,12 @@ describe('a transport on loopback', () => {
       messagesDropped: 0,
     }
     assert.deepEqual(counted, [none, { ...none, connectionsInbound: 1, handshakesInbound: 1 }])
-    assert.ok(a.transport.wasTried(endpointOf(b.address)))
+    assert.ok(a.transport.wasTried(addressWithoutPeerId(b.address)))
   })
 
   it('counts and logs a peer that is not allowed', async () => {
     const [a, b] = [await net.fleetPeer('a', { allows: () => false }), await net.fleetPeer('b')]
-    const address = endpointOf(b.address)
+    const address = addressWithoutPeerId(b.address)
     await assert.rejects(a.transport.connect(address), /not on the allow list of this daemon/)
     assert.deepEqual(a.log, [
       { level: 'debug', message: 'refused: it is not on the allow list', fields: { peer: b.self } },
@@ -228,7 +228,7 @@ describe('a transport on loopback', () => {
     const a = await net.fleetPeer('a')
     const transport = createLibp2pTransport({
       privateKey: await generateKeyPair('Ed25519'),
-      listen: [endpointOf(a.address)],
+      listen: [addressWithoutPeerId(a.address)],
       bootstrap: [],
       topic: 'test',
       admission: [SECRET],
@@ -254,7 +254,7 @@ describe('a transport on loopback', () => {
     const listen = ['/ip4/127.0.0.1/tcp/0']
     const first = await net.fleetPeer('a', { listen, nonce: Uint8Array.of(2) })
     const second = await net.fleetPeer('a', { listen, nonce: Uint8Array.of(1) })
-    const address = endpointOf(first.address)
+    const address = addressWithoutPeerId(first.address)
     await assert.rejects(second.transport.connect(address))
     assert.deepEqual(
       second.log.map(({ fields }) => fields),

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { encodeFrame, PIECE_BYTES } from '../../../src/net/link/frames.ts'
 import { Link, LINK_PROTOCOL } from '../../../src/net/link/link.ts'
-import { SEND_QUEUE_BYTES_MAX, zeroCounters } from '../../../src/net/transport.ts'
+import { SEND_QUEUE_BYTES_MAX, createTransportCounters } from '../../../src/net/transport.ts'
 import type { TransportCounters } from '../../../src/net/transport.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
 import { turns } from '../../harness/turns.ts'
@@ -24,7 +24,7 @@ describe('a link', () => {
 
   beforeEach(() => {
     line = new MemoryConnection()
-    counters = zeroCounters()
+    counters = createTransportCounters()
     events = []
     link = new Link(line.connection, TUNING, counters, {
       up: () => events.push('up'),
@@ -108,7 +108,7 @@ describe('a link', () => {
       assert.deepEqual([messagesOn(ours).map(String), events], [['one', 'three'], ['back']])
       assert.equal(link.lastReceivedAt, performance.now())
       assert.deepEqual(counters, {
-        ...zeroCounters(),
+        ...createTransportCounters(),
         messagesSent: 2,
         bytesSent: 8,
         messagesReceived: 1,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { LINK_PROTOCOL } from '../../../src/net/link/link.ts'
 import { Links } from '../../../src/net/link/links.ts'
-import { zeroCounters } from '../../../src/net/transport.ts'
+import { createTransportCounters } from '../../../src/net/transport.ts'
 import { notingLog } from '../../integration/contract/libp2p-world.ts'
 import type { LogLine } from '../../integration/contract/libp2p-world.ts'
 import { turns } from '../../harness/turns.ts'
@@ -22,7 +22,7 @@ export class MemoryLinks {
   readonly links: Links
   readonly events: string[] = []
   readonly log: LogLine[] = []
-  readonly counters = zeroCounters()
+  readonly counters = createTransportCounters()
   readonly #lines: MemoryConnection[] = []
 
   constructor(role: (typeof ROLES)[number]) {

@@ -8,8 +8,8 @@ import { Gossip } from '../../../src/net/gossip/gossip.ts'
 import type { GossipService } from '../../../src/net/gossip/gossip.ts'
 import { createNode } from '../../../src/net/libp2p/node.ts'
 import type { Node } from '../../../src/net/libp2p/node.ts'
-import { Payloads } from '../../../src/net/gossip/payloads.ts'
-import { GOSSIP_BYTES_MAX, zeroCounters } from '../../../src/net/transport.ts'
+import { GossipPayloadChannel } from '../../../src/net/gossip/payloads.ts'
+import { GOSSIP_BYTES_MAX, createTransportCounters } from '../../../src/net/transport.ts'
 import type { GossipVerdict, TransportCounters } from '../../../src/net/transport.ts'
 import { TUNING_DEFAULTS } from '../../../src/net/tuning.ts'
 import { notingLog } from '../../integration/contract/libp2p-world.ts'
@@ -30,7 +30,7 @@ describe('a gossip message', () => {
   let node: Node
   let pubsub: GossipService & Internals
   let gossip: Gossip
-  let payloads: Payloads
+  let payloads: GossipPayloadChannel
   let counters: TransportCounters
   let log: LogLine[]
   let verdict: GossipVerdict
@@ -47,12 +47,12 @@ describe('a gossip message', () => {
       tuning: TUNING_DEFAULTS,
     })
     pubsub = node.services.pubsub as typeof pubsub
-    counters = zeroCounters()
+    counters = createTransportCounters()
     log = []
     taken = []
     verdict = 'ignore'
     gossip = new Gossip(pubsub, 'map', counters)
-    payloads = new Payloads({
+    payloads = new GossipPayloadChannel({
       gossip,
       counters,
       allows: (peer) => peer !== EXCLUDED,
@@ -99,7 +99,7 @@ describe('a gossip message', () => {
           Array.from({ length: 3 }, () => [handler, AUTHOR, DATA, BETWEEN]),
         )
         assert.deepEqual(counters, {
-          ...zeroCounters(),
+          ...createTransportCounters(),
           gossipReceived: 3,
           gossipBytesReceived: 9,
           gossipRejected: 1,
@@ -120,7 +120,7 @@ describe('a gossip message', () => {
         const fields = { err: new Error(`65536 bytes to ${topic}`) }
         assert.deepEqual(log, [{ level: 'debug', message: 'gossip not published', fields }])
         assert.deepEqual(counters, {
-          ...zeroCounters(),
+          ...createTransportCounters(),
           gossipPublished: 1,
           gossipBytesPublished: 65_536,
           messagesDropped: 1,

@@ -4,7 +4,7 @@ import type { Connection } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { encodeAck } from '../../../src/net/link/frames.ts'
 import { ACKED_LINK_PROTOCOL, Link } from '../../../src/net/link/link.ts'
-import { zeroCounters } from '../../../src/net/transport.ts'
+import { createTransportCounters } from '../../../src/net/transport.ts'
 import { turns } from '../../harness/turns.ts'
 import { MemoryConnection } from './memory-connection.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
@@ -27,7 +27,7 @@ describe('a peer link on a simulated network', () => {
     const end = (side: 'near' | 'far', connection: Connection, pingAfterMs: number): Link => {
       const note = (what: string): void => void events[side].push([what, performance.now() - begun])
       const tuning = { linkSetupMs: 20_000, sendStallMs: 30_000, pingAfterMs }
-      const link = new Link(connection, tuning, zeroCounters(), {
+      const link = new Link(connection, tuning, createTransportCounters(), {
         up: () => undefined,
         message: ({ length }) => note(`${length} bytes`),
         progress: () => note('progress'),
@@ -60,7 +60,7 @@ describe('a peer link on a simulated network', () => {
     let [arrived, skipped] = [0, 0]
     const tuning = { linkSetupMs: 20_000, sendStallMs: 30_000, pingAfterMs: PING_AFTER_MS }
     const [near] = [ends.near, ends.far].map((stream) => {
-      const link = new Link(stream, tuning, zeroCounters(), {
+      const link = new Link(stream, tuning, createTransportCounters(), {
         up: () => undefined,
         message: () => arrived++,
         gossipSkipped: () => skipped++,

@@ -5,7 +5,7 @@ import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import { AddressBook, FORGET_AFTER_MS } from '../../../src/net/address/address-book.ts'
 import type { Running, TransportHost } from '../../../src/net/running.ts'
-import { zeroCounters } from '../../../src/net/transport.ts'
+import { createTransportCounters } from '../../../src/net/transport.ts'
 import { TUNING_DEFAULTS } from '../../../src/net/tuning.ts'
 import { TransportMaintenance } from '../../../src/net/upkeep.ts'
 import { notingLog, until } from '../../integration/contract/libp2p-world.ts'
@@ -57,7 +57,7 @@ describe('the periodic maintenance of a transport', () => {
       },
       exchangeSchedule: { broadcastPeerList: () => done.reported++ },
     } as unknown as Running
-    const counters = zeroCounters()
+    const counters = createTransportCounters()
     const tuning = { ...TUNING_DEFAULTS, ...SOON }
     const upkeep = new TransportMaintenance(
       { options: {}, tuning, counters, log: lines } as unknown as TransportHost,

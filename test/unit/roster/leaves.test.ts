@@ -4,10 +4,10 @@ import type { GrantRequest } from '../../../src/api/requests.ts'
 import { decodeMessage, exchangeRoster } from '../../../src/roster/exchange.ts'
 import {
   summariseMapAccess,
-  statementsToCreateMap,
-  statementsToDropMap,
+  planMapCreation,
+  planMapDrop,
   statementsToGrantAccess,
-  statementsToResyncMap,
+  planMapResync,
 } from '../../../src/roster/map-changes.ts'
 import type { Statement } from '../../../src/roster/records.ts'
 import { Roster } from '../../../src/roster/roster.ts'
@@ -25,10 +25,7 @@ async function append({ roster, admin }: Machine, statements: Iterable<Statement
   for (const one of statements) await roster.append(admin, one)
 }
 const create = (on: Machine, name: string, bytesMax?: number) =>
-  append(
-    on,
-    statementsToCreateMap(on.roster, { name, ...(bytesMax !== undefined && { bytesMax }) }),
-  )
+  append(on, planMapCreation(on.roster, { name, ...(bytesMax !== undefined && { bytesMax }) }))
 const grant = (on: Machine, request: GrantRequest) =>
   append(on, statementsToGrantAccess(on.roster, request))
 const accessOf = (on: Machine, leaf: Machine) =>
@@ -145,13 +142,13 @@ describe('the signed membership roster', function () {
   it('never allows the name of a dropped map to be reused (N1)', async () => {
     const second = await first.add('second')
     const pump = await first.add('pump', OWN)
-    await append(first, statementsToDropMap(first.roster, 'pump'))
+    await append(first, planMapDrop(first.roster, 'pump'))
     await create(second, 'pump')
     await meet(first, second)
     assert.deepEqual([second.roster.maps.has('pump'), accessOf(second, pump)], [false, {}])
-    assert.throws(() => statementsToCreateMap(first.roster, { name: 'pump' }), /never used again/)
+    assert.throws(() => planMapCreation(first.roster, { name: 'pump' }), /never used again/)
     await assert.rejects(first.ticket('pump', OWN), /never used again/)
-    assert.throws(() => statementsToResyncMap(first.roster, 'pump'), { code: 'NO_SUCH_MAP' })
+    assert.throws(() => planMapResync(first.roster, 'pump'), { code: 'NO_SUCH_MAP' })
   })
 
   it('lets a new leaf node inherit the per-device map of a removed leaf with the same name (N1)', async () => {

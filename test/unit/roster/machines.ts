@@ -73,7 +73,7 @@ export class Machine {
 
   async confirm(): Promise<void> {
     const { roster, peer } = this
-    const saved = { removals: roster.removals.size, latest: roster.latestPeerRemovalHashes() }
+    const saved = { removals: roster.removals.size, latest: roster.headsOfRemovalRecords() }
     const body = { peer, ...saved, addresses: [], version: 1 }
     await roster.mergeRemovalReceipt(await sign(this.identity, 'receipt', body))
   }

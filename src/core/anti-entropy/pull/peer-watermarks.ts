@@ -61,7 +61,9 @@ export function buildWatermarkResponse(
   const actors = new Set([...differingActors, ...initiator.marks.keys(), ...state.marks.keys()])
   const { isVerified } = state
   if (!initiator.isVerified) return { marks: encodeWatermarks(state.marks), isVerified }
-  const marks = isVerified ? state.marks : buildFallbackWatermarks(replica, peerHash, actors)
+  const marks = isVerified
+    ? state.marks
+    : buildWatermarksForUnverifiedReplica(replica, peerHash, actors)
   const missing = new Map<ActorId, Range>()
   for (const actor of actors) {
     const theirs = watermarkOrDefault(
@@ -88,7 +90,7 @@ export function buildWatermarkResponse(
  * Builds conservative watermarks for a replica that has lost track of which writes it applied in
  * order. Only the replica's own writes are reported as applied. Other actors get `applied: 0`.
  */
-function buildFallbackWatermarks(
+function buildWatermarksForUnverifiedReplica(
   replica: Replica,
   peerHash: string,
   actors: Iterable<ActorId>,
@@ -195,7 +197,7 @@ export class PeerWatermarks {
    * `exposed` watermarks: per actor, the latest write whose effect may show in the responder's
    * data. Returns false if `update` is absent or malformed.
    */
-  recordWatermarkUpdate(update: Exposure | undefined): boolean {
+  tryUpdateExposedWatermarks(update: Exposure | undefined): boolean {
     const marks = update && decodeWatermarks(update.marks)
     for (const [actor, { exposed }] of marks ?? NO_WATERMARKS)
       this.#exposedCounters.set(actor, exposed)
@@ -254,7 +256,7 @@ export class PeerWatermarks {
    * - `commit`: call again in another commit, because more than `itemsMax` items are superseded.
    * - `reconcile`: run range reconciliation, because the superseded items are not all known.
    */
-  finishOrderedPull(
+  removeSupersededAndAdvanceWatermarks(
     change: Change,
     itemsMax: number,
   ): { removed: Item[]; next?: 'commit' | 'reconcile' } {

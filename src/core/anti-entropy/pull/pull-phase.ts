@@ -219,7 +219,7 @@ export class PullPhase {
       if (state === undefined) return this.#channel.abortAsMalformed('chunk')
       states.push(state)
     }
-    this.peerWatermarks?.recordWatermarkUpdate(wire.exposure)
+    this.peerWatermarks?.tryUpdateExposedWatermarks(wire.exposure)
     this.commitBufferedChunksIfOverLimit()
     const chunk = { states, ranges, bytes }
     const credit = (): void => this.#channel.send('credit', { session: id, bytes })
@@ -237,7 +237,7 @@ export class PullPhase {
     if (this.peerWatermarks === undefined) change.watermarks.markWriteOrderUnknown()
     else this.peerWatermarks.markPeerWritesVisible(change)
     this.#progress.receivedChanges = true
-    const checks = this.#progress.guardAgainstBogusCounters(change, {
+    const checks = this.#progress.addDotPlausibilityCheck(change, {
       isDead: (dot) => pull.responderCovers(dot),
       checkMassDeletionGuard: () => 'ask',
       isPeerCatchingUp: false,
@@ -291,14 +291,17 @@ export class PullPhase {
     let hasMore = false
     const run = (change: Change): void => {
       const items = chunks.flatMap(({ states }) => states.flatMap((state) => state.items))
-      change.withBatchMemoryCheck(
+      change.addItemsCheckingMemoryOnce(
         items,
         () => peerWatermarks.findSupersededItems(change, itemsMax),
         () => chunks.forEach((chunk) => this.#applyChunk(change, pull, chunk)),
       )
       this.hasAllPeerDots = pull.isResponderContextCoveredBy(change)
       if (!this.hasAllPeerDots) return
-      const { removed, next } = peerWatermarks.finishOrderedPull(change, itemsMax)
+      const { removed, next } = peerWatermarks.removeSupersededAndAdvanceWatermarks(
+        change,
+        itemsMax,
+      )
       this.#progress.recordSupersededItems(removed)
       this.needsRangeReconciliation = next === 'reconcile'
       hasMore = next === 'commit'

@@ -177,7 +177,10 @@ export class PullResponder {
     const chunk = this.#planChunk(isLarge ? LARGE_CHUNK_FACTOR * chunkBytes : chunkBytes).build(
       this.session,
     )
-    return { ...chunk, ...this.#removalTracker.takeWatermarkUpdate(this.#replica.watermarks) }
+    return {
+      ...chunk,
+      ...this.#removalTracker.takeExposedWatermarkChanges(this.#replica.watermarks),
+    }
   }
 
   #planChunk(chunkBytes = this.#sizes.chunkBytes): ChunkBuilder {
@@ -318,7 +321,7 @@ class ChunkBuilder {
    * makes progress. That can be several keys, if the dot was issued twice (R14 dot-conflict).
    */
   #addKey(key: string, itemOrRemoval: Item | Removal): boolean {
-    const entry = this.#keys.get(key) ?? this.#moveKeyToFullEncoding(key, itemOrRemoval)
+    const entry = this.#keys.get(key) ?? this.#convertSingleValueToKeyState(key, itemOrRemoval)
     if (entry !== undefined) return this.#addToExistingKey(entry, itemOrRemoval)
     const isSingleValue = itemOrRemoval instanceof Item && this.#replica.isAlone(itemOrRemoval)
     const content = isSingleValue ? itemOrRemoval : this.#buildKeyState(key, itemOrRemoval)
@@ -343,7 +346,7 @@ class ChunkBuilder {
    * Makes room for a removal on a key that is in `#singleValueItems`. That compact list cannot hold
    * removals, so the key moves to `#keys`. Returns the new entry, or undefined if nothing moved.
    */
-  #moveKeyToFullEncoding(key: string, itemOrRemoval: Item | Removal): ChunkKey | undefined {
+  #convertSingleValueToKeyState(key: string, itemOrRemoval: Item | Removal): ChunkKey | undefined {
     if (itemOrRemoval instanceof Item) return undefined
     const at = this.#singleValueItems.findIndex((item) => item.key === key)
     if (at < 0) return undefined

@@ -47,7 +47,7 @@ export class SessionRemovalTracker {
    * newer writes the message may expose: it has the watermarks of each actor that has advanced
    * since the last call.
    */
-  takeWatermarkUpdate(watermarks: WriteOrderWatermarks): { exposure?: Exposure } {
+  takeExposedWatermarkChanges(watermarks: WriteOrderWatermarks): { exposure?: Exposure } {
     if (!this.isOrdered) return {}
     const marks = new Map(
       Array.from(this.#advancedActors, (actor) => [actor, watermarks.forActor(actor)]),

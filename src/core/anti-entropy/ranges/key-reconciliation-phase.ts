@@ -6,7 +6,7 @@
  */
 import { decodeActors } from '../../dots/codec.ts'
 import type { Change } from '../../map/change.ts'
-import { dotToMapKey } from '../../map/item.ts'
+import { dotToLookupKey } from '../../map/item.ts'
 import type { Dot } from '../../map/item.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Resolved } from '../../wire/messages.ts'
@@ -81,7 +81,7 @@ export class KeyReconciliationPhase {
     candidates.dots.splice(0, Math.min(dotsAnswered, requested.dots.length))
     const pull = this.#pull
     const peerWatermarks =
-      pull?.peerWatermarks?.recordWatermarkUpdate(wire.exposure) === true
+      pull?.peerWatermarks?.tryUpdateExposedWatermarks(wire.exposure) === true
         ? pull.peerWatermarks
         : undefined
     const accepted =
@@ -123,14 +123,14 @@ export class KeyReconciliationPhase {
 
   #mergeKeyStates(change: Change, states: readonly KeyState[], isPeerCatchingUp: boolean): void {
     const { keys } = this.#progress.candidates
-    const unresolved = new Set(keys)
+    const queuedBeforeMerge = new Set(keys)
     for (const state of states) {
-      const removed = new Set(state.removed.map(dotToMapKey))
-      if (state.hearsay.some((dot) => !removed.has(dotToMapKey(dot))))
+      const removed = new Set(state.removed.map(dotToLookupKey))
+      if (state.hearsay.some((dot) => !removed.has(dotToLookupKey(dot))))
         this.#progress.hasUnresolvedDifference = true
-      const checks = this.#progress.guardAgainstBogusCounters(change, {
+      const checks = this.#progress.addDotPlausibilityCheck(change, {
         isDead: (dot) =>
-          removed.has(dotToMapKey(dot)) && this.#peerView.wasDotInFetchedContext(dot),
+          removed.has(dotToLookupKey(dot)) && this.#peerView.wasDotInFetchedContext(dot),
         checkMassDeletionGuard: (items, isFirstHand) =>
           this.#peerView.checkMassDeletionGuard(items, isFirstHand),
         isPeerCatchingUp,
@@ -141,7 +141,7 @@ export class KeyReconciliationPhase {
     // The merge has queued again the keys that it could not resolve. Drop them from the queue and
     // leave them to the next session, because a retry now would get the same response.
     for (const key of keys) {
-      if (unresolved.has(key)) continue
+      if (queuedBeforeMerge.has(key)) continue
       keys.delete(key)
       this.#progress.hasUnresolvedDifference = true
     }

@@ -32,7 +32,7 @@ import type { DotsByActor } from '../../dots/context.ts'
 import { covers } from '../../dots/intervals.ts'
 import { removedItemWinsDotConflict } from '../../map/recently-removed-cache.ts'
 import {
-  dotToMapKey,
+  dotToLookupKey,
   HASH_PREFIX_BYTES,
   hashPrefix,
   INTERNAL_KEY_BYTES_MAX,
@@ -206,8 +206,8 @@ class KeyStateResponseBuilder {
       if (isSecondHand && held.length === 0 && this.#options.mustHideSecondHandRemovals) continue
       removed.push(dot)
     }
-    const known = new Set(theirs.map(dotToMapKey))
-    const items = this.#takeItemsThatFit(held.filter((item) => !known.has(dotToMapKey(item))))
+    const known = new Set(theirs.map(dotToLookupKey))
+    const items = this.#takeItemsThatFit(held.filter((item) => !known.has(dotToLookupKey(item))))
     this.#appendKeyState({ key, held, items, removed, logged, hearsay })
   }
 

@@ -13,7 +13,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { toBinaryString } from '../../dots/bytes.ts'
-import { dotToMapKey, hashPrefix, int32sToBytes } from '../../map/item.ts'
+import { dotToLookupKey, hashPrefix, int32sToBytes } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import { rangeBoundAtTime, itemToBound, compareBounds } from '../../map/replica.ts'
 import type { RangeBound, Replica } from '../../map/replica.ts'
@@ -230,9 +230,9 @@ function compareItemLists(
   candidates: RepairCandidates,
   mayBeRemoved: (item: Item) => boolean,
 ): void {
-  const mine = new Map(itemsInRange(replica, part).map((item) => [dotToMapKey(item), item]))
+  const mine = new Map(itemsInRange(replica, part).map((item) => [dotToLookupKey(item), item]))
   for (const { dot, hash } of theirs.entries) {
-    const item = mine.get(dotToMapKey(dot))
+    const item = mine.get(dotToLookupKey(dot))
     if (item === undefined) {
       const other = replica.held(dot.actor, dot.counter)
       const isInOtherPart = part !== theirs && other !== undefined && hashPrefix(other) === hash
@@ -247,7 +247,7 @@ function compareItemLists(
       if (replica.context.covers(dot.actor, dot.counter)) candidates.unmatched?.push(dot)
       continue
     }
-    mine.delete(dotToMapKey(dot))
+    mine.delete(dotToLookupKey(dot))
     // Different hashes mean that the dot was issued twice. Key reconciliation picks the winner
     // (R14 dot-conflict).
     if (hashPrefix(item) === hash) continue

@@ -256,7 +256,7 @@ export class CompactionScheduler {
         this.#periodicScanCursor = itemToBound(item)
         return [...internalKeys]
       }
-      if (item.hasCounts || this.#needsExpiryExtension(item)) internalKeys.add(item.key)
+      if (item.hasCounts || this.#ownItemExpiresBeforeKey(item)) internalKeys.add(item.key)
     }
     this.#periodicScanCursor = undefined
     return [...internalKeys]
@@ -266,7 +266,7 @@ export class CompactionScheduler {
    * Whether this daemon must extend the expiry of an item that it wrote. In data format 1 each item
    * has its own expiry, which can fall behind when the key's TTL is extended.
    */
-  #needsExpiryExtension(item: Item): boolean {
+  #ownItemExpiresBeforeKey(item: Item): boolean {
     if (!this.#isWrittenByThisDaemon(item) || parseSubkey(item.key)?.tag === 't') return false
     const keyTtl = keyTtlOf(createCommittedView(this.#host.replica), userKeyOf(item.key))
     return keyTtl !== undefined && (keyTtl.until === 0 || item.expiry < keyTtl.until)

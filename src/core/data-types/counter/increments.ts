@@ -105,7 +105,7 @@ function findShardToIncrement(
   shards: CounterShards,
 ): CounterShard | undefined {
   const { actor, localPeerHash: peer } = txn
-  const latestIncrement = txn.lastIncrementDotCounter(internalKey)
+  const latestIncrement = txn.dotCounterOfLastIncrement(internalKey)
   for (const shard of shards.values()) {
     if (shard.actor !== actor) continue
     if (latestIncrement === shard.at) return shard

@@ -18,7 +18,7 @@ import { KIND_COUNTER } from '../../map/item.ts'
 import type { Item, KeyLifetime } from '../../map/item.ts'
 import {
   newTombstoneExpiry,
-  shouldTreatAsUnexpired,
+  isUnexpiredForWrite,
   hasOnlyCounterShardsOf,
 } from '../keys/subkey-items.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
@@ -53,7 +53,7 @@ export function replaceWithTombstones(
   const unexpired: Item[] = []
   const expiredByIncarnation = new Map<string, Item[]>()
   for (const item of items) {
-    if (!item.hasCounts || !shouldTreatAsUnexpired(txn, item)) continue
+    if (!item.hasCounts || !isUnexpiredForWrite(txn, item)) continue
     const id = keyIncarnationIdOf(item)
     if (isUnexpired(item)) unexpired.push(item)
     else if (item.incarnation !== undefined)

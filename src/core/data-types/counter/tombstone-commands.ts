@@ -34,7 +34,7 @@ const SCAN_ITEMS_PER_COMMIT = 2_000
  * Whether an item is a counter tombstone that expires on its own. False for a tombstone that
  * belongs to an incarnation (lifetime) of its key, and is garbage collected with that incarnation.
  */
-function isResetTombstone(item: Item): boolean {
+function isStandaloneCounterTombstone(item: Item): boolean {
   return item.hasCounts && item.incarnation === undefined && isTombstone(item)
 }
 
@@ -55,12 +55,12 @@ export function makeEvictTombstonesCommand(bytes: number, whose: 'own' | 'all'):
       txn.step.yieldIfFull()
       if (++scannedCount > SCAN_ITEMS_PER_COMMIT) txn.step.yieldNow()
       if (
-        !isResetTombstone(item) ||
+        !isStandaloneCounterTombstone(item) ||
         (whose === 'own' && !hasOnlyCounterShardsOf(item, txn.localPeerHash))
       )
         continue
       if (!txn.siblings(item.key).includes(item)) continue
-      applyAndDeleteTombstone(txn, item)
+      deleteTombstoneKeepingCounterReset(txn, item)
       bytesLeft -= estimateItemBytes(item)
       count++
     }
@@ -72,7 +72,7 @@ export function makeEvictTombstonesCommand(bytes: number, whose: 'own' | 'all'):
  * Deletes a tombstone without undoing its counter reset: first copies the reset into the affected
  * counter items (K3 repeat-resets). Also deletes the counter items that are then fully reset.
  */
-function applyAndDeleteTombstone(txn: WriteTransaction, tombstone: Item): void {
+function deleteTombstoneKeepingCounterReset(txn: WriteTransaction, tombstone: Item): void {
   const internalKey = tombstone.key
   const reset = counterStateOfItem(tombstone).minus
   for (const item of txn.siblings(internalKey)) {
@@ -81,7 +81,7 @@ function applyAndDeleteTombstone(txn: WriteTransaction, tombstone: Item): void {
     const resets = Array.from(contributingPeers({ plus, minus: NO_SHARDS }), (peer) =>
       shardsOfPeer(reset, peer),
     )
-    if (resets.every((shards) => missingShards(itemResets, shards).length === 0)) continue
+    if (resets.every((shards) => shardsMissingFromKnown(itemResets, shards).length === 0)) continue
     const counts = { plus, minus: mergeShards(itemResets, ...resets) }
     if (hasLiveIncrements(mergeCounterStates([counts])))
       rewriteWithNewDot(txn, internalKey, item, { counts })
@@ -90,7 +90,10 @@ function applyAndDeleteTombstone(txn: WriteTransaction, tombstone: Item): void {
   txn.replaceItems(internalKey, [tombstone])
 }
 
-function missingShards(known: CounterShards, shards: CounterShards): [string, CounterShard][] {
+function shardsMissingFromKnown(
+  known: CounterShards,
+  shards: CounterShards,
+): [string, CounterShard][] {
   return [...shards].filter(([id, { at }]) => !includesIncrement(known, id, at))
 }
 
@@ -127,9 +130,9 @@ export function makeRestoreTombstonesCommand(change: Change): Command<void> | un
  */
 export function* findTombstonesRemovedTooEarly(change: Change): Generator<Item> {
   for (const item of change.removed) {
-    if (!isResetTombstone(item) || item.expiry <= change.wall) continue
+    if (!isStandaloneCounterTombstone(item) || item.expiry <= change.wall) continue
     const { plus, minus } = mergeCounterStates(change.siblings(item.key).map(counterStateOfItem))
-    if (missingShards(minus, counterStateOfItem(item).minus).some(([id]) => plus.has(id)))
+    if (shardsMissingFromKnown(minus, counterStateOfItem(item).minus).some(([id]) => plus.has(id)))
       yield item
   }
 }

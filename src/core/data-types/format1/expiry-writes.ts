@@ -14,7 +14,7 @@ import {
   encodeKeyTtl,
   latestRecordedExpiry,
   INCARNATIONS_MAX,
-  mergeKeyIncarnations,
+  findLiveAndEndedIncarnations,
   encodeKeyIncarnationInExpiry,
   extractKeyIncarnationIds,
 } from './expiry.ts'
@@ -103,7 +103,7 @@ export function removeOrphanTtl(txn: WriteTransaction, key: string): void {
 }
 
 export function readKeyIncarnations(txn: WriteTransaction, key: string): KeyIncarnationExpiries {
-  return mergeKeyIncarnations(txn.siblings(encodeSubkey(key, 't')), txn.wall)
+  return findLiveAndEndedIncarnations(txn.siblings(encodeSubkey(key, 't')), txn.wall)
 }
 
 /**
@@ -146,9 +146,9 @@ export function writeKeyTtl(txn: WriteTransaction, key: string, ttl: KeyTtl, ite
 export function deleteItemsOutlivingTtl(
   txn: WriteTransaction,
   key: string,
-  includeAll = false,
+  includeAllValues = false,
 ): void {
-  const outlivesTtl = makeOutlivesTtlPredicate(txn, key, txn.wall, includeAll)
+  const outlivesTtl = matchItemsOutlivingTtl(txn, key, txn.wall, includeAllValues)
   for (const name of iterateKeyAndSubkeys(txn, key, undefined, outlivesTtl)) {
     const outliving = txn.siblings(name).filter(outlivesTtl)
     if (outliving.length === 0) continue
@@ -164,17 +164,17 @@ export function deleteItemsOutlivingTtl(
  * With `includeAllValues`, the predicate matches the key's other values too. It never matches
  * tombstones, or values stored in data format 2.
  */
-function makeOutlivesTtlPredicate(
+function matchItemsOutlivingTtl(
   view: MapView,
   key: string,
   wall: number,
-  includeAll = false,
+  includeAllValues = false,
 ): (item: Item) => boolean {
-  const { live, ended } = mergeKeyIncarnations(view.siblings(encodeSubkey(key, 't')), wall)
+  const { live, ended } = findLiveAndEndedIncarnations(view.siblings(encodeSubkey(key, 't')), wall)
   const incarnationIds = extractKeyIncarnationIds([...live, ...ended])
   return (item) =>
     item.incarnation === undefined &&
-    (includeAll || (isVisible(item, wall) && !isInKeyIncarnations(item, incarnationIds))) &&
+    (includeAllValues || (isVisible(item, wall) && !isInKeyIncarnations(item, incarnationIds))) &&
     !isTombstone(item)
 }
 
@@ -188,10 +188,10 @@ export function shouldCleanUpExpiredKeyTtl(
   ttlItem: Item,
   wall: number,
 ): boolean {
-  if (mergeKeyIncarnations([ttlItem], wall).ended.length > 0) return true
+  if (findLiveAndEndedIncarnations([ttlItem], wall).ended.length > 0) return true
   // If the key was recreated or got a later TTL, its values are live and need no cleanup.
   if (!isKeyTtlExpired(view, key, wall)) return false
-  const outlivesTtl = makeOutlivesTtlPredicate(view, key, wall)
+  const outlivesTtl = matchItemsOutlivingTtl(view, key, wall)
   for (const name of iterateKeyAndSubkeys(view, key, undefined, outlivesTtl)) {
     if (view.siblings(name).some(outlivesTtl)) return true
   }
@@ -209,7 +209,7 @@ export function shouldCleanUpExpiredKeyTtl(
 export function cleanUpExpiredKeyTtl(txn: WriteTransaction, key: string, ttlItem: Item): void {
   if (isKeyTtlExpired(txn, key, txn.wall)) deleteItemsOutlivingTtl(txn, key)
   const name = encodeSubkey(key, 't')
-  const { ended } = mergeKeyIncarnations([ttlItem], txn.wall)
+  const { ended } = findLiveAndEndedIncarnations([ttlItem], txn.wall)
   if (ended.length === 0 || !txn.siblings(name).includes(ttlItem)) return
   const expiry = Math.max(...ended)
   const value = encodeKeyTtl({ live: [], ended }, expiry)

@@ -85,7 +85,7 @@ export function findLatestTtl(
  * - If the TTL items disagree about an incarnation, live wins.
  * - An incarnation is omitted once all its values have expired.
  */
-export function mergeKeyIncarnations(
+export function findLiveAndEndedIncarnations(
   ttlItems: readonly Item[],
   wallMs: number,
 ): KeyIncarnationExpiries {
@@ -120,7 +120,10 @@ export function latestRecordedExpiry(ttlItems: readonly Item[]): number {
   return Math.max(0, ...expiries)
 }
 
-export function hasKeyIncarnationId(expiry: number, incarnationIds: ReadonlySet<number>): boolean {
+export function expiryEncodesAnyIncarnationId(
+  expiry: number,
+  incarnationIds: ReadonlySet<number>,
+): boolean {
   return expiry !== 0 && incarnationIds.has(extractKeyIncarnationId(expiry))
 }
 
@@ -138,23 +141,23 @@ function extractKeyIncarnationId(expiry: number): number {
  * in `endedExpiries`.
  */
 export function encodeKeyIncarnationInExpiry(
-  earliest: number,
-  sameIdAs: number | undefined,
+  earliestExpiry: number,
+  copyIdFromExpiry: number | undefined,
   endedExpiries: readonly number[],
 ): number {
-  if (sameIdAs !== undefined)
+  if (copyIdFromExpiry !== undefined)
     return (
-      earliest +
-      ((extractKeyIncarnationId(sameIdAs) -
-        extractKeyIncarnationId(earliest) +
+      earliestExpiry +
+      ((extractKeyIncarnationId(copyIdFromExpiry) -
+        extractKeyIncarnationId(earliestExpiry) +
         INCARNATION_ID_COUNT) %
         INCARNATION_ID_COUNT)
     )
   const endedIds = extractKeyIncarnationIds(endedExpiries)
-  for (let expiry = earliest; expiry < earliest + INCARNATION_ID_COUNT; expiry++) {
+  for (let expiry = earliestExpiry; expiry < earliestExpiry + INCARNATION_ID_COUNT; expiry++) {
     if (!endedIds.has(extractKeyIncarnationId(expiry))) return expiry
   }
-  return earliest
+  return earliestExpiry
 }
 
 function maxExpiryPerKeyIncarnation(expiries: readonly number[]): number[] {

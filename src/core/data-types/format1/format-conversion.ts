@@ -148,14 +148,14 @@ function isKeyTooLongToDowngrade(replica: Replica, item: Item): boolean {
 /** Finds an unexpired key that data format 1 cannot represent. */
 function findKeyBlockingDowngrade(replica: Replica, wall: number): string | undefined {
   for (const item of replica.fromKey('')) {
-    const isNewType = item.incarnation !== undefined && isTypeTooNewToDowngrade(item)
+    const isNewType = item.incarnation !== undefined && isTypeUnsupportedInFormat1(item)
     if (!isNewType && !isKeyTooLongToDowngrade(replica, item)) continue
     if ((replica.incarnations.of(item)?.deadline ?? NEVER) > wall) return userKeyOf(item.key)
   }
   return undefined
 }
 
-function isTypeTooNewToDowngrade(item: Item): boolean {
+function isTypeUnsupportedInFormat1(item: Item): boolean {
   const tag = parseSubkey(item.key)?.tag
   if (isPartTag(tag) && BY_TAG[tag].format > 1) return true
   return (

@@ -12,7 +12,7 @@ import type { Dot, Item } from '../../map/item.ts'
 import {
   iterateKeyAndSubkeys,
   newTombstoneExpiry,
-  shouldTreatAsUnexpired,
+  isUnexpiredForWrite,
 } from '../keys/subkey-items.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { userKeyOf } from '../keys/subkeys.ts'
@@ -37,7 +37,7 @@ import {
 } from '../keys/ttl-subkey.ts'
 import {
   EXPIRY_MAX,
-  hasKeyIncarnationId,
+  expiryEncodesAnyIncarnationId,
   INCARNATIONS_MAX,
   encodeKeyIncarnationInExpiry,
   extractKeyIncarnationIds,
@@ -51,7 +51,7 @@ export function siblingsOfLiveKeyIncarnations(
   txn: WriteTransaction,
   internalKey: string,
 ): readonly Item[] {
-  return withoutHiddenItems(
+  return excludeItemsOfEndedIncarnations(
     txn.siblings(internalKey),
     keyTtlState(txn, userKeyOf(internalKey), txn.wall).expiredIncarnationIds,
   )
@@ -62,7 +62,7 @@ function filterUnexpiredItems(
   internalKey: string,
   items = siblingsOfLiveKeyIncarnations(txn, internalKey),
 ): Item[] {
-  return items.filter((item) => shouldTreatAsUnexpired(txn, item))
+  return items.filter((item) => isUnexpiredForWrite(txn, item))
 }
 
 /**
@@ -107,11 +107,7 @@ export function replaceString(
     if (hasTtl) writeKeyTtl(txn, key, { until, live: [], ended })
     return dot
   }
-  const expiry = encodeKeyIncarnationInExpiry(
-    padDeadlineForTtlExtensions(txn, until),
-    undefined,
-    ended,
-  )
+  const expiry = encodeKeyIncarnationInExpiry(addSlackToDeadline(txn, until), undefined, ended)
   txn.replaceItems(key, items, { value, expiry, isFixed, counts })
   writeKeyTtl(txn, key, { until, live: [], ended }, expiry)
   return dot
@@ -174,7 +170,7 @@ export function removeAllElements(txn: WriteTransaction, key: string): void {
   const { expiredIncarnationIds: hidden } = keyTtlState(txn, key, txn.wall)
   for (const tag of PART_TAGS) {
     for (const name of txn.subkeys(key, tag)) {
-      const items = withoutHiddenItems(txn.siblings(name), hidden)
+      const items = excludeItemsOfEndedIncarnations(txn.siblings(name), hidden)
       // Skip the tombstones that an earlier commit of this command wrote.
       if (items.every(isTombstone)) continue
       txn.step.yieldIfFull()
@@ -233,10 +229,7 @@ export function setExpiry(
   }
   const { live, ended } = readKeyIncarnations(txn, key)
   // The item that stores the TTL must not expire before any of the key's values.
-  const earliestExpiry = Math.max(
-    progress.expiry ?? padDeadlineForTtlExtensions(txn, until),
-    ...live,
-  )
+  const earliestExpiry = Math.max(progress.expiry ?? addSlackToDeadline(txn, until), ...live)
   const expiry =
     until === 0
       ? 0
@@ -247,7 +240,9 @@ export function setExpiry(
   // right four digits. Those digits identify an incarnation (lifetime) of the key. They must match
   // a live incarnation, so that ending the incarnation later hides the item without a rewrite.
   const mayKeepExpiry = (itemExpiry: number): boolean =>
-    itemExpiry >= until && itemExpiry <= expiry && hasKeyIncarnationId(itemExpiry, liveIds)
+    itemExpiry >= until &&
+    itemExpiry <= expiry &&
+    expiryEncodesAnyIncarnationId(itemExpiry, liveIds)
   if (progress.isRenewed !== true) {
     const incarnations = (progress.incarnations ??= new Set())
     const writeTtl = (): void => {
@@ -300,12 +295,12 @@ function rewriteItemExpiries(
   const { expiry = 0, incarnations = new Set() } = progress
   const { expiredIncarnationIds: hidden } = keyTtlState(txn, key, txn.wall)
   const shouldRewrite = ({ expiry: itemExpiry }: Item): boolean =>
-    !mayKeepExpiry(itemExpiry) && !hasKeyIncarnationId(itemExpiry, hidden)
+    !mayKeepExpiry(itemExpiry) && !expiryEncodesAnyIncarnationId(itemExpiry, hidden)
   for (const name of iterateKeyAndSubkeys(txn, key, progress.subkey, shouldRewrite)) {
     for (const item of filterUnexpiredItems(
       txn,
       name,
-      withoutHiddenItems(txn.siblings(name), hidden),
+      excludeItemsOfEndedIncarnations(txn.siblings(name), hidden),
     )) {
       if (isTombstone(item) || mayKeepExpiry(item.expiry)) continue
       if (txn.step.isFull()) beforeYield?.()
@@ -349,7 +344,7 @@ function expiryOfRegister(items: readonly Item[]): number {
  * The deadline plus half of the time left until it. With this slack, a small extension of the TTL
  * need not rewrite the key's items.
  */
-function padDeadlineForTtlExtensions(txn: WriteTransaction, deadline: number): number {
+function addSlackToDeadline(txn: WriteTransaction, deadline: number): number {
   const later = Math.ceil(deadline + Math.max(0, deadline - txn.wall) / 2)
   return Math.min(EXPIRY_MAX, later)
 }
@@ -358,7 +353,7 @@ function padDeadlineForTtlExtensions(txn: WriteTransaction, deadline: number): n
  * Filters out the items from ended incarnations (earlier lifetimes) of the key. Counter tombstones
  * stay, because they apply to all incarnations.
  */
-function withoutHiddenItems(
+function excludeItemsOfEndedIncarnations(
   items: readonly Item[],
   endedIncarnationIds: ReadonlySet<number>,
 ): readonly Item[] {

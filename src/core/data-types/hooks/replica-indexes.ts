@@ -43,7 +43,7 @@ export class ReplicaIndexes {
   constructor(primaryIndex: PrimaryIndex) {
     this.#primaryIndex = primaryIndex
     this.incarnations = new KeyIncarnationIndex(primaryIndex, (one) =>
-      this.keyCounts.invalidateKeyExpiry(one),
+      this.keyCounts.invalidateCachedExpiry(one),
     )
   }
 
@@ -91,7 +91,7 @@ export class ReplicaIndexes {
   }
 
   /** Updates the indexes when a string without siblings is overwritten by another string. */
-  replaceString(oldItem: Item, newItem: Item): void {
+  recordStringOverwrite(oldItem: Item, newItem: Item): void {
     this.#updateItemTotals(oldItem, -1)
     this.#updateItemTotals(newItem, 1)
     if (oldItem.isFixed) this.keyCounts.recordItemChange(oldItem, 0)
@@ -169,10 +169,7 @@ export class ReplicaIndexes {
     if (!isSubkey(name)) return
     const hasTombstones = this.#tombstoneCounts.has(name)
     if (hasTombstones || isTombstone(item))
-      this.subkeyCounts.setElementMayBeTombstoned(
-        name,
-        hasTombstones && !this.hasOnlyTombstones(name),
-      )
+      this.subkeyCounts.setElementMayBeHidden(name, hasTombstones && !this.hasOnlyTombstones(name))
   }
 
   /** Whether a string or counter value is stored for the key. Tombstones do not count. */

@@ -89,7 +89,7 @@ export class KeyCounts {
    * Marks a key dirty and takes its `KeyIncarnation` out of the expiry index. Call this before the
    * incarnation's deadline changes, because the index is sorted by that deadline.
    */
-  invalidateKeyExpiry(incarnation: KeyExpiry): void {
+  invalidateCachedExpiry(incarnation: KeyExpiry): void {
     this.dirtyKeys.add(incarnation.key)
     this.#removeFromExpiryIndex(incarnation)
   }

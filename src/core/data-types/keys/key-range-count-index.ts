@@ -17,7 +17,7 @@ interface ExtraItem {
   ordinal: number
 }
 
-function compareExtraItems(a: ExtraItem, b: ExtraItem): number {
+function compareByKeyThenOrdinal(a: ExtraItem, b: ExtraItem): number {
   return compareBinaryStrings(a.key, b.key) || a.ordinal - b.ordinal
 }
 
@@ -32,7 +32,7 @@ export class KeyRangeCountIndex {
    * with three items (siblings or tombstones) has two entries. A deleted key has one entry per
    * tombstone.
    */
-  readonly #extraItems = new RangeIndex<ExtraItem>({ compare: compareExtraItems })
+  readonly #extraItems = new RangeIndex<ExtraItem>({ compare: compareByKeyThenOrdinal })
   readonly #keysWithUnknownKinds = new Set<string>()
 
   /**
@@ -64,7 +64,7 @@ export class KeyRangeCountIndex {
    * before `bound`. Each collection adds 1, because the item count covers only strings and
    * counters. Each extra sibling or tombstone subtracts 1.
    */
-  keyCountCorrectionBefore(bound: string): number {
+  keysMinusItemsBefore(bound: string): number {
     const collections = this.#collectionKeys.rank((key) => (key < bound ? -1 : 1))
     return collections - this.#extraItems.rank(({ key }) => (key < bound ? -1 : 1))
   }

@@ -109,7 +109,7 @@ export function createCommittedView(replica: Replica): MapView {
  * How many unwanted items a scan skips between two checks for the end of the collection. A check
  * must decode the item's key, which is several times slower than skipping the item.
  */
-const SKIPPED_ITEMS_MAX = 100
+const SKIPS_PER_END_CHECK = 100
 
 /** The elements of `key` with the type tag `tag`, starting after the internal key `after`. */
 interface SubkeyRange {
@@ -165,7 +165,7 @@ function* findCommittedSubkeys(
   const prefix = subkeyPrefix(key, tag)
   const changed = view.changed(key, tag)
   const isChanged = (name: string): boolean => changed.some((names) => names.has(name))
-  const skippedMax = changed.every(({ size }) => size === 0) ? SKIPPED_ITEMS_MAX : 0
+  const skippedMax = changed.every(({ size }) => size === 0) ? SKIPS_PER_END_CHECK : 0
   let skipped = 0
   let last = ''
   for (const item of committed.fromKey(after >= prefix ? `${after}\0` : prefix)) {

@@ -97,7 +97,7 @@ export class RankIndex implements ReadonlyRankIndex {
    * time is in the future, the index is valid only until then. If it has passed, the index is valid
    * only from then on, which matters if the clock is set back.
    */
-  invalidateAtScoreChange(scoreChangesAt: number, wallMs: number): void {
+  narrowValidTimeInterval(scoreChangesAt: number, wallMs: number): void {
     if (scoreChangesAt > wallMs) this.#validUntil = Math.min(this.#validUntil, scoreChangesAt)
     else this.#validFrom = Math.max(this.#validFrom, scoreChangesAt)
   }

@@ -149,7 +149,7 @@ export class SubkeyCountIndex {
    * Records whether an element has both a counter tombstone and other items. The tombstone may
    * cancel those items, so a read must check whether the element is still visible.
    */
-  setElementMayBeTombstoned(subkey: string, mayBeHidden: boolean): void {
+  setElementMayBeHidden(subkey: string, mayBeHidden: boolean): void {
     const counts = this.#countsByKey.get(userKeyOf(subkey))
     if (counts === undefined) return
     if (mayBeHidden) (counts.doubtful ??= new Set()).add(subkey)

@@ -14,7 +14,7 @@ import { counterStateOfItem, isTombstone } from '../counter/item-state.ts'
  * Whether a write must treat an item as unexpired. While the local clock is not trusted it may be
  * running fast, so a tombstone that looks expired still counts.
  */
-export function shouldTreatAsUnexpired(txn: WriteTransaction, item: Item): boolean {
+export function isUnexpiredForWrite(txn: WriteTransaction, item: Item): boolean {
   return isVisible(item, txn.wall) || (txn.clockInDoubt && isTombstone(item))
 }
 
@@ -29,7 +29,7 @@ export function unexpiredSiblingsForWrite(
   internalKey: string,
 ): Item[] {
   return unexpiredSiblings(txn, key, internalKey, txn.wall).filter((item) =>
-    shouldTreatAsUnexpired(txn, item),
+    isUnexpiredForWrite(txn, item),
   )
 }
 

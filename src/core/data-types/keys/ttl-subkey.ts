@@ -8,8 +8,8 @@ import { isTombstone } from '../counter/item-state.ts'
 import {
   decodeKeyTtl,
   findLatestTtl,
-  mergeKeyIncarnations,
-  hasKeyIncarnationId,
+  findLiveAndEndedIncarnations,
+  expiryEncodesAnyIncarnationId,
   extractKeyIncarnationIds,
 } from '../format1/expiry.ts'
 import { encodeSubkey } from './subkeys.ts'
@@ -53,7 +53,7 @@ export function keyTtlState(view: MapView, key: string, wallMs: number): Format1
   const items = ttlItemsOf(view, key)
   if (items.length === 0) return WITHOUT_TTL
   const { until = 0 } = findLatestTtl(items) ?? {}
-  const { ended: over } = mergeKeyIncarnations(items, wallMs)
+  const { ended: over } = findLiveAndEndedIncarnations(items, wallMs)
   const expiredIncarnationIds =
     over.length === 0 ? WITHOUT_TTL.expiredIncarnationIds : extractKeyIncarnationIds(over)
   return { isExpired: until !== 0 && until <= wallMs, expiredIncarnationIds }
@@ -84,5 +84,5 @@ export function isInKeyIncarnations(
   { expiry }: Item,
   incarnationIds: ReadonlySet<number>,
 ): boolean {
-  return incarnationIds.size > 0 && hasKeyIncarnationId(expiry, incarnationIds)
+  return incarnationIds.size > 0 && expiryEncodesAnyIncarnationId(expiry, incarnationIds)
 }

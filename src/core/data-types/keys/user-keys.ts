@@ -110,7 +110,7 @@ function* stringKeysFrom(replica: Replica, from: string): Generator<string, unde
       if (key === last) continue
       if (isSubkey(key)) {
         const subkey = parseSubkey(key)
-        if (subkey !== undefined) start = seekTargetPastSubkeys(replica, subkey)
+        if (subkey !== undefined) start = findResumeKeyAfterSubkeys(replica, subkey)
         else if (skippedPrefix !== undefined && key.startsWith(skippedPrefix))
           start = AFTER_DATABASES
         if (start !== undefined) break
@@ -127,7 +127,7 @@ function* stringKeysFrom(replica: Replica, from: string): Generator<string, unde
  * But old releases allowed user keys that sort between subkeys. If the map has such keys, the scan
  * skips only the current collection.
  */
-function seekTargetPastSubkeys(replica: Replica, { key, tag }: ParsedSubkey): string {
+function findResumeKeyAfterSubkeys(replica: Replica, { key, tag }: ParsedSubkey): string {
   if (!replica.subkeyCounts.hasReservedPrefixKeys) return AFTER_SUBKEYS
   return subkeyPrefix(
     key,

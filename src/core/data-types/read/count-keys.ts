@@ -51,7 +51,7 @@ export function countKeysFromIndexes(
 /** Counts the stored keys in a range, which must not contain subkeys. */
 function countStoredKeys(replica: Replica, from: string, before: string): number {
   const rank = (name: string): number =>
-    replica.rankOfName(name) + replica.keyCounts.rangeCounts.keyCountCorrectionBefore(name)
+    replica.rankOfName(name) + replica.keyCounts.rangeCounts.keysMinusItemsBefore(name)
   return from < before ? rank(before) - rank(from) : 0
 }
 

@@ -73,7 +73,7 @@ function findNextExpiryTime(view: MapView, key: string, notBeforeMs: number): nu
   let moment = notBeforeMs
   while (visibleKeyType(view, key, moment) !== undefined) {
     const ttl = keyExpiryTime(view, key, moment) || maxItemExpiry(view, key)
-    const expiry = Math.min(ttl, nextConcurrentExpiry(view, key, moment))
+    const expiry = Math.min(ttl, nextSiblingExpiryInFormat1(view, key, moment))
     if (expiry <= moment || expiry === NEVER) return NEVER
     moment = expiry
   }
@@ -86,7 +86,7 @@ function findNextExpiryTime(view: MapView, key: string, notBeforeMs: number): nu
  * If no other data is left, the key disappears before its latest deadline. Returns `NEVER` in data
  * format 2.
  */
-function nextConcurrentExpiry(view: MapView, key: string, afterMs: number): number {
+function nextSiblingExpiryInFormat1(view: MapView, key: string, afterMs: number): number {
   if (view.format > 1) return NEVER
   const values = view.siblings(key).filter((item) => !isTombstone(item))
   const expiries = [...concurrentTtlDeadlines(view, key), ...values.map(({ expiry }) => expiry)]
@@ -108,7 +108,7 @@ function maxItemExpiry(view: MapView, key: string): number {
   if (view.format > 1) return NEVER
   if (
     view.committed.incarnations
-      .withSubkeys(key)
+      .listWithElements(key)
       .some(({ subkeys }) => subkeys!.format1Count > subkeys!.format1WithTtlCount)
   )
     return NEVER

@@ -49,7 +49,7 @@ export function getRankIndex(
     const items = view.siblings(name).filter(isUnexpired)
     target.setScore(name.slice(prefix.length), elementScoreOf(items, tag, wallMs))
     for (const moment of scoreChangeTimes(items, tag))
-      target.invalidateAtScoreChange(moment, wallMs)
+      target.narrowValidTimeInterval(moment, wallMs)
   }
   let index = orders.byPrefix.get(prefix)
   if (

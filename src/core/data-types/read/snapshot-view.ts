@@ -59,11 +59,11 @@ export class SnapshotView implements MapView {
    * `countCorrection` keeps the snapshot's element counts unchanged: pass 1 if the commit removes
    * `item`, and -1 if the commit adds it.
    */
-  #saveSiblings(item: Item, undoDelta: 1 | -1): void {
+  #saveSiblings(item: Item, countCorrection: 1 | -1): void {
     const { key: name } = item
     const key = parseSubkey(name)?.key ?? name
     if (key !== (this.#onlyKey ?? key)) return
-    this.#elementCountChanges.recordItemChange(item, undoDelta)
+    this.#elementCountChanges.recordItemChange(item, countCorrection)
     if (this.#savedSiblings.has(name)) return
     if (!this.#savedDeadlines.has(key)) {
       this.#savedDeadlines.set(key, keyIncarnationDeadlines(this.committed, key))
@@ -170,7 +170,7 @@ function keyIncarnationDeadlines(replica: Replica, key: string): Map<string, num
     .findSiblings(key)
     .map((item) => incarnations.get(key, keyIncarnationIdOf(item)))
   const deadlines = new Map<string, number>()
-  for (const one of [...ofStrings, ...incarnations.withSubkeys(key)]) {
+  for (const one of [...ofStrings, ...incarnations.listWithElements(key)]) {
     if (one !== undefined && one.valueCount + one.records > 0) deadlines.set(one.id, one.deadline)
   }
   return deadlines

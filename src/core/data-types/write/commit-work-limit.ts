@@ -112,7 +112,7 @@ export class CommitWorkLimit {
    * atomic, which is acceptable for background work. If a client's command is interrupted this way,
    * the caller must roll it back and rerun it in the next commit.
    */
-  allowSplit(): void {
+  allowMultipleCommits(): void {
     this.#maySplit = true
   }
 
@@ -120,8 +120,8 @@ export class CommitWorkLimit {
    * If the command is too large for one commit, lets it span several commits, and returns true.
    * Each of these commits is kept short, so that other clients do not wait long.
    */
-  allowMultipleCommitsIfLarge(minMutationCount: number): boolean {
-    if (minMutationCount <= this.singleCommitMutationsMax) return false
+  allowMultipleCommitsIfLarge(expectedMutationCount: number): boolean {
+    if (expectedMutationCount <= this.singleCommitMutationsMax) return false
     this.#useShortSteps = this.#maySplit = true
     return true
   }

@@ -33,7 +33,7 @@ import type { Command, WriteTransaction } from './transaction.ts'
 import {
   isRenameUnfinished,
   markRenameUnfinished,
-  removeUnfinishedRenameMarkers,
+  removeMarkersOfUnfinishedRename,
 } from './rename-marker.ts'
 
 interface CopyOrRename {
@@ -64,7 +64,7 @@ export function makeCopyOrRenameCommand(request: CopyOrRename): Command<void> {
       copyElements = makeCopyOrMoveElementsCommand(txn, request, kind)
     }
     copyElements(txn)
-    if (isMove) removeUnfinishedRenameMarkers(txn, from)
+    if (isMove) removeMarkersOfUnfinishedRename(txn, from)
   })
 }
 

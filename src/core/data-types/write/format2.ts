@@ -168,7 +168,8 @@ export function putElement(
   kind: Collection,
   value?: Uint8Array,
 ): void {
-  const lifetime = getCachedElementWrite(txn, key)?.lifetime ?? chooseKeyLifetime(txn, key, exists)
+  const lifetime =
+    getCachedTypeAndLifetime(txn, key)?.lifetime ?? chooseKeyLifetime(txn, key, exists)
   const gone = replaceWithTombstones(txn, key, name, unexpiredItems(txn, key, name))
   txn.replaceItems(name, gone, value === undefined ? { lifetime } : { value, lifetime })
   // Cache the lifetime for the next element of this key, unless it may be different by then.
@@ -183,7 +184,7 @@ export function putElement(
  * This saves a lookup for each element of a large write. Undefined unless the transaction's last
  * mutation was a `putElement` on this key.
  */
-export function getCachedElementWrite(
+export function getCachedTypeAndLifetime(
   txn: WriteTransaction,
   key: string,
 ): WriteTransaction['lastElementWrite'] {

@@ -128,7 +128,7 @@ class KeyReplacement {
     txn.step.allowMultipleCommitsIfLarge(this.#mutationsMin)
     if (this.#isOldItem === undefined) {
       this.#prepare(txn)
-      this.#isOldItem = snapshotExistingItems(txn, this.#key)
+      this.#isOldItem = makeIsOldItemPredicate(txn, this.#key)
     }
     this.#makeRoom?.(txn)
   }
@@ -206,7 +206,7 @@ function isValidSetOperationInput(tag: PartTag, resultTag: PartTag): boolean {
  * Returns a predicate that tells whether an item of the key already existed at the time of this
  * call. The predicate may be used in later commits.
  */
-function snapshotExistingItems(txn: WriteTransaction, key: string): (item: Item) => boolean {
+function makeIsOldItemPredicate(txn: WriteTransaction, key: string): (item: Item) => boolean {
   const { committed } = txn
   const seen =
     committed.subkeyCounts.of(key) === undefined ? undefined : committed.context.snapshot()

@@ -16,7 +16,7 @@ import type { PartTag } from '../../../api/data-types.ts'
 import type { WriteTransaction } from './transaction.ts'
 import { RefusedWrite } from './refusals.ts'
 import { STEP_MUTATIONS_MAX } from './commit-work-limit.ts'
-import { removeItems, getCachedElementWrite } from './format2.ts'
+import { removeItems, getCachedTypeAndLifetime } from './format2.ts'
 import type { WriteProgress } from './progress.ts'
 
 /**
@@ -97,7 +97,7 @@ export function checkKeyType(
   key: string,
   allowedTypes: readonly KeyType[],
 ): boolean {
-  const kind = getCachedElementWrite(txn, key)?.kind ?? visibleKeyType(txn, key, txn.wall)
+  const kind = getCachedTypeAndLifetime(txn, key)?.kind ?? visibleKeyType(txn, key, txn.wall)
   if (kind === undefined || allowedTypes.includes(kind)) return kind !== undefined
   throw new RefusedWrite(
     'WRONG_KIND',

@@ -56,7 +56,7 @@ export function putOrDelete(
 ): void {
   const { op, key, value = NO_BYTES, observed } = mutation
   if (observed !== undefined) writeWithVersionToken(txn, mutation, observed, progress)
-  else if (txn.siblings(key).some(isFromNewerRelease) && hasNoCounterOrCollection(txn, key)) {
+  else if (txn.siblings(key).some(isFromNewerRelease) && isPlainStringOrMissing(txn, key)) {
     const known = txn.siblings(key).filter((item) => !isFromNewerRelease(item))
     writeWithVersionToken(txn, { ...mutation, anySiblings: true }, known, progress)
   } else if (op === 'put') setString(txn, key, value, requestedExpiry(mutation), progress)
@@ -111,7 +111,7 @@ function writeWithVersionToken(
 }
 
 function checkVersionToken(txn: WriteTransaction, key: string, observed: readonly Dot[]): void {
-  if (!hasNoCounterOrCollection(txn, key)) {
+  if (!isPlainStringOrMissing(txn, key)) {
     const message =
       'a version token works only for plain strings, and this key has a counter or a collection'
     throw new RefusedWrite('WRONG_KIND', message)
@@ -130,7 +130,7 @@ function checkVersionToken(txn: WriteTransaction, key: string, observed: readonl
   }
 }
 
-function hasNoCounterOrCollection(txn: WriteTransaction, key: string): boolean {
+function isPlainStringOrMissing(txn: WriteTransaction, key: string): boolean {
   if (!txn.hasKinds) return true
   for (const tag of PART_TAGS) {
     if (visibleElements(txn, key, tag, txn.wall).next().done !== true) return false

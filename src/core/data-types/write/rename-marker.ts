@@ -25,7 +25,7 @@ import type { WriteTransaction } from './transaction.ts'
 
 /** Whether an interrupted RENAME has already moved part of `from` to `to`. */
 export function isRenameUnfinished(txn: WriteTransaction, from: string, to: string): boolean {
-  return findUnfinishedRenameMarkers(txn, from).some((marker) => {
+  return findMarkersOfUnfinishedRename(txn, from).some((marker) => {
     const incarnationIds = decodeRenameMarker(marker)
     const hasVisibleIncarnation = (key: string, incarnations: string[]): boolean =>
       [...visibleKeyIncarnationDeadlines(txn, key, txn.wall).keys()].some((id) =>
@@ -69,8 +69,8 @@ export function markRenameUnfinished(txn: WriteTransaction, from: string, to: st
   })
 }
 
-export function removeUnfinishedRenameMarkers(txn: WriteTransaction, from: string): void {
-  const markers = findUnfinishedRenameMarkers(txn, from)
+export function removeMarkersOfUnfinishedRename(txn: WriteTransaction, from: string): void {
+  const markers = findMarkersOfUnfinishedRename(txn, from)
   if (markers.length > 0) txn.replaceItems(from, markers)
 }
 
@@ -78,7 +78,7 @@ export function removeUnfinishedRenameMarkers(txn: WriteTransaction, from: strin
  * Finds the markers of unfinished RENAMEs of `key`. They are stored as counter tombstones with a
  * value, whereas a real counter tombstone has no value.
  */
-function findUnfinishedRenameMarkers(txn: WriteTransaction, key: string): Item[] {
+function findMarkersOfUnfinishedRename(txn: WriteTransaction, key: string): Item[] {
   return txn.siblings(key).filter((item) => isTombstone(item) && item.value().length > 0)
 }
 

@@ -172,7 +172,7 @@ export class WriteTransaction extends TransactionView {
   }
 
   /** The dot counter of this process's latest increment of an internal key, if still cached. */
-  lastIncrementDotCounter(internalKey: string): number | undefined {
+  dotCounterOfLastIncrement(internalKey: string): number | undefined {
     return (
       this.#incrementDotCounters?.get(internalKey) ?? this.#host.writer.counted?.get(internalKey)
     )

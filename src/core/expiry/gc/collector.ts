@@ -35,7 +35,7 @@ import { MemberWatcher } from './member-changes.ts'
 import { GcRoundProtocol } from './round.ts'
 import type { GcRoundHost } from './round.ts'
 import {
-  highestDotsAbsentMembersMayKnow,
+  lastDotCountersBeforeIsolation,
   GARBAGE_HIGH_FRACTION,
   selectKeyIncarnationsToDelete,
   dropParticipantsWithSlowClocks,
@@ -146,7 +146,7 @@ export class GarbageCollector {
     this.#rounds = new GcRoundProtocol({
       ...host,
       describeSelfAsParticipant: () => this.#describeSelfAsParticipant(),
-      isSkippingItems: () => replica.memory.isSkippingItemsButNoTtlChanges,
+      isSkippingItems: () => replica.memory.isSkippingItemsExceptTtlChanges,
       minRoundIntervalMs: (peer) => this.#minRoundIntervalMs([peer]),
       onJoinedRemoteRound: () => this.#deferToOtherCollector(),
       onIsolatedGroupFormed: (round, members, since) => {
@@ -227,7 +227,7 @@ export class GarbageCollector {
    * is applied.
    */
   detectLostTtlExtensions(change: Change): void {
-    this.#lostExtensions.logRemovalsOfLiveKeys(change, this.#forcedGcMark.latestAffectedWriteMs)
+    this.#lostExtensions.logLostTtlExtensions(change, this.#forcedGcMark.coversWritesUpToMs)
   }
 
   /**
@@ -261,7 +261,7 @@ export class GarbageCollector {
       (item) => (replica.incarnations.of(item)?.deadline ?? Infinity) <= wall,
     )
     const collections = replica.incarnations
-      .withSubkeys(key)
+      .listWithElements(key)
       .filter(({ deadline }) => deadline <= wall)
     return (
       expired.length + collections.length >= HOT_KEY_EXPIRED_VALUES ||
@@ -389,12 +389,13 @@ export class GarbageCollector {
    * a TTL.
    */
   #evictIfMemoryIsShort(): void {
-    if (this.#evictor.hasWaitingWrites) this.#evictor.evictAndResume(this.#whoseKeysMayBeEvicted())
+    if (this.#evictor.hasWaitingWrites)
+      this.#evictor.evictThenResumeWrites(this.#allowedEvictionScope())
     else if (this.#host.replica.memory.isSkippingItems)
-      this.#evictor.makeRoomForPeerItems(this.#whoseKeysMayBeEvicted())
+      this.#evictor.makeRoomForPeerItems(this.#allowedEvictionScope())
   }
 
-  #whoseKeysMayBeEvicted(): EvictionScope {
+  #allowedEvictionScope(): EvictionScope {
     const { clock, peers, options } = this.#host
     // Only expired keys are evicted, but a fast clock makes live keys look expired. So if linked
     // peers could confirm the clock and have not done so, evict no key.
@@ -436,7 +437,7 @@ export class GarbageCollector {
       peer: options.peerId,
       clock: Math.max(0, Math.floor(this.#host.now().wall)),
       members: this.#hashMemberIds(this.#memberIds()),
-      ...this.#isolatedGroup.toParticipantFields(this.#host.lastDot()?.actor),
+      ...this.#isolatedGroup.describeForGcReport(this.#host.lastDot()?.actor),
       capacity: Math.floor(Math.min(Math.max(0, capacity), Number.MAX_SAFE_INTEGER)),
       isFull,
       idleMs: this.#minRoundIntervalMs(),
@@ -470,8 +471,8 @@ export class GarbageCollector {
       const idleMs = Math.max(0, ...participants.map((one) => one.idleMs))
       if (present[0]?.peer !== options.peerId || clock.jumpCount !== jumps)
         return this.#finishGcRound(0, idleMs, false)
-      const { attendance, hasAllMembers } = this.#recordExpiryConfirmations(present, version)
-      if (!hasAllMembers && highestDotsAbsentMembersMayKnow(present) === undefined)
+      const { attendance, hasAllMembers } = this.#recordRoundAttendance(present, version)
+      if (!hasAllMembers && lastDotCountersBeforeIsolation(present) === undefined)
         this.#rounds.announceIsolatedGroup(
           id,
           present.map(({ peer }) => peer),
@@ -496,7 +497,7 @@ export class GarbageCollector {
    * extension that the participant made before `confirmedAt`. The confirmations cover only keys
    * that have not changed since `indexVersion`, which was read when the round began.
    */
-  #recordExpiryConfirmations(
+  #recordRoundAttendance(
     present: readonly Participant[],
     indexVersion: number,
   ): { attendance: GcRoundAttendance; hasAllMembers: boolean } {
@@ -565,11 +566,13 @@ export class GarbageCollector {
     return [...findGarbage(replica, now.wall)].filter(
       ({ incarnation: { id, valueCount: values, changedInVersion: changedAt } }) =>
         changedAt <= indexVersion &&
-        (values === 0 || !distrustsClock || this.#isAfterClockJump(keyIncarnationIdToDot(id))),
+        (values === 0 ||
+          !distrustsClock ||
+          this.#wasWrittenAfterClockJump(keyIncarnationIdToDot(id))),
     )
   }
 
-  #isAfterClockJump({ actor, counter }: Dot): boolean {
+  #wasWrittenAfterClockJump({ actor, counter }: Dot): boolean {
     const { last } = this.#lastClockJump
     return (
       actor === this.#host.lastDot()?.actor && (actor !== last?.actor || counter > last.counter)
@@ -603,7 +606,7 @@ export class GarbageCollector {
     // lose a TTL extension. If all members are reachable, the next GC round can ask them instead,
     // so spare the keys whose TTL can be extended (`mayEvictIncarnations: false`).
     if (this.#evictor.hasWaitingWrites || peers.size > 0)
-      this.#evictor.evictAndResume(this.#whoseKeysMayBeEvicted(), {
+      this.#evictor.evictThenResumeWrites(this.#allowedEvictionScope(), {
         deleted,
         mayEvictIncarnations: !hasAllMembers,
       })

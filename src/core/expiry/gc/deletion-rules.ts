@@ -27,7 +27,7 @@ export const FRACTION_TO_FREE = 0.05
  * How long an incomplete replica keeps the stored TTL (expiry record) of a key that has no values
  * here. Peers may still store the values, and so need the record.
  */
-const ORPHAN_RETRY_MS = 10 * 60_000
+const ORPHAN_RECORD_RETENTION_MS = 10 * 60_000
 
 export interface GcCandidate {
   incarnation: KeyIncarnation
@@ -68,7 +68,7 @@ export function* findGarbage(replica: Replica, wall: number): Generator<GcCandid
     const { name, valueCount: values, deadline } = incarnation
     const garbageSince = values > 0 ? deadline : replica.findSiblings(name)[0]!.ms
     const hasExpired = garbageSince <= deadline && deadline <= wall
-    if (!lacksItems || hasExpired || garbageSince + ORPHAN_RETRY_MS <= wall)
+    if (!lacksItems || hasExpired || garbageSince + ORPHAN_RECORD_RETENTION_MS <= wall)
       yield { incarnation, garbageSince }
   }
 }
@@ -96,7 +96,7 @@ export function dropParticipantsWithSlowClocks(
  * Returns undefined unless the participants are exactly one such group. Each participant reports
  * its group's id in `fence`, and the group's size in `fenceSize`.
  */
-export function highestDotsAbsentMembersMayKnow(
+export function lastDotCountersBeforeIsolation(
   present: readonly Participant[],
 ): Map<string, number> | undefined {
   const rounds = new Set(present.map(({ fence }) => toBinaryString(fence)))
@@ -115,7 +115,7 @@ export function selectKeyIncarnationsToDelete(
   { skew, grace, hold = EXPIRY_HOLD_MS }: CoreSettings['expiry'],
 ): { safe: KeyIncarnation[]; forced: KeyIncarnation[] } {
   const earliestClock = Math.min(...present.map(({ clock }) => clock))
-  const maxCounters = highestDotsAbsentMembersMayKnow(present)
+  const maxCounters = lastDotCountersBeforeIsolation(present)
   const safe: KeyIncarnation[] = []
   const confirmedByQuorum: GcCandidate[] = []
   let waitingBytes = 0

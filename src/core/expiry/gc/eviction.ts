@@ -104,14 +104,14 @@ export class GarbageEvictor {
    */
   makeRoomForPeerItems(scope: EvictionScope): void {
     if (this.#host.now().mono < this.#retryForPeersAt) return
-    this.evictAndResume(scope, { deleted: 0, mayEvictIncarnations: false })
+    this.evictThenResumeWrites(scope, { deleted: 0, mayEvictIncarnations: false })
   }
 
   /**
    * Evicts expired keys and counter tombstones until enough memory is free, or nothing more may be
    * evicted. Then resumes the writes that were waiting for memory.
    */
-  evictAndResume(
+  evictThenResumeWrites(
     scope: EvictionScope,
     { deleted, mayEvictIncarnations } = { deleted: 0, mayEvictIncarnations: true },
   ): void {
@@ -161,7 +161,7 @@ export class GarbageEvictor {
     return bytes + this.#host.queuedBytes() - (1 - FRACTION_TO_FREE) * memory.capacity
   }
 
-  #peerHashToRestrictTo(scope: EvictionScope): string | undefined {
+  #requiredCreatorPeerHash(scope: EvictionScope): string | undefined {
     return scope === 'own' ? toBinaryString(this.#host.options.peerHash) : undefined
   }
 
@@ -172,7 +172,7 @@ export class GarbageEvictor {
   #evictExpiredFixedTtlStrings(scope: EvictionScope, done: (count: number) => void): void {
     const now = this.#host.now()
     const { doubt } = this.#host.clock.state(now)
-    const creator = doubt ? this.#peerHashToRestrictTo(scope) : undefined
+    const creator = doubt ? this.#requiredCreatorPeerHash(scope) : undefined
     const items = selectExpiredFixedTtlStrings(
       this.#host.replica,
       now.wall,
@@ -193,7 +193,7 @@ export class GarbageEvictor {
       replica,
       this.#host.now().wall,
       this.#bytesToFree(),
-      this.#peerHashToRestrictTo(scope),
+      this.#requiredCreatorPeerHash(scope),
     )
     if (evicted.length === 0) return done(0)
     const keyCount = evicted.filter(({ valueCount: values }) => values > 0).length

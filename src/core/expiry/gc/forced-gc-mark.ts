@@ -34,7 +34,7 @@ export class ForcedGcHighWaterMark {
    * Values written up to this wall-clock time may have been garbage collected without every
    * member's consent. 0 if that has never happened.
    */
-  get latestAffectedWriteMs(): number {
+  get coversWritesUpToMs(): number {
     return this.#history.forcedAt
   }
 
@@ -47,7 +47,7 @@ export class ForcedGcHighWaterMark {
    */
   raiseTo(ms: number): void {
     this.raiseAndBroadcast(
-      Math.min(Math.max(this.latestAffectedWriteMs + 1, Math.floor(ms)), Number.MAX_SAFE_INTEGER),
+      Math.min(Math.max(this.coversWritesUpToMs + 1, Math.floor(ms)), Number.MAX_SAFE_INTEGER),
     )
   }
 
@@ -65,15 +65,15 @@ export class ForcedGcHighWaterMark {
   }
 
   raiseAndBroadcast(timestampMs: number, from?: Peer): void {
-    if (timestampMs <= this.latestAffectedWriteMs) return
+    if (timestampMs <= this.coversWritesUpToMs) return
     this.#history.forcedAt = timestampMs
     this.#host.persistMark()
     for (const peer of this.#host.peers.values()) if (peer !== from) this.sendTo(peer)
   }
 
   sendTo(peer: Peer): void {
-    if (this.latestAffectedWriteMs === 0 || peer.hello === undefined || peer.formatMax === 1) return
+    if (this.coversWritesUpToMs === 0 || peer.hello === undefined || peer.formatMax === 1) return
     // The value of `quorumNumber` is a dummy. Release 0.3.0 does not forward `forcedAt` without it.
-    this.#host.send(peer, 'roundHistory', { quorumNumber: 1, forcedAt: this.latestAffectedWriteMs })
+    this.#host.send(peer, 'roundHistory', { quorumNumber: 1, forcedAt: this.coversWritesUpToMs })
   }
 }

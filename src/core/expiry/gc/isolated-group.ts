@@ -85,7 +85,7 @@ export class IsolatedGroup {
    * `head` is 0 if that holds for all of the actor's dots. If the group is no longer cut off, all
    * fields are empty.
    */
-  toParticipantFields(
+  describeForGcReport(
     actor: string | undefined,
   ): Pick<Participant, 'fence' | 'fenceSize' | 'actor' | 'head'> {
     if (!this.#isIsolated) return { fence: NO_BYTES, fenceSize: 0, actor: NO_BYTES, head: 0 }

@@ -44,7 +44,7 @@ export class LostTtlExtensionDetector {
    * Anti-entropy does not say why a value was removed. But GC without every member's consent has
    * only deleted values written up to `forcedGcUpToMs`, so only those removals are suspect.
    */
-  logRemovalsOfLiveKeys(change: Change, forcedGcUpToMs: number): void {
+  logLostTtlExtensions(change: Change, forcedGcUpToMs: number): void {
     if (!change.subkeys.hasNonStringItems) return
     const keys = new Set<string>()
     for (const item of change.removed) {

@@ -100,7 +100,7 @@ function deleteEachItem(
  * that they hide, but the removals can arrive here in any order. Without the rewrite, that data
  * would become visible again (E9 keep-last-record, K19 keep-needed-tombstone).
  */
-export function makeRestoreNeededItemsCommand(change: Change): Command<void> | undefined {
+export function makeUndoPrematureRemovalsCommand(change: Change): Command<void> | undefined {
   if (!change.subkeys.hasNonStringItems) return undefined
   const commands = [
     makeRestoreExpiryRecordsCommand(change),

@@ -42,7 +42,7 @@ export interface LoggedChange {
   readonly mutations: readonly KeyMutation[]
   /** The internal keys whose items were rewritten without a visible change. */
   readonly noOpRewrittenKeys?: ReadonlySet<string>
-  readonly watermarks: { readonly supersededLogEntry: Uint8Array }
+  readonly watermarks: { readonly logEntryOfSupersededDots: Uint8Array }
 }
 
 export function mapStateIdBeforeCommit(logEntry: string): string {
@@ -62,7 +62,9 @@ export function encodeChangeLogEntry(
   const start =
     oldStateId +
     newStateId +
-    encodeLogEntrySections([[ZERO_ACTOR + toBinaryString(change.watermarks.supersededLogEntry)]])
+    encodeLogEntrySections([
+      [ZERO_ACTOR + toBinaryString(change.watermarks.logEntryOfSupersededDots)],
+    ])
   const { added, gone } = listChangesInWriteOrder(change)
   const encodeRewrittenDots = (items: ReadonlySet<Item>): string[] =>
     noOpRewrittenKeys?.size
@@ -116,7 +118,7 @@ function listChangesInWriteOrder(change: LoggedChange): {
  * last section. A delete after all added items has no stored count, and returns Infinity to sort
  * last.
  */
-export function countAddsBeforeDelete(encodedCounts: string, deleteIndex: number): number {
+export function countItemsAddedBeforeDelete(encodedCounts: string, deleteIndex: number): number {
   const at = deleteIndex * LENGTH_BYTES
   return at < encodedCounts.length ? decodeLength(encodedCounts, at) : Infinity
 }

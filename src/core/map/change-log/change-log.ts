@@ -28,7 +28,7 @@ import { rangesOf } from '../../dots/intervals.ts'
 import {
   decodeDotsPerActor,
   encodeChangeLogEntry,
-  countAddsBeforeDelete,
+  countItemsAddedBeforeDelete,
   parseNoOpRewrites,
   parseLogEntrySections,
   mapStateIdAfterCommit,
@@ -241,7 +241,7 @@ export class ChangeLog {
     const dots = decodeDotsPerActor(added!)
     let next = 0
     for (const { key, place } of resolveDotsToKeys(dots, storedItems)) {
-      while (countAddsBeforeDelete(deletePositions, next) <= place) yield deletedKeys[next++]!
+      while (countItemsAddedBeforeDelete(deletePositions, next) <= place) yield deletedKeys[next++]!
       yield key
     }
     yield* deletedKeys.slice(next)
@@ -250,7 +250,7 @@ export class ChangeLog {
     // missed its key. Yield the keys of all items that were moved in the same commit: extra keys
     // are harmless.
     this.#rewriteIndex ??= new NoOpRewriteIndex(this.#rewrites)
-    for (const { newDots } of this.#rewriteIndex.followRewriteChains(dots, visited)) {
+    for (const { newDots } of this.#rewriteIndex.findRewritesTransitively(dots, visited)) {
       for (const { key } of resolveDotsToKeys(newDots, storedItems)) yield key
     }
   }

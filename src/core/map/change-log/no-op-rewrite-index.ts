@@ -52,7 +52,7 @@ export class NoOpRewriteIndex {
    * new dot, and can happen repeatedly. If dot A became B, and B became C, then A yields both
    * rewrites. Skips the rewrites in `visited`, and adds each yielded rewrite to that set.
    */
-  *followRewriteChains(dots: DotsByActor, visited: Set<NoOpRewrite>): Generator<NoOpRewrite> {
+  *findRewritesTransitively(dots: DotsByActor, visited: Set<NoOpRewrite>): Generator<NoOpRewrite> {
     const queue = [dots]
     for (const queuedDots of queue) {
       for (const rewrite of this.#findRewritesOfDots(queuedDots)) {

@@ -206,7 +206,7 @@ export function encodeActorKey(recordType: number, actor: ActorId): Uint8Array {
  * The store key of an item. Like `encodeItemRecordValue`, this avoids temporary arrays, because it
  * runs for every committed item.
  */
-export function encodeItemKey({ actor, counter }: Item): Uint8Array {
+export function encodeItemRecordKey({ actor, counter }: Item): Uint8Array {
   const key = new Uint8Array(1 + ACTOR_BYTES + 8)
   key[0] = ITEM_RECORD
   for (let i = 0; i < ACTOR_BYTES; i++) key[1 + i] = actor.charCodeAt(i)
@@ -215,13 +215,13 @@ export function encodeItemKey({ actor, counter }: Item): Uint8Array {
   return key
 }
 
-export function encodeItemValue(item: Item): Uint8Array {
+export function encodeItemRecordValue(item: Item): Uint8Array {
   const value = allocPooledBytes(HASH_BYTES + item.envelopeBytes)
-  writeItemValue(item, value, 0)
+  writeItemRecordValue(item, value, 0)
   return value
 }
 
-export function writeItemValue(item: Item, into: Uint8Array, at: number): void {
+export function writeItemRecordValue(item: Item, into: Uint8Array, at: number): void {
   writeInt32BE(into, at, item.lane0)
   writeInt32BE(into, at + 4, item.lane1)
   writeInt32BE(into, at + 8, item.lane2)

@@ -16,8 +16,8 @@ import {
   CONTEXT_RECORD,
   encodeMeta,
   SECOND_HAND_RECORD,
-  encodeItemKey,
-  encodeItemValue,
+  encodeItemRecordKey,
+  encodeItemRecordValue,
   MAP_ID_RECORD,
   META_RECORD,
   EMPTY_META,
@@ -42,11 +42,11 @@ export function encodeBatch(change: Change, meta: ReplicaMeta, hash: Hash): RawB
   const deletes: Uint8Array[] = []
   for (const item of change.removed) {
     addItemToChecksum(sums.items, item, -1)
-    deletes.push(encodeItemKey(item))
+    deletes.push(encodeItemRecordKey(item))
   }
   for (const item of change.added) {
     addItemToChecksum(sums.items, item, 1)
-    puts.push({ key: encodeItemKey(item), value: encodeItemValue(item) })
+    puts.push({ key: encodeItemRecordKey(item), value: encodeItemRecordValue(item) })
   }
   const { context } = replica
   for (const [actor, after] of change.contextUpdates) {
@@ -166,7 +166,7 @@ export function* encodeReplica(
     puts = []
   }
   for (const item of replica.fromDot('', 0)) {
-    puts.push({ key: encodeItemKey(item), value: encodeItemValue(item) })
+    puts.push({ key: encodeItemRecordKey(item), value: encodeItemRecordValue(item) })
     bytes += item.envelopeBytes
     if (puts.length < REWRITE_BATCH_RECORDS && bytes < REWRITE_BATCH_BYTES) continue
     yield { puts, deletes: [] }

@@ -14,7 +14,7 @@ import { packNumbers, unpackNumbers } from '../../wire/numbers.ts'
 import { decodeItem, readInt32BE, writeInt32BE } from '../item.ts'
 import type { Item } from '../item.ts'
 import type { Replica } from '../replica.ts'
-import { HASH_BYTES, writeItemValue } from './record-layout.ts'
+import { HASH_BYTES, writeItemRecordValue } from './record-layout.ts'
 import type { StoreChecksums } from './record-layout.ts'
 import { computeChecksums } from './records.ts'
 
@@ -59,7 +59,7 @@ export function* encodeSnapshotBlocks(replica: Replica): Generator<Uint8Array, u
     }
     if (needed > block.length) block = new Uint8Array(needed)
     writeInt32BE(block, used, length)
-    writeItemValue(item, block, used + LENGTH_BYTES)
+    writeItemRecordValue(item, block, used + LENGTH_BYTES)
     used += needed
   }
   if (used > 0) yield block.subarray(0, used)

@@ -12,7 +12,7 @@ import {
   isIdentityRecord,
   ITEM_RECORD,
   decodeStoredItem,
-  encodeItemValue,
+  encodeItemRecordValue,
   MAP_ID_RECORD,
   META_RECORD,
 } from './record-layout.ts'
@@ -78,6 +78,6 @@ export class StoreRehasher {
   #rehashItem({ key, value }: RawRecord): RawRecord {
     const item = decodeStoredItem(value, this.#newHash)
     if (item === undefined) throw new Error(`item ${toHex(toBinaryString(key))} cannot be read`)
-    return { key, value: encodeItemValue(item) }
+    return { key, value: encodeItemRecordValue(item) }
   }
 }

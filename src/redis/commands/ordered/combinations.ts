@@ -20,7 +20,7 @@ import { collectionSizeAt } from '../collections.ts'
 import { NO_KEYS, defineReadCommand, withNumkeysPosition, defineWriteCommand } from '../command.ts'
 import type { Commands } from '../command.ts'
 import { rankIndexOfKey } from './ranks.ts'
-import { membersReply, parseScoreArgument, prepareSortedSetStore } from './scores.ts'
+import { membersReply, parseScoreArgument, makeWriteThatStoresZset } from './scores.ts'
 
 /** A key that is read only as far as needed. */
 interface SetOperand {
@@ -184,7 +184,7 @@ function defineSetOperationCommands(
     NO_KEYS,
   )
   const storing = defineWriteCommand(-4, (args, notify) =>
-    prepareSortedSetStore(
+    makeWriteThatStoresZset(
       args.nonEmptyKey(1),
       (txn) => evaluateSetOperation(txn, args, stored).members,
       stored.name,

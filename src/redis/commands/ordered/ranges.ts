@@ -10,7 +10,7 @@ import type { Arguments } from '../arguments.ts'
 import { defineReadCommand, defineWriteCommand } from '../command.ts'
 import type { Commands, ReadCommand, WriteCommand } from '../command.ts'
 import { notifyRemoval, rankIndexOfKey } from './ranks.ts'
-import { membersReply, prepareSortedSetStore } from './scores.ts'
+import { membersReply, makeWriteThatStoresZset } from './scores.ts'
 
 type RangeType = 'rank' | 'score' | 'lex'
 /** Finds the ranks of a range, as `slice` takes them. */
@@ -146,7 +146,7 @@ export const RANGES: Commands = {
   zrangestore: defineWriteCommand(
     -5,
     (args, notify) =>
-      prepareSortedSetStore(
+      makeWriteThatStoresZset(
         args.nonEmptyKey(1),
         parseRangeQuery(args, { stores: true }).members,
         'zrangestore',

@@ -8,7 +8,7 @@ import type { Reply } from '../../resp/reply.ts'
 import { NOT_A_FLOAT } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
 import type { Write } from '../command.ts'
-import { prepareStoreCommand } from '../copying.ts'
+import { makeWriteThatStoresResult } from '../copying.ts'
 
 export function parseScoreArgument(args: Arguments, at: number, message = NOT_A_FLOAT): number {
   const score = parseScoreText(args.text(at))
@@ -32,7 +32,7 @@ export function membersReply(members: readonly RankedElement[], withScores: bool
 }
 
 /** Replaces a key by the members that `choose` gives at the start. Replies with their number. */
-export function prepareSortedSetStore(
+export function makeWriteThatStoresZset(
   key: string,
   readMembers: NewCollection<RankedElement>['read'],
   event: string,
@@ -44,5 +44,5 @@ export function prepareSortedSetStore(
     name: ({ field }) => field,
     value: ({ score }) => encodeScore(score),
   }
-  return prepareStoreCommand(key, result, event, notify)
+  return makeWriteThatStoresResult(key, result, event, notify)
 }

@@ -4,8 +4,8 @@ import { KIND_REGISTER, makeItem } from '../../../../src/core/map/item.ts'
 import {
   encodeActorKey,
   CONTEXT_RECORD,
-  encodeItemKey,
-  encodeItemValue,
+  encodeItemRecordKey,
+  encodeItemRecordValue,
   MAP_ID_RECORD,
 } from '../../../../src/core/map/records/record-layout.ts'
 import { deriveClusterIdentity } from '../../../../src/daemon/engine/cluster.ts'
@@ -37,7 +37,7 @@ export function snapshotOf(
     } = typeof write === 'string' ? { key: write } : write
     const stamp = { actor: ACTOR, counter: i + 1, ms: i + 1, tick: 0 }
     const item = makeItem(kind, { ...stamp, key, expiry, value: Buffer.from(`${i + 1}`) }, hash)
-    records.push({ key: encodeItemKey(item), value: encodeItemValue(item) })
+    records.push({ key: encodeItemRecordKey(item), value: encodeItemRecordValue(item) })
   }
   records.push({ key: Uint8Array.of(MAP_ID_RECORD), value: new Uint8Array(16) })
   return sent(

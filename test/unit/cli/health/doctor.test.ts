@@ -5,7 +5,7 @@ import { CHECKS } from '../../../../src/cli/health/checks.ts'
 import { diagnose } from '../../../../src/cli/health/doctor.ts'
 import type { Finding, Probes } from '../../../../src/cli/health/doctor.ts'
 import type { Member, Status } from '../../../../src/api/daemon.ts'
-import { zeroCounters } from '../../../../src/net/transport.ts'
+import { createTransportCounters } from '../../../../src/net/transport.ts'
 import { VERSION } from '../../../../src/version.ts'
 import { NOW, peer, status } from '../../../harness/status-fixture.ts'
 
@@ -291,7 +291,7 @@ describe('hearsay doctor', () => {
   })
 
   it('notes dropped messages, protocol violations and failed repairs', () => {
-    const transport = { ...zeroCounters(), messagesDropped: 4, protocolViolations: 1 }
+    const transport = { ...createTransportCounters(), messagesDropped: 4, protocolViolations: 1 }
     const counters = { gossipDropped: 9, protocolViolations: 2, 'sessions.failed': 1 }
     const { check, text } = only('note', examine({ transport, counters }))
     assert.equal(check, 'dropped')

@@ -5,7 +5,7 @@ import { renderFrame } from '../../../../src/cli/top/frame.ts'
 import type { Sample } from '../../../../src/cli/top/frame.ts'
 import { emptyRepairResult } from '../../../../src/core/anti-entropy/repair-result.ts'
 import type { PeerStatus, Status } from '../../../../src/api/daemon.ts'
-import { zeroCounters } from '../../../../src/net/transport.ts'
+import { createTransportCounters } from '../../../../src/net/transport.ts'
 import {
   differingPeer,
   newPeer,
@@ -63,10 +63,10 @@ describe('the display of "hearsay top"', () => {
   it('computes rates from two status samples, even across a daemon restart', () => {
     const before = sample({
       counters: { writes: 10 },
-      transport: { ...zeroCounters(), bytesSent: 5000 },
+      transport: { ...createTransportCounters(), bytesSent: 5000 },
     })
     const counters = { writes: 16, 'sessions.repaired': 3 }
-    const transport = { ...zeroCounters(), bytesSent: 5000 + 4096 }
+    const transport = { ...createTransportCounters(), bytesSent: 5000 + 4096 }
     const lines = draw(sample({ counters, transport }, NOW + 2000), before)
     assert.match(lines[3]!, /^writes {2}3\.0\/s here/)
     assert.match(lines[5]!, /^links {3}in 0 bytes\/s, out 2\.0 KiB\/s/)

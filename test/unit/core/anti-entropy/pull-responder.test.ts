@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { covers, EMPTY, fromRanges } from '../../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../../src/core/dots/intervals.ts'
-import { dotToMapKey, makeRegister } from '../../../../src/core/map/item.ts'
+import { dotToLookupKey, makeRegister } from '../../../../src/core/map/item.ts'
 import type { Dot, Item } from '../../../../src/core/map/item.ts'
 import { decodeKeyState } from '../../../../src/core/anti-entropy/key-state.ts'
 import { unpackSingleValueKeys } from '../../../../src/core/anti-entropy/pull/single-value-keys.ts'
@@ -71,11 +71,11 @@ function dotsOf(chunk: Chunk): { told: string[]; carried: Set<string> } {
   const actors = decodeActors(chunk.actors)!
   const told: string[] = []
   for (const { actor, from, to } of decodeRanges(chunk.ranges, actors)!) {
-    for (let counter = from; counter <= to; counter++) told.push(dotToMapKey({ actor, counter }))
+    for (let counter = from; counter <= to; counter++) told.push(dotToLookupKey({ actor, counter }))
   }
   const lone = unpackSingleValueKeys(chunk, actors, hash)!
   const states = [...lone, ...chunk.keys.map((state) => decodeKeyState(state, actors, hash)!)]
-  return { told, carried: new Set(states.flatMap(({ items }) => items.map(dotToMapKey))) }
+  return { told, carried: new Set(states.flatMap(({ items }) => items.map(dotToLookupKey))) }
 }
 
 describe('core: pull responses', () => {
@@ -98,14 +98,14 @@ describe('core: pull responses', () => {
         for (const text of chunk.told) {
           assert.ok(!told.has(text), `seed ${seed}: ${text} is told twice`)
           told.add(text)
-          const isHeld = [...replica.fromDot('', 0)].some((one) => dotToMapKey(one) === text)
+          const isHeld = [...replica.fromDot('', 0)].some((one) => dotToLookupKey(one) === text)
           assert.equal(isHeld, chunk.carried.has(text), `seed ${seed}: the item of ${text}`)
         }
       }
       for (const actor of ACTORS) {
         for (let counter = 1; counter <= COUNTERS; counter++) {
           const isLacked = !covers(theirs.get(actor) ?? EMPTY, counter)
-          assert.equal(told.has(dotToMapKey({ actor, counter })), isLacked, `seed ${seed}`)
+          assert.equal(told.has(dotToLookupKey({ actor, counter })), isLacked, `seed ${seed}`)
         }
       }
     }
@@ -126,7 +126,7 @@ describe('core: pull responses', () => {
         for (const one of random.some(held, random.int(0, Math.min(3, held.length)))) {
           replica.remove(one)
           removed.recordCommit([one])
-          gone.add(dotToMapKey(one))
+          gone.add(dotToLookupKey(one))
         }
         for (const text of dotsOf(pull.nextChunk()).told) {
           assert.ok(!told.has(text), `seed ${seed}: ${text} is told twice`)
@@ -136,7 +136,7 @@ describe('core: pull responses', () => {
       }
       for (const actor of ACTORS) {
         for (let counter = 1; counter <= COUNTERS; counter++) {
-          const text = dotToMapKey({ actor, counter })
+          const text = dotToLookupKey({ actor, counter })
           const isLacked = !covers(theirs.get(actor) ?? EMPTY, counter)
           assert.ok(!told.has(text) || isLacked, `seed ${seed}: ${text} is told, and was there`)
           assert.ok(told.has(text) || gone.has(text) || !isLacked, `seed ${seed}: not ${text}`)

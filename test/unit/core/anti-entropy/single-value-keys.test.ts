@@ -1,6 +1,6 @@
 /** Encoding of the items in a chunk that have no siblings. */
 import assert from 'node:assert/strict'
-import { dotToMapKey, makeRegister } from '../../../../src/core/map/item.ts'
+import { dotToLookupKey, makeRegister } from '../../../../src/core/map/item.ts'
 import type { Item } from '../../../../src/core/map/item.ts'
 import {
   unpackSingleValueKeys,
@@ -34,8 +34,12 @@ describe('core: the decoder for packed anti-entropy items', () => {
     const { wire, actors } = sent()
     const states = unpackSingleValueKeys(wire, actors, hash)!
     assert.deepEqual(
-      states.map(({ key, held, items }) => [key, held.map(dotToMapKey), items.map(dotToMapKey)]),
-      ITEMS.map((item) => [item.key, [dotToMapKey(item)], [dotToMapKey(item)]]),
+      states.map(({ key, held, items }) => [
+        key,
+        held.map(dotToLookupKey),
+        items.map(dotToLookupKey),
+      ]),
+      ITEMS.map((item) => [item.key, [dotToLookupKey(item)], [dotToLookupKey(item)]]),
     )
     for (const [i, { items }] of states.entries()) {
       assert.deepEqual(items[0]!.envelope, ITEMS[i]!.envelope)
@@ -65,7 +69,7 @@ describe('core: the decoder for packed anti-entropy items', () => {
         ],
       )
       assert.equal(states[1]!.key, '')
-      assert.deepEqual(states[1]!.held.map(dotToMapKey), [dotToMapKey(ITEMS[1]!)])
+      assert.deepEqual(states[1]!.held.map(dotToLookupKey), [dotToLookupKey(ITEMS[1]!)])
     })
   }
 

@@ -224,7 +224,7 @@ describe('the change log', () => {
     const index = new NoOpRewriteIndex(renewals)
     for (const [i, renewal] of renewals.entries()) {
       const dots = new Map([[ACTOR, [2 * i + 1, 2 * i + 2]]])
-      assert.deepEqual([...index.followRewriteChains(dots, new Set())], [renewal])
+      assert.deepEqual([...index.findRewritesTransitively(dots, new Set())], [renewal])
     }
     assert.equal(looks, renewals.length)
   })

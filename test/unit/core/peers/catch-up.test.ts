@@ -90,10 +90,13 @@ describe('core: the catch-up phase of a replica', () => {
   it('resumes for a while after a restart if an overwrite may have arrived only in part (R5)', () => {
     const context = new CausalContext(hash)
     const begun = new CatchUpTracker(new Map(), LINKED_AT)
-    assert.equal(begun.mayHaveIncompleteOverwrites(context, LINKED_AT + MINUTE_MS), true)
-    assert.equal(begun.mayHaveIncompleteOverwrites(context, LINKED_AT + 3 * MINUTE_MS), false)
+    assert.equal(begun.mightHaveHalfReceivedOverwrites(context, LINKED_AT + MINUTE_MS), true)
+    assert.equal(begun.mightHaveHalfReceivedOverwrites(context, LINKED_AT + 3 * MINUTE_MS), false)
     const beganWithout = new CatchUpTracker(new Map(), undefined)
-    assert.equal(beganWithout.mayHaveIncompleteOverwrites(context, LINKED_AT + MINUTE_MS), false)
+    assert.equal(
+      beganWithout.mightHaveHalfReceivedOverwrites(context, LINKED_AT + MINUTE_MS),
+      false,
+    )
   })
 
   it('ends after a timeout if a peer never answers or a missing change never arrives', () => {

@@ -100,9 +100,9 @@ describe('the clock monitor', () => {
   it('distinguishes even a short system suspend from slight clock drift', () => {
     const watch = watchOf()
     assert.ok(!watch.detectJumpOrSuspend(after(HOUR, 999)))
-    assert.ok(watch.hasSlept(after(HOUR, 2_000)))
+    assert.ok(watch.wasMachineSuspended(after(HOUR, 2_000)))
     assert.ok(watch.detectJumpOrSuspend(after(HOUR, 2_000)))
-    assert.ok(!watch.hasSlept(after(HOUR, 2_000)))
+    assert.ok(!watch.wasMachineSuspended(after(HOUR, 2_000)))
     assert.ok(!watch.detectJumpOrSuspend(after(2 * HOUR, 2_000)))
   })
 

@@ -12,7 +12,7 @@ import { isKeyTtlExpired, keyTtlOf } from '../../../../../src/core/data-types/ke
 import { mergeCounterStates } from '../../../../../src/core/data-types/counter/shards.ts'
 import { peerHashOfActor } from '../../../../../src/core/dots/dot.ts'
 import type { CounterShards } from '../../../../../src/core/data-types/counter/shards.ts'
-import { dotToMapKey } from '../../../../../src/core/map/item.ts'
+import { dotToLookupKey } from '../../../../../src/core/map/item.ts'
 import type { Item } from '../../../../../src/core/map/item.ts'
 import { CheckFailure } from '../../../../harness/checks/check-failure.ts'
 import {
@@ -82,7 +82,7 @@ export class Account {
   /** The daemon has just written the member. */
   added(site: Site, place: Place): void {
     const { actor, head: counter } = site.writer
-    const dots = [dotToMapKey({ actor, counter })]
+    const dots = [dotToLookupKey({ actor, counter })]
     this.#adds.push({ place, dots, ...endOf(site, place), isOver: false })
   }
 
@@ -132,9 +132,9 @@ export class Account {
           if (isInLane && nameOf(one.place) === item.key) one.ms = ms
         }
       }
-      const gone = supersedes.map(dotToMapKey)
+      const gone = supersedes.map(dotToLookupKey)
       for (const { dots } of this.#adds) {
-        if (gone.some((text) => dots.includes(text))) dots.push(dotToMapKey(dot))
+        if (gone.some((text) => dots.includes(text))) dots.push(dotToLookupKey(dot))
       }
     }
   }

@@ -18,7 +18,7 @@ import {
 } from '../../../../../src/core/data-types/counter/tombstone-commands.ts'
 import { deleteItemsOutlivingTtl } from '../../../../../src/core/data-types/format1/expiry-writes.ts'
 import { Change } from '../../../../../src/core/map/change.ts'
-import { compareDots, decodeItem, dotToMapKey } from '../../../../../src/core/map/item.ts'
+import { compareDots, decodeItem, dotToLookupKey } from '../../../../../src/core/map/item.ts'
 import type { Format, Item } from '../../../../../src/core/map/item.ts'
 import { Replica } from '../../../../../src/core/map/replica.ts'
 import type { WriterState } from '../../../../../src/core/dots/writer.ts'
@@ -122,11 +122,11 @@ export class Site {
     const result = run(txn)
     const { deltas } = txn.apply()
     const bare = new Set(
-      deltas.flatMap(({ item, supersedes }) => (item ? [] : supersedes.map(dotToMapKey))),
+      deltas.flatMap(({ item, supersedes }) => (item ? [] : supersedes.map(dotToLookupKey))),
     )
     this.#world.removed(
       this,
-      [...change.removed].filter((item) => bare.has(dotToMapKey(item))),
+      [...change.removed].filter((item) => bare.has(dotToLookupKey(item))),
     )
     change.apply()
     if (deltas.length > 0) {
@@ -200,7 +200,10 @@ export class Site {
   }
 
   state(): string {
-    const items = Array.from(this.replica.fromKey(''), (item) => `${item.key}=${dotToMapKey(item)}`)
+    const items = Array.from(
+      this.replica.fromKey(''),
+      (item) => `${item.key}=${dotToLookupKey(item)}`,
+    )
     return items.sort().join(';')
   }
 }
