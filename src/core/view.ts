@@ -215,9 +215,9 @@ export class EngineView {
     const { wall } = this.#host.now()
     const items = purge.expiryNotificationCursor
     const keys = rangeBoundAtTime(1, keyDeadlines.expiriesNotifiedUntil + 1)
-    // Two cursors follow the clock: one reports the expiry of single items, the other that of whole
-    // keys. Resume from the cursor that lags more, so that no event is skipped, though some may
-    // repeat. That is the earlier cursor, unless the clock was set back and both move backwards.
+    // Expiries of single items and of whole keys are reported through separate cursors. Resume from
+    // the one that is further from the current time, so that no event is skipped. Events may
+    // repeat. That is the earlier cursor, or the later one after the clock was set back.
     const clockWentBack = Math.max(items.ms, keys.ms) > Math.floor(wall) + 1
     const expiredBefore = compareBounds(keys, items) < 0 === clockWentBack ? items : keys
     return { state: replica.changes.state, expiredBefore }

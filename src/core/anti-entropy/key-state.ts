@@ -46,9 +46,8 @@ export interface KeyState {
   /** Recent deletes of this key, from the responder's removal log. */
   logged: readonly LoggedRemoval[]
   /**
-   * The dots that the responder considers removed only because another peer said so (hearsay).
-   * Usually `removed` lists them too. If not, the responder is withholding the removal for now, and
-   * the initiator keeps the item.
+   * The dots whose removal the responder knows only second-hand, from another peer. The initiator
+   * removes such an item only if `removed` lists it too.
    */
   hearsay: readonly Dot[]
   /** The number of items that could not be decoded, or that exceed a limit. */

@@ -64,8 +64,8 @@ export class RemovalLog {
   }
 
   /**
-   * Evicts `count` entries, roughly the oldest. Arrival order decides how many entries each actor
-   * loses. An actor's entries are sorted by counter, so they are simply cut from the front.
+   * Evicts about the `count` oldest entries. First count how many of them belong to each actor.
+   * Then drop that many of the actor's lowest counters.
    */
   #evict(count: number): void {
     const counts = new Map<ActorId, number>()

@@ -34,9 +34,8 @@ export interface SkipDetails {
    */
   freeBytesNeeded: number
   /**
-   * Whether the item was skipped at the map's hard limit (N4 map-isolation), not at the normal
-   * memory limit. If false, the item cannot be a TTL change, because the normal limit exempts
-   * those.
+   * Whether the map was over its hard memory limit, which admits nothing (N4 map-isolation). The
+   * lower, normal limit still admits TTL changes.
    */
   isOverHardLimit: boolean
 }

@@ -155,8 +155,8 @@ export class MemberList {
    */
   #legacyReported: ReadonlyMap<string, NameAndRelease> = new Map()
   /**
-   * Whether the list has only the map's holders: the daemons that may write the map, as given to
-   * `setMapWriters`. If so, gossip cannot add members. True for every map but `default`.
+   * Whether `setMapWriters` decides who is on this list, so that gossip cannot add members. True
+   * for every map but `default`.
    */
   hasHolders = false
   /** Whether any listed daemon is a leaf, which has access to only some maps. */

@@ -26,7 +26,7 @@ export class DeferredRemovals {
   readonly #submit: (work: CommitWork) => void
   /** The items whose removal is deferred, by the user key that they belong to. */
   readonly #retainedByUserKey = new Map<string, Item[]>()
-  /** Items whose deferred removal the current commit applies. It must not be deferred again. */
+  /** The items that the current commit finally removes. Their removal is not deferred again. */
   #beingRemoved = new Set<Item>()
 
   constructor({ kept }: Replica, submit: (work: CommitWork) => void) {

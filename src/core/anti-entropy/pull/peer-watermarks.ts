@@ -34,7 +34,10 @@ import type { Exposure, OrderAnswer } from '../../wire/messages.ts'
 import type { PeerView } from '../peer-view.ts'
 import type { PullInitiator } from './pull-initiator.ts'
 
-/** The initiator's full causal context and its watermarks, as known to the responder. */
+/**
+ * What the responder knows of the initiator: the dots that it has seen, and up to which counter it
+ * has applied each actor's writes in order.
+ */
 export interface InitiatorState {
   context: DotsByActor
   marks: WatermarksByActor

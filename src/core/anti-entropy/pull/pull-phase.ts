@@ -70,9 +70,8 @@ export class PullPhase {
   /** The responder's dots that this replica lacked, over all pulls of this phase. */
   readonly missingDots = new Map<ActorId, Intervals>()
   /**
-   * How many pulled dots came with neither an item nor a record of a delete. Each may stand for a
-   * real delete that this replica missed, and so explains one removal. The mass-deletion guard
-   * therefore tolerates one more removal for each (R13 removal-guard).
+   * How many pulled dots came without their item or delete. Each may be a delete that this replica
+   * missed. So the mass-deletion guard lets one more item disappear for each (R13 removal-guard).
    */
   #unknownEffectCount = 0
   /**
@@ -188,9 +187,9 @@ export class PullPhase {
   }
 
   /**
-   * Frees the uncommitted chunks of an ended session. Returns the ms from the start of buffering
-   * until data last arrived. The caller deducts this time from the buffering limit of the next pull
-   * from the same peer (O8 bounded-wait).
+   * Frees the uncommitted chunks of an ended session. Returns for how many ms they kept arriving.
+   * The next pull from this peer may buffer that much less, so that repeated failures cannot hide
+   * the data forever (O8 bounded-wait).
    */
   discardBufferedChunks(): number {
     const { progressAt = 0, since = 0 } = this.#buffered ?? {}

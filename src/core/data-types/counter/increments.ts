@@ -95,8 +95,8 @@ export function computeIncrementedState(
  * Finds the counter shard (running total) that this process may add to. The shard must include this
  * process's latest increment, or that increment would be lost (K7 shard-continuity).
  *
- * A cache normally tells which increment was the latest. On a cache miss, check that the item
- * written by the shard's last increment is still stored. A later increment would have replaced that
+ * A cache normally has the sequence number of that increment. On a cache miss, the shard is current
+ * if the item that last updated it is still stored: any newer increment would have replaced that
  * item.
  */
 function findShardToIncrement(

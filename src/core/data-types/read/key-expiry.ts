@@ -81,10 +81,8 @@ function findNextExpiryTime(view: MapView, key: string, notBeforeMs: number): nu
 }
 
 /**
- * The next time after `afterMs` at which a key in data format 1 may lose some of its data. Each
- * string value has an expiry time of its own, and each concurrently set TTL can hide some elements.
- * If no other data is left, the key disappears before its latest deadline. Returns `NEVER` in data
- * format 2.
+ * The next time after `afterMs` at which a part of a key expires. In data format 1, concurrent
+ * writes can give the values of one key different deadlines. Returns `NEVER` in data format 2.
  */
 function nextSiblingExpiryInFormat1(view: MapView, key: string, afterMs: number): number {
   if (view.format > 1) return NEVER

@@ -80,9 +80,8 @@ function putString(
     until === 'keep'
       ? chooseKeyLifetime(txn, key, visibleKeyType(txn, key, txn.wall) !== undefined)
       : newKeyLifetime(until)
-  // A string without a TTL normally omits the key incarnation id. But the key's previous value may
-  // have left a TTL item in data format 1. That old TTL applies to all items without an id, and
-  // could hide the new string. So in that case the string needs an id.
+  // A string without a TTL is stored without an incarnation id, to save space. Exception: the key
+  // still has a TTL from data format 1. That TTL would expire any value without an id.
   const isPlain =
     lifetime.incarnation === OWN_INCARNATION &&
     lifetime.deadline === NEVER &&

@@ -23,8 +23,8 @@ const IN_FLIGHT_COPIES = 3
  */
 const SMALL_WRITE = { mutations: 2_000, bytes: 1024 * 1024 }
 /**
- * A safety margin: a large command's memory use may grow by this factor before the command next has
- * a chance to yield.
+ * A safety margin. A large command checks its memory only between batches, and one batch is assumed
+ * to grow it by at most this factor.
  */
 const HEADROOM_FACTOR = 1.1
 

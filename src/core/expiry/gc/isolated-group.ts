@@ -60,9 +60,9 @@ export class IsolatedGroup {
    * Starts a new group of `members`, the participants of a GC round. The group is isolated if its
    * new writes cannot reach any other daemon.
    *
-   * Other participants may have started the group earlier, but not before the round reached this
-   * daemon, at `roundArrivedAt`. If this daemon has had a link to an outsider since then, it may
-   * have passed on their new writes. In that case the group is not isolated.
+   * The other participants join the group at different times, all after `roundArrivedAt`. If this
+   * daemon has been linked to an outsider since then, it may have forwarded writes of the group to
+   * that outsider. The group is then not isolated.
    */
   setMembers(
     roundId: string,

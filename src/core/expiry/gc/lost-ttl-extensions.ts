@@ -41,8 +41,8 @@ export class LostTtlExtensionDetector {
    * Logs the keys that a peer has garbage collected although their TTL was extended here. Call this
    * before `change` is applied.
    *
-   * Anti-entropy does not say why a value was removed. But GC without every member's consent has
-   * only deleted values written up to `forcedGcUpToMs`, so only those removals are suspect.
+   * Anti-entropy does not say why a value was removed. The cause can be a forced GC (one that did
+   * not wait for all members) only if the value was written by `forcedGcUpToMs`.
    */
   logLostTtlExtensions(change: Change, forcedGcUpToMs: number): void {
     if (!change.subkeys.hasNonStringItems) return
