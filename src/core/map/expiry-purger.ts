@@ -7,7 +7,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { isRedundantTombstone } from '../data-types/hooks/item-rules.ts'
+import { createVisibleExpiryTest } from '../data-types/hooks/item-rules.ts'
 import { rangeBoundAtTime, itemToBound, compareBounds } from './replica.ts'
 import type { RangeBound, Replica } from './replica.ts'
 import type { Item } from './item.ts'
@@ -202,13 +202,14 @@ export function collectExpiredKeysBetween(
   until: RangeBound,
 ): { keys: Set<string>; before: RangeBound } {
   const keys = new Set<string>()
+  const isExpiryVisible = createVisibleExpiryTest(replica)
   if (compareBounds(notified, until) > 0) {
     const end = replica.rank(notified)
     const first = replica.rank(until)
     const from = Math.max(first, end - EXPIRIES_PER_CALL)
     for (let rank = from; rank < end; rank++) {
       const item = replica.atRank(rank)!
-      if (!isRedundantTombstone(item, replica)) keys.add(item.key)
+      if (isExpiryVisible(item)) keys.add(item.key)
     }
     return { keys, before: from > first ? itemToBound(replica.atRank(from)!) : until }
   }
@@ -217,7 +218,7 @@ export function collectExpiredKeysBetween(
     if (item.expiry > until.ms) break
     const bound = itemToBound(item)
     if (compareBounds(bound, until) >= 0) break
-    if (!isRedundantTombstone(item, replica)) keys.add(item.key)
+    if (isExpiryVisible(item)) keys.add(item.key)
     // Resume at the next item, not the next millisecond: any number of items can share an expiry.
     if (++scanned >= EXPIRIES_PER_CALL)
       return { keys, before: { ...bound, counter: item.counter + 1 } }

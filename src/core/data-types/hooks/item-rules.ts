@@ -68,23 +68,34 @@ export function isSupersededBy(localItem: Item, peerItems: readonly Item[]): boo
 }
 
 /**
- * Whether an item is a tombstone that is no longer needed. A tombstone records a counter reset, so
- * that reads ignore the increments from before the reset. The tombstone is needed until each
- * sibling with such increments records the reset too (K3 repeat-resets).
+ * Returns a test of whether an item's expiry can change what readers see. The expiry of a counter's
+ * tombstone normally cannot, because the counter's other items record the same reset
+ * (K3 repeat-resets). A counter has one tombstone per daemon, so each key is examined only once.
  */
-export function isRedundantTombstone(
-  item: Item,
-  replica: { siblings(key: string): readonly Item[] },
-): boolean {
-  if (!isTombstone(item)) return false
-  const cancelled = counterStateOfItem(item).minus
-  return replica.siblings(item.key).every((sibling) => {
-    const { plus, minus } = counterStateOfItem(sibling)
-    const incrementers = contributingPeers({ plus, minus: new Map() })
-    return [...incrementers].every((peer) =>
-      includesAllIncrements(minus, shardsOfPeer(cancelled, peer)),
+export function createVisibleExpiryTest(replica: {
+  siblings(key: string): readonly Item[]
+}): (item: Item) => boolean {
+  const results = new Map<string, boolean>()
+  return (item) => {
+    if (!isTombstone(item)) return true
+    const result = results.get(item.key) ?? dependsOnTombstones(replica.siblings(item.key))
+    results.set(item.key, result)
+    return result
+  }
+}
+
+/** Whether a counter has increments that only its tombstones cancel. */
+function dependsOnTombstones(siblings: readonly Item[]): boolean {
+  const liveItems = siblings.filter((item) => item.hasCounts && !isTombstone(item))
+  if (liveItems.length === 0) return false
+  const cancelled = mergeCounterStates(siblings.filter(isTombstone).map(counterStateOfItem)).minus
+  return liveItems
+    .map(counterStateOfItem)
+    .some(({ plus, minus }) =>
+      [...contributingPeers({ plus, minus: new Map() })].some(
+        (peer) => !includesAllIncrements(minus, shardsOfPeer(cancelled, peer)),
+      ),
     )
-  })
 }
 
 function isIncrement(item: Item): boolean {
