@@ -436,12 +436,7 @@ export class MemberList {
    * list of a map's writers.
    */
   expire({ mono }: Now): string[] {
-    for (const entry of this.#entries.values()) {
-      // An operator may forget a member that is in fact running. `isForgotten` hides a member
-      // whenever it is unreachable, so clear the flag, or the next outage would go unreported.
-      const hasStayed = entry.isReachable && mono - (entry.forgottenAt ?? 0) > NOTICED_WITHIN_MS
-      if (hasStayed) entry.isForgotten = false
-    }
+    for (const entry of this.#entries.values()) this.#unforgetIfRunning(entry, mono)
     const old = this.#entriesNotTimedOut().filter(
       ({ isReachable, seenAt }) => !isReachable && mono - seenAt > this.#options.forgetAfterMs,
     )
@@ -455,6 +450,18 @@ export class MemberList {
         this.#remove(entry)
     }
     return old.map(({ record }) => record.peer)
+  }
+
+  /**
+   * Undoes `forget` for a member that is running, so that its next outage is reported. A path
+   * within `NOTICED_WITHIN_MS` of `forget` does not prove that: the record that advertises it may
+   * predate the member's failure.
+   */
+  #unforgetIfRunning(entry: Entry, mono: number): void {
+    const { isForgotten, isReachable, forgottenAt = -Infinity } = entry
+    if (!isForgotten || !isReachable || mono - forgottenAt <= NOTICED_WITHIN_MS) return
+    entry.isForgotten = false
+    this.revision++
   }
 
   #shouldKeepUnreachableMember(peer: string, isDeparted: boolean): boolean {
@@ -522,7 +529,7 @@ export class MemberList {
     entry.isReachable = isReachable
     this.revision++
     if (isReachable) {
-      entry.isForgotten = false
+      this.#unforgetIfRunning(entry, now.mono)
       entry.isOverdue = false
       return
     }

@@ -79,7 +79,10 @@ describe('member tracking', function () {
     await c.stop()
     await seen(a, c.peerId, { state: 'away' })
     assert.match(await run(a, 'forget', 'c'), /^forgot c/)
-    assert.match(await run(a, 'members'), /^2 daemons, none is missing$/m)
+    // c is listed again for as long as b's advertisement of their link is stale.
+    await until('a to list two daemons', async () =>
+      /^2 daemons, none is missing$/m.test(await run(a, 'members')),
+    )
   })
 
   it('reports the last contact with a failed member as its last-seen time, not the time of detection', async () => {

@@ -86,6 +86,40 @@ describe('the member list', () => {
     )
   })
 
+  it('keeps a member forgotten when a stale link to it is advertised after `forget`', () => {
+    const { fleet, lists, nodes } = begin({ nodes: 4, topology: star })
+    const [hub, a, flapping] = nodes
+    const list = lists.of(a)
+    const advertisesLink = (): boolean =>
+      lists.of(hub).self.record.links.includes(list.get(flapping.id)!.shortId)
+    fleet.crash(flapping)
+    fleet.pass(10_000)
+    fleet.restart(flapping)
+    while (!advertisesLink()) fleet.pass(1)
+    fleet.crash(flapping)
+    assert.equal(list.get(flapping.id)?.isReachable, false, 'the advertisement is in flight')
+    list.forget(flapping.id, fleet.now(a))
+    fleet.pass(120_000)
+    list.expire(fleet.now(a))
+    assert.equal(list.get(flapping.id)?.isForgotten, true)
+  })
+
+  it('reports the next outage of a forgotten member that has returned behind a hub', () => {
+    const { fleet, lists, nodes } = begin({ nodes: 4, topology: star })
+    const [, a, returning] = nodes
+    const list = lists.of(a)
+    fleet.crash(returning)
+    fleet.pass(10_000)
+    list.forget(returning.id, fleet.now(a))
+    fleet.pass(120_000)
+    fleet.restart(returning)
+    fleet.pass(10_000)
+    fleet.crash(returning)
+    fleet.pass(120_000)
+    const { isReachable, isForgotten } = list.get(returning.id)!
+    assert.deepEqual({ isReachable, isForgotten }, { isReachable: false, isForgotten: false })
+  })
+
   it('converges on all 41 daemons of a star topology, and then causes no more traffic', () => {
     const { fleet, sent, isExact } = begin({ nodes: 41, topology: star })
     isExact()
