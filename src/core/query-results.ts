@@ -75,7 +75,7 @@ export interface ConvergenceResult {
   asOf: number
   durationMs: number
   peers: PeerConvergence[]
-  /** A cause of `converged: false` that is not specific to one of `peers`. */
+  /** A cause of `converged: false` at this daemon. `linked-meanwhile`: a peer linked mid-check. */
   reason?: 'linked-meanwhile' | 'loss' | 'store-failed' | 'busy'
 }
 

@@ -63,7 +63,7 @@ export class OutOfMemorySyncPause {
     this.#reconcileCount = 0
   }
 
-  /** Records that the range reconciliation after the last comparison found nothing to repair. */
+  /** Records that the range reconciliation after the last digest exchange had nothing to repair. */
   recordReconciliationWithoutRepairs(hasCheckedAllDifferences: boolean, mono: number): void {
     const retryMs = backoffMs(RETRY_MS_MIN, this.#reconcileCount++, RETRY_MS_MAX)
     this.#nextReconcileAt = hasCheckedAllDifferences ? Infinity : mono + retryMs

@@ -68,9 +68,9 @@ export function isSupersededBy(localItem: Item, peerItems: readonly Item[]): boo
 }
 
 /**
- * Returns a test of whether an item's expiry can change what readers see. The expiry of a counter's
- * tombstone normally cannot, because the counter's other items record the same reset
- * (K3 repeat-resets). A counter has one tombstone per daemon, so each key is examined only once.
+ * Returns a test of whether an item's expiry can change what readers see. A tombstone's expiry can
+ * only if its counter has a reset that is recorded in tombstones alone (K3 repeat-resets). That
+ * result is cached per key, because a counter can have many tombstones, one per daemon.
  */
 export function createVisibleExpiryTest(replica: {
   siblings(key: string): readonly Item[]

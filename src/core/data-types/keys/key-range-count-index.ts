@@ -36,8 +36,8 @@ export class KeyRangeCountIndex {
   readonly #keysWithUnknownKinds = new Set<string>()
 
   /**
-   * Whether any key has a value of an unknown kind, written by a newer release. Listings show such
-   * a key, but its expiry time is unknown.
+   * Whether any key has a value of an unknown kind, written by a newer release. This daemon cannot
+   * tell when such a key expires, so counting keys then requires a scan.
    */
   get hasUnknownItemKinds(): boolean {
     return this.#keysWithUnknownKinds.size > 0

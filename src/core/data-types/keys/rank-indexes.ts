@@ -43,16 +43,15 @@ export class RankIndex implements ReadonlyRankIndex {
   /** Whether each key incarnation (one lifetime of the key) was unexpired at the last update. */
   unexpiredByIncarnation: ReadonlyMap<string, boolean> = new Map()
   /**
-   * Which uncommitted writes this index has applied. The pending commit and the transaction each
-   * keep a `log` of the elements that they modify. The index has applied the first `length`
-   * entries.
+   * Which uncommitted writes this index reflects: the first `length` entries of each `log`. A log
+   * lists the elements that the running transaction, or the pending commit, has modified.
    */
   appliedLogs: { log: readonly string[]; length: number }[] = []
   readonly #tree = new RangeIndex<RankedElement>({ compare: compareByScoreThenField })
   readonly #byField = new Map<string, RankedElement>()
   /**
-   * The wall-clock interval in which the indexed scores are valid. A score can change without a
-   * write, when the tombstone of a counter reset expires.
+   * The wall-clock interval in which the indexed scores are valid. A score can be a counter, and
+   * changes without a write if a tombstone expires and the increments that it reset count again.
    */
   #validFrom = -Infinity
   #validUntil = Infinity
@@ -123,8 +122,8 @@ export class RankIndexes {
   #itemCount = 0
 
   /**
-   * The estimated memory of the indexes. Small keys have no index but are counted as if they had
-   * one, so that every daemon computes the same size for a map.
+   * The estimated memory of the indexes. Small collections have no index but are counted as if they
+   * had one, so that every daemon computes the same size for a map.
    */
   get bytes(): number {
     return this.#itemCount * RANKED_ELEMENT_BYTES

@@ -4,8 +4,8 @@
  * rounds, determines who must take part, and deletes what a round allows (`deletion-rules.ts`).
  *
  * Expired values are hidden at once, so none of this changes what clients read. Any member can be
- * the collector. Normally the last collector starts the next round, because the others back off
- * longer. The collector remembers each member's confirmation (`confirmations.ts`), so members can
+ * the collector. A member that joins another's round postpones its own, so the collector rarely
+ * changes. The collector remembers each member's confirmation (`confirmations.ts`), so members can
  * confirm in different rounds.
  *
  * Rules: docs/internals/expiry.md#the-rules
@@ -56,9 +56,8 @@ const FULL_FRACTION = 0.95
 const HOT_KEY_EXPIRED_VALUES = 8
 const HOT_KEY_EXPIRED_ELEMENTS = 1_000
 /**
- * Daemons that are cut off from the other members form an `IsolatedGroup`, whose id is that of the
- * GC round in which they met. A daemon without links is cut off without any round, so its group
- * gets this placeholder id.
+ * An `IsolatedGroup` takes its id from the GC round that formed it. A daemon without links is a
+ * group by itself, which no round has formed, and uses this id instead.
  */
 const NO_ROUND_ID = '\0'.repeat(ECHO_ID_BYTES)
 
@@ -127,8 +126,8 @@ export class GarbageCollector {
     this.#host = host
     this.history = history
     // A backup lacks later TTL extensions, so a restored daemon may delete keys that are still live
-    // on its peers. Peers receive `forcedAt`, and log such a loss only for values written up to
-    // that time. So raise `forcedAt` to the time of the restore (E17 lost-extension-alarm).
+    // on its peers. Raise the `ForcedGcHighWaterMark`, stored in `forcedAt`, to the time of the
+    // restore, so that the peers log such losses (E17 lost-extension-alarm).
     history.forcedAt = Math.max(history.forcedAt, options.restoredAt ?? 0)
     replica.memory.membersBlockingGc = () =>
       this.garbageState(host.now().wall).waitsFor.map(({ peer, name }) => name || peer)
@@ -306,8 +305,8 @@ export class GarbageCollector {
       this.#lastClockJump = { jumps: clock.jumpCount, last: this.#host.lastDot() }
     this.#handleMemberChanges()
     this.#evictor.tombstoneEvictor.afterEvents()
-    // No GC round runs during the initial sync. If memory is short then, evict garbage without
-    // asking the other members.
+    // If memory is short, evict without asking the other members: when writes have waited too long
+    // for a GC round, or during the initial sync, when no round runs.
     if (mono >= this.#evictor.nextWakeupAt() || !this.#host.isComplete())
       this.#evictIfMemoryIsShort()
     if (this.#isRoundRunning) return
@@ -334,8 +333,8 @@ export class GarbageCollector {
     this.#wantsOnDemandRound = false
     this.#periodicRoundAt = mono + interval
     // After a membership change, run a GC round even without garbage, to record which members are
-    // cut off. While cut off, they cannot see newer keys or extend their TTLs. So those keys can be
-    // collected without asking them (`isolated-group.ts`).
+    // cut off. While that lasts, they cannot see or extend keys created after the round, so those
+    // keys can be collected without asking them (`isolated-group.ts`).
     const isDue =
       findGarbage(replica, wall).next().done !== true ||
       this.#memberListRevision !== options.members?.revision
@@ -350,10 +349,9 @@ export class GarbageCollector {
     const { replica, options, peers } = this.#host
     const { mono, wall } = this.#host.now()
     if (changes.hasRemovedMember) this.#confirmations.markMemberListChanged()
-    // GC no longer waits for a forgotten member, so it may delete a key whose TTL that member has
-    // extended. If the member returns, it logs the loss only for values written up to the time in
-    // `#forcedGcMark`. So raise that time to now. A leaf skips this step, or it would repeat the
-    // step for the same members after each restart.
+    // A forgotten member may return with a TTL extension for a key that GC has deleted without it.
+    // Raise `#forcedGcMark`, so that the member logs the loss (E17 lost-extension-alarm). A writing
+    // leaf skips this: it stores no member list, and would forget the same members on each restart.
     if (changes.hasForgottenMember && replica.format > 1 && !this.#host.policy.isWritingLeaf) {
       // The mark must cover the timestamp of every stored value. That normally means now, but a
       // fast clock may have given the newest value a timestamp in the future.
@@ -364,10 +362,10 @@ export class GarbageCollector {
     }
     if (changes.reconnectedPeers.length === 0 || options.metered === true) return
     if (replica.incarnations.garbageSize(wall).items === 0) return
-    // A member has reconnected, and can now confirm that it has not extended the TTLs of expired
-    // keys. Only the daemon that runs a GC round keeps this confirmation, and loses it on a
-    // restart. For redundancy, several daemons each run a round: the member's neighbours, and the
-    // likely hubs, that is, daemons with an inbound connection (E6 confirm-before-collect).
+    // A member has reconnected, so get its confirmation before it goes offline again. Only the
+    // daemon that runs the GC round keeps the confirmation, and that daemon may restart or go
+    // offline too. So several daemons each run a round: the member's neighbours, and every daemon
+    // with an inbound connection, which is probably a hub (E6 confirm-before-collect).
     const shouldRunOwnRound =
       changes.reconnectedPeers.some((peer) => peers.has(peer)) ||
       [...peers.values()].some(({ dialled }) => !dialled)
@@ -494,8 +492,8 @@ export class GarbageCollector {
 
   /**
    * Records a confirmation for each participant of a GC round: this daemon now has every TTL
-   * extension that the participant made before `confirmedAt`. The confirmations cover only keys
-   * that have not changed since `indexVersion`, which was read when the round began.
+   * extension that the participant made before `confirmedAt`. It covers only keys unchanged since
+   * the round began, when `replica.incarnations` had the version `indexVersion`.
    */
   #recordRoundAttendance(
     present: readonly Participant[],
@@ -505,9 +503,9 @@ export class GarbageCollector {
     const ids = this.#memberIds()
     const hash = this.#hashMemberIds(ids)
     for (const { peer, clock, members } of present) {
-      // A key counts as expired only if both the member's clock and this daemon's (`present[0]`)
-      // say so. Either clock may be fast. Once it is corrected, the key is live again and its TTL
-      // can be extended (E16 exact-confirmation).
+      // Use the earlier of the member's clock and this daemon's (`present[0]`). A fast clock could
+      // confirm an expiry too early and then be set back. The key would be live again, and its TTL
+      // could still be extended (E16 exact-confirmation).
       const earlier = Math.min(clock, present[0]!.clock)
       this.#confirmations.add(peer, {
         indexVersion,
@@ -587,9 +585,9 @@ export class GarbageCollector {
     this.#host.count('itemsCollected', deleted)
     this.#isRoundRunning = false
     this.#garbageLeftBytes = replica.incarnations.garbageSize(wall).bytes
-    // If another daemon ran a GC round at the same time, add jitter so that the next rounds do not
-    // overlap. Overlapping rounds can each announce their own `IsolatedGroup`. The participants
-    // then disagree on the group, and cannot collect their new keys without the absent members.
+    // Add jitter if another daemon's GC round overlapped this one. Overlapping rounds can put the
+    // same daemons into different `IsolatedGroup`s. Unless all agree on one group, they cannot
+    // collect the keys that absent members have never seen (E7 collection-fence).
     const delay = this.#overlapsOtherRound ? options.random.float() : 0
     this.#overlapsOtherRound = false
     this.#periodicRoundAt = mono + Math.max(gcIntervalMs(options), idleMs) * (1 + delay)

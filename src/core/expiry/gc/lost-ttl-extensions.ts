@@ -41,8 +41,8 @@ export class LostTtlExtensionDetector {
    * Logs the keys that a peer has garbage collected although their TTL was extended here. Call this
    * before `change` is applied.
    *
-   * Anti-entropy does not say why a value was removed. The cause can be a forced GC (one that did
-   * not wait for all members) only if the value was written by `forcedGcUpToMs`.
+   * Anti-entropy does not say why a value was removed. Such a removal is logged only if the value's
+   * timestamp is at most `forcedGcUpToMs`, the `ForcedGcHighWaterMark`.
    */
   logLostTtlExtensions(change: Change, forcedGcUpToMs: number): void {
     if (!change.subkeys.hasNonStringItems) return
@@ -54,9 +54,9 @@ export class LostTtlExtensionDetector {
       const incarnation = change.replica.incarnations.of(item)
       if (incarnation === undefined || incarnation.records === 0) continue
       if (incarnation.deadline <= change.wall || this.#alreadyLogged.has(incarnation.name)) continue
-      // If a later write has replaced the item, no TTL extension was lost. Ignore counter
-      // tombstones that this change did not add: they were stored beside the item, so they did not
-      // replace it.
+      // If a later write has replaced the item, no TTL extension was lost. A counter tombstone
+      // counts as such a write only if this change adds it. One that was already stored is a
+      // sibling of the item, not its successor.
       const successors = change
         .siblings(item.key)
         .filter((one) => !isTombstone(one) || change.added.has(one))

@@ -113,8 +113,8 @@ export class Loader {
 
   /**
    * Prepares to load the items from a snapshot file (an "image"), which is faster than reading them
-   * from the store. First `add` all store records except the items. Returns false if the snapshot
-   * is unusable: its item count and checksum must equal those in the store's metadata record.
+   * from the store. First `add` all store records except the items. Returns false if the item count
+   * or checksum in the snapshot's header differs from that in the store's metadata record.
    */
   expectImage(snapshotHeader: Uint8Array): boolean {
     const slabBytes = this.#meta && itemBytesFromSnapshotHeader(snapshotHeader, this.#meta.sums)
