@@ -16,11 +16,11 @@ import type { Dot } from '../dots/dot.ts'
 /** The phases to run after a digest comparison. They depend on earlier sessions with this peer. */
 export interface SessionPlan {
   pull: boolean
-  /** Which items to reconcile. A `settled` item has no expiry, and is too old to be in flight. */
+  /** Which items to reconcile. `settled`: only those without expiry and too old to be in flight. */
   ranges: 'none' | 'settled' | 'all'
   /**
-   * True if pulling is pointless, because this replica has no memory for the peer's items. The
-   * session then skips every pull, even a pull that only serves to preserve write order.
+   * True if this replica has no memory for the peer's items. The session then skips the pull, even
+   * if it needs the peer's write-order watermarks, which a pull would bring.
    */
   isFutile?: boolean
 }
@@ -68,8 +68,8 @@ export interface SessionHost extends PeerReportChecks {
    */
   decidePullStart(isUrgent: boolean): 'now' | 'probe' | 'later'
   /**
-   * Called when a paused pull has learned which dots are missing. Returns whether the pull should
-   * go on to fetch their items. Usually false if another pull is already fetching some of them.
+   * Called when a `probe` pull, which first asks only for the missing dots, has its answer. Returns
+   * whether to fetch their items: usually not if another pull is already fetching some of them.
    */
   mayResumePull(): boolean
   /**
@@ -83,16 +83,14 @@ export interface SessionHost extends PeerReportChecks {
    * which the peer is ahead of this replica.
    */
   onPeerWatermarks(isVerified: boolean, actorsAhead: Iterable<ActorId>): void
-  /**
-   * Whether this replica may rebuild its lost write-order watermarks from this peer's watermarks.
-   */
+  /** Whether this replica, if it does not know its write-order watermarks, may use this peer's. */
   mayRebuildWatermarks(): boolean
   /**
    * Called when this replica has rebuilt its lost watermarks from the peer's. A watermark is the
    * counter up to which a replica has applied one actor's writes in order.
    */
   onWatermarksRebuilt(): void
-  /** Whether range reconciliation may start although the digest comparison did not call for one. */
+  /** Whether the minimum interval since the last range reconciliation with this peer has passed. */
   mayReconcileRanges(): boolean
   onRangeReconciliationStart(): void
   countRejectedItems(count: number): void

@@ -64,12 +64,11 @@ export function applyDeltas(
 /**
  * Merges a delta received by gossip. The merge is commutative and idempotent.
  *
- * Returns the change in the number of missed writes: those known only because a later write
- * superseded them. Each superseded dot that is new to this replica adds 1. If this delta is the
- * late arrival of a write that was counted that way, it subtracts 1.
+ * Returns the change in the number of missed mutations. If B supersedes A and arrives first, A is
+ * missed: only its dot is known (+1). If A's delta then arrives and has an effect, that is -1.
  *
- * A missed write may have removed an item that is still stored here. So the count tells the
- * mass-removal guard how many removals to expect (R13 removal-guard).
+ * A may have superseded an item that is still stored here, so the mass-removal guard allows one
+ * more removal per missed mutation (R13 removal-guard).
  */
 export function applyDelta(change: Change, delta: Delta): number {
   // A delta that only announces a large item is not applied: otherwise the superseded values would

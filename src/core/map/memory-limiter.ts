@@ -42,7 +42,7 @@ export type MemoryCheck = (bytesToCome?: number) => void
 export const LOAD_STEP_ITEMS = 1024
 const OLD_VALUE_BYTES = { least: 2 ** 20, most: 2 ** 26 }
 
-/** The part of an uncommitted `Change` needed here: `bytes`, the whole map's size after it. */
+/** The part of a `Change` that the limiter reads: the map's size once the change is committed. */
 interface PendingChangeSize {
   readonly bytes: number
 }
@@ -115,8 +115,8 @@ export class MemoryLimiter {
   }
 
   /**
-   * The memory limit for values that are buffered for a watcher until it reads them. Snapshot reads
-   * have a separate limit of the same size, for values that were overwritten since the snapshot.
+   * The memory limit for the values buffered for all watchers. The same limit applies separately to
+   * the overwritten values that open snapshots keep.
    */
   get oldValueBytesMax(): number {
     return Math.min(Math.max(this.logBytesMax, OLD_VALUE_BYTES.least), OLD_VALUE_BYTES.most)

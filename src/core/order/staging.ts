@@ -7,9 +7,9 @@ import { ATOMIC } from '../anti-entropy/sizes.ts'
 import type { RepairSizes } from '../anti-entropy/sizes.ts'
 
 /**
- * Bounds for `StagingMemory.bytesMax`, relative to the largest atomic pull: from a quarter of that
- * size to twice that size. The lower bound fits a write of 10,000 small values, the most that one
- * write may have.
+ * Bounds for `StagingMemory.bytesMax`, as multiples of the size of the largest atomic pull (a pull
+ * that is buffered and applied in one commit). The lower bound fits a write of 10,000 small values,
+ * the most that one write may have.
  */
 const SHARE_MIN = 1 / 4
 const SHARE_MAX = 2
@@ -27,9 +27,8 @@ export class StagingMemory {
 
   /**
    * The memory limit for changes that cannot be applied yet. The map `default` gets a fraction of
-   * its capacity, but at least `SHARE_MIN` of an atomic pull. Any other map may be so small that a
-   * single write fills it. A write is buffered whole, so such a map gets its full capacity.
-   * `SHARE_MAX` caps both cases.
+   * its capacity. Any other map gets its full capacity, because one write may be as large as a
+   * small map and must be buffered whole. `SHARE_MIN` bounds the first case, `SHARE_MAX` both.
    */
   get bytesMax(): number {
     const {

@@ -85,12 +85,11 @@ export class WriteOrderMonitor {
   }
 
   /**
-   * Records that a peer has reported its write-order watermarks. For each actor in `actorsAhead`,
-   * the peer has writes that are missing here, so the actor's no-progress timer restarts.
+   * Records a peer's write-order watermarks. The peer has writes that are missing here for each
+   * actor in `actorsAhead`, so those actors' no-progress timers restart.
    *
-   * `#abandonLostWrites` assumes that a peer lacks the missing writes if the peer was asked after
-   * the timer started. So `askedAt` is the start of the session, which precedes any timer restart
-   * that this report causes.
+   * `askedAt` is the start of the session, so it is never later than such a restart. If it were
+   * later, `#abandonLostWrites` would conclude that this peer lacks the writes it just offered.
    */
   recordWatermarkReportFromPeer(
     peer: Peer,
@@ -105,8 +104,8 @@ export class WriteOrderMonitor {
 
   /**
    * Whether this replica may rebuild its write-order watermarks by catching up with `peer`. The
-   * peer must be fully synced, and must know its own watermarks (`isVerified`). The second
-   * condition is waived if no linked peer meets it, as happens right after an upgrade.
+   * peer must be fully synced, and verified: it knows its own watermarks. An unverified peer will
+   * do if all linked peers are unverified: otherwise an upgraded fleet could never get verified.
    */
   mayRebuildWatermarksFromPeer(peer: Peer): boolean {
     if (this.#host.replica.watermarks.isOrderingOff || !peer.complete) return false
@@ -123,7 +122,7 @@ export class WriteOrderMonitor {
     this.#host.emit({ type: 'log', level: 'info', message, fields: { code: 'ORDER_PRESUMED' } })
   }
 
-  /** Updates whether write order is guaranteed, and submits a commit if that must be persisted. */
+  /** Tracks whether write order is guaranteed, and commits any watermark change that is due. */
   afterEvents(): void {
     const { watermarks } = this.#host.replica
     this.#checkMembersSupportOrdering()
@@ -215,7 +214,7 @@ export class WriteOrderMonitor {
 
   /**
    * Submits a change of the watermarks. `#isCommitting` keeps `afterEvents` from submitting the
-   * same change twice. A failed commit restarts the engine, so the flag need not be cleared then.
+   * same change twice. It stays set after a failed commit, which restarts the engine anyway.
    */
   #submitWatermarkChange(run: (change: Change) => void): void {
     this.#isCommitting = true

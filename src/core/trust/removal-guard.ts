@@ -308,9 +308,9 @@ export class RemovalGuard {
   /**
    * Advances the one-hour sliding window, and returns the current slot.
    *
-   * The window stands still during a catch-up. A catch-up first receives the dots of missed
-   * deletes, which count in this window as allowance for removals. The removals come last. If the
-   * window moved, a long catch-up would lose the allowance before using it.
+   * The window stands still during a catch-up. A catch-up receives the dots of missed deletes
+   * first, which raises the removal limit, and removes the deleted items last. If that took over an
+   * hour, the raise would expire before those removals.
    */
   #advanceWindow(mono: number): number {
     const minute = Math.floor(mono / MINUTE_MS)
@@ -326,9 +326,9 @@ export class RemovalGuard {
 }
 
 /**
- * Counts the possible deletes of a catch-up that the restart interrupted. Above an actor's
- * `applied` watermark, this replica may have seen a mutation's dot without applying its effect.
- * Each such dot that has no stored item may have been a delete.
+ * Recounts the possible deletes (see the file header) if the daemon stopped during a catch-up. They
+ * are the dots above an actor's `applied` watermark that are in the causal context and have no
+ * stored item: their removals may not have been applied yet.
  */
 function countPossibleDeletesAtStartup(replica: Replica): number {
   let dots = 0

@@ -48,8 +48,7 @@ export class OutgoingTransfer {
   #ackedBytes = 0
 
   /**
-   * `windowBytesMax` is `repair.windowBytes`. With `isPaused`, no chunk is sent before the first
-   * credit.
+   * With `isPaused`, the window starts at 0: no chunk is sent until the initiator grants credit.
    */
   constructor(
     pull: { session: number; dots: DotsByActor; isPaused: boolean },

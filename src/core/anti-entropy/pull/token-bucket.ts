@@ -11,9 +11,9 @@ const DEBT_TIMEOUT_FRACTION = 1 / 3
 /**
  * A token bucket of bytes. It holds at most one second's worth, and one message may overdraw it.
  *
- * The debt is capped, so that a huge item cannot delay the next chunk until the pull times out. If
- * that item were also malformed, every retry would resend it and time out again, and the items
- * after it would never arrive (R16 fault-containment).
+ * The debt is capped, or a huge item could delay the next chunk until the pull times out. If that
+ * item is malformed, it is never stored, so every retry would request it and time out again. The
+ * items after it would never arrive (R16 fault-containment).
  */
 export class TokenBucket {
   readonly #bytesPerSecond: number
@@ -39,7 +39,7 @@ export class TokenBucket {
     this.#bytes = Math.max(this.#bytes - bytes, -this.#debtBytesMax)
   }
 
-  /** Monotonic time when the bucket has tokens again. If it has tokens now, the time has passed. */
+  /** Monotonic time from which the bucket has tokens. Not in the future if it has tokens now. */
   readyAt(): number {
     if (this.#bytes > 0) return this.#refilledAt
     return this.#refilledAt + Math.ceil((-this.#bytes / this.#bytesPerSecond) * 1000) + 1

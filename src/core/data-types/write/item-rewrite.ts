@@ -60,8 +60,8 @@ export function rewriteWithNewDot(
  * `item`. The copy must stay in the item's incarnation, so that the same TTL applies to it
  * (E1 incarnation-per-value).
  *
- * Returns undefined if the copy needs no incarnation id. That is the case for items of data format
- * 1 that belong to `INCARNATION_ZERO` by default.
+ * Returns undefined if the item stores no incarnation id and defaults to `INCARNATION_ZERO`, as in
+ * data format 1. The copy then gets the same default.
  */
 export function keyLifetimeForRewrite(txn: WriteTransaction, item: Item): KeyLifetime | undefined {
   const isImplied =
@@ -73,8 +73,8 @@ export function keyLifetimeForRewrite(txn: WriteTransaction, item: Item): KeyLif
 
 /**
  * Returns `item` and its duplicates among `siblings`. Duplicates arise when two daemons rewrite the
- * same item concurrently. Equal items from different lifetimes of the key are not duplicates,
- * because they can expire at different times.
+ * same item concurrently. Equal items of different key incarnations are not duplicates, because
+ * they can expire at different times.
  */
 function findDuplicateSiblings(
   txn: WriteTransaction,

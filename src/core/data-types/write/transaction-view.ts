@@ -97,8 +97,8 @@ export class TransactionView implements MapView {
 
   *subkeys(key: string, tag: SubkeyTag, after = ''): Generator<string> {
     const change = this.#change
-    // The first loop also yields deleted elements. The second loop yields the elements that this
-    // transaction created. A recreated element is in both groups, and must be yielded only once.
+    // If the pending commit deleted an element and this transaction recreated it, both loops find
+    // it: `listSubkeys` includes deleted elements. `yielded` prevents the duplicate.
     const yielded = new Set<string>()
     if (change.subkeys.hasNonStringItems) {
       for (const name of change.subkeys.listSubkeys(key, tag, after)) {
@@ -171,9 +171,9 @@ export class TransactionView implements MapView {
   }
 
   /**
-   * Undoes all but the first `keptCount` mutations. The change logs stay append-only: `setSiblings`
-   * logs each restored subkey as another change. A rank index may already have applied an undone
-   * mutation, and learns of the undo from those logs.
+   * Undoes all but the first `keptCount` mutations. Each undo is appended to `logs` as a new
+   * change, because a reader of those logs, such as a sorted set's index, may already have applied
+   * the undone mutation.
    */
   protected truncateMutations(keptCount: number): void {
     for (const { name, item, gone } of this.#mutations.splice(keptCount).reverse()) {

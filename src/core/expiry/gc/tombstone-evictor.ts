@@ -12,9 +12,9 @@ import type { Now } from '../../now.ts'
 
 /**
  * Counter tombstones may use this fraction of the map's capacity. Above that, a daemon evicts the
- * tombstones that cancel its own increments. This is safe without asking peers, because no other
- * daemon adds to the cancelled total and so could revive it. To evict in batches, each eviction
- * frees an extra `BATCH_FRACTION` of the capacity.
+ * tombstones that cancel its own increments, and frees an extra `BATCH_FRACTION` of the capacity.
+ * It need not ask its peers: each daemon writes only its own running total, so no peer's increment
+ * can bring the cancelled total back.
  */
 const TOMBSTONE_FRACTION_MAX = 0.1
 const BATCH_FRACTION = 0.01
@@ -46,9 +46,9 @@ export class TombstoneEvictor {
   }
 
   /**
-   * If tombstones use too much memory, evicts those that cancel only this daemon's increments.
-   * Those increments stay cancelled, because the same commit copies the reset into the counter's
-   * items (K18 tombstone-limit).
+   * If tombstones use too much memory, evicts those that cancel only this daemon's increments. The
+   * counters stay reset: the same commit records the cancelled amounts in the items that hold those
+   * increments (K18 tombstone-limit).
    */
   afterEvents(): void {
     const { tombstones, memory } = this.#host.replica
@@ -72,10 +72,9 @@ export class TombstoneEvictor {
   /** Deletes about `bytes` of tombstones. `done` receives the number deleted. */
   evictTombstones(bytes: number, whose: 'own' | 'all', done: (count: number) => void): void {
     const { replica } = this.#host
-    // During the initial sync, evict only if memory is so full that the sync could not finish. The
-    // increments that a tombstone cancels may still arrive, and would count again without it. If
-    // eviction is unavoidable, a peer that stores such increments rewrites the tombstone when it
-    // receives the deletion (K19 keep-needed-tombstone).
+    // During the initial sync, the increments that a tombstone cancels may still arrive, and would
+    // count again without it. So evict only if the sync could not finish for lack of memory. A peer
+    // that stores those increments then restores the evicted tombstone (K19 keep-needed-tombstone).
     const mayEvict = this.#host.isComplete() || replica.memory.isSkippingItems
     if (replica.format === 1 || replica.tombstones.items === 0 || !mayEvict) return done(0)
     this.#host.submitCommand(makeEvictTombstonesCommand(bytes, whose), (count = 0) => {

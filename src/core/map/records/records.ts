@@ -74,9 +74,9 @@ export function encodeBatch(change: Change, meta: ReplicaMeta, hash: Hash): RawB
 }
 
 /**
- * The id of the map's state after a batch, which watchers use as a resume cursor. Every batch
- * writes a metadata record with checksums of all items and dots, the item count and the commit
- * time. The id is a prefix of that record's hash.
+ * The id of the map's state after a batch, which watchers use as a resume cursor. It is a truncated
+ * hash of the batch's metadata record, which holds the checksums of all items and dots, the item
+ * count and the commit time.
  */
 export function mapStateIdAfterBatch({ puts }: RawBatch): string {
   return truncatedMetaRecordHash(puts.findLast(({ key }) => key[0] === META_RECORD)!.value)
