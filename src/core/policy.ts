@@ -14,14 +14,14 @@ interface RolePolicy {
    */
   isReadOnly: boolean
   /**
-   * Whether the replica mirrors a single upstream daemon, which may itself be behind. Only the
-   * replica pulls, so it always initiates the first anti-entropy session. The upstream is the only
-   * source that can confirm the replica's sync state, write order and clock.
+   * Whether the replica mirrors a single upstream daemon, which may itself be behind. The upstream
+   * never pulls from it, so the replica initiates the first anti-entropy session. It has no other
+   * peer against which to check its data, write order and clock.
    */
   followsUpstream: boolean
   /**
-   * Whether the replica forwards gossip, and announces its neighbours for that purpose
-   * (N2 map-channels).
+   * Whether the replica relays other daemons' gossip (N2 map-channels). If so, it also sends peers
+   * its neighbour list, so that they can skip redundant relays (`peers/neighbours.ts`).
    */
   forwardsGossip: boolean
   /**

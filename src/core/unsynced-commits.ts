@@ -42,12 +42,12 @@ export class UnsyncedCommits {
   }
 
   /**
-   * Registers the start of a commit, and returns whether to fsync it. An empty commit is normally
-   * skipped. But if earlier commits await the fsync, the empty commit is written to flush them.
+   * Registers the start of a commit, and returns whether to fsync it. If that fsync must flush
+   * earlier commits, forces the commit to be written even if it is empty.
    */
   beginCommit(change: Change, needsSync: boolean, mono: number): boolean {
     const bytes = needsSync ? Infinity : this.#bytes + estimateChangeBytes(change)
-    // Always fsync a change of the data format, because peers rely on it once it is announced.
+    // Always fsync a switch of the data format: once peers know of it, a crash must not undo it.
     const sync = bytes > UNSYNCED_BYTES_MAX || change.format !== change.replica.format
     if (sync && this.#hasUnsyncedCommits) change.forceCommit()
     if (change.isEmpty) return sync

@@ -10,7 +10,7 @@
 /** Estimated memory usage in bytes. */
 export interface MemoryFootprint {
   heap: number
-  /** Off-heap memory: buffers, and strings of a megabyte or more created from them. */
+  /** Off-heap memory: buffers, and strings of a megabyte or more that were decoded from buffers. */
   external: number
 }
 
@@ -19,8 +19,8 @@ export interface FreeMemory {
   heap: number
   all: number
   /**
-   * Whether the heap is over its budget. If so, `heap` holds a fixed minimum instead of the free
-   * bytes, so that requests keep working.
+   * Whether the map has grown into the heap space meant for requests. `heap` then still reports a
+   * minimum allowance, so that requests keep working.
    */
   isExhausted?: boolean
 }

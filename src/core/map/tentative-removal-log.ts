@@ -27,7 +27,7 @@ const FIRST_RECORD_NUMBER = 2 ** 31
  * the whole entry on disk.
  */
 const ENTRY_BYTES = 2048
-/** Bounds on the maximum number of log entries, which scales with the map's capacity. */
+/** The log's capacity in entries scales with the map's capacity, within these bounds. */
 const ENTRIES_MIN = 32
 const ENTRIES_MAX = 2048
 

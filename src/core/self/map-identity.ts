@@ -122,10 +122,9 @@ function wasGeneratedRecently(identity: string, wall: number): boolean {
 }
 
 /**
- * Resolves a conflict between two map identities (random ids that keep unrelated maps apart).
- * Returns true if `identity` must yield. Only a recent identity yields: it may be a duplicate from
- * the startup of the same fleet, while an old identity marks an established map. If both are
- * recent, the older wins. Identities begin with a big-endian timestamp, so older means smaller.
+ * Whether `identity` must yield to a conflicting `otherIdentity`. Only an identity that is still
+ * settling (see the file header) yields. If both are settling, the older wins. It is the smaller
+ * one, because both begin with a big-endian timestamp.
  */
 function shouldReplaceIdentity(identity: string, otherIdentity: string, wall: number): boolean {
   return (

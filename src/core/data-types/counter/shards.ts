@@ -20,14 +20,11 @@ import { PEER_HASH_BYTES, peerHashOfActor } from '../../dots/dot.ts'
 import { negateDecimal, sumOfDecimals } from './decimals.ts'
 
 /**
- * How long counter tombstones are kept. A counter can become inexact after a partition that lasts
- * longer than this period, or after the restore of a backup that is older than this period.
+ * How long the tombstone of a counter reset is kept. A longer partition, or the restore of an older
+ * backup, can bring back increments that the reset had cancelled.
  */
 export const TOMBSTONE_RETENTION_MS = 7 * 24 * 60 * 60_000
-/**
- * After this long without an increment, a counter shard is added into one total with the other old
- * shards of its daemon.
- */
+/** The idle time after which a shard is folded into its daemon's rollup. */
 const ROLLUP_AFTER_MS = 2 * TOMBSTONE_RETENTION_MS
 /**
  * Maximum counter shards (running totals) that one daemon may have in one counter. Further
@@ -131,9 +128,8 @@ export function sumShards(shards: CounterShards): bigint {
 }
 
 /**
- * Merges the states of several items of one counter. `plus` holds the increments, and `minus` the
- * increments that resets have cancelled. `minus` is also merged into `plus`, so that a cancelled
- * increment nets to zero even if its own item is gone.
+ * Merges the states of several items of one counter. `minus` is also merged into `plus`: if a reset
+ * saw a total of 5 and removed the item that held it, the value must be 5 - 5, not 0 - 5.
  */
 export function mergeCounterStates(states: readonly CounterState[]): CounterState {
   const minus = mergeShards(...states.map((one) => one.minus))
@@ -154,9 +150,8 @@ export function counterFloatPart({ plus, minus }: CounterState): string | undefi
     if (decimal !== undefined && !includesIncrement(minus, id, at))
       terms.push(decimal, negateDecimal(minus.get(id)?.decimal))
   }
-  // `minus` holds the amounts that resets have cancelled. If a shard is in `minus` but not in
-  // `plus`, compaction has moved its amount into a sum of old shards. That sum was added above, so
-  // subtract the cancelled amount here.
+  // A shard that is only in `minus` was reset, and its copy in `plus` was since folded into a
+  // rollup. The loop above added the rollup, so the reset amount must still be subtracted.
   for (const [id, { decimal }] of minus) if (!plus.has(id)) terms.push(negateDecimal(decimal))
   return sumOfDecimals(terms)
 }
@@ -207,18 +202,17 @@ export function shardsOfPeer(shards: CounterShards, peer: string): CounterShards
  * Sums a daemon's own counter shards that have been idle for `ROLLUP_AFTER_MS` into one shard. Call
  * this only while the clock is trusted, because a wrong clock could make an active shard look idle.
  *
- * A shard that was written while the clock was not trusted has no timestamp, and would never count
- * as idle. Such a shard is stamped with the current time. Its copy in `minus` gets the same
- * timestamp, so that both copies reach the age limit together.
+ * A shard written under an untrusted clock has no timestamp and would never count as idle, so it
+ * gets the current time. So does its copy in `minus`: a merge copies `minus` into `plus`, where a
+ * shard without a timestamp would count again beside the rollup that includes it.
  */
 export function compactShards(
   { plus, minus }: CounterState,
   peer: string,
   wallMs: number,
 ): CounterState {
-  // An earlier call may have summed all shards from before a cutoff time into a rollup. Never use a
-  // timestamp before that cutoff, or a merge would discard the stamped shard as already counted
-  // (K6 delayed-compaction).
+  // Keep `now` at or after the rollup's cutoff, even if the clock went back. A merge discards any
+  // shard with an earlier timestamp as already counted in the rollup (K6 delayed-compaction).
   const now = Math.max(wallMs, findRollupOfOldShards(plus, peer)?.at ?? 0)
   const timed = mapShards(plus, (shard) => (lacksTimestamp(shard) ? { ...shard, ms: now } : shard))
   const timedMinus = mapShards(minus, (shard) =>
@@ -288,8 +282,8 @@ export function fitsInt64(sum: bigint): boolean {
 }
 
 /**
- * Clamps a value to 64 bits for reading. Concurrent increments can overflow together; the value is
- * exact again once it is back in range.
+ * Clamps a counter's value for reading. Concurrent increments that each fit in 64 bits can exceed
+ * them once merged. The stored shards stay exact, so a later decrement loses nothing.
  */
 export function clampToInt64(value: bigint): bigint {
   if (value > SUM_MAX) return SUM_MAX

@@ -80,8 +80,8 @@ function putString(
     until === 'keep'
       ? chooseKeyLifetime(txn, key, visibleKeyType(txn, key, txn.wall) !== undefined)
       : newKeyLifetime(until)
-  // A string without a TTL is stored without an incarnation id, to save space. Exception: the key
-  // still has a TTL from data format 1. That TTL would expire any value without an id.
+  // To save space, store a string without a TTL with no incarnation id. But keep the id if the key
+  // still has a TTL from data format 1, because that TTL applies to all values without an id.
   const isPlain =
     lifetime.incarnation === OWN_INCARNATION &&
     lifetime.deadline === NEVER &&
@@ -171,9 +171,9 @@ export function putElement(
     getCachedTypeAndLifetime(txn, key)?.lifetime ?? chooseKeyLifetime(txn, key, exists)
   const gone = replaceWithTombstones(txn, key, name, unexpiredItems(txn, key, name))
   txn.replaceItems(name, gone, value === undefined ? { lifetime } : { value, lifetime })
-  // Cache the lifetime for the next element of this key, unless it may be different by then.
-  // `OWN_INCARNATION` is only a placeholder for a new id. `INCARNATION_ZERO` groups the key's items
-  // from data format 1, and replacing one of those items can change its deadline.
+  // Cache the lifetime only if the key's next element can reuse it. With `OWN_INCARNATION` ("start
+  // a new incarnation"), every element would start its own. The deadline of `INCARNATION_ZERO`
+  // comes from the key's format 1 items, and this write may have replaced one.
   if (lifetime.incarnation === OWN_INCARNATION || lifetime.incarnation === INCARNATION_ZERO) return
   txn.lastElementWrite = { key, kind, lifetime, next: txn.nextCounter }
 }
@@ -202,9 +202,8 @@ function putReplacementMember(
     gone,
     value === undefined ? { lifetime } : { value, lifetime },
   )!
-  // All members of the new set must share one key incarnation. The first member starts it, so
-  // return a lifetime with the new id. The caller passes that lifetime in for the remaining
-  // members.
+  // If this member has started a new key incarnation, return its real id in place of the
+  // placeholder. The caller passes it in for the remaining members, so that all share it.
   if (lifetime.incarnation !== OWN_INCARNATION) return lifetime
   return { ...lifetime, incarnation: keyIncarnationIdOf(item) }
 }
@@ -219,9 +218,8 @@ function resolveCounterItemsAndTtl(
     unexpiredSiblingsForWrite(txn, key, name),
     lifetime.incarnation,
   )
-  // Keep the tombstones of counter resets. If the new item superseded them, only that item would
-  // record the resets. But it expires with the key, and a reset must be remembered for longer
-  // (E5 standalone-tombstone).
+  // Do not supersede the tombstones of counter resets. The new item expires with the key, and a
+  // reset recorded only there would be forgotten too early (E5 standalone-tombstone).
   const gone = items.filter(
     (item) => hasOnlyCounterShardsOf(item, txn.localPeerHash) && !isTombstone(item),
   )
@@ -294,7 +292,7 @@ function removeElementsOfType(
   }
 }
 
-/** Removes items under one internal key, by default all. Removing a counter leaves tombstones. */
+/** Removes `items`, which are siblings under `internalKey`. A counter leaves tombstones. */
 export function removeItems(
   txn: WriteTransaction,
   key: string,

@@ -3,9 +3,9 @@
  * store's records. The file is only a cache. The user documentation calls it the image.
  *
  * The first block is a header. It holds the memory that the encoded items need, the layout version,
- * the item count and the sum of the item hashes. Every release writes that count and sum to the
- * store with each commit (`record-layout.ts`), so comparing them shows whether the snapshot is
- * current. Everything other than items is always read from the store.
+ * the item count and the sum of the item hashes. The snapshot is current if its count and sum match
+ * those in the store, which each commit updates (`record-layout.ts`), even under an older release
+ * that ignores the snapshot. Everything other than items is always read from the store.
  *
  * The other blocks hold the items in dot order, each as a length (4 bytes, big-endian) followed by
  * the value of its record.
