@@ -137,8 +137,8 @@ export function createEngineComponents(
     mustWaitForMemory: (bytes) => collector.mustWaitForMemory(bytes),
     broadcast: (deltas) => broadcasts.add(deltas),
   })
-  // Persists the metadata with an fsync. Once this daemon has announced its data format or its
-  // garbage collection high-water mark, peers rely on that value.
+  // Persists the replica's metadata, by an empty commit with an fsync. A crash must not lose the
+  // data format or the GC high-water mark (E17 lost-extension-alarm): peers rely on both.
   const store = (): void => shared.submit(syncBarrier(() => undefined))
   const format: DataFormatSwitch = new DataFormatSwitch(
     {
@@ -265,7 +265,7 @@ export function createEngineComponents(
     wasComplete,
   )
 
-  // Tracking of lost records, and the metadata record that is stored with every commit.
+  // Recovery from data loss in the store, and the replica's metadata, which commits persist.
   const loss: DataLossTracker = new DataLossTracker(meta.lossAt, {
     replica,
     peers,

@@ -103,8 +103,8 @@ export function decodeGossip(bytes: Uint8Array, hash: Hash): Delta[] | undefined
 /**
  * Decodes the fields that let receivers apply writes in order. Returns false if one is malformed.
  * - `write`: the range of dot counters of the atomic write that contains the delta.
- * - `follows`: the writer's last dot before its restart. Only the first delta after a restart needs
- *   it, because the writer then has a new actor id, whose counters start again.
+ * - `follows`: in a daemon's first delta after a restart, its last dot before the restart. The
+ *   actor id has changed, so counters alone cannot order the two (O3 run-chaining).
  */
 function decodeWriteOrderFields(
   delta: Delta,

@@ -56,8 +56,8 @@ export interface MemberFields {
   links: readonly string[]
   /**
    * Running members whose release is too old to advertise `links`, as short ids (`shortId`). This
-   * member is linked to them, or a neighbour has reported them. No path continues through them, so
-   * they are leaves in the graph sense. They are unrelated to leaf daemons.
+   * member is linked to them, or a neighbour has reported them. The search for reachable members
+   * stops at them, so they are leaves of that graph. They are unrelated to leaf daemons.
    */
   leaves: readonly string[]
 }

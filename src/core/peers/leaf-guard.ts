@@ -66,8 +66,8 @@ export class LeafMessageGuard {
    */
   readonly #uncommittedBytes = new Map<string, number>()
   /**
-   * Totals per session. `bytes`: the size of the leaf's messages. `growth`: the most bytes that
-   * those messages can add to the causal context.
+   * Totals per anti-entropy session. `bytes`: the size of the leaf's messages. `growth`: the most
+   * bytes that those messages can add to the causal context.
    */
   readonly #sessionCosts = new WeakMap<object, { bytes: number; growth: number }>()
 
@@ -161,9 +161,9 @@ export class LeafMessageGuard {
     let items = type === 'chunk' ? countChunkKeys(body) - body.keys.length : 0
     for (const key of body.keys) items += key.items.length
     const ranges = type === 'chunk' ? body.ranges.length / RANGE_BYTES_MIN : 0
-    // `held` encodes the dots that the leaf stores for a key, in at least 2 bytes each. If the item
-    // of such a dot does not arrive, the dot leaves a hole in the causal context. Each hole can add
-    // an interval: 1-9 without 5 is 1-4 and 6-9.
+    // `held` lists the dots that the leaf stores for a key, in at least 2 bytes each. A dot whose
+    // item is not sent must stay out of the causal context, or it would count as removed. That can
+    // split an interval: 1-9 without 5 is 1-4 and 6-9.
     const splits = body.keys.reduce((sum, { held }) => sum + (held?.length ?? 0) / 2, 0)
     const intervals = items + ranges + splits
     const actors =

@@ -4,13 +4,12 @@
  * A peer reports removed dots as a bare range, such as 1..500, with no items to check it against.
  * If a flipped bit turned 500 into a billion, the actor's next writes would all count as removed.
  *
- * So a range is suspect if it ends far above the highest counter known for its actor. A suspect
- * range is ignored until a second peer reports about as high a counter. After a timeout, the range
- * is accepted anyway, with an alarm. The second peer may have got the range from the first. That is
- * safe, because the second peer runs this check too.
+ * So a range is suspect if it ends far above the highest counter known for its actor. It is ignored
+ * whole: even a truncated range could cover the next write, 501. It is accepted when a second peer
+ * reports about as high a counter, or after a timeout, with an alarm. The second peer cannot just
+ * echo the first, because it runs this check too before it accepts the range.
  *
- * Even the low end of a suspect range is ignored, because it may already cover the actor's next
- * write. Items are never delayed, because an item proves that its dot was written.
+ * Items are never delayed, because an item proves that its dot was written.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -21,8 +20,8 @@ import { evictOldest } from '../evict-oldest.ts'
 
 /**
  * A peer's range of removed dots is suspect if it ends more than this far above the highest counter
- * known for its actor. A real gap this large is rare: it takes a million consecutive mutations that
- * were all deletes, or were removed since. A single flipped bit easily causes such a gap.
+ * known for its actor. A real jump this large is rare: every item raises the known counter, so it
+ * takes a million consecutive mutations that left no item. A flipped bit easily fakes such a jump.
  */
 export const PLAUSIBLE_JUMP_MAX = 2 ** 20
 /**

@@ -22,14 +22,14 @@ import type { RepairSizes } from '../sizes.ts'
 /** The number of subranges into which a differing range is split. */
 export const BRANCHES = 16
 /**
- * The maximum number of items in a list. A larger range is split, even if the peer requested a
- * list.
+ * The most items that a range summary lists one by one. A larger range is split, even if the peer
+ * requested a list.
  */
 const LIST_HARD_MAX = 256
 /**
- * The minimum number of local items that may be compared with each item list from the peer. The
- * lists in a message share a budget of `sizes.compared` items, so with many lists each share could
- * otherwise be tiny. A smaller budget lowers this minimum too.
+ * A response may be compared with `sizes.compared` local items, a budget that its item lists share.
+ * However many lists there are, each gets at least this many items, or the whole budget if that is
+ * smaller.
  */
 const COMPARED_WITH_LIST_MIN = 64
 /** The maximum number of ranges in a message. Further ranges wait for a later reconciliation. */
@@ -130,13 +130,13 @@ export function respondToRanges(
 
 /**
  * Compares the responder's range summaries with the local items. Adds the keys and dots that may
- * differ to `candidates`, and returns the ranges to send next. An item that only this replica
- * stores becomes a candidate only if `mayBeRemoved` returns true for it.
+ * differ to `candidates`, and returns the ranges to send next. An item that the responder lacks is
+ * a candidate only if the responder may have removed it (`mayBeRemoved`).
  *
- * The work is bounded: only one slice of a very large range is compared, and the returned ranges
- * must fit into one message. `seed` varies which slice and which ranges are chosen. A fixed choice
- * could get stuck on differences that this session cannot repair, such as items that the responder
- * has yet to pull.
+ * To bound the work, only one slice of a very large range is compared, and only as many ranges are
+ * returned as fit in a message. `seed` varies both choices. Otherwise every session could pick the
+ * same differences that it cannot repair (items that the responder has yet to pull), and never
+ * reach the others.
  */
 export function processRangeResponse(
   replica: Replica,
@@ -237,9 +237,9 @@ function compareItemLists(
       const other = replica.held(dot.actor, dot.counter)
       const isInOtherPart = part !== theirs && other !== undefined && hashPrefix(other) === hash
       if (isInOtherPart) continue
-      // Query the peer if the dot is new here, or has a dot conflict (R14 dot-conflict). If this
-      // replica simply removed the item, no query is needed: the peer's own session will find the
-      // removal.
+      // Ask the peer for the item if its dot is unseen here, or was issued twice
+      // (R14 dot-conflict). If this replica has merely removed the item, the peer learns that in a
+      // session that it initiates.
       const conflictsWithRemoved = replica.dropped.findConflictingItem(dot, hash) !== undefined
       if (other !== undefined) candidates.keys.add(other.key)
       else if (conflictsWithRemoved || !replica.context.covers(dot.actor, dot.counter))
@@ -248,8 +248,8 @@ function compareItemLists(
       continue
     }
     mine.delete(dotToLookupKey(dot))
-    // Different hashes mean that the dot was issued twice. Key reconciliation picks the winner
-    // (R14 dot-conflict).
+    // Equal dots with different hashes mean that the dot was issued twice. Key reconciliation then
+    // picks the winner (R14 dot-conflict).
     if (hashPrefix(item) === hash) continue
     candidates.keys.add(item.key)
     candidates.unmatched?.push(dot)

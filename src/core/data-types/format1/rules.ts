@@ -12,8 +12,8 @@ import { isKeyTtlExpired } from '../keys/ttl-subkey.ts'
 import * as writing from './writing.ts'
 
 export const FORMAT_1: FormatRules<WriteTransaction> = {
-  // A delete leaves expired items alone, because they may still be live on a peer that extended the
-  // TTL (K9 hide-expired-subkeys).
+  // A delete skips items that have expired here. A peer may have extended their TTL, and the delete
+  // would remove them there too (K9 hide-expired-subkeys).
   removesExpired: false,
   mayCompact: (txn, key) => !isKeyTtlExpired(txn, key, txn.wall),
 

@@ -25,9 +25,8 @@ class CollectionMetadata {
   /** 1 if the key has a TTL subkey of data format 1 (type tag `t`), and otherwise 0. */
   t = 0
   /**
-   * The subkeys of elements that may be stored but invisible. Each has a tombstone from a counter
-   * reset, which may cancel the element's other items. Counting the elements checks these subkeys,
-   * and deletes from this set those that prove to be visible.
+   * The subkeys of elements that may be invisible, because a counter reset may have cancelled all
+   * their increments. Counting the elements checks each, and drops those that no reset can hide.
    */
   declare doubtful?: Set<string>
   /** No element of this collection has an earlier expiry time. In wall-clock milliseconds. */
@@ -35,14 +34,14 @@ class CollectionMetadata {
   /** The subkey of the element that the last emptiness check found visible. It may be stale. */
   declare shown?: string
   /**
-   * The last subkey that a multi-commit delete has removed. The next commit resumes there, and then
-   * rescans from the start, because clients may have written elements in the meantime.
+   * The last subkey that a multi-commit delete has removed. The next commit resumes after it. At
+   * the end, the delete rescans from the start, for elements that were added in the meantime.
    */
   declare cleared?: string | undefined
   /**
-   * Each actor's latest write to the key's elements or TTL. Together these dots identify the
-   * version of the collection that a client reads. A delete counts as a write too, but is forgotten
-   * at a restart.
+   * Each actor's latest write to the key's elements or data format 1 TTL. These dots go into the
+   * collection's version token. Deletes count too, but only until a restart, which rebuilds this
+   * list from the stored items.
    */
   latestWrites: (Dot & { ms: number })[]
 
@@ -59,11 +58,11 @@ export class SubkeyCountIndex {
   /** The total over all keys: one subkey per stored element, and one per data format 1 TTL. */
   #subkeyCount = 0
   /**
-   * The number of user keys that begin with `00 FF`, as subkeys do. Such keys can sort between
-   * subkeys. So while any exist, a key scan cannot jump to the end of all subkeys.
+   * The number of user keys that begin with `00 FF`, the prefix of subkeys. A scan of user keys
+   * normally skips all subkeys in one jump, but would miss such keys if they sort in between.
    *
-   * The keys of Redis databases 1 to 15 have the same prefix, but are not counted. They sort before
-   * all subkeys, so the jump cannot miss them.
+   * Keys of Redis databases 1 to 15 have that prefix too. They sort before all subkeys, so they are
+   * not counted.
    */
   #reservedPrefixKeyCount = 0
 
@@ -146,8 +145,8 @@ export class SubkeyCountIndex {
   }
 
   /**
-   * Records whether an element has both a counter tombstone and other items. The tombstone may
-   * cancel those items, so a read must check whether the element is still visible.
+   * Records whether an element has both the tombstone of a counter reset and other items. If the
+   * reset cancels all their increments, the element is stored but invisible.
    */
   setElementMayBeHidden(subkey: string, mayBeHidden: boolean): void {
     const counts = this.#countsByKey.get(userKeyOf(subkey))

@@ -134,8 +134,8 @@ export function writeIncrement(txn: WriteTransaction, target: WriteTarget, by: I
     mergeCounterStates(items.map(counterStateOfItem)),
     by,
   )
-  // Throwing here cannot leave a partial write. The code above has written something only if it
-  // recreated an expired key. In that case the counter is new, so it is far below the shard limit.
+  // Throwing here leaves no visible partial write. The code above makes a visible change only to
+  // recreate an expired key, and that key's new counter cannot exceed the shard limit.
   if (counts.plus.size > SHARDS_PER_DAEMON_MAX) throw counterStateTooLargeError()
   txn.replaceItems(name, gone, { kind: KIND_COUNTER, counts, isIncrement: true, ...ttl })
 }

@@ -84,12 +84,12 @@ export interface NewItem {
   expiry?: number
   /** Whether `expiry` is a fixed TTL, which no later command can change. */
   isFixed?: boolean
-  /** The key incarnation that the item belongs to, and its deadline. Absent in data format 1. */
+  /** The item's key incarnation, and when that incarnation expires. Absent in data format 1. */
   lifetime?: KeyLifetime
   counts?: CounterState
   /**
-   * Whether this write adds a new increment to `counts`. If so, its dot is cached, so that the next
-   * increment can continue the same counter shard (K7 shard-continuity).
+   * Whether this write adds an increment to `counts`. If so, its dot is cached, so that the next
+   * increment can check that the counter shard still includes this one (K7 shard-continuity).
    */
   isIncrement?: boolean
   /**
@@ -121,9 +121,9 @@ export class WriteTransaction extends TransactionView {
   /** Whether this transaction's deletes are garbage collection (E17 lost-extension-alarm). */
   isCollecting = false
   /**
-   * Set if this transaction deletes expired items by a clock that no peer has confirmed. All those
-   * items expire at or before this wall-clock time. If a peer's clock later shows that this time
-   * has not come yet, the deletion is undone (E19 tentative-removal).
+   * Set if this transaction evicts expired items while no peer has confirmed the local clock: the
+   * wall-clock time by which they all expire. If a peer's clock later shows that this time is still
+   * in the future, the eviction is undone (E19 tentative-removal).
    */
   tentativeExpiry: number | undefined
   /**

@@ -4,12 +4,12 @@
  * Its request floods the links, which builds a spanning tree, and the reports travel back up (the
  * echo algorithm, `convergence/echo.ts`).
  *
- * On the way down, each child pulls all changes from its parent, including removals. So no
- * participant goes on using a TTL that the collector knows to be superseded.
+ * On the way down, each child pulls all changes from its parent, including removals. Otherwise a
+ * child could keep a superseded, longer TTL, and later extend a key that the collector has deleted.
  *
  * On the way up, each child reports its current time, and the parent then pulls the child's items.
- * So the collector has every TTL extension made before the reported times. A key that has expired
- * by all those times was not extended by any participant.
+ * So the collector has every TTL extension made before the reported times. If a key's deadline is
+ * still before all those times, the key has expired on every participant.
  *
  * If a step fails, the round goes on, and that daemon and its subtree count as absent.
  *
@@ -61,9 +61,8 @@ export interface GcRoundHost {
   /** Called when this daemon joins a GC round that another daemon started. */
   onJoinedRemoteRound(): void
   /**
-   * Called when members were absent from a GC round, and its participants (`members`) form a group.
-   * As long as the group has no link to an outsider, it may collect its new keys without asking the
-   * absent members. `since` is the monotonic time when this daemon joined the round.
+   * Called when the participants (`members`) of a GC round that others missed form an
+   * `IsolatedGroup`. `since` is the monotonic time when this daemon joined the round.
    */
   onIsolatedGroupFormed(round: string, members: readonly string[], since: number): void
 }
@@ -73,8 +72,8 @@ interface GcRound {
   /** The peer from which the round arrived; absent on the daemon that started it. */
   parent: Peer | undefined
   /**
-   * Whether this GC round skips peers on metered links if a recent round has used their link. That
-   * saves traffic. A skipped peer counts as absent, but its earlier confirmation stays valid.
+   * Whether this GC round saves traffic by skipping metered links that a recent round has used. A
+   * skipped peer counts as absent, but the expiries that it confirmed earlier stay confirmed.
    */
   sparesMetered: boolean
   /**
@@ -98,8 +97,8 @@ export class GcRoundProtocol {
   readonly #host: GcRoundHost
   readonly #rounds = new Map<string, GcRound>()
   /**
-   * The echo waves (flooded requests) that still wait for reports from peers. A wave stays here
-   * even if its GC round is evicted from `#rounds`.
+   * The echo waves (flooded requests) that still wait for reports from peers. Kept apart from
+   * `#rounds`, so that a GC round that is evicted from there still times out and reports.
    */
   readonly #runningEchoes = new Set<EchoWave>()
   /** Monotonic time when a GC round last used each link. */
@@ -166,9 +165,9 @@ export class GcRoundProtocol {
       : wire.participants
     if (participants.length === 0) return round?.echo?.onPeerResponse(peer)
     round?.echo?.onPeerResponse(peer, (done) => {
-      // Pull this peer's items, to get its TTL extensions. Skip its removals: at worst, this
-      // replica keeps an old TTL that the peer has removed. The latest TTL wins, so that can only
-      // delay a deletion.
+      // Pull this peer's items, to get its TTL extensions. Skip the slow search for its removals.
+      // At worst, a TTL that the peer has removed stays here. The latest deadline wins, so an extra
+      // TTL can only delay a deletion.
       this.#pullItems(peer, round.deadlineAt, { itemsOnly: true }, (hasItems) => {
         if (hasItems) {
           round.children.push(peer)
@@ -181,8 +180,8 @@ export class GcRoundProtocol {
   }
 
   /**
-   * Tells the participants of a GC round (`members`) that they now form an `IsolatedGroup`. While
-   * the group has no link to an outsider, it may collect its new keys without the absent members.
+   * Tells the participants of a GC round (`members`) that they now form an `IsolatedGroup`. Absent
+   * members cannot know a key created in isolation, so GC need not ask them (E7 collection-fence).
    *
    * The announcement, the message `roundFence`, travels down the round's spanning tree. `from` is
    * the sender; undefined on the daemon that started the round.
@@ -225,9 +224,9 @@ export class GcRoundProtocol {
   }
 
   /**
-   * Whether a pull has fetched all of the peer's TTL changes, which is all that a GC round needs.
-   * If this replica is at its memory limit, it skips values, and so stays `behind`. It still
-   * accepts every TTL change, so such a pull is good enough (E11 collect-then-evict).
+   * Whether a pull has fetched all of the peer's TTL changes, which is all that a GC round needs. A
+   * replica at its memory limit skips values, so its pull ends as `behind`. That is good enough,
+   * because it never skips a TTL change (E11 collect-then-evict).
    */
   #isCaughtUpEnoughForGc(outcome: CatchUpOutcome): boolean {
     if (outcome === 'behind') return this.#host.isSkippingItems()
@@ -282,8 +281,8 @@ export class GcRoundProtocol {
 
   /**
    * Ends this daemon's part in a GC round, and reports the participants: this daemon and its
-   * subtree. `describeSelfAsParticipant` reads the clock, and the report promises that all earlier
-   * local writes are committed. Some may still be queued, so wait for an fsync before reporting.
+   * subtree. The parent's pull must then find every local write made before the reported clock
+   * time. Some of those writes may still be queued, so wait for an fsync before reporting.
    */
   #reportParticipants(round: GcRound): void {
     const participants = [this.#host.describeSelfAsParticipant(), ...round.participants.splice(0)]
