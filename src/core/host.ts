@@ -13,8 +13,8 @@ export class EngineHost {
   #effects: CoreEffect[] = []
   #now: Now
   /**
-   * Rate-limits the log of a named map, which untrusted leaves could flood. Undefined for the map
-   * `default` and on a read-only replica: their logs have no limit.
+   * Rate-limits the log messages of a named map, because untrusted leaves can trigger them at will.
+   * Undefined for the map `default` and on a read-only replica.
    */
   logRateLimiter: LogRateLimiter | undefined
 

@@ -66,7 +66,7 @@ export interface PeerState {
   lastDigest: { at: number; agreed: boolean } | undefined
   /**
    * Dot counts at the last digest comparison. `seen` is the size of the peer's causal context.
-   * `behind` is the number of dots by which the peer trailed this replica.
+   * `behind` is the size of the local context minus `seen`; negative if the peer was ahead.
    */
   dots: { seen: number; behind: number } | undefined
   /** Dots of the peer that are still missing here; absent while unknown. */

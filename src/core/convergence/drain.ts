@@ -26,14 +26,14 @@ import type { ConvergenceHost } from './peer-convergence-check.ts'
 /** How long to wait before asking a peer again to confirm that it has all local changes. */
 const RETRY_MS = 250
 /**
- * If a peer does not respond during shutdown, its last digest can prove that it has all local
- * changes. The digest counts only after this delay, so that a peer that is also shutting down has
- * time to announce that.
+ * If a peer does not respond, its last digest can prove that it has all local changes. But the
+ * changes are not safe with a peer that is also stopping. So digests count only after this delay,
+ * which gives such a peer time to announce `stopping`.
  */
 const SILENT_PEER_MS = 500
 /**
- * When this daemon asks a peer to catch up, the request's timeout is this fraction of the time left
- * for the drain. The rest is a margin, so that a peer that times out can still report its lag.
+ * The fraction of the drain's remaining time that a peer gets to catch up. If the peer needs
+ * longer, the rest leaves time for its response, which says how many dots it still lacks.
  */
 const PEER_TIMEOUT_FRACTION = 0.9
 /**
@@ -66,7 +66,7 @@ interface DrainState {
   isLeavingFleet: boolean
   /**
    * Monotonic time from which a peer's matching digest counts as a confirmation, even without a
-   * response. When this timer fires, the field is set to Infinity, and digests count from then on.
+   * response. Infinity means that this time has already passed.
    */
   trustDigestsAt: number
   /** The deadline of the drain, in monotonic time. */
@@ -85,8 +85,8 @@ export class ShutdownDrain {
   readonly #host: ShutdownDrainHost
   #state: DrainState | undefined
   /**
-   * At least this many of the local dots are known to be on some peer, judging by matching digests.
-   * Peers that are leaving the fleet for good do not count.
+   * A lower bound on how many local dots are also on some peer, from matching digests. Peers that
+   * are leaving the fleet for good do not count.
    */
   #replicatedDotCount = 0
   /**
@@ -136,9 +136,9 @@ export class ShutdownDrain {
     peer.stopping = drained ? 'drained' : 'draining'
     const drain = this.#state
     if (drain !== undefined && isNews && this.#runningPeers().length > 0) {
-      // The peer has just finished its own drain, perhaps by handing its changes to this daemon.
-      // Those changes must be passed on too. So forget every request and result that predates the
-      // latest local dots; the running peers are then asked again.
+      // The peer has just finished its own drain, perhaps by handing its changes to this daemon,
+      // which must pass them on. Requests and confirmations from before those changes arrived do
+      // not cover them, so forget those and ask the running peers again.
       const { dots } = this.#host.replica.context
       for (const [other, request] of drain.requests)
         if (request.dots !== dots) drain.requests.delete(other)
@@ -201,8 +201,8 @@ export class ShutdownDrain {
   }
 
   /**
-   * Whether this replica is in its initial sync, and has only copies of data from running peers.
-   * Such a replica has nothing to hand over, so it need not wait for peers before it stops.
+   * Whether this replica has nothing to hand over: it is in its initial sync, has written nothing,
+   * and every peer that sent it data is still running. It then need not wait for peers to catch up.
    */
   #hasOnlyCopiesFromPeers(): boolean {
     return this.#areAllSourcesLinked && this.#host.isNew()

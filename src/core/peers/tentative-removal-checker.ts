@@ -86,9 +86,8 @@ export class TentativeRemovalChecker {
   /**
    * Called when a peer's causal context equals the local context, so the peer has nothing to send.
    *
-   * If this replica has purged items as expired too early, it waits for peers to resend them. The
-   * wait ends here if the items are back. It also ends once every member has shown an equal
-   * context, because then no member has the items.
+   * After revoking a purge, this replica waits for peers to resend the purged items. Ends that wait
+   * if the items are back, or if every member has shown an equal context: then none has the items.
    */
   onCausalContextsEqual(peer: Peer): void {
     if (!this.#purgeLogEntries.some(({ isRevoked }) => isRevoked)) return
@@ -171,8 +170,8 @@ function applyPurgeDecisions(
 function markDotsSeen(change: Change, dots: DotsByActor): void {
   for (const [actor, set] of dots)
     for (const { from, to } of intervals.rangesOf(set)) change.markSeen(actor, from, to)
-  // The watermarks could not advance while these dots were missing, so they may be out of date.
-  // Mark them as unknown, so that a full comparison with a peer rebuilds them (O9 order-recovery).
+  // Unless the dots are all back and write order is restored, the watermarks may be stuck at the
+  // gaps that these dots left. Have a full comparison with a peer rebuild them (O9 order-recovery).
   const { context, watermarks } = change.replica
   if (!watermarks.isOrderGuaranteed || !context.includes(dots))
     change.watermarks.markWriteOrderUnknown()

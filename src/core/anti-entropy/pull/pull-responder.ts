@@ -6,10 +6,9 @@
  * moment.
  *
  * A chunk lists ranges of dots, and carries the items that the responder stores in those ranges.
- * For each item's key, the chunk also lists the live dots: those of all the key's siblings. Any
- * other dot in the ranges counts as removed. The live dots are listed separately in case the
- * initiator cannot decode an item. The initiator then leaves that dot out of its context, instead
- * of treating it as removed.
+ * For each item's key, the chunk also lists the dots of all siblings. Any other dot in the ranges
+ * counts as removed. If the initiator cannot decode an item, that list still shows that the item
+ * exists, so the initiator leaves its dot out of the context instead of treating it as removed.
  *
  * Two kinds of dots are left out:
  * - Dots whose items are removed during the session. The next pull reports them
@@ -343,8 +342,8 @@ class ChunkBuilder {
   }
 
   /**
-   * Makes room for a removal on a key that is in `#singleValueItems`. That compact list cannot hold
-   * removals, so the key moves to `#keys`. Returns the new entry, or undefined if nothing moved.
+   * Before a removal is added, moves its key from `#singleValueItems`, which cannot hold removals,
+   * to `#keys`. Returns the new entry, or undefined if nothing moved.
    */
   #convertSingleValueToKeyState(key: string, itemOrRemoval: Item | Removal): ChunkKey | undefined {
     if (itemOrRemoval instanceof Item) return undefined
@@ -358,8 +357,8 @@ class ChunkBuilder {
 
   /**
    * Adds an item or a removal for a key that is already in the chunk. Returns whether the chunk now
-   * has it. A removal is always added. The key's items were chosen when `entry` was built, so an
-   * item that did not fit then must wait for the next chunk.
+   * has it. A removal is always added. An item never is: `entry` already has all of the key's
+   * siblings that fit, and the others must wait for the next chunk.
    */
   #addToExistingKey(entry: ChunkKey, itemOrRemoval: Item | Removal): boolean {
     if (itemOrRemoval instanceof Item) return entry.items.includes(itemOrRemoval)

@@ -38,9 +38,8 @@ const SCAN_PAUSE_MS = 20
 const SCAN_DELAY_MS = 2_000
 const TIMESTAMP_RETRY_MS = 60_000
 /**
- * Limits on the queue of counters that wait for a timestamp. Compaction needs timestamps to find
- * old increments, but increments get none while the local clock is not trusted. If the queue is
- * full, further counters are left out, which merely delays their compaction.
+ * Limits on `#countersToTimestamp`. A counter that does not fit is left out, which merely delays
+ * its compaction.
  */
 const TIMESTAMP_QUEUE_KEYS_MAX = 65_536
 const TIMESTAMP_QUEUE_BYTES_MAX = 2 * 1024 * 1024
@@ -65,8 +64,8 @@ interface KeyScan {
 export class CompactionScheduler {
   readonly #host: CompactionSchedulerHost
   /**
-   * Monotonic time of the periodic scan's next step; undefined while the map has only plain
-   * strings.
+   * Monotonic time of the periodic scan's next step. Undefined while the map has only plain
+   * strings, which need no compaction.
    */
   #periodicScanAt: number | undefined
   /** The cursor of the periodic scan in progress. */
@@ -79,9 +78,9 @@ export class CompactionScheduler {
   #currentKeyScan: KeyScan | undefined
   readonly #keysBeingCleanedUp = new Set<string>()
   /**
-   * The internal keys of the counters that were incremented while the local clock was not trusted.
-   * Those increments lack the timestamp by which compaction tells their age. Once the clock is
-   * trusted, the timestamps are added, and this field becomes undefined.
+   * The internal keys of the counters that this daemon has incremented since startup. Until the
+   * clock is trusted, increments lack the timestamp by which compaction tells their age. Then the
+   * timestamps are added, and this field becomes undefined.
    */
   #countersToTimestamp: Set<string> | undefined = new Set()
   #countersToTimestampBytes = 0
@@ -90,9 +89,8 @@ export class CompactionScheduler {
   constructor(host: CompactionSchedulerHost, { mono }: Now) {
     this.#host = host
     this.#nextTimestampingAt = mono
-    // If the map has more than plain strings, scan soon. In data format 1, extending a key's TTL
-    // requires a rewrite of its elements, which the restart may have interrupted. Those elements
-    // would expire too early.
+    // In data format 1, extending a key's TTL requires a rewrite of its elements. The restart may
+    // have interrupted that, so scan soon to finish it before the elements expire.
     if (host.replica.hasKinds) this.#periodicScanAt = mono + this.#addJitter(SCAN_DELAY_MS)
   }
 
@@ -187,7 +185,8 @@ export class CompactionScheduler {
   }
 
   /**
-   * Whether concurrent removals have emptied the key, and left a TTL subkey that has no deadline.
+   * Whether concurrent removals have emptied the key but left its TTL item (data format 1), and
+   * that TTL says "never expire", as after PERSIST.
    */
   #isEmptyKeyWithLeftoverTtl(key: string, wall: number): boolean {
     const view = createCommittedView(this.#host.replica)
@@ -273,8 +272,8 @@ export class CompactionScheduler {
   }
 
   /**
-   * In data format 1, an expired TTL item can hide old values of its key. If purging `item` would
-   * reveal such values, this method schedules a cleanup and returns true.
+   * In data format 1, an expired key's values are hidden by the item that stores its TTL. If
+   * purging `item` would reveal them, schedules `cleanUpExpiredKeyTtl` and returns true.
    */
   shouldDeferPurge(item: Item, { wall }: Now): boolean {
     const subkey = isSubkey(item.key) ? parseSubkey(item.key) : undefined

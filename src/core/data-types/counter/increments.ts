@@ -27,9 +27,9 @@ import { counterStateOfItem, isTombstone } from './item-state.ts'
  * must stay in separate items, so that they expire or are reset with their own incarnation
  * (E5 standalone-tombstone).
  *
- * The exception is a daemon with increments old enough to be compacted into one total. That total
- * supersedes all of the daemon's old increments, whatever their incarnation. So it must be computed
- * from all items (K6 delayed-compaction).
+ * Selects all items if this daemon has or needs a rollup: one sum of all its old increments. A
+ * merge discards those increments in every incarnation, so any that the sum left out would be lost
+ * (K6 delayed-compaction).
  */
 export function selectCounterItemsToMerge(
   txn: WriteTransaction,
@@ -53,10 +53,11 @@ export function selectCounterItemsToMerge(
 export type Increment = Pick<CounterShard, 'sum' | 'decimal'>
 
 /**
- * Returns this daemon's share of a counter's state after adding `by`.
+ * Returns this daemon's part of a counter's state after adding `by`.
  *
- * The result also records which of this daemon's increments have been reset. The tombstones of the
- * resets expire, and without this record those increments would count again (K3 repeat-resets).
+ * The result also repeats the resets of this daemon's increments (`minus`). A running total still
+ * includes the increments that were reset, so without `minus` they would count again once the
+ * reset's tombstone has expired (K3 repeat-resets).
  */
 export function computeIncrementedState(
   txn: WriteTransaction,
@@ -65,14 +66,14 @@ export function computeIncrementedState(
   by: Increment,
 ): CounterState {
   const { actor, localPeerHash: peer, nextCounter, wall, clockInDoubt } = txn
-  // This daemon's increments from before a cutoff time may have been compacted into one total (the
-  // rollup). Never use a timestamp before that cutoff, or a merge would discard the new increment
-  // as already counted (K6 delayed-compaction).
+  // A merge discards this daemon's shards that are older than the cutoff time (`at`) of its rollup,
+  // the sum of its old shards. Keep the new increment's timestamp at or after that cutoff, even if
+  // the clock went back (K6 delayed-compaction).
   const now = Math.max(wall, findRollupOfOldShards(state.plus, peer)?.at ?? 0)
   const current = findShardToIncrement(txn, internalKey, state.plus)
-  // Add to the current shard (running total) only if its timestamp `ms` is missing (Infinity) or
-  // recent. If the clock is in doubt, add only to a shard without a timestamp, because the code
-  // below then overwrites `ms` with Infinity.
+  // Start a new shard (running total) if the current one has been idle too long. Under a doubtful
+  // clock, the idle time is unknown, and adding to the shard would erase its timestamp. A shard
+  // without a timestamp (`ms` is Infinity) always counts as recent.
   const isRecent =
     current?.ms === Infinity || (!clockInDoubt && now - (current?.ms ?? 0) < TOMBSTONE_RETENTION_MS)
   const mayContinue = current !== undefined && isRecent && fitsInt64(current.sum + by.sum)
@@ -92,12 +93,12 @@ export function computeIncrementedState(
 }
 
 /**
- * Finds the counter shard (running total) that this process may add to. The shard must include this
- * process's latest increment, or that increment would be lost (K7 shard-continuity).
+ * Finds the counter shard (running total) that this process may add to. It must include this
+ * process's latest increment: a total built on an older version would overwrite that increment in a
+ * merge (K7 shard-continuity).
  *
- * A cache normally has the sequence number of that increment. On a cache miss, the shard is current
- * if the item that last updated it is still stored: any newer increment would have replaced that
- * item.
+ * A cache normally has the dot counter of that increment. On a cache miss, a shard qualifies if the
+ * item that last updated it is still stored: a newer increment would have replaced that item.
  */
 function findShardToIncrement(
   txn: WriteTransaction,

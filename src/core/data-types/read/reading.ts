@@ -207,8 +207,8 @@ export function visibleKeyIncarnationDeadlines(
   const incarnations = view.hasKinds ? keyIncarnationsWithElements(view, key) : []
   if (incarnations.length === 0) return deadlines
   // If the key is a string and no element is visible, the elements' deadlines must not affect the
-  // key's TTL. Such leftovers exist after SET has overwritten a hash: an incremented field is
-  // cancelled by a tombstone, and can stay stored.
+  // key's TTL. For example, after SET has overwritten a hash, a field's increments may still be
+  // stored beside the tombstone that cancels them.
   const isTypeVisible = ({ tag }: { tag: PartTag }): boolean =>
     hasVisibleElements(view, { key, tag, incarnations }, wallMs)
   if (string !== undefined && !COLLECTION_TYPES.some(isTypeVisible)) return deadlines
@@ -276,9 +276,8 @@ export function hasVisibleElements(
   const isLive = ({ deadline, counts }: KeyIncarnationSummary): boolean =>
     deadline > wallMs && counts.format2ByType[tag] > 0
   if (incarnations.some(isLive)) {
-    // The collection has at least one unexpired element. Only the tombstone of a counter reset
-    // could hide that element. So if there are no tombstones, the answer is known without reading
-    // any element.
+    // Some element has an unexpired item. That element is visible, unless the item holds increments
+    // (as from HINCRBY) that a tombstone has cancelled. So without tombstones, no scan is needed.
     if (!BY_TAG[tag].hasCounters || incarnations.every(({ counts }) => counts.tombstoneCount === 0))
       return true
   } else {
@@ -346,9 +345,7 @@ function scanForVisibleElement(
   return storedCount > 0 && cacheIfFound(nextAfter())
 }
 
-/**
- * Iterates the elements of a collection after the given one. Uncommitted ones come last, unsorted.
- */
+/** Like `visibleElementsSorted`, but elements that are not yet committed come last, unsorted. */
 export const visibleElements = createElementIterator(findSubkeys)
 
 /**
@@ -370,8 +367,8 @@ function createElementIterator(listSubkeys: typeof findSubkeys) {
     const isUnexpired = createUnexpiredFilter(view, key, wallMs)
     const changed = view.changed(key, tag)
     /**
-     * The item that `mayShow` has just accepted. Most elements have only this one item, so
-     * `itemsOf` can return it without calling `view.siblings`.
+     * The item that `mayShow` has just accepted. If it has no siblings, as is usual, `itemsOf`
+     * returns it and saves a lookup.
      */
     let found: Item | undefined
     const mayShow = (item: Item): boolean => {

@@ -3,9 +3,9 @@
  * begins with the map's state ids (hashes) before and after the commit. Length-prefixed fields
  * follow.
  *
- * The first field lists the dots that the commit superseded (`order/superseded-log.ts`). It is
- * encoded like the added dots of an actor whose id is all zeros. Releases up to 0.3.0 find no items
- * for that actor, and so ignore the field.
+ * The first field lists the dots that the commit superseded (`order/superseded-log.ts`). It begins
+ * with an all-zero actor id. Releases up to 0.3.0 take it for a field of section 1, find no items
+ * of that actor, and so ignore it.
  *
  * The remaining fields form sections, separated by an empty field:
  *
@@ -92,8 +92,8 @@ function listChangesInWriteOrder(change: LoggedChange): {
 } {
   const { noOpRewrittenKeys } = change
   const deletedKeys = new Set<string>()
-  // Do not log the removal of an expiry record, because clients cannot see it. Garbage collection
-  // removes such a record only after the key's values.
+  // An expiry record (the item that EXPIRE or PERSIST writes) is garbage-collected only after the
+  // key's values. Its removal changes nothing for clients, so do not log it.
   for (const item of change.removed) {
     if (!isExpiryRecord(item) && noOpRewrittenKeys?.has(item.key) !== true)
       deletedKeys.add(item.key)
@@ -113,10 +113,9 @@ function listChangesInWriteOrder(change: LoggedChange): {
 }
 
 /**
- * Tells where a delete falls among a commit's added items: returns how many were added before it.
- * `deleteIndex` is an index into the log entry's deleted keys, and `encodedCounts` is the entry's
- * last section. A delete after all added items has no stored count, and returns Infinity to sort
- * last.
+ * How many items a commit added before it deleted its key number `deleteIndex`. `encodedCounts` is
+ * section 5 of the log entry (see the file header). Returns Infinity if the delete came after all
+ * added items.
  */
 export function countItemsAddedBeforeDelete(encodedCounts: string, deleteIndex: number): number {
   const at = deleteIndex * LENGTH_BYTES
