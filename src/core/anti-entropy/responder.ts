@@ -54,9 +54,9 @@ export interface ResponderHost {
   /** Whether this daemon has the capacity to serve one more pull by a peer. */
   mayPull(): boolean
   /**
-   * Whether to refuse pulls and key queries, which would tell the initiator of removed items. True
-   * while this replica has purged items that may not have expired by the initiator's clock. The
-   * initiator would otherwise delete them too early (E19 tentative-removal).
+   * Whether to refuse pulls and key queries. True while this replica has purged expired items that
+   * may still be live by the initiator's clock. A response would report those items as removed, and
+   * the initiator would delete them too early (E19 tentative-removal).
    */
   withholdsRemovals?(): boolean
   /** Whether this daemon's own link is metered, and so assumed to be slow. */
@@ -72,9 +72,9 @@ export interface ResponderHost {
   /** Whether this replica is, or may be, still receiving changes from a peer. */
   isCatchingUp(): boolean
   /**
-   * Whether to hide removals that this replica only inferred from a peer's context. True while the
-   * replacing values may not have arrived here. The initiator would otherwise delete the old value
-   * without getting the new value.
+   * Whether to hide removals known only from a peer's report. True while such a removal may be part
+   * of an overwrite whose new value has not arrived here. The initiator would otherwise delete the
+   * old value and be left with none (R5 atomic-replacement).
    */
   mustHideSecondHandRemovals(): boolean
   /** Lets the `PullScheduler` send a chunk to the peer whose turn it is. */
@@ -194,7 +194,7 @@ export class Responder {
         undefined
   }
 
-  /** Records the dots that a commit has removed, for the session in progress. */
+  /** Records a commit's removals, so that the session can hide them (R5 atomic-replacement). */
   onCommitted(change: Change): void {
     if (!this.isServingPull && this.hasSessionTimedOut)
       this.#removalTracker = this.#bucketComparison = undefined
@@ -222,8 +222,8 @@ export class Responder {
     this.#pull = undefined
     // The session still needs the removal tracker in two cases:
     // - This pull covered only some actors, so another pull may follow.
-    // - The pull preserves write order. Later responses must then hide newer removals, because the
-    //   initiator lacks the writes that caused them (O7 search-as-of-pull).
+    // - The pull preserves write order. Key reconciliation must then hide removals made since the
+    //   pull began, because the initiator lacks the writes behind them (O7 search-as-of-pull).
     if (pull.coversAllActors && this.#removalTracker?.isOrdered !== true)
       this.#removalTracker = undefined
     this.#host.send('pullEnd', { session: pull.session, complete: this.#host.isFullySynced() })
@@ -279,8 +279,8 @@ export class Responder {
     }
     this.#host.send('pullOpen', { ...pull.buildContextDiffMessage(), ...(order && { order }) })
     this.#endPullIfDone()
-    // Most pulls have one chunk. Send it in the same step as `pullOpen`, so that no item is removed
-    // between the two.
+    // Most pulls have one chunk. Send it at once: an item that is overwritten while the chunk waits
+    // may have to be left to the next pull.
     this.#host.sendNextChunk()
   }
 
@@ -307,13 +307,12 @@ export class Responder {
         isFresh ? NO_DOTS : this.#host.recentDots(),
         sizes,
       )
-      // Without `context`, write order is not preserved, so any plan will do. An empty plan
-      // (`isDone`) cannot break the order either. Any other plan must be a whole snapshot, so redo
-      // it below and include the recent dots (O4 atomic-pull).
+      // `context` is set if the pull must preserve write order. Such a pull may omit recent dots
+      // only if it sends nothing at all. Otherwise rebuild it below, with them (O4 atomic-pull).
       if (!context || pull.isDone) return { pull }
     }
-    // Start with an empty removal tracker. The old tracker hid removals from the initiator because
-    // their replacements were newer than the old snapshot. The new snapshot has those replacements.
+    // This pull covers all actors and all writes so far. So each item overwritten earlier in the
+    // session gets its new value, and the removals tracked so far need not be hidden any more.
     this.#removalTracker = new SessionRemovalTracker(session, true)
     const fullScope = { ...scope, theirs: context, buckets: undefined }
     const initiator = { context, marks, isVerified: order.isVerified }

@@ -22,9 +22,9 @@
  *   has removed, because the item's dot is already in the local context.
  * - Reconcile all items, because a pull can miss a removal.
  *
- * Example of a missed removal: write C supersedes B, and B supersedes A. A replica that stores A
- * receives only C. B's dot enters the context, so no pull fetches B, and A stays. The same happens
- * if B's dot arrives only as part of an interval.
+ * Example of a missed removal: write B supersedes A, then C supersedes B. A replica that stores A
+ * gets only C's delta, which names B but not A. B's dot is now in the context, so no pull fetches
+ * B, and A stays. The same happens if a pull covers B's dot without naming B's key.
  *
  * Preserving write order adds three rules:
  * - A pull precedes every range reconciliation, which then ignores what the peer changed after that
@@ -208,7 +208,7 @@ export class RepairSession {
 
   /**
    * Discards the uncommitted chunks of an ended session. Returns how long they were buffered, in
-   * ms. The caller deducts that time from the buffering budget of the next pull from this peer.
+   * ms. The next pull from this peer may buffer its chunks for that much less time.
    */
   discardBufferedChunks(): number {
     return this.#pullPhase?.discardBufferedChunks() ?? 0
@@ -262,18 +262,17 @@ export class RepairSession {
     this.isCaughtUp = this.#digestRequestCount > 0 && contextsEqual && fingerprintsEqual
     if (isCatchUpCheck)
       this.#plan = { pull: !contextsEqual, ranges: this.isCaughtUp || itemsOnly ? 'none' : 'all' }
-    // Snapshot the causal context only if range reconciliation follows: a snapshot forces the next
-    // write to copy the context.
+    // Unless a pull runs, reconciliation removes only items whose dots are in this snapshot. Take
+    // it only if reconciliation follows: a snapshot forces the next write to copy the context.
     if (contextsEqual && this.#plan.ranges !== 'none') {
       this.#peerView.equalContext = host.replica.context.snapshot()
     }
     if (this.#plan.isFutile === true) return this.#startReconciliation()
     if (!this.#plan.pull)
       return this.#needsPullForWriteOrder ? this.#startPull() : this.#startReconciliation()
-    // An urgent pull does not wait for pulls from other peers. A pull is urgent if a caller waits
-    // for this replica to catch up, and either few dots are missing or memory is full. A full
-    // replica must learn of TTL extensions before it can free expired keys
-    // (E11 collect-then-evict).
+    // An urgent pull starts even if other pulls are running or memory is full. A full replica needs
+    // catch-up checks to free memory: it deletes expired keys only after it has pulled any TTL
+    // extensions (E11 collect-then-evict).
     const isUrgent =
       isCatchUpCheck &&
       (theirs.dots - mine.dots <= PARALLEL_PULL_DOTS_MAX || host.replica.memory.isSkippingItems)

@@ -41,7 +41,10 @@ export interface HandshakeHost {
    * (`self/format.ts`).
    */
   buildOffer(): FormatOffer
-  /** Records a peer's data formats. Returns false if this daemon must downgrade first. */
+  /**
+   * Agrees on a data format with a peer. Returns false if the peer uses format 1, and this daemon
+   * must convert its data back from format 2 before it can use the link.
+   */
   negotiateFormat(theirs: FormatOffer): boolean
   /** The number of linked peers whose hello has arrived. */
   handshakenPeerCount(): number

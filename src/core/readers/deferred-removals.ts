@@ -52,8 +52,8 @@ export class DeferredRemovals {
       ...findExpiryRecordsRemovedTooEarly(change),
       ...findTombstonesRemovedTooEarly(change),
     ]) {
-      // Let the removal stand if it was already deferred and is now due. Also let it stand if
-      // another item has replaced this item under the same dot (R14 dot-conflict).
+      // Do not defer a removal that `applyAll` forces, or that of an item which another item with
+      // the same dot replaces (R14 dot-conflict).
       if (beingRemoved.has(item) || change.findItemByDot(item.actor, item.counter) !== undefined)
         continue
       change.undoRemoval(item)
@@ -87,9 +87,8 @@ export class DeferredRemovals {
   }
 
   /**
-   * Applies all deferred removals. Called when this leaf's digest equals its upstream's. The
-   * removals were deferred in case they had overtaken related changes. Equal digests show that no
-   * such change is still to come.
+   * Applies all deferred removals. Called when this leaf's digest equals its upstream's. The leaf
+   * then has all of the upstream's changes, so none of these removals is too early any more.
    */
   applyAll(): void {
     if (this.#retained.size === 0) return

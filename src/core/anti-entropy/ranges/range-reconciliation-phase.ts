@@ -29,8 +29,8 @@ const ROUND_TRIPS_MAX = 12
  */
 const PASSES_MAX = 256
 /**
- * Pass n of a session uses the pseudo-random seed `session id + n * SEED_STRIDE`, so that
- * consecutive sessions share no seed.
+ * Pass n uses the seed `session id + n * SEED_STRIDE` to pick the ranges to compare. With a stride
+ * of 1, the next session (id + 1) would repeat this session's seeds.
  */
 const SEED_STRIDE = 2 ** 16
 

@@ -109,8 +109,8 @@ export function findLiveAndEndedIncarnations(
 
 /**
  * Returns the latest expiry time among these TTL items and their `live` and `ended` lists; 0 if
- * there is none. The lists include the expiries of the key's earlier TTL items. So by this time,
- * any old copy on a peer has expired too.
+ * there is none. The lists record when the key's overwritten TTL items expire, so the result also
+ * covers those items, which a peer may still store.
  */
 export function latestRecordedExpiry(ttlItems: readonly Item[]): number {
   const expiries = ttlItems.flatMap((item) => {
@@ -171,12 +171,9 @@ function maxExpiryPerKeyIncarnation(expiries: readonly number[]): number[] {
 }
 
 /**
- * Encodes a key's TTL as `deadline;live;ended`. The two lists name the incarnations (lifetimes) of
- * the key whose values are visible, and those whose values are hidden. An incarnation is written as
- * an expiry time, whose last four digits are its id.
- *
- * `itemExpiry` is the expiry of the item that will store the result; 0 for never. The decoder adds
- * `itemExpiry` to `live`, so the entry with the same id is omitted here.
+ * Encodes a key's TTL as `deadline;live;ended` (see the file header). `itemExpiry` is the expiry of
+ * the TTL item itself; 0 for never. The incarnation that `itemExpiry` names is left out of `live`,
+ * because the decoder adds it back.
  */
 export function encodeKeyTtl({ until, live, ended }: KeyTtl, itemExpiry: number): Uint8Array {
   const others = maxExpiryPerKeyIncarnation(live).filter(

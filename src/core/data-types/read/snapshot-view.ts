@@ -56,7 +56,7 @@ export class SnapshotView implements MapView {
    * Saves the current items under `item`'s internal key, so that the snapshot can still read them
    * after the commit. Only the first call for an internal key saves anything.
    *
-   * `countCorrection` keeps the snapshot's element counts unchanged: pass 1 if the commit removes
+   * `countCorrection` undoes the commit's effect on the element counts: 1 if the commit removes
    * `item`, and -1 if the commit adds it.
    */
   #saveSiblings(item: Item, countCorrection: 1 | -1): void {
@@ -98,7 +98,7 @@ export class SnapshotView implements MapView {
 
   /**
    * The collection's subkeys that were modified after the snapshot was taken, in the order of their
-   * first modification. `MapView` allows several such logs; a snapshot has at most one.
+   * first modification. Returns them as a single log, or no log if there are none.
    */
   logs(key: string, tag: SubkeyTag): readonly (readonly string[])[] {
     const log = this.#changedSubkeys.changeLogFor(subkeyPrefix(key, tag))
@@ -115,8 +115,8 @@ export class SnapshotView implements MapView {
   }
 
   /**
-   * The size of a collection in the snapshot. This is the current size, corrected for the elements
-   * modified after the snapshot. If the key's TTL has changed, a full scan may be needed instead.
+   * The size of a collection in the snapshot: the current size, corrected for the elements modified
+   * since. A TTL change can also hide or reveal unmodified elements; then all are counted afresh.
    */
   countElements(key: string, tag: PartTag, wallMs: number): number {
     if (isOrderedPartTag(tag)) return getRankIndex(this, key, tag, wallMs).size
