@@ -40,8 +40,8 @@ interface PrimaryIndex {
 /** Running totals for the collection elements of one key incarnation (one lifetime of a key). */
 class ElementStats extends ElementItemCounts {
   /**
-   * How many stored items of the collection expire together with the key. An item with its own
-   * expiry time is not counted here, nor in the other fields that this class declares.
+   * The number of element items that expire together with the key. This and the fields below leave
+   * out items that have an expiry time of their own.
    */
   itemCount = 0
   bytes = 0
@@ -89,8 +89,8 @@ export class KeyIncarnation {
   }
 
   /**
-   * The same as `deadline`. With this property, `KeyCounts` can put this object directly in its
-   * index of expiring keys, and need not allocate an entry.
+   * An alias of `deadline`. `KeyCounts` sorts expiring keys by `expiry`, and with this getter it
+   * can index this object itself instead of allocating an entry.
    */
   get expiry(): number {
     return this.deadline
@@ -108,10 +108,7 @@ export class KeyIncarnation {
     return this.valueCount + this.records
   }
 
-  /**
-   * The second of four numbers that `RangeIndex` sums over a range. Here it is `bytes`, in units of
-   * `SIZE_UNIT_BYTES`.
-   */
+  /** Summed by `RangeIndex`: the memory, in units of `SIZE_UNIT_BYTES`. */
   get lane1(): number {
     return Math.ceil(this.bytes / SIZE_UNIT_BYTES)
   }
@@ -374,9 +371,9 @@ export class KeyIncarnationIndex {
    * The greatest deadline among a key incarnation's collection elements. The result is cached, and
    * the elements are rescanned only if none with the cached deadline is left.
    *
-   * A rescan is rare. Each element stores the key's deadline as of its write, so all normally agree
-   * unless EXPIRE or PERSIST ran in between. After those commands this method is not called,
-   * because their deadline overrides those of the elements.
+   * A rescan is rare. Each element stores the deadline that the key had when it was written, so the
+   * deadlines normally differ only after EXPIRE or PERSIST. But those commands write an expiry
+   * record, and an incarnation that has one takes its deadline from there, not from this method.
    */
   #latestElementDeadline(incarnation: KeyIncarnation): number {
     const { subkeys, key } = incarnation

@@ -21,12 +21,11 @@ export function findContextGaps(context: CausalContext): DotsByActor {
   return gaps
 }
 
-/**
- * Which gaps a peer can fill. `gaps`: this replica's gaps at the start of an anti-entropy session.
- * `offered`: the missing dots that the peer offered in that session.
- */
+/** Which gaps a peer can fill, according to one anti-entropy session with it. */
 export interface GapReport {
+  /** This replica's gaps when the session began. */
   gaps: DotsByActor
+  /** The dots that this replica lacked and the peer offered. */
   offered: DotsByActor
 }
 

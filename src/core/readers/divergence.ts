@@ -5,8 +5,8 @@
  * - The upstream stores an item whose dot the leaf has already seen, but the leaf has removed that
  *   item or has different content. The leaf never pulls a dot that it has seen.
  *
- * Between members, the other side would pull the missing dots, the removal or the conflicting item.
- * But no daemon pulls from a read-only leaf.
+ * If the leaf were a member, the upstream would pull the missing dots, the removal or the
+ * conflicting item from it. But no daemon pulls from a read-only leaf.
  *
  * Changes in flight, or a lagging upstream, cause the same differences for a while. So the leaf
  * counts as diverged only if the same dots keep differing, and the upstream is fully synced.
@@ -23,9 +23,9 @@ import type { CoreEffect } from '../events.ts'
 import type { Now } from '../now.ts'
 
 /**
- * A read-only leaf suspects divergence after it has differed from its upstream for this long.
- * Writes in flight would have arrived by then. From then on, an anti-entropy session no longer
- * counts as proof that the leaf is up to date.
+ * A read-only leaf suspects divergence once it has differed from its upstream for this long, which
+ * writes in flight cannot explain. While the suspicion lasts, an anti-entropy session does not
+ * prove that the leaf is up to date.
  */
 const SUSPECT_MS = 5_000
 /**
@@ -33,9 +33,8 @@ const SUSPECT_MS = 5_000
  */
 export const DIVERGED_MS = 10 * 60_000
 /**
- * A leaf counts as diverged once it has differed from its upstream for `DIVERGED_MS` in total. The
- * time between two anti-entropy sessions adds at most this much to the total, because the leaf may
- * have been offline.
+ * The most that the time between two anti-entropy sessions counts towards `DIVERGED_MS`. During a
+ * longer pause the leaf may have been offline, with no chance to converge.
  */
 const SESSION_GAP_MS_MAX = 2 * 60_000
 const NO_DOTS: DotsByActor = new Map()

@@ -52,10 +52,9 @@ export function joinOrStartKeyIncarnation(
  * values are hidden, not removed, because a peer may have extended their TTL
  * (K9 hide-expired-subkeys).
  *
- * The last four digits of a value's expiry time are the id of its incarnation, and reads hide the
- * values of ended incarnations. A value whose writer had not seen the TTL lacks such an id, so it
- * is rewritten with an expiry that ends in the right digits. That expiry is days away, so that a
- * late TTL extension can still bring the value back.
+ * Reads hide a value if its expiry encodes the id of an ended incarnation (see `expiry.ts`). A
+ * value whose writer had not seen the TTL has no such expiry, so it is rewritten with one. The new
+ * expiry is days away, so that a TTL extension that arrives late can still bring the value back.
  */
 function startKeyIncarnation(txn: WriteTransaction, key: string): void {
   const { ended } = readKeyIncarnations(txn, key)
@@ -80,9 +79,9 @@ function startKeyIncarnation(txn: WriteTransaction, key: string): void {
 }
 
 /**
- * Replaces the TTL of an emptied key with a tombstone. Without the tombstone, an older TTL that a
- * peer still stores would apply when the key is recreated. The tombstone expires when all such TTLs
- * have expired, or after `TOMBSTONE_RETENTION_MS` if that is sooner.
+ * Replaces the TTL of an emptied key with a tombstone. A write that recreates the key turns the
+ * tombstone into an explicit "no TTL", which wins over any older TTL that a peer still stores. The
+ * tombstone lasts until all such TTLs have expired, at most `TOMBSTONE_RETENTION_MS`.
  */
 export function removeKeyTtl(txn: WriteTransaction, key: string): void {
   if (keyTtlOf(txn, key) === undefined) return
@@ -107,9 +106,8 @@ export function readKeyIncarnations(txn: WriteTransaction, key: string): KeyInca
 }
 
 /**
- * Returns an expiry at or just after `until` that does not hide a new item. In data format 1, the
- * last four digits of an expiry identify a key incarnation (lifetime of the key). Reads hide the
- * items of ended incarnations, so the result avoids their digits.
+ * Returns an expiry for a new item, at or just after `until`. The result's last four digits are not
+ * the id of an ended key incarnation, because reads would hide such an item (see `expiry.ts`).
  */
 export function pickExpiryAvoidingEndedIncarnations(
   txn: WriteTransaction,
@@ -126,9 +124,8 @@ export function pickExpiryAvoidingEndedIncarnations(
 export function writeKeyTtl(txn: WriteTransaction, key: string, ttl: KeyTtl, itemExpiry = 0): void {
   const name = encodeSubkey(key, 't')
   const old = txn.siblings(name)
-  // If the new TTL item never expires, remember in `ended` when the items that it replaces would
-  // have expired. A peer may store those items until then. If the key is deleted later,
-  // `removeKeyTtl` uses that time to make its tombstone last long enough.
+  // `removeKeyTtl` needs to know how long a peer may still store an older TTL item. If the new item
+  // has no expiry to derive that time from, record the time in `ended`.
   const previousExpiry = itemExpiry === 0 ? latestRecordedExpiry(old) : 0
   const ended =
     previousExpiry > Math.max(0, ...ttl.ended) ? [...ttl.ended, previousExpiry] : ttl.ended
@@ -158,8 +155,8 @@ export function deleteItemsOutlivingTtl(
 }
 
 /**
- * Returns a predicate for the key's values that would outlive its TTL. In data format 1, a writer
- * derives each value's expiry from the key's TTL. A writer that had not yet seen the TTL could not.
+ * Returns a predicate for the key's values that would outlive its TTL. Their writers had not seen
+ * the TTL, so their expiries encode none of the key incarnations that the TTL lists.
  *
  * With `includeAllValues`, the predicate matches the key's other values too. It never matches
  * tombstones, or values stored in data format 2.
@@ -202,9 +199,9 @@ export function shouldCleanUpExpiredKeyTtl(
  * Makes it safe to purge `ttlItem`, the expired item that stores a key's TTL. Without `ttlItem`,
  * two kinds of hidden values would reappear:
  * - Values whose writers had not seen the TTL. If the key has expired, they are deleted.
- * - Values from earlier lifetimes of the key. A peer may have extended their TTL concurrently, so
- *   they must not be deleted. Instead a tombstone replaces `ttlItem`, and keeps hiding them. Unlike
- *   a delete, the tombstone loses against such an extension.
+ * - Values from ended incarnations of the key. They must not be deleted, because a peer may have
+ *   extended their TTL. Instead `ttlItem` is replaced by a tombstone that still lists those
+ *   incarnations as ended. An extended TTL lists its incarnation as live, and live wins.
  */
 export function cleanUpExpiredKeyTtl(txn: WriteTransaction, key: string, ttlItem: Item): void {
   if (isKeyTtlExpired(txn, key, txn.wall)) deleteItemsOutlivingTtl(txn, key)

@@ -181,7 +181,8 @@ export function removeAllElements(txn: WriteTransaction, key: string): void {
 
 /**
  * Removes the given items. If the key holds increments (INCR), leaves an expiring tombstone that
- * cancels them. Otherwise a peer's next increment would bring its whole old total back.
+ * cancels them (K1 observed-reset). A counter item holds its writer's running total, so a
+ * concurrent increment would otherwise bring that whole total back.
  */
 export function removeItems(
   txn: WriteTransaction,
@@ -209,9 +210,8 @@ export function removeItems(
  * purges the value locally. Extending the TTL rewrites only the values that would be purged too
  * early.
  *
- * PERSIST rewrites all values, even those without an expiry. A concurrent EXPIRE on a peer may
- * replace a value with an expiring copy, but cannot replace the rewritten value, which it has not
- * seen (K10 persist-rewrites-subkeys).
+ * PERSIST rewrites even the values that have no expiry, because a concurrent EXPIRE may supersede
+ * them with expiring copies. A value with a new dot survives that (K10 persist-rewrites-subkeys).
  */
 export function setExpiry(
   txn: WriteTransaction,
@@ -228,7 +228,7 @@ export function setExpiry(
     return true
   }
   const { live, ended } = readKeyIncarnations(txn, key)
-  // The item that stores the TTL must not expire before any of the key's values.
+  // The TTL item must not expire before the key's values. `live` holds their latest expiries.
   const earliestExpiry = Math.max(progress.expiry ?? addSlackToDeadline(txn, until), ...live)
   const expiry =
     until === 0
@@ -236,9 +236,9 @@ export function setExpiry(
       : encodeKeyIncarnationInExpiry(earliestExpiry, progress.expiry ?? live[0], ended)
   progress.expiry = expiry
   const liveIds = extractKeyIncarnationIds([...live, expiry])
-  // An item can keep its expiry if that lies between `until` and the new expiry, and ends in the
-  // right four digits. Those digits identify an incarnation (lifetime) of the key. They must match
-  // a live incarnation, so that ending the incarnation later hides the item without a rewrite.
+  // An item needs no rewrite if it is purged neither before the key's deadline nor after the TTL
+  // item. Its expiry must also encode the id of a live key incarnation (see `expiry.ts`), because
+  // the item will be hidden by that id when the key expires.
   const mayKeepExpiry = (itemExpiry: number): boolean =>
     itemExpiry >= until &&
     itemExpiry <= expiry &&
@@ -250,9 +250,8 @@ export function setExpiry(
       progress.incarnationsNamed = incarnations.size
     }
     const beforeYield = (): void => {
-      // The rewrite is about to pause until the next commit. Write the key's new TTL first, or the
-      // key could expire under its old TTL meanwhile. If a crash interrupts the rewrite, background
-      // compaction finishes it after the restart.
+      // Write the new TTL before the first pause, or the key could reach its old deadline between
+      // two commits. After a crash, background compaction rewrites the remaining items.
       if (progress.incarnationsNamed === undefined) writeTtl()
     }
     rewriteItemExpiries(
@@ -306,9 +305,9 @@ function rewriteItemExpiries(
       if (txn.step.isFull()) beforeYield?.()
       txn.step.yieldIfFull()
       rewriteWithNewDot(txn, name, item, { expiry })
-      // The last four digits of the old expiry identify an incarnation (lifetime) of the key.
-      // Collect it, so that the new TTL declares that incarnation live. Otherwise a peer that saw
-      // the old TTL run out could declare the incarnation ended, which would hide its items.
+      // The old expiry encodes the item's key incarnation, which the new TTL must list as live. A
+      // peer that saw the old TTL run out may list it as ended, which hides its items unless a
+      // concurrent TTL lists it as live (see `expiry.ts`).
       if (item.expiry !== 0 && incarnations.size < INCARNATIONS_MAX) incarnations.add(item.expiry)
     }
     progress.subkey = name
@@ -316,8 +315,8 @@ function rewriteItemExpiries(
 }
 
 /**
- * Whether the key is a string with no counter state and no separate TTL item. Only such a key
- * stores its deadline directly as its value's expiry. Counters and collections need the TTL item.
+ * Whether the key is a string with no counter state and no separate TTL item. The deadline of such
+ * a key is simply the expiry of its value. Counters and collections need the TTL item.
  */
 function isPlainString(txn: WriteTransaction, key: string): boolean {
   if (hasFormat1Ttl(txn, key) || !filterUnexpiredItems(txn, key).every(isPlainRegister))
@@ -333,16 +332,16 @@ function isPlainRegister(item: Item): boolean {
  * Returns the expiry of the winning string value (register) among `items`; 0 if there is none. INCR
  * uses it to keep the TTL of a string.
  *
- * Counter items are ignored, because their expiry is not the key's deadline. A counter's deadline
- * is in a separate TTL item, which may not have replicated to this daemon yet.
+ * A counter item that arrived before its key's TTL item has an expiry too. That expiry is ignored,
+ * because it is not the key's deadline (see `setExpiry`).
  */
 function expiryOfRegister(items: readonly Item[]): number {
   return items.find(({ kind }) => kind === KIND_REGISTER)?.expiry ?? 0
 }
 
 /**
- * The deadline plus half of the time left until it. With this slack, a small extension of the TTL
- * need not rewrite the key's items.
+ * The expiry for a key's items: the deadline plus half of the time left until it. A later EXPIRE
+ * that extends the deadline within this slack need not rewrite the items.
  */
 function addSlackToDeadline(txn: WriteTransaction, deadline: number): number {
   const later = Math.ceil(deadline + Math.max(0, deadline - txn.wall) / 2)

@@ -27,15 +27,15 @@
  * removed item. A spurious dot in the context makes the replica ignore the write with that dot. A
  * missing dot makes an old write look new.
  *
- * A corrupt store therefore loads as the intact items, with exactly their dots as the context. Such
- * a replica reports nothing as removed, so its responses stay safe, and peers resend the rest.
+ * A corrupt store therefore loads as the intact items, with exactly their dots as the context. No
+ * dot then lacks its item, so peers see no removals, and they resend what was lost.
  *
  * The map id is derived from the network key, the cluster's shared secret. Clusters without that
  * secret all have the same map id, so a random *identity* tells them apart (`map-identity.ts`). No
  * checksum covers the identity.
  *
- * No checksum covers the `h` records of actors either. If one is lost, this replica may vouch for a
- * removal that it only heard of from a peer. That matters only if another replica is corrupt too.
+ * No checksum covers the `h` records of actors either. If one is lost, this replica may confirm a
+ * removal that it only heard of. That does harm only if a second corrupt replica reported it.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -73,9 +73,8 @@ export interface GcHistory {
    */
   hadFleet: boolean
   /**
-   * The latest write timestamp of any value that forced garbage collection may have deleted. A
-   * collection is forced if it does not wait for every member to confirm the expiry
-   * (`expiry/gc/forced-gc-mark.ts`).
+   * The latest write timestamp of any value that forced GC may have deleted. GC is forced if it
+   * does not wait for every member to confirm the expiry (`expiry/gc/forced-gc-mark.ts`).
    */
   forcedAt: number
 }
@@ -164,8 +163,8 @@ export function encodeMeta(
     meta.completeAsOf,
     meta.clock,
     meta.lossAt,
-    // The sign and the 0 fill two obsolete fields: a quorum's number and size in release 0.3.0.
-    // That release sends `forcedAt` (see `GcHistory`) to its peers only if the number is nonzero.
+    // `Math.sign(…)` and 0 fill two obsolete fields of release 0.3.0: quorum number and quorum
+    // size. That release sends `forcedAt` to its peers only if the quorum number is nonzero.
     ...(more ? [+more.isShared, +more.hadFleet, Math.sign(more.forcedAt), 0, more.forcedAt] : []),
   ])
   const bytes = new Uint8Array(HASH_BYTES + numbers.length)
