@@ -39,9 +39,9 @@ export interface CatchUpCheck {
  */
 export const PERSISTENT_DIFFERENCE_MS = 2 * 60_000
 /**
- * This replica stops waiting for a peer's missing dots after `PERSISTENT_DIFFERENCE_MS`. Progress
- * of a pull extends that wait, but only once the pull has run for `LONG_PULL_MS`. Otherwise short,
- * futile retries could extend the wait forever (R16 fault-containment).
+ * How long a pull must have run before its progress extends the wait for missing dots
+ * (`shouldWaitForMissingDots`). Otherwise a pull that keeps failing and restarting could extend the
+ * wait forever (R16 fault-containment).
  */
 const LONG_PULL_MS = 2_000
 /** The minimum interval between range reconciliations with one peer. */
@@ -87,8 +87,8 @@ export class Peer {
   /** Whether this side opened the connection. */
   dialled = false
   /**
-   * Whether the peer is a leaf (an edge daemon that replicates only some maps) with write access. A
-   * leaf is untrusted, so its reports about other daemons are ignored (N4 map-isolation).
+   * Whether the peer is a leaf (an untrusted edge daemon), whose reports about other daemons are
+   * ignored (N4 map-isolation). Only a leaf with write access to the map gets a `Peer`.
    */
   isLeaf = false
   hello: Hello | undefined
@@ -158,9 +158,8 @@ export class Peer {
   /** Whether a pull from this peer was postponed because of a pull from another peer. */
   isPullPostponed = false
   /**
-   * Whether the only differences in the latest session were removals that are quarantined until a
-   * mass removal is approved (R13 removal-guard). Range reconciliation would only find them again,
-   * so it runs less often.
+   * Whether the latest session found removals but could apply none yet, for example because they
+   * are quarantined (R13 removal-guard). Range reconciliation then runs less often.
    */
   foundOnlyQuarantined = false
   /**
@@ -188,11 +187,9 @@ export class Peer {
    */
   gapReport: GapReport | undefined
   /**
-   * The latest query for the peer's watermarks: per actor, the counter up to which the peer has
-   * applied writes in order.
-   * - `askedAt`: the time of the query, on the monotonic clock.
-   * - `isVerified`: whether the peer answered that it knows all its watermarks. A replica can lose
-   *   track of them, for example by undoing a purge.
+   * The peer's latest report on its write-order watermarks (`order/watermarks.ts`).
+   * - `askedAt`: when the session that asked for the report began, in monotonic time.
+   * - `isVerified`: whether the peer knows the watermarks of all its actors.
    */
   watermarks: { askedAt: number; isVerified: boolean } | undefined
   /**
@@ -220,9 +217,9 @@ export class Peer {
   #longPullProgressAt = -Infinity
   #hasDeliveredAllDots = false
   /**
-   * The exponent of the backoff between digest exchanges. Counts consecutive exchanges in which the
-   * digests differed or the peer was not up to date. The first recheck comes quickly. Later
-   * rechecks slow down, because digests always differ under continuous writes.
+   * The exponent of the backoff between digest exchanges (see `RECOMPARE_DELAY_MS`). Counts
+   * consecutive exchanges in which the digests differed, or the peer called itself stale or not
+   * fully synced.
    */
   #backoffAttempts = 0
   /** The number of consecutive digest differences that changes in flight cannot explain. */
@@ -274,8 +271,8 @@ export class Peer {
       this.#unexplainedDiffCount = 0
     } else {
       this.#differsSince ??= now.mono
-      // Writes in flight cannot explain the differing fingerprints in two cases: both replicas have
-      // seen the same writes (`contextsEqual`), or even their older items differ (`!settledEqual`).
+      // Writes in flight cannot explain the difference if both replicas have seen the same dots, or
+      // if they differ in items too old to be still in flight (`!settledEqual`).
       this.#unexplainedDiffCount =
         contextsEqual || !settledEqual ? this.#unexplainedDiffCount + 1 : 0
     }

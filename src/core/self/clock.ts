@@ -52,9 +52,8 @@ export class ClockMonitor {
   /** Whether peers agreed with this clock at the last comparison, and it has not jumped since. */
   #isConfirmedByPeers = false
   /**
-   * The slowest wall clock seen on a leaf (an untrusted edge daemon), as an offset from the local
-   * monotonic clock. Purges of expired items wait for that clock, even after the leaf disconnects.
-   * Reset to Infinity when peers confirm the local clock, which then decides alone.
+   * For the slowest leaf seen (an untrusted edge daemon): its wall time minus local monotonic time.
+   * See `wallTimeForPurging`. Kept after the leaf disconnects, until peers confirm the local clock.
    */
   #slowestLeafOffset = Infinity
   #doubtSince: number
@@ -124,9 +123,9 @@ export class ClockMonitor {
   }
 
   /**
-   * Records the clock offset of a leaf (an untrusted edge device). If the offset is within the
-   * allowed skew, the leaf votes for the local clock. Otherwise the leaf has no vote, because
-   * devices often have wrong clocks (N4 map-isolation).
+   * Records the clock offset of a leaf (an untrusted edge device). A leaf can confirm the local
+   * clock, but is not counted against it, because devices often have wrong clocks
+   * (N4 map-isolation).
    */
   recordUntrustedPeerOffset(peer: string, offset: number): void {
     if (Math.abs(offset) <= this.#allowedSkewMs) return this.recordPeerOffset(peer, offset)
@@ -136,10 +135,10 @@ export class ClockMonitor {
   }
 
   /**
-   * The time to use as "now" when deciding which items have expired and can be purged. Until peers
-   * confirm the local clock, this is the slowest of the local clock and the leaves' clocks.
-   * Otherwise a leaf's slower clock would make the purge look premature, and the purge would be
-   * undone (E19 tentative-removal).
+   * The "now" that decides which items have expired and can be purged. Until peers confirm the
+   * local clock, this is the slowest of the local clock and the leaves' clocks. The reason: a purge
+   * by an unconfirmed clock is revoked if the items have not expired by a peer's clock, even a
+   * leaf's (E19 tentative-removal).
    */
   wallTimeForPurging({ wall, mono }: Now): number {
     return this.#isConfirmedByPeers ? wall : Math.min(wall, mono + this.#slowestLeafOffset)

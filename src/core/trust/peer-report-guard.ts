@@ -52,8 +52,8 @@ export interface PeerReportChecks {
   /** Reports a dot conflict: of two items with the same dot, `kept` stays and `lost` is dropped. */
   reportDotConflict(kept: Item, lost: Item): void
   /**
-   * Lets `mutationCount` more keys be removed before the mass-deletion guard steps in. Call it for
-   * mutations of which the peer sent only the dots: any of them may have been a real delete.
+   * Raises the mass-deletion limit by `mutationCount` keys. Call it for dots that arrive without an
+   * item: each may be a real delete, whose removal the peer will report later.
    */
   adjustMassDeletionLimit(mutationCount: number): void
   /**
@@ -152,11 +152,10 @@ export class PeerReportGuard {
   }
 
   /**
-   * Lets `mutationCount` more keys be removed before the mass-deletion guard steps in. Call it for
-   * mutations of which only the dots have arrived: any of them may have been a real delete.
+   * Raises the mass-deletion limit by `mutationCount` possible deletes (see `removal-guard.ts`).
    *
-   * An initial sync calls this for the fleet's whole history, which would let any mass deletion
-   * pass. So `onCommitted` undoes these increases after that sync.
+   * An initial sync counts the fleet's whole history as possible deletes, which would let any mass
+   * deletion pass. So `onCommitted` resets the limit after that sync.
    */
   adjustMassDeletionLimit(mutationCount: number): void {
     if (!this.#host.hasFinishedInitialSync()) {

@@ -2,15 +2,15 @@
  * Counter resets. A put or a delete resets a counter by writing tombstones. Each tombstone lists
  * the increments that the reset cancels (K1 observed-reset, E5 standalone-tombstone).
  *
- * A tombstone normally has its own expiry, independent of the key's TTL. If it expired with the
- * key's new value, a peer that missed the reset could bring the cancelled increments back.
+ * A tombstone normally has its own expiry. Otherwise `SET k v EX 1` would be remembered as a reset
+ * for only a second, and a peer that missed it could then bring the cancelled increments back.
  *
  * There is one tombstone for each daemon that has incremented the counter, so that each daemon can
  * evict the tombstone for its own increments (K18 tombstone-limit). Tombstones do not pile up: a
  * later reset replaces a daemon's earlier tombstone.
  *
- * An expired counter is reset too, in case a peer has extended its TTL. That tombstone is garbage
- * collected together with the expired counter.
+ * An expired counter is reset too, or a peer's concurrent TTL extension would revive its total.
+ * That tombstone is garbage collected together with the expired counter.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -78,9 +78,8 @@ export function replaceWithTombstones(
 /**
  * Resets a counter, with a separate tombstone for each daemon that has incremented it.
  *
- * A daemon that is short of memory can then evict the tombstone for its own increments
- * (K18 tombstone-limit). That needs no coordination, because only the daemon that made an increment
- * can bring it back.
+ * Daemon A can then evict the tombstone for A's increments without asking its peers
+ * (K18 tombstone-limit): only a new increment by A would carry A's old running total again.
  */
 function writeTombstonePerDaemon(
   txn: WriteTransaction,
@@ -105,8 +104,7 @@ function writeTombstonePerDaemon(
 /**
  * Replaces the counter items among `items` with one tombstone.
  * @param observedShards the increments that the tombstone cancels
- * @param itemsForExpiry the tombstone's retention period starts no earlier than the timestamps of
- *   these items, in case the local clock is slow
+ * @param itemsForExpiry the items to pass to `newTombstoneExpiry`
  */
 function writeResetTombstone(
   txn: WriteTransaction,

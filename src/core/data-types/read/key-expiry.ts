@@ -13,8 +13,7 @@ import { concurrentTtlDeadlines } from '../keys/ttl-subkey.ts'
 
 /**
  * Updates the indexes that cannot be maintained item by item: the rank indexes of sorted sets and
- * lists, and the expiry times and range counts of dirty keys. Called after each commit, and after
- * loading.
+ * lists, and the indexes that count keys (`KeyCounts`). Called after each commit and after loading.
  */
 export function updateKeyIndexes(
   replica: Replica,
@@ -48,7 +47,7 @@ function computeKeyExpiry(
   if (replica.subkeyCounts.of(key) === undefined) {
     const [only, other] = stringItems
     if (only === undefined || replica.hasOnlyTombstones(key)) return NEVER
-    // Nearly every key with a TTL is a single string, or a counter with a single item.
+    // Fast path for the common cases: a single string, or a counter with a single item.
     const isString = only.kind === KIND_REGISTER && !only.hasCounts
     const isCounter =
       only.kind === KIND_COUNTER && only.incarnation !== undefined && only.expiry === 0
@@ -59,8 +58,8 @@ function computeKeyExpiry(
   const view = createCommittedView(replica)
   const until = findNextExpiryTime(view, key, wallMs)
   if (until > wallMs) return until
-  // The key has already expired. Find out when, because it is visible again if the clock is set
-  // back to before that time.
+  // The key has already expired. Return the exact time, so that the key is counted again if the
+  // clock is set back to before that time.
   const expiredAt = findNextExpiryTime(view, key, 0)
   return expiredAt <= wallMs ? expiredAt : 0
 }

@@ -87,9 +87,9 @@ function elementScoreOf(items: readonly Item[], tag: PartTag, wallMs: number): n
 }
 
 /**
- * The times at which a member's score changes without any write (K14 rank-index). This happens when
- * a tombstone expires: the increments that it cancelled count again. Normally compaction prevents
- * that, by marking those increments as cancelled in time (K3 repeat-resets).
+ * The times at which an element's score changes without any write (K14 rank-index): a counter
+ * tombstone expires, and the increments that it cancelled count again. This is rare, because
+ * compaction normally copies the reset into the counter items first (K3 repeat-resets).
  */
 function scoreChangeTimes(items: readonly Item[], tag: PartTag): number[] {
   if (items.length < 2) return []
@@ -114,11 +114,11 @@ function hasExpiredStateChanged(
 }
 
 /**
- * Marks the elements that a rank index must re-read before the current caller can use it. Each of
- * `logs` lists the subkeys that the caller's transaction or pending commit has modified.
+ * Marks the elements to re-read when the shared index moves from the previous view to the current
+ * view. Each log lists the subkeys that a transaction or pending commit has modified.
  *
- * An element is stale if the index has not yet applied its entry in `logs`. It is also stale if the
- * index has applied an uncommitted write that the caller must not see.
+ * Stale are the entries of the current view's `logs` that the index has not applied yet, and the
+ * applied entries of logs that the current view does not include.
  */
 function markStaleElements(
   { staleSubkeys, appliedLogs }: RankIndex,

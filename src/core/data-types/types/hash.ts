@@ -81,10 +81,7 @@ function addFieldSibling(
   return isNew
 }
 
-/**
- * Returns a `stampAfter` value for `replaceItems` that gives the new item the same timestamp as
- * this item. The new timestamp is one tick after `stampAfter`, so the result is one tick earlier.
- */
+/** The `stampAfter` that preserves this item's timestamp: `replaceItems` adds one tick to it. */
 function timestampOneTickBefore({ ms, tick }: Item): Stamp {
   return { ms, tick: tick - 1 }
 }

@@ -134,8 +134,8 @@ export class GarbageEvictor {
   }
 
   /**
-   * Whether more memory must be freed. If local writes are waiting, they must fit. Otherwise,
-   * memory is needed only while this replica is too full to accept values from peers.
+   * Whether more memory must be freed: for the waiting local writes, or, if none are waiting, for
+   * values from peers that this replica is skipping.
    */
   #needsMemory(): boolean {
     if (this.hasWaitingWrites) return this.#lacksRoom(this.#host.queuedBytes())
@@ -143,9 +143,9 @@ export class GarbageEvictor {
   }
 
   /**
-   * Whether a write would exceed the memory limit. `requestBytes` can be an underestimate, because
-   * many small elements take more memory once stored. So assume that the write is at least as large
-   * as the last rejected write. That assumed size is capped at 2.5 % of the capacity.
+   * Whether a write would exceed the memory limit. `requestBytes` can be too low, because small
+   * elements take more memory once stored. The stored size of the last rejected write serves as a
+   * lower bound, up to 2.5 % of the capacity.
    */
   #lacksRoom(requestBytes: number): boolean {
     const { bytes, memory } = this.#host.replica
@@ -200,9 +200,9 @@ export class GarbageEvictor {
     const absent = replica.memory.membersBlockingGc()
     this.#forcedGcMark.raiseToCover(evicted)
     const latest = evicted.reduce((ms, { deadline }) => Math.max(ms, deadline), 0)
-    // `latest` can be in the future, because a stored TTL without values is evicted even before its
-    // deadline. Cap it at now, or the eviction would later look like the result of a fast clock,
-    // and be revoked.
+    // `latest` can be in the future: an expiry record whose key has no values is evicted even
+    // before its deadline. Cap it at now, or the check against a peer's clock would revoke the
+    // eviction as premature.
     const expiredBy = Math.min(latest, this.#host.now().wall)
     this.#submitEviction(
       makeDeleteKeyIncarnationsCommand(evicted, replica.incarnations.version),
@@ -264,8 +264,8 @@ export class GarbageEvictor {
 }
 
 /**
- * Selects about `bytes` of expired key incarnations (lifetimes of keys), newest first. The newest
- * are the safest to evict: an unreachable member has probably never seen them, and so cannot have
+ * Selects about `bytes` of expired key incarnations (lifetimes of keys), most recently written
+ * first. Those are the least likely to have reached an unreachable member, which might have
  * extended their TTLs. If `creator` is given, selects only keys created by the daemon with that
  * peer hash.
  */

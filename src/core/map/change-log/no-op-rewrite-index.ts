@@ -1,8 +1,8 @@
 /**
  * A no-op rewrite stores items again under new dots, without a visible change
- * (`data-types/write/no-op-rewrites.ts`). This index finds such rewrites by their old dots.
- * Frequent `EXPIRE` commands can put thousands of rewrites in the change log. Without the index, a
- * resuming watcher would scan them all for each commit that it missed.
+ * (`data-types/write/no-op-rewrites.ts`). The change log names added items by dot, so a resuming
+ * watcher must follow each missed commit's dots through later rewrites. This index finds rewrites
+ * by their old dots, which avoids a scan: frequent `EXPIRE` commands can leave thousands.
  */
 import type { ActorId } from '../../dots/bytes.ts'
 import { rangesOf } from '../../dots/intervals.ts'
