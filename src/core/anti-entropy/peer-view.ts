@@ -60,17 +60,18 @@ export class PeerView {
 
   /**
    * Whether a dot was in the peer's causal context when this session compared the contexts. If not,
-   * the caller must leave the dot's removal to the next session. A corrupt context can make live
-   * items look removed, and only the compared context was checked for corruption (R15 far-range).
+   * the caller must keep the dot's item until the next session, even if the peer reports it
+   * removed. The peer's context has grown since, and the new part is unchecked for corruption
+   * (R15 far-range).
    */
   wasDotInFetchedContext(dot: Dot): boolean {
     return this.hasSeen(dot) ?? this.equalContext?.covers(dot.actor, dot.counter) ?? true
   }
 
   /**
-   * Checks the peer's causal context for corruption: is its highest counter for `actor` plausible?
-   * With a counter that is far too high, the actor's future writes would count as already seen, and
-   * so as removed (R15 far-range).
+   * Whether the peer's highest counter for `actor` is plausible (R15 far-range). A corrupt context
+   * may cover dots that the actor has not used yet. If this replica merged it, the actor's next
+   * writes would be dropped here as seen and already removed.
    */
   isMaxCounterPlausible(change: Change, actor: ActorId): boolean {
     const to = this.#maxCounters.get(actor) ?? 0
@@ -85,8 +86,8 @@ export class PeerView {
   /**
    * Decides whether to remove items that the peer has seen but no longer stores.
    *
-   * If the peer's context looks corrupt, nothing is removed. Such a peer may have mistaken an
-   * overwrite for a write that it had already seen, and dropped both the old and the new value.
+   * Removes nothing if the peer's context looks corrupt. If that context wrongly covered the dot of
+   * an overwrite, the peer removed the old value without storing the new one.
    */
   checkMassDeletionGuard(
     items: readonly Item[],

@@ -19,9 +19,8 @@ export interface WriterState {
 }
 
 /**
- * Limits of `WriterState.counted`, which caches the dot of each key's latest increment. An
- * increment uses that dot to check that it may add to this actor's existing counter shard. Eviction
- * is safe: at worst, the next increment starts a new shard.
+ * Limits of `WriterState.counted`. Eviction is safe: an increment that finds no entry for its key
+ * at worst starts a new counter shard instead of adding to the old one (K7 shard-continuity).
  */
 const CACHE_ENTRIES_MAX = 65_536
 const CACHE_BYTES_MAX = 2 * 1024 * 1024

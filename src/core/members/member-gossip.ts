@@ -19,7 +19,7 @@ import { decodeRecord, isNewer } from './record.ts'
 const SEND_AFTER_MS = 200
 const BUCKETS = 64
 const BUCKET_HASH_BYTES = 4
-/** A soft limit: a message ends with the record that exceeds it. */
+/** A soft limit on a message's size: the last record may go over it. */
 const MESSAGE_BYTES = 32 * 1024
 /** The size limit for a leaf's record, which holds only a name and one link. */
 const LEAF_RECORD_BYTES_MAX = 1024
@@ -36,8 +36,8 @@ export interface MemberGossipHost {
 
 interface MemberListExchange {
   /**
-   * Whether the peer has sent the records in which its member list differs from the local one.
-   * Until then, the neighbours listed in the peer's own record may be out of date.
+   * Whether the peer has answered the local digest with all its differing records. Until then, the
+   * local copy of the peer's record may list links that the peer no longer has.
    */
   isSynced: boolean
   /** The members whose records must be sent to the peer. */
@@ -56,8 +56,8 @@ export class MemberGossip {
   constructor(list: MemberList, host: MemberGossipHost) {
     this.#list = list
     this.#host = host
-    // The engine can restart within the process, which keeps the list but closes all links. Setting
-    // `isUnsettled` makes the list recompute which members are reachable.
+    // The list outlives a restart of the engine within the process, but the links do not. So have
+    // the list recompute which members are reachable.
     list.isUnsettled = true
   }
 
@@ -118,8 +118,8 @@ export class MemberGossip {
       if (kept === undefined) continue
       if (!isNewer(kept, record)) known.push(record.peer)
       else if (this.#list.hasHolders && record.version === 0) {
-        // Version 0 is a placeholder, which the peer creates on learning that the member may write
-        // this map. Until then the peer ignored the member's real record, so send it again.
+        // Version 0 is a placeholder: the peer has learned that the member may write this map.
+        // Before that, the peer ignored all records of the member, so send the record again.
         exchange.unsent.add(record.peer)
         this.#list.isUnsettled = true
       }
@@ -152,15 +152,15 @@ export class MemberGossip {
   }
 
   /**
-   * Publishes changes of the member list, debounced by `SEND_AFTER_MS`. When that delay ends,
-   * recomputes which members are reachable, and sends the changed records to peers.
+   * `SEND_AFTER_MS` after the member list changes, recomputes which members are reachable and sends
+   * the changed records to peers.
    */
   afterEvents(): void {
     const now = this.#host.now()
     const isNew = this.#host.isNew()
     if (this.#list.self.record.isNew !== isNew) this.#list.describe({ isNew })
-    // Expire unreachable members. `hasHolders` is true for every map but `default`, whose members
-    // are expired by `daemon/members/members.ts`.
+    // Mark long-unreachable members as overdue. For the map `default` (the only one without
+    // `hasHolders`), `daemon/members/members.ts` does that.
     if (this.#list.hasHolders && now.mono >= this.#expiredAt + EXPIRE_EVERY_MS) {
       this.#expiredAt = now.mono
       this.#list.expire(now)

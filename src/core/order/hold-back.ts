@@ -60,10 +60,9 @@ export interface HoldBackQueueHost {
    */
   pullMissingWrites(author: string | undefined): void
   /**
-   * Raises the number of removals that the mass-deletion guard accepts (R13 removal-guard). A
-   * mutation is missed if a later delta supersedes it before its own delta arrives. Each missed
-   * mutation may have removed an item, so expect one more removal. The count is negative if a
-   * missed delta arrives after all.
+   * Lets the mass-deletion guard accept one more removal per missed mutation (R13 removal-guard).
+   * If delta B supersedes A and arrives first, A is missed: only its dot is known, not what it
+   * removed. A negative count undoes the increase when A arrives after all.
    */
   adjustMassDeletionLimit(missedMutationCount: number): void
   submit(work: CommitWork): void
@@ -94,8 +93,8 @@ interface ActorQueue {
   /** Pub/Sub messages by request id. */
   messages: Map<number, { counter: number; since: number }>
   /**
-   * The highest counter of this actor that the queue has waited for. The queue is deleted once the
-   * actor's writes are applied up to this counter.
+   * The highest counter of any write or message that has entered this queue. The queue is deleted
+   * once the actor's writes are applied up to this counter.
    */
   maxKnownCounter: number
   /** The counter up to which the actor's writes were applied in order, as of the latest commit. */
@@ -103,9 +102,9 @@ interface ActorQueue {
   bytes: number
   heardAt: number
   /**
-   * When the daemon that made these writes was heard again after a silence longer than
-   * `order.wait`. The wait restarts then, to give that daemon time to send the missing writes. Set
-   * only once, so that a flapping link cannot extend the wait forever.
+   * The time at which the author was heard again after a silence of `order.wait` or more. The wait
+   * restarts then, to give the author time to send the missing writes. Set only once, so that a
+   * flapping link cannot extend the wait forever.
    */
   returnedAt?: number
   /**
@@ -220,8 +219,8 @@ export class HoldBackQueue {
   }
 
   /**
-   * Runs after the queued work of each commit. Applies the held-back writes that are now next in
-   * order, or overdue.
+   * Applies the held-back writes that are now next in order, or overdue. Called for each commit,
+   * after its batch of queued work has been added to `change`.
    */
   applyReadyWrites(change: Change): void {
     // Repeat until nothing changes, because a write can wait for a write of another actor.

@@ -6,9 +6,9 @@
  * processes are running at once, and one must exit.
  *
  * The process with the greater nonce exits. That is the younger process, because a nonce begins
- * with the start time (`net/admission/start-nonce.ts`). The rule does not depend on the order of
- * connections, and the transport applies the same rule. If two peers chose differently, both
- * processes would exit.
+ * with the start time (`net/admission/start-nonce.ts`). Every daemon that sees both processes must
+ * reject the same one, or both would exit. So the rule ignores the order of connections, and
+ * `net/admission/duplicate-identity.ts` applies it too.
  */
 import { evictOldest } from '../evict-oldest.ts'
 import { toBinaryString } from '../dots/bytes.ts'

@@ -17,9 +17,8 @@ import type { OutgoingTransfer } from '../anti-entropy/pull/outgoing-transfer.ts
 import type { Peer } from './peer.ts'
 
 /**
- * Tells whether a second pull would compete with a running pull for bandwidth. The running pull
- * keeps about a second of data queued at its bottleneck. So if the second peer responds within this
- * time, its traffic does not pass through that bottleneck.
+ * A peer whose round trip is shorter than this does not share a bottleneck with a running pull.
+ * That pull keeps about a second of data queued at its bottleneck, which would delay the response.
  */
 const FAST_ROUND_TRIP_MS = 250
 
@@ -77,8 +76,8 @@ export function mayContinuePull(peer: Peer, peers: Iterable<Peer>, mono: number)
 }
 
 /**
- * Whether `requester` can get some of the dots of `transfer` from one of its neighbours, because
- * this daemon is already sending those dots to that neighbour.
+ * Whether this daemon is already sending some of the dots of `transfer` to a neighbour of
+ * `requester`. If so, `requester` can pull those dots from that neighbour instead.
  */
 export function isNeighbourPullingSameDots(
   requester: Peer,

@@ -40,8 +40,8 @@ export class PullPhase {
   /** How far the responder has applied each actor's writes in order; absent if it did not say. */
   peerWatermarks: PeerWatermarks | undefined
   /**
-   * Whether this replica now has every dot that the responder had when the pull began. Always false
-   * if the pull does not preserve write order.
+   * Whether this replica now has every dot that the responder had when the pull began. Computed
+   * only if the responder sent `peerWatermarks`; otherwise false.
    */
   hasAllPeerDots = false
   /**
@@ -70,8 +70,8 @@ export class PullPhase {
   /** The responder's dots that this replica lacked, over all pulls of this phase. */
   readonly missingDots = new Map<ActorId, Intervals>()
   /**
-   * How many pulled dots came without their item or delete. Each may be a delete that this replica
-   * missed. So the mass-deletion guard lets one more item disappear for each (R13 removal-guard).
+   * The number of pulled dots that came with neither an item nor a logged delete. Each may have
+   * removed an item, so each raises the mass-deletion limit by one (R13 removal-guard).
    */
   #unknownEffectCount = 0
   /**
@@ -187,9 +187,9 @@ export class PullPhase {
   }
 
   /**
-   * Frees the uncommitted chunks of an ended session. Returns for how many ms they kept arriving.
-   * The next pull from this peer may buffer that much less, so that repeated failures cannot hide
-   * the data forever (O8 bounded-wait).
+   * Frees the uncommitted chunks of an ended session. Returns the buffering time in ms, which is
+   * deducted from the time limit of the next pull from this peer. Otherwise, on a link that keeps
+   * breaking, every pull could end before it commits anything (O8 bounded-wait).
    */
   discardBufferedChunks(): number {
     const { progressAt = 0, since = 0 } = this.#buffered ?? {}
@@ -260,17 +260,15 @@ export class PullPhase {
       for (const { from, to } of intervals.rangesOf(reported)) {
         const dead = change.findUnseenDots(actor, from, to)
         const secondHand = intervals.subtract(dead, removed.get(actor) ?? intervals.EMPTY)
-        // Any new dot without an item may have removed other items, so it raises the mass-deletion
-        // limit. Count all of `dead`: a put that was later deleted may still have overwritten
-        // items.
+        // Count all of `dead`, not only `secondHand`: a put whose own deletion is logged may still
+        // have overwritten an item that is stored here.
         unknownEffectCount += intervals.count(dead)
         change.markRemovalsSecondHand(actor, secondHand)
         change.markSeen(actor, from, to)
       }
     }
-    // Deletes from the peer's removal log are applied directly, so they need not raise the
-    // mass-deletion limit. Subtract only those that can take effect: the pull removes an item only
-    // if the responder's context covers the item's dot.
+    // A delete from the peer's removal log bypasses the guard, so do not count it. The exception is
+    // a deleted item whose dot the responder's context lacks: this pull will not remove that item.
     unknownEffectCount -= logged.filter((one) => pull.responderCovers(one.removed)).length
     if (unknownEffectCount <= 0) return
     this.#unknownEffectCount += unknownEffectCount
@@ -304,8 +302,8 @@ export class PullPhase {
       this.#progress.recordSupersededItems(removed)
       this.needsRangeReconciliation = next === 'reconcile'
       hasMore = next === 'commit'
-      // The pull raised the mass-deletion limit, to allow for removals by writes whose effects were
-      // unknown. All those removals are now applied, so take the allowance back.
+      // Every item that the pulled dots superseded is now removed. So undo the increase of the
+      // mass-deletion limit that `#applyChunk` made for those dots.
       if (next === undefined && peerWatermarks.areAllWritesInOrder)
         this.#channel.host.adjustMassDeletionLimit(-this.#unknownEffectCount)
     }

@@ -81,8 +81,8 @@ export class SubkeyChanges {
     const incarnation = isRecord
       ? incarnations.get(subkey.key, subkey.field)
       : incarnations.of(item)
-    // An expiry record (the item that EXPIRE or PERSIST writes) only sets the deadline of some
-    // values. If none of those values is stored, watchers cannot notice the record's removal.
+    // An expiry record only sets the deadline of the values of one key incarnation. If none of
+    // those values is stored, watchers cannot notice the record's removal.
     if (isRecord && !incarnation?.valueCount) return false
     return (incarnation?.deadline ?? Infinity) > expiriesNotifiedUntil
   }

@@ -25,9 +25,8 @@ export function countKeysFromIndexes(
   const database = databaseOf(prefix)
   if (prefix.startsWith(DATABASES_PREFIX) && !(database > 0 && database < DATABASE_COUNT))
     return undefined
-  // Give up if the range has a user key that begins with the reserved bytes `00 FF`. The counts
-  // below leave out that prefix, because collection elements are stored there, and would miss the
-  // key.
+  // Subkeys are stored under the prefix `00 FF`, so the counts below skip that prefix. If a user
+  // key in the range also begins with `00 FF`, they would miss that key: give up.
   if (
     database === 0 &&
     !storedKeysIn(replica, { prefix: SUBKEY_PREFIX, from, before }, false).next().done

@@ -16,14 +16,14 @@ export interface TtlRewriteProgress {
   /** The cursor for resuming: the last internal key whose items were given the new expiry. */
   subkey?: string | undefined
   /**
-   * The key incarnations (lifetimes of the key) of the items rewritten so far. Each is given as an
-   * item's old expiry time, whose last four digits are the incarnation's id. The new TTL lists
-   * these incarnations as live, so that peers do not hide their items.
+   * The old expiry times of the items rewritten so far. Each identifies a key incarnation (see
+   * `format1/expiry.ts`). The new TTL item must list these incarnations as live: a peer that saw
+   * the old TTL run out would otherwise keep hiding their items.
    */
   incarnations?: Set<number>
   /**
-   * How many of `incarnations` the stored TTL already lists; absent until the new TTL is written.
-   * If more are found later, the TTL is written again to list those too.
+   * The size of `incarnations` when this command last wrote the TTL item; absent before that. If
+   * the set has grown by the end of the first pass, the TTL item is written again.
    */
   incarnationsNamed?: number
   /**

@@ -33,9 +33,9 @@ export function checkValueSize({ length }: Uint8Array, limits: WriteLimits): voi
 }
 
 /**
- * Throws if an internal key is too long. Call this only for keys of more than `KEY_BYTES_MAX`
- * bytes. Such a key passes only in data format 2, and only if it fits without the prefix that
- * selects the Redis database.
+ * Call only for an internal key of more than `KEY_BYTES_MAX` bytes. Rejects the write, with one
+ * exception: in data format 2, the prefix that selects the Redis database does not count towards
+ * the limit.
  */
 export function checkKeyLengthLimit(view: MapView, internalKey: string): void {
   const length = lengthWithoutDbPrefix(internalKey)
