@@ -41,8 +41,8 @@ export class StalenessChecker {
   }
 
   /**
-   * Forgets when this replica was last in sync with each peer, because those times are wrong after
-   * a system suspend or a clock step.
+   * Forgets when this replica was last in sync with each peer. Called after a suspend or a clock
+   * step, which look alike: monotonic time stops during a suspend, so ages would be too small.
    */
   invalidateSyncConfirmations(): void {
     for (const peer of this.#host.peers.values()) {

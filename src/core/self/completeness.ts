@@ -35,8 +35,8 @@ export type Completeness =
   { state: 'complete' } | { state: 'complete-as-of'; asOf: number } | { state: 'syncing' }
 
 /**
- * A time at which this replica is known to have had all of the fleet's data. Without `mono`, that
- * time never counts as recent, so reads report `complete-as-of`.
+ * A time at which this replica had all of the fleet's writes. `mono` is omitted if the time may be
+ * old. Such a sync justifies only `complete-as-of`, because `complete` needs a recent `mono`.
  */
 export interface SyncTime {
   wall: number
@@ -67,9 +67,8 @@ export class CompletenessTracker {
   /** Whether peer discovery has dialled each known peer address once. */
   #isDiscoveryDone: boolean
   /**
-   * The time to use instead of now when this daemon declares itself fully synced without proof, as
-   * the founder of a new fleet does. Set if the daemon may lack recent writes, because it knows of
-   * other members or was found to be behind a peer.
+   * The sync time that `assumeFullySynced` records; undefined means now. Set if the daemon may lack
+   * recent writes, because it knows of other members or was found to be behind a peer.
    */
   #assumedAsOf: SyncTime | undefined
 
@@ -107,11 +106,9 @@ export class CompletenessTracker {
   }
 
   /**
-   * Whether this replica may now assume that it is fully synced. The first daemon of a new fleet
-   * has to assume this, because no peer is synced yet.
-   * - `waits`: the daemon only had to wait for peer discovery.
-   * - `withdrawn`: a peer turned out to have more changes. The replica must first catch up with a
-   *   peer, or be the last member.
+   * Whether the first daemon of a new fleet may now assume that it is fully synced (see the file
+   * header). Peer discovery must have finished. If the assumption was withdrawn because a peer had
+   * more changes, the replica must also have caught up with a peer, or be the last member.
    */
   mayAssumeFullySynced(isCaughtUpWithAnyPeer: () => boolean): boolean {
     if (!this.#isDiscoveryDone) return false
@@ -182,9 +179,8 @@ export class CompletenessTracker {
   }
 
   /**
-   * Stops claiming that this replica is up to date now. Until the next sync, reads report only that
-   * it was up to date at `wall` or earlier. Called after a suspend, after a clock step, and after a
-   * purge is undone.
+   * Stops counting the last sync as recent, and lowers its time to at most `wall`. Called after a
+   * suspend or a clock step, and when items that were purged too early must be pulled again.
    */
   markLastSyncOutdated(wall: number): void {
     this.#confirmedAt = undefined

@@ -60,8 +60,8 @@ export class ReplicaMetaWriter {
   buildCommitBatch(change: Change): RawBatch {
     const { options, replica, clock, completeness } = this.#host
     const now = this.#host.now()
-    // While the clock is in doubt, the stored commit time never decreases. A trusted clock
-    // overwrites it, which corrects a future time left by a wrong clock.
+    // At startup, `ClockMonitor` compares the clock with this time to detect that it was set back.
+    // So only a trusted clock may lower the time, which corrects a value left by a fast clock.
     const latest = clock.state(now).doubt ? this.#meta.clock : 0
     this.#meta.clock = Math.max(latest, Math.floor(now.wall))
     this.#meta.completeAsOf = Math.floor(completeness.syncedAsOf)

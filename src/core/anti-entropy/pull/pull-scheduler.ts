@@ -3,9 +3,9 @@
  * first served, a peer that pulls repeatedly could use the whole rate limit and starve the others
  * (R16 fault-containment).
  *
- * Each call sends one chunk. A pull gets its first chunk at once. The rest are sent on engine
- * ticks, not when credit arrives: the initiator grants credit for many chunks after each commit,
- * and building and encrypting them all would block local clients.
+ * A pull gets its first chunk at once. After that, each engine tick sends at most one chunk. The
+ * pulling peer grants flow-control credit for many chunks at a time, but building and encrypting
+ * them all at once would block local clients.
  *
  * While clients are active, there is also a pause between chunks. A client request takes several
  * turns of the event loop, and sending a chunk in every turn would delay the reply. Chunks with
@@ -18,11 +18,11 @@ import type { Responder } from '../responder.ts'
 import type { TokenBucket } from './token-bucket.ts'
 
 /**
- * The maximum number of concurrent pulls while the rate limit is exhausted.
+ * While the rate limit is exhausted, no new pull starts if this many are running.
  *
- * Pulls take turns, and one large chunk can stall them all for a third of the session timeout. With
- * three or more pulls, each could time out while waiting for its second turn. A pull whose first
- * chunk holds a malformed item would then never get past that item (R16 fault-containment).
+ * A large chunk can delay the next by a third of the session timeout (`token-bucket.ts`). Three
+ * pulls taking turns could thus each time out before their second chunk. If the first chunk holds a
+ * malformed item, every retry would fetch it again and get no further (R16 fault-containment).
  */
 const OVERDRAWN_PULLS_MAX = 2
 

@@ -55,9 +55,8 @@ export class KeyCounts {
    */
   readonly #storedKeyCounts = Array.from({ length: HIDDEN_DATABASE + 1 }, () => 0)
   /**
-   * Looks up the entries of `#expiryIndexes` by key. A string or counter with a single item is
-   * usually missing here: to save memory, its existing `Item` or `KeyIncarnation` serves as its
-   * entry.
+   * The entries of `#expiryIndexes`, by key. Omits the entries that are a reused `Item` or
+   * `KeyIncarnation` (see the file header), because those are found through the key's item.
    */
   readonly #expiryByKey = new Map<string, KeyExpiry>()
   /** For each database, its keys ordered by expiry time. */
@@ -98,8 +97,8 @@ export class KeyCounts {
    * Updates a key's entry in `#expiryIndexes`. `NEVER` removes the entry: pass it if the key has no
    * TTL, or is no longer stored.
    *
-   * `stringItems` are the key's string and counter items, and only serve to save memory. If there
-   * is just one, that item or its `KeyIncarnation` can be the entry, so no new object is needed.
+   * `stringItems` are the key's string and counter items. If there is just one, that item or its
+   * `KeyIncarnation` can be reused as the entry, which saves memory.
    */
   setKeyExpiry(key: string, expiry: number, stringItems: readonly Item[]): void {
     let reusedEntry: KeyExpiry | undefined
@@ -129,8 +128,8 @@ export class KeyCounts {
   }
 
   /**
-   * A fast expiry test for scans. True means that the key has expired. False is inconclusive: an
-   * expired string or counter with a single item also returns false.
+   * A fast expiry test for scans. True means that the key has expired. False is inconclusive,
+   * because `#expiryByKey` omits most strings and counters that have a single item.
    */
   hasEnded(key: string, wallMs: number): boolean {
     return (this.#expiryByKey.get(key)?.expiry ?? NEVER) <= wallMs

@@ -47,8 +47,8 @@ export interface FormatRules<Txn> {
   /** Whether a delete also removes expired items (E4 delete-includes-expired). */
   readonly removesExpired: boolean
   /**
-   * Whether SET with a TTL first deletes any collection under the key, and writes the string last.
-   * In the opposite order, a crash could leave elements that reappear when the string expires.
+   * Whether SET with a TTL deletes any collection under the key before it writes the string. A
+   * string only hides elements, so any left by a crash would reappear when the string expires.
    */
   readonly writesExpiringStringLast: boolean
 

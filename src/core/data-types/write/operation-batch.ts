@@ -31,9 +31,8 @@ export interface LocalResult extends MutationDots {
   dot: Dot | undefined
   superseded: number
   /**
-   * More dots for the version token in the response, which tells a later write what the client has
-   * seen. After a put or a delete: the dots of the key's current values. After a data type
-   * operation: the dots of that operation's mutations, except `dot`.
+   * The dots that the response's version token names in addition to `dot`. After a put or a delete:
+   * those of the key's current values. After a data type operation: those of its other mutations.
    */
   held: Dot[]
   /** The response of a data type operation. */
@@ -112,8 +111,8 @@ export class OperationBatch {
     if (operation.op === 'typed')
       outcome = applyTypedWrite(txn, operation.key, operation.write, progress)
     else {
-      // An atomic batch may make only a limited number of mutations. A put or a delete gets one
-      // mutation for free, because the request size already limits how many a batch can contain.
+      // Each put or delete raises the mutation limit of an atomic batch by one. The request size
+      // already limits how many puts and deletes a batch can contain.
       txn.step.allowExtraMutation()
       putOrDelete(txn, operation, progress)
       held = txn.siblings(operation.key).map(copyDot)
@@ -130,9 +129,8 @@ export class OperationBatch {
   }
 
   /**
-   * Returns the result of each operation. `commandDots` are the dots of the whole batch, from all
-   * its commits. They are used only if the batch is a single operation, which may have taken
-   * several commits.
+   * Returns the result of each operation. A lone operation may span several commits, so it takes
+   * its dots from `commandDots`, which covers them all. In a larger batch, each recorded its own.
    */
   results(commandDots: MutationDots): LocalResult[] {
     return this.#finished.map(({ progress, held, outcome, mutated = commandDots }) => {

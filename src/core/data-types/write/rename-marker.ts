@@ -51,8 +51,8 @@ export function markRenameUnfinished(txn: WriteTransaction, from: string, to: st
     [target, ...visibleKeyIncarnationDeadlines(txn, from, txn.wall).keys()].join(''),
   )
   if (value.length > txn.limits.valueBytes) return
-  // The tombstone needs one counter shard, here with a sum of 0. Without any counter state, reads
-  // would treat the item as a value from a newer release.
+  // Reads take a counter item without shards for an unknown kind from a newer release
+  // (`isUnknownItemKind`). So give the marker one shard, whose sum of 0 cancels nothing.
   const shard = {
     actor: txn.actor,
     start: txn.nextCounter,
@@ -75,8 +75,8 @@ export function removeMarkersOfUnfinishedRename(txn: WriteTransaction, from: str
 }
 
 /**
- * Finds the markers of unfinished RENAMEs of `key`. They are stored as counter tombstones with a
- * value, whereas a real counter tombstone has no value.
+ * Finds the markers of unfinished RENAMEs of `key`. A marker is a counter tombstone with a value; a
+ * real counter tombstone has none.
  */
 function findMarkersOfUnfinishedRename(txn: WriteTransaction, key: string): Item[] {
   return txn.siblings(key).filter((item) => isTombstone(item) && item.value().length > 0)

@@ -42,8 +42,8 @@ export class ForcedGcHighWaterMark {
    * Raises the mark to `ms`. This warns peers that GC may delete values written up to `ms` without
    * asking every member, even if a member has extended their TTL.
    *
-   * Peers on release 0.3.0 look for such losses only when the mark rises, and any call may precede
-   * a new loss. So the mark always rises by at least 1, even if `ms` is lower.
+   * The mark always rises by at least 1, even if it already covers `ms`, because peers on release
+   * 0.3.0 look for lost TTL extensions only when it rises.
    */
   raiseTo(ms: number): void {
     this.raiseAndBroadcast(
@@ -52,9 +52,9 @@ export class ForcedGcHighWaterMark {
   }
 
   /**
-   * Must be called before these expired key incarnations are deleted without asking every member.
-   * Raises the mark to their latest write timestamp. A member that has extended one of their TTLs
-   * can then recognize the deletion as forced GC, and log the loss.
+   * Raises the mark to the latest write timestamp of these expired key incarnations. Must be called
+   * before forced GC deletes them: anti-entropy does not say why a value was removed, so a member
+   * that extended the TTL logs the loss only if the mark covers the value's timestamp.
    */
   raiseToCover(incarnations: readonly KeyIncarnation[]): void {
     let latest = -1
