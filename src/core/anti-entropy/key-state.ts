@@ -46,8 +46,8 @@ export interface KeyState {
   /** Recent deletes of this key, from the responder's removal log. */
   logged: readonly LoggedRemoval[]
   /**
-   * The dots whose removal the responder knows only second-hand, from another peer. The initiator
-   * removes such an item only if `removed` lists it too.
+   * The dots whose removal the responder knows only second-hand. They are in `removed` too, unless
+   * the responder withholds the removal: it may still lack the new value (R5 atomic-replacement).
    */
   hearsay: readonly Dot[]
   /** The number of items that could not be decoded, or that exceed a limit. */
@@ -170,7 +170,7 @@ function decodeLoggedRemovals(
 
 /**
  * Builds a placeholder for a key whose name is invalid, or whose items are all malformed. Merging
- * the placeholder changes nothing, so its dots stay out of the context.
+ * it reports unseen dots in `held` as missing, so that the pull does not mark them as seen.
  */
 export function makeMalformedKeyPlaceholder(held: readonly Dot[], itemsRefused: number): KeyState {
   return { key: '', held, items: [], removed: [], logged: [], hearsay: [], itemsRefused }

@@ -117,7 +117,7 @@ export class SessionProgress {
     return wanted
   }
 
-  /** Counts the items that were removed because the peer's change log lists them as superseded. */
+  /** Counts the items removed because the peer listed them as superseded (O5 superseded-log). */
   recordSupersededItems(items: readonly Item[]): void {
     const { result } = this.#channel
     for (const { key } of items) this.#changedKeys.add(key)

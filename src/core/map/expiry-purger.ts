@@ -22,12 +22,12 @@ const ITEMS_PER_PASS = 250
  * short, so that purging keeps up with the maximum write rate: over 20,000 items per second.
  */
 const PAUSE_MS = 5
-/** The position before all items that have an expiry: partition 1 of the index, at time 0. */
+/** The position before all items that have an expiry. `RangeBound` explains partition 1. */
 const EXPIRY_INDEX_START = rangeBoundAtTime(1, 0)
 /**
- * Caps the setting `expiry.grace` for items with a fixed TTL, so that they are purged sooner
- * (E18 fixed-ttl). It cannot be shorter: digests round the clock down to the minute, so they cover
- * an item for up to 60 s after its expiry. Purging within that time would make digests differ.
+ * The longest grace period (`expiry.grace`) for items with a fixed TTL (E18 fixed-ttl). Do not
+ * lower it: a digest rounds the time down to the minute, so it includes an item for up to 60 s
+ * after its expiry. Purging the item within that time would make digests differ.
  */
 const FIXED_TTL_GRACE_MS = 60_000
 /** The most expired items that one call of `collectExpiredKeysBetween` scans. */
@@ -67,8 +67,8 @@ export class ExpiryPurger {
   #notifiedBefore: RangeBound
   #nextPurgeAt: number
   /**
-   * Where the next purge pass resumes its scan of expired items. The cursor also moves past items
-   * that cannot be purged yet, so the scan terminates. They are retried after the purge interval.
+   * Where the next purge pass resumes its scan. It also moves past items that cannot be purged yet,
+   * or every pass would stall on the same items. The next scan from the start retries them.
    */
   #purgeCursor = EXPIRY_INDEX_START
   /** Monotonic time of the latest purge. */
@@ -90,9 +90,8 @@ export class ExpiryPurger {
   /** Monotonic time when the next item expires or the next purge is due. */
   nextWakeupAt(now: Now): number {
     if (this.#hasClockGoneBack(now)) return now.mono
-    // If no stored item has an expiry, there is nothing to wake up for. One idle timer is harmless
-    // for the default map. But a daemon may have a thousand named maps (`hasHardLimits`), so those
-    // set none.
+    // If no item has an expiry, no wakeup is needed. The default map keeps its purge timer anyway.
+    // Named maps (those with `hasHardLimits`) do not, because a daemon may have a thousand of them.
     if (!this.#replica.expires)
       return this.#replica.memory.hasHardLimits ? Infinity : this.#nextPurgeAt
     const [next] = this.#replica.fromBound(this.#notifiedBefore)
@@ -157,9 +156,8 @@ export class ExpiryPurger {
   }
 
   /**
-   * Whether to skip this purge, to save commits. A map with leaf daemons is purged only at a longer
-   * interval while it is under half full, because one daemon may serve a thousand maps to leaves
-   * (N5 leaf-pacing).
+   * Whether to skip this purge. A daemon may serve a thousand maps to leaves, so to save commits,
+   * such a map is purged only every `relaxedIntervalMs` until it is half full (N5 leaf-pacing).
    */
   #mayDeferPurge(mono: number): boolean {
     const { bytes, memory } = this.#replica

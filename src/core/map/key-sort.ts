@@ -21,8 +21,9 @@ const CHARACTER_VALUES = 257
  */
 const INDEX_RANGE = 2 ** 28
 /**
- * Each radix sort pass first skips the prefix that all its keys share, up to this many characters.
- * Without a limit, keys that are prefixes of each other would take cubic time.
+ * The most characters of common prefix that one pass skips. Without a limit, keys that are prefixes
+ * of each other take cubic time: each pass can compare long keys in full, only to find that a short
+ * key lets it skip almost nothing.
  */
 const PREFIX_SKIP_MAX = 64
 

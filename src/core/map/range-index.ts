@@ -1,5 +1,5 @@
 /**
- * An ordered index of items by reference, with O(log n) counts and hash sums over any range.
+ * An ordered set of item references, with O(log n) counts and hash sums over any range.
  *
  * It is an augmented B+ tree. The slots of a leaf are items in ascending order. The slots of an
  * inner node are the least items of its children. Every node stores the number of items in its
@@ -482,8 +482,8 @@ function countSlotsBelow<T>(node: Node<T>, bound: ItemBound<T>, includeEqual: 0 
 }
 
 /**
- * Calls `onNeighbour` with the items just before and after an insertion point. The previous leaf is
- * never needed, because `at` can be 0 only in the first leaf.
+ * Calls `onNeighbour` with the items just before and after an insertion point. The predecessor is
+ * always in `leaf`: an item that sorts between two leaves is appended to the left one.
  */
 function visitNeighbours<T>(leaf: Node<T>, at: number, onNeighbour: (neighbour: T) => void): void {
   const before = leaf.slots[at - 1]

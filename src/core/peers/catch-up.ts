@@ -3,11 +3,11 @@
  * yet said which dots it has.
  *
  * While catching up, a replica can learn that a value is gone before it receives the value that
- * overwrote it. Passing on that removal alone would leave the key empty (R5 atomic-replacement).
+ * overwrote it. It hides such removals, or peers would lose the key (R5 atomic-replacement).
  *
- * If the peer disconnects, the new value is still missing. So the replica counts as catching up
- * until a timeout (R16 fault-containment). A restart forgets which dots were missing, so the same
- * timeout applies after startup.
+ * A peer's missing dots count even after it disconnects, until the wait for them times out
+ * (R16 fault-containment). A restart forgets which dots were missing, so the removals also stay
+ * hidden for that long after startup.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -22,9 +22,8 @@ const DISCONNECTED_MAX = 64
 export class CatchUpTracker {
   readonly #peers: ReadonlyMap<string, Peer>
   /**
-   * Monotonic time when this daemon started. Set only if the store had removals known only from a
-   * peer's report. The values that replaced the removed items may still be missing, and a restart
-   * forgets which dots were missing. So these removals are hidden from peers for a while.
+   * Monotonic time of startup, or undefined if the store had no second-hand removals. Only such a
+   * removal can have arrived without the value that replaced the item.
    */
   readonly #restartedAt: number | undefined
   readonly #disconnected = new Set<Peer>()
@@ -36,9 +35,9 @@ export class CatchUpTracker {
 
   onPeerDisconnected(peer: Peer, context: CausalContext): void {
     if (!peer.mayHaveUnpulledDots(context)) return
-    // Each remembered `Peer` holds the set of dots that it reported. Leaf daemons are untrusted, so
-    // keep only one `Peer` per leaf. Otherwise a leaf could fill this daemon's memory by
-    // reconnecting (N4 map-isolation).
+    // Each connection has its own `Peer`, which holds the dots that the peer listed. Keep only the
+    // latest per leaf, or an untrusted leaf could multiply that memory by reconnecting
+    // (N4 map-isolation).
     for (const one of this.#disconnected)
       if (peer.isLeaf && one.id === peer.id) this.#disconnected.delete(one)
     this.#disconnected.add(peer)

@@ -81,9 +81,8 @@ export function buildWatermarkResponse(
     )
     if (applied > theirs.applied) missing.set(actor, { from: theirs.applied + 1, to: applied })
   }
-  // An initiator that has no memory for some items cannot apply the pulled writes in full. It
-  // removes superseded items only after a complete pull, so it has no use for their dots
-  // (O6 exact-watermarks).
+  // A pull that omits items, because the initiator has no memory for them, stays incomplete. Only a
+  // complete pull removes superseded items (O6 exact-watermarks), so do not list them.
   const dots = omitsSkippedItems ? undefined : findSupersededDots(replica, missing)
   const superseded = dots && { superseded: { dots: encodeContext(dots), by: [] } }
   return { marks: encodeWatermarks(marks), isVerified, ...superseded }
@@ -100,9 +99,8 @@ function buildWatermarksForUnverifiedReplica(
 ): WatermarksByActor {
   const marks = new Map<ActorId, ActorWatermarks>()
   const gaps = new Map(Array.from(actors, (one) => [one, intervals.gaps(replica.context.get(one))]))
-  // Ignore the gaps left by undoing a purge, which drops dots from the context so that peers resend
-  // the items (E19 tentative-removal). Those writes were applied before. If their gaps counted, a
-  // replica with no memory for the resent items could never report them as applied.
+  // Undoing a purge drops dots from the context (E19 tentative-removal). Ignore those gaps: the
+  // writes were applied, and a replica with no memory to refetch the items would never fill them.
   const lost = replica.tentative.excludeUndonePurges(gaps)
   for (const actor of gaps.keys()) {
     const exposed = intervals.maxCounter(replica.context.get(actor))
@@ -113,9 +111,8 @@ function buildWatermarksForUnverifiedReplica(
 }
 
 /**
- * Whether an actor belongs to this daemon and has no missing writes. Each run of the daemon has its
- * own actor. A damaged store may have lost writes of earlier runs without leaving a gap, so then
- * only the latest actor qualifies.
+ * Whether an actor belongs to this daemon and has no missing writes. If the store is damaged, only
+ * the latest run's actor qualifies: losing the last writes of an earlier run leaves no gap.
  */
 function isLocalActorWithoutGaps(
   { context, watermarks }: Replica,
@@ -224,9 +221,9 @@ export class PeerWatermarks {
   findWatermarksAheadOf(local: Change | Replica): Map<ActorId, number> {
     const { watermarks } = local
     const ahead = new Map<ActorId, number>()
-    // An unverified replica has lost track of its watermarks. If both sides were unverified at the
-    // time of the request, the responder sent no watermarks, and `byActor` has only defaults. Do
-    // not trust those defaults, even if this replica has become verified since.
+    // If neither side knew its watermarks at the time of the request, the responder sent none.
+    // `byActor` then has defaults, which wrongly claim that every write seen was applied in order.
+    // Ignore them, even if this replica has rebuilt its own watermarks since.
     if (!this.isVerified && !this.#pull.sentVerifiedWatermarks) return ahead
     for (const [actor, { applied }] of this.byActor) {
       // Even an unverified responder reports its own writes as applied. But it may have dropped
@@ -239,7 +236,10 @@ export class PeerWatermarks {
     return ahead
   }
 
-  /** The superseded items that `change` has yet to remove, at most `itemsMax`. */
+  /**
+   * The items that the responder lists as superseded and that are still stored here. Stops at
+   * `itemsMax`, but includes all that `change` has just added.
+   */
   findSupersededItems(change: Change, itemsMax: number): Item[] {
     const superseded = this.#superseded ?? new Map()
     const items = [...change.added].filter(({ actor, counter }) =>
@@ -267,9 +267,9 @@ export class PeerWatermarks {
     if (!watermarks.isWriteOrderKnown) return { removed: [], next: 'reconcile' }
     const ahead = this.findWatermarksAheadOf(change)
     if (ahead.size === 0) return { removed: [] }
-    // The responder's list of superseded dots covers only the writes above the watermarks that this
-    // replica sent in its request. If a local watermark was reset to a lower value during the pull,
-    // the list does not cover the writes in between.
+    // If the request said `applied: 5`, the responder lists only what writes 6 and up superseded.
+    // If the local watermark has since been reset to 2, the list lacks what writes 3 to 5
+    // superseded.
     const isBehindRequest = [...ahead.keys()].some(
       (actor) => watermarks.forActor(actor).applied < this.#pull.watermarkSentInPullRequest(actor),
     )

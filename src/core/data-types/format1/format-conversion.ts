@@ -22,9 +22,9 @@ import { isHiddenByKeyTtl, keyTtlOf, keyTtlState } from '../keys/ttl-subkey.ts'
 import type { TtlRewriteProgress } from '../write/progress.ts'
 
 /**
- * Converts the values of a key whose TTL was set in data format 1 to data format 2. The first
- * EXPIRE or PERSIST of such a key must do this, because data format 2 cannot extend the old kind of
- * TTL (E14 incarnation-zero).
+ * Replaces a key's format 1 TTL with `deadline`, by rewriting its items in data format 2. The first
+ * EXPIRE or PERSIST of such a key must do this, because format 2's expiry records cannot extend a
+ * format 1 TTL (E14 incarnation-zero).
  */
 export function upgradeTtlToDataFormat2(
   txn: WriteTransaction,
@@ -81,9 +81,9 @@ export function makeFormatDowngradeCommand(onBlockingKey: (key: string) => void)
       incarnations === undefined ? findKeyBlockingDowngrade(txn.committed, txn.wall) : undefined
     if (blockingKey !== undefined) return onBlockingKey(blockingKey)
     incarnations ??= [...txn.committed.incarnations.all()]
-    // Delete the counter tombstones whose keys are too long for format 1. No peer has such a key,
-    // because a daemon downgrades only if it has never synced in format 2. So no peer can bring the
-    // cancelled increments back.
+    // Delete the counter tombstones whose keys are too long for format 1. A tombstone stops peers
+    // from bringing back a deleted counter. But no peer has these keys, because this daemon has
+    // never synced in format 2.
     tombstones ??= findTombstonesOverKeyLimit(txn.committed)
     for (; tombstones.length > 0; tombstones.pop()) {
       txn.step.yieldIfFull()

@@ -47,9 +47,8 @@ export function removeElementsByRank(
   if (progress.ranked === undefined && !checkKeyType(txn, key, [BY_TAG[tag].kind])) return 0
   const ranks = getRankIndex(txn, key, tag, txn.wall)
   const state = (progress.ranked ??= { parts: select(ranks), at: 0, removed: 0 })
-  // Only a large removal may be interrupted and continue in the next commit. In a pipeline, a small
-  // removal can find the commit already filled by earlier commands. If that interrupted it, the
-  // pipeline could take one commit per command.
+  // Never interrupt a small removal, even if earlier commands of a pipeline have filled the commit.
+  // The pipeline would have to roll the removal back and rerun it in the next commit.
   const isLarge = state.parts.length > STEP_MUTATIONS_MAX
   txn.step.allowMultipleCommitsIfLarge(state.parts.length)
   for (; state.at < state.parts.length; state.at++) {
