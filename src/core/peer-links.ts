@@ -110,9 +110,9 @@ export class PeerLinks implements Component {
   }
 
   /**
-   * Whether gossip may be sent. False without any link. Also false while some peer's clock has not
-   * confirmed that the items removed here as expired had really expired. If the local clock is
-   * fast, gossiping those deletes would make peers lose live items (E19 tentative-removal).
+   * Whether gossip may be sent. False without any link. Also false if this replica has tentatively
+   * removed items as expired, and some peer's clock is unknown or says that they are still live.
+   * Gossip could make that peer delete them (E19 tentative-removal).
    */
   get mayGossip(): boolean {
     if (this.peers.size + this.readers.linkCount === 0) return false
@@ -300,9 +300,9 @@ export class PeerLinks implements Component {
     const { clock, completeness, options, policy, reader, replica } = this.#host
     const { syncedAsOf: asOf } = completeness
     if (asOf > 0 && replica.memory.isSkippingItems) return { state: 'complete-as-of', asOf }
-    // The status "fully synced" must last until the next digest exchange with any member renews it.
-    // Members on metered links ask for longer intervals than the configured one. The next exchange
-    // is then with the member that asked for the shortest (`#requestedIntervalMs`).
+    // "Fully synced" must last until a digest exchange with some member renews it. If every linked
+    // member is metered and has asked for a longer interval than the configured one, even the most
+    // frequent exchanges are `#requestedIntervalMs` apart.
     const confirmedMs =
       SYNC_VALID_INTERVALS * Math.max(comparisonIntervalMs(options), this.#requestedIntervalMs)
     // A writing leaf compares digests rarely, so `confirmedMs` is several minutes. Do not wait that
@@ -341,10 +341,10 @@ export class PeerLinks implements Component {
   }
 
   /**
-   * Whether to hide second-hand removals from peers. For such a removal, this replica has only a
-   * peer's word that the item is gone, and never saw the mutation. That mutation may be an
-   * overwrite whose new value has not arrived yet. Passing on the removal alone would leave the key
-   * empty (R5 atomic-replacement).
+   * Whether to hide second-hand removals (known only from a peer's report) from other peers. True
+   * while catching up or just after a restart: the removed item may have been overwritten by a
+   * value that has not arrived yet. Passing on the removal alone would leave the key empty
+   * (R5 atomic-replacement).
    */
   mustHideSecondHandRemovals(): boolean {
     return this.#catchUp.mightHaveHalfReceivedOverwrites(

@@ -2,8 +2,8 @@
  * What `KeyIncarnationTable` needs to know of a key incarnation (one lifetime of a key).
  *
  * The table is optimized for two cases. Nearly every key has a single incarnation, so that case
- * takes just one Map entry. But a key that keeps expiring and being recreated while a member is
- * away can have thousands, so lookups must not scan a key's incarnations.
+ * takes just one Map entry. But while an absent member delays garbage collection, a key that keeps
+ * expiring and being recreated can have thousands, so lookups must not scan a key's incarnations.
  */
 interface KeyIncarnationEntry {
   readonly key: string

@@ -18,8 +18,8 @@ export interface BroadcasterHost {
   settings: CoreSettings
   now(): Now
   /**
-   * Whether gossip may be sent now. False if no linked peer may receive gossip. Also false while
-   * this daemon may still undo its upgrade to data format 2, because sent items would prevent that.
+   * Whether gossip may be sent now. Requires `PeerLinks.mayGossip`. Also false while the upgrade to
+   * data format 2 may still be undone: a peer that received format 2 items would rule out an undo.
    */
   mayPublish(): boolean
   /**
@@ -56,7 +56,7 @@ export class GossipBroadcaster {
     this.publishIfDue()
   }
 
-  /** Queues the deltas of a committed local write. A peer that connects later gets them by pull. */
+  /** Queues the deltas of a committed local write. If gossip is off, peers pull the write later. */
   add(deltas: readonly Delta[]): void {
     if (!this.#host.mayPublish()) return
     this.recentDots.add(dotsCoveredByDeltas(deltas), this.#host.now().mono)

@@ -35,8 +35,8 @@ export class Change {
   readonly added = new Set<Item>()
   readonly removed = new Set<Item>()
   /**
-   * The cause of each removal, where known: a client's command on any daemon, or a peer's garbage
-   * collection (E17 lost-extension-alarm).
+   * What removed each item, where known. The alarm for lost TTL extensions must tell a peer's
+   * garbage collection from a client's command (E17 lost-extension-alarm).
    */
   readonly removalCauses = new Map<Item, 'command' | 'collector'>()
   readonly #seen = new MutableDotSet()
@@ -45,10 +45,7 @@ export class Change {
   readonly subkeys: SubkeyChanges
   readonly watermarks: PendingWatermarks
   readonly tentative: TentativeRemovalLogUpdate
-  /**
-   * Dots to delete from the causal context, to undo purges that came too early. Peers then send the
-   * purged items again.
-   */
+  /** The dots passed to `removeDotsFromContext`. */
   #dotsToForget: Map<ActorId, Intervals> | undefined
   readonly #addedByKey = new Map<string, Item[]>()
   readonly #addedByDot = new Map<ActorId, Map<number, Item>>()
@@ -205,8 +202,8 @@ export class Change {
       Array.from(this.#seen, ([actor, seen]) => [actor, intervals.union(context.get(actor), seen)]),
     )
     if (this.#dotsToForget === undefined) return after
-    // Do not forget the dot of a stored item: the causal context must contain it. A removed dot can
-    // have an item again if two items shared the dot, and the winner was stored (R14 dot-conflict).
+    // Keep the dots of stored items: the causal context must contain them. `#dotsToForget` can hold
+    // such a dot if a dot conflict has since stored an item under it (R14 dot-conflict).
     const items = [...this.replica.heldOf(this.#dotsToForget), ...this.added]
     const storedDots = groupRangesByActor(
       items.filter((item) => !this.removed.has(item)).map(dotToRange),
@@ -339,8 +336,8 @@ export class Change {
   }
 
   /**
-   * Removes a stored item when no superseding mutation is known. The item goes into the cache of
-   * recently removed items, so that a different item with the same dot can still be detected.
+   * Removes a stored item when no superseding mutation is known. Such a removal may be caused by a
+   * dot conflict, so the item is cached for later comparison (see `recently-removed-cache.ts`).
    */
   removeAndCacheItem(item: Item): void {
     this.remove(item)
@@ -354,10 +351,9 @@ export class Change {
   }
 
   /**
-   * Stores an item although its dot counts as removed. This resolves a dot conflict: this replica
-   * removed an item, and then received a different item with the same dot. The removal may be an
-   * effect of the conflict, so the winner is stored even if it is the removed item
-   * (R14 dot-conflict).
+   * Stores the winner of a dot conflict between an item that this replica removed and a peer's item
+   * (R14 dot-conflict). This can restore the removed item, which may never have been deleted: a
+   * peer that has its dot under another key appears to have removed it.
    */
   insertDotConflictWinner(item: Item): void {
     invariant(
@@ -380,8 +376,9 @@ export class Change {
   }
 
   /**
-   * Records a peer's delete of `key`, so that watchers are notified in write order. `logRemoval` is
-   * not enough: it is not called if this replica never received the deleted value.
+   * Records a peer's delete, which gives `key` its place in the order of watch notifications.
+   * `logRemoval` misses the case where the peer overwrote v1 with v2, then deleted v2, and this
+   * replica has only v1.
    */
   recordPeerDelete({ actor, counter }: Dot, key: string): void {
     this.#deletes.push({ actor, counter, key })

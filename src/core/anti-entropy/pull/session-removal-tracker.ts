@@ -5,9 +5,9 @@
  * overwritten after that, the initiator must not learn of the removal, because it would not get the
  * new value (R5 atomic-replacement). So the responder reports these removals only in the next pull.
  *
- * The tracker also collects the actors whose watermarks advance during the session. Later messages
- * may show the effects of those actors' new writes, so these messages must carry the new watermarks
- * (O6 exact-watermarks).
+ * The tracker also collects the actors whose watermarks advance during the session. A later message
+ * may reflect part of their new writes. Without the new watermarks, the initiator would wrongly
+ * report that it has applied all writes in order (O6 exact-watermarks).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -43,9 +43,8 @@ export class SessionRemovalTracker {
   }
 
   /**
-   * Builds the `exposure` field of the session's next message. The field tells the initiator which
-   * newer writes the message may expose: it has the watermarks of each actor that has advanced
-   * since the last call.
+   * Builds the `exposure` field of the session's next message: the watermarks that have advanced
+   * since the last call. The file header says why the initiator needs them.
    */
   takeExposedWatermarkChanges(watermarks: WriteOrderWatermarks): { exposure?: Exposure } {
     if (!this.isOrdered) return {}

@@ -12,10 +12,9 @@
  * (R14 dot-conflict):
  * - If the responder's item wins, the responder sends it, even if it has a different key.
  * - If the initiator's item wins, the responder fetches it in its own next session.
- * - If the responder has recently removed its item, the removed item is still compared
- *   (`recently-removed-cache.ts`), and the responder stores the winner. Otherwise the conflict
- *   might never be resolved: a report from a third replica could remove the item before each
- *   comparison.
+ * - If the responder has recently removed its item, it compares a cached copy instead
+ *   (`recently-removed-cache.ts`). Otherwise the conflict might never be resolved: a third
+ *   replica's report can make the responder remove its item before the two items are compared.
  *
  * A responder that is catching up, or has just restarted, may know that a dot was removed, yet lack
  * the superseding value. Reporting that removal could leave the initiator with no value for the key
@@ -94,9 +93,9 @@ export interface KeyStateResponseOptions {
    */
   mustHideSecondHandRemovals: boolean
   /**
-   * Whether the initiator is a read-only leaf. If so, dot conflicts with removed items are ignored.
-   * Resolving them requires fetching the initiator's item, and nobody fetches from such a leaf
-   * (L5 reader-is-no-peer).
+   * Whether the initiator is a read-only leaf. If so, its dots are not checked for conflicts with
+   * items that the responder removed. Resolving such a conflict requires fetching the initiator's
+   * item, and nobody fetches from a read-only leaf (L5 reader-is-no-peer).
    */
   isReader?: boolean
   /** Soft size limit of the response: it ends with the key that exceeds the limit. */

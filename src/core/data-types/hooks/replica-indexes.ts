@@ -103,8 +103,8 @@ export class ReplicaIndexes {
   }
 
   /**
-   * Recomputes `#mixedTypeKeyCount` after a bulk load. `insert` miscounts during a load, because
-   * the primary index already contains the items that are still to be inserted.
+   * Recomputes `#mixedTypeKeyCount` after a bulk load. A load fills the primary index first, so
+   * `insert` sees items that it has not been given yet, and miscounts.
    */
   onLoaded(): void {
     this.#mixedTypeKeyCount = 0
@@ -163,8 +163,8 @@ export class ReplicaIndexes {
   #updateKeyCounts(item: Item, keyCountBefore: number): void {
     const { key: name } = item
     this.keyCounts.recordItemChange(item, this.storedKeyCount - keyCountBefore)
-    // If the item neither created nor deleted the key, the key may have other items. Its expiry
-    // time depends on all of them, even those without a TTL, so recompute that time.
+    // If the key count is unchanged, the key may have other items. Recompute its expiry time even
+    // if this item has no TTL: such an item can keep the key alive when the rest expire.
     if (this.storedKeyCount === keyCountBefore) this.keyCounts.dirtyKeys.add(userKeyOf(name))
     if (!isSubkey(name)) return
     const hasTombstones = this.#tombstoneCounts.has(name)

@@ -63,9 +63,8 @@ export function requireMemoryForNewMembers(
     let needed = 0
     for (const name of members()) {
       needed += bytesPerMember + KEY_COPIES * name.length
-      // The new collection may be a sorted set, while the key holds a plain set (tag `m`). Their
-      // members have different subkeys, so the old member is not overwritten. It takes memory until
-      // the command ends.
+      // If a sorted set replaces a plain set (tag `m`) that also has `name`, the two members have
+      // different subkeys and coexist until the command ends. So count the old member too.
       if (tag !== 'm') needed += internalKeyMemoryBytes(txn, encodeSubkey(key, 'm', name))
     }
     return needed - keyMemoryBytes(txn, key)
@@ -74,7 +73,7 @@ export function requireMemoryForNewMembers(
 
 /**
  * Wraps a multi-commit command so that the memory limit does not reject it halfway. After the first
- * commit, a commit is exempt from the normal limit in two cases:
+ * commit, a commit is exempt from the normal limit if either condition holds:
  *
  * - The command as a whole has not grown the map: it only uses memory that it freed earlier.
  * - The map stays within the higher limit that applies to writes from peers.

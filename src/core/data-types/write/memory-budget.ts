@@ -23,8 +23,8 @@ const IN_FLIGHT_COPIES = 3
  */
 const SMALL_WRITE = { mutations: 2_000, bytes: 1024 * 1024 }
 /**
- * A safety margin. A large command checks its memory only between batches, and one batch is assumed
- * to grow it by at most this factor.
+ * The factor by which a write's memory usage is assumed to grow, at most, between two calls of
+ * `hasHeadroom`.
  */
 const HEADROOM_FACTOR = 1.1
 

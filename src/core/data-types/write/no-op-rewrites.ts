@@ -41,9 +41,9 @@ export function findKeysRewrittenWithSameValue(change: ChangeView): ReadonlySet<
 }
 
 /**
- * Whether all items belong to the same key incarnation (one lifetime of a key). Incarnations expire
- * separately, so comparing values across incarnations could mistake an expired value for a visible
- * one.
+ * Whether all items belong to the same key incarnation (one lifetime of a key). `mergeSiblings`
+ * ignores an incarnation's TTL, so an expired value and an equal value in a new incarnation would
+ * look like a no-op rewrite.
  */
 function isSingleKeyIncarnation(items: readonly Item[]): boolean {
   const withIncarnation = items.filter(({ incarnation }) => incarnation !== undefined)
@@ -53,8 +53,8 @@ function isSingleKeyIncarnation(items: readonly Item[]): boolean {
 function areMergedValuesEqual(a: MergedValue | undefined, b: MergedValue | undefined): boolean {
   if (a === undefined || b === undefined) return a === b
   if (a.number !== b.number || a.registers.length !== b.registers.length) return false
-  // `number` can miss a ZINCRBY. For example, it is undefined for a score set by ZADD GT, whose
-  // stored text is not a plain number. So also compare the sums of the float increments.
+  // ZADD GT stores a score as text such as `>5`. That is not numeric, so `number` stays undefined
+  // after a ZINCRBY. Compare the sums of the float increments to detect such a change.
   if (counterFloatPart(a.counts) !== counterFloatPart(b.counts)) return false
   return a.registers.every((one, index) => hasSameTimestampAndValue(one, b.registers[index]!))
 }
