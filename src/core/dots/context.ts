@@ -1,9 +1,9 @@
 /**
  * The causal context: every dot that this replica has seen. It is a version vector with gaps:
  * intervals of counters for each actor. The context normally only grows, because a replica that
- * forgot a dot would mistake a removed item for a new one. Dots are forgotten on purpose in two
- * cases, so that peers resend their items: when a read-only leaf resyncs (L8 reader-divergence),
- * and when a purge by a wrong clock is undone (E19 tentative-removal).
+ * forgot a dot would mistake a removed item for a new one. Dots are forgotten on purpose, so that
+ * peers resend their items, when a read-only leaf resyncs (L8 reader-divergence), and when items
+ * were deleted as expired by a local clock that proves to be ahead (E19 tentative-removal).
  *
  * To save memory, the context has two tiers. The mutable tier, `open`, has the actors that changed
  * recently or have gaps. Actors without gaps move in batches to `packed`, a compact version vector

@@ -7,12 +7,12 @@ export const KEY_BYTES_MAX = 1024
 
 /**
  * Outside Redis database 0, an internal key begins with one of these prefixes and the database
- * number. `DB_KEY_PREFIX` is for top-level keys. `DB_SUBKEY_PREFIX` is for subkeys (such as hash
- * fields and set members), in which zero bytes are escaped.
+ * number. A subkey (such as a hash field) embeds its parent key with each `00` escaped as `00 FF`,
+ * so `DB_SUBKEY_PREFIX` is the subkey mark followed by the escaped `DB_KEY_PREFIX`.
  */
 const DB_KEY_PREFIX = '\0\xff\0d'
 const DB_SUBKEY_PREFIX = '\0\xff\0\xff\xff\0\xffd'
-/** Length of the prefix `00 FF` that marks a subkey (such as a hash field), even in database 0. */
+/** Length of the mark `00 FF` with which a subkey begins in every database. */
 const SUBKEY_MARK_BYTES = 2
 
 /** The length that an internal key would have in database 0. `KEY_BYTES_MAX` limits this length. */

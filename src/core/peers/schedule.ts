@@ -116,8 +116,8 @@ export class AntiEntropySchedule {
       return wait * (0.5 + random.float())
     }
     peer.failureCount = 0
-    // Count cluster members and leaf daemons separately. Only a member can confirm that this
-    // replica is up to date, so many leaves must not slow down the digest exchanges with members.
+    // The interval grows with the number of peers. Count leaves separately, so that they do not
+    // delay exchanges with members: only a member can confirm that this replica is up to date.
     const sameRolePeers = [...this.#peers.values()].filter(({ isLeaf }) => isLeaf === peer.isLeaf)
     const stretch = Math.max(1, sameRolePeers.length / PEERS_PER_INTERVAL)
     return (
@@ -127,9 +127,9 @@ export class AntiEntropySchedule {
   }
 
   /**
-   * Lets one postponed pull start, now that the pull that blocked it has ended. Do not call this if
-   * the blocking pull completed without receiving changes. This replica is then nearly up to date,
-   * and gossip will probably deliver the rest.
+   * Retries one pull that was postponed because a pull from another peer was running. Call this
+   * when that other pull ends, unless it completed and brought no changes: this replica is then
+   * nearly up to date, and gossip will probably deliver the rest.
    */
   resumePostponedPull(): void {
     for (const peer of this.#peers.values()) {
@@ -140,8 +140,8 @@ export class AntiEntropySchedule {
   }
 
   /**
-   * Pulls an item that gossip only announced: from its author if linked, otherwise from the first
-   * peer that has it.
+   * Pulls an item that was too large to be gossiped inline. Compares digests with its author if
+   * linked, and otherwise with every peer.
    */
   pullAnnouncedItem(author: string): void {
     const peer = this.#peers.get(author)

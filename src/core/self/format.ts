@@ -67,7 +67,7 @@ export interface DataFormatSwitchHost {
 export class DataFormatSwitch {
   readonly #host: DataFormatSwitchHost
   /**
-   * Whether the active data format may have been shared with peers, which rules out a downgrade.
+   * Whether peers may have received items in the active data format, which rules out a downgrade.
    * False only after a daemon without peers has provisionally upgraded to data format 2.
    */
   #isShared: boolean
@@ -262,8 +262,8 @@ export class DataFormatSwitch {
       this.#isShared = true
       replica.format = 1
       // The log of recent deletes may list keys that data format 1 cannot represent. Clearing it is
-      // safe. This daemon has sent no items since its upgrade, and the log is only a shortcut:
-      // range reconciliation also finds missed deletes.
+      // safe: no peer has the items written since the upgrade, and range reconciliation finds
+      // missed deletes without the log.
       replica.removals.clear()
       this.#host.persistFormat()
       const message = 'went back to format 1, which no peer had left'

@@ -3,8 +3,8 @@
  * responder's.
  *
  * The responder takes a snapshot of its context, and sends only the actors whose dots differ. The
- * initiator fills in the equal actors from its own request. If an actor was not compared, the
- * initiator treats none of that actor's dots as removed.
+ * initiator fills in the equal actors from its own request. For an actor that was not compared, it
+ * assumes that the responder has seen no dots, and therefore has removed none.
  *
  * With hundreds of actors, a pull is narrowed first: the initiator sends one hash per bucket of
  * actors, learns which buckets differ, and requests some of those.
@@ -28,8 +28,8 @@ import type { Change } from '../../map/change.ts'
 const NO_BYTES = new Uint8Array(0)
 
 /**
- * `fresh`: include recent dots that gossip may still deliver. `isPaused`: send no chunk before the
- * first credit.
+ * `fresh`: include recent dots that gossip may still deliver. `isPaused`: the responder sends no
+ * chunk until the initiator grants flow-control credit.
  */
 export type PullOptions = Pick<PullRequest, 'fresh' | 'isPaused'>
 
@@ -79,17 +79,14 @@ export class PullInitiator {
   }
 
   /**
-   * The `applied` and `exposed` watermarks that the request listed, per actor. For an actor that is
-   * not listed, both default to the actor's highest counter in the context.
+   * The watermarks (`order/watermarks.ts`) that the request listed. An unlisted actor's watermarks
+   * equal its highest counter in the context.
    */
   get sentWatermarks(): WatermarksByActor {
     return this.#sentOrderState?.marks ?? new Map()
   }
 
-  /**
-   * Whether the request marked the initiator's watermarks as verified, that is, known for every
-   * actor.
-   */
+  /** Whether the request said that the initiator knows the watermarks of all its actors. */
   get sentVerifiedWatermarks(): boolean {
     return this.#sentOrderState?.isVerified === true
   }
@@ -150,8 +147,8 @@ export class PullInitiator {
     }
     const chosen = this.#pickActorBucketsToPull(buckets, counts, pulledBuckets)
     const coversAllActors = pulledBuckets.size === 0 && !this.hasMoreBuckets
-    // Even with equal contexts, this replica needs the responder's write-order watermarks. The
-    // response to any bucket request has the watermarks of all actors, so request bucket 0.
+    // Replicas with equal contexts can still have different watermarks. The response to any bucket
+    // request carries the watermarks of all actors, so request bucket 0 to get them.
     if (chosen.size === 0 && coversAllActors && this.#sentOrderState !== undefined) chosen.add(0)
     if (chosen.size === 0) return 'none'
     for (const bucket of chosen) pulledBuckets.add(bucket)

@@ -105,10 +105,9 @@ export class KeyReconciliationPhase {
    */
   #excludeWritesAfterPull(state: KeyState, peerWatermarks: PeerWatermarks): KeyState[] {
     const predatesPull = (dot: Dot): boolean => this.#peerView.hasSeen(dot) === true
-    // A peer that applies writes out of order can learn that an item was overwritten before it gets
-    // the new value. If this session's pull came in between, the filter below would keep the
-    // removal but drop the new value. So leave such a key to the next session
-    // (R5 atomic-replacement).
+    // Suppose item B overwrote item A. A peer that applies writes out of order may have removed A
+    // before this session's pull, and received B after it. The filter below would drop B but keep
+    // A's removal, so leave the key to the next session (R5 atomic-replacement).
     const isDoubtful =
       !(peerWatermarks.isVerified && peerWatermarks.areAllWritesInOrder) &&
       state.removed.some(predatesPull)

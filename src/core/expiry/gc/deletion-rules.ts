@@ -15,26 +15,26 @@ import { isExpiryConfirmed } from './confirmations.ts'
 import type { ExpiryConfirmation } from './confirmations.ts'
 
 /**
- * The threshold for "a lot of garbage", as a fraction of the map's capacity. If garbage grows by
- * this much, a GC round starts early. If this much garbage waits for absent members, the wait for
- * them is cut from `expiry.hold` to at most `expiry.skew + expiry.grace`.
+ * A lot of garbage, as a fraction of the map's size limit. If garbage grows by this much, a GC
+ * round starts early. If more than this awaits confirmation by absent members, the wait is cut from
+ * `expiry.hold` to at most `expiry.skew + expiry.grace`.
  */
 export const GARBAGE_HIGH_FRACTION = 0.1
 /** The fraction of its capacity that a full daemon tries to free. */
 export const FRACTION_TO_FREE = 0.05
 
 /**
- * How long an incomplete replica keeps the stored TTL (expiry record) of a key that has no values
- * here. Peers may still store the values, and so need the record.
+ * How long a replica that is missing items keeps an expiry record (a stored TTL) whose key has no
+ * values here. The values may not have arrived yet.
  */
 const ORPHAN_RECORD_RETENTION_MS = 10 * 60_000
 
 export interface GcCandidate {
   incarnation: KeyIncarnation
   /**
-   * When the key incarnation (one lifetime of a key) became garbage, in wall-clock milliseconds. If
-   * it has values, this is its deadline. If only its expiry record is left, this is when the record
-   * was written: a member that lacks the record has been absent since then (E8 quorum-and-hold).
+   * The wall-clock time from which `expiry.hold` counts (E8 quorum-and-hold): the key's expiry time
+   * or, if only its expiry record is left, the time when that record was written. A member that has
+   * not received the record has been absent at least since then.
    */
   garbageSince: number
 }
@@ -57,10 +57,9 @@ export interface GcRoundAttendance {
  * Yields the key incarnations (lifetimes of keys) that are garbage: those that have expired, and
  * those that have only an expiry record (a stored TTL) but no values.
  *
- * On a replica that is missing items, a record may have no values just because they have not
- * arrived. Deleting the record would be useless: a peer that has the values would write it again at
- * once (E9 keep-last-record). So such a replica keeps the record for `ORPHAN_RECORD_RETENTION_MS`,
- * or until its deadline passes.
+ * If this replica is missing items, the values may still be on a peer, which would restore a
+ * deleted record at once (E9 keep-last-record). Such a replica yields a record without values only
+ * once the TTL has run out, or the record is `ORPHAN_RECORD_RETENTION_MS` old.
  */
 export function* findGarbage(replica: Replica, wall: number): Generator<GcCandidate> {
   const lacksItems = replica.memory.isSkippingItems || replica.context.gapCount > 0
@@ -89,12 +88,11 @@ export function dropParticipantsWithSlowClocks(
 }
 
 /**
- * Returns, for the actor of each participant, the last dot counter from before the participants
- * lost contact with all other daemons. Later dots have never left the group, so absent members
- * cannot know them (E7 collection-fence).
+ * If the participants are exactly one isolated group (`isolated-group.ts`), returns the last
+ * counter that each one's actor used before the isolation. Absent members cannot have seen later
+ * dots (E7 collection-fence). Otherwise returns undefined.
  *
- * Returns undefined unless the participants are exactly one such group. Each participant reports
- * its group's id in `fence`, and the group's size in `fenceSize`.
+ * Each participant reports its group's id in `fence`, and the group's size in `fenceSize`.
  */
 export function lastDotCountersBeforeIsolation(
   present: readonly Participant[],

@@ -57,12 +57,12 @@ export class IsolatedGroup {
   }
 
   /**
-   * Starts a new group of `members`, the participants of a GC round. The group is isolated if its
-   * new writes cannot reach any other daemon.
+   * Starts a new group of `members`, the participants of a GC round.
    *
-   * The other participants join the group at different times, all after `roundArrivedAt`. If this
-   * daemon has been linked to an outsider since then, it may have forwarded writes of the group to
-   * that outsider. The group is then not isolated.
+   * Each participant starts the group when it hears of it, some time after `roundArrivedAt`. So
+   * another participant may already count its writes as isolated while this daemon still relays
+   * them to an outsider. The group is therefore isolated only if no outsider has been linked since
+   * `roundArrivedAt`.
    */
   setMembers(
     roundId: string,
@@ -80,10 +80,9 @@ export class IsolatedGroup {
   }
 
   /**
-   * Describes this group for the report of a GC round. `fence` is the group's id. Dots of `actor`
-   * above `head` were written while the group was cut off, so absent members cannot know them.
-   * `head` is 0 if that holds for all of the actor's dots. If the group is no longer cut off, all
-   * fields are empty.
+   * Describes this group for a GC report; all fields are empty if it is no longer isolated. `fence`
+   * is the group's id. `head` is the last counter that `actor` used before the isolation, or 0 if
+   * it had used none.
    */
   describeForGcReport(
     actor: string | undefined,

@@ -18,8 +18,8 @@
  * and the new dots: the old dot leads to the new one, which resolves to the key.
  *
  * On disk the entries form a ring buffer of numbered records. Release 0.1.0 treats an unknown
- * record type as corruption. So the entries reuse the record type of `second-hand-removals.ts`,
- * with an actor id that begins with zeros, which that release ignores.
+ * record type as corruption, so they reuse the type of `second-hand-removals.ts`, whose keys are
+ * actor ids. Each entry's key is a made-up actor id: 12 zero bytes and the record number.
  */
 import { fromBinaryString, toBinaryString } from '../../dots/bytes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
@@ -228,9 +228,8 @@ export class ChangeLog {
 
   /**
    * Yields the keys that one logged commit changed. The log names added items by dot, so their keys
-   * are looked up in `storedItems`. An item may have moved to a new dot since, for example by
-   * compaction, and is then found through `#rewrites`. `visited` holds the rewrites already
-   * handled.
+   * are looked up in `storedItems`. Skips the no-op rewrites in `visited`, whose keys were already
+   * yielded for another commit.
    */
   *#keysChangedBy(
     entry: string,
@@ -246,9 +245,9 @@ export class ChangeLog {
     }
     yield* deletedKeys.slice(next)
     if (this.#rewrites.length === 0) return
-    // Compaction or a TTL change may since have moved an added item to a new dot, so the loop above
-    // missed its key. Yield the keys of all items that were moved in the same commit: extra keys
-    // are harmless.
+    // The loop above misses an item that compaction or a TTL change has since moved to a new dot. A
+    // rewrite does not record which old dot became which new one, so yield the keys of all its new
+    // dots. Extra keys are harmless.
     this.#rewriteIndex ??= new NoOpRewriteIndex(this.#rewrites)
     for (const { newDots } of this.#rewriteIndex.findRewritesTransitively(dots, visited)) {
       for (const { key } of resolveDotsToKeys(newDots, storedItems)) yield key
@@ -269,9 +268,8 @@ export class ChangeLog {
 }
 
 /**
- * Tells apart the two uses of store records of type `h`. True for the change log's layout, which
- * auxiliary data such as the watermarks also uses. False for second-hand removals
- * (`second-hand-removals.ts`).
+ * Whether a store record of type `h` is a change log entry, or auxiliary data disguised as one. The
+ * other records of that type belong to `second-hand-removals.ts`.
  */
 export function isChangeLogRecord({ key }: RawRecord): boolean {
   return key.length === KEY_BYTES && key.subarray(1, 1 + KEY_ZERO_BYTES).every((byte) => byte === 0)
