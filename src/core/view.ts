@@ -1,4 +1,4 @@
-/** The engine's read-only interface, for use between events. All results are copies. */
+/** The engine's read-only interface, for use between events. All results are snapshots. */
 import type { ActorId } from './dots/bytes.ts'
 import type { ExpiredOnArrivalCount } from './expiry/expired-on-arrival-stats.ts'
 import type { GarbageState } from './expiry/gc/collector.ts'
@@ -143,7 +143,8 @@ export class EngineView {
   }
 
   /**
-   * Counts the suspect peer reports that await confirmation: mass removals and implausible dots.
+   * Counts what peers have reported but this replica has not accepted yet: keys in a mass removal
+   * (R13 removal-guard), and actors with implausibly high counters (R15 far-range).
    */
   doubts(): UnconfirmedReportCounts {
     return this.#components.reportGuard.countUnconfirmedReports()
@@ -156,9 +157,7 @@ export class EngineView {
       .map((one) => ({ ...one, items: [...one.items] }))
   }
 
-  /**
-   * Counts the stored items that have expired, and the expiry records that are no longer needed.
-   */
+  /** Counts the stored items that have expired, plus expiry records whose values are all gone. */
   itemsExpired(wall: number): number {
     const { replica } = this.#components
     const ofFormat1 = replica.sum(
@@ -204,7 +203,7 @@ export class EngineView {
     return this.#components.links.peers.get(peer)?.hello !== undefined
   }
 
-  /** Whether a gossip payload of `author` may be new for one of this daemon's neighbours. */
+  /** Whether to forward gossip from `author`, because a neighbour may not receive it directly. */
   needsForwarding(author: string): boolean {
     return this.#components.neighbours.needsForwarding(author)
   }
@@ -215,9 +214,9 @@ export class EngineView {
     const { wall } = this.#host.now()
     const items = purge.expiryNotificationCursor
     const keys = rangeBoundAtTime(1, keyDeadlines.expiriesNotifiedUntil + 1)
-    // Expiries of single items and of whole keys are reported through separate cursors. Resume from
-    // the one that is further from the current time, so that no event is skipped. Events may
-    // repeat. That is the earlier cursor, or the later one after the clock was set back.
+    // Two cursors move towards the current time as they report expiries, one of items and one of
+    // whole keys. Resume from the one that lags, which may repeat events but skips none. That is
+    // the earlier cursor, or the later one if the clock was set back and they move backwards.
     const clockWentBack = Math.max(items.ms, keys.ms) > Math.floor(wall) + 1
     const expiredBefore = compareBounds(keys, items) < 0 === clockWentBack ? items : keys
     return { state: replica.changes.state, expiredBefore }

@@ -62,11 +62,12 @@ export class RecentlyRemovedCache {
 
 /**
  * Picks the winner if a peer's item has the same dot as a different item that this replica removed.
- * The removal may be an effect of that conflict, so a removed item that wins is restored.
+ * The conflict itself may have caused the removal (see the top of this file), so the caller
+ * restores a removed item that wins.
  *
  * A removed item with an expiry always loses, because it would only be purged again. Otherwise the
- * greater hash wins, as between stored items. The rule must be the same on all replicas, or they
- * could swap the two items forever.
+ * greater hash wins, as in a conflict with a stored item. All replicas must use the same rule, or
+ * they could swap the two items forever.
  */
 export function removedItemWinsDotConflict(removedItem: Item, otherHashPrefix: string): boolean {
   return removedItem.expiry === 0 && hashPrefix(removedItem) > otherHashPrefix

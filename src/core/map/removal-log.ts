@@ -64,8 +64,8 @@ export class RemovalLog {
   }
 
   /**
-   * Evicts about the `count` oldest entries. First count how many of them belong to each actor.
-   * Then drop that many of the actor's lowest counters.
+   * Evicts `count` entries. If an actor made n of the `count` oldest, its n lowest counters go.
+   * Those are its oldest entries, unless its deletes arrived out of order.
    */
   #evict(count: number): void {
     const counts = new Map<ActorId, number>()

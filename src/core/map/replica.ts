@@ -113,14 +113,14 @@ const BY_TIME: RangeIndexOptions<Item> = {
 }
 
 /**
- * Limits the cache of recently removed items to this fraction of the map's capacity. The cache also
- * has a fixed limit of 8 MiB, but that is too much for a daemon with a thousand small maps. The
- * fraction does not apply to the map `default`.
+ * The size limit of the cache of recently removed items, as a fraction of the map's hard memory
+ * limit (the map `default` has none). The cache's own limit of 8 MiB is too much for a daemon with
+ * a thousand small maps.
  */
 const REMOVED_CACHE_SHARE = 1 / 64
 /**
- * The size limit of a slab, as a fraction of the map's capacity, so that small maps do not retain
- * large slabs. It does not apply to the map `default`.
+ * The size limit of a slab (an off-heap buffer of encoded items), as a fraction of the map's hard
+ * memory limit, if it has one. It keeps small maps from retaining large buffers.
  */
 const SLAB_SHARE = 1 / 128
 

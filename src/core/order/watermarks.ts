@@ -59,9 +59,8 @@ export interface WatermarkState {
   /** Whether the replica knows, for every actor, how far its writes are applied in order. */
   isVerified: boolean
   /**
-   * Whether the store has lost records (R8 loss-detection). If so, the replica cannot assume that
-   * it has all the writes that this daemon made under earlier actors. Cleared when the watermarks
-   * are rebuilt.
+   * Whether the store has lost records (R8 loss-detection). If so, even this daemon's own writes
+   * from earlier runs may be missing. Cleared when `isVerified` becomes true.
    */
   isDamaged: boolean
   /**
@@ -163,8 +162,8 @@ export class WriteOrderWatermarks {
     }
     const stored = decodeWatermarks(record.marks)
     if (stored === undefined) return
-    // `exposed` is the highest counter that may be visible, and any dot in the causal context may
-    // be visible. The stored value can lag behind, because it is not rewritten for every dot.
+    // `exposed` must cover every dot in the causal context, because clients may have seen its
+    // mutation. The stored value can be too low, because it is not rewritten for every dot.
     for (const [actor, mark] of stored) {
       mark.exposed = Math.max(mark.exposed, intervals.maxCounter(this.#context.get(actor)))
     }
@@ -175,8 +174,8 @@ export class WriteOrderWatermarks {
   }
 
   /**
-   * Initializes the watermarks at startup. The stored ones are valid only if the latest commit was
-   * made by a release that maintains them. Otherwise they are discarded.
+   * Discards the loaded watermarks unless `areStoredValid`. They are stale if the latest commit
+   * was made by an older release that does not update them, as after a downgrade.
    */
   initializeAtStartup(areStoredValid: boolean): void {
     const isEmpty = this.#context.dots === 0

@@ -131,9 +131,7 @@ export class ReaderResync {
     })
   }
 
-  /**
-   * Aborts running sessions: results based on the old causal context are invalid after its reset.
-   */
+  /** Aborts running sessions, because resetting the causal context invalidates their results. */
   #abortSessions(): void {
     for (const peer of this.#host.peers.values()) peer.session?.fail('resync', this.#host.now())
   }

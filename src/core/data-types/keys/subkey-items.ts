@@ -11,8 +11,8 @@ import { TOMBSTONE_RETENTION_MS, contributingPeers } from '../counter/shards.ts'
 import { counterStateOfItem, isTombstone } from '../counter/item-state.ts'
 
 /**
- * Whether a write must treat an item as unexpired. While the local clock is not trusted it may be
- * running fast, so a tombstone that looks expired still counts.
+ * Whether a write must treat an item as unexpired. If the local clock may be wrong, that includes
+ * counter tombstones that look expired: a fast clock must not make a write forget a counter reset.
  */
 export function isUnexpiredForWrite(txn: WriteTransaction, item: Item): boolean {
   return isVisible(item, txn.wall) || (txn.clockInDoubt && isTombstone(item))
@@ -52,8 +52,7 @@ export function* iterateKeyAndSubkeys(
 }
 
 /**
- * Whether an item holds counter state (increments or resets) whose counter shards all belong to the
- * daemon `peerHash`.
+ * Whether this is a counter item that adds or cancels only increments of the daemon `peerHash`.
  */
 export function hasOnlyCounterShardsOf(item: Item, peerHash: string): boolean {
   if (item.kind !== KIND_COUNTER) return false

@@ -23,9 +23,7 @@ import type { PartTag } from '../../../api/data-types.ts'
 
 const SUBKEY_MARKER = '\0\xff'
 
-/**
- * What a subkey stores: expiry records (`e`), a collection element, or a data format 1 TTL (`t`).
- */
+/** What a subkey stores: a collection element, or a TTL (`t` in data format 1, `e` in format 2). */
 export type SubkeyTag = 'e' | PartTag | 't'
 
 const TAGS_BY_FIRST_CHARACTER = new Map(

@@ -36,15 +36,13 @@ export type ListEnd = 'left' | 'right'
 /** Positions per millisecond. At a higher push rate, positions run ahead of the clock. */
 const POSITIONS_PER_MS = 2n ** 16n
 /**
- * The greatest clock reading, in milliseconds, from which a list position is computed. It gives the
- * position 2^62, and positions go up to 2^63. So even a clock that is far ahead leaves room for
- * later pushes.
+ * The cap on the clock reading (ms) from which a position is computed. Even a clock that is far
+ * ahead then yields at most position 2^62, which leaves the range up to 2^63 for later pushes.
  */
 const POSITION_MS_MAX = 2 ** 46
 /**
- * A list position encodes the time of the push. If the end of a list is more than 10 s ahead of the
- * local clock, a wrong clock is assumed to have written it. New elements then get ids with a
- * separate time field.
+ * How far the position at the end of a list may be ahead of the local clock: 10 s. Beyond that, a
+ * wrong clock is assumed, and pushes use the timed layout (see the top of this file).
  */
 const POSITION_AHEAD_MAX = 10_000n * POSITIONS_PER_MS
 /**
@@ -108,8 +106,8 @@ export function pushElements(
   const { start, isTimed } = makeElementIdPrefix(txn, end, ranks && elementAtEnd(ranks, end)?.field)
   let lifetime = chooseKeyLifetime(txn, key, exists)
   for (const [at, value] of values.entries()) {
-    // The first element has created the key. The other elements must join that key incarnation (one
-    // lifetime of a key), so that all share one TTL.
+    // If the key is new, the first element has created it. The others must join that key
+    // incarnation (one lifetime of a key), so that all share one TTL.
     if (at === 1 && !exists) lifetime = chooseKeyLifetime(txn, key, true)
     const counter = end === 'right' ? BigInt(txn.nextCounter) : UINT64_MAX - BigInt(txn.nextCounter)
     const elementId = start + encodeUint64(counter).slice(isTimed ? 1 : 0)

@@ -72,9 +72,9 @@ function requestedExpiry({ expiry = 0, isFixed = false }: LocalMutation): String
 }
 
 /**
- * Whether a newer release wrote the item. `Item.field` is reserved for future data types; today
- * even hashes leave it empty. A put or a delete keeps such an item, unless the client's version
- * token lists the item.
+ * Whether a newer release wrote the item: `Item.field` is reserved for future data types (a hash
+ * field is part of the subkey instead). A put or a delete keeps such an item, unless the client's
+ * version token lists the item.
  */
 function isFromNewerRelease({ field }: Item): boolean {
   return field !== ''
@@ -82,8 +82,8 @@ function isFromNewerRelease({ field }: Item): boolean {
 
 /**
  * Replaces or deletes only the values that the client has read. `observed` holds their dots, taken
- * from the client's version token. The write never revives a deleted counter under the same key:
- * the counter's increments stay cancelled (K1 observed-reset).
+ * from the client's version token. If the key was a counter before, the record of its reset is
+ * kept, so that the cancelled increments cannot reappear (K1 observed-reset).
  */
 function writeWithVersionToken(
   txn: WriteTransaction,
