@@ -22,7 +22,7 @@ import type { KeyState } from './key-state.ts'
  * What to do with items that the responder has seen but no longer stores:
  * - `ask`: keep them until the responder has been queried about their key.
  * - `hold`: keep them, because the mass-deletion guard blocks the removal.
- * - `heard`: remove them, and mark the removal as second-hand.
+ * - `heard`: remove them, and record that only a peer's report supports the removal.
  * - `confirmed`: remove them.
  */
 export type MassDeletionVerdict = 'ask' | 'hold' | 'heard' | 'confirmed'
@@ -30,15 +30,14 @@ export type MassDeletionVerdict = 'ask' | 'hold' | 'heard' | 'confirmed'
 /** The checks that the initiator makes before it removes a sibling. */
 export interface RemovalChecks {
   /**
-   * Whether a local item counts as removed at the responder. Called only for items that the
-   * responder does not store. Such an item was removed if the responder has seen its dot.
+   * Whether the responder has removed this item, as opposed to never having seen it. Called only
+   * for local items that the responder does not store.
    */
   isDead(dot: Dot): boolean
   /**
-   * Protects against a faulty responder that has lost its data (R13 removal-guard). Decides whether
-   * to remove `items`, which the responder reports as removed without naming a delete or a newer
-   * value. `isFirstHand` is true if the responder vouches for an item's removal, and false if it
-   * only repeats another peer's report.
+   * Decides whether to remove `items`, which the responder reports as removed without naming a
+   * delete or a newer value. A faulty responder may simply have lost them (R13 removal-guard).
+   * `isFirstHand` is false if the responder itself knows of the removal only from a peer's report.
    */
   checkMassDeletionGuard(
     items: readonly Item[],
@@ -154,9 +153,9 @@ function removeMissingSiblings(
     }
   }
   if (inferred.length === 0) return
-  // The key would lose its last value if each side has removed all of the other's values. A
-  // responder that is still catching up may simply lack the newest value. In that case, keep the
-  // local values and query the responder again later (R5 atomic-replacement).
+  // If this replica has removed all of the responder's values, removing its own too empties the
+  // key. A responder that is still catching up may simply lack the newest value. So keep the local
+  // values, and query the responder again later (R5 atomic-replacement).
   const wouldEmptyKey =
     state.held.length > 0 && change.siblings(state.key).length === inferred.length
   result.needsPeerQuery = wouldEmptyKey && checks.isPeerCatchingUp
@@ -174,7 +173,7 @@ function removeMissingSiblings(
   }
 }
 
-/** Removes an item, and marks the removal as second-hand: inferred only from a peer's context. */
+/** Removes an item, and records that its removal is known only from a peer's report. */
 function dropItemOnPeerReport(change: Change, item: Item): void {
   change.removeAndCacheItem(item)
   change.markRemovalsSecondHand(item.actor, [item.counter, item.counter])

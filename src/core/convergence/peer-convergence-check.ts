@@ -74,9 +74,9 @@ export interface ConvergenceHost {
    */
   hasLoss(): boolean
   /**
-   * The result of a convergence check on a read-only replica; undefined on a writable replica. Here
-   * `has-all` requires more than having all of the upstream's changes: the replica must also have
-   * nothing that its upstream lacks (L8 reader-divergence).
+   * The result of a convergence check on a read-only replica; undefined on a writable one. It is
+   * `has-all` only if the replica has all of its upstream's changes, and nothing that the upstream
+   * lacks (L8 reader-divergence).
    */
   readOnlySyncState(): SyncState | undefined
   emit(effect: CoreEffect): void

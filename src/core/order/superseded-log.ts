@@ -7,9 +7,9 @@
  * removed. With it, the requester commits those removals together with the pulled items
  * (O5 superseded-log).
  *
- * This log is stored as a part of the change log, and shares its limits. Purges and the results of
- * range reconciliation are never logged. So every logged removal was made by a real write, and may
- * bypass the mass-deletion guard (R13 removal-guard).
+ * This log is a part of the change log, and shares its limits. It lists only removals by a known
+ * write, which may therefore bypass the mass-deletion guard (R13 removal-guard). Purges of expired
+ * items and removals inferred by range reconciliation are never logged.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -42,9 +42,9 @@ function decodeSupersededLogEntry(
 }
 
 /**
- * Looks up `mutations` in the log of superseded dots, and returns the dots that they superseded. A
- * log entry covers a whole commit, so the result may include extra superseded dots. Undefined if
- * the log does not cover all of `mutations`.
+ * Returns the dots that `mutations` superseded; undefined if the log lacks any of `mutations`. An
+ * entry covers a whole commit, so the result may include dots that other mutations of the same
+ * commit superseded.
  */
 export function findSupersededDots(
   replica: Replica,
@@ -60,8 +60,8 @@ export function findSupersededDots(
     for (const [actor, logged] of entry.by) {
       const range = missing.get(actor)
       if (range === undefined) continue
-      // The scan goes from newest to oldest, so no remaining entry has higher counters of this
-      // actor. If this entry ends below `range.to`, the mutations in between were never logged.
+      // Older entries have only lower counters of this actor. So if this entry ends below
+      // `range.to`, that mutation was never logged.
       if (intervals.maxCounter(logged) < range.to) return undefined
       isNeeded = true
       if (logged[0]! <= range.from) missing.delete(actor)

@@ -84,10 +84,9 @@ export class AntiEntropySessions {
   #nextSessionId = 1
   #stalledAt = -Infinity
   /**
-   * A pull stages its chunks in memory to commit them atomically. Staging hides the data, so it has
-   * a time limit (O8 bounded-wait). This map holds, by peer id, the staging time used by aborted
-   * pulls. That time is deducted from the next pull's limit, even after a reconnect. Otherwise
-   * repeated aborts could delay the data forever.
+   * By peer id, how long aborted pulls have buffered chunks without committing them. This counts
+   * against the next pull's time limit for buffering, even after a reconnect. Otherwise repeated
+   * aborts could keep the data invisible forever (O8 bounded-wait).
    */
   readonly #abortedStagingMs = new Map<string, number>()
 
@@ -102,9 +101,9 @@ export class AntiEntropySessions {
   }
 
   /**
-   * Restarts all sessions after a premature purge of expired items was revoked. Revoking takes the
-   * items' dots out of the causal context, so that they are pulled again. Running sessions still
-   * assume the old context, and would miss those dots.
+   * Restarts all sessions after a purge of expired items was undone, because the local clock was
+   * fast (E19 tentative-removal). The items' dots have left the causal context, to be pulled again.
+   * Running sessions still assume the old context, and would miss them.
    */
   #restartAll(): void {
     const now = this.#host.now()
@@ -147,8 +146,8 @@ export class AntiEntropySessions {
   }
 
   /**
-   * If a commit has freed memory, pulls the items that were skipped for lack of memory. There must
-   * be room both for local writes and for a skipped item.
+   * If a commit has freed memory, pulls the items that were skipped for lack of it. The map must be
+   * below its size limit for local writes, and at least one skipped item must fit.
    */
   onCommitted({ removed }: Change): void {
     if (removed.size === 0) return
@@ -159,9 +158,9 @@ export class AntiEntropySessions {
   }
 
   /**
-   * Updates the list of dots that were skipped for lack of memory: drops those that have arrived
-   * since, or that now fit. The map counts as full until the list is empty. Pulls normally do this,
-   * but equal causal contexts start no pull. Without this call, the map could stay full forever.
+   * Forgets the items skipped for lack of memory that have since arrived, or would now fit. The map
+   * counts as full while any is remembered. Normally a pull forgets them, but replicas with equal
+   * causal contexts do not pull, so the map could stay full forever.
    */
   #pruneSkippedItems(): void {
     const { memory, bytes, context } = this.#host.replica
@@ -360,7 +359,7 @@ export class AntiEntropySessions {
    * Returns a time T such that pulling all of the peer's dots makes this replica fully synced as of
    * T. Returns undefined if the pull would prove nothing:
    * - The peer is still in its initial sync.
-   * - The peer is a leaf daemon.
+   * - The peer is a leaf daemon, which is never more up to date than its upstream.
    * - This replica is a read-only leaf that may have diverged (L8 reader-divergence).
    * - This replica skips items for lack of memory.
    *
@@ -372,8 +371,7 @@ export class AntiEntropySessions {
   ): SyncTime | undefined {
     const isSuspected = this.#host.reader?.divergence.isSuspected === true
     if (!complete || ((isLeaf || isSuspected) && this.#host.complete())) return undefined
-    // A replica that skips items for lack of memory is not fully synced. Having all of this peer's
-    // dots is not enough, because the skipped items may have come from another peer.
+    // Even with all of this peer's dots, this replica may have skipped items from another peer.
     if (this.#host.replica.memory.isSkippingItems && this.#host.complete()) return undefined
     const wall = Math.max(1, Math.min(startedAt.wall, this.#host.now().wall) - (age?.ms ?? 0))
     const isRecent = !isLeaf && age?.isStale !== true && session?.mayBeStale !== true
@@ -450,9 +448,9 @@ export class AntiEntropySessions {
   }
 
   /**
-   * Starts another session if catch-up checks are queued. A check needs a session that began after
-   * the check was requested. If the last session did not succeed, the checks wait for the regular
-   * retry.
+   * Starts another session for queued catch-up checks. Each must verify that this replica has all
+   * that the peer had when it was requested, so it cannot use an earlier session. After an
+   * unsuccessful session, the checks wait for the regular retry.
    */
   #startSessionIfChecksQueued(peer: Peer, receipt: RepairResult): void {
     const hasSucceeded = receipt.outcome === 'equal' || receipt.outcome === 'repaired'

@@ -123,9 +123,9 @@ function* stringKeysFrom(replica: Replica, from: string): Generator<string, unde
 }
 
 /**
- * Returns where a scan of user keys continues after meeting a subkey: normally after all subkeys.
- * But old releases allowed user keys that sort between subkeys. If the map has such keys, the scan
- * skips only the current collection.
+ * Where a scan of user keys continues after meeting a subkey: normally after all subkeys. If the
+ * map has user keys that sort between subkeys, as old releases allowed, the scan skips only the
+ * subkeys with this `key` and `tag`.
  */
 function findResumeKeyAfterSubkeys(replica: Replica, { key, tag }: ParsedSubkey): string {
   if (!replica.subkeyCounts.hasReservedPrefixKeys) return AFTER_SUBKEYS
@@ -315,9 +315,8 @@ function countElementsHiddenByReset(
   let count = 0
   for (const name of candidates ?? []) {
     const items = replica.findSiblings(name)
-    // Test the worst case first: at time 0 no tombstone has expired, so all resets apply. If the
-    // element is visible even then, it has a value that no reset cancels. So it is no longer a
-    // candidate.
+    // A reset applies until its tombstone expires, so at time 0 every reset applies. If the element
+    // is visible even then, none of its resets can hide it, and it need not be checked again.
     if (mergeSiblings(items, 0) !== undefined) candidates!.delete(name)
     else if (name.startsWith(prefix) && mergeSiblings(items, wallMs) === undefined) count++
   }

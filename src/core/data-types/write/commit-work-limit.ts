@@ -77,9 +77,8 @@ export class CommitWorkLimit {
   }
 
   /**
-   * Whether the current commit is full, so that the command should continue in the next one.
-   * `nextBytes` is the size of the next value to write: the commit may also be full because memory
-   * for that value is short.
+   * Whether the command should continue in the next commit. Also true if the commit is large, and
+   * too little request memory is left to add a value of `nextBytes` to it.
    */
   isFull(nextBytes = 0): boolean {
     if (this.isAtomic) return false
@@ -97,9 +96,8 @@ export class CommitWorkLimit {
   }
 
   /**
-   * Interrupts a long scan, so that other clients get their turn while the daemon waits for the
-   * commit. The commit is forced, because the daemon would skip an empty commit and resume the scan
-   * at once.
+   * Interrupts a long scan until the next commit, so that other clients get their turn. Forces the
+   * current commit even if it is empty: otherwise the scan would resume at once.
    */
   yieldNow(): void {
     if (this.isAtomic) return
@@ -108,9 +106,9 @@ export class CommitWorkLimit {
   }
 
   /**
-   * Lets even a small command be interrupted when the commit is full. The command is then no longer
-   * atomic, which is acceptable for background work. If a client's command is interrupted this way,
-   * the caller must roll it back and rerun it in the next commit.
+   * Lets even a small command yield when the commit is full. Background work simply continues in
+   * the next commit. A client's command must stay atomic: if it yields, the caller must roll it
+   * back and rerun it in the next commit.
    */
   allowMultipleCommits(): void {
     this.#maySplit = true

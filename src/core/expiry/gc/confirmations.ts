@@ -10,27 +10,27 @@
 import type { KeyIncarnation } from '../key-incarnation-index.ts'
 
 /**
- * The result of syncing with one member in a GC round. This daemon received the member's TTL
- * extensions. The member received this daemon's changes up to `indexVersion`, a value of the local
- * `KeyIncarnationIndex.version`.
+ * The result of syncing with one member of the map in a GC round. This daemon received the member's
+ * TTL extensions, and the member received this daemon's changes up to the start of the round.
+ * `indexVersion` is the local `KeyIncarnationIndex.version` at that start.
  */
 export interface ExpiryConfirmation {
   indexVersion: number
   /** This daemon has received every write that the member made before this wall-clock time. */
   confirmedAt: number
   /**
-   * Whether the member had the same member list as this daemon. Set to false when any member
-   * leaves. If false, the member may know a writer that this daemon never asked about TTL
-   * extensions. So the confirmation counts towards a quorum, but cannot prove that all members
-   * agree to a deletion (E16 exact-confirmation).
+   * Whether the member had the same member list as this daemon. If not, it may know a member that
+   * this daemon never asked, and that has extended a TTL. The confirmation then counts towards a
+   * quorum, but not as proof that all members agree (E16 exact-confirmation). Also cleared by
+   * `markMemberListChanged`.
    */
   hasSameMemberList: boolean
 }
 
 /**
  * Whether a member has confirmed that this key incarnation (one lifetime of a key) may be deleted.
- * The incarnation must not have changed since the member was asked. If the incarnation still has
- * values, its deadline must also have passed by `confirmedAt`.
+ * It must not have changed since the member was asked. It must also have expired by `confirmedAt`,
+ * unless its values are gone and only its TTL records are left.
  */
 export function isExpiryConfirmed(
   { indexVersion, confirmedAt }: ExpiryConfirmation,
@@ -60,9 +60,9 @@ export class ExpiryConfirmations {
   }
 
   /**
-   * Records that a member has left since the confirmations were given, so they no longer show that
-   * all members agree. The departing member may have passed a TTL extension to a member that had
-   * already confirmed the key's expiry.
+   * Called when a member leaves: the confirmations so far no longer prove that all members agree.
+   * Say B confirms an expiry, then A passes a TTL extension to B and leaves. A is no longer asked,
+   * and B's confirmation predates the extension.
    */
   markMemberListChanged(): void {
     for (const confirmation of this.#latest.values()) confirmation.hasSameMemberList = false
