@@ -23,9 +23,7 @@ export interface CoreSettings {
     interval: number
     /** Each interval varies at random by up to this fraction. */
     jitter: number
-    /**
-     * Dots that have been missing for less than this are not pulled: gossip may still bring them.
-     */
+    /** How long pulls may omit a new dot, because gossip is probably still delivering it. */
     pullDelay: number
     /** How long to wait for gossip to fill a gap in the causal context before pulling the dots. */
     gapDelay: number
@@ -38,9 +36,9 @@ export interface CoreSettings {
     /** The total rate, in bytes per second, at which this daemon sends data to peers that pull. */
     bytesPerSecond: number
     /**
-     * The mass-deletion limit, in keys per hour. It applies to keys that a peer has seen but no
-     * longer stores, with no record of a delete or overwrite. Such a peer may just have lost data.
-     * The effective limit is the larger of this number and 1% of all keys.
+     * How many keys per hour peers may report as removed, with no record of a delete or overwrite.
+     * Further removals are quarantined, because the peer may just have lost data
+     * (R13 removal-guard). The effective limit is at least 1% of all keys.
      */
     removalsMax: number
     /** How long removals beyond `removalsMax` are held back. */
@@ -52,8 +50,8 @@ export interface CoreSettings {
   }
   order?: {
     /**
-     * How long a gossiped write waits for earlier writes before it is applied out of order. If its
-     * author has gone silent, the write keeps waiting. Default: `ORDER_WAIT_MS`.
+     * How long a gossiped write waits for earlier writes before it is applied out of order. No
+     * limit applies while its author is silent (O8 bounded-wait). Default: `ORDER_WAIT_MS`.
      */
     wait: number
   }
@@ -66,8 +64,8 @@ export interface CoreSettings {
     /** The tolerated clock skew within the fleet. */
     skew: number
     /**
-     * How long an expired item of data format 1 is kept, in addition to `skew`. Under memory
-     * pressure, garbage collection also waits at most `skew + grace` for absent members.
+     * How long an expired item of data format 1 is kept, in addition to `skew`. If expired keys
+     * take up much of the map's capacity, `skew + grace` also caps `hold`.
      */
     grace: number
     /**
@@ -77,8 +75,8 @@ export interface CoreSettings {
      */
     hold?: number
     /**
-     * Which expired keys a daemon at its memory limit evicts without waiting for absent members,
-     * although those members may have extended a TTL.
+     * Which expired keys a full daemon evicts without waiting for absent members. If such a member
+     * has extended an evicted key's TTL, the extension is lost.
      * - `own` (default): only the expired keys that this daemon created.
      * - `all`: any expired key.
      */
@@ -120,9 +118,9 @@ export interface EngineOptions {
   peerId: string
   name: string
   /**
-   * Distinguishes this process from others with the same peer id, such as a process started from a
-   * copied data directory. At least 8 bytes. Should begin with the start time, so that the younger
-   * duplicate is the one that exits. If omitted, the nonce is purely random.
+   * Distinguishes this process from others with the same peer id, such as one started from a copied
+   * data directory. At least 8 bytes; random by default. Of two duplicates, the one with the
+   * greater nonce exits. Begin the nonce with the start time to make that the younger one.
    */
   nonce?: Uint8Array
   /** The version of hearsay that is announced to peers. */
@@ -137,8 +135,8 @@ export interface EngineOptions {
    */
   searches?: boolean
   /**
-   * True if the fleet has no network key (shared secret), and so no cluster id of its own. The map
-   * then gets a random id, so that unrelated maps refuse to merge (`map-identity.ts`).
+   * True if the fleet has no network key (shared secret) to tell it from other fleets. The map then
+   * gets a random identity, so that unrelated maps refuse to merge (`map-identity.ts`).
    */
   keyless?: boolean
   /**
@@ -151,9 +149,9 @@ export interface EngineOptions {
    */
   formatMax?: Format
   /**
-   * Returns true if data format 2 is mandatory and can never be undone, even if some member
-   * supports only data format 1 (L3 leaf-prerequisites). The engine polls this function after
-   * handling events. So when the result turns true, the daemon must send the engine a `tick`.
+   * Returns true once named maps or leaves exist, which need data format 2 (L3 leaf-prerequisites).
+   * The engine then upgrades for good, even if a member supports only format 1. It calls this only
+   * after events, so the daemon must send a `tick` when the result turns true.
    */
   isFormatFinal?: () => boolean
   /**
@@ -173,9 +171,9 @@ export interface EngineOptions {
 }
 
 /**
- * Overrides the options for a map other than `default`. Such a map always uses data format 2.
- * `founding` keeps a new, empty replica from assuming that it is fully synced, so it must sync from
- * a peer. The map's creator needs no peer: its store is created as synced (N1 map-creation).
+ * Overrides the options for a named map (any but `default`), which always uses data format 2. A new
+ * replica must sync from a peer, so `founding` rules out that it acts as a fleet's first, which
+ * counts as synced at once. The map's creator starts with a synced store (N1 map-creation).
  */
 export function overrideOptionsForNamedMap<T extends Partial<EngineOptions>>(options: T): T {
   const founding = { hasPeers: true, first: false, searches: false, expectsFleet: false }
@@ -183,9 +181,8 @@ export function overrideOptionsForNamedMap<T extends Partial<EngineOptions>>(opt
 }
 
 /**
- * Overrides the options for a read-only replica, which has no member list. It shares two rules with
- * named maps, and so reuses their overrides: always use data format 2, and never count as fully
- * synced before syncing from another daemon.
+ * Overrides the options for a read-only replica, which has no member list. Like a named map, it
+ * always uses data format 2, and is fully synced only after syncing from another daemon.
  */
 export function overrideOptionsForReadOnly(given: EngineOptions): EngineOptions {
   const options = overrideOptionsForNamedMap(given)

@@ -17,8 +17,8 @@ import {
 import type { MapView } from '../data-types/keys/map-view.ts'
 
 /**
- * When a key incarnation (one lifetime of a key) expires. If the index does not know the incarnation,
- * the result is `fallbackDeadline()`: the deadline that its values carry.
+ * When a key incarnation (one lifetime of a key) expires. If the replica's `KeyIncarnationIndex`
+ * lacks it, the result is `fallbackDeadline()`: the deadline that its values carry.
  */
 function keyIncarnationDeadline(
   view: MapView,

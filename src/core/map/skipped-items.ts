@@ -34,8 +34,8 @@ export interface SkipDetails {
    */
   freeBytesNeeded: number
   /**
-   * Whether the map was over its hard memory limit, which admits nothing (N4 map-isolation). The
-   * lower, normal limit still admits TTL changes.
+   * Whether a hard limit caused the skip (N4 map-isolation). Only then can the item be a TTL
+   * change, because those are exempt from the normal memory limit.
    */
   isOverHardLimit: boolean
 }

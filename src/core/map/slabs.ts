@@ -1,10 +1,10 @@
 /**
- * A slab allocator that keeps the encoded bytes of stored items off the V8 heap. On the heap, these
- * bytes would double its size, and even a short GC pause visits every heap page.
+ * A slab allocator that keeps the encoded bytes of stored items off the V8 heap. They would double
+ * the heap's size, and even a short GC pause visits every heap page.
  *
- * Slabs are append-only, and each item has a length prefix. Bytes are never overwritten, so views
- * stay valid. Releasing an item leaves a hole. When less than half of a slab is live, its items are
- * moved and the garbage collector frees the slab. So slabs take at most about twice the live size.
+ * Slabs are append-only, and each item has a length prefix. Bytes are never overwritten, so
+ * subarrays stay valid. Releasing an item leaves a hole. When less than half of a slab is live, its
+ * items are moved and V8 frees the slab. So slabs take at most about twice the live size.
  */
 import { findItemValue } from './item-value.ts'
 
@@ -42,8 +42,8 @@ export class Slab {
   }
 
   /**
-   * A view of the value of the item at this offset. Undefined if the item has no value, or needs
-   * the full protobuf decoder.
+   * A view of the value of the item at this offset. Undefined if the item has no value, or an
+   * unusual encoding that `findItemValue` leaves to the full protobuf decoder.
    */
   valueAt(offset: number): Uint8Array | undefined {
     const from = offset + LENGTH_BYTES

@@ -1,6 +1,6 @@
 /**
- * The order in which watchers get the changes of one commit. A commit can have many writes, and a
- * pull brings them in any order. Their dots restore the order of each writer.
+ * The order in which watchers get the changes of one commit. A pull can bring many writes in any
+ * order, and commit them together. Sorting by dot restores the order in which each actor wrote.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -16,11 +16,11 @@ export interface KeyMutation extends Dot {
 
 /**
  * Groups mutations by actor, and sorts each group by counter. Actors that were in the causal
- * context before the commit come first, and new actors follow in timestamp order.
+ * context before the commit come first. New actors follow by the timestamp of their last put.
  *
- * This also keeps a daemon's writes in order across a restart, which changes its actor from A to B.
- * No write of B is applied before the last write of A (O3 run-chaining). So if a commit still has
- * writes of A, then B is not in the context yet, and counts as new.
+ * Known actors come first because a restart changes a daemon's actor, say from A to B. B's first
+ * write waits for A's last (O3 run-chaining). So in a commit with writes of both, no earlier commit
+ * has applied a write of B: B is new, and sorts after a known A.
  */
 export function sortInWriteOrder(
   mutations: KeyMutation[],

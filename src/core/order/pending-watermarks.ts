@@ -102,8 +102,8 @@ export class PendingWatermarks {
 
   /**
    * Whether a write that depends on this dot may be applied now. True once the dot is applied. Also
-   * true if the actor's writes are already visible out of order, because waiting then protects
-   * nothing.
+   * true if the dot's actor is already out of order here, or the order is unknown: waiting would
+   * then preserve no guarantee (O2 hold-back).
    */
   mayApplyWriteAfter({ actor, counter }: Dot): boolean {
     const mark = this.forActor(actor)
@@ -130,8 +130,8 @@ export class PendingWatermarks {
   }
 
   /**
-   * Records that a pull has applied each actor's mutations up to its counter in `applied`.
-   * `superseded` must include every dot that those mutations removed.
+   * Records that a pull has applied each actor's mutations up to `applied.get(actor)`. `superseded`
+   * must include every dot that those mutations removed.
    */
   recordAppliedPull(
     applied: ReadonlyMap<ActorId, number>,
@@ -148,8 +148,8 @@ export class PendingWatermarks {
 
   /**
    * Records that an actor's writes are applied in order up to the counter `applied`. Unlike
-   * `recordAppliedWrite`, this does not log which items the writes removed. A peer that pulls the
-   * writes then needs range reconciliation to find those removals.
+   * `recordAppliedWrite`, this adds nothing to the log of superseded dots (O5 superseded-log). A
+   * peer that pulls the writes then needs range reconciliation to find what they removed.
    */
   markAppliedUpTo(actor: ActorId, applied: number): void {
     const mark = this.forActor(actor)
@@ -181,9 +181,9 @@ export class PendingWatermarks {
   }
 
   /**
-   * Reverses `markWriteOrderUnknown`, and installs `watermarks`. An actor that is not listed counts
-   * as fully applied, but only up to the dots that it had before this commit. So list every remote
-   * actor that gains dots in this commit, or its new dots count as out of order.
+   * Reverses `markWriteOrderUnknown`, and installs `watermarks`. List every remote actor that gains
+   * dots in this commit. Otherwise its `applied` watermark can stay at its highest counter from
+   * before the commit, and the new dots count as out of order.
    */
   markWriteOrderKnown(watermarks: WatermarksByActor): void {
     this.#isWriteOrderKnown = true
@@ -239,8 +239,8 @@ export class PendingWatermarks {
   }
 
   /**
-   * The watermark entries to store after the commit. An actor gets an entry only if its watermarks
-   * differ from the default, which is its highest counter.
+   * The watermark entries to store after the commit. An actor gets an entry only if a watermark
+   * differs from the actor's highest counter in the causal context.
    *
    * Returns undefined if more than `WATERMARK_ENTRIES_MAX` entries are needed. The replica then
    * stops guaranteeing write order.
@@ -257,9 +257,9 @@ export class PendingWatermarks {
       else marks.set(actor, mark)
     }
     if (marks === undefined) return this.#before.state.marks
-    // If there are too many entries, evict those of actors that are in order. Such an entry exists
-    // only because this replica gave up on lost writes, and moved `applied` past them. At worst,
-    // `ORDER_BROKEN` is logged again for the same writes.
+    // If there are too many entries, evict those of actors that are in order. Such an entry only
+    // records that the actor's last writes were given up as lost (O9 order-recovery). At worst,
+    // this replica waits for those writes again, and logs `ORDER_BROKEN` a second time.
     for (const [actor, mark] of marks) {
       if (marks.size > WATERMARK_ENTRIES_MAX && isActorInOrder(mark)) marks.delete(actor)
     }

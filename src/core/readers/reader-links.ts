@@ -75,7 +75,7 @@ export interface ReaderLinksHost {
   >
   /**
    * Whether this daemon's upgrade of the data format could still be undone. If so, leaves are not
-   * served: once a leaf has items in the new format, there is no way back.
+   * served, because a downgrade converts only the local items, not a leaf's copies.
    */
   isProvisional(): boolean
   send<T extends LinkType>(peer: { id: string }, type: T, body: LinkBodies[T]): number
@@ -191,10 +191,9 @@ export class ReaderLinks {
   }
 
   /**
-   * Passes a commit to the open sessions. Each session remembers the items removed since it began,
-   * so that it never reports a removal without the replacing write. To bound that memory, a session
-   * is aborted after too many removals. Its leaf keeps the data received so far, and requests the
-   * rest.
+   * Passes a commit to the open sessions. Each session remembers the removed items in order to hide
+   * their removal from its leaf (R5 atomic-replacement). To bound that memory, a session is aborted
+   * after too many removals. Its leaf keeps the data received so far, and requests the rest.
    */
   onCommitted(change: Change): void {
     if (this.#inSession.size === 0) return

@@ -29,9 +29,9 @@ export interface MapView {
    */
   changed(key: string, tag: SubkeyTag): readonly ReadonlySet<string>[]
   /**
-   * The modified subkeys of a collection, in write order. The pending commit and the transaction
-   * each have their own log. The logs are append-only, so a rank index can catch up by reading just
-   * the new entries.
+   * The modified subkeys of a collection, in write order: one log for the pending commit, and one
+   * for the transaction. The logs are append-only, so the rank index of a sorted set or list
+   * (`rank-access.ts`) can catch up by reading just the new entries.
    */
   logs(key: string, tag: SubkeyTag): readonly (readonly string[])[]
   /**
@@ -41,8 +41,8 @@ export interface MapView {
    */
   countChanges(key: string): readonly (ReadonlyMap<string, ElementCountChange> | undefined)[]
   /**
-   * The deadlines that the key had when the snapshot was taken, by key incarnation id. Undefined if
-   * the key has not changed since. Only snapshot views implement this.
+   * Implemented only by snapshot views: the key's deadlines when the snapshot was taken, by key
+   * incarnation id. Undefined if the key has not changed since.
    */
   pastDeadlines?(key: string): ReadonlyMap<string, number> | undefined
   /**

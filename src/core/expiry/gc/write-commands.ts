@@ -21,8 +21,8 @@ import type { Item } from '../../map/item.ts'
  * Returns a command that deletes expired key incarnations (lifetimes of keys), and counts the
  * deleted items.
  *
- * An incarnation's values are deleted first, and its expiry records (its stored TTL) one GC round
- * later. If a replica lost the records first, the expired values could become visible again.
+ * An incarnation's values are deleted first, and its expiry records (written by EXPIRE) one GC
+ * round later. Values without their records would revert to their original TTL, and could reappear.
  *
  * `indexVersion` is the version of the key incarnation index when the round began. An incarnation
  * that has changed since then is left for the next round.
@@ -95,9 +95,9 @@ function deleteEachItem(
 }
 
 /**
- * Returns a command that rewrites the TTLs and counter tombstones that `change` removes too early,
- * or undefined if `change` removes none too early. A peer deletes these items along with the data
- * that they hide, but the removals can arrive here in any order. Without the rewrite, that data
+ * Returns a command that restores the expiry records and counter tombstones that `change` removes
+ * too early, or undefined if there are none. A peer deletes these items along with the data that
+ * they hide, but the removals can arrive here in any order. If these items went first, that data
  * would become visible again (E9 keep-last-record, K19 keep-needed-tombstone).
  */
 export function makeUndoPrematureRemovalsCommand(change: Change): Command<void> | undefined {
@@ -114,10 +114,10 @@ export function makeUndoPrematureRemovalsCommand(change: Change): Command<void> 
 
 /**
  * EXPIRE and PERSIST store a key's new TTL in a separate item, an expiry record. Anti-entropy can
- * remove the last such record while the key still has values. The values would fall back to their
- * original TTL, so an expired key could become visible again.
+ * remove the last such record while the key still has values. A key that was written without a TTL,
+ * and expired through EXPIRE, would then reappear.
  *
- * Returns a command that rewrites such records in the same commit (E9 keep-last-record), or
+ * Returns a command that restores such records in the same commit (E9 keep-last-record), or
  * undefined if there are none.
  */
 function makeRestoreExpiryRecordsCommand(change: Change): Command<void> | undefined {
