@@ -3,7 +3,7 @@
  *
  * Every method rejects with a `HearsayError`. Its code is the daemon's own if the daemon refused; NO_DAEMON if nothing
  * answers at the socket; DAEMON_FAILED if the answer is not from hearsay, or the connection broke; TIMEOUT if no answer
- * came in time.
+ * came in time. A key that is not a `Uint8Array` gets a `TypeError` instead.
  *
  * Each stream has its own connection. Other requests share a few, which stay open for a moment. No request waits for
  * another one, and there is nothing to close: an idle connection does not keep the process running. For many writes, use
@@ -25,6 +25,7 @@ import type {
   Written,
 } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
+import { checkBytes } from '../../util/check-bytes.ts'
 import { sendWritesInSizeLimitedRequests } from './bounded-writes.ts'
 import { DaemonClient } from './daemon-client.ts'
 import { readBodyChunks, readBodyLines, readBody } from './http.ts'
@@ -136,9 +137,9 @@ export class ControlClient extends DaemonClient {
     this.#options = options
     this.#requests = requests
     this.kinds = new CollectionsClient({
-      get: (key, query, method = 'GET') =>
+      get: async (key, query, method = 'GET') =>
         this.#get({ method, path: keyPath(key) + formatQueryString(query) }),
-      stream: (key, query, decode) => {
+      stream: async (key, query, decode) => {
         const path = keyPath(key) + formatQueryString(query)
         return this.#requests.stream({ method: 'GET', path }, (text) => decode(parseObject(text)))
       },
@@ -448,6 +449,7 @@ function parseErrorMessage(body: Buffer): string {
 }
 
 function keyPath(key: Uint8Array): string {
+  checkBytes('key', key)
   return `/v1/keys/${percentEncode(key)}`
 }
 

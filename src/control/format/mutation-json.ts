@@ -11,6 +11,7 @@ import { getArgumentValue, OPERATIONS, parseScoreText, formatScore } from '../..
 import type { ArgumentType, OperationName } from '../../api/data-types.ts'
 import type { Operation } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
+import { checkBytes } from '../../util/check-bytes.ts'
 import { findClosestName } from '../../util/nearest.ts'
 import {
   parseRequestExpiry,
@@ -40,7 +41,7 @@ interface Codec {
 const CODECS: Record<ArgumentType, Codec> = {
   bytes: {
     read: (object, name) => requireBytesField(object, name as BytesName),
-    write: (name, bytes: Uint8Array) => formatBytesField(name as BytesName, bytes),
+    write: formatBytesArgument,
   },
   integer: { read: parseBigintField, write: (name, integer: bigint) => `"${name}":"${integer}"` },
   decimal: {
@@ -57,6 +58,11 @@ const CODECS: Record<ArgumentType, Codec> = {
   index: { read: parseIndexField, write: formatUnquotedField },
   moment: { read: (object) => parseRequestExpiry(object).expiresAt, write: formatUnquotedField },
   flag: { read: parseFlagField, write: formatUnquotedField },
+}
+
+function formatBytesArgument(name: string, bytes: Uint8Array): string {
+  checkBytes(name, bytes)
+  return formatBytesField(name as BytesName, bytes)
 }
 
 function formatUnquotedField(name: string, value: number | boolean): string {
@@ -94,7 +100,7 @@ export function parseOpArguments(op: OperationName, object: JsonObject): object 
 }
 
 export function formatMutationJson(mutation: Operation): string {
-  const start = `"op":"${mutation.op}",${formatBytesField('key', mutation.key)}`
+  const start = `"op":"${mutation.op}",${formatBytesArgument('key', mutation.key)}`
   if (mutation.op !== 'put' && mutation.op !== 'delete') {
     // The daemon says what is wrong with an unknown one.
     const rest = isOp(mutation.op) ? formatArguments(mutation.op, mutation) : []
@@ -102,7 +108,7 @@ export function formatMutationJson(mutation: Operation): string {
   }
   const value =
     mutation.op === 'put'
-      ? `,${formatBytesField('value', mutation.value)}${formatExpiryFields(mutation)}`
+      ? `,${formatBytesArgument('value', mutation.value)}${formatExpiryFields(mutation)}`
       : ''
   const token = mutation.token === undefined ? '' : `,"token":${JSON.stringify(mutation.token)}`
   return `{${start}${value}${token}}`

@@ -42,6 +42,7 @@ import type {
 } from '../../api/daemon.ts'
 import { peerHash } from '../engine/cluster.ts'
 import { encodeToken, latestDotsOfKey } from './token.ts'
+import { toBinaryArgument } from './operation-types.ts'
 
 /** How many peer ids are remembered for readers: more than a fleet has. The oldest are forgotten first. */
 const WRITERS_MAX = 4096
@@ -118,7 +119,7 @@ export class EntryReader {
     const view = toMapView(source)
     const parts: PartView[] = []
     if (visibleKeyType(view, key, wallMs) === undefined) return parts
-    const last = after === undefined ? undefined : toBinaryString(after)
+    const last = after === undefined ? undefined : toBinaryArgument('after', after)
     for (const { field, value } of visibleElementsSorted(
       view,
       key,
@@ -196,13 +197,13 @@ export class EntryReader {
 
 function toKeyInterval({ prefix, from, before, after, reverse }: CountOptions): UserKeyRange {
   const interval = {
-    prefix: prefix === undefined ? '' : toBinaryString(prefix),
-    from: from === undefined ? '' : toBinaryString(from),
+    prefix: prefix === undefined ? '' : toBinaryArgument('prefix', prefix),
+    from: from === undefined ? '' : toBinaryArgument('from', from),
     // No byte has this value, so it sorts after every key.
-    before: before === undefined ? '\u0100' : toBinaryString(before),
+    before: before === undefined ? '\u0100' : toBinaryArgument('before', before),
   }
   if (after === undefined) return interval
-  const last = toBinaryString(after)
+  const last = toBinaryArgument('after', after)
   if (reverse === true) return last < interval.before ? { ...interval, before: last } : interval
   // The smallest key above another one is that one with a zero byte added.
   return last < interval.from ? interval : { ...interval, from: `${last}\0` }
@@ -231,7 +232,7 @@ export class CollectionReader implements Kinds {
   parts(key: Uint8Array, kind: Collection, options: PartsOptions): PartView[] {
     return this.#entryReader.listElements(
       this.#source(),
-      { ...options, key: toBinaryString(key), kind },
+      { ...options, key: toBinaryArgument('key', key), kind },
       this.#now(),
     )
   }
@@ -241,7 +242,7 @@ export class CollectionReader implements Kinds {
     kind: Collection,
     { start = 0, stop = -1, reverse, from, before, cursor }: RangeOptions,
   ): Iterable<PartView[]> {
-    const name = toBinaryString(key)
+    const name = toBinaryArgument('key', key)
     const { tag, order } = COLLECTIONS[kind]
     if (order === undefined) throw new TypeError(`a ${kind} has no ranks`)
     const ranks = getRankIndex(toMapView(this.#source()), name, tag, this.#now())
@@ -275,8 +276,13 @@ export class CollectionReader implements Kinds {
   }
 
   score(key: Uint8Array, member: Uint8Array): { score: number; rank: number } | undefined {
-    const ranks = getRankIndex(toMapView(this.#source()), toBinaryString(key), 'score', this.#now())
-    const part = ranks.get(toBinaryString(member))
+    const ranks = getRankIndex(
+      toMapView(this.#source()),
+      toBinaryArgument('key', key),
+      'score',
+      this.#now(),
+    )
+    const part = ranks.get(toBinaryArgument('member', member))
     return part && { score: part.score, rank: ranks.rankOf(part.field)! }
   }
 
@@ -291,8 +297,8 @@ export class CollectionReader implements Kinds {
   field(key: Uint8Array, field: Uint8Array): PartView | undefined {
     return this.#entryReader.getHashField(
       this.#source(),
-      toBinaryString(key),
-      toBinaryString(field),
+      toBinaryArgument('key', key),
+      toBinaryArgument('field', field),
       this.#now(),
     )
   }
@@ -300,8 +306,8 @@ export class CollectionReader implements Kinds {
   has(key: Uint8Array, member: Uint8Array): boolean {
     return this.#entryReader.hasSetMember(
       this.#source(),
-      toBinaryString(key),
-      toBinaryString(member),
+      toBinaryArgument('key', key),
+      toBinaryArgument('member', member),
       this.#now(),
     )
   }

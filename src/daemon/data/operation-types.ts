@@ -1,12 +1,21 @@
 /**
- * Whether what a program writes has the right types. A program in JavaScript can pass anything. What is wrong would fail in the
- * middle of a commit that others share, or be stored in a form that nobody can read.
+ * Type checks of the arguments of an embedded daemon, since a JavaScript program can pass anything.
+ * A mistyped write would fail in the middle of a commit that others share, or be stored in a form
+ * that nobody can read. A mistyped read would look up another key.
  */
-import { types } from 'node:util'
 import { getArgumentValue, isOperationName, OPERATIONS } from '../../api/data-types.ts'
 import type { ArgumentType } from '../../api/data-types.ts'
 import type { Operation } from '../../api/daemon.ts'
+import { toBinaryString } from '../../core/dots/bytes.ts'
 import { wrongTypeError } from '../../errors.ts'
+import { checkBytes } from '../../util/check-bytes.ts'
+
+/** Converts an argument of a read for the core. `''` is accepted, as the prefix of every key. */
+export function toBinaryArgument(name: string, bytes: Uint8Array | ''): string {
+  if (bytes === '') return bytes
+  checkBytes(name, bytes)
+  return toBinaryString(bytes)
+}
 
 /** Throws a TypeError that names what is wrong. */
 export function checkTypes(operation: Operation): void {
@@ -51,10 +60,6 @@ function checkArguments(operation: { op: unknown }): void {
     const isLeftOut = argument.isOptional && (value === undefined || value === null)
     if (!isLeftOut) CHECKS[argument.type](argument.name, value)
   }
-}
-
-function checkBytes(name: string, value: unknown): void {
-  if (!types.isUint8Array(value)) throw wrongTypeError(name, 'a Uint8Array', value)
 }
 
 function checkVersionTokenType(value: unknown): void {

@@ -5,11 +5,11 @@
 import { randomUUID } from 'node:crypto'
 import type { Kinds, MapReader, ReadView } from '../../api/daemon.ts'
 import { SnapshotView } from '../../core/data-types/index.ts'
-import { toBinaryString } from '../../core/dots/bytes.ts'
 import type { ItemChanges, Replica } from '../../core/map/replica.ts'
 import { HearsayError } from '../../errors.ts'
 import { CollectionReader } from './entry-reader.ts'
 import type { EntryReader } from './entry-reader.ts'
+import { toBinaryArgument } from './operation-types.ts'
 
 /** Views at once, and pinned collections as many. Each looks at every change. */
 const VIEWS_MAX = 64
@@ -44,7 +44,7 @@ export class PointInTimeViews {
     const past = (): SnapshotView => this.#pasts.get(id)?.past ?? throwReadViewEnded()
     const view: ReadView = {
       id,
-      get: (key) => this.#entryReader.getEntry(past(), toBinaryString(key), wall),
+      get: (key) => this.#entryReader.getEntry(past(), toBinaryArgument('key', key), wall),
       scan: (options) => [...this.#entryReader.scan(past(), options, wall)],
       kinds: new CollectionReader(this.#entryReader, past, () => wall),
       completeness: () => completeness,
@@ -63,7 +63,7 @@ export class PointInTimeViews {
   pin(key: Uint8Array, signal: AbortSignal): Kinds {
     if (signal.aborted || this.#pasts.size - this.#open.size >= VIEWS_MAX)
       return new CollectionReader(this.#entryReader, this.#replica)
-    const id = this.#createSnapshot(toBinaryString(key))
+    const id = this.#createSnapshot(toBinaryArgument('key', key))
     const wall = Date.now()
     signal.addEventListener('abort', () => this.#close(id), { once: true })
     return new CollectionReader(

@@ -68,6 +68,7 @@ import type { MemoryBudget } from '../memory/memory-budget.ts'
 import { createTransportHandlers } from '../network-events.ts'
 import type { PubsubPort } from '../network-events.ts'
 import { readSystemClocks } from '../now.ts'
+import { toBinaryArgument } from '../data/operation-types.ts'
 
 /** What all maps of a daemon share. */
 export interface MapHost {
@@ -256,7 +257,7 @@ export class HostedMap implements DaemonMap {
   get(key: Uint8Array): EntryView | undefined {
     return this.#host.entryReader.getEntry(
       this.driver.replicaForClientRead(),
-      toBinaryString(key),
+      toBinaryArgument('key', key),
       Date.now(),
     )
   }
@@ -275,7 +276,7 @@ export class HostedMap implements DaemonMap {
     after?: string,
     notices?: WatchNotices,
   ): AsyncIterable<WatchEvent> {
-    return this.#watchers.watch(toBinaryString(prefix), signal, after, notices)
+    return this.#watchers.watch(toBinaryArgument('prefix', prefix), signal, after, notices)
   }
 
   order(): OrderState {

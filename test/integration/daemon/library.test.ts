@@ -130,6 +130,27 @@ describe('a daemon embedded as a library', () => {
     assert.equal(daemon.get(bytes('others'))?.siblings[0]?.size, wrong.length)
   })
 
+  it('rejects a read with a string in place of bytes, but takes an empty string as a prefix', async () => {
+    const daemon = await daemons.start('a')
+    const key = bytes('k')
+    await daemon.put(key, key)
+    const [string, empty] = ['k', ''] as unknown as [Uint8Array, Uint8Array]
+    const view = daemon.views.open()
+    const reads: [string, () => unknown][] = [
+      ['key', () => daemon.get(string)],
+      ['key', () => view.get(string)],
+      ['key', () => daemon.kinds.members(string, { limit: 1 })],
+      ['field', () => daemon.kinds.field(key, string)],
+      ['member', () => daemon.kinds.has(key, string)],
+      ['prefix', () => daemon.scan({ prefix: string, limit: 1 })],
+      ['after', () => daemon.scan({ prefix: empty, after: string, limit: 1 })],
+      ['prefix', () => daemon.watch(string, AbortSignal.abort())],
+    ]
+    for (const [name, read] of reads)
+      assert.throws(read, new TypeError(`${name} must be a Uint8Array, not a string`))
+    assert.equal(daemon.scan({ prefix: empty, limit: 10 }).length, 1)
+  })
+
   it('returns the new counter value or the "added" flag for each operation of a batch', async () => {
     const daemon = await daemons.start('a')
     const [n, hash, set] = ['n', 'hash', 'set'].map(bytes) as [Uint8Array, Uint8Array, Uint8Array]

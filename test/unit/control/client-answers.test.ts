@@ -71,6 +71,28 @@ describe('the control API client', () => {
     })
   }
 
+  it('rejects a key or value that is not a Uint8Array, and names the argument', async () => {
+    const { client } = daemon
+    const string = 'text' as unknown as Uint8Array
+    const calls: [string, Promise<unknown>][] = [
+      ['key', client.get(string)],
+      ['key', client.getAll(string)],
+      ['key', client.put(string, value)],
+      ['key', client.delete(string)],
+      ['key', client.kinds.about(string)],
+      ['key', client.kinds.field(string, value)],
+      ['key', client.kinds.members(string)],
+      ['key', client.batch([{ op: 'delete', key: string }])],
+      ['value', client.batch([{ op: 'put', key, value: string }])],
+      ['member', client.batch([{ op: 'sadd', key, member: string }])],
+    ]
+    await Promise.all(
+      calls.map(([name, call]) =>
+        assert.rejects(call, new TypeError(`${name} must be a Uint8Array, not a string`)),
+      ),
+    )
+  })
+
   for (const [status, body, message] of [
     [200, '<html>', "the daemon's answer is not JSON"],
     [502, '<html>', 'the daemon answered HTTP 502 and gave no reason'],
