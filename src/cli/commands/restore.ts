@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { Command, Option } from 'commander'
 
-import { DEFAULT_MAP } from '../../api/maps.ts'
+import { DEFAULT_MAP, OWN_MAP } from '../../api/maps.ts'
 import { processEnvironment } from '../../config/config.ts'
 import { resolveMapName } from '../../config/find-daemon.ts'
 import type { ControlClient } from '../../control/client/client.ts'
@@ -141,7 +141,7 @@ async function forEachBackedUpMap<T extends object>(
 ): Promise<void> {
   const { chooseMaps, mapNameOf } = await import('../restore/manifests.ts')
   const chosen = daemonAddress(options).map
-  const maps = await chooseMaps(dir, options.from ?? chosen)
+  const maps = await chooseMaps(dir, options.from ?? (await resolveOwnMap(options)))
   const results = new Map<string, T>()
   const lacking: string[] = []
   await withClient(options, async (client) => {
@@ -165,6 +165,13 @@ async function forEachBackedUpMap<T extends object>(
   if (lacking.length === 0) return
   const message = `left out, because this daemon has no such map: ${formatTruncatedList(lacking)}. "hearsay map create" makes one, and "--map NEW --revive --from OLD" writes the values of a dropped map into another`
   throw new HearsayError('NO_SUCH_MAP', message)
+}
+
+/** The chosen map under the name that it has in a backup. Only the daemon can resolve `own`. */
+async function resolveOwnMap(options: Options): Promise<string | undefined> {
+  const { map } = daemonAddress(options)
+  if (map !== OWN_MAP) return map
+  return withClient(options, async (client) => (await client.status()).map?.name ?? map)
 }
 
 async function runOfflineRestore(dir: string, options: Options): Promise<void> {

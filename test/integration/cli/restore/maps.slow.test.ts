@@ -136,6 +136,18 @@ describe('backup and restore of several maps:', () => {
     assert.ok(!existsSync(fleet.path('new')))
   })
 
+  it('--map own names the map of a leaf for a dry run and for --revive', async () => {
+    await fleet.found()
+    const pump = await fleet.join({ name: 'pump', leaf: true, ownMap: true })
+    await put(pump, 'own', 'k', 'v')
+    await ok('pump', '--map own backup ~/own')
+    await pump.map('own').delete(utf8('k'))
+    assert.match(await ok('pump', '--map own restore ~/own --dry-run'), /1 value was deleted/)
+    assert.match(await ok('pump', '--map own restore ~/own --revive'), /1 key written again/)
+    assert.equal(await ok('pump', '--map own get k'), 'v')
+    await fails('none', '--map own restore ~/own --data ~/new', /no map "own", only pump/)
+  })
+
   for (const kept of [['admin.key', 'roster.json'], ['admin.key']]) {
     it(`a hub restored with the original ${kept.join(' and ')} serves the existing leaf nodes again`, async () => {
       const old = await fleet.found()
