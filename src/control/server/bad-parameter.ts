@@ -24,6 +24,7 @@ interface Schema {
   type?: string
   minimum?: number
   maximum?: number
+  pattern?: string
   const?: boolean
   enum?: unknown[]
   properties?: Record<string, Schema>
@@ -82,6 +83,7 @@ function describeExpected({
   type,
   minimum,
   maximum,
+  pattern,
   enum: words,
   const: only,
 }: Schema): string | undefined {
@@ -89,6 +91,7 @@ function describeExpected({
   if (only !== undefined) return String(only)
   if (type === 'array') return 'a list of texts that are not empty'
   if (type === 'boolean') return 'true or false'
+  if (pattern !== undefined) return `a text that matches ${pattern}`
   if (type === 'string') return 'one text'
   if (type !== 'integer') return undefined
   const most = maximum === undefined ? '' : ` to ${maximum}`

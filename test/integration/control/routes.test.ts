@@ -100,6 +100,12 @@ const REFUSED: [what: string, request: string, status: number, message: string |
     'unknown field keys; known are decision',
   ],
   ['a misspelt body field', 'POST /v1/allow {"ad":[]}', 400, 'unknown field ad; did you mean add?'],
+  [
+    'a producer id with a space',
+    'POST /v1/append?prefix=p/&producer=a%20b&sequence=1 value',
+    400,
+    'producer: expected a text that matches ^[\\w-]{1,64}$, found a b',
+  ],
   ['an empty peer id', 'DELETE /v1/peers/', 400, 'peer: expected one text, found nothing'],
   [
     '"force": false in POST /v1/allow',
