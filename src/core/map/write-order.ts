@@ -16,7 +16,8 @@ export interface KeyMutation extends Dot {
 
 /**
  * Groups mutations by actor, and sorts each group by counter. Actors that were in the causal
- * context before the commit come first. New actors follow by the timestamp of their last put.
+ * context before the commit come first. New actors follow by the timestamp of their last put, and
+ * those without a put come last.
  *
  * Known actors come first because a restart changes a daemon's actor, say from A to B. B's first
  * write waits for A's last (O3 run-chaining). So in a commit with writes of both, no earlier commit
