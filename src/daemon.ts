@@ -17,7 +17,7 @@ import {
 import { toBinaryString, toHex } from './core/dots/bytes.ts'
 import { hasDeparted } from './core/members/member-list.ts'
 import type { EngineOptions } from './core/settings.ts'
-import { migrateStoreToFleet, assertStoreCanJoin } from './daemon/engine/adoption.ts'
+import { rehashStoreForNetworkKey, assertStoreCanJoin } from './daemon/engine/adoption.ts'
 import { AllowList } from './daemon/members/allow-list.ts'
 import { loadEngine } from './daemon/engine/load-engine.ts'
 import { leafNodeEngineOptions, memberEngineOptions } from './daemon/engine/options.ts'
@@ -136,7 +136,7 @@ async function startMemberDaemon(
   const expectsFleet = config.bootstrapExpect !== undefined
   const roster = new FleetRoster(opened, { ...options, data })
   const allow = await AllowList.open(path.join(data.path, ALLOW_FILE), config.allow)
-  if (config.adopt) await migrateStoreToFleet(data, cluster, options.log)
+  if (config.adopt) await rehashStoreForNetworkKey(data, cluster, options.log)
   const book = await AddressBook.open(path.join(data.path, ADDRESS_BOOK_FILE), options.log)
   if (inviter !== undefined) book.markSeen(inviter.peer, [], inviter.addresses)
   const isPortOpen = opened.state !== undefined && config.listen.includes(ROSTER_LISTEN)

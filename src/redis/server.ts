@@ -152,7 +152,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     maps.stop()
   }
   try {
-    const socket = await openSocket(serverFor({ needsPassword: false }), config, log)
+    const socket = await listenOnUnixSocket(serverFor({ needsPassword: false }), config, log)
     if (socket !== undefined) servers.push(socket.server)
     const reachable = new Set([DEFAULT_MAP, mainMap])
     for (const { isReadOnly, map = DEFAULT_MAP, ...file } of configuredExtraUnixSockets(
@@ -207,7 +207,7 @@ function rejectConnection(socket: Socket, reason: string): void {
 }
 
 /** A daemon that worked without this socket must also start without it. Only a configured one is required. */
-async function openSocket(
+async function listenOnUnixSocket(
   server: Server,
   config: Pick<DaemonConfig, 'redis' | 'socket'>,
   log: RedisServerOptions['log'],

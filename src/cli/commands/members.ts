@@ -2,7 +2,7 @@ import { Command } from 'commander'
 
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { fetchLongOfflineMembersIfAlone } from '../options/peer-argument.ts'
+import { fetchTimedOutMembers } from '../options/peer-argument.ts'
 import { formatMemberTable } from '../output/member-lines.ts'
 import { printJson, printLine, styleFor } from '../output/output.ts'
 import { formatRosterLines } from '../../text/roster.ts'
@@ -48,7 +48,7 @@ async function runMembers(options: GlobalOptions): Promise<void> {
   await withClient(options, async (client) => {
     const { members: all, roster } = await client.membersAndRoster()
     if (options.json === true) return printJson(all)
-    const silent = await fetchLongOfflineMembersIfAlone(client, all)
+    const silent = await fetchTimedOutMembers(client, all)
     for (const line of formatMemberTable(all, Date.now(), styleFor(process.stdout), silent))
       await printLine(line)
     for (const line of roster === undefined ? [] : formatRosterLines(roster, Date.now()))

@@ -43,14 +43,11 @@ export function findPeer(members: readonly Member[], text: string): PeerId {
  */
 export async function fetchPeerNameLookup(client: ControlClient): Promise<PeerNameLookup> {
   const members = await client.members().catch(() => [])
-  return createPeerNameLookup([
-    ...members,
-    ...(await fetchLongOfflineMembersIfAlone(client, members)),
-  ])
+  return createPeerNameLookup([...members, ...(await fetchTimedOutMembers(client, members))])
 }
 
 /** The members that are no longer listed after `members.forgetAfter`. They matter only to a daemon without a link. */
-export async function fetchLongOfflineMembersIfAlone(
+export async function fetchTimedOutMembers(
   client: ControlClient,
   listedMembers: readonly Member[],
 ): Promise<Member[]> {

@@ -346,7 +346,7 @@ export class RepairSession {
     const { host } = this.#channel
     if (change.watermarks.isWriteOrderKnown) peerWatermarks.advanceLocalWatermarks(change)
     else if (host.mayRebuildWatermarks()) {
-      peerWatermarks.rebuildLocalWatermarks(change, host.peerHash)
+      peerWatermarks.copyToLocalReplica(change, host.peerHash)
       host.onWatermarksRebuilt()
     }
   }

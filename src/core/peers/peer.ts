@@ -161,7 +161,7 @@ export class Peer {
    * Whether the latest session found removals but could apply none yet, for example because they
    * are quarantined (R13 removal-guard). Range reconciliation then runs less often.
    */
-  foundOnlyQuarantined = false
+  foundOnlyDeferredRemovals = false
   /**
    * Whether this replica is a read-only leaf that seems to have diverged from the peer. For
    * example, the leaf has writes that the peer has lost. Anti-entropy cannot repair that, because
@@ -316,7 +316,7 @@ export class Peer {
   /** Whether the minimum interval since the last range reconciliation has passed. */
   mayReconcileRanges(mono: number): boolean {
     const intervalMs =
-      this.foundOnlyQuarantined || this.#isUnrepairable
+      this.foundOnlyDeferredRemovals || this.#isUnrepairable
         ? UNREPAIRABLE_INTERVAL_MS
         : RECONCILE_INTERVAL_MS
     return mono - this.#reconciledAt >= intervalMs

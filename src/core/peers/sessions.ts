@@ -181,7 +181,7 @@ export class AntiEntropySessions {
   buildDigest(initiatorClock: number, peer?: Peer): Digest {
     return makeDigest(
       this.#host.replica,
-      this.#localStatusForDigest(peer),
+      this.#buildLocalDigestFields(peer),
       initiatorClock,
       this.#host.now().wall,
     )
@@ -236,7 +236,7 @@ export class AntiEntropySessions {
    * write. It is read from the causal context, so that it covers only durable writes
    * (R6 durable-before-visible).
    */
-  #localStatusForDigest(peer: Peer | undefined): LocalDigestFields {
+  #buildLocalDigestFields(peer: Peer | undefined): LocalDigestFields {
     const complete = this.#host.complete()
     const actor = this.#host.writer()?.actor
     const head =
@@ -272,7 +272,7 @@ export class AntiEntropySessions {
       get divergenceListener() {
         return peer.complete ? reader?.divergence : undefined
       },
-      localDigestFields: () => this.#localStatusForDigest(peer),
+      localDigestFields: () => this.#buildLocalDigestFields(peer),
       mono: () => this.#host.now().mono,
       send: (type, body) => send(peer, type, body),
       submit: (work) => this.#host.submit(work),
@@ -416,7 +416,7 @@ export class AntiEntropySessions {
     const { peers, schedule, catchUpChecks } = this.#deps
     const { session } = peer
     if (session?.receivedLargeItem === true) schedule.promptPeersToPullLargeItems(peer)
-    peer.foundOnlyQuarantined = session?.foundOnlyDeferredRemovals === true
+    peer.foundOnlyDeferredRemovals = session?.foundOnlyDeferredRemovals === true
     peer.isDiverging = this.#host.reader?.divergence.isSuspected === true
     if (session?.fruitlessReconciliation !== undefined)
       peer.fullReplicaPause.recordReconciliationWithoutRepairs(

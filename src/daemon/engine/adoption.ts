@@ -22,7 +22,7 @@ import { deriveClusterIdentity, mapId } from './cluster.ts'
 import type { Cluster } from './cluster.ts'
 
 /** Hashes a local store again for a fleet. Does nothing if the store is not local. Throws STORE_DAMAGED. */
-export async function migrateStoreToFleet(
+export async function rehashStoreForNetworkKey(
   data: StoreDirectory,
   cluster: Cluster,
   log: Log,

@@ -18,13 +18,13 @@ export function oldGenerationLimit(): number {
 }
 
 /** The memory for which Node has sized the heap: that of the machine, or of the process's own cgroup. */
-export function memorySeenByNode(): number {
+export function machineOrCgroupMemoryBytes(): number {
   const allowed = process.constrainedMemory()
   return allowed > 0 ? Math.min(allowed, totalmem()) : totalmem()
 }
 
 function defaultSemiSpaceBytes(): number {
-  const memory = memorySeenByNode()
+  const memory = machineOrCgroupMemoryBytes()
   if (memory <= LOW_MEMORY_BYTES) return MiB
   // V8 13 came with Node 24.
   const isLarge = Number.parseInt(process.versions.v8, 10) >= 13

@@ -5,7 +5,7 @@ import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'n
 import { runInNewContext } from 'node:vm'
 import { bytesExcludedFromMemoryLimit } from '../../util/uncounted-memory.ts'
 import { cgroupLimit } from './cgroup-limit.ts'
-import { memorySeenByNode, oldGenerationLimit } from './heap-limit.ts'
+import { machineOrCgroupMemoryBytes, oldGenerationLimit } from './heap-limit.ts'
 
 export type GcKind = 'full' | 'young'
 
@@ -52,7 +52,7 @@ function externalMemoryUsed(): number {
 
 /** Memory of the machine, or the least that a container, pod or slice allows. */
 function totalMemoryOrCgroupLimit(): number {
-  return Math.min(memorySeenByNode(), cgroupLimit())
+  return Math.min(machineOrCgroupMemoryBytes(), cgroupLimit())
 }
 
 let collector: ((options?: { type: 'minor' }) => void) | undefined

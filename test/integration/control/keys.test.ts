@@ -167,7 +167,7 @@ describeEachMap('control API: the key endpoint', (control) => {
     }
   })
 
-  describe('supports binary keys:', () => {
+  describe('key encoding:', () => {
     const key = fc.uint8Array({ minLength: 1, maxLength: 40 })
 
     it('reads and listings return them unchanged', async () => {

@@ -10,7 +10,7 @@ const hello = (protocol: number): string =>
   `["server" "redis" "version" "7.0.15" "proto" :${protocol} "id" :1 "mode" "standalone" "role" "master" "modules" *[]]`
 
 describeAsInRedis('a client', {
-  'gets an error that names the mistake in a command': `
+  'gets a specific error for an invalid command': `
     pInG; ping hello  +PONG; "hello"
     PING a b          -ERR wrong number of arguments for 'ping' command
     GET a b           -ERR wrong number of arguments for 'get' command

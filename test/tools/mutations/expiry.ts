@@ -51,7 +51,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'EXPIRE is only for one of the visible incarnations',
     world,
     file: 'data-types/write/format2.js',
-    find: `of visibleKeyIncarnationDeadlines(txn, key, txn.wall).keys()) {`,
+    find: `of expiryTimesByIncarnation(txn, key, txn.wall).keys()) {`,
     replace: `of [chooseKeyLifetime(txn, key, true).incarnation]) {`,
   },
   {

@@ -99,7 +99,7 @@ describe('a command', () => {
       'converged --fleet',
     ]
     for (const line of lines) {
-      it(`asks for a restart if the daemon has another version, for "hearsay ${line}"`, async () => {
+      it(`"hearsay ${line}" advises restarting a daemon of another version`, async () => {
         await serve(200, () => ({ version: '0.0.1' }))
         await shows(line, {
           code: 1,

@@ -9,7 +9,7 @@ import type { Engine } from '../../../src/core/engine.ts'
 import type { CoreEvent } from '../../../src/core/events.ts'
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
 import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
-import { migrateStoreToFleet } from '../../../src/daemon/engine/adoption.ts'
+import { rehashStoreForNetworkKey } from '../../../src/daemon/engine/adoption.ts'
 import { loadEngine } from '../../../src/daemon/engine/load-engine.ts'
 import { deriveClusterIdentity, peerHash } from '../../../src/daemon/engine/cluster.ts'
 import type { Cluster } from '../../../src/daemon/engine/cluster.ts'
@@ -92,7 +92,7 @@ describe('moving a standalone daemon into a cluster:', () => {
   async function adopt(log: CollectedLog): Promise<void> {
     const data = await openDataDirectory(directory)
     try {
-      await migrateStoreToFleet(data, keyed, log.logger)
+      await rehashStoreForNetworkKey(data, keyed, log.logger)
     } finally {
       await data.close()
     }

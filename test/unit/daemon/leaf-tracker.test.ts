@@ -162,7 +162,7 @@ describe('the tracker of leaf nodes (edge replicas)', () => {
     assert.deepEqual([restarted.isExpelled, c.records.get('p')?.clone], [false, undefined])
   })
 
-  it("shows a crashed member's leaves as disconnected, and as last seen when the records were saved", async () => {
+  it("shows a crashed member's leaves as disconnected, with the time of its last save as their last-seen time", async () => {
     connect(a, 'run', 0)
     await pass(1)
     time.tick(20 * MINUTE_MS)

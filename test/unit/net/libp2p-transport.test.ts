@@ -239,7 +239,7 @@ describe('a transport on loopback', () => {
     await assert.rejects(transport.connect(a.address), /this daemon is stopping/)
   })
 
-  it('tells its peers which secrets it accepts', async () => {
+  it('advertises the ids of the network keys that it accepts', async () => {
     const options = { tuning: { exchangePeers: true } }
     const [a, b] = [await net.fleetPeer('a', options), await net.fleetPeer('b', options)]
     await a.transport.connect(b.address)

@@ -30,7 +30,7 @@ describe('the link manager', () => {
         net = new MemoryLinks(role)
       })
 
-      it('lists a link and carries its messages once both streams are open', async () => {
+      it('reports a link as up, and delivers messages, once a stream is open in each direction', async () => {
         const { links } = net
         const view = (): unknown[] => [
           Array.from(links.entries(), ([peer]) => peer),

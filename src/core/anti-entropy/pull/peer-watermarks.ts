@@ -301,7 +301,7 @@ export class PeerWatermarks {
    * The responder's watermarks then hold here too, so they are copied. This daemon's own writes
    * also count as applied in order, unless some are missing.
    */
-  rebuildLocalWatermarks(change: Change, peerHash: string): void {
+  copyToLocalReplica(change: Change, peerHash: string): void {
     const { replica } = change
     const marks = new Map(this.#marks)
     for (const [actor, seen] of replica.context) {

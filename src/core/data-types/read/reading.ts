@@ -182,7 +182,7 @@ export function visibleKeyType(view: MapView, key: string, wallMs: number): KeyT
  * The deadline of each key incarnation (one lifetime of a key) that has visible values, by id. The
  * key must exist.
  */
-export function visibleKeyIncarnationDeadlines(
+export function expiryTimesByIncarnation(
   view: MapView,
   key: string,
   wallMs: number,
@@ -252,7 +252,7 @@ export function keyExpiryTime(view: MapView, key: string, wallMs: number): numbe
     )
   }
   if (visibleKeyType(view, key, wallMs) === undefined) return 0
-  const latest = Math.max(0, ...visibleKeyIncarnationDeadlines(view, key, wallMs).values())
+  const latest = Math.max(0, ...expiryTimesByIncarnation(view, key, wallMs).values())
   return latest === NEVER ? 0 : latest
 }
 

@@ -36,7 +36,7 @@ import {
   hasVisibleValue,
   visibleKeyType,
   readMergedValue,
-  visibleKeyIncarnationDeadlines,
+  expiryTimesByIncarnation,
 } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
@@ -142,7 +142,7 @@ export function chooseKeyLifetime(
 ): KeyLifetime {
   let best = { incarnation: OWN_INCARNATION, deadline: 0 }
   for (const [incarnation, deadline] of keyExists
-    ? visibleKeyIncarnationDeadlines(txn, key, txn.wall)
+    ? expiryTimesByIncarnation(txn, key, txn.wall)
     : []) {
     const isLater =
       deadline === best.deadline ? incarnation > best.incarnation : deadline > best.deadline
@@ -322,7 +322,7 @@ function setExpiry(
     }
     if (deadline <= txn.wall) progress.isDelete = true
     else {
-      for (const incarnation of visibleKeyIncarnationDeadlines(txn, key, txn.wall).keys()) {
+      for (const incarnation of expiryTimesByIncarnation(txn, key, txn.wall).keys()) {
         writeExpiryRecord(txn, key, { incarnation, deadline })
       }
     }

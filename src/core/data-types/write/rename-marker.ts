@@ -20,7 +20,7 @@ import type { Item } from '../../map/item.ts'
 import { newTombstoneExpiry } from '../keys/subkey-items.ts'
 import { isTombstone } from '../counter/item-state.ts'
 import { NO_SHARDS, shardId } from '../counter/shards.ts'
-import { visibleKeyIncarnationDeadlines } from '../read/reading.ts'
+import { expiryTimesByIncarnation } from '../read/reading.ts'
 import type { WriteTransaction } from './transaction.ts'
 
 /** Whether an interrupted RENAME has already moved part of `from` to `to`. */
@@ -28,7 +28,7 @@ export function isRenameUnfinished(txn: WriteTransaction, from: string, to: stri
   return findMarkersOfUnfinishedRename(txn, from).some((marker) => {
     const incarnationIds = decodeRenameMarker(marker)
     const hasVisibleIncarnation = (key: string, incarnations: string[]): boolean =>
-      [...visibleKeyIncarnationDeadlines(txn, key, txn.wall).keys()].some((id) =>
+      [...expiryTimesByIncarnation(txn, key, txn.wall).keys()].some((id) =>
         incarnations.includes(id),
       )
     return (
@@ -44,11 +44,11 @@ export function isRenameUnfinished(txn: WriteTransaction, from: string, to: stri
  * the lifetimes of a key.
  */
 export function markRenameUnfinished(txn: WriteTransaction, from: string, to: string): void {
-  const [target] = visibleKeyIncarnationDeadlines(txn, to, txn.wall).keys()
+  const [target] = expiryTimesByIncarnation(txn, to, txn.wall).keys()
   if (target === undefined || target === INCARNATION_ZERO || isRenameUnfinished(txn, from, to))
     return
   const value = fromBinaryString(
-    [target, ...visibleKeyIncarnationDeadlines(txn, from, txn.wall).keys()].join(''),
+    [target, ...expiryTimesByIncarnation(txn, from, txn.wall).keys()].join(''),
   )
   if (value.length > txn.limits.valueBytes) return
   // Reads take a counter item without shards for an unknown kind from a newer release

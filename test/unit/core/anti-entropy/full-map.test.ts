@@ -88,7 +88,7 @@ for (const [role, newWorld] of Object.entries(SHAPES)) {
       assert.equal(world.nodes[1].live.replica.memory.isSkippingItems, false)
     })
 
-    it('fetches the values that did not fit when its limit is raised', () => {
+    it('fetches the skipped values once the limit is raised', () => {
       const world = overfill(newWorld())
       world.fleet.pass(HOUR_MS)
       for (const [room, held] of [

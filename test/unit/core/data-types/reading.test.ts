@@ -73,7 +73,7 @@ describe("the check of a key's data type", () => {
     ['previously held an expired set', addMembers(['a', 'z'])],
     ['previously held an expired hash', addFields(members)],
   ] as const) {
-    it(`needs few reads per SREM if the key ${what}`, () => {
+    it(`does a bounded number of reads per SREM if the key ${what}`, () => {
       const { fleet, node } = expired(had)
       fleet.command(node, addMembers(members))
       fleet.pass(1_000)
