@@ -132,7 +132,10 @@ async function forgetPeerByNameOrId(text: string, options: Options): Promise<voi
     // A listed daemon may have the name of a silent one.
     const silent =
       members.some(({ name }) => name === text) || isId ? [] : await fetchLongOfflineMembers(client)
-    const found = isId ? text : findPeer([...members, ...silent], text)
+    const known = [...members, ...silent]
+    if (!known.some(({ name, peer: id }) => name === text || id === text))
+      await rejectLeaf(client, text)
+    const found = isId ? text : findPeer(known, text)
     const member = members.find((one) => one.peer === found)
     await forget(client, found, options)
     if (member !== undefined) warnIfBootstrapPeer(member)
@@ -140,6 +143,14 @@ async function forgetPeerByNameOrId(text: string, options: Options): Promise<voi
   })
   if (options.json === true) await printJson({ peer })
   else await printLine(`forgot ${text}`)
+}
+
+async function rejectLeaf(client: ControlClient, text: string): Promise<void> {
+  // A leaf, and a daemon up to 0.4.0, list no leaves.
+  const { leaves } = await client.leaves().catch(() => ({ leaves: [] }))
+  if (!leaves.some(({ name, peer }) => name === text || peer === text)) return
+  const message = `${text} is a leaf, not a member: "hearsay remove --revoke ${text}" removes it`
+  throw new HearsayError('UNKNOWN_PEER', message)
 }
 
 async function forgetAbsentMembers(options: Options): Promise<void> {

@@ -137,7 +137,8 @@ export class FleetAdmin implements Membership, MapMembership {
 
   async changeAllowList(change: AllowChange): Promise<AllowView & HungUp> {
     const { allow, transport, log } = this.#parts
-    await allow.change(change, () => this.#linkedPeers())
+    const leaves = (): PeerId[] => transport.connectedLeaves().map(({ peer }) => peer)
+    await allow.change(change, () => [...this.#linkedPeers(), ...leaves()])
     const hungUp = transport.disconnectDisallowedPeers()
     const view = allow.currentState()
     log.info({ inForce: view.inForce, peers: view.peers.length, hungUp }, 'allow list changed')
@@ -148,10 +149,8 @@ export class FleetAdmin implements Membership, MapMembership {
     const { transport, members } = this.#parts
     const others = this.members().flatMap(({ peer = '', state }) => {
       if (state !== 'known') return []
-      const { record, isReachable = false } = members.list.get(peer) ?? {}
-      return [
-        isReachable && record?.isProxy === false ? { peer, labels: [...record.secrets] } : { peer },
-      ]
+      const record = members.list.get(peer)?.record
+      return [record?.isProxy === false ? { peer, labels: [...record.secrets] } : { peer }]
     })
     return {
       ...(others.length === 0 ? {} : { others }),

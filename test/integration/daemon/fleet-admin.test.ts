@@ -6,6 +6,7 @@ import path from 'node:path'
 import { formatNetworkKey, newNetworkKey, readKeyFile } from '../../../src/config/key-file.ts'
 import { rotateKeyFile } from '../../../src/config/key-rotation.ts'
 import type { Daemon, DaemonConfig } from '../../../src/index.ts'
+import { emptyMemberFields, makeRecord } from '../../../src/core/members/record.ts'
 import type { PeerState } from '../../../src/core/status.ts'
 import { AllowList } from '../../../src/daemon/members/allow-list.ts'
 import { Members } from '../../../src/daemon/members/members.ts'
@@ -91,6 +92,7 @@ describe('a daemon with one connected peer', () => {
   const { address } = linkedPeer
   let directory: string
   let membership: FleetAdmin
+  let members: Members
   let state: Partial<PeerState>
 
   beforeEach(async () => {
@@ -108,10 +110,11 @@ describe('a daemon with one connected peer', () => {
       dialFailures: () => [],
       bootstrapEndpoints: () => [],
     }
+    members = await Members.open(path.join(directory, 'members.json'), listOptions('me'), log)
     membership = new FleetAdmin({
       transport: transport as FleetTransport,
       allow: await AllowList.open(path.join(directory, 'allow.json'), undefined),
-      members: await Members.open(path.join(directory, 'members.json'), listOptions('me'), log),
+      members,
       bootstrap: [],
       key: undefined,
       log,
@@ -157,6 +160,15 @@ describe('a daemon with one connected peer', () => {
       peers: [{ peer: 'b', labels: ['old'] }],
       others: [{ peer: 'c' }],
     })
+  })
+
+  it('reports the last known secrets of a member that has only just become unreachable', () => {
+    const fields = { ...emptyMemberFields('c'), version: 1, isProxy: false, secrets: ['old'] }
+    const record = makeRecord(fields, listOptions('me').hash)
+    // The member is not yet reported as away, however long the test takes.
+    const now = { wall: Date.now(), mono: performance.now() + 3_600_000 }
+    members.list.merge(record, { knownMs: 0, silentMs: 0 }, now)
+    assert.deepEqual(membership.networkKey().others, [{ peer: 'c', labels: ['old'] }])
   })
 
   it('accepts the "forget" command for an offline peer, but not for an unknown peer or for itself', () => {
