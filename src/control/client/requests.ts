@@ -147,7 +147,7 @@ export class RequestSender {
 }
 
 function isKeyRead({ method, path }: Call): boolean {
-  return (method === 'GET' || method === 'HEAD') && path.startsWith('/v1/keys')
+  return (method === 'GET' || method === 'HEAD') && /^\/v1\/(keys|export)/.test(path)
 }
 
 export function parseJsonResponse(body: Buffer): JsonObject {

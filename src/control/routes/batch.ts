@@ -3,7 +3,7 @@
  *
  * A single write may be a large one, such as deleting a key with a million members. That takes several commits.
  */
-import { NDJSON } from '../format/headers.ts'
+import { NDJSON, rejectConditionalHeaders } from '../format/headers.ts'
 import { LINE_BYTES_MAX } from '../format/limits.ts'
 import { lineCount, estimateParsedJsonBytes } from '../format/lines.ts'
 import { parseMutationLines } from '../format/mutation-json.ts'
@@ -45,6 +45,7 @@ export function batchRoute(app: App, context: ControlContext): void {
       },
     },
     async (request, reply) => {
+      rejectConditionalHeaders(request.headers)
       const body = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
       const heap = WRITE_HEAP_BYTES * lineCount(body) + estimateParsedJsonBytes(body)
       if (!context.createMemoryReservation(reply).grow({ heap, external: 2 * body.length })) {

@@ -163,7 +163,8 @@ function listingLinesOfMap({ name, map, options }: MapListing): AsyncIterable<st
   return name === undefined ? body : addMapNameToLines(name, body)
 }
 
-const ONLY_RANGE = 'an export takes only prefix, from and before; /v1/keys has pages and filters'
+const ONLY_RANGE =
+  'an export takes only prefix, from and before; /v1/keys has pages, filters, read views and databases'
 
 export function streamRoutes(app: App, context: ControlContext): void {
   const { daemon } = context
@@ -237,6 +238,8 @@ export function streamRoutes(app: App, context: ControlContext): void {
         limit: ONLY_RANGE,
         where: ONLY_RANGE,
         'where-json': ONLY_RANGE,
+        view: ONLY_RANGE,
+        database: ONLY_RANGE,
       }),
       schema: {
         summary: 'Every key with all its siblings and their expiry; not a snapshot',

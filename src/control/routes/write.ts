@@ -18,7 +18,13 @@
  */
 import * as z from 'zod'
 import { flag } from '../../api/fields.ts'
-import { NDJSON, UNBUFFERED, VERSION_HEADER, buildReplicaStateHeaders } from '../format/headers.ts'
+import {
+  NDJSON,
+  UNBUFFERED,
+  VERSION_HEADER,
+  buildReplicaStateHeaders,
+  rejectConditionalHeaders,
+} from '../format/headers.ts'
 import { badRequest } from '../format/json.ts'
 import type { App } from '../schemas/openapi.ts'
 import { WaitQuery } from '../schemas/parameters.ts'
@@ -30,7 +36,12 @@ import { WriteSession } from '../server/write-session.ts'
 export const WRITE_ROUTE = '/v1/write'
 
 const EXPIRY = 'give "expiresAt" in the line'
-const INSTEAD = { ttl: EXPIRY, 'expires-at': EXPIRY, fixed: 'give "fixed" in the line' }
+const INSTEAD = {
+  ttl: EXPIRY,
+  'expires-at': EXPIRY,
+  fixed: 'give "fixed" in the line',
+  database: 'it writes to database 0',
+}
 
 export function writeRoute(app: App, context: ControlContext): void {
   app.removeAllContentTypeParsers()
@@ -69,6 +80,7 @@ export function writeRoute(app: App, context: ControlContext): void {
       const { 'any-siblings': anySiblings = false, blocks = false, ...waiting } = request.query
       if (blocks && waiting.wait !== undefined)
         throw badRequest('blocks and wait are both given; give one')
+      rejectConditionalHeaders(request.headers)
       const map = context.mapOf(request)
       const signal = context.createStreamSignal(reply)
       reply.hijack()

@@ -8,9 +8,13 @@ import { HearsayError } from '../../errors.ts'
 /** @param hintByParameter for each parameter that is refused, what has this effect */
 export function rejectUnsupportedQueryParameters(hintByParameter: Record<string, string>) {
   return (request: FastifyRequest, _reply: unknown, done: (error?: Error) => void): void => {
-    const name = Object.keys(request.query as object).find((one) =>
-      Object.hasOwn(hintByParameter, one),
-    )
+    const given = Object.entries(request.query as object)
+    // Database 0 is the one that every route uses anyway.
+    const [name] =
+      given.find(
+        ([one, value]) =>
+          Object.hasOwn(hintByParameter, one) && !(one === 'database' && value === '0'),
+      ) ?? []
     if (name === undefined) return done()
     const [path] = request.originalUrl.split('?')
     done(new HearsayError('BAD_REQUEST', `${path} does not take ${name}: ${hintByParameter[name]}`))

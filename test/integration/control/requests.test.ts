@@ -58,14 +58,20 @@ describeEachMap('control API: requests', (control) => {
 
   it('for conditional writes are rejected, and change nothing', async () => {
     await control.client.put(utf8('lock'), utf8('first'))
+    const line = '{"op":"put","key":"lock","value":"second"}'
     const conditions = [
       { 'if-none-match': '*' },
       { 'if-none-match': '"a"' },
       { 'if-unmodified-since': 'Thu, 01 Jan 2026 00:00:00 GMT' },
     ]
     for (const headers of conditions) {
-      for (const method of ['PUT', 'DELETE']) {
-        const { status, message } = await refused(method, '/v1/keys/lock', { headers })
+      for (const [method, target, body] of [
+        ['PUT', '/v1/keys/lock', ''],
+        ['DELETE', '/v1/keys/lock', ''],
+        ['POST', '/v1/batch', line],
+        ['POST', '/v1/write', line],
+      ] as const) {
+        const { status, message } = await refused(method, target, { headers, body })
         assert.equal(status, 400)
         assert(message.startsWith(`${Object.keys(headers)[0]}: ${Object.values(headers)[0]}: `))
       }
@@ -163,6 +169,7 @@ describeEachMap('control API: requests', (control) => {
     const line = '{"op":"put","key":"quick","value":"1"}'
     for (const [target, message] of [
       ['/v1/write?ttl=5000', '/v1/write does not take ttl: give "expiresAt" in the line'],
+      ['/v1/write?database=3', '/v1/write does not take database: it writes to database 0'],
       [
         '/v1/write?x=1&expires-at=1',
         '/v1/write does not take expires-at: give "expiresAt" in the line',
@@ -171,15 +178,24 @@ describeEachMap('control API: requests', (control) => {
       assert.deepEqual(await refused('POST', target, { body: line }), { status: 400, message })
     }
     assert.equal(textOf('quick'), undefined)
-    for (const name of ['where', 'after', 'limit']) {
+    for (const name of ['where', 'after', 'limit', 'view', 'database']) {
       const { message } = await refused('GET', `/v1/export?${name}=1`)
       assert(message.startsWith(`/v1/export does not take ${name}: an export takes only prefix`))
     }
   })
 
+  it('for an export through a read view are rejected', async () => {
+    const view = await control.client.openView()
+    await assert.rejects(view.client.export(), { code: 'BAD_REQUEST', message: /take view/ })
+    await view.close()
+  })
+
   it('succeed despite unknown query parameters on routes such as /v1/status, as in version 0.1.0', async () => {
     const line = '{"op":"put","key":"probed","value":"1"}'
-    assert.equal((await control.raw('POST', '/v1/write?trace=7', { body: line })).status, 200)
+    assert.equal(
+      (await control.raw('POST', '/v1/write?trace=7&database=0', { body: line })).status,
+      200,
+    )
     assert.equal(textOf('probed'), '1')
     for (const path of ['ready', 'status', 'id', 'metrics', 'peers', 'export', 'openapi.json']) {
       assert.equal((await control.raw('GET', `/v1/${path}?_=1&verbose`)).status, 200, path)
