@@ -2,6 +2,7 @@
 import type { Check } from './check.ts'
 import type { Formation, PeerStatus, Status } from '../../api/daemon.ts'
 import { differingPeers } from '../../api/map-health.ts'
+import { DEFAULT_MAP } from '../../api/maps.ts'
 import { sanitizeForTerminal } from '../options/bytes.ts'
 import { MTU_HINT } from './lag-checks.ts'
 import { membersWithOtherNetworkKey } from './member-checks.ts'
@@ -89,16 +90,22 @@ function describeNoPeers(status: Status): string {
   if (membersWithOtherNetworkKey(status).length > 0) return `${nobody}, because of the network key.`
   const hint = `${nobody}: look at the network and the log, or connect to a daemon with "hearsay connect ADDRESS".`
   if (status.completeness.state !== 'syncing') return hint
-  return `${hint} Only if no other daemon of this fleet exists yet, start this one with --first.`
+  return `${hint} ${namedMapAdvice(status) ?? 'Only if no other daemon of this fleet exists yet, start this one with --first.'}`
+}
+
+/** `--first` does not apply to a named map: `map create` makes its first copy complete. */
+function namedMapAdvice({ map }: Status): string | undefined {
+  if (map === undefined || map.name === DEFAULT_MAP) return undefined
+  return `Only if no daemon has a complete copy of this map, run "hearsay map create ${map.name}" on a member.`
 }
 
 function describeInitialSync(status: Status): string {
   const source = status.peers.find((peer) => peer.complete === true)
   if (source === undefined) {
-    return (
-      'None of the connected peers is complete. In a new fleet start exactly one daemon with --first; in an existing one, ' +
-      'connect to a daemon that is complete.'
-    )
+    const advice =
+      namedMapAdvice(status) ??
+      'In a new fleet start exactly one daemon with --first; in an existing one, connect to a daemon that is complete.'
+    return `None of the connected peers is complete. ${advice}`
   }
   return `${displayNamesFromStatus(status)(source)} is complete, and this daemon is copying from it${formatRemainingChanges(source.dotsBehind)}.`
 }

@@ -111,6 +111,14 @@ All is well: complete, and the connected peer agrees.
       assert.match(text, /None of the connected peers is complete.*exactly one daemon with --first/)
     })
 
+    it('an initial sync of a named map, which "map create" ends and --first does not', () => {
+      for (const peers of [[], [{ ...peer, complete: false }]]) {
+        const text = verdict({ completeness: { state: 'syncing' }, peers, map: { name: 'orders' } })
+        assert.match(text, /"hearsay map create orders" on a member/)
+        assert.doesNotMatch(text, /--first/)
+      }
+    })
+
     it('an initial sync from a fully synced peer, which needs no action', () => {
       const text = verdict({
         completeness: { state: 'syncing' },
