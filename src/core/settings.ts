@@ -1,3 +1,8 @@
+/**
+ * The engine's settings and options, and their overrides for named maps and read-only replicas.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
 import type { WriteLimits } from './map/write-rejection.ts'
 import type { MapRole } from '../api/maps.ts'
 import type { Format, Hash } from './map/item.ts'

@@ -1,4 +1,8 @@
-/** The engine's read-only interface, for use between events. All results are snapshots. */
+/**
+ * The engine's read-only interface, for use between events. All results are snapshots.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
 import type { ActorId } from './dots/bytes.ts'
 import type { ExpiredOnArrivalCount } from './expiry/expired-on-arrival-stats.ts'
 import type { GarbageState } from './expiry/gc/collector.ts'
