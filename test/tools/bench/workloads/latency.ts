@@ -23,6 +23,11 @@ import { measureConvergence } from './convergence.ts'
  */
 const BURST = { rate: 1_000, seconds: 2 }
 const STEADY = { rate: 50, seconds: 60 }
+/**
+ * Builds take turns under the steady load. Otherwise only the first would idle for a minute before
+ * it is measured, and the result would depend on their order.
+ */
+const STEADY_TURN_SECONDS = 5
 
 async function measure(cluster: Cluster, load: Load, rate: number, note: Notes): Promise<void> {
   // At least 150 puts, for the p99.
@@ -41,15 +46,21 @@ async function warmUp(
   nodes: number,
   coldRate: number,
 ): Promise<void> {
+  const builds: Cluster[] = []
   for (const system of [hearsay, ...bench.rivalsAmong('etcd', 'NATS KV')]) {
     await bench.once(`${nodes} nodes, cold`, system, async ({ note }) => {
       const cluster = await fleets.open(system, nodes)
       await underLoad(cluster, 1, async (load) => {
         await measure(cluster, load, coldRate, note)
         await load.offer(BURST.rate, BURST.seconds)
-        if (system.isHearsay === true) await load.offer(STEADY.rate, bench.size(1, STEADY.seconds))
       })
+      if (system.isHearsay === true) builds.push(cluster)
     })
+  }
+  for (let left = bench.size(1, STEADY.seconds); left > 0; left -= STEADY_TURN_SECONDS) {
+    const seconds = Math.min(left, STEADY_TURN_SECONDS)
+    for (const cluster of builds)
+      await underLoad(cluster, 1, async (load) => void (await load.offer(STEADY.rate, seconds)))
   }
 }
 
