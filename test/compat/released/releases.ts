@@ -4,6 +4,7 @@ export const RELEASES = [
   { version: '0.2.0', commit: '803a814' },
   { version: '0.3.0', commit: '5f23849' },
   { version: '0.4.0', commit: '578bb72f' },
+  { version: '0.5.0', commit: '0c35e695' },
 ]
 
 export const VERSIONS = RELEASES.map(({ version }) => version)
