@@ -1,5 +1,6 @@
 /** What the programs beside the tests share: options with `--help`, and one line and exit code 2 for what is wrong with them. */
-import { Command, InvalidArgumentError } from 'commander'
+import { randomInt } from 'node:crypto'
+import { Command, InvalidArgumentError, Option } from 'commander'
 
 const WRONG_USAGE = 2
 
@@ -11,6 +12,13 @@ export function program(command: string, description: string): Command {
     .showHelpAfterError(`${command} --help explains`)
     .allowExcessArguments(false)
     .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : WRONG_USAGE))
+}
+
+/** A campaign that always began at the same seed would find nothing new. So it draws one, and prints it. */
+export function seedOption(flags: string, description: string): Option {
+  return new Option(flags, description)
+    .argParser(wholeNumber(0))
+    .default(randomInt(1_000_000, 1_000_000_000), 'a new one')
 }
 
 /** For `Command.option`. */

@@ -56,6 +56,7 @@ export async function search(
   const stretches = rest.flatMap((stretch) => fragment(stretch, STRETCH_SEEDS))
   await inThreads(options, stretches, (result) => {
     if (result.failures.length === 0) ledger.passed(result, result.tally)
+    for (const { seed, failure } of result.failures) console.error(`seed ${seed} fails: ${failure}`)
     failures.push(...result.failures)
     return failures.length < (options.failures ?? Infinity)
   }).finally(() => clearInterval(progress))

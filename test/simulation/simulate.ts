@@ -1,7 +1,7 @@
 /**
  * The search for a fleet that loses something, or never agrees.
  *
- *     npm run simulate -- --seeds 10000 --from 1      runs seeds 1 to 10,000 on all cores
+ *     npm run simulate -- --seeds 10000               runs 10,000 new seeds on all cores, and prints the first
  *     npm run simulate -- --replay 17                 runs one seed and prints every event
  *
  * Each seed is a whole fleet with its own faults (`generator/`), run on the very core that the daemon runs, and checked from
@@ -12,7 +12,7 @@ import '../../src/util/with-resolvers.ts'
 import { availableParallelism } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { choicesOf, program, wholeNumber, wholeNumbers } from '../harness/program.ts'
+import { choicesOf, program, seedOption, wholeNumber, wholeNumbers } from '../harness/program.ts'
 import type { Failure } from './batch.ts'
 import { challenge } from './challenge.ts'
 import { FEATURES } from './coverage.ts'
@@ -46,7 +46,7 @@ function optionsOf(): Options {
   )
   return command
     .option('--seeds <n>', 'how many seeds', wholeNumber(1), 1_000)
-    .option('--from <seed>', 'the first one', wholeNumber(1), 1)
+    .addOption(seedOption('--from <seed>', 'the first one'))
     .option(
       '--with <features>',
       'skip the seeds that lack one, such as "reader,full map"',
@@ -54,7 +54,7 @@ function optionsOf(): Options {
       [],
     )
     .option('--jobs <j>', 'threads', wholeNumber(1), availableParallelism())
-    .option('--ledger <file>', 'keep what passed in a file, and go on from there')
+    .option('--ledger <file>', 'keep what passed in a file, and with the same --from go on')
     .option('--failures <k>', 'stop after so many seeds have failed', wholeNumber(1), 1)
     .option('--shrink <seconds>', 'the time for shrinking a failure', wholeNumber(0), 60)
     .option('--pairs', 'list the runs of every pair of features', false)
@@ -109,6 +109,7 @@ function explain({ seed, failure, message }: Failure, shrinkMs: number): void {
 
 async function fleets(options: Options): Promise<boolean> {
   const ledger = new Ledger(options.ledger, [codeHash(ROOT), ...options.with].join())
+  console.log(`--from ${options.from} --seeds ${options.seeds}`)
   const { failures, cpuMs } = await search(ledger, options)
   console.log(`${report(ledger.tally, options.pairs)}\n${Math.round(cpuMs / 1_000)} s of CPU time`)
   for (const property of new Set(failures.map(({ failure }) => failure))) {

@@ -2,7 +2,7 @@
  * `npm run campaign -- damage --count N --from SEED`: damages the data directory of a real daemon N times, and reports the results.
  * Seeds that find nothing to damage do not count.
  */
-import { program, wholeNumber } from '../../harness/program.ts'
+import { program, seedOption, wholeNumber } from '../../harness/program.ts'
 import { campaign, withFleet } from './campaign.ts'
 import { Damaged } from './scenarios/damaged.ts'
 import { Tally } from './tally.ts'
@@ -12,7 +12,7 @@ const options = program(
   'Damages the files of a daemon again and again, and says what became of it.',
 )
   .option('--count <n>', 'how many damages', wholeNumber(1), 300)
-  .option('--from <seed>', 'the first seed', wholeNumber(0), 0)
+  .addOption(seedOption('--from <seed>', 'the first seed'))
   .parse()
   .opts<{ count: number; from: number }>()
 

@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { TestDaemon } from '../../harness/daemons.ts'
-import { program, wholeNumber } from '../../harness/program.ts'
+import { program, seedOption, wholeNumber } from '../../harness/program.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { campaign, warningsOf, withFleet } from './campaign.ts'
 import { Readings } from './edge/readings.ts'
@@ -132,7 +132,7 @@ const options = program(
   )
   .option('--devices <n>', 'a third of them is online at a time', wholeNumber(SHIFTS), 10)
   .option('--kbit <n>', 'of each link, in each direction', wholeNumber(8), 64)
-  .option('--seed <n>', 'of the restarts', wholeNumber(0), 1)
+  .addOption(seedOption('--seed <n>', 'of the restarts'))
   .option('--old <dir>', 'every fourth device is from this checkout of 0.3.0 or later')
   .parse()
   .opts<Options>()

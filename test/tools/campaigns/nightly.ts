@@ -10,7 +10,7 @@
 import { enterNamespace, loopbackBytes } from '../bench/machine.ts'
 import { quantile } from '../bench/meter.ts'
 import { formatByteSize } from '../../../src/text/quantities.ts'
-import { choicesOf, program, wholeNumber, wholeNumbers } from '../../harness/program.ts'
+import { choicesOf, program, seedOption, wholeNumber, wholeNumbers } from '../../harness/program.ts'
 import { campaign, NotPermitted, withFleet } from './campaign.ts'
 import { partition } from './scenarios/partition.ts'
 import { forming } from './scenarios/forming.ts'
@@ -48,7 +48,7 @@ const { daemons, minutes, seed, only } = program(
 )
   .option('--daemons <list>', 'sizes of fleets', wholeNumbers(4), [10])
   .option('--minutes <m>', 'of replacement', wholeNumber(1), 10)
-  .option('--seed <s>', 'what is drawn', wholeNumber(0), Date.now() % 1_000_000)
+  .addOption(seedOption('--seed <s>', 'what is drawn'))
   .option('--only <names>', 'of the scenarios', choicesOf(NAMES), NAMES)
   .parse()
   .opts<Options>()

@@ -4,7 +4,7 @@
  * while its store compacts tables (`scenarios/merges.ts`).
  */
 import { spawnSync } from 'node:child_process'
-import { program, wholeNumber } from '../../harness/program.ts'
+import { program, seedOption, wholeNumber } from '../../harness/program.ts'
 import { campaign, withFleet } from './campaign.ts'
 import { Kills } from './scenarios/killed.ts'
 import { endDuringMerges } from './scenarios/merges.ts'
@@ -23,7 +23,7 @@ const options = program(
 )
   .option('--lost <n>', 'with what was not synced lost', wholeNumber(0), 200)
   .option('--merges <n>', 'while tables are merged, or stops', wholeNumber(0), 50)
-  .option('--seed <s>', 'what is drawn', wholeNumber(0), 1)
+  .addOption(seedOption('--seed <s>', 'what is drawn'))
   .option('--without-sync', 'show that losses are found: must fail', false)
   .parse()
   .opts<Options>()

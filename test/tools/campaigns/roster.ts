@@ -8,7 +8,7 @@ import path from 'node:path'
 import { bytes, converged, until } from '../../harness/daemons.ts'
 import type { ProcessCluster, TestDaemon } from '../../harness/daemons.ts'
 import { Namespaces } from '../../harness/network.ts'
-import { program, wholeNumber } from '../../harness/program.ts'
+import { program, seedOption, wholeNumber } from '../../harness/program.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { campaign, withFleet } from './campaign.ts'
 
@@ -146,7 +146,7 @@ const { runs, seed, steps } = program(
   'Changes the roster of real daemons.',
 )
   .option('--runs <n>', 'histories', wholeNumber(1), 5)
-  .option('--seed <n>', 'of the first history', wholeNumber(0), 1)
+  .addOption(seedOption('--seed <n>', 'of the first history'))
   .option('--steps <n>', 'in each history', wholeNumber(1), 25)
   .parse()
   .opts<{ runs: number; seed: number; steps: number }>()

@@ -20,7 +20,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Mutation } from '../../../src/api/daemon.ts'
 import { converged } from '../../harness/daemons.ts'
 import type { DaemonOptions, TestDaemon } from '../../harness/daemons.ts'
-import { program, wholeNumber } from '../../harness/program.ts'
+import { program, seedOption, wholeNumber } from '../../harness/program.ts'
 import { campaign, withFleet } from './campaign.ts'
 import { Growth } from './growth/growth.ts'
 import { Operator } from './operator.ts'
@@ -54,7 +54,7 @@ const {
 } = program('npm run campaign -- soak', 'Whether anything grows in a fleet under load and churn.')
   .option('--minutes <m>', 'how long', wholeNumber(2), 60)
   .option('--daemons <n>', 'how many', wholeNumber(STAYING + 1), 5)
-  .option('--seed <s>', 'what is drawn', wholeNumber(0), 1)
+  .addOption(seedOption('--seed <s>', 'what is drawn'))
   .option('--svg <file>', 'where the plot goes', path.join(tmpdir(), 'hearsay-soak.svg'))
   .parse()
   .opts<Options>()
