@@ -1,10 +1,18 @@
 /** When one dot has two different contents, all replicas keep the same one (R14). */
 import assert from 'node:assert/strict'
 import type { Delta } from '../../../../src/core/map/delta.ts'
-import { binary } from '../../../harness/fleet.ts'
-import type { SimCluster, SimNode } from '../../../harness/fleet.ts'
+import { binary, SimCluster } from '../../../harness/fleet.ts'
+import type { SimNode } from '../../../harness/fleet.ts'
 import { stateOf } from '../../../harness/fleet-text.ts'
 import { A, agree, fleetOf, item } from '../../../harness/wary-fleet.ts'
+
+/** Gossip gives a node the first dot of a writer, with this key. */
+function receive(fleet: SimCluster, node: SimNode, key: string): void {
+  const dot = { actor: A, counter: 1 }
+  const delta = { dot, item: item(1, binary(key)), supersedes: [], announcedBytes: 0 }
+  fleet.dispatch(node, { type: 'gossip', author: 'node9', deltas: [delta], bytes: 100 })
+  fleet.pass(50)
+}
 
 describe('two different writes with the same dot (R14)', function () {
   this.timeout(120_000)
@@ -57,6 +65,35 @@ describe('two different writes with the same dot (R14)', function () {
   })
 })
 
+describe('a write that wins a dot conflict, while its key has a concurrent write (R14)', () => {
+  it('may be removed as well, but only after both contents were reported', () => {
+    const outcomes = new Set<string | undefined>()
+    for (let seed = 1; seed <= 30; seed++) {
+      const fleet = new SimCluster({ seed, nodes: 2, faults: { linkDelay: [1, 200] } })
+      const [a, b] = fleet.nodes as [SimNode, SimNode]
+      const reported = new Set<string>()
+      fleet.observers.push({
+        after: (_node, _event, effects) => {
+          for (const one of effects)
+            if (one.type === 'twin') reported.add(one.kept.key).add(one.lost.key)
+        },
+      })
+      fleet.startAll()
+      fleet.pass(3_000)
+      fleet.partition(a, b)
+      receive(fleet, a, 'one')
+      receive(fleet, b, 'other')
+      fleet.write(b, [{ op: 'put', key: binary('one'), value: Uint8Array.of(9) }])
+      fleet.pass(50)
+      fleet.heal()
+      assert.ok(agree(fleet, 30))
+      assert.deepEqual([...reported].sort(), ['one', 'other'])
+      outcomes.add(a.live.replica.held(A, 1)?.key)
+    }
+    assert.deepEqual(outcomes, new Set(['one', undefined]))
+  })
+})
+
 describe('a write that loses a dot conflict', function () {
   this.timeout(120_000)
 
@@ -71,15 +108,8 @@ describe('a write that loses a dot conflict', function () {
     })
     fleet.startAll()
     fleet.partition(a, b)
-    for (const [node, key] of [
-      [a, 'one'],
-      [b, 'other'],
-    ] as const) {
-      const dot = { actor: A, counter: 1 }
-      const delta = { dot, item: item(1, binary(key)), supersedes: [], announcedBytes: 0 }
-      fleet.dispatch(node, { type: 'gossip', author: 'node9', deltas: [delta], bytes: 100 })
-    }
-    fleet.pass(50)
+    receive(fleet, a, 'one')
+    receive(fleet, b, 'other')
     // The complete list of this key has nothing of the other.
     fleet.write(a, [{ op: 'put', key: binary('other'), value: Uint8Array.of(9) }])
     fleet.pass(50)
