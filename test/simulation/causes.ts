@@ -14,6 +14,8 @@ export class Causes {
   hasLostResets = false
   /** The greatest error of a wall clock; infinite if one has run at a wrong rate. */
   clockErrorMs = 0
+  /** The earliest deadline of a register. From then on one may be freed without some member. */
+  firstLeaseEnd = Infinity
   /** Nodes that have had a memory limit. What they began under it may end later. */
   readonly shortOfMemory = new Set<SimNode>()
   /** Nodes that have stopped expecting a member that is not gone. */

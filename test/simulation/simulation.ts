@@ -46,7 +46,7 @@ export class Simulation {
     this.order = fleet.order
     this.checks = new FleetChecks(fleet)
     this.completeness = new CompletenessChecker(fleet, this.causes, world)
-    this.registers = new RegisterClients(fleet)
+    this.registers = new RegisterClients(fleet, this.causes)
     this.commands = new CommandClients(fleet, this.causes)
     this.probes = new Probes(fleet, this.causes)
     this.faults = new FaultInjector(this)

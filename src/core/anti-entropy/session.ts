@@ -102,6 +102,8 @@ export class RepairSession {
   readonly #keyPhase: KeyReconciliationPhase
   /** Whether this replica is known to have everything that the peer had when the session began. */
   isCaughtUp = false
+  /** The size of the local context, if the digests were equal. */
+  #equalAtDots: number | undefined
   /**
    * Set if a range reconciliation over all items found nothing to repair: no item changed, and no
    * removal awaits the mass-deletion guard. `isConclusive` is true if the reconciliation really
@@ -260,6 +262,7 @@ export class RepairSession {
     if (this.isManual && !contextsEqual) this.#plan = { pull: true, ranges: this.#plan.ranges }
     // An unsolicited digest has an unknown age, so it cannot show that this replica is caught up.
     this.isCaughtUp = this.#digestRequestCount > 0 && contextsEqual && fingerprintsEqual
+    this.#equalAtDots = this.isCaughtUp ? mine.dots : undefined
     if (isCatchUpCheck)
       this.#plan = { pull: !contextsEqual, ranges: this.isCaughtUp || itemsOnly ? 'none' : 'all' }
     // Unless a pull runs, reconciliation removes only items whose dots are in this snapshot. Take
@@ -351,6 +354,22 @@ export class RepairSession {
     }
   }
 
+  /**
+   * A read-only leaf cannot tell that writes are lost, so it could wait for them for ever. But with
+   * exactly the data of its upstream, it is as much in order as that is (L6 no-reader-dots).
+   */
+  #adoptWatermarksIfEqualToUpstream(): void {
+    const { host } = this.#channel
+    const { peerWatermarks, hasAllPeerDots = false } = this.#pullPhase ?? {}
+    if (host.divergenceListener === undefined || host.replica.watermarks.isOrderGuaranteed) return
+    if (!hasAllPeerDots || peerWatermarks?.isVerified !== true) return
+    if (!peerWatermarks.areAllWritesInOrder || this.#equalAtDots === undefined) return
+    this.#channel.commit(0, (change) => {
+      const isEqual = change.isEmpty && host.replica.context.dots === this.#equalAtDots
+      if (isEqual) peerWatermarks.copyToLocalReplica(change, host.peerHash)
+    })
+  }
+
   #onKeysReconciled(): void {
     const rangePhase = this.#rangePhase
     if (rangePhase?.needsAnotherPass === true) return this.#startRangeReconciliation(rangePhase)
@@ -375,6 +394,7 @@ export class RepairSession {
       isCaughtUp && this.#mayRestoreWriteOrder ? this.#pullPhase?.peerWatermarks : undefined
     if (peerWatermarks !== undefined)
       channel.commit(0, (change) => this.#restoreWriteOrder(change, peerWatermarks))
+    else this.#adoptWatermarksIfEqualToUpstream()
     channel.whenCommitted(() => channel.end(changes > 0 ? 'repaired' : 'equal'))
   }
 }

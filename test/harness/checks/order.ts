@@ -79,6 +79,8 @@ export class OrderOracle implements Observer {
 
   started(node: SimNode): void {
     const grown = new Set(Array.from(node.live.replica.context, ([actor]) => actor))
+    // Runs that were lost with a disk do not count again when peers send their writes back (O3).
+    this.#runsOf.set(node, this.#runsOf.get(node)?.filter((run) => grown.has(run)) ?? [])
     this.#pending.set(node, { checked: new Map(), grown, absent: new Set(), commit: undefined })
   }
 

@@ -7,7 +7,7 @@ import type { RepairSizes } from '../../../src/core/anti-entropy/sizes.ts'
 import type { CoreSettings } from '../../../src/core/settings.ts'
 import { CALM, SETTINGS } from '../../harness/fleet.ts'
 import type { Faults } from '../../harness/fleet.ts'
-import { CALM_WORLD, put } from '../scenario.ts'
+import { CALM_WORLD, DAY_MS, put } from '../scenario.ts'
 import type { Action, Op, Scenario, Step, World, Workload } from '../scenario.ts'
 
 export function scenario(
@@ -53,6 +53,34 @@ export function scenario(
       ...world,
       faults: { ...CALM, ...world.faults },
     },
+    steps: steps.map(([id, at, action]): Step => ({ id, at, ...action })),
+  }
+}
+
+/** A fleet that has formed in data format 2, with member lists. */
+export function formedScenario(
+  seed: number,
+  {
+    repair,
+    faults,
+    orderWait = 10_000,
+    ...world
+  }: Partial<Omit<World, 'faults' | 'settings'>> & {
+    faults?: Partial<Faults>
+    repair?: Partial<CoreSettings['repair']>
+    orderWait?: number
+  },
+  steps: [id: number, at: number, action: Action][],
+): Scenario {
+  const settings = {
+    ...SETTINGS,
+    repair: { ...SETTINGS.repair, ...repair },
+    order: { wait: orderWait },
+    expiry: { skew: 3_000, grace: 61_000, purgeInterval: 10_000, hold: DAY_MS },
+  }
+  return {
+    seed,
+    world: { ...CALM_WORLD, ...world, settings, faults: { ...CALM, ...faults } },
     steps: steps.map(([id, at, action]): Step => ({ id, at, ...action })),
   }
 }

@@ -204,6 +204,8 @@ export class CommandClients implements Observer {
       this.#causes.hasAmnesia ||
       this.#hasUnknownOutcome ||
       this.#causes.hadWrongClock ||
+      // The mark of forced collections is one for all keys (E17).
+      this.#causes.firstLeaseEnd + this.#holdMs <= this.#fleet.now(node).wall ||
       this.#fleet.roster.removed.size + this.#causes.forgetting.size > 0 ||
       [...this.#keys.values()].some(({ oracle, isOld }) => isOld || oracle.mayBeForced)
     check(hasCause, 'false EXTENSION_LOST', () => `${node.id} names ${keys.join(' ')}`)
@@ -255,8 +257,6 @@ export class CommandClients implements Observer {
     const members = fleet.peers.filter((node) => !this.#fleet.roster.removed.has(node))
     const walls = fleet.nodes.map((node) => fleet.now(node).wall)
     const readers = members.map((node) => this.#member(node, walls))
-    // A quorum does not wait while a member is full.
-    const hold = this.#causes.shortOfMemory.size > 0 ? 0 : fleet.settings.expiry.hold!
     // A reader raises no alarm, and can carry the knowledge of an extension from one member to another.
     const mayAlarmFollow =
       fleet.readers.length > 0 &&
@@ -265,8 +265,13 @@ export class CommandClients implements Observer {
       oracle.mayAlarmFollow = mayAlarmFollow
       oracle.isExcused ||= this.#causes.hadWrongClock
       oracle.mayUndoResets = this.#causes.hasLostResets
-      oracle.allowCollection(readers, hold)
+      oracle.allowCollection(readers, this.#holdMs)
     }
+  }
+
+  /** A quorum does not wait while a member is full. */
+  get #holdMs(): number {
+    return this.#causes.shortOfMemory.size > 0 ? 0 : this.#fleet.settings.expiry.hold!
   }
 
   /** `walls`: the clocks of all nodes. */

@@ -4,15 +4,18 @@ import type { Dot } from '../../../src/core/dots/dot.ts'
 import type { SimCluster } from '../../harness/fleet.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
+import type { Causes } from '../causes.ts'
 import type { Op } from '../scenario.ts'
 
 export class RegisterClients {
   readonly #fleet: SimCluster
+  readonly #causes: Causes
   /** Version tokens, by the id of the step that read them. */
   readonly #tokens = new Map<number, Dot[]>()
 
-  constructor(fleet: SimCluster) {
+  constructor(fleet: SimCluster, causes: Causes) {
     this.#fleet = fleet
+    this.#causes = causes
   }
 
   write(id: number, node: SimNode, ops: readonly Op[]): void {
@@ -25,6 +28,7 @@ export class RegisterClients {
       const target = { key: keyOf(key), ...(observed && { observed }) }
       if (op === 'delete') return { op, ...target }
       const expiry = ttl === 0 ? 0 : Math.max(wall + ttl, 1)
+      if (ttl !== 0) this.#causes.firstLeaseEnd = Math.min(this.#causes.firstLeaseEnd, expiry)
       return { op, ...target, value: randomValue(random, bytes), expiry }
     })
     this.#fleet.write(node, mutations)

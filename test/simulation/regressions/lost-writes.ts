@@ -1,0 +1,72 @@
+/** Verdicts and alarms after a writer has lost its disk, or keys were freed without it. In data format 2. */
+import { put, remove } from '../scenario.ts'
+import type { Action } from '../scenario.ts'
+import { formedScenario, lease, write } from './history.ts'
+import type { Regression } from './history.ts'
+
+const command = (node: number, line: string): Action => ({ do: 'command', node, line })
+
+export const LOST_WRITES: Regression[] = [
+  [
+    'the first write on an empty disk follows no earlier run of its daemon (O3)',
+    formedScenario(
+      730_227,
+      {
+        nodes: 3,
+        writers: 2,
+        readers: 1,
+        endMs: 2_000,
+        repair: { interval: 30_000, pullDelay: 100 },
+        faults: { gossipDelay: [1, 3_000] },
+      },
+      [
+        [4, 377, command(1, 'SET clash * PX 1000')],
+        [6, 377, command(2, 'INCRBYFLOAT clash *.5')],
+        [26, 389, { do: 'probe', probe: 'fleet converged', node: 2, other: 2 }],
+        [12, 555, command(0, 'DEL clash')],
+        [13, 558, command(0, 'SADD clash a')],
+        [17, 1_077, command(2, 'PEXPIRE clash 2000')],
+        [18, 1_077, command(1, 'INCRBYFLOAT clash *.5')],
+        [24, 1_287, { do: 'resync', node: 3 }],
+        [25, 1_608, { do: 'wipeDisk', node: 1, downMs: 1 }],
+      ],
+    ),
+  ],
+  [
+    'a reader that equals its upstream is in order again, although the write that it waited for is lost (L6)',
+    formedScenario(730_327, { nodes: 3, readers: 2, endMs: 822, orderWait: 0 }, [
+      [122, 94, write(2, put(1, 8), remove(8), put(10, 4), put(11, 15_000))],
+      [183, 97, { do: 'restartAll', downMs: 1 }],
+      [216, 211, { do: 'probe', probe: 'publish', node: 2, other: 4 }],
+      [182, 276, { do: 'wipeDisk', node: 2, downMs: 1 }],
+    ]),
+  ],
+  [
+    'a reader is in order again after it has moved away from a member that waited for a lost write (L6)',
+    formedScenario(1, { nodes: 3, readers: 1, endMs: 30_000, orderWait: 0 }, [
+      [1, 0, { do: 'rates', faults: { gossipLoss: 1 } }],
+      [2, 0, { do: 'move', node: 3 }],
+      [3, 0, write(1, put(1, 8))],
+      [4, 10_000, { do: 'partition', side: [2], ms: Infinity }],
+      [5, 10_100, write(2, put(2, 8))],
+      [6, 10_200, { do: 'probe', probe: 'publish', node: 2, other: 0 }],
+      [7, 10_300, { do: 'move', node: 3, member: 0 }],
+      [8, 20_000, { do: 'move', node: 3, member: 1 }],
+      [9, 20_100, { do: 'wipeDisk', node: 2, downMs: 1 }],
+    ]),
+  ],
+  [
+    'after another key was freed without a member, it may take a trimmed list for a lost extension (E17)',
+    formedScenario(730_091, { nodes: 3, writers: 0, endMs: 32_026 }, [
+      [0, 0, command(1, 'LPUSH feed # # #')],
+      [3, 378, command(2, 'LPUSH feed # # #')],
+      [4, 390, command(2, 'LTRIM feed 0 3')],
+      [38, 400, { do: 'loseLogs', node: 1 }],
+      [27, 421, write(2, lease(10, 0, 95))],
+      [6, 519, command(1, 'LPUSH feed # #; PEXPIRE feed 7000')],
+      [34, 719, write(0, lease(8, 30, 1_083))],
+      [35, 720, write(2, lease(6, 4, 19_075))],
+      [43, 734, { do: 'limitMemory', node: 2, bytes: 4_000 }],
+    ]),
+  ],
+]
